@@ -13,6 +13,7 @@ enum class Defect : uint8_t {
   kNoNewIncarnation,       ///< a refutation under the number that was accused
   kHoldDownIgnored,        ///< who flaps stays ready
   kTombstoneForgotten,     ///< a removal leaves nothing behind for long
+  kAbsenceDeletes,         ///< tombstones go after 30 days, and what a peer then lacks is deleted
   kMergeKeepsMine,         ///< of two concurrent edits the one that is here stays
   kMergeByArrival,         ///< ... the one that comes last wins
   kNoAntiEntropy,          ///< only rumors carry news

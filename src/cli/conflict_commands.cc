@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <chrono>
 
+#include "base/advice.h"
 #include "base/json_path.h"
 #include "base/listed.h"
 #include "base/size_text.h"
@@ -114,6 +115,25 @@ void print_kept_copy(const Json& conflict) {
   print_detail("Then delete them with `kith volume rm " + name + "`.");
 }
 
+/// kith cannot tell whether the object was removed.
+void print_doubt(const Json& conflict) {
+  const std::string key = text_at(conflict, "key");
+  const std::string id = text_at(conflict, "id");
+  const size_t slash = key.find('/');
+  const std::string kind = key.substr(0, slash);
+  const std::string remove = "`docker " + kind + " rm " + as_argument(key.substr(slash + 1)) + "`";
+  const bool here = text_at(conflict, "doubt") == "kept_here";
+  print_detail("It was last changed on " + text_at(conflict, "lost_author") + " at " +
+               text_at(conflict, "lost_at") + ", and is " +
+               (here ? "still in force on this host." : "not in force on this host."));
+  if (field(conflict, {"restorable"}) == true)
+    print_detail("To keep it on every host, run `kith conflicts restore " + id + "`.");
+  print_detail(here ? "To remove it, run " + remove + " on this host."
+                    : "To drop it, run `kith conflicts dismiss " + id +
+                          "`. If another host still has it, run " + remove + " there instead.");
+  if (kind == "service") print_detail(kRemovalDeletes);
+}
+
 void print_conflict(const AgentClient& agent, const Json& conflict, Format format) {
   const std::string id = text_at(conflict, "id");  // an agent of 0.1.0 gives none
   const std::string author = text_at(conflict, "lost_author");
@@ -123,6 +143,7 @@ void print_conflict(const AgentClient& agent, const Json& conflict, Format forma
                  0, Format::kFullTable) +
         "\n");
   if (is_kept_copy(conflict)) return print_kept_copy(conflict);
+  if (conflict.contains("doubt")) return print_doubt(conflict);
   const std::string winner = text_at(conflict, "won_author");
   print_detail("The change made on " + author + " at " + at +
                (winner.empty() ? " was not applied."
@@ -211,7 +232,8 @@ int dismiss_overwritten(const AgentClient& agent, std::vector<std::string> ids, 
   if (!nodes) return fail_with(nodes.error());
   if (all)
     for (const Json& conflict : *conflicts)
-      if (!is_kept_copy(conflict)) ids.push_back(text_at(conflict, "id"));
+      if (!is_kept_copy(conflict) && text_at(conflict, "doubt") != "kept_here")
+        ids.push_back(text_at(conflict, "id"));
   int worst = 0;
   std::vector<std::string> missed;
   for (std::string& id : ids) {

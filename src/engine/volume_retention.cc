@@ -20,7 +20,7 @@ std::optional<HostCommand> volume_retention(
     removal.first_slot = static_cast<uint32_t>(replicas) + 1;
   } else if (before == nullptr) {
     return {};
-  } else if (const Document* stored = docs.find_any(key); stored == nullptr || !stored->deleted) {
+  } else if (!docs.removed(key)) {
     return KeepVolumes{before->id};
   }
   if (std::ranges::any_of(docs.conflicts(),

@@ -12,7 +12,7 @@ node_sources = files('core.cc', 'engine_state.cc', 'event_log.cc', 'node.cc', 'q
   'peers/anti_entropy.cc', 'peers/inventories.cc', 'peers/key_manager.cc', 'peers/links.cc', 'peers/member_events.cc',
   'peers/mesh.cc', 'peers/mesh_report.cc', 'peers/peers.cc', 'peers/sites.cc', 'peers/streams.cc', 'peers/transport.cc', 'peers/tunnels.cc',
   'peers/lan_discovery.cc',
-  'rollouts/rollout_controller.cc',
+  'removals/refusal_controller.cc', 'rollouts/rollout_controller.cc',
   'storage/home_controller.cc', 'storage/restore_watch.cc', 'storage/storage_controller.cc', 'storage/storage_memory.cc',
   'storage/storage_preview.cc',
   'store/catalog.cc', 'store/compatibility.cc', 'store/copy_policy.cc', 'store/disk_queue.cc', 'store/failover_input.cc', 'store/homes.cc', 'store/keys.cc',

@@ -20,6 +20,7 @@
 #include "node/projects/operation_controller.h"
 #include "node/projects/witness_controller.h"
 #include "node/queries.h"
+#include "node/removals/refusal_controller.h"
 #include "node/rollouts/rollout_controller.h"
 #include "node/schedules/schedule_controller.h"
 #include "node/storage/home_controller.h"
@@ -51,6 +52,7 @@ Node::Node(NodeSetup setup, Rng rng, Now now, NodeEffects& out)
   Context& ctx = core_.context;
   ctx.peers = &peers_;
   core_.controllers = {
+      std::make_shared<RefusalController>(ctx, *tasks_),
       std::make_shared<DurabilityController>(ctx, *leases_),
       leases_,
       std::make_shared<PolicyController>(ctx, *tasks_),
@@ -525,6 +527,7 @@ ClusterView Node::view(Now now) const {
 }
 std::vector<ConflictEntry> Node::conflicts() const {
   std::vector<ConflictEntry> all = query::conflicts(core_.context);
+  std::ranges::move(refused_objects(core_.context), std::back_inserter(all));
   std::ranges::move(kept_copies(core_.context), std::back_inserter(all));
   return all;
 }

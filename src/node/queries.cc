@@ -204,7 +204,7 @@ std::string unstarted_words(const Context& ctx, const SlotTarget& slot) {
 /// A user has removed the object after the conflict, so the overwritten change no longer matters.
 bool removed_since(const Context& ctx, const Conflict& conflict) {
   if (conflict.won.author.none()) return false;
-  const Document* now = ctx.store.docs().find_any(conflict.lost.key);
+  const auto now = ctx.store.docs().find_any(conflict.lost.key);
   if (now == nullptr) return true;
   if (now->version == conflict.won) return false;
   if (now->deleted) return true;
@@ -310,7 +310,8 @@ StatusReport status(const Context& ctx, const Peers& peers, Now now) {
                        member.name);
   }
   const auto lost = std::ranges::count_if(ctx.store.docs().conflicts(), [&](const Conflict* one) {
-    return !removed_since(ctx, *one) && !loses_no_choice(ctx, *one);
+    return one->reason != ConflictReason::kOlderThanHorizon && !removed_since(ctx, *one) &&
+           !loses_no_choice(ctx, *one);
   });
   if (lost > 0)
     report.warn_here(
@@ -542,7 +543,8 @@ std::vector<ConflictEntry> conflicts(const Context& ctx) {
         {conflict->lost.key, conflict->lost.version.stamp.wall(),
          ctx.catalog.name_of(conflict->lost.version.author), conflict->won.stamp.wall(),
          conflict->won.author.none() ? std::string() : ctx.catalog.name_of(conflict->won.author),
-         conflict->lost.body, std::string(to_string(conflict->reason))});
+         conflict->lost.body, std::string(to_string(conflict->reason)),
+         conflict->reason == ConflictReason::kOlderThanHorizon ? Doubt::kHeldBack : Doubt::kNone});
   }
   return out;
 }

@@ -125,6 +125,13 @@ struct ServicePreview {
   std::vector<StorageNeed> needs;
 };
 
+/// About an object of which kith cannot tell whether it was removed.
+enum class Doubt : uint8_t {
+  kNone,
+  kHeldBack,  ///< it is not in force on this host
+  kKeptHere,  ///< it is in force on this host, and another host refuses it
+};
+
 /// The losing side of two edits that did not know each other.
 struct ConflictEntry {
   std::string key;  ///< `service/web`
@@ -134,6 +141,7 @@ struct ConflictEntry {
   std::string won_author;
   std::string lost_body;  ///< JSON
   std::string reason;     ///< `edited on both sides`, `from the far future`, ...
+  Doubt doubt = Doubt::kNone;
 };
 
 /// One key of the cluster's ring.

@@ -17,7 +17,7 @@ std::string_view to_string(ConflictReason reason) {
     case ConflictReason::kFarFuture:
       return "stamped in the far future";
     case ConflictReason::kOlderThanHorizon:
-      return "older than the deletes already forgotten";
+      return "held back, because it may have been removed while a host was away";
     case ConflictReason::kHistoryTooOld:
       return "replaced by a version many edits later";
   }
@@ -83,56 +83,67 @@ void DocStore::digest(const Document& document, bool add) {
   const uint64_t part =
       hash_combine(config_.digest_seed, version_digest(document.key, document.version));
   const size_t index = bucket_of(document.key);
+  uint64_t& bucket = buckets_[index];
+  bucket = add ? bucket + part : bucket - part;
+  sum_ = add ? sum_ + part : sum_ - part;
+  if (document.deleted) return;
   if (add)
     in_bucket_[index].push_back(&document);
   else
     std::erase(in_bucket_[index], &document);
-  uint64_t& bucket = buckets_[index];
-  bucket = add ? bucket + part : bucket - part;
-  sum_ = add ? sum_ + part : sum_ - part;
   const size_t size = document.key.size() + document.body.size();
   bytes_ = add ? bytes_ + size : bytes_ - size;
 }
 
 uint64_t DocStore::root() const {
-  return hash_combine(config_.digest_seed, horizon_.value) + sum_;
+  return hash_combine(config_.digest_seed, horizon().value) + sum_;
 }
 
 size_t DocStore::bucket_of(std::string_view key) const {
   return static_cast<size_t>(stable_hash(key, config_.digest_seed) % kDocBuckets);
 }
 
-std::vector<const Document*> DocStore::in_buckets(const std::bitset<kDocBuckets>& set) const {
-  std::vector<const Document*> found;
+std::vector<DocStore::Listed> DocStore::versions(const std::bitset<kDocBuckets>& set,
+                                                 Stamp removed_since) const {
+  std::vector<Listed> found;
   for (size_t i = 0; i < kDocBuckets; ++i)
-    if (set.test(i)) found.insert(found.end(), in_bucket_[i].begin(), in_bucket_[i].end());
+    if (set.test(i))
+      for (const Document* document : in_bucket_[i])
+        found.push_back({document->key, document->version});
+  for (size_t i = 0; i < kDocBuckets; ++i)
+    if (set.test(i))
+      tombstones_.each(i, removed_since, [&](std::string_view key, const DocVersion& version) {
+        found.push_back({key, version, true});
+      });
   return found;
 }
 
-bool DocStore::wants(std::string_view key, const DocVersion& version) const {
-  if (conflicts_.count(version_digest(key, version)) != 0) return false;
-  const auto at = documents_.find(key);
-  if (at != documents_.end() && at->second->version == version) return false;
+bool DocStore::wants(std::string_view key, const DocVersion& version, const SyncPeer* peer) const {
+  if (const auto known = conflicts_.find(version_digest(key, version)); known != conflicts_.end())
+    return vouched_for(known->second, peer);
+  const auto mine = stored(key);
+  if (mine && mine->version == version) return false;
   if (const std::string_view service = service_of_rollout(key); !service.empty()) {
     // Of a rollout that is not begun here its service's document may come in the same exchange.
     const auto begun = rollouts_.find(service);
     return begun == rollouts_.end() || begun->second <= rollout_id_of(version);
   }
-  if (at == documents_.end() || at->second->version < version) return true;
+  if (!mine || mine->version < version) return true;
   Document older;  // only its version matters to descent()
   older.version = version;
-  return descent(older, *at->second) == Descent::kConcurrent;
+  return descent(older, *mine) == Descent::kConcurrent;
 }
 
 bool DocStore::wants_offer(std::string_view key, uint64_t version) const {
   if (conflicts_.count(version) != 0) return false;
-  const auto at = documents_.find(key);
-  return at == documents_.end() || version_digest(key, at->second->version) != version;
+  const auto mine = stored(key);
+  return !mine || version_digest(key, mine->version) != version;
 }
 
 bool DocStore::digests_hold() const {
   DocStore fresh(config_);
   for (const auto& [key, document] : documents_) fresh.digest(*document, true);
+  for (const Document& tombstone : removals({})) fresh.digest(tombstone, true);
   return fresh.buckets_ == buckets_ && fresh.sum_ == sum_ && fresh.bytes_ == bytes_;
 }
 

@@ -13,6 +13,8 @@ namespace kith {
 namespace {
 
 constexpr std::string_view kLostPrefix = "lost/";
+/// Between two calls of forget_excess.
+constexpr size_t kMaxExcessTombstones = 10'000;
 constexpr std::string_view kServicePrefix = "service/";
 
 /// A host's clock as far as it can be true; one from beyond would use up the stamps.
@@ -32,9 +34,11 @@ bool equal_value(const Document& a, const Document& b) {
   return a.deleted == b.deleted && a.body == b.body;
 }
 
-/// Nobody misses it if it loses: what follows from an edit, if the winner knew of that edit.
+/// Nobody misses it if it loses: what follows from an edit, if the winner knew of that edit; and
+/// the removal of another object of that name.
 bool unmissed(const Document& lost, const Document& won) {
-  if (lost.step() == 0 || lost.ancestors.empty()) return false;
+  if (lost.deleted && unrelated(lost, won)) return true;
+  if (lost.step() == 0 || lost.step() == kCarriedStep || lost.ancestors.empty()) return false;
   Document edit;  // only its version matters to descent()
   edit.version = {lost.ancestors[0].stamp, lost.version.author, lost.ancestors[0].content_hash};
   return edit.version == won.version || descent(edit, won) != Descent::kConcurrent;
@@ -72,12 +76,12 @@ DocStore::DocStore(const DocStoreConfig& config, Stamp floor) : config_(config),
 
 void DocStore::restore(std::vector<Document> documents, std::vector<Conflict> conflicts,
                        Stamp horizon) {
-  horizon_ = horizon;
   clock_.observe(horizon);
   for (Document& document : documents) {
     clock_.observe(document.version.stamp);
-    if (!documents_.contains(document.key)) keep(std::move(document));
+    if (!stored(document.key)) keep(std::move(document));
   }
+  watermarks_.add(horizon, known_hosts());
   for (auto at = documents_.lower_bound(kServicePrefix);
        at != documents_.end() && at->first.starts_with(kServicePrefix); ++at)
     follow(at->second->key, nullptr);
@@ -108,9 +112,7 @@ Result<DocVersion> DocStore::edit(std::string_view key, std::string body, bool d
                                   const NodeId& author, DocEffects& out) {
   if (key.empty() || key.size() > kMaxRecordKey || key.substr(0, 5) == kLostPrefix)
     return fail(ErrorCode::kInvalid, "bad key: " + std::string(key.substr(0, kMaxRecordKey)));
-  const auto at = documents_.find(key);
-  const Document* parent = at == documents_.end() ? nullptr : at->second.get();
-  Document next = next_version(key, parent, next_stamp(key, now.wall), author);
+  Document next = next_version(key, stored(key).get(), next_stamp(key, now.wall), author);
   next.deleted = deleted;
   next.body = std::move(body);
   next.version.content_hash = content_hash_of(next);
@@ -127,42 +129,52 @@ Result<DocVersion> DocStore::edit(std::string_view key, std::string body, bool d
 Stamp DocStore::next_stamp(std::string_view key, WallTime now) const {
   HybridClock clock = clock_;
   const Stamp stamp = clock.next(believable(now));
-  const auto at = documents_.find(key);
-  if (at == documents_.end()) return stamp;
-  return std::max(stamp, Stamp{(at->second->version.stamp.ms() + 1) << 16});
+  const auto parent = stored(key);
+  if (!parent) return stamp;
+  return std::max(stamp, Stamp{(parent->version.stamp.ms() + 1) << 16});
 }
 
 /// Makes it the current version: the only place that does.
 void DocStore::store(Document document, DocEffects& out) {
   clock_.observe(document.version.stamp);
   settle_by(document, out);
-  const Document& kept = keep(std::move(document));
-  Bytes envelope = encode(kept);
-  out.changed.push_back(kept.key);
-  out.news.push_back({kept.key, version_digest(kept.key, kept.version), envelope});
-  std::erase(out.batch.purged, kept.key);
-  out.batch.documents.push_back({kept.key, std::move(envelope)});
+  const std::string key = document.key;
+  Bytes envelope = encode(document);
+  out.changed.push_back(key);
+  out.news.push_back({key, version_digest(key, document.version), envelope});
+  keep(std::move(document));
+  std::erase(out.batch.purged, key);
+  out.batch.documents.push_back({key, std::move(envelope)});
   out.batch.last_stamp = clock_.last();
-  if (kept.key.starts_with(kServicePrefix)) follow(kept.key, &out);
+  if (watermarks_unsaved_) save_watermarks(out);
+  if (key.starts_with(kServicePrefix)) follow(key, &out);
 }
 
-const Document& DocStore::keep(Document document) {
-  if (const auto before = documents_.extract(document.key)) digest(*before.mapped(), false);
+void DocStore::keep(Document document) {
+  take_out(document.key);
+  if (document.deleted) {
+    tombstones_.add(bucket_of(document.key), document);
+    return digest(document, true);
+  }
   const uint64_t name = version_digest(document.key, document.version);
   const auto kept = share(config_.pool, name, std::move(document));
   documents_.emplace(kept->key, kept);
   digest(*kept, true);
-  return *kept;
 }
 
-void DocStore::erase(Documents::iterator at, DocEffects& out) {
-  digest(*at->second, false);
-  if (!at->second->deleted) out.changed.emplace_back(at->first);
-  std::erase_if(out.batch.documents,
-                [&](const StoreBatch::Row& row) { return row.key == at->first; });
-  out.batch.purged.emplace_back(at->first);
-  const std::string key(at->first);
-  documents_.erase(at);
+bool DocStore::take_out(std::string_view key) {
+  if (const auto live = documents_.extract(key)) {
+    digest(*live.mapped(), false);
+    return true;
+  }
+  if (const auto tombstone = tombstones_.erase(bucket_of(key), key)) digest(*tombstone, false);
+  return false;
+}
+
+void DocStore::erase(const std::string& key, DocEffects& out) {
+  if (take_out(key)) out.changed.push_back(key);
+  std::erase_if(out.batch.documents, [&](const StoreBatch::Row& row) { return row.key == key; });
+  out.batch.purged.push_back(key);
   if (key.starts_with(kServicePrefix)) follow(key, &out);
 }
 
@@ -176,7 +188,7 @@ void DocStore::follow(const std::string& key, DocEffects* out) {
     rollouts_[service] = present;
   const auto record = documents_.find(rollout_key(service));
   if (out != nullptr && record != documents_.end() && !is_present(service, record->second->version))
-    erase(record, *out);
+    erase(rollout_key(service), *out);
 }
 
 bool DocStore::is_present(std::string_view service, const DocVersion& rollout) const {
@@ -185,6 +197,7 @@ bool DocStore::is_present(std::string_view service, const DocVersion& rollout) c
 }
 
 bool DocStore::fits(const Document& document) const {
+  if (document.deleted) return true;
   const auto at = documents_.find(document.key);
   if (at == documents_.end() && documents_.size() >= kMaxDocuments) return false;
   const size_t freed = at == documents_.end() ? 0 : at->first.size() + at->second->body.size();
@@ -195,43 +208,50 @@ bool DocStore::fits(const Document& document) const {
 Status DocStore::has_room(const Document& document) const {
   if (fits(document)) return {};
   const bool many = documents_.size() >= kMaxDocuments;
-  const auto days = std::chrono::duration_cast<std::chrono::days>(config_.tombstone_age).count();
   return fail(ErrorCode::kTooLarge,
               "the cluster holds " +
-                  (many ? std::to_string(documents_.size()) + " records, its limit: remove some; "
+                  (many ? std::to_string(documents_.size()) + " records, its limit"
                         : std::to_string(bytes_) + " bytes of records, of " +
-                              std::to_string(kMaxDocumentBytes) + ": remove some; ") +
-                  "the name of what was removed counts for " + std::to_string(days) + " days");
+                              std::to_string(kMaxDocumentBytes)) +
+                  ". Remove services, networks, secrets or configs that you no longer need");
 }
 
-MergeOutcome DocStore::merge(Document theirs, Now now, DocEffects& out, DocSource source) {
-  const auto at = documents_.find(theirs.key);
-  const bool here = at != documents_.end();
-  if (here && at->second->version == theirs.version) return MergeOutcome::kKnown;
+bool DocStore::vouched_for(const Conflict& conflict, const SyncPeer* peer) const {
+  const Document& lost = conflict.lost;
+  return conflict.reason == ConflictReason::kOlderThanHorizon && peer != nullptr &&
+         lost.version.stamp <= horizon() && !stored(lost.key) &&
+         !doubts(lost.key, lost.version, peer);
+}
+
+MergeOutcome DocStore::merge(Document theirs, Now now, DocEffects& out, const SyncPeer* peer) {
+  const auto mine = stored(theirs.key);
+  if (mine && mine->version == theirs.version) return MergeOutcome::kKnown;
   const auto known = conflicts_.find(version_digest(theirs.key, theirs.version));
-  if (known != conflicts_.end()) {
-    const bool vouched_for = known->second.reason == ConflictReason::kOlderThanHorizon &&
-                             source == DocSource::kAheadPeer && !here;
-    if (!vouched_for) return MergeOutcome::kKnown;
-  }
+  if (known != conflicts_.end() && !vouched_for(known->second, peer)) return MergeOutcome::kKnown;
   if (!service_of_rollout(theirs.key).empty()) return merge_record(std::move(theirs), out);
   if (theirs.version.stamp > kLatestStamp) {
-    if (here && equal_value(*at->second, theirs)) return MergeOutcome::kStale;
+    if (mine && equal_value(*mine, theirs)) return MergeOutcome::kStale;
     return set_aside(std::move(theirs), ConflictReason::kFarFuture, now, out);
   }
-  if (!here) return merge_new(std::move(theirs), source, now, out);
-  return wins_over(theirs, *at->second) ? merge_over(*at->second, std::move(theirs), now, out)
-                                        : merge_under(*at->second, std::move(theirs), now, out);
+  if (!mine) return merge_new(std::move(theirs), peer, now, out);
+  if (auto both = outliving(*mine, theirs, peer)) {
+    store(std::move(*both), out);
+    return MergeOutcome::kApplied;
+  }
+  return wins_over(theirs, *mine) ? merge_over(*mine, std::move(theirs), now, out)
+                                  : merge_under(*mine, std::move(theirs), now, out);
 }
 
-MergeOutcome DocStore::merge_new(Document theirs, DocSource source, Now now, DocEffects& out) {
-  if (theirs.version.stamp <= horizon_) {
-    if (theirs.deleted) return MergeOutcome::kStale;
-    if (source != DocSource::kAheadPeer)
-      return set_aside(std::move(theirs), ConflictReason::kOlderThanHorizon, now, out);
+MergeOutcome DocStore::merge_new(Document theirs, const SyncPeer* peer, Now now, DocEffects& out) {
+  if (theirs.deleted) {
+    if (too_old_to_keep(theirs.version.stamp)) return MergeOutcome::kStale;
+  } else if (peer != nullptr && doubts(theirs.key, theirs.version, peer)) {
+    if (kind_of(theirs.key).removed_by == RemovedBy::kUsers) list_held_back(theirs, now, out);
+    return MergeOutcome::kSetAside;
   }
   if (!fits(theirs)) return MergeOutcome::kFull;
   store(std::move(theirs), out);
+  if (tombstones_.size() > config_.max_tombstones + kMaxExcessTombstones) forget_excess(now, out);
   return MergeOutcome::kApplied;
 }
 
@@ -276,7 +296,7 @@ MergeOutcome DocStore::merge_under(const Document& mine, Document theirs, Now no
 
 MergeOutcome DocStore::set_aside(Document document, ConflictReason reason, Now now,
                                  DocEffects& out) {
-  const Document* mine = find_any(document.key);
+  const auto mine = stored(document.key);
   const DocVersion won = mine == nullptr ? DocVersion{} : mine->version;
   (void)add_conflict({std::move(document), won, reason, now.wall}, out);
   return MergeOutcome::kSetAside;
@@ -291,8 +311,10 @@ bool DocStore::make_room(const Conflict& conflict, std::vector<uint64_t>& replac
     kept.push_back(&other);
     bytes += other.lost.body.size();
   }
-  std::ranges::sort(kept, {},
-                    [](const Conflict* one) { return std::tie(one->lost.version, one->lost.key); });
+  std::ranges::sort(kept, {}, [](const Conflict* one) {
+    const bool only_copy = one->reason == ConflictReason::kOlderThanHorizon;
+    return std::tuple(only_copy, one->lost.version, std::string_view(one->lost.key));
+  });
   for (size_t i = 0; kept.size() - i > kMaxConflicts || bytes > kMaxConflictBytes; ++i) {
     if (kept[i] == &conflict) return false;
     bytes -= kept[i]->lost.body.size();
@@ -346,49 +368,6 @@ void DocStore::settle_by(const Document& document, DocEffects& out) {
   for (const uint64_t id : known) settle(id, out);
 }
 
-void DocStore::purge(Now now, DocEffects& out) {
-  if (defective(Defect::kTombstoneForgotten)) {
-    for (auto at = documents_.begin(); at != documents_.end();) {
-      const auto here = at++;
-      if (here->second->deleted) erase(here, out);
-    }
-  }
-  const Stamp cutoff = Stamp::from_wall({now.wall.ms - config_.tombstone_age.count()});
-  Stamp horizon = horizon_;
-  for (const auto& [key, document] : documents_) {
-    if (document->deleted && document->version.stamp < cutoff)
-      horizon = std::max(horizon, document->version.stamp);
-  }
-  raise_horizon(horizon, now, out);
-}
-
-/// No honest peer has such a horizon: it is the stamp of what was deleted a while ago. By the
-/// stamps seen as well, since this host's clock may be at 1970.
-bool DocStore::beyond_all_known(Stamp horizon, Now now) const {
-  return horizon > std::max(Stamp::from_wall(now.wall), clock_.last());
-}
-
-void DocStore::raise_horizon(Stamp horizon, Now now, DocEffects& out) {
-  if (horizon <= horizon_ || beyond_all_known(horizon, now)) return;
-  horizon_ = horizon;
-  clock_.observe(horizon);
-  out.batch.horizon = horizon;
-  for (auto at = documents_.begin(); at != documents_.end();) {
-    const auto here = at++;
-    if (here->second->deleted && here->second->version.stamp <= horizon) erase(here, out);
-  }
-}
-
-void DocStore::drop(std::string_view key, Stamp horizon, Now now, DocEffects& out) {
-  if (beyond_all_known(horizon, now)) return;
-  const auto at = documents_.find(key);
-  if (at == documents_.end() || at->second->deleted || at->second->version.stamp > horizon ||
-      !service_of_rollout(key).empty())
-    return;
-  (void)add_conflict({*at->second, {}, ConflictReason::kOlderThanHorizon, now.wall}, out);
-  erase(at, out);
-}
-
 bool DocStore::dismiss(uint64_t conflict_id, DocEffects& out) {
   if (conflicts_.count(conflict_id) == 0) return false;
   settle(conflict_id, out);
@@ -397,15 +376,23 @@ bool DocStore::dismiss(uint64_t conflict_id, DocEffects& out) {
 
 const Document* DocStore::find(std::string_view key) const {
   const auto at = documents_.find(key);
-  return at == documents_.end() || at->second->deleted ? nullptr : at->second.get();
+  return at == documents_.end() ? nullptr : at->second.get();
 }
 
-const Document* DocStore::find_any(std::string_view key) const {
-  const auto at = documents_.find(key);
-  if (at != documents_.end()) return at->second.get();
-  if (key.substr(0, kLostPrefix.size()) != kLostPrefix) return nullptr;
+std::shared_ptr<const Document> DocStore::stored(std::string_view key) const {
+  if (const auto at = documents_.find(key); at != documents_.end()) return at->second;
+  auto tombstone = tombstones_.find(bucket_of(key), key);
+  return tombstone ? std::make_shared<const Document>(std::move(*tombstone)) : nullptr;
+}
+
+bool DocStore::removed(std::string_view key) const {
+  return !documents_.contains(key) && tombstones_.find(bucket_of(key), key).has_value();
+}
+
+std::shared_ptr<const Document> DocStore::find_any(std::string_view key) const {
+  if (key.substr(0, kLostPrefix.size()) != kLostPrefix) return stored(key);
   for (const auto& [id, conflict] : conflicts_) {
-    if (lost_key(id) == key) return &conflict.lost;
+    if (lost_key(id) == key) return std::make_shared<const Document>(conflict.lost);
   }
   return nullptr;
 }
@@ -414,15 +401,14 @@ std::vector<const Document*> DocStore::list(std::string_view prefix) const {
   std::vector<const Document*> found;
   for (auto at = documents_.lower_bound(prefix); at != documents_.end(); ++at) {
     if (at->first.compare(0, prefix.size(), prefix) != 0) break;
-    if (!at->second->deleted) found.push_back(at->second.get());
+    found.push_back(at->second.get());
   }
   return found;
 }
 
 std::vector<std::shared_ptr<const Document>> DocStore::snapshot() const {
   std::vector<std::shared_ptr<const Document>> live;
-  for (const auto& [key, document] : documents_)
-    if (!document->deleted) live.push_back(document);
+  for (const auto& [key, document] : documents_) live.push_back(document);
   return live;
 }
 

@@ -6,6 +6,7 @@
 #include <map>
 #include <memory>
 #include <optional>
+#include <set>
 #include <string>
 #include <string_view>
 #include <vector>
@@ -16,21 +17,26 @@
 #include "base/result.h"
 #include "state/document.h"
 #include "state/rollout_doc.h"
+#include "state/tombstones.h"
+#include "state/watermarks.h"
 
 namespace kith {
 
-constexpr size_t kMaxDocuments = 20'000;                 ///< tombstones included
+constexpr size_t kMaxDocuments = 20'000;    ///< live ones
+constexpr size_t kMaxTombstones = 200'000;  ///< beyond it the oldest are forgotten
+/// After this time, agents before 0.5.0 forget a tombstone.
+constexpr std::chrono::milliseconds kOldTombstoneAge = std::chrono::hours(30 * 24);
+constexpr std::string_view kWatermarksMeta = "watermarks";
 constexpr size_t kMaxDocumentBytes = 128 * 1024 * 1024;  ///< of all keys and bodies
 constexpr size_t kMaxConflicts = 256;
 constexpr size_t kMaxConflictBytes = 32 * 1024 * 1024;  ///< of the losers' bodies
-constexpr size_t kDocBuckets = 256;
 /// The year 2100. No host's clock is believed beyond it, and no stamp from beyond is taken in.
 constexpr Stamp kLatestStamp{(4'102'444'800'000 - 1'577'836'800'000ULL) << 16};
 
 enum class ConflictReason : uint8_t {
   kConcurrentEdit,    ///< edited on both sides
   kFarFuture,         ///< stamped after kLatestStamp; not applied
-  kOlderThanHorizon,  ///< from before the purged deletes, and unknown here; not applied
+  kOlderThanHorizon,  ///< held back: it may have been removed, and its tombstone forgotten
   kHistoryTooOld,     ///< replaced by a version that no longer knows whether it descends from it
 };
 /// A few readable words: `edited on both sides`.
@@ -60,7 +66,7 @@ struct StoreBatch {
   std::vector<std::string> purged;    ///< delete; after `documents`
   std::vector<Conflict> conflicts;    ///< insert or replace, by id
   std::vector<uint64_t> settled;      ///< ids of conflicts to delete; after `conflicts`
-  std::optional<Stamp> horizon;       ///< of purged deletes
+  std::optional<Stamp> horizon;       ///< the latest watermark, as agents before 0.5.0 read it
   std::optional<Stamp> last_stamp;    ///< floor of the clock at the next start
   std::map<std::string, Bytes> meta;  ///< anything else; an empty value deletes the key
   [[nodiscard]] bool empty() const;
@@ -89,19 +95,28 @@ enum class MergeOutcome : uint8_t {
   kKnown,     ///< exactly this version was here, as current or as a conflict
   kStale,     ///< an ancestor of what is here, or equal in value but earlier
   kConflict,  ///< it lost against an edit that did not know of it
-  kSetAside,  ///< from the far future or from before the horizon: a conflict, not applied
+  kSetAside,  ///< from the far future, or possibly removed: not applied
   kFull,      ///< kMaxDocuments or kMaxDocumentBytes reached
 };
 
-/// How a document came here; matters only for those from before the horizon.
-enum class DocSource : uint8_t {
-  kRumor,
-  kAheadPeer,  ///< a sync with a peer whose horizon is later than mine: it knows what was deleted
+/// The other side of a sync.
+struct SyncPeer {
+  NodeId node;
+  Watermarks watermarks = {};
+  /// False: its agent is older than 0.5.0, and takes the absence of an old document for a removal.
+  bool keeps_tombstones = false;
+};
+
+/// A peer lacks a live document and does not take it, because it may have removed it long ago.
+struct DocRefusal {
+  DocVersion version;
+  NodeId by;
+  bool open = false;  ///< the caller has yet to choose between hold_back and keep_refused
 };
 
 struct DocStoreConfig {
   uint64_t digest_seed = 0;  ///< equal on all nodes of a cluster, whatever key each has
-  std::chrono::milliseconds tombstone_age = std::chrono::hours(30 * 24);
+  size_t max_tombstones = kMaxTombstones;
   Pool* pool = nullptr;
 };
 
@@ -109,10 +124,11 @@ struct DocStoreConfig {
 /// What is taken in does not hang on this host's clock: whoever's is wrong, all hold the same. A
 /// clock ahead draws everybody's stamps ahead, which still grow with each edit.
 /// Two stores that took in the same documents in any order are equal and have equal roots, but for
-/// records of rollouts, which a second exchange makes equal; equal roots mean equal stores but for
-/// a chance of 2^-64.
+/// records of rollouts and unrelated objects of one name, which a second exchange makes equal;
+/// equal roots mean equal stores but for a chance of 2^-64.
+/// Only a tombstone deletes, and only the object that it descends from.
 /// The record of a rollout (rollout_doc.h) is kept while the service's document here names that
-/// rollout, and no longer: so it has no tombstone and no part in the horizon. One that comes before
+/// rollout, and no longer: so it has no tombstone. One that comes before
 /// its service's document is left to the next exchange. Two of one rollout are joined.
 /// What follows from an edit (a step beyond 0) is a conflict only if the edit would be one: nobody
 /// asked for it.
@@ -123,6 +139,9 @@ class DocStore {
 
   /// Puts back what was on disk, before any other call.
   void restore(std::vector<Document> documents, std::vector<Conflict> conflicts, Stamp horizon);
+  /// After `restore`: the meta row kWatermarksMeta. Without one, the horizon is the watermark of
+  /// all hosts that the documents name, and the next change stores that.
+  void restore_watermarks(ByteView stored);
 
   /// Makes the next version of a document: later by at least 1 ms than what it edits, whatever the
   /// clock says. kTooLarge: the record, or has_room. On error nothing has changed.
@@ -134,27 +153,45 @@ class DocStore {
   [[nodiscard]] Result<DocVersion> remove(std::string_view key, Now now, const NodeId& author,
                                           DocEffects& out);
 
-  /// Takes in a version made elsewhere (decode_document has checked it).
-  MergeOutcome merge(Document document, Now now, DocEffects& out,
-                     DocSource source = DocSource::kRumor);
+  /// Takes in a version made elsewhere (decode_document has checked it). Without a `peer`, the
+  /// caller has asked `needs_a_sync` or made the version itself.
+  MergeOutcome merge(Document document, Now now, DocEffects& out, const SyncPeer* peer = nullptr);
 
-  /// Forgets tombstones older than the configured age and moves the horizon past them. Cheap; call
-  /// every few minutes.
-  void purge(Now now, DocEffects& out);
-  /// Takes over a peer's horizon, unless it is after all that is known here. Only at the end of a
-  /// complete sync with that peer: SyncSink::raise_horizon.
-  void raise_horizon(Stamp horizon, Now now, DocEffects& out);
-  /// Moves a live document no later than `horizon` to the conflicts: a peer with that horizon,
-  /// which is no earlier than ours, lacks it, so it was deleted there. Does nothing for a horizon
-  /// after all that is known here, as raise_horizon. SyncSink::drop_documents.
-  void drop(std::string_view key, Stamp horizon, Now now, DocEffects& out);
+  /// Forgets the oldest tombstones beyond the limit, and raises the watermark past them. Cheap
+  /// below the limit; call every few minutes.
+  void forget_excess(Now now, DocEffects& out);
+  /// Whether a live version from `peer` may be of an object whose tombstone was forgotten here.
+  /// Null: it comes by gossip, so nobody vouches for it.
+  [[nodiscard]] bool doubts(std::string_view key, const DocVersion& version,
+                            const SyncPeer* peer) const;
+  /// Whether a version that came by gossip must be ignored, since only a sync can vouch for it.
+  [[nodiscard]] bool needs_a_sync(const Document& document) const;
+  /// Whether `peer` would not take this live version if it lacks the key.
+  [[nodiscard]] bool refuses(const SyncPeer& peer, std::string_view key,
+                             const DocVersion& version) const;
+  /// A sync has ended. `refused`: the keys that the peer lacks and refuses. If there are none and
+  /// the sync was `complete`, takes over the peer's watermarks. Removes nothing.
+  void compared(const SyncPeer& peer, const std::vector<std::string>& refused, bool complete,
+                Now now, DocEffects& out);
+  /// Null unless the current version was refused since this store was made.
+  [[nodiscard]] const DocRefusal* refusal(std::string_view key) const;
+  [[nodiscard]] std::vector<std::string> refused_keys() const;
+  /// Ends an open refusal: the document stays in force here.
+  void keep_refused(std::string_view key);
+  /// Ends an open refusal: a user's document moves to the conflicts, or stays if they are full. One
+  /// that agents write is dropped.
+  void hold_back(const std::string& key, Now now, DocEffects& out);
   /// Forgets a conflict. False if there is none of that id.
   bool dismiss(uint64_t conflict_id, DocEffects& out);
 
   /// A live document; null if there is none. Valid until the next change of the store.
   [[nodiscard]] const Document* find(std::string_view key) const;
   /// As find, tombstones included, and the losers of conflicts by their lost_key.
-  [[nodiscard]] const Document* find_any(std::string_view key) const;
+  [[nodiscard]] std::shared_ptr<const Document> find_any(std::string_view key) const;
+  /// Whether the key has a tombstone.
+  [[nodiscard]] bool removed(std::string_view key) const;
+  /// Tombstones whose key starts with `prefix`, in no order. Reads all tombstones.
+  [[nodiscard]] std::vector<Document> removals(std::string_view prefix) const;
   /// Live documents whose key starts with `prefix`, ordered by key.
   [[nodiscard]] std::vector<const Document*> list(std::string_view prefix) const;
   /// Every live document, ordered by key. Copies none, and later changes do not affect it.
@@ -164,10 +201,14 @@ class DocStore {
   /// kTooLarge, in words for people, if this version of its key would be beyond kMaxDocuments or
   /// kMaxDocumentBytes here.
   [[nodiscard]] Status has_room(const Document& document) const;
-  [[nodiscard]] size_t size() const { return documents_.size(); }
-  /// Of all keys and bodies; not of conflicts.
+  /// Tombstones included.
+  [[nodiscard]] size_t size() const { return documents_.size() + tombstones_.size(); }
+  [[nodiscard]] const Tombstones& tombstones() const { return tombstones_; }
+  /// Of the live documents' keys and bodies.
   [[nodiscard]] size_t bytes() const { return bytes_; }
-  [[nodiscard]] Stamp horizon() const { return horizon_; }
+  [[nodiscard]] const Watermarks& watermarks() const { return watermarks_; }
+  /// The latest watermark.
+  [[nodiscard]] Stamp horizon() const { return watermarks_.latest(); }
   [[nodiscard]] Stamp last_stamp() const { return clock_.last(); }
 
   /// Digest of every document, tombstones included, and of the horizon: on every ping and ack.
@@ -175,10 +216,17 @@ class DocStore {
   /// kDocBuckets digests; equal ones hold equal documents.
   [[nodiscard]] const std::array<uint64_t, kDocBuckets>& buckets() const { return buckets_; }
   [[nodiscard]] size_t bucket_of(std::string_view key) const;
-  /// Every document of the buckets that are set, tombstones included, in no order.
-  [[nodiscard]] std::vector<const Document*> in_buckets(const std::bitset<kDocBuckets>& set) const;
-  /// Whether taking in this version would change anything here.
-  [[nodiscard]] bool wants(std::string_view key, const DocVersion& version) const;
+  struct Listed {
+    std::string_view key;  ///< valid until the next change of the store
+    DocVersion version;
+    bool deleted = false;
+  };
+  /// Of the buckets that are set: the live documents, then the tombstones from `removed_since` on.
+  [[nodiscard]] std::vector<Listed> versions(const std::bitset<kDocBuckets>& set,
+                                             Stamp removed_since) const;
+  /// Whether taking in this version could change anything here.
+  [[nodiscard]] bool wants(std::string_view key, const DocVersion& version,
+                           const SyncPeer* peer = nullptr) const;
   /// Whether an OfferRumor names a version that is not here: then fetch it.
   [[nodiscard]] bool wants_offer(std::string_view key, uint64_t version) const;
 
@@ -191,36 +239,53 @@ class DocStore {
 
   Result<DocVersion> edit(std::string_view key, std::string body, bool deleted, Now now,
                           const NodeId& author, DocEffects& out);
+  /// Live or deleted.
+  [[nodiscard]] std::shared_ptr<const Document> stored(std::string_view key) const;
   /// In the place of what has its key.
-  const Document& keep(Document document);
+  void keep(Document document);
+  /// Takes out what has this key, live or deleted. True if it was live.
+  bool take_out(std::string_view key);
   void store(Document document, DocEffects& out);
-  void erase(Documents::iterator at, DocEffects& out);
+  void erase(const std::string& key, DocEffects& out);
   /// Adds a document that is kept to its bucket, the digests and the size, or takes it off.
   void digest(const Document& document, bool add);
   [[nodiscard]] bool fits(const Document& document) const;
   /// After the document of a service changed: which rollout is its own now.
   void follow(const std::string& key, DocEffects* out);
   [[nodiscard]] bool is_present(std::string_view service, const DocVersion& rollout) const;
-  [[nodiscard]] bool beyond_all_known(Stamp horizon, Now now) const;
+  [[nodiscard]] bool plausible(Stamp watermark, Now now) const;
+  [[nodiscard]] bool too_old_to_keep(Stamp tombstone) const;
+  /// Whether a version that is listed as held back may be taken in after all.
+  [[nodiscard]] bool vouched_for(const Conflict& conflict, const SyncPeer* peer) const;
+  /// What takes the place of both if the later is the tombstone of another object of that name.
+  [[nodiscard]] std::optional<Document> outliving(const Document& mine, const Document& theirs,
+                                                  const SyncPeer* peer) const;
+  [[nodiscard]] std::set<NodeId> known_hosts() const;
+  void save_watermarks(DocEffects& out);
+  bool list_held_back(const Document& document, Now now, DocEffects& out);
   bool add_conflict(Conflict conflict, DocEffects& out);
   [[nodiscard]] bool make_room(const Conflict& conflict, std::vector<uint64_t>& replaced) const;
   void settle(uint64_t conflict_id, DocEffects& out);
   void settle_by(const Document& document, DocEffects& out);
   MergeOutcome set_aside(Document document, ConflictReason reason, Now now, DocEffects& out);
-  MergeOutcome merge_new(Document theirs, DocSource source, Now now, DocEffects& out);
+  MergeOutcome merge_new(Document theirs, const SyncPeer* peer, Now now, DocEffects& out);
   MergeOutcome merge_record(Document theirs, DocEffects& out);
   MergeOutcome merge_over(const Document& mine, Document theirs, Now now, DocEffects& out);
   MergeOutcome merge_under(const Document& mine, Document theirs, Now now, DocEffects& out);
 
   DocStoreConfig config_;
   HybridClock clock_;
-  Documents documents_;
+  Documents documents_;  // live
+  Tombstones tombstones_;
   std::map<std::string, RolloutId, std::less<>> rollouts_;  // the present one, by service
   std::map<uint64_t, Conflict> conflicts_;                  // by id
-  Stamp horizon_;
+  Watermarks watermarks_;
+  bool watermarks_unsaved_ = false;
+  Stamp forgotten_;  // the latest tombstone that forget_excess has erased
+  std::map<std::string, DocRefusal, std::less<>> refusals_;
   std::array<uint64_t, kDocBuckets> buckets_{};
-  std::array<std::vector<const Document*>, kDocBuckets> in_bucket_;
-  uint64_t sum_ = 0;  // of the buckets
+  std::array<std::vector<const Document*>, kDocBuckets> in_bucket_;  // live
+  uint64_t sum_ = 0;                                                 // of the buckets
   size_t bytes_ = 0;
 };
 

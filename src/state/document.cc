@@ -1,6 +1,7 @@
 #include "state/document.h"
 
 #include <algorithm>
+#include <functional>
 
 #include "base/hash.h"
 #include "gossip/message.h"
@@ -18,6 +19,12 @@ uint64_t hash_node(const NodeId& node) {
 
 uint8_t step_of(uint64_t content_hash) {
   return static_cast<uint8_t>(content_hash >> DocVersion::kHashBits);
+}
+
+std::vector<Ancestor> history_of(const Document& document) {
+  std::vector<Ancestor> history = {{document.version.stamp, document.version.content_hash}};
+  history.insert(history.end(), document.ancestors.begin(), document.ancestors.end());
+  return history;
 }
 
 Error not_a_document(std::string why) {
@@ -56,6 +63,37 @@ Descent descent(const Document& older, const Document& newer) {
   const bool forgot =
       newer.ancestors.size() == kMaxAncestors && older.version.stamp < newer.ancestors.back().stamp;
   return forgot ? Descent::kUnknown : Descent::kConcurrent;
+}
+
+bool unrelated(const Document& a, const Document& b) {
+  const std::vector<Ancestor> of_a = history_of(a);
+  const std::vector<Ancestor> of_b = history_of(b);
+  if (std::ranges::find_first_of(of_a, of_b) != of_a.end()) return false;
+  // A history of full length may have lost its beginning.
+  const bool whole_a = a.ancestors.size() < kMaxAncestors;
+  const bool whole_b = b.ancestors.size() < kMaxAncestors;
+  return (whole_a && (whole_b || of_a.back().stamp > of_b.back().stamp)) ||
+         (whole_b && of_b.back().stamp > of_a.back().stamp);
+}
+
+Document carried_past(const Document& later, const Document& value) {
+  Document next = value;
+  next.format = kDocumentFormat;
+  // Of two versions of the value that meet the same tombstone, the later must stay the later.
+  next.version = {{(later.version.stamp.ms() + 1 + value.ancestors.size()) << 16},
+                  value.version.author,
+                  DocVersion::hash_of_step(kCarriedStep)};
+  next.ancestors = history_of(later);
+  std::ranges::copy(history_of(value), std::back_inserter(next.ancestors));
+  std::ranges::sort(next.ancestors, std::greater());
+  const auto same_step = [](const Ancestor& a, const Ancestor& b) {
+    return a.stamp == b.stamp && step_of(a.content_hash) == step_of(b.content_hash);
+  };
+  next.ancestors.erase(std::ranges::unique(next.ancestors, same_step).begin(),
+                       next.ancestors.end());
+  if (next.ancestors.size() > kMaxAncestors) next.ancestors.resize(kMaxAncestors);
+  next.version.content_hash = content_hash_of(next);
+  return next;
 }
 
 size_t max_document_size(std::string_view key) {

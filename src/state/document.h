@@ -22,7 +22,7 @@ struct DocVersion {
 
   /// Of a document of today's format. 0: an edit. 1: what follows from the edit with this stamp and
   /// author, whoever works it out; sorts directly after it, before whatever else was edited at that
-  /// time.
+  /// time. kCarriedStep: see carried_past.
   [[nodiscard]] uint8_t step() const { return static_cast<uint8_t>(content_hash >> kHashBits); }
   [[nodiscard]] static uint64_t hash_of_step(uint8_t step) { return uint64_t{step} << kHashBits; }
   static constexpr unsigned kHashBits = 60;
@@ -36,6 +36,7 @@ struct Ancestor {
 };
 
 constexpr size_t kMaxAncestors = 16;
+constexpr uint8_t kCarriedStep = 8;
 
 /// 1: of versions that knew no steps; its content hash takes all 64 bits. Such documents keep their
 /// format until they are edited, so that they are the same on every node.
@@ -71,6 +72,11 @@ enum class Descent : uint8_t {
 };
 /// Requires equal keys and older.version < newer.version.
 [[nodiscard]] Descent descent(const Document& older, const Document& newer);
+/// Certainly versions of two objects that were created apart under one name.
+[[nodiscard]] bool unrelated(const Document& a, const Document& b);
+/// The body or the removal of `value`, as a version that descends from it and from `later`. Every
+/// host derives the same one.
+[[nodiscard]] Document carried_past(const Document& later, const Document& value);
 
 /// Of a secret's or a config's document: such go over streams alone, each in a frame of its own.
 constexpr size_t kMaxDataDocument = 768 * 1024;

@@ -9,6 +9,12 @@
 
 namespace kith {
 
+enum class RemovedBy : uint8_t {
+  kNobody,
+  kAgents,  ///< or by users, if the agents write it again when it is needed
+  kUsers,
+};
+
 /// How the stores treat the documents whose keys begin with `prefix`.
 struct DocumentKind {
   std::string_view prefix;
@@ -16,15 +22,20 @@ struct DocumentKind {
   bool in_backups = true;            ///< false: the agents derive it again
   bool encrypted_at_rest = false;
   bool keeps_conflicts = true;  ///< false: nobody misses an overwritten version
+  RemovedBy removed_by = RemovedBy::kNobody;
 };
 
 inline constexpr std::array kDocumentKinds = {
-    DocumentKind{.prefix = "service/"},
-    DocumentKind{.prefix = "roster/"},
+    DocumentKind{.prefix = "service/", .removed_by = RemovedBy::kUsers},
+    DocumentKind{.prefix = "roster/", .removed_by = RemovedBy::kAgents},
     DocumentKind{.prefix = "removed/", .in_backups = false, .keeps_conflicts = false},
-    DocumentKind{.prefix = "network/"},
-    DocumentKind{.prefix = "secret/", .max_size = kMaxDataDocument, .encrypted_at_rest = true},
-    DocumentKind{.prefix = "config/", .max_size = kMaxDataDocument},
+    DocumentKind{.prefix = "network/", .removed_by = RemovedBy::kUsers},
+    DocumentKind{.prefix = "secret/",
+                 .max_size = kMaxDataDocument,
+                 .encrypted_at_rest = true,
+                 .removed_by = RemovedBy::kUsers},
+    DocumentKind{
+        .prefix = "config/", .max_size = kMaxDataDocument, .removed_by = RemovedBy::kUsers},
     DocumentKind{.prefix = "claim/", .in_backups = false},
     DocumentKind{.prefix = "rollout/", .in_backups = false},
     DocumentKind{.prefix = "storage/", .in_backups = false},
@@ -32,9 +43,12 @@ inline constexpr std::array kDocumentKinds = {
                  .max_size = kMaxDataDocument,
                  .in_backups = false,
                  .keeps_conflicts = false},
-    DocumentKind{.prefix = "transfer/", .in_backups = false},
+    DocumentKind{.prefix = "transfer/", .in_backups = false, .removed_by = RemovedBy::kAgents},
     DocumentKind{.prefix = "voters/", .in_backups = false},
-    DocumentKind{.prefix = "action/", .in_backups = false, .keeps_conflicts = false},
+    DocumentKind{.prefix = "action/",
+                 .in_backups = false,
+                 .keeps_conflicts = false,
+                 .removed_by = RemovedBy::kAgents},
 };
 
 /// A kind that only a newer kith knows gets the defaults, so it is replicated and backed up.

@@ -4,5 +4,5 @@ specs_sources = files('at_rest.cc', 'backup.cc', 'claim_doc.cc', 'cluster_socket
   'host_paths.cc', 'protection.cc',
   'file_bundle.cc',
   'action_record.cc', 'in_place.cc', 'removed_node.cc')
-state_sources = files('doc_digest.cc', 'doc_store.cc', 'document.cc', 'job.cc', 'observed_store.cc', 'record_codec.cc', 'records.cc',
-  'rollout_doc.cc', 'sync.cc', 'sync_frame.cc', 'wire.cc')
+state_sources = files('doc_digest.cc', 'doc_removal.cc', 'doc_store.cc', 'document.cc', 'job.cc', 'observed_store.cc', 'record_codec.cc', 'records.cc',
+  'rollout_doc.cc', 'sync.cc', 'sync_frame.cc', 'tombstones.cc', 'watermarks.cc', 'wire.cc')

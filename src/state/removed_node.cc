@@ -1,6 +1,6 @@
 #include "state/removed_node.h"
 
-#include <bitset>
+#include <algorithm>
 
 #include <nlohmann/json.hpp>
 
@@ -35,7 +35,10 @@ std::vector<RemovedNode> removed_nodes(const DocStore& docs, const SharedRing& r
   // A key that was made before the removal may have become the primary only after it.
   const Stamp key_made = ring.live().at(ring.primary_id()).created;
   std::vector<RemovedNode> all;
-  for (const Document* document : docs.in_buckets(std::bitset<kDocBuckets>().set())) {
+  const std::vector<Document> unlisted = docs.removals("roster/");
+  std::vector<const Document*> documents = docs.list(kRemovedPrefix);
+  for (const Document& entry : unlisted) documents.push_back(&entry);
+  for (const Document* document : documents) {
     const auto node = node_after(document->deleted ? "roster/" : kRemovedPrefix, document->key);
     if (!node || ring.banned(*node)) continue;
     if (document->deleted && docs.find(removed_key(*node)) != nullptr) continue;

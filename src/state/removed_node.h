@@ -30,7 +30,7 @@ struct RemovedNode {
   bool marked = false;    ///< false: only its roster entry was deleted, so it can join again
   bool has_key = false;   ///< the cluster's key has not changed since
 };
-/// Those that are not banned, by ID. One without a mark is listed while its tombstone lasts.
+/// Those that are not banned, by ID.
 [[nodiscard]] std::vector<RemovedNode> removed_nodes(const DocStore& docs, const SharedRing& ring);
 /// What the node can still do, and the fix.
 [[nodiscard]] std::string removal_advice(const RemovedNode& removed);

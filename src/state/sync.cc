@@ -17,16 +17,12 @@ void append(std::deque<Bytes>& to, std::deque<Bytes> frames) {
   for (Bytes& frame : frames) to.push_back(std::move(frame));
 }
 
-/// What is known of a rollout goes with its service's document, whatever was deleted.
-bool has_horizon(std::string_view key) {
-  return service_of_rollout(key).empty();
-}
-
 template <class Keys>
 void records_last(Keys& keys) {
   Keys services;
   Keys records;
-  for (std::string& key : keys) (has_horizon(key) ? services : records).push_back(std::move(key));
+  for (std::string& key : keys)
+    (service_of_rollout(key).empty() ? services : records).push_back(std::move(key));
   std::move(records.begin(), records.end(), std::back_inserter(services));
   keys = std::move(services);
 }
@@ -62,8 +58,8 @@ SyncSession::SyncSession(const DocStore& docs, const ObservedStore& observed, Sy
     : docs_(&docs), observed_(&observed), sink_(&sink) {}
 
 SyncSession SyncSession::initiate(const DocStore& docs, const ObservedStore& observed,
-                                  SyncSink& sink) {
-  SyncSession session(docs, observed, sink);
+                                  SyncSink& sink, const NodeId& peer) {
+  SyncSession session = respond(docs, observed, sink, peer);
   session.initiator_ = true;
   session.send_hello();
   return session;
@@ -82,8 +78,10 @@ SyncSession SyncSession::fetch(const DocStore& docs, const ObservedStore& observ
 }
 
 SyncSession SyncSession::respond(const DocStore& docs, const ObservedStore& observed,
-                                 SyncSink& sink) {
-  return SyncSession(docs, observed, sink);
+                                 SyncSink& sink, const NodeId& peer) {
+  SyncSession session(docs, observed, sink);
+  session.peer_.store.node = peer;
+  return session;
 }
 
 bool SyncSession::done() const {
@@ -121,7 +119,7 @@ std::optional<Bytes> SyncSession::next_records() {
     const std::string& key = record_keys_.front();
     const std::optional<NodeId> node = node_of_key(key);
     const Observed* observed = node ? observed_->find_any(*node, key) : nullptr;
-    const Document* document = node ? nullptr : docs_->find_any(key);
+    const auto document = node ? nullptr : docs_->find_any(key);
     if (observed == nullptr && document == nullptr) continue;
     wire::Buffer buffer;
     wire::Packer packer(buffer);
@@ -141,12 +139,12 @@ void SyncSession::send_end() {
 }
 
 void SyncSession::send_hello() {
-  horizon_ = docs_->horizon();
   FrameWriter hello(SyncFrame::kHello);
   const uint64_t root = docs_->root();
   hello.add([&](wire::Packer& packer) { packer.pack(root); });
-  hello.add([&](wire::Packer& packer) { packer.pack(horizon_.value); });
-  if (!initiator_ && root != peer_.root) {
+  hello.add([&](wire::Packer& packer) { packer.pack(0); });
+  const bool differs = !initiator_ && root != peer_.root;
+  if (differs) {
     for (const uint64_t digest : docs_->buckets())
       hello.add([&](wire::Packer& packer) { packer.pack(digest); });
   }
@@ -161,7 +159,13 @@ void SyncSession::send_hello() {
     });
   }
   append(control_, vectors.finish());
-  send_end();
+  if (!differs) return send_end();
+  FrameWriter end(SyncFrame::kEnd);
+  const Stamp period = Tombstones::period_of(docs_->last_stamp());
+  end.add([&](wire::Packer& packer) { wire::pack_bytes(packer, docs_->watermarks().encode()); });
+  end.add([&](wire::Packer& packer) { packer.pack(period.value); });
+  end.add([&](wire::Packer& packer) { packer.pack(docs_->tombstones().digest_before(period)); });
+  control_.push_back(end.take());
 }
 
 void SyncSession::send_keys(SyncFrame type, const std::vector<std::string>& keys) {
@@ -169,6 +173,13 @@ void SyncSession::send_keys(SyncFrame type, const std::vector<std::string>& keys
   for (const std::string& key : keys)
     writer.add([&](wire::Packer& packer) { wire::pack_text(packer, key); });
   append(control_, writer.finish());
+}
+
+/// An older agent would forget old tombstones at once, and would raise its horizon past them.
+Stamp SyncSession::removals_since() const {
+  if (peer_.store.keeps_tombstones) return alike_before_;
+  return std::max(Stamp{peer_.store.watermarks.latest().value + 1},
+                  Stamp::from_wall({docs_->last_stamp().wall().ms - kOldTombstoneAge.count()}));
 }
 
 void SyncSession::send_summaries() {
@@ -185,12 +196,21 @@ void SyncSession::send_summaries() {
     differing.set(i, peer_.buckets[i] != docs_->buckets()[i]);
   entry(2, SummaryEntry::kBuckets,
         [&](wire::Packer& packer) { wire::pack_bytes(packer, to_bitmap(differing)); });
-  for (const Document* document : docs_->in_buckets(differing)) {
+  if (peer_.store.keeps_tombstones) {
+    entry(3, SummaryEntry::kRemovals, [&](wire::Packer& packer) {
+      wire::pack_bytes(packer, docs_->watermarks().encode());
+      packer.pack(alike_before_.value);
+    });
+  }
+  std::vector<DocStore::Listed> listed = docs_->versions(differing, removals_since());
+  // An older agent rejects a longer list. The live documents come first.
+  if (!peer_.store.keeps_tombstones && listed.size() > kMaxDocuments) listed.resize(kMaxDocuments);
+  for (const DocStore::Listed& document : listed) {
     entry(5, SummaryEntry::kDocument, [&](wire::Packer& packer) {
-      wire::pack_text(packer, document->key);
-      packer.pack(document->version.stamp.value);
-      wire::pack_node(packer, document->version.author);
-      packer.pack(document->version.content_hash);
+      wire::pack_text(packer, document.key);
+      packer.pack(document.version.stamp.value);
+      wire::pack_node(packer, document.version.author);
+      packer.pack(document.version.content_hash);
     });
   }
   std::vector<ObservedVector> unlike;
@@ -218,44 +238,39 @@ void SyncSession::send_summaries() {
 // Comparing: the responder's part.
 
 void SyncSession::compare_documents() {
-  std::vector<std::string> drop_here;
-  std::vector<std::string> drop_there;
-  // Who has an equal or later horizon and lacks a document from before it knows it was deleted.
-  const bool i_know = horizon_ >= peer_.horizon;
-  const bool they_know = peer_.horizon >= horizon_;
-  for (const Document* mine : docs_->in_buckets(peer_.differing)) {
-    const auto theirs = peer_.docs.find(mine->key);
-    if (theirs == peer_.docs.end()) {
-      const bool before = mine->version.stamp <= peer_.horizon && has_horizon(mine->key);
-      if (before && they_know && !mine->deleted)
-        drop_here.push_back(mine->key);
-      else if (!before || !mine->deleted)
-        record_keys_.push_back(mine->key);
+  const SyncPeer& peer = peer_.store;
+  std::vector<std::string> removals;
+  for (const DocStore::Listed& mine : docs_->versions(peer_.differing, removals_since())) {
+    if (peer_.docs.contains(mine.key)) continue;
+    if (mine.deleted)
+      removals.emplace_back(mine.key);
+    else if (docs_->refuses(peer, mine.key, mine.version))
+      refused_.emplace_back(mine.key);
+    else
+      record_keys_.emplace_back(mine.key);
+  }
+  std::vector<std::string> doubted;
+  for (const auto& [key, theirs] : peer_.docs) {
+    const auto mine = docs_->find_any(key);
+    const bool wanted = docs_->wants(key, theirs, &peer);
+    if (wanted) wants_.push_back(key);
+    if (!mine) {
+      if (peer.keeps_tombstones && docs_->doubts(key, theirs, &peer)) doubted.push_back(key);
       continue;
     }
-    if (mine->version == theirs->second) continue;
-    const bool wanted = docs_->wants(mine->key, theirs->second);
-    if (wanted) wants_.push_back(mine->key);
     // Those of a rollout are joined: the order of versions does not tell which knows more.
-    const bool joined = !service_of_rollout(mine->key).empty();
-    if (mine->version < theirs->second && !joined) continue;
-    record_keys_.push_back(mine->key);
+    const bool joined = !service_of_rollout(key).empty();
+    if (mine->version == theirs || (mine->version < theirs && !joined)) continue;
+    record_keys_.push_back(key);
     // By the time they answer, mine may have made theirs a conflict over there.
-    if (wanted && !joined) wants_.push_back(lost_key(version_digest(mine->key, theirs->second)));
+    if (wanted && !joined) wants_.push_back(lost_key(version_digest(key, theirs)));
   }
-  for (const auto& [key, version] : peer_.docs) {
-    if (docs_->find_any(key) != nullptr) continue;
-    if (version.stamp <= horizon_ && i_know && has_horizon(key))
-      drop_there.push_back(key);
-    else if (docs_->wants(key, version) || peer_.horizon > horizon_)
-      wants_.push_back(key);
-  }
-  if (!drop_here.empty()) sink_->drop_documents(std::move(drop_here), peer_.horizon);
-  send_keys(SyncFrame::kDrops, drop_there);
+  send_keys(SyncFrame::kDrops, doubted);
   std::ranges::sort(record_keys_);  // the roster before services and voters, which are judged by it
   // A record of a rollout is taken only where its service's document is.
   records_last(record_keys_);
   records_last(wants_);
+  std::ranges::move(removals, std::back_inserter(record_keys_));  // these delete nothing there
 }
 
 void SyncSession::compare_observed() {
@@ -306,7 +321,9 @@ Status SyncSession::receive(ByteView frame) {
       good = receive_records(entries);
       break;
     case SyncFrame::kEnd:
-      receive_end(entries.left() == 0);
+      if (initiator_ && state_ == State::kAwaitHello && entries.left() > 0)
+        good = receive_old_removals(entries);
+      if (good) receive_end(entries.left() == 0);
       break;
   }
   if (!good) return refuse("malformed");
@@ -332,12 +349,33 @@ bool SyncSession::in_turn(SyncFrame type) const {
 }
 
 bool SyncSession::receive_hello(wire::Elements& from) {
-  from >> peer_.root >> peer_.horizon.value;
+  Stamp horizon;
+  from >> peer_.root >> horizon.value;
+  if (horizon != Stamp{}) peer_.store.watermarks.add(horizon, {peer_.store.node});
   const size_t digests = from.left();
   if (digests != 0 && (digests != kDocBuckets || !initiator_)) return false;
   peer_.buckets.resize(digests);
   for (uint64_t& digest : peer_.buckets) from >> digest;
   greeted_ = true;
+  return from.good();
+}
+
+bool SyncSession::receive_watermarks(wire::Elements& from) {
+  Bytes bytes;
+  from >> bytes;
+  auto watermarks = Watermarks::decode(bytes);
+  if (!watermarks) return false;
+  peer_.store.watermarks = std::move(*watermarks);
+  peer_.store.keeps_tombstones = true;
+  return true;
+}
+
+bool SyncSession::receive_old_removals(wire::Elements& from) {
+  if (!receive_watermarks(from)) return false;
+  Stamp period;
+  uint64_t digest = 0;
+  from >> period.value >> digest;
+  if (digest == docs_->tombstones().digest_before(period)) alike_before_ = period;
   return from.good();
 }
 
@@ -365,8 +403,11 @@ bool SyncSession::receive_summary(wire::Elements& from) {
       std::string key;
       DocVersion version;
       entry >> key >> version.stamp.value >> version.author >> version.content_hash;
-      if (key.size() > kMaxRecordKey || peer_.docs.size() >= kMaxDocuments) return false;
+      if (key.size() > kMaxRecordKey || peer_.docs.size() >= kMaxSyncEntries / 2) return false;
       peer_.docs[std::move(key)] = version;
+    } else if (kind == static_cast<uint8_t>(SummaryEntry::kRemovals)) {
+      if (!receive_watermarks(entry)) return false;
+      entry >> alike_before_.value;
     } else if (kind == static_cast<uint8_t>(SummaryEntry::kNode)) {
       NodeId node;
       entry >> node;
@@ -390,7 +431,9 @@ bool SyncSession::receive_keys(SyncFrame type, wire::Elements& from) {
   for (std::string& key : keys) from >> key;
   if (!from.good()) return false;
   if (type == SyncFrame::kDrops) {
-    if (peer_.horizon >= horizon_) sink_->drop_documents(std::move(keys), peer_.horizon);
+    for (std::string& key : keys)
+      if (docs_->find(key) != nullptr && refused_.size() < kMaxDocuments)
+        refused_.push_back(std::move(key));
     return true;
   }
   for (std::string& key : keys) {
@@ -433,9 +476,10 @@ bool SyncSession::receive_records(wire::Elements& from) {
   }
   counters_.documents_received += documents.size();
   counters_.observed_received += records.size();
-  const bool ahead = !fetching_ && peer_.horizon > horizon_;
+  if (fetching_)
+    std::erase_if(documents, [&](const Document& one) { return docs_->needs_a_sync(one); });
   if (!documents.empty())
-    sink_->take_documents(std::move(documents), ahead ? DocSource::kAheadPeer : DocSource::kRumor);
+    sink_->take_documents(std::move(documents), fetching_ ? nullptr : &peer_.store);
   if (!records.empty()) sink_->take_observed(std::move(records));
   return true;
 }
@@ -465,9 +509,7 @@ void SyncSession::receive_end(bool complete) {
     return;
   }
   if (initiator_ && !fetching_) end_due_ = true;
-  // With the peer's horizon, a skipped document would count as deleted here.
-  if (complete && counters_.skipped == 0 && !fetching_ && peer_.horizon > horizon_)
-    sink_->raise_horizon(peer_.horizon);
+  if (!fetching_) sink_->compared(peer_.store, refused_, complete && counters_.skipped == 0);
   state_ = State::kFinished;
 }
 

@@ -34,15 +34,14 @@ enum class SyncFrame : uint8_t;
 class SyncSink {
  public:
   virtual ~SyncSink() = default;
-  /// Merge each with `source` into the session's DocStore before returning; persist and gossip as
-  /// the effects say.
-  virtual void take_documents(std::vector<Document> documents, DocSource source) = 0;
+  /// Merge each with `peer` into the session's DocStore before returning; persist and gossip as
+  /// the effects say. `peer` is null in a fetch.
+  virtual void take_documents(std::vector<Document> documents, const SyncPeer* peer) = 0;
   /// Signatures are not checked yet. May be merged later.
   virtual void take_observed(std::vector<Observed> records) = 0;
-  /// DocStore::drop each.
-  virtual void drop_documents(std::vector<std::string> keys, Stamp horizon) = 0;
-  /// DocStore::raise_horizon.
-  virtual void raise_horizon(Stamp horizon) = 0;
+  /// DocStore::compared.
+  virtual void compared(const SyncPeer& peer, const std::vector<std::string>& refused,
+                        bool complete) = 0;
   /// A record could not be read. `key` names it if it is a document of a newer format.
   virtual void skip_record([[maybe_unused]] const std::string& key) {}
 };
@@ -53,18 +52,24 @@ class SyncSink {
 /// once `done()`. The initiator speaks first. The stores must outlive the session and may change
 /// meanwhile; what changes during a session is left to the next one.
 ///
-/// Phases, each ended by an `end` frame (initiator I, responder R): I hello(docs root, horizon) - R
+/// Phases, each ended by an `end` frame (initiator I, responder R): I hello(docs root) - R
 /// the same, a digest per node, and bucket digests if the roots differ - I the versions in the
-/// differing buckets and nodes - R wants, drops, the records that I lacks - I the wanted records.
-/// A fetch: I wants - R records.
+/// differing buckets and nodes - R wants, refusals, the records that I lacks - I the wanted
+/// records. A fetch: I wants - R records.
+///
+/// The horizon in a hello is zero, because an older agent deletes what a peer lacks up to that
+/// peer's horizon. Watermarks go where older agents skip them, and only if the roots differ. Old
+/// tombstones are left out of the comparison if both sides have the same ones.
 class SyncSession {
  public:
   /// Compares and exchanges everything.
-  static SyncSession initiate(const DocStore& docs, const ObservedStore& observed, SyncSink& sink);
+  static SyncSession initiate(const DocStore& docs, const ObservedStore& observed, SyncSink& sink,
+                              const NodeId& peer);
   /// Fetches the named records only (after OfferRumors); at most kMaxFetchKeys.
   static SyncSession fetch(const DocStore& docs, const ObservedStore& observed, SyncSink& sink,
                            std::vector<std::string> keys);
-  static SyncSession respond(const DocStore& docs, const ObservedStore& observed, SyncSink& sink);
+  static SyncSession respond(const DocStore& docs, const ObservedStore& observed, SyncSink& sink,
+                             const NodeId& peer);
 
   /// The next frame to send, at most kMaxSyncFrame long; nothing for now.
   [[nodiscard]] std::optional<Bytes> next_frame();
@@ -90,7 +95,7 @@ class SyncSession {
   using ObservedVersions = std::map<std::string, ObservedVersion, std::less<>>;
   struct Peer {  // what the other side said
     uint64_t root = 0;
-    Stamp horizon;
+    SyncPeer store;
     std::vector<uint64_t> buckets;
     std::vector<ObservedVector> vectors;
     std::bitset<kDocBuckets> differing;
@@ -103,6 +108,8 @@ class SyncSession {
 
   void send_hello();
   void send_summaries();
+  /// Earlier tombstones are not listed, and are sent only to replace another version.
+  [[nodiscard]] Stamp removals_since() const;
   void compare_documents();
   void compare_observed();
   void send_keys(SyncFrame type, const std::vector<std::string>& keys);
@@ -111,6 +118,8 @@ class SyncSession {
 
   bool in_turn(SyncFrame type) const;
   bool receive_hello(wire::Elements& from);
+  bool receive_watermarks(wire::Elements& from);
+  bool receive_old_removals(wire::Elements& from);
   bool receive_vectors(wire::Elements& from);
   bool receive_summary(wire::Elements& from);
   bool receive_keys(SyncFrame type, wire::Elements& from);
@@ -124,9 +133,10 @@ class SyncSession {
   bool initiator_ = false;
   bool fetching_ = false;
   bool greeted_ = false;  // their hello came
-  Stamp horizon_;         // ours, as we said it
+  Stamp alike_before_;    // both sides have the same tombstones from before it
   Peer peer_;
   std::vector<std::string> wants_;            // ours, of the comparison
+  std::vector<std::string> refused_;          // by the peer
   std::deque<Bytes> control_;                 // frames to send before the records
   std::deque<std::string> record_keys_;       // records to send, encoded when their turn comes
   std::set<std::string, std::less<>> asked_;  // what they want, each once

@@ -11,19 +11,21 @@ namespace kith {
 
 /// A frame is an array: its type, then as many entries as fit.
 enum class SyncFrame : uint8_t {
-  kHello = 1,  ///< root, horizon, then none or kDocBuckets digests
+  kHello = 1,  ///< root, horizon (0 since 0.5.0), then none or kDocBuckets digests
   kVectors,    ///< [node, digest]...
   kSummary,    ///< [kBuckets, bitmap] [kDocument, key, stamp, author, hash]
-               ///< [kNode, node] [kRecord, key, epoch, sequence, hash]...
+               ///< [kRemovals, watermarks, period] [kNode, node] [kRecord, key, epoch, sequence,
+               ///< hash]...
   kWants,      ///< key...
-  kDrops,      ///< key...
+  kDrops,      ///< key...: the sender lacks and refuses these
   kRecords,    ///< [0, document] or [1, observed]...
-  kEnd,        ///< of a phase; with an entry: cut short, not everything was sent
+  kEnd,        ///< of a phase; with an entry: cut short, not everything was sent.
+               ///< After the responder's bucket digests: watermarks, period, digest before it
 };
 
-enum class SummaryEntry : uint8_t { kBuckets, kDocument, kNode, kRecord };
+enum class SummaryEntry : uint8_t { kBuckets, kDocument, kNode, kRecord, kRemovals };
 
-constexpr size_t kMaxSyncEntries = 500'000;  ///< of one session
+constexpr size_t kMaxSyncEntries = 1'000'000;  ///< of one session
 
 /// Fills frames of one type with entries, and starts another when one is full.
 class FrameWriter {

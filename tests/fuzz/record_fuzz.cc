@@ -58,21 +58,18 @@ class Sink final : public SyncSink {
     ObservedEffects said;
     must(observed_.publish("node/" + NodeId{{1}}.hex() + "/info", {1}, {}, said));
   }
-  void take_documents(std::vector<Document> documents, DocSource source) override {
+  void take_documents(std::vector<Document> documents, const SyncPeer* peer) override {
     DocEffects out;
-    for (Document& document : documents) docs_.merge(std::move(document), kNow, out, source);
+    for (Document& document : documents) docs_.merge(std::move(document), kNow, out, peer);
   }
   void take_observed(std::vector<Observed> records) override {
     ObservedEffects out;
     for (Observed& record : records) observed_.merge(std::move(record), out);
   }
-  void drop_documents(std::vector<std::string> keys, Stamp horizon) override {
+  void compared(const SyncPeer& peer, const std::vector<std::string>& refused,
+                bool complete) override {
     DocEffects out;
-    for (const std::string& key : keys) docs_.drop(key, horizon, kNow, out);
-  }
-  void raise_horizon(Stamp horizon) override {
-    DocEffects out;
-    docs_.raise_horizon(horizon, kNow, out);
+    docs_.compared(peer, refused, complete, kNow, out);
   }
   DocStore docs_{DocStoreConfig{}};
   ObservedStore observed_;
@@ -83,10 +80,11 @@ void read_frames(ByteView bytes) {
   fuzz::Input input(bytes.data(), bytes.size());
   Sink sink;
   const uint8_t side = input.byte() % 3;
-  SyncSession session = side == 0   ? SyncSession::respond(sink.docs_, sink.observed_, sink)
-                        : side == 1 ? SyncSession::initiate(sink.docs_, sink.observed_, sink)
-                                    : SyncSession::fetch(sink.docs_, sink.observed_, sink,
-                                                         {"service/x", "service/y"});
+  SyncSession session =
+      side == 0 ? SyncSession::respond(sink.docs_, sink.observed_, sink, NodeId{{2}})
+      : side == 1
+          ? SyncSession::initiate(sink.docs_, sink.observed_, sink, NodeId{{2}})
+          : SyncSession::fetch(sink.docs_, sink.observed_, sink, {"service/x", "service/y"});
   size_t sent = 0;
   const auto drain = [&] {
     while (const auto frame = session.next_frame()) sent += frame->size();

@@ -77,6 +77,8 @@ QUICK = (
     "owner_changes: the standby gets what is mounted",
     "partition: an idle host returns",
     "partition: each host alone",
+    "past: a box that ran alone",
+    "past: a forgotten removal",
     "ports: a published port leads",
     "private_text: ",
     "published: replies leave",

@@ -29,7 +29,7 @@ TEST_CASE("edits: one for which there is no room is refused, not acknowledged an
   CHECK(refused.error().code == ErrorCode::kTooLarge);
   CAPTURE(refused.error().message);
   CHECK(refused.error().message.find("its limit") != std::string::npos);
-  CHECK(refused.error().message.find("for 30 days") != std::string::npos);
+  CHECK(refused.error().message.find("Remove services") != std::string::npos);
   CHECK(alone.node->catalog().services().empty());
   // What is there already can still be changed.
   UpdateNode drained = alone.update({});

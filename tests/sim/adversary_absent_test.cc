@@ -1,4 +1,4 @@
-// Nodes that were away for longer than deletes are remembered, and clocks that are far off.
+// Nodes that were away for weeks, and clocks that are far off.
 
 #include "scenario.h"
 
@@ -12,7 +12,110 @@ void days_pass(World& world, int64_t days) {
   for (size_t i = 0; i < world.size(); ++i) world.host(i).clocks().wall_offset_ms += days * kDay;
 }
 
+/// Stops the host's agent, and leaves its disk as an agent before 0.5.0 would after 30 days.
+void forget_removals(World& world, size_t host) {
+  world.run_for(1s);
+  world.host(host).kill_agent();
+  StoreBatch batch;
+  batch.meta[std::string(kWatermarksMeta)] = {};
+  batch.horizon = Stamp{};
+  for (const Document& document : world.host(host).disk().load().documents) {
+    if (!document.deleted) continue;
+    batch.purged.push_back(document.key);
+    batch.horizon = std::max(*batch.horizon, document.version.stamp);
+  }
+  world.host(host).disk().write({1, std::move(batch)}, [](uint64_t, const Status&) {});
+  world.host(host).disk().settle(true);
+}
+
+bool has(const World& world, size_t host, const std::string& key) {
+  return world.host(host).node().documents().find(key) != nullptr;
+}
+
+/// Three hosts. The last was cut off when `goes` and its secret were removed, and made `own`. The
+/// others have forgotten that removal as an older release, and all have been upgraded since.
+std::unique_ptr<World> with_forgotten_removal(uint64_t seed) {
+  auto world = settled(seed, 3);
+  // These know of no removal without a tombstone.
+  for (const char* checker : {"documents", "slots", "stops", "starts", "placement", "takeovers"})
+    world->stop_watching(checker);
+  REQUIRE(world->create(0, "goes", 3).result);
+  const Answer word = world->ask(0, CreateData{DataKind::kSecret, "word", {}, "eA=="});
+  REQUIRE(word.result);
+  within(*world, 10s, "it runs", [&] { return world->runs_exactly("goes", 3); });
+  world->net().isolate(2, 3);
+  world->run_for(5s);
+  REQUIRE(world->create(2, "own", 1).result);
+  world->run_for(2s);
+  REQUIRE(world->remove(0, "goes").result);
+  REQUIRE(world->ask(0, RemoveData{DataKind::kSecret, *word.result}).result);
+  days_pass(*world, 40);
+  for (const size_t host : {0, 1, 2}) forget_removals(*world, host);
+  for (const size_t host : {0, 1}) world->start(host);
+  world->run_for(5s);
+  world->net().heal_all();
+  return world;
+}
+
+/// As `kith conflicts restore` does.
+void restore_conflict(World& world, size_t host, const std::string& key) {
+  auto backup = std::make_shared<Backup>();
+  for (const ConflictEntry& conflict : world.host(host).node().conflicts())
+    if (conflict.key == key) backup->entries.push_back({key, {}, conflict.lost_body});
+  REQUIRE(backup->entries.size() == 1);
+  REQUIRE(world.ask(host, RestoreDocuments{backup, true}).result);
+}
+
 }  // namespace
+
+TEST_CASE("sim: a removal that an older release forgot: a host that boots starts nothing of it") {
+  auto world = with_forgotten_removal(797);
+  world->host(2).crash();
+  const uint64_t starts = world->host(2).engine().starts();
+  world->host(2).boot();
+  world->start(2);
+  within(*world, 60s, "in sync", [&] { return world->converged(); });
+  world->run_for(10s);
+  CHECK(world->host(2).engine().starts() == starts);
+  for (const size_t host : {0, 1, 2}) {
+    CHECK_FALSE(has(*world, host, "service/goes"));
+    CHECK_FALSE(has(*world, host, "secret/word"));
+  }
+  CHECK(status_says(*world, 2, "holds back secret word, service goes and service own"));
+  restore_conflict(*world, 2, "service/own");
+  within(*world, 10s, "it runs", [&] { return world->runs_exactly("own", 1); });
+  CHECK(world->running_count("goes") == 0);
+  sound(*world);
+}
+
+TEST_CASE("sim: a removal that an older release forgot: what runs stays until a user chooses") {
+  auto world = with_forgotten_removal(798);
+  const auto on_last = [&](const std::string& service) {
+    return std::ranges::count_if(world->host(2).engine().running(), [&](const ContainerInfo* one) {
+      return one->slot.service == service;
+    });
+  };
+  const auto running = on_last("goes");
+  REQUIRE(running > 0);
+  world->start(2);
+  world->run_for(70s);
+  CHECK(on_last("goes") == running);
+  CHECK(on_last("own") == 1);
+  CHECK(status_says(*world, 2, "does not accept service goes and service own"));
+  for (const size_t host : {0, 1}) CHECK_FALSE(has(*world, host, "service/goes"));
+  for (const size_t host : {0, 1, 2}) CHECK_FALSE(has(*world, host, "secret/word"));
+
+  restore_conflict(*world, 2, "service/own");
+  REQUIRE(world->remove(2, "goes").result);
+  within(*world, 60s, "in sync", [&] { return world->converged(); });
+  within(*world, 20s, "as chosen",
+         [&] { return world->runs_exactly("own", 1) && world->running_count("goes") == 0; });
+  for (const size_t host : {0, 1, 2}) {
+    CHECK(has(*world, host, "service/own"));
+    CHECK_FALSE(status_says(*world, host, "service"));
+  }
+  sound(*world);
+}
 
 TEST_CASE("sim: back after 40 days: what was deleted stays so, what is new is there") {
   for (uint64_t seed = 790; seed < 794; ++seed) {
@@ -30,14 +133,7 @@ TEST_CASE("sim: back after 40 days: what was deleted stays so, what is new is th
     world->run_for(5s);
     REQUIRE(world->create(3, "new", 4).result);
     days_pass(*world, 40);
-    // Tombstones go at the next housekeeping.
-    within(*world, 90s, "the delete is forgotten", [&] {
-      for (size_t i = 0; i < 4; ++i)
-        if (world->host(i).node().documents().find_any(service_key("goes")) != nullptr)
-          return false;
-      return true;
-    });
-    CHECK(world->host(0).node().documents().horizon() > Stamp{});
+    world->run_for(65s);  // agents tidy up once a minute
     world->start(4);
     within(*world, 30s, "it is in step", [&] { return world->converged(); });
     within(*world, 60s, "all runs as asked", [&] {
@@ -45,15 +141,14 @@ TEST_CASE("sim: back after 40 days: what was deleted stays so, what is new is th
              world->runs_exactly("new", 4);
     });
     for (size_t i = 0; i < 5; ++i) {
-      CHECK(world->host(i).node().documents().find(service_key("goes")) == nullptr);
-      CHECK(world->host(i).node().documents().horizon() ==
-            world->host(0).node().documents().horizon());
+      CHECK(world->host(i).node().documents().removed(service_key("goes")));
+      CHECK(world->host(i).node().conflicts().empty());
     }
     sound(*world);
   }
 }
 
-TEST_CASE("sim: what was made alone during the 40 days is in no doubt lost, but shown") {
+TEST_CASE("sim: what was made alone during the 40 days stays") {
   auto world = settled(795, 4);
   REQUIRE(world->create(0, "goes", 2).result);
   world->run_for(5s);
@@ -64,7 +159,7 @@ TEST_CASE("sim: what was made alone during the 40 days is in no doubt lost, but 
   world->run_for(2s);
   days_pass(*world, 40);
   world->run_for(70s);
-  REQUIRE(world->create(3, "late", 1).result);  // after the horizon: it counts
+  REQUIRE(world->create(3, "late", 1).result);
   world->run_for(2s);
   world->net().heal_all();
   within(*world, 60s, "in step", [&] { return world->converged(); });
@@ -73,12 +168,9 @@ TEST_CASE("sim: what was made alone during the 40 days is in no doubt lost, but 
     const Node& node = world->host(i).node();
     CHECK(node.documents().find(service_key("goes")) == nullptr);
     CHECK(node.documents().find(service_key("late")) != nullptr);
-    if (node.documents().find(service_key("alone")) == nullptr) continue;
-    CHECK(node.documents().horizon() < node.documents().find(service_key("alone"))->version.stamp);
+    CHECK(node.documents().find(service_key("alone")) != nullptr);
+    CHECK(node.conflicts().empty());
   }
-  // Either all have it, or it stands among the conflicts where it was made.
-  const bool kept = world->host(0).node().documents().find(service_key("alone")) != nullptr;
-  if (!kept) CHECK_FALSE(world->host(3).node().conflicts().empty());
   sound(*world);
 }
 

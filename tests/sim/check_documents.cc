@@ -21,7 +21,7 @@ std::string unlike(const DocStore& a, const DocStore& b) {
   std::set<std::string> keys;
   for (const auto& [one, other] : {std::pair(&a, &b), std::pair(&b, &a)})
     for (const Document* document : one->list("")) {
-      const Document* theirs = other->find_any(document->key);
+      const auto theirs = other->find_any(document->key);
       if (theirs == nullptr || theirs->version != document->version) keys.insert(document->key);
     }
   std::string text;
@@ -90,7 +90,7 @@ class DocumentChecker final : public Checker {
       });
       if (equal && i != live[0]) continue;
       for (const auto& [key, version] : acknowledged_) {
-        const Document* document = docs.find_any(key);
+        const auto document = docs.find_any(key);
         expect(world, "acknowledged edits found again",
                version == DocVersion{} || (document != nullptr && document->version >= version),
                [&] { return world.host(i).name() + " lost an acknowledged edit of " + key; });

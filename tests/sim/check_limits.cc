@@ -60,7 +60,7 @@ class LimitChecker final : public Checker {
       expect(world, about, holds, [&] { return host.name() + what; });
     };
     within("documents",
-           node.documents().size() <= kMaxDocuments &&
+           node.documents().size() - node.documents().tombstones().size() <= kMaxDocuments &&
                node.documents().conflicts().size() <= kMaxConflicts,
            " keeps too many documents");
     within("members", node.membership().members().size() <= identities_,

@@ -13,7 +13,7 @@ TEST_CASE("sim: what comes in while an edit is being written does not cover it o
   CHECK(earlier->result);
   CHECK(later->result);
   world->run_for(2s);
-  const Document* now = world->host(0).node().documents().find_any("service/web");
+  const auto now = world->host(0).node().documents().find_any("service/web");
   REQUIRE(now != nullptr);
   CHECK(world->host(0).disk().version_of("service/web") == now->version);
   sound(*world);

@@ -331,7 +331,7 @@ void World::edit_done(size_t host, uint64_t edit, const Result<std::string>& out
   answer->result = *outcome;
   last_edit_ = now();
   if (answer->key.empty()) return;
-  const Document* document = hosts_[host]->node().documents().find_any(answer->key);
+  const auto document = hosts_[host]->node().documents().find_any(answer->key);
   if (document == nullptr) {
     violated("documents", "acknowledged and not there: " + answer->key);
     return;

@@ -3,66 +3,20 @@
 #include <doctest/doctest.h>
 
 #include "base/rng.h"
-#include "state/sync.h"
+#include "synced_peer.h"
 
 using namespace kith;
 
 namespace divergence_test {
 namespace {
 
-constexpr int64_t kStart = 1'790'000'000'000;
-constexpr int64_t kDay = 24LL * 3600 * 1000;
-
-NodeId node(uint8_t n) {
-  NodeId id;
-  id.key[0] = n;
-  return id;
-}
-
-struct Peer : SyncSink {
-  explicit Peer(uint8_t n)
-      : self(node(n)),
-        docs(DocStoreConfig{.digest_seed = 7}),
-        observed(self, 1, 42, [](ByteView) { return Signature{}; }) {}
-  [[nodiscard]] Now now() const { return {Instant{}, WallTime{kStart + ms}}; }
-  void take_documents(std::vector<Document> documents, DocSource source) override {
-    DocEffects out;
-    for (Document& document : documents) docs.merge(std::move(document), now(), out, source);
-  }
-  void take_observed(std::vector<Observed> records) override {
-    ObservedEffects out;
-    for (Observed& record : records) observed.merge(std::move(record), out);
-  }
-  void drop_documents(std::vector<std::string> keys, Stamp horizon) override {
-    DocEffects out;
-    for (const std::string& key : keys) docs.drop(key, horizon, now(), out);
-  }
-  void raise_horizon(Stamp horizon) override {
-    DocEffects out;
-    docs.raise_horizon(horizon, now(), out);
-  }
-  NodeId self;
-  DocStore docs;
-  ObservedStore observed;
-  int64_t ms = 0;
-};
+using Peer = test::SyncedPeer;
+constexpr int64_t kDay = test::kDayMs;
 
 /// Bytes that `a` sent and took.
-size_t sync(Peer& a, Peer& b) {
-  SyncSession left = SyncSession::initiate(a.docs, a.observed, a);
-  SyncSession right = SyncSession::respond(b.docs, b.observed, b);
-  for (bool moved = true; moved;) {
-    moved = false;
-    for (auto [from, to] : {std::pair(&left, &right), std::pair(&right, &left)}) {
-      while (const auto frame = from->next_frame()) {
-        REQUIRE(to->receive(*frame));
-        moved = true;
-      }
-    }
-  }
-  REQUIRE(left.done());
-  REQUIRE(right.done());
-  return left.counters().bytes_sent + left.counters().bytes_received;
+size_t bytes_of_sync(Peer& a, Peer& b) {
+  const auto counters = test::sync(a, b);
+  return counters.bytes_sent + counters.bytes_received;
 }
 
 bool equal(const Peer& a, const Peer& b) {
@@ -79,7 +33,7 @@ class Oracle {
   void check(const Peer& peer) const {
     size_t live = 0;
     for (const auto& [key, best] : best_) {
-      const Document* here = peer.docs.find_any(key);
+      const auto here = peer.docs.find_any(key);
       REQUIRE(here != nullptr);
       CHECK(here->version == best.version);
       CHECK(here->body == best.body);
@@ -95,7 +49,8 @@ class Oracle {
 
 /// A random edit at a peer, which knows of no other's since they parted.
 void edit(Peer& peer, Rng& rng, size_t keys, Oracle& oracle) {
-  const std::string key = "service/" + std::to_string(rng.below(keys));
+  // Of a kind whose tombstone counts for any object of its name.
+  const std::string key = "transfer/" + std::to_string(rng.below(keys));
   DocEffects out;
   if (rng.chance(1, 4) && peer.docs.find(key) != nullptr)
     REQUIRE(peer.docs.remove(key, peer.now(), peer.self, out));
@@ -124,7 +79,7 @@ size_t meet(std::vector<Peer>& peers, Rng& rng) {
     REQUIRE(exchanges < 200);
     const size_t a = rng.below(peers.size());
     const size_t b = (a + 1 + rng.below(peers.size() - 1)) % peers.size();
-    sync(peers[a], peers[b]);
+    bytes_of_sync(peers[a], peers[b]);
   }
 }
 
@@ -168,14 +123,14 @@ TEST_CASE("sync: an exchange costs what differs, however much is alike") {
   Peer b(2);
   for (int i = 0; i < 6'000; ++i) edit(a, rng, 5'000, oracle);
   for (int i = 0; i < 1'000; ++i) speak(a, rng);
-  const size_t all = sync(a, b);
+  const size_t all = bytes_of_sync(a, b);
   REQUIRE(equal(a, b));
-  CHECK(sync(a, b) < 400);
+  CHECK(bytes_of_sync(a, b) < 400);
   a.ms += 1'000;
   for (int i = 0; i < 10; ++i) edit(a, rng, 5'000, oracle);
   b.ms += 2'000;
   for (int i = 0; i < 10; ++i) edit(b, rng, 5'000, oracle);
-  const size_t some = sync(a, b);
+  const size_t some = bytes_of_sync(a, b);
   CHECK(equal(a, b));
   CHECK(some < all / 10);
   MESSAGE("all " << all << " bytes, 20 of 5,000 documents " << some << " bytes");

@@ -8,6 +8,7 @@
 #include "base/bytes.h"
 #include "base/rng.h"
 #include "gossip/message.h"
+#include "synced_peer.h"
 
 using namespace kith;
 
@@ -43,12 +44,7 @@ MergeOutcome merge(DocStore& store, const Document& document, int64_t ms) {
   DocEffects out;
   return store.merge(document, at(ms), out);
 }
-std::vector<Document> everything(const DocStore& store) {
-  std::vector<Document> all;
-  for (const Document* document : store.in_buckets(std::bitset<kDocBuckets>().set()))
-    all.push_back(*document);
-  return all;
-}
+using test::everything;
 bool equal(const DocStore& a, const DocStore& b) {
   const auto x = everything(a);
   const auto y = everything(b);
@@ -62,6 +58,11 @@ bool equal(const DocStore& a, const DocStore& b) {
 std::vector<Document> random_history(Rng& rng, size_t edits) {
   std::vector<DocStore> stores(3, make());
   std::vector<Document> made;
+  // Each name has one beginning. removal_test.cc has objects that were created apart.
+  for (const char* key : {"service/a", "service/b", "service/c"}) {
+    made.push_back(put(stores[0], key, "first", 0, 1));
+    for (DocStore& store : stores) merge(store, made.back(), 0);
+  }
   for (size_t i = 0; i < edits; ++i) {
     const auto who = static_cast<size_t>(rng.below(stores.size()));
     const std::string key = "service/" + std::string(1, static_cast<char>('a' + rng.below(3)));
@@ -289,7 +290,7 @@ TEST_CASE("doc store: a clock beyond 2100 is not believed, a stamp from there is
   CHECK(store.conflicts()[0]->reason == ConflictReason::kFarFuture);
 }
 
-TEST_CASE("doc store: a delete stays deleted, and is forgotten after its age with a horizon") {
+TEST_CASE("doc store: a delete stays deleted, however old it is") {
   DocStore a = make();
   DocStore b = make();
   const Document live = put(a, "service/web", "x", 0, 1);
@@ -298,19 +299,12 @@ TEST_CASE("doc store: a delete stays deleted, and is forgotten after its age wit
   CHECK(merge(b, live, 20) == MergeOutcome::kStale);
   CHECK(b.find("service/web") == nullptr);
   DocEffects out;
-  b.purge(at(29 * kDay), out);
-  CHECK(b.size() == 1);
-  b.purge(at(31 * kDay), out);
-  CHECK(b.size() == 0);
-  CHECK(out.batch.purged == std::vector<std::string>{"service/web"});
-  CHECK(out.batch.horizon == gone.version.stamp);
+  b.forget_excess(at(3'650 * kDay), out);
+  CHECK(out.batch.empty());
+  CHECK(encode(*b.find_any("service/web")) == encode(gone));
   CHECK(b.digests_hold());
-  // Whoever slept through it brings it back: to the conflicts, never in.
-  CHECK(merge(b, live, 31 * kDay) == MergeOutcome::kSetAside);
-  CHECK(merge(b, gone, 31 * kDay) == MergeOutcome::kStale);
-  CHECK(b.find("service/web") == nullptr);
-  REQUIRE(b.conflicts().size() == 1);
-  CHECK(b.conflicts()[0]->reason == ConflictReason::kOlderThanHorizon);
+  CHECK(merge(b, live, 3'650 * kDay) == MergeOutcome::kStale);
+  CHECK(b.conflicts().empty());
   put(b, "service/web", "again", 31 * kDay, 1);
   CHECK(b.find("service/web")->body == "again");
 }

@@ -5,8 +5,8 @@
 #include <array>
 
 #include "base/rng.h"
-#include "state/sync.h"
 #include "state/wire.h"
+#include "synced_peer.h"
 
 using namespace kith;
 
@@ -109,21 +109,18 @@ bool msgpack_takes(ByteView bytes) {
 struct Peer : SyncSink {
   explicit Peer(uint8_t n)
       : self(node(n)), observed(self, 1, 42, [](ByteView) { return Signature{}; }) {}
-  void take_documents(std::vector<Document> documents, DocSource source) override {
+  void take_documents(std::vector<Document> documents, const SyncPeer* peer) override {
     DocEffects out;
-    for (Document& document : documents) docs.merge(std::move(document), now, out, source);
+    for (Document& document : documents) docs.merge(std::move(document), now, out, peer);
   }
   void take_observed(std::vector<Observed> records) override {
     ObservedEffects out;
     for (Observed& record : records) observed.merge(std::move(record), out);
   }
-  void drop_documents(std::vector<std::string> keys, Stamp horizon) override {
+  void compared(const SyncPeer& peer, const std::vector<std::string>& refused,
+                bool complete) override {
     DocEffects out;
-    for (const std::string& key : keys) docs.drop(key, horizon, now, out);
-  }
-  void raise_horizon(Stamp horizon) override {
-    DocEffects out;
-    docs.raise_horizon(horizon, now, out);
+    docs.compared(peer, refused, complete, now, out);
   }
   NodeId self;
   Now now = kNow;
@@ -133,8 +130,8 @@ struct Peer : SyncSink {
 
 /// One exchange; what `a` sent.
 size_t sync(Peer& a, Peer& b) {
-  SyncSession left = SyncSession::initiate(a.docs, a.observed, a);
-  SyncSession right = SyncSession::respond(b.docs, b.observed, b);
+  SyncSession left = SyncSession::initiate(a.docs, a.observed, a, b.self);
+  SyncSession right = SyncSession::respond(b.docs, b.observed, b, a.self);
   for (bool moved = true; moved;) {
     moved = false;
     for (auto [from, to] : {std::pair(&left, &right), std::pair(&right, &left)}) {
@@ -193,30 +190,6 @@ TEST_CASE("document: keys of other kinds are refused") {
   CHECK(decode_document(encode(document("newer/kind", 0))));
   CHECK_FALSE(decode_document(encode(document("node/" + node(1).hex() + "/info", 0))));
   CHECK_FALSE(decode_document(encode(document(lost_key(1), 0))));
-}
-
-TEST_CASE("doc store: a horizon in the future drops nothing") {
-  DocStore store{DocStoreConfig{}};
-  DocEffects out;
-  REQUIRE(store.merge(document("service/a", -1'000), kNow, out) == MergeOutcome::kApplied);
-  for (const Stamp horizon : {Stamp{UINT64_MAX}, Stamp::from_wall({kStart + 60'000})}) {
-    store.drop("service/a", horizon, kNow, out);
-    CHECK(store.find("service/a") != nullptr);
-  }
-  store.drop("service/a", Stamp::from_wall({kStart - 500}), kNow, out);
-  CHECK(store.find("service/a") == nullptr);
-}
-
-TEST_CASE("doc store: what was deleted is dropped by stamps seen, not by this host's clock") {
-  DocStore store{DocStoreConfig{}};
-  const Now at_1970{Instant{}, WallTime{0}};
-  DocEffects out;
-  REQUIRE(store.merge(document("service/a", -1'000), at_1970, out) == MergeOutcome::kApplied);
-  REQUIRE(store.merge(document("service/b", 0), at_1970, out) == MergeOutcome::kApplied);
-  store.drop("service/a", Stamp::from_wall({kStart + 60'000}), at_1970, out);
-  CHECK(store.find("service/a") != nullptr);
-  store.drop("service/a", Stamp::from_wall({kStart - 500}), at_1970, out);
-  CHECK(store.find("service/a") == nullptr);
 }
 
 TEST_CASE("doc store: documents keep to a size in all") {
@@ -286,7 +259,11 @@ TEST_CASE("sync: more than one exchange may carry takes several, and no horizon 
   REQUIRE(a.docs.merge(document("service/gone", 0), kNow, out) == MergeOutcome::kApplied);
   REQUIRE(a.docs.remove("service/gone", kNow, node(1), out));
   a.now.wall.ms = b.now.wall.ms = kStart + 40LL * 24 * 3600 * 1000;
-  a.docs.purge(a.now, out);
+  std::vector<Document> live = test::everything(a.docs);
+  std::erase_if(live, [](const Document& one) { return one.deleted; });
+  const Stamp forgotten = a.docs.find_any("service/gone")->version.stamp;
+  a.docs = DocStore(DocStoreConfig{});
+  a.docs.restore(std::move(live), {}, forgotten);
   REQUIRE(a.docs.horizon() > Stamp::from_wall({kStart - 1}));
   int exchanges = 0;
   while (a.docs.root() != b.docs.root() && exchanges < 5) {
@@ -304,7 +281,7 @@ TEST_CASE("sync: each key is answered once, however often it is asked for") {
   Peer a(1);
   DocEffects out;
   REQUIRE(a.docs.put("service/a", std::string(1'000, 'x'), kNow, node(1), out));
-  SyncSession session = SyncSession::respond(a.docs, a.observed, a);
+  SyncSession session = SyncSession::respond(a.docs, a.observed, a, NodeId{});
   msgpack::sbuffer buffer;
   msgpack::packer<msgpack::sbuffer> packer(buffer);
   packer.pack_array(5'001).pack(4);

@@ -188,7 +188,11 @@ TEST_CASE("rollout: what is known of one goes with its service, and does not com
   CHECK(remover.root() == other.root());
   // Nor once the tombstone is forgotten; and the record of one that is older than that is taken.
   const Now later{Instant{}, {now.wall.ms + std::chrono::milliseconds(31 * 24h).count()}};
-  remover.purge(later, out);
+  const Stamp forgotten = remover.last_stamp();
+  remover = make();
+  remover.restore({service(id_at(5))}, {}, forgotten);
+  remover.hold_back("service/web", later, out);
+  remover.dismiss(remover.conflicts().at(0)->id(), out);
   CHECK(remover.size() == 0);
   CHECK(merge(remover, record) == MergeOutcome::kStale);
   CHECK(remover.conflicts().empty());
@@ -197,7 +201,7 @@ TEST_CASE("rollout: what is known of one goes with its service, and does not com
   old.version.content_hash = 0;
   old.version.content_hash = content_hash_of(old);
   out = {};
-  remover.merge(old, later, out, DocSource::kAheadPeer);
+  remover.merge(old, later, out);
   CHECK(merge(remover, to_document("old", knows(id_at(5), {1}))) == MergeOutcome::kApplied);
 }
 

@@ -5,89 +5,25 @@
 #include "base/rng.h"
 #include "state/records.h"
 #include "state/rollout_doc.h"
+#include "synced_peer.h"
 
 using namespace kith;
 
 namespace sync_test {
 namespace {
 
-constexpr int64_t kStart = 1'790'000'000'000;
-constexpr int64_t kDay = 24LL * 3600 * 1000;
+using test::run;
+using test::sync;
 
-NodeId node(uint8_t n) {
-  NodeId id;
-  id.key[0] = n;
-  return id;
-}
-
-/// A node with its stores, which takes in what a session hands it.
-struct Peer : SyncSink {
-  explicit Peer(uint8_t n)
-      : self(node(n)),
-        docs(DocStoreConfig{.digest_seed = 7}),
-        observed(self, 1, 42, [](ByteView) { return Signature{}; }) {}
-
-  Now now() const { return {Instant{}, WallTime{kStart + ms}}; }
-  void put(const std::string& key, std::string body) {
-    DocEffects out;
-    REQUIRE(docs.put(key, std::move(body), now(), self, out));
-  }
-  void remove(const std::string& key) {
-    DocEffects out;
-    REQUIRE(docs.remove(key, now(), self, out));
-  }
+struct Peer : test::SyncedPeer {
+  using SyncedPeer::SyncedPeer;
   void say(const std::string& name, std::string_view text) {
     ObservedEffects out;
     const std::string key = "node/" + self.hex() + "/" + name;
     observed.publish(key, Bytes(as_bytes(text).begin(), as_bytes(text).end()), {}, out);
   }
-  void take_documents(std::vector<Document> documents, DocSource source) override {
-    DocEffects out;
-    for (Document& document : documents) docs.merge(std::move(document), now(), out, source);
-  }
-  void take_observed(std::vector<Observed> records) override {
-    ObservedEffects out;
-    for (Observed& record : records) observed.merge(std::move(record), out);
-  }
-  void drop_documents(std::vector<std::string> keys, Stamp horizon) override {
-    DocEffects out;
-    for (const std::string& key : keys) docs.drop(key, horizon, now(), out);
-  }
-  void raise_horizon(Stamp horizon) override {
-    DocEffects out;
-    docs.raise_horizon(horizon, now(), out);
-  }
-
-  NodeId self;
-  DocStore docs;
-  ObservedStore observed;
-  int64_t ms = 0;
 };
 
-/// Runs both sides to their end; the number of frames.
-size_t run(SyncSession& a, SyncSession& b) {
-  size_t frames = 0;
-  for (bool moved = true; moved;) {
-    moved = false;
-    for (auto [from, to] : {std::pair(&a, &b), std::pair(&b, &a)}) {
-      while (std::optional<Bytes> frame = from->next_frame()) {
-        REQUIRE(frame->size() <= kMaxSyncFrame);
-        REQUIRE(to->receive(*frame));
-        ++frames;
-        moved = true;
-      }
-    }
-  }
-  CHECK(a.done());
-  CHECK(b.done());
-  return frames;
-}
-SyncSession::Counters sync(Peer& a, Peer& b) {
-  SyncSession left = SyncSession::initiate(a.docs, a.observed, a);
-  SyncSession right = SyncSession::respond(b.docs, b.observed, b);
-  run(left, right);
-  return left.counters();
-}
 bool equal(const Peer& a, const Peer& b) {
   const auto x = a.observed.vectors();
   const auto y = b.observed.vectors();
@@ -113,7 +49,7 @@ TEST_CASE("sync: the largest secrets go each in a frame of its own, and nothing 
   CHECK_FALSE(decode_document(encode(forged)));
 }
 
-TEST_CASE("sync: one exchange makes two random stores equal") {
+TEST_CASE("sync: two exchanges make two random stores equal") {
   for (uint64_t seed = 1; seed <= 100; ++seed) {
     CAPTURE(seed);
     Rng rng(seed);
@@ -132,13 +68,12 @@ TEST_CASE("sync: one exchange makes two random stores equal") {
         Peer& other = peers[rng.below(peers.size())];
         if (&other != &peer) {
           sync(peer, other);
+          sync(peer, other);  // for objects that were created apart under one name
           REQUIRE(equal(peer, other));
         }
       }
     }
-    sync(peers[0], peers[1]);
-    sync(peers[1], peers[2]);
-    sync(peers[2], peers[0]);
+    for (size_t i = 0; i < 6; ++i) sync(peers[i % 3], peers[(i + 1) % 3]);
     REQUIRE(equal(peers[0], peers[1]));
     REQUIRE(equal(peers[0], peers[2]));
     for (const Peer& peer : peers) REQUIRE(peer.docs.digests_hold());
@@ -155,7 +90,7 @@ TEST_CASE("sync: one exchange joins what two know of a rollout, whichever versio
     RolloutDoc known;
     known.id = service.rollout;
     known.stable.add({"web", slot, {}});
-    peer.take_documents({to_document("web", known)}, DocSource::kRumor);
+    peer.take_documents({to_document("web", known)}, nullptr);
   };
   for (const uint32_t slot : {1U, 2U}) {
     Peer a(1);
@@ -223,8 +158,8 @@ TEST_CASE("sync: large stores travel in bounded frames") {
   for (int i = 0; i < 40; ++i) a.put("service/" + std::to_string(i), std::string(60'000, 'x'));
   for (int i = 0; i < 6000; ++i) b.put("config/" + std::to_string(i), "y");
   for (int i = 0; i < 4000; ++i) b.say("task/" + std::to_string(i), "z");
-  SyncSession left = SyncSession::initiate(a.docs, a.observed, a);
-  SyncSession right = SyncSession::respond(b.docs, b.observed, b);
+  SyncSession left = SyncSession::initiate(a.docs, a.observed, a, b.self);
+  SyncSession right = SyncSession::respond(b.docs, b.observed, b, a.self);
   CHECK(run(left, right) > 12);
   CHECK(equal(a, b));
 }
@@ -237,77 +172,11 @@ TEST_CASE("sync: a fetch brings the named records only") {
   b.say("info", "b");
   SyncSession left = SyncSession::fetch(a.docs, a.observed, a,
                                         {"service/web", "node/" + b.self.hex() + "/info", "gone"});
-  SyncSession right = SyncSession::respond(b.docs, b.observed, b);
+  SyncSession right = SyncSession::respond(b.docs, b.observed, b, a.self);
   run(left, right);
   CHECK(a.docs.find("service/web") != nullptr);
   CHECK(a.docs.find("service/db") == nullptr);
   CHECK(a.observed.of_node(b.self).size() == 1);
-}
-
-TEST_CASE("sync: who slept past the deletes does not bring them back, whoever starts") {
-  for (const bool turned : {false, true}) {
-    Peer awake(1);
-    Peer asleep(2);
-    awake.put("service/gone", "x");
-    awake.put("service/stays", "x");
-    sync(awake, asleep);
-    awake.ms = asleep.ms = kDay;
-    awake.remove("service/gone");
-    asleep.put("service/own", "made while away, before the horizon");
-    awake.ms = asleep.ms = 40 * kDay;
-    awake.put("service/new", "x");
-    DocEffects out;
-    awake.docs.purge(awake.now(), out);
-    REQUIRE(awake.docs.horizon() > Stamp{});
-    turned ? sync(asleep, awake) : sync(awake, asleep);
-    for (const Peer* peer : {&awake, &asleep}) {
-      CHECK(peer->docs.find("service/gone") == nullptr);
-      CHECK(peer->docs.find("service/stays") != nullptr);
-      CHECK(peer->docs.find("service/new") != nullptr);
-      CHECK(peer->docs.horizon() == awake.docs.horizon());
-    }
-    CHECK(equal(awake, asleep));
-    CHECK_FALSE(asleep.docs.conflicts().empty());
-  }
-}
-
-TEST_CASE("sync: who slept past the deletes drops them although its clock is at 1970") {
-  for (const bool turned : {false, true}) {
-    Peer awake(1);
-    Peer asleep(2);
-    awake.put("service/gone", "x");
-    sync(awake, asleep);
-    awake.ms = kDay;
-    awake.remove("service/gone");
-    awake.ms = 40 * kDay;
-    awake.put("service/new", "x");
-    DocEffects out;
-    awake.docs.purge(awake.now(), out);
-    asleep.ms = -kStart;
-    // The first exchange brings what is later than the horizon.
-    for (int i = 0; i < 2; ++i) turned ? sync(asleep, awake) : sync(awake, asleep);
-    CHECK(asleep.docs.find("service/gone") == nullptr);
-    CHECK(asleep.docs.find("service/new") != nullptr);
-    CHECK(equal(awake, asleep));
-  }
-}
-
-TEST_CASE("sync: a newcomer gets everything, from before the horizon too") {
-  for (const bool turned : {false, true}) {
-    Peer elder(1);
-    Peer newcomer(2);
-    elder.put("service/old", "x");
-    elder.put("service/gone", "x");
-    elder.ms = 1;
-    elder.remove("service/gone");
-    elder.ms = newcomer.ms = 40 * kDay;
-    DocEffects out;
-    elder.docs.purge(elder.now(), out);
-    turned ? sync(newcomer, elder) : sync(elder, newcomer);
-    CHECK(newcomer.docs.find("service/old") != nullptr);
-    CHECK(elder.docs.find("service/old") != nullptr);
-    CHECK(equal(elder, newcomer));
-  }
 }
 
 TEST_CASE("sync: garbage is an error, never a crash, whatever the moment") {
@@ -319,8 +188,8 @@ TEST_CASE("sync: garbage is an error, never a crash, whatever the moment") {
     for (int i = 3; i < 8; ++i) b.put("service/" + std::to_string(i), "y");
     a.say("info", "a");
     b.say("info", "b");
-    SyncSession left = SyncSession::initiate(a.docs, a.observed, a);
-    SyncSession right = SyncSession::respond(b.docs, b.observed, b);
+    SyncSession left = SyncSession::initiate(a.docs, a.observed, a, b.self);
+    SyncSession right = SyncSession::respond(b.docs, b.observed, b, a.self);
     bool broken = false;
     for (bool moved = true; moved && !broken;) {
       moved = false;
@@ -342,7 +211,7 @@ TEST_CASE("sync: garbage is an error, never a crash, whatever the moment") {
     REQUIRE(b.docs.digests_hold());
   }
   Peer a(1);
-  SyncSession session = SyncSession::respond(a.docs, a.observed, a);
+  SyncSession session = SyncSession::respond(a.docs, a.observed, a, NodeId{});
   CHECK_FALSE(session.receive(Bytes(kMaxSyncFrame + 1)));
   CHECK_FALSE(session.receive(Bytes{}));
   CHECK_FALSE(session.receive(Bytes{0x91, 0x06}));  // records before a hello
@@ -359,14 +228,13 @@ TEST_CASE("sync: a document of a newer format is skipped and counted, and not ta
   Document future;
   future.key = "service/a";
   future.format = kDocumentFormat + 1;
-  future.version.stamp = Stamp::from_wall({kStart - 1});
+  future.version.stamp = Stamp::from_wall({test::kPeersStart - 1});
   newer.docs.restore({future}, {}, {});
   newer.put("service/b", "{}");
   newer.put("service/gone", "{}");
   newer.remove("service/gone");
-  newer.ms = older.ms = 40 * kDay;
-  DocEffects out;
-  newer.docs.purge(newer.now(), out);
+  newer.ms = older.ms = 40 * test::kDayMs;
+  newer.upgrade_after_forgetting();
   REQUIRE(newer.docs.horizon() > future.version.stamp);
 
   CHECK(sync(older, newer).skipped == 1);
@@ -375,6 +243,7 @@ TEST_CASE("sync: a document of a newer format is skipped and counted, and not ta
   sync(newer, older);
   sync(older, newer);
   CHECK(newer.docs.find("service/a") != nullptr);
+  CHECK(older.docs.horizon() == Stamp{});
 }
 
 }  // namespace sync_test

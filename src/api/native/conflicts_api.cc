@@ -124,6 +124,10 @@ void dismiss_conflict(const ExchangePtr& exchange, Cluster& cluster, const std::
         409, name + " is a copy of a volume, and is listed for as long as it exists. To delete " +
                  "its data, run `kith volume rm " + name + "`");
   }
+  if (conflict->doubt == Doubt::kKeptHere)
+    return exchange->send_error(
+        409, conflict->key + " exists on this host, and is listed until you keep or remove it. " +
+                 "`kith conflicts` shows both commands");
   if (cluster.storage() == nullptr) return exchange->send_error(404, "page not found");
   cluster.storage()->dismiss(*conflict);
   exchange->send_json(200, dump(Json{{"id", conflict_id(*conflict)}}));

@@ -70,6 +70,8 @@ Json conflict_fields(const ConflictEntry& one, bool id) {
   if (id) {
     out["id"] = conflict_id(one);
     out["removal"] = one.lost_body.empty();
+    if (one.doubt != Doubt::kNone)
+      out["doubt"] = one.doubt == Doubt::kHeldBack ? "held_back" : "kept_here";
     out["restorable"] =
         !one.lost_body.empty() && !one.key.starts_with("volume/") && kind_of(one.key).in_backups;
   }

@@ -46,7 +46,7 @@ std::string fresh_id(Rng& rng) {
 std::string network_id(const NewNetwork& asked, const DocStore& docs) {
   if (asked.name == kIngressNetwork) return std::string(kIngressId);
   const std::string key = network_key(asked.name);
-  const Document* removed = docs.find_any(key);
+  const auto removed = docs.find_any(key);
   const uint64_t before = removed == nullptr ? 0 : version_index(removed->version);
   return docker_id_from(as_bytes(key + (asked.internal ? "/internal/" : "/") +
                                  (asked.options.contains(kEncryptedOption) ? "encrypted/" : "") +

@@ -189,8 +189,7 @@ Status EditQueue::prepare(Result<Drafted> drafted, EditInFlight& flight, StoreBa
   DocStore scratch({}, drafted->yields ? Stamp{} : ctx_.store.docs().last_stamp());
   const Now at = drafted->yields ? Now{now.mono, {}} : now;
   std::vector<Document> current;
-  if (const Document* document = ctx_.store.docs().find_any(drafted->key))
-    current.push_back(*document);
+  if (const auto document = ctx_.store.docs().find_any(drafted->key)) current.push_back(*document);
   scratch.restore(std::move(current), {}, ctx_.store.docs().horizon());
   DocEffects effects;
   const auto version = drafted->remove

@@ -54,7 +54,8 @@ class Plan {
     const bool is_node = entry.key.starts_with("roster/");
     if (stored != nullptr && stored->body == entry.body && !is_node) {
       RestoreStep same = begin(entry);
-      same.what = What::kSame;
+      // A host that refuses this version takes a new one.
+      same.what = force_ && docs_.refusal(entry.key) != nullptr ? What::kUpdate : What::kSame;
       return same;
     }
     const Features missing =
@@ -114,10 +115,8 @@ class Plan {
       if (catalog_.roster().contains(home) || name == names_.end()) continue;
       if (const RosterDoc* node = node_named(name->second)) home = node->node;
     }
-    std::erase_if(doc.homes, [&](const auto& home) {
-      const Document* entry = docs_.find_any(roster_key(home.second));
-      return entry != nullptr && entry->deleted;
-    });
+    std::erase_if(doc.homes,
+                  [&](const auto& home) { return docs_.removed(roster_key(home.second)); });
     if (doc.spec.failover != Failover::kPinned) return;
     for (const auto& [index, home] : doc.homes) {
       const SlotKey slot{doc.name, index, {}};

@@ -234,7 +234,8 @@ void AntiEntropy::begin(uint64_t stream, LinkPurpose purpose) {
   if (purpose == LinkPurpose::kSync) offer_roster(stream);
   talk.session = std::make_unique<SyncSession>(
       purpose == LinkPurpose::kSync
-          ? SyncSession::initiate(ctx_.store.docs(), ctx_.store.observed(), *this)
+          ? SyncSession::initiate(ctx_.store.docs(), ctx_.store.observed(), *this,
+                                  streams_.links().peer(stream))
           : SyncSession::fetch(ctx_.store.docs(), ctx_.store.observed(), *this,
                                std::move(talk.keys)));
   pump(stream);
@@ -282,8 +283,8 @@ void AntiEntropy::sync_frame(uint64_t stream, ByteView payload, Now now) {
   if (std::exchange(talk.roster_due, false)) send_roster(stream);
   if (!talk.session) {
     if (streams_.links().purpose(stream) != LinkPurpose::kServe) return;
-    talk.session = std::make_unique<SyncSession>(
-        SyncSession::respond(ctx_.store.docs(), ctx_.store.observed(), *this));
+    talk.session = std::make_unique<SyncSession>(SyncSession::respond(
+        ctx_.store.docs(), ctx_.store.observed(), *this, streams_.links().peer(stream)));
     talk.begun = now.mono;
   }
   if (const Status taken = talk.session->receive(payload); !taken) {
@@ -354,7 +355,9 @@ void AntiEntropy::take_record(const RecordRumor& rumor, const NodeId& from, Now 
     return;
   }
   const auto document = decoded(ctx_.setup.pool.get(), decode_document, rumor.envelope);
-  if (!document || !ctx_.store.docs().wants(document->key, document->version)) return;
+  if (!document || !ctx_.store.docs().wants(document->key, document->version) ||
+      ctx_.store.docs().needs_a_sync(*document))
+    return;
   ctx_.store.merge(*document, now);
 }
 
@@ -367,9 +370,9 @@ void AntiEntropy::take_offer(const OfferRumor& rumor, const NodeId& from) {
   if (keys.size() < kMaxOffersAPeer) keys.insert(rumor.key);
 }
 
-void AntiEntropy::take_documents(std::vector<Document> documents, DocSource source) {
+void AntiEntropy::take_documents(std::vector<Document> documents, const SyncPeer* peer) {
   ctx_.store.change_documents(ctx_.now, [&](DocStore& docs, DocEffects& effects) {
-    for (Document& document : documents) docs.merge(std::move(document), ctx_.now, effects, source);
+    for (Document& document : documents) docs.merge(std::move(document), ctx_.now, effects, peer);
     if (effects.news.size() > kCrowd) {
       hurry_syncs();
       // Enrolments and claims are the crowd. A service stays with it: who heard of it ahead of its
@@ -377,7 +380,7 @@ void AntiEntropy::take_documents(std::vector<Document> documents, DocSource sour
       std::erase_if(effects.news, [&](const DocNews& news) {
         const Document* entry = node_of_roster_key(news.key) ? docs.find(news.key) : nullptr;
         return (entry != nullptr && entry->ancestors.empty()) || node_of_claim_key(news.key) ||
-               news.key.starts_with("service/");
+               news.key.starts_with("service/") || docs.removed(news.key);
       });
     }
   });
@@ -400,17 +403,13 @@ void AntiEntropy::take_observed(std::vector<Observed> records) {
   });
 }
 
-void AntiEntropy::drop_documents(std::vector<std::string> keys, Stamp horizon) {
+void AntiEntropy::compared(const SyncPeer& peer, const std::vector<std::string>& refused,
+                           bool complete) {
   ctx_.store.change_documents(ctx_.now, [&](DocStore& docs, DocEffects& effects) {
-    for (const std::string& key : keys) docs.drop(key, horizon, ctx_.now, effects);
+    docs.compared(peer, refused, complete && !ctx_.store.compatibility().lacks_documents(),
+                  ctx_.now, effects);
   });
-}
-
-void AntiEntropy::raise_horizon(Stamp horizon) {
-  if (ctx_.store.compatibility().lacks_documents()) return;
-  ctx_.store.change_documents(ctx_.now, [&](DocStore& docs, DocEffects& effects) {
-    docs.raise_horizon(horizon, ctx_.now, effects);
-  });
+  if (!refused.empty()) ctx_.pass.request();
 }
 
 void AntiEntropy::skip_record(const std::string& key) {

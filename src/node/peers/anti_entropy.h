@@ -99,10 +99,10 @@ class AntiEntropy final : private SyncSink {
   void pump(uint64_t stream);
   void exchange_over(uint64_t stream);
 
-  void take_documents(std::vector<Document> documents, DocSource source) override;
+  void take_documents(std::vector<Document> documents, const SyncPeer* peer) override;
   void take_observed(std::vector<Observed> records) override;
-  void drop_documents(std::vector<std::string> keys, Stamp horizon) override;
-  void raise_horizon(Stamp horizon) override;
+  void compared(const SyncPeer& peer, const std::vector<std::string>& refused,
+                bool complete) override;
   void skip_record(const std::string& key) override;
 
   Context& ctx_;

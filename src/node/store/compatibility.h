@@ -44,8 +44,8 @@ class Compatibility {
   /// A row on disk could not be decrypted. Unlike a newer document, it may be written again.
   void damaged(const std::string& key);
   [[nodiscard]] uint64_t skipped_count() const { return skipped_count_; }
-  /// Peers hold documents that this node lacks. It must not collect tombstones meanwhile: peers
-  /// would conclude that those documents were deleted.
+  /// Peers hold documents that this node lacks. It must not raise its watermarks meanwhile, or it
+  /// would suspect later that those documents were removed.
   [[nodiscard]] bool lacks_documents() const { return !skipped_keys_.empty(); }
 
   /// By name. Their containers are left as they are.

@@ -36,8 +36,7 @@ bool runs_on(const NodeId& node, const ServiceDoc& doc, std::span<const TaskInde
 
 /// Not one that is not known: after a restore it is still to join, and has the data.
 bool removed(const NodeId& node, const DocStore& docs) {
-  const Document* entry = docs.find_any(roster_key(node));
-  return entry != nullptr && entry->deleted;
+  return docs.removed(roster_key(node));
 }
 
 /// An edit that yields would take precedence over a rollback that somebody writes at the same time.

@@ -44,6 +44,10 @@ Replica::Replica(Context& ctx, NodeSetup& setup, const Keys& keys)
   });
   docs_.restore(std::move(setup.loaded.documents), std::move(setup.loaded.conflicts),
                 setup.loaded.horizon);
+  // With watermarks, it would doubt the documents that it could not read when peers send them.
+  const auto watermarks = setup.loaded.meta.find(std::string(kWatermarksMeta));
+  const bool valid = watermarks != setup.loaded.meta.end() && setup.loaded.unreadable.empty();
+  docs_.restore_watermarks(valid ? ByteView(watermarks->second) : ByteView());
   for (const Document* mark : docs_.list(kRemovedPrefix))
     if (const auto node = node_of_removed_key(mark->key)) marked_.insert(*node);
   for (const Document* document : docs_.list("")) catalog_.document_changed(docs_, document->key);
@@ -75,7 +79,7 @@ void Replica::publish(const std::string& key, Bytes body, Now now) {
 void Replica::document_changed(const std::string& key, Now now) {
   ctx_.pass.request();
   compatibility_.stored(key);
-  if (const Document* stored = ctx_.setup.watcher ? docs_.find_any(key) : nullptr)
+  if (const auto stored = ctx_.setup.watcher ? docs_.find_any(key) : nullptr)
     ctx_.setup.watcher->document_stored(*stored);
   if (const std::string_view name = service_of_rollout(key); !name.empty())
     return rollout_changed(key, std::string(name), now);
@@ -154,8 +158,7 @@ bool Replica::was_removed(const NodeId& node) const {
   if (marked_removed(node)) return true;
   const Member* member = ctx_.members.find(node);
   if (member != nullptr && member->present()) return false;
-  const Document* entry = docs_.find_any(roster_key(node));
-  return entry != nullptr && entry->deleted;
+  return docs_.removed(roster_key(node));
 }
 
 void Replica::apply(DocEffects& effects, Now now) {
@@ -219,12 +222,9 @@ void Replica::collect_garbage(Now now) {
   ObservedEffects said;
   observed_.advance(now.mono, said);
   apply(said, now);
-  // Of two halves that are apart for long, the smaller must not hold what the other made meanwhile
-  // for deleted.
-  if (2 * ctx_.members.present_count() <= catalog_.roster().size()) return;
   if (compatibility_.lacks_documents()) return;
   DocEffects effects;
-  docs_.purge(now, effects);
+  docs_.forget_excess(now, effects);
   apply(effects, now);
 }
 

@@ -25,8 +25,8 @@ void TaskController::reconcile(Now now) {
   situation.synced = ctx_.life.synced && ctx_.life.booted;
   late_hosts_.mark(situation, work_.nodes(), ctx_.self(), now.mono);
   add_takeovers(situation, now);
-  for (const auto& controller : ctx_.controllers) controller->amend(situation);
   situation.unreadable = ctx_.store.compatibility().unreadable_services();
+  for (const auto& controller : ctx_.controllers) controller->amend(situation);
   ReconcileEffects effects;
   reconciler_.update(std::move(situation), now, effects);
   carry_out(effects, now);

@@ -1,0 +1,127 @@
+"""Hosts that join or return after weeks, with the data_dirs that older releases leave behind."""
+
+import contextlib
+import sqlite3
+import time
+
+import release
+import suggestions
+from cases import case, containers, create, views_agree, wait_each_once
+from polling import wait_for
+
+STAMP_EPOCH_S = 1_577_836_800
+TOMBSTONE_END = b"\xc3\xa0"  # MessagePack: deleted, and an empty body
+
+
+def forget_removals(host):
+    """Stops the agent, and leaves its data_dir as an agent before 0.5.0 does 30 days after the last removal."""
+    host.stop_agent()
+    horizon = int((time.time() - STAMP_EPOCH_S) * 1000) << 16
+    with contextlib.closing(sqlite3.connect(f"{host.data_dir}/state.db")) as database, database:
+        assert database.execute("DELETE FROM documents WHERE substr(envelope, -2) = ?", (TOMBSTONE_END,)).rowcount
+        database.execute("DELETE FROM meta WHERE key = 'watermarks'")
+        database.execute("INSERT OR REPLACE INTO meta VALUES('horizon', ?)", (horizon.to_bytes(8, "little"),))
+
+
+def secrets(host):
+    return host.kith_docker("secret", "ls", "--format", "{{.Name}}").split()
+
+
+def status(host):
+    return host.cli("status", check=False).stdout
+
+
+def run_a_box_alone(lab):
+    """h1 and h2 run `shop`. h3 has never met them, and has forgotten a removal that is later than all they have."""
+    first, second, box = lab
+    lab.cut(box.name)
+    lab.start_agents([first, second], timeout=60)
+    first.kith_docker("secret", "create", "word", "-", text="unused")
+    create(first, "shop", 2, options=("--constraint", "node.hostname!=h3"))
+    wait_each_once(lab, "shop", 2, 60)
+    box.start_agent(timeout=60)
+    box.kith_docker("config", "create", "own", "-", text="made alone")
+    create(box, "hello", 0)
+    box.kith_docker("service", "rm", "hello")
+    forget_removals(box)
+    box.start_agent(timeout=60)
+    running = containers(lab, "shop")
+    lab.heal(box.name)
+    return running
+
+
+def check_nothing_is_lost(lab, running):
+    wait_for(lambda: views_agree(list(lab)), 90, "all hosts have the same state", every=0.5)
+    assert containers(lab, "shop") == running
+    for host in lab:
+        assert host.services() == ["shop"] and secrets(host) == ["word"] and "own" in host.kith_docker("config", "ls")
+        wait_for(lambda: "No conflicts" in host.cli("conflicts"), 60, f"{host.name} has nothing to report", every=0.5)
+
+
+def upgrade(host):
+    host.stop_agent()
+    host.binary = None
+    host.start_agent(timeout=60)
+
+
+@case(agents=False, patient=True, seconds=240)
+def a_box_that_ran_alone_joins_and_nothing_is_lost(lab):
+    check_nothing_is_lost(lab, run_a_box_alone(lab))
+
+
+@case(agents=False, patient=True, needs=(release.last_binary,), seconds=300)
+def a_box_of_the_last_release_deletes_nothing_in_a_new_cluster(lab):
+    first, _, box = lab
+    box.binary = release.last_binary()
+    running = run_a_box_alone(lab)
+    wait_for(lambda: "h3 does not accept secret word and service shop" in status(first), 90, "status names the old host", every=1)
+    wait_for(lambda: {"h1", "h2"} <= set(box.nodes()), 60, "the old host lists the others", every=1)
+    assert containers(lab, "shop") == running and secrets(first) == ["word"]
+    upgrade(box)
+    check_nothing_is_lost(lab, running)
+
+
+@case(agents=False, patient=True, needs=(release.last_binary,), seconds=300)
+def a_new_box_deletes_nothing_in_a_cluster_of_the_last_release(lab):
+    first, second, box = lab
+    first.binary = second.binary = release.last_binary()
+    running = run_a_box_alone(lab)
+    wait_for(lambda: "holds back secret word and service shop" in status(box), 90, "the box reports its doubt", every=1)
+    assert containers(lab, "shop") == running and secrets(first) == ["word"]
+    for host in (first, second):
+        upgrade(host)
+    check_nothing_is_lost(lab, running)
+
+
+@case(agents=False, patient=True, seconds=300)
+def a_forgotten_removal_is_reported_and_each_suggested_command_works(lab):
+    first, second, away = lab
+    lab.start_agents(timeout=60)
+    here = ("--constraint", "node.hostname==h3")
+    first.kith_docker("secret", "create", "word", "-", text="removed later")
+    create(first, "gone", 1, options=here)
+    wait_each_once(lab, "gone", 1, 60)
+    wait_for(lambda: views_agree(list(lab)), 30, "the hosts agree")
+    lab.cut(away.name)
+    create(away, "own", 1, options=here)
+    wait_each_once(lab, "own", 1, 60)
+    first.kith_docker("service", "rm", "gone")
+    first.kith_docker("secret", "rm", "word")
+    wait_for(lambda: views_agree([first, second]), 30, "both know of the removals")
+    away.stop_agent()
+    lab.each(forget_removals, [first, second])
+    running = containers(lab, "gone") | containers(lab, "own")
+    lab.heal(away.name)
+    lab.start_agents(timeout=60)
+
+    wait_for(lambda: "does not accept service gone and service own" in status(away), 60, "status reports both", every=1)
+    assert containers(lab, "gone") | containers(lab, "own") == running
+    assert first.services() == [] and all(secrets(host) == [] for host in lab)
+    entries = {entry.split()[1].rstrip(":"): entry for entry in away.cli("conflicts").split("\n\n")}
+    suggestions.follow(away, entries["service/own"], "kith conflicts restore")
+    suggestions.follow(away, entries["service/gone"], "docker service rm")
+    suggestions.follow(away, entries["secret/word"], "kith conflicts dismiss")
+    wait_for(lambda: views_agree(list(lab)) and lab.running("gone") == 0, 60, "the hosts agree on both choices", every=0.5)
+    assert first.services() == ["own"] and containers(lab, "own").items() <= running.items()
+    for host in lab:
+        assert secrets(host) == [] and "No conflicts" in host.cli("conflicts")
