@@ -49,6 +49,7 @@ enum class Defect : uint8_t {
   kUninformedVotersCount,  ///< a voter that cannot store which copy is the newest counts like any
   kActsBeforeStoring,      ///< an operation acts on a step before its record is on disk
   kFreshContainerIgnored,  ///< a round is taken before the agent has recorded a new container
+  kStopsBeforePromotion,   ///< a primary stops as soon as a user has chosen another host
 
   // Of leases: tests/models finds these.
   kLeaseTimedFromReply,        ///< it begins when the majority has answered

@@ -2,9 +2,11 @@
 
 #include <algorithm>
 
+#include "base/listed.h"
 #include "failover/copy_sets.h"
 #include "failover/policy.h"
 #include "failover/storage_rules.h"
+#include "failover/terms.h"
 #include "state/in_place.h"
 
 namespace kith {
@@ -86,10 +88,68 @@ class MovePlanner {
       return refuse_start(
           "this host has no whole copy of its data. `kith volume ls` lists the copies");
     if (set_->unfit.contains(wish_.to)) return refuse_start(set_->unfit.at(wish_.to).cause);
-    return transfer(TransferDoc::Mode::kPromote);
+    Planned promotion = transfer(TransferDoc::Mode::kPromote);
+    // The owner's word also counts against a failover that this host has not heard of.
+    if (promotion && set_->leased()) (*promotion)->decisions += 2 * kTermDecisions;
+    return promotion;
+  }
+
+  std::optional<DiscardedWrites> discarded() {
+    constexpr size_t kMostNamed = 8;
+    const Planned planned = run();
+    if (!planned || (*planned ? (*planned)->mode == TransferDoc::Mode::kCarry : !wish_.no_copy))
+      return std::nullopt;
+    std::map<uint32_t, std::vector<std::string>> newer;
+    DiscardedWrites out;
+    for (const auto& [item, host] : newest_copies()) {
+      if (host == to_ || is_definition(item)) continue;
+      newer[host].push_back(item.text());
+      out.items.push_back(item);
+    }
+    if (newer.empty()) return std::nullopt;
+    for (auto& [host, names] : newer) {
+      if (const size_t count = names.size(); count > kMostNamed + 1) {
+        names.resize(kMostNamed);
+        names.push_back(std::to_string(count - kMostNamed) + " more");
+      }
+      out.text += hosts_.names({host}) + " has the newest data of " + listed(names) + ". ";
+      out.rollback = out.rollback || (wish_.no_copy && replicated() && can_send(host) &&
+                                      whole_standbys(hosts_[to_], items_) != items_);
+    }
+    out.text += "This move discards every write that " + hosts_.name(to_) +
+                " lacks. Those writes stay on the disk that has them, but are no longer used.";
+    return out;
   }
 
  private:
+  /// After `run`: the host with the latest writes to each item of the group that has any.
+  std::map<StorageItem, uint32_t> newest_copies() const {
+    std::map<StorageItem, uint32_t> out;
+    for (const StorageUnit& unit : group_)
+      for (const StorageNeed& need : unit.service->needs->items)
+        if (need.data && unit.uses(need) && !hosts_.shared(*unit.service, need.item) &&
+            contains(hosts_.holders(*unit.service, need.item), from_))
+          out[need.item] = *from_;
+    for (const StorageItem& item : set_ == nullptr ? std::vector<StorageItem>{} : set_->items) {
+      const auto copy_on = [&](uint32_t host) -> const Copy* {
+        const CopiesDoc* doc = hosts_[host].copies;
+        const PublishedCopy* record = doc == nullptr ? nullptr : doc->find(item);
+        return record == nullptr ? nullptr : &record->copy;
+      };
+      const StorageHosts::Set primaries = hosts_.where([&](uint32_t host) {
+        return copy_on(host) != nullptr && copy_on(host)->role == CopyRole::kPrimary;
+      });
+      const auto lower = [&](uint32_t a, uint32_t b) {
+        return copy_on(a)->rank.below(copy_on(b)->rank);
+      };
+      if (replicated() && from_ && copy_on(*from_) != nullptr)
+        out[item] = *from_;
+      else if (!primaries.empty())
+        out[item] = std::ranges::max(primaries, lower);
+    }
+    return out;
+  }
+
   bool find_group() {
     for (StorageGroup& group : storage_groups(view_, hosts_))
       for (const StorageUnit& unit : group)
@@ -288,6 +348,11 @@ class MovePlanner {
 Result<std::optional<TransferDoc>> plan_transfer(const StorageView& view, const StoragePlan& plan,
                                                  const MoveWish& wish) {
   return MovePlanner(view, plan, wish).run();
+}
+
+std::optional<DiscardedWrites> discarded_writes(const StorageView& view, const StoragePlan& plan,
+                                                const MoveWish& wish) {
+  return MovePlanner(view, plan, wish).discarded();
 }
 
 bool may_need_alone_start(const StorageView& view, const CopySet& set) {

@@ -1,6 +1,7 @@
 #pragma once
 
 #include <optional>
+#include <string>
 #include <vector>
 
 #include "failover/storage.h"
@@ -20,6 +21,18 @@ struct MoveWish {
 [[nodiscard]] Result<std::optional<TransferDoc>> plan_transfer(const StorageView& view,
                                                                const StoragePlan& plan,
                                                                const MoveWish& wish);
+
+/// What a move takes out of use, because its target lacks it.
+struct DiscardedWrites {
+  std::string text;  ///< whole sentences, which name the data and its host
+  /// The newer data has standby copies, its host is up, and the target is not a whole standby.
+  bool rollback = false;
+  std::vector<StorageItem> items = {};
+};
+/// Nothing if the move takes every write along, or would be refused.
+[[nodiscard]] std::optional<DiscardedWrites> discarded_writes(const StorageView& view,
+                                                              const StoragePlan& plan,
+                                                              const MoveWish& wish);
 
 /// False if it runs alone already, or if every host is up and can store its records.
 [[nodiscard]] bool may_need_alone_start(const StorageView& view, const CopySet& set);

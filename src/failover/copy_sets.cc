@@ -6,11 +6,13 @@
 #include <tuple>
 #include <utility>
 
+#include "base/defects.h"
 #include "base/hash.h"
 #include "base/move_commands.h"
 #include "base/size_text.h"
 #include "failover/policy.h"
 #include "failover/storage_rules.h"
+#include "failover/terms.h"
 #include "state/in_place.h"
 
 namespace kith {
@@ -71,6 +73,7 @@ class CopyPlanner {
     if (primary_) list_candidates();
     find_heir();
     decide();
+    find_term();
     assert(set_.consistent());
     return std::move(set_);
   }
@@ -236,32 +239,63 @@ class CopyPlanner {
     return record == nullptr || record->copy.rank.decisions < set_.record.copy.restored;
   }
 
+  /// The hosts that claim each item. An earlier primary may still claim one that joins.
+  std::map<StorageItem, StorageHosts::Set> claimants() const {
+    std::map<StorageItem, StorageHosts::Set> out;
+    for (const StorageItem& item : set_.all_items())
+      if (!joins(item))
+        out[item] = hosts_.where([&](uint32_t host) { return claim_of(host, item) != nullptr; });
+    return out;
+  }
+
+  /// A claim that has lost, and the winner's of the same item. Ranks of different items do not
+  /// compare, because each item has its own past.
+  struct Rivalry {
+    const PublishedCopy* rival = nullptr;
+    const PublishedCopy* winner = nullptr;
+    [[nodiscard]] bool open() const { return !rival->copy.rank.below(winner->copy.rank); }
+  };
+
   void find_primary() {
+    const std::map<StorageItem, StorageHosts::Set> claims = claimants();
+    // A promotion by 0.4.0 may have left the ranks equal, and a task record outlives its host.
+    std::set<uint32_t> succeeded;
+    for (const auto& [item, hosts] : claims)
+      for (const uint32_t host : hosts)
+        for (const uint32_t other : hosts)
+          if (took_over_from(claim_of(other, item)->copy, claim_of(host, item)->copy))
+            succeeded.insert(host);
     std::map<uint32_t, const PublishedCopy*> winners;
-    std::map<uint32_t, const PublishedCopy*> losers;
-    for (const StorageItem& item : set_.all_items()) {
-      if (joins(item)) continue;  // an earlier primary may still claim it
+    std::map<uint32_t, Rivalry> losers;
+    for (const auto& claimed : claims) {
+      const auto claim = [&](uint32_t host) { return claim_of(host, claimed.first); };
       const auto standing = [&](uint32_t host) {
-        const Copy& copy = claim_of(host, item)->copy;
-        return std::tuple(!handover_outdated(host, item), copy.rank.decisions, copy.rank.generation,
-                          copy.role, runs_on(host), hosts_.present(host), host);
+        const Copy& copy = claim(host)->copy;
+        return std::tuple(!handover_outdated(host, claimed.first), copy.rank.decisions,
+                          copy.rank.generation, copy.role, !succeeded.contains(host), runs_on(host),
+                          hosts_.present(host), host);
       };
-      const StorageHosts::Set claimants =
-          hosts_.where([&](uint32_t host) { return claim_of(host, item) != nullptr; });
-      for (const uint32_t host : claimants)
-        (host == std::ranges::max(claimants, {}, standing) ? winners : losers)
-            .emplace(host, claim_of(host, item));
+      if (claimed.second.empty()) continue;
+      const uint32_t best = std::ranges::max(claimed.second, {}, standing);
+      winners.emplace(best, claim(best));
+      for (const uint32_t host : claimed.second) {
+        if (host == best) continue;
+        const Rivalry rivalry{claim(host), claim(best)};
+        if (!losers.contains(host) || rivalry.open()) losers[host] = rivalry;
+      }
     }
     const bool any = !winners.empty();
     std::erase_if(winners, [&](const auto& winner) { return losers.contains(winner.first); });
     if (winners.size() != 1) {
       split_ = any;
-      const auto claims = [&](uint32_t host) {
-        return winners.contains(host) || losers.contains(host);
-      };
+      // Also those that are down, since theirs may be the newer side.
+      std::vector<std::string> sides;
+      for (uint32_t host = 0; host < hosts_.size(); ++host)
+        if ((winners.contains(host) || losers.contains(host)) && hosts_[host].node != nullptr)
+          sides.push_back(hosts_.name(host));
       if (any)
         set_.fault = reason(Code::kPrimariesSplit, {},
-                            {no_copy_moves(hosts_, set_.slot(), hosts_.where(claims))});
+                            {move_commands("--no-copy " + set_.name(), std::move(sides))});
       return;
     }
     primary_ = winners.begin()->first;
@@ -269,20 +303,39 @@ class CopyPlanner {
     set_.record = *winners.begin()->second;
     for (auto& [node, state] : set_.record.standbys)
       if (lacks_restore(hosts_.find(node))) state = StandbyState::kCopying;
+    for (const StorageItem& item : set_.all_items())
+      if (const PublishedCopy* claim = claim_of(*primary_, item))
+        set_.outranks = std::max(set_.outranks, claim->copy.rank.decisions);
     const Copy& own = set_.record.copy;
-    set_.outranks = own.rank.decisions;
-    for (const auto& [host, rival] : losers) {
-      const bool closed = rival->copy.role != CopyRole::kPrimary;
-      if (own.role != CopyRole::kPrimary || (closed && !own.rank.below(rival->copy.rank))) continue;
-      set_.outranks = std::max(set_.outranks, rival->copy.rank.decisions);
-      if (!closed && prevails_alone(host))
+    if (own.role != CopyRole::kPrimary) return;
+    for (const auto& [host, rivalry] : losers) {
+      const Copy& rival = rivalry.rival->copy;
+      const bool closed = rival.role != CopyRole::kPrimary;
+      if (closed && !rivalry.winner->copy.rank.below(rival.rank)) continue;
+      set_.outranks = std::max(set_.outranks, rival.rank.decisions);
+      if (!closed && prevails(host, rivalry))
         set_.contender = hosts_[host].id;
-      else if (!rival->copy.rank.below(own.rank))
+      else if (rivalry.open())
         set_.contender = set_.primary;
-      else if (own.rank.automatic && own.rank.decisions == rival->copy.rank.decisions)
-        judge_rival(host, *rival);
+      else if (own.rank.automatic && own.rank.decisions == rival.rank.decisions)
+        judge_rival(host, *rivalry.rival);
     }
-    if (own.role == CopyRole::kPrimary && set_.contender.none()) outrank_strangers();
+    if (set_.contender.none()) outrank_strangers();
+  }
+
+  /// A host that is down may have a promotion or a restore that it has never published. A primary
+  /// that serves under the lease meanwhile outranks those with a later term.
+  void find_term() {
+    if (!set_.leased() || set_.phase != Phase::kServing) return;
+    const uint64_t term = term_in(set_.outranks);
+    const auto in_term = [&](uint32_t host) {
+      return !hosts_.present(host) && std::ranges::any_of(set_.items, [&](const StorageItem& item) {
+        const PublishedCopy* record = record_on(hosts_[host], item);
+        return record != nullptr && record->copy.whole() &&
+               term_in(record->copy.rank.decisions) == term;
+      });
+    };
+    if (!hosts_.where(in_term).empty() && !in_minority()) set_.outranks += kTermDecisions;
   }
 
   /// A user has started the set there without a majority, and none has been back since.
@@ -300,11 +353,30 @@ class CopyPlanner {
     });
   }
 
-  /// After a start alone, ranks do not say which history is newer. The one that is in use wins, and
-  /// of two the one that the user has started.
-  bool prevails_alone(uint32_t rival) const {
-    return runs_on(rival) &&
-           (started_alone(*primary_) ? !runs_on(*primary_) : started_alone(rival));
+  /// Whether a user has chosen the winner's copy, on a host that knew of the rival's promotion.
+  bool chosen_over(const Rivalry& rivalry) const {
+    const CopyRank& rival = rivalry.rival->copy.rank;
+    const CopyRank& winner = rivalry.winner->copy.rank;
+    const auto chose = [&](const TransferDoc* move) {
+      return move->to == set_.primary && move->refused.empty() && set_.has(move->slot) &&
+             rival.decisions < move->decisions && move->decisions <= winner.decisions;
+    };
+    return rival.generation < winner.generation && std::ranges::any_of(view_.transfers, chose);
+  }
+
+  /// Ranks do not say which history is newer after a start alone, or until the holder of the lease
+  /// has a term of its own. The one that is in use wins, and of two the one that was started alone.
+  bool prevails(uint32_t host, const Rivalry& rivalry) const {
+    if (!runs_on(host)) return false;
+    if (started_alone(*primary_)) return !runs_on(*primary_);
+    const Copy& rival = rivalry.rival->copy;
+    const Copy& winner = rivalry.winner->copy;
+    const bool later = term_in(rival.rank.decisions) == term_in(winner.rank.decisions) ||
+                       took_over_from(rival, winner);
+    // Only one of two tasks has the lease, and a record can be from before a boot. So this only
+    // spares the rival's task, and its host raises its rank if that task is not frozen.
+    const bool succeeded = runs_on(*primary_) && took_over_from(winner, rival);
+    return started_alone(host) || (set_.leased() && later && !succeeded && !chosen_over(rivalry));
   }
 
   void find_alone() {
@@ -490,14 +562,16 @@ class CopyPlanner {
 
   /// What a user would undo by starting on the standby's copy, with the other choice.
   std::string outdated_by(uint32_t host, uint32_t standby) const {
-    if (lacks_restore(standby)) return ". That copy is from before the last restore";
+    const std::string instead = ", bring " + hosts_.name(host) + " back instead";
+    if (lacks_restore(standby))
+      return ". That copy is from before the last restore. To keep the restored data" + instead;
     const StorageItem* item = replaced_since(hosts_[host], hosts_[standby], set_.items);
     const auto state = set_.record.standbys.find(hosts_[standby].id);
     if (item == nullptr || state == set_.record.standbys.end() ||
         state->second != StandbyState::kCopying)
-      return {};
-    return ". That copy is from before " + item->text() +
-           " was replaced. To keep the new content, bring " + hosts_.name(host) + " back instead";
+      return ". To keep those writes" + instead;
+    return ". That copy is from before " + item->text() + " was replaced. To keep the new content" +
+           instead;
   }
 
   /// For a host that is down, with the way around it.
@@ -536,11 +610,20 @@ class CopyPlanner {
     return set_.transfer ? Phase::kCopying : Phase::kServing;
   }
 
+  /// The host that a user has chosen may yet refuse its copy. One that is down may have promoted
+  /// it.
+  bool serves_until_promoted() const {
+    if (defective(Defect::kStopsBeforePromotion)) return false;
+    const bool chosen = set_.how == Succession::kChoice || set_.how == Succession::kTake;
+    return chosen && primary_ && runs_on(*primary_) && !set_.unfit.contains(set_.primary) &&
+           set_.record.copy.role == CopyRole::kPrimary && hosts_.present(*hosts_.find(set_.heir));
+  }
+
   void decide() {
     // Until an unleased failover is due, the members stay where they were.
     const bool delayed =
         set_.how == Succession::kFailover && !set_.leased() && !set_.relieved && !view_.forecasting;
-    if (!set_.heir.none() && !delayed)
+    if (!set_.heir.none() && !delayed && !serves_until_promoted())
       set_.host = set_.heir;
     else if (primary_ || set_.transfer)
       set_.host = primary_ ? set_.primary : set_.transfer->from;
@@ -553,7 +636,8 @@ class CopyPlanner {
       set_.waits =
           reason(Code::kFailoverDelayed, hosts_.find(set_.heir), {span_text(set_.policy.delay)});
     if (set_.phase == Phase::kHostDown) set_.waits = waits_for_host(*host);
-    if (set_.phase == Phase::kPromoting) set_.waits = reason(Code::kSwitching, host);
+    if (set_.phase == Phase::kPromoting)
+      set_.waits = reason(Code::kSwitching, hosts_.find(set_.heir));
     if (set_.phase == Phase::kHandingOver) set_.waits = reason(Code::kHandingOver, host);
     if (set_.phase == Phase::kFencing)
       set_.waits = reason(Code::kFencing, host, {set_.unfit.at(set_.host).cause});
@@ -602,7 +686,7 @@ bool CopySet::consistent() const {
     case Phase::kFencing:
       return at_primary && relieved && waits.passing();
     case Phase::kPromoting:
-      return host == heir && waits.passing();
+      return !heir.none() && (host == heir || host == primary) && waits.passing();
     case Phase::kArrived:
       return at_primary && arrived && !waits;
     case Phase::kAwaitingLease:

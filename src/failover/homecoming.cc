@@ -2,14 +2,16 @@
 
 #include <algorithm>
 
+#include "failover/terms.h"
+
 namespace kith {
 
 void Homecoming::update(const CopySet& set, const TransferDoc* last_move, const NodeId& home,
                         Instant now) {
-  const bool on_purpose = last_move != nullptr && last_move->to == set.primary &&
-                          last_move->mode == TransferDoc::Mode::kCarry &&
-                          last_move->refused.empty() &&
-                          last_move->decisions == set.record.copy.rank.decisions;
+  const bool on_purpose =
+      last_move != nullptr && last_move->to == set.primary &&
+      last_move->mode == TransferDoc::Mode::kCarry && last_move->refused.empty() &&
+      commands_in(last_move->decisions) == commands_in(set.record.copy.rank.decisions);
   const auto standby = set.record.standbys.find(home);
   const bool fit =
       !on_purpose && set.phase == CopySet::Phase::kServing &&

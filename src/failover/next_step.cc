@@ -4,11 +4,17 @@
 #include <limits>
 #include <utility>
 
+#include "failover/terms.h"
+
 namespace kith {
 namespace {
 
 using Succession = CopySet::Succession;
 using Phase = CopySet::Phase;
+
+/// No lease lasts longer, so the voters have heard from a host that has served for this long. Its
+/// term is then no surprise to the next primary.
+constexpr Duration kToBeginTerm = std::chrono::seconds(20);
 
 /// The set's move with why it cannot go on, if this host is to end it.
 std::optional<TransferDoc> failed_move(const CopySet& set, const LocalFacts& facts) {
@@ -18,6 +24,8 @@ std::optional<TransferDoc> failed_move(const CopySet& set, const LocalFacts& fac
     const CopyLink* link = link_to(facts.copier, set, move->to);
     if (link != nullptr && link->lasting && !link->error.empty())
       move->refused = "copying to " + facts.target + ": " + link->error;
+    if (!facts.target_doubt.empty())
+      move->refused = facts.target + " cannot start it: " + facts.target_doubt;
     if (facts.target_removed) move->refused = "its target was removed from the cluster";
   }
   if (!move || move->refused.empty() || (move->from != facts.self && set.primary != facts.self))
@@ -29,7 +37,7 @@ Step promotion(const CopySet& set, const LocalFacts& facts) {
   const Copy& last = set.record.copy;
   CopyJob job{.kind = CopyJob::Kind::kPromote,
               .items = set.inherits,
-              .rank = {last.rank.decisions, set.highest.generation + 1}};
+              .rank = {set.outranks, set.highest.generation + 1}};
   const bool chosen = set.how == Succession::kChoice || set.how == Succession::kTake;
   if (chosen) job.rank.decisions = set.transfer->decisions;
   if (set.how == Succession::kTake) job.kind = CopyJob::Kind::kTake;
@@ -70,6 +78,27 @@ Step claim_data(const CopySet& set, const LocalFacts& facts) {
   return {Step::Kind::kClaim, std::move(job)};
 }
 
+/// A host that serves may have items that it has yet to claim. Any other needs all of them.
+Step raise_rank(const CopySet& set, const LocalFacts& facts, const CopyRank& rank) {
+  CopyJob job{.kind = CopyJob::Kind::kResume, .items = set.items, .rank = rank};
+  if (facts.task_runs)
+    std::erase_if(job.items, [&](const StorageItem& item) {
+      return facts.own(item) == nullptr || facts.own(item)->role != CopyRole::kPrimary;
+    });
+  return {Step::Kind::kRunJob, std::move(job)};
+}
+
+/// With equal decisions in all items, any promotion outranks each of them, also one by 0.4.0.
+bool lacks_rank(const CopySet& set, const LocalFacts& facts) {
+  const auto behind = [&](const StorageItem& item) {
+    const Copy* copy = facts.own(item);
+    return copy != nullptr && copy->role == CopyRole::kPrimary &&
+           copy->rank.decisions < set.outranks;
+  };
+  return set.phase == Phase::kServing && set.primary == facts.self &&
+         facts.served >= kToBeginTerm && std::ranges::any_of(set.items, behind);
+}
+
 /// Against the primary's history up to its promotion.
 Step compare_writes(const CopySet& set, const LocalFacts& facts) {
   const bool may_have_changed = facts.writes == OwnWrites::kNone && facts.task_runs;
@@ -100,7 +129,9 @@ Step give_way(const CopySet& set, const LocalFacts& facts) {
     const PublishedCopy* theirs = facts.primary->find(item);
     if (copy == nullptr || theirs == nullptr) continue;
     Lineage history = theirs->copy.lineage;
-    if (copy->role == CopyRole::kPrimary && copy->rank.below(theirs->copy.rank)) {
+    const bool succeeded =
+        !theirs->copy.rank.below(copy->rank) && took_over_from(theirs->copy, *copy);
+    if (copy->role == CopyRole::kPrimary && (copy->rank.below(theirs->copy.rank) || succeeded)) {
       retire.items.push_back(item);
       retire.winner.push_back(history);
     }
@@ -128,13 +159,11 @@ Step next_step(const CopySet& set, const LocalFacts& facts) {
   if (!set.comparer.none() && (set.primary == facts.self || set.rival == facts.self))
     return compare_writes(set, facts);
   if (set.contender == facts.self) {
-    if (set.primary != facts.self && !facts.task_runs && facts.writes != OwnWrites::kSome)
-      return {};
-    return {Step::Kind::kRunJob,
-            {.kind = CopyJob::Kind::kResume,
-             .items = set.items,
-             .rank = {set.outranks, set.highest.generation + 1}}};
+    const bool serves = set.leased() ? facts.served.has_value() : facts.task_runs;
+    if (set.primary != facts.self && !serves && facts.writes != OwnWrites::kSome) return {};
+    return raise_rank(set, facts, {set.outranks, set.highest.generation + 1});
   }
+  if (lacks_rank(set, facts)) return raise_rank(set, facts, {set.outranks, set.highest.generation});
   return set.primary.none() || set.primary == facts.self ? claim_data(set, facts)
                                                          : give_way(set, facts);
 }

@@ -19,6 +19,8 @@ struct LocalFacts {
   Quorum quorum = Quorum::kMinority;
   bool task_runs = false;
   bool has_task = false;  ///< that has not ended
+  /// How long a task has run here without a lapse of its lease. Nothing: none does.
+  std::optional<Duration> served = {};
   /// How long the host that should run the set has been down.
   std::optional<Duration> owner_down = {};
   /// Of this host's copy when the owner was lost, or else now.
@@ -34,6 +36,7 @@ struct LocalFacts {
   const CopiesDoc* primary = nullptr;  ///< null while that host is down
   std::string target = {};             ///< the name of the target of the set's move
   bool target_removed = false;         ///< from the cluster
+  std::string target_doubt = {};       ///< why any task may fail to start there
 
   [[nodiscard]] const Copy* own(const StorageItem& item) const;
   [[nodiscard]] bool too_old(const CopySet& set) const {

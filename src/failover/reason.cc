@@ -138,14 +138,15 @@ constexpr std::array kWordings = {
         "{waits} for {0}, which has its data. `kith move {slot} {1}` starts it on the copy that "
         "{1} has, without the writes since that was made{2}"},
     Wording{Code::kPrimaryDownPartlyCopied, "primary_down_partly_copied",
-            "{waits} for {0}, which has its data. `kith move --no-copy {slot} {1}` starts it {2}"},
+            "{waits} for {0}, which has its data. `kith move --no-copy {slot} {1}` starts it {2}. "
+            "To keep all of its data, bring {host} back instead"},
     Wording{Code::kPrimaryDownStandbyUnfit, "primary_down_standby_unfit",
             "{waits} for {0}, which has its data. Its standby {1} cannot take over: {2}"},
     Wording{Code::kPrimaryDownUncopied, "primary_down_uncopied",
             "{waits} for {0}, which has its data. No host that is up has a whole copy"},
     Wording{Code::kSuccessorDown, "successor_down",
             "{waits} for {0}, which has its data. `kith move {slot} {1}` starts it where it ran "
-            "before, without any writes on {host}"},
+            "before, without any writes on {host}. To keep those, bring {host} back instead"},
     Wording{Code::kFailoverDelayed, "failover_delayed",
             "fails over to {host} once its host has been down for {0}, if half of the hosts are "
             "up. `kith move {slot} {host}` does that now, without the writes that were not copied"},

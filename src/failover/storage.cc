@@ -117,6 +117,9 @@ class StoragePlanner {
       }
       follow(unit, host, rules, set.waits, reason, start);
       out_of(unit).sent = true;
+      // Its task does not make way while it raises its rank.
+      if (set.leased() && set.contender != set.host)
+        std::erase(out_of(unit).limits.unfit, set.contender);
     }
   }
 

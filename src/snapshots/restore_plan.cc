@@ -6,6 +6,7 @@
 #include "base/move_commands.h"
 #include "base/size_text.h"
 #include "failover/storage_groups.h"
+#include "failover/terms.h"
 #include "placement/constraint.h"
 #include "snapshots/definitions.h"
 #include "snapshots/restore_paths.h"
@@ -445,7 +446,7 @@ uint64_t decisions_about(const RestoreSource& source, const RestoreSite& site) {
     for (const DataTree& tree : part.trees)
       for (const auto& [node, doc] : site.copies)
         if (const PublishedCopy* record = doc->find(tree.item))
-          highest = std::max(highest, record->copy.rank.decisions);
+          highest = std::max(highest, commands_in(record->copy.rank.decisions));
   return highest;
 }
 

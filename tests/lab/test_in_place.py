@@ -505,6 +505,34 @@ def a_snapshot_undoes_an_update_and_outlives_every_host(lab):
     assert shapes(nuc) == shape
 
 
+@case(**HOME | {"needs": (versions.compose, outside.programs), "seconds": 900}, images=("restic",))
+def a_host_that_returns_does_not_stop_the_standby(lab):
+    home, server = Homelab(lab), outside.RestServer(lab)
+    nas, nuc = home.primary, home.standby
+    home.up("films", {"app": site(8001, volumes=["data:/data"])}, volumes={"data": {}})
+    home.up("wiki", {"app": site(8002)})
+    home.protect()
+    home.run(nas, f"kith snapshot setup --env-file {server.env_file()} --at @yearly && kith snapshot create wiki")
+    # A project that is restored while it is absent returns with a rank of its own.
+    home.compose("wiki", "down")
+    wait_for(lambda: "wiki" not in home.projects(nas), 60, "the project has left")
+    home.run(nas, f"rm -r wiki; kith snapshot restore {UNIT} --yes --path $PWD/wiki")
+    home.compose("wiki", "up -d")
+    home.wait_protected(nas, "wiki")
+
+    home.cut_power(nas)
+    home.wait_page(8002, "wiki ok")
+    home.write("wiki/data/index.html", "written on the standby", nuc)
+    home.compose("films", "down -v", nuc)
+    home.up("chat", {"app": site(8003)}, nuc)
+    wait_for(lambda: set(home.projects(nuc)) == {"chat", "wiki"}, 60, "the standby has recorded its projects")
+    before = starts(nuc)
+    home.boot(nas)
+    home.wait_protected(nuc, "chat", "wiki")
+    assert starts(nuc) == before and not running(nas)
+    home.wait_page(8002, "written on the standby")
+
+
 @case(**HOME | {"seconds": 800}, long=True)
 def the_projects_go_home_by_themselves(lab):
     home = Homelab(lab)

@@ -1,6 +1,7 @@
 // The rules of docs/design/volumes.md that need no second agent. tests/sim has the rest.
 
 #include "failover/copy_moves.h"
+#include "failover/terms.h"
 #include "node/copies/copy_controller.h"
 #include "site.h"
 
@@ -44,6 +45,44 @@ struct PartedSite : Site {
     const std::vector<uint64_t> since = plan().copy_sets.at(0).since;
     copies[1].copies[kRows] = {{CopyRole::kPrimary}, since};
   }
+};
+
+/// n1 was the primary of both volumes of db.1, and n2 its standby.
+struct CopiedSite : Site {
+  CopiedSite() {
+    add(database(kTwoCopies + R"(,"io.kith.failover":"majority")",
+                 volume("rows") + "," + volume("logs")));
+    for (const char* name : {"logs", "rows"}) has(1, Kind::kVolume, name);
+    const std::vector<uint64_t> since = plan().copy_sets.at(0).since;
+    for (const StorageItem& item : {kLogs, kRows}) {
+      PublishedCopy& first =
+          copies[1].copies[item] = {{}, since, {{node_id(2), StandbyState::kCurrent}}};
+      make_primary(first.copy, {5, 6}, rng);
+      copies[2].copies[item] = {{.lineage = first.copy.lineage, .rank = {5, 6}, .round = 1}, since};
+    }
+  }
+
+  Copy& copy(uint32_t host, const StorageItem& item) { return copies[host].copies[item].copy; }
+
+  /// The next step of a host whose copier has what it has published.
+  Step step(uint32_t host, std::optional<Duration> served = {}) {
+    const CopySet set = plan().copy_sets.at(0);
+    CopierFacts copier{.up = true};
+    for (const auto& [item, record] : copies[host].copies) copier.copies[item] = record.copy;
+    LocalFacts facts{node_id(host), copier, true, Quorum::kMajority, served.has_value()};
+    facts.served = served;
+    for (const auto& [other, doc] : copies)
+      if (node_id(other) == set.primary) facts.primary = &doc;
+    return set.phase == CopySet::Phase::kAwaitingLease ? step_with_lease(set, facts)
+                                                       : next_step(set, facts);
+  }
+
+  std::optional<DiscardedWrites> discarded(uint32_t to, bool no_copy) {
+    const StorageView now = view();
+    return discarded_writes(now, plan_storage(now), {kSlot, node_id(to), no_copy});
+  }
+
+  Rng rng{1};
 };
 
 /// One host that runs db.1.
@@ -174,6 +213,85 @@ TEST_CASE("copies: no copy from before a restore takes over") {
   CHECK(site.plan().copy_sets.at(0).host == node_id(1));
   standby.rank = primary.rank;
   CHECK(site.plan().copy_sets.at(0).heir == node_id(2));
+}
+
+TEST_CASE("copies: a promotion outranks the old primary in every volume") {
+  CopiedSite site;
+  site.copy(1, kRows).rank = site.copy(2, kRows).rank = {6, 7};
+  // A standby of 0.4.0 takes the decisions of the first volume for all.
+  CHECK(site.step(1, 20s).job.rank == CopyRank{6, 7});
+  site.nodes[0].liveness = Liveness::kDead;
+  CHECK(site.step(2).job.rank == CopyRank{6, 8});
+}
+
+TEST_CASE("copies: of equal ranks that 0.4.0 has left, the copy that took over wins") {
+  CopiedSite site;
+  uint32_t old = 1;
+  SUBCASE("on the host with the higher ID") {}
+  SUBCASE("on the other") {
+    std::swap(site.copies[1], site.copies[2]);
+    old = 2;
+  }
+  const uint32_t promoted = 3 - old;
+  for (const StorageItem& item : {kLogs, kRows})
+    make_primary(site.copy(promoted, item), {5, 6}, site.rng);
+  StorageView view = site.view();
+  view.services.at(0).tasks = {{1, node_id(old), true}};  // its record is from before its boot
+  view.services.at(0).tasks.push_back({1, node_id(promoted), true});
+  const CopySet set = plan_storage(view).copy_sets.at(0);
+  CHECK(set.primary == node_id(promoted));
+  CHECK_FALSE(set.evicts(node_id(promoted)));
+  // Each side ends the tie by itself, in case the other one still runs 0.4.0.
+  CHECK(site.step(promoted).job.rank == CopyRank{5, 7});
+  const Step yields = site.step(old);
+  CHECK(yields.job.kind == CopyJob::Kind::kRetire);
+  CHECK(yields.job.items == std::vector{kLogs, kRows});
+}
+
+TEST_CASE("copies: a primary begins a term once it has served for a lease without its standby") {
+  CopiedSite site;
+  CHECK(site.step(1, 1h).job.items.empty());
+  site.nodes[1].liveness = Liveness::kDead;
+  CHECK(site.step(1, 19s).job.items.empty());
+  const CopyRank rank = site.step(1, 20s).job.rank;
+  CHECK(rank == CopyRank{kTermDecisions + 5, 6});
+  site.copy(1, kLogs).rank = site.copy(1, kRows).rank = rank;
+  CHECK(site.step(1, 1h).job.items.empty());
+}
+
+TEST_CASE("copies: status names the newer side too, also if its host is down") {
+  CopiedSite site;
+  site.nodes[0].liveness = Liveness::kDead;
+  site.copies[1].copies[kLogs].standbys[node_id(2)] = StandbyState::kStale;
+  CHECK(site.where("db").ends_with("To keep those writes, bring n1 back instead"));
+  site.copies[1].copies.erase(kRows);
+  make_primary(site.copy(2, kRows), {5, 7}, site.rng);
+  CHECK(site.plan().copy_sets.at(0).fault.text().find(
+            "`kith move --no-copy db.1 n1` or `kith move --no-copy db.1 n2`") != std::string::npos);
+}
+
+TEST_CASE("moves: one that would discard newer writes says which") {
+  CopiedSite site;
+  CHECK_FALSE(site.discarded(2, false));
+  CHECK_FALSE(site.discarded(1, true));
+  CHECK_FALSE(site.discarded(2, true).value().rollback);
+  CHECK(site.discarded(3, true).value().rollback);
+  site.nodes[0].liveness = Liveness::kDead;
+  const DiscardedWrites lost = site.discarded(2, false).value();
+  CHECK(
+      lost.text.starts_with("n1 (down) has the newest data of volume logs and volume rows. This "
+                            "move discards every write that n2 lacks."));
+  CHECK_FALSE(lost.rollback);
+
+  site.nodes[0].liveness = Liveness::kAlive;
+  for (const StorageItem& item : {kLogs, kRows}) make_primary(site.copy(2, item), {5, 7}, site.rng);
+  CHECK(site.discarded(1, true).value().rollback);
+
+  MovingSite plain;
+  const StorageView view = plain.view();
+  const auto left = discarded_writes(view, plan_storage(view), {kSlot, node_id(2), true});
+  CHECK(left.value().text.starts_with("n1 has the newest data of volume rows."));
+  CHECK_FALSE(left.value().rollback);
 }
 
 TEST_CASE("copies: a leftover standby on the primary's host does not stand in for a volume") {

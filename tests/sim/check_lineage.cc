@@ -6,6 +6,7 @@
 #include <set>
 
 #include "check_slots.h"
+#include "failover/terms.h"
 #include "fake_copiers.h"
 #include "people.h"
 
@@ -115,9 +116,10 @@ class LineageChecker final : public Checker {
       if (other == host || !theirs.ledger.contains(item) || !theirs.volumes.contains(item))
         continue;
       const Copy& heir = theirs.ledger.at(item);
-      const bool took_over = heir.role == CopyRole::kPrimary && heir.lineage.branches.size() > 1 &&
-                             heir.lineage.branches[1].id == own.ledger.at(item).lineage.branch() &&
-                             heir.rank.decisions == own.ledger.at(item).rank.decisions;
+      const bool took_over =
+          heir.role == CopyRole::kPrimary && heir.lineage.branches.size() > 1 &&
+          heir.lineage.branches[1].id == own.ledger.at(item).lineage.branch() &&
+          commands_in(heir.rank.decisions) == commands_in(own.ledger.at(item).rank.decisions);
       expect(world_, "leased writes",
              !took_over || theirs.volumes.at(item).writes.size() <
                                own.volumes.at(item).writes.size() + kFewWrites,

@@ -83,6 +83,7 @@ std::vector<DefectCase> all() {
        chaos(seldom(kWorn), 3), 150},
       {Defect::kActsBeforeStoring, "acts-before-storing", "operations", chaos({kOperation}, 3)},
       {Defect::kFreshContainerIgnored, "fresh-container-ignored", "unit", chaos({kOwner}, 3)},
+      {Defect::kStopsBeforePromotion, "stops-before-promotion", "succession", chaos({kCopier}, 3)},
       {Defect::kStartUnleased, "gate-unleased", "unit",
        chaos({kOwner, kKill, kPartition, kOneWay}, 3)},
   };

@@ -32,6 +32,7 @@ FakeCopiers& add_copiers(World& world) {
   auto made = std::make_unique<FakeCopiers>(world);
   FakeCopiers& copiers = *made;
   world.watch(std::move(made));
+  world.watch(check_succession(copiers));
   world.watch(check_lineage(world, copiers));
   return copiers;
 }
@@ -404,7 +405,8 @@ Status FakeCopiers::promote(size_t host, const CopyJob& job) {
       return fail(item.text() + " was handed over to another host");
     if (job.round != 0 && copy.round != job.round)
       return fail(ErrorCode::kInvalid, "it is not the copy that was handed over");
-    if (locate(host, item) == nullptr) return folder_gone(item);
+    const bool raises = job.kind == CopyJob::Kind::kResume && job.rank != CopyRank{};
+    if (!raises && locate(host, item) == nullptr) return folder_gone(item);
     if (copy.role == CopyRole::kStandby && in_use(host, item))
       return fail(ErrorCode::kUnavailable, "a container uses it there");
   }

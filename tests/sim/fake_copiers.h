@@ -146,9 +146,10 @@ inline constexpr std::array<std::string_view, 13> kPhaseNames = {
     "phase arrived",   "phase awaiting lease", "phase awaiting delay", "phase host down",
     "phase fencing"};
 
-/// Gives every host a copier, and puts the checker `lineage` in the place of those that know only
-/// services which stay with their data.
+/// Gives every host a copier, and puts the checkers `lineage` and `succession` in the place of
+/// those that know only services which stay with their data.
 FakeCopiers& add_copiers(World& world);
 [[nodiscard]] std::unique_ptr<Checker> check_lineage(World& world, FakeCopiers& copiers);
+[[nodiscard]] std::unique_ptr<Checker> check_succession(const FakeCopiers& copiers);
 
 }  // namespace kith::sim

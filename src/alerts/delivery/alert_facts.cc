@@ -6,6 +6,7 @@
 #include "cluster/cluster_copies.h"
 #include "cluster/cluster_storage.h"
 #include "failover/forecast.h"
+#include "failover/terms.h"
 #include "state/protection.h"
 
 namespace kith {
@@ -61,14 +62,14 @@ alerts::Event failover_event(const Cluster& cluster, const CopySet& set,
 }
 
 /// The host that the primary took over from, if it still claims the data. After a move, a drill or
-/// a handover the decisions differ.
+/// a handover the commands differ.
 const CopiesDoc* overtaken_primary(const ClusterCopies& copies, const CopySet& set) {
   const Copy& own = set.record.copy;
   for (const auto& [host, record] : copies.records())
     for (const StorageItem& item : set.items)
       if (const PublishedCopy* old = record->find(item);
           old != nullptr && host != set.primary && old->copy.role == CopyRole::kPrimary &&
-          old->copy.rank.decisions == own.rank.decisions &&
+          commands_in(old->copy.rank.decisions) == commands_in(own.rank.decisions) &&
           old->copy.rank.generation + 1 == own.rank.generation)
         return record.get();
   return nullptr;

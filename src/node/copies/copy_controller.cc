@@ -69,11 +69,17 @@ uint64_t branch_on(const Context& ctx, const NodeId& node, const StorageItem& it
 std::string start_choices(const Context& ctx, const CopySet& set) {
   const std::string move = "`kith move --no-copy " + set.name() + " ";
   std::string out = ". " + move + ctx.setup.name + "` starts on what is there now";
-  for (const auto& [node, doc] : ctx.catalog.copies())
-    if (!ctx.work.hidden(node) &&
-        whole_standbys({.id = node, .copies = doc.get()}, set.items) == set.items)
-      return out + ", and " + move + doc->name + "` on the standby copy. The other one is kept";
-  return out;
+  std::string others;
+  for (const auto& [node, doc] : ctx.catalog.copies()) {
+    const auto whole = whole_standbys({.id = node, .copies = doc.get()}, set.items);
+    if (whole.empty() || node == ctx.self() || !ctx.catalog.roster().contains(node)) continue;
+    const std::string choice = ", and " + move + doc->name + "` on the standby copy";
+    if (!ctx.work.hidden(node) && whole == set.items)
+      return out + choice + ". The other one is kept";
+    others += choice + (whole == set.items ? "" : " of a part of its data") +
+              (ctx.work.hidden(node) ? ", once that host is back" : "");
+  }
+  return out + others;
 }
 
 }  // namespace
@@ -162,6 +168,7 @@ LocalFacts CopyController::facts_of(const CopySet& set, const Part& part) const 
   const PrimaryRole::Tasks tasks = tasks_of(set);
   LocalFacts out{ctx_.self(),   facts_,   ctx_.engine.up(), quorum_of(ctx_.work.nodes()),
                  tasks.running, tasks.any};
+  if (part.serves_since != kNever) out.served = ctx_.now.mono - part.serves_since;
   if (part.owner_lost) out.owner_down = ctx_.now.mono - part.owner_lost->mono;
   // A lease ends the primary's writes, however long the failure detector then takes.
   const bool suspected = set.leased() && part.failover && !part.failover->is_promoted();
@@ -188,6 +195,8 @@ LocalFacts CopyController::facts_of(const CopySet& set, const Part& part) const 
   if (set.transfer) {
     out.target = ctx_.catalog.name_of(set.transfer->to);
     out.target_removed = !ctx_.catalog.roster().contains(set.transfer->to);
+    if (const Unfit* doubt = start_doubt(ctx_.catalog.info(set.transfer->to)))
+      out.target_doubt = doubt->cause;
   }
   return out;
 }
@@ -349,6 +358,8 @@ void CopyController::watch_others(const CopySet& set, Part& part) {
   else if (!part.owner_lost)
     part.owner_lost = ctx_.now;
 
+  const PrimaryRole::Tasks tasks = tasks_of(set);
+  part.serves_since = tasks.running && !tasks.frozen ? std::min(part.serves_since, now) : kNever;
   if (set.heir != ctx_.self()) part.leased_since = kNever;
   const bool sent_all = (ctx_.life.handover && part.role && part.role->sent_all()) ||
                         outruns_standbys(ctx_, set, part.role);

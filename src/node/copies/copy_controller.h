@@ -56,6 +56,7 @@ class CopyController final : public Controller {
     Instant leased_since = kNever;    ///< as the heir
     Instant sent_all_since = kNever;  ///< while it leaves
     Instant stale_since = kNever;
+    Instant serves_since = kNever;  ///< a task runs, and is not frozen
     Instant killed_since = kNever;  ///< its tasks were killed for a takeover, and have not ended
     Fitness fitness;
     std::optional<FailoverReport> failover;

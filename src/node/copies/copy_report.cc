@@ -59,7 +59,9 @@ std::string way_out(const Context& ctx, const CopySet& set) {
       return (set.record.standbys.size() > 1 ? "A standby" : name) + " takes over after " +
              span_text(Fitness::kPatience);
     return "After " + span_text(Fitness::kPatience) + ", `kith move " + set.name() + " " + name +
-           "` starts it on the copy there, without the writes since that was made";
+           "` starts it on the copy there, without the writes since that was made. To keep "
+           "those writes, repair " +
+           ctx.catalog.name_of(set.owner()) + " instead";
   }
   return "No standby can take over";
 }

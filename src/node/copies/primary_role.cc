@@ -4,6 +4,7 @@
 #include <set>
 #include <utility>
 
+#include "failover/copy_sets.h"
 #include "node/store/work.h"
 
 namespace kith {
@@ -263,9 +264,13 @@ void PrimaryRole::plan_handover(const CopySet& set, const CopierFacts& facts, co
   const bool drains = goes && quorum_of(ctx_.work.nodes()) != Quorum::kMinority;
   const NodeId to = carries(set) ? set.transfer->to : drains ? fit_standby(set) : NodeId{};
   const CopyLink* link = link_to(facts, set, to);
+  // A host that leaves would stop anyway, so for it a doubtful standby is worth a try.
+  const bool fit =
+      !set.unfit.contains(to) && (!carries(set) || start_doubt(ctx_.catalog.info(to)) == nullptr);
   // A standby's link is about to end if the move takes more than the set's items.
   const bool works = heard_ && facts.up && link != nullptr && link->error.empty() &&
-                     (!carries(set) || link->items == set.all_items()) && runs_tasks(to, true);
+                     (!carries(set) || link->items == set.all_items()) && runs_tasks(to, true) &&
+                     fit;
   if (!successor_.none() && (to != successor_ || !works)) {
     if (to == successor_) {
       handover_not_before_ = ctx_.now.mono + handover_retry_;
@@ -278,7 +283,7 @@ void PrimaryRole::plan_handover(const CopySet& set, const CopierFacts& facts, co
   hand_over_ = 0;
   if (!successor_.none() && set.phase == CopySet::Phase::kHandingOver && !tasks.any &&
       (files_handed_over(ctx_, set, facts) || idle_since_ <= ctx_.now.mono - kLastWritesRetried))
-    hand_over_ = carries(set) ? set.transfer->decisions : set.record.copy.rank.decisions + 1;
+    hand_over_ = carries(set) ? set.transfer->decisions : set.outranks + 1;
 }
 
 void PrimaryRole::add_orders(const CopySet& set, CopyOrders& orders) const {

@@ -120,6 +120,8 @@ Status promote(CopyHost& host, const CopyJob& job, bool primary) {
     if (job.round != 0 && copy.round != job.round)
       return fail(ErrorCode::kInvalid,
                   "the copy of " + item.text() + " there is not the one that was handed over");
+    // A higher rank starts nothing, so an item in trouble must not keep it from the others.
+    if (primary && job.rank != CopyRank{}) continue;
     const auto moves = needs_installing(host, item, copy);
     if (!moves) return fail(moves.error());
     if (*moves) moving.push_back(item);
