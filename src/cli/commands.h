@@ -73,7 +73,7 @@ int push_image(const AgentClient& agent, const std::string& image,
                const std::vector<std::string>& names);
 /// Waits until the slot runs there alone.
 int move_slot(const AgentClient& agent, const std::string& slot, const std::string& node,
-              bool no_copy, const std::vector<std::string>& binds);
+              bool no_copy, const std::vector<std::string>& binds, bool yes);
 /// One move after the other until all is even; `dry_run`: only says what it would do.
 int rebalance_all(const AgentClient& agent, bool dry_run, Format format);
 int list_conflicts(const AgentClient& agent, Format format);

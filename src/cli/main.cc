@@ -838,12 +838,12 @@ class CommandLine {
         add(app_, "move", "Move a project or a replica to a host, with its data", [&o] {
           if (o.whole_host && !o.node.empty())
             return fail_with("after --all, name only the host: `kith move --all " + o.node + "`");
-          if (o.whole_host) return move_host(o.agent(), o.stack, o.slot, o.new_home);
+          if (o.whole_host) return move_host(o.agent(), o.stack, o.slot, o.new_home, o.yes);
           if (o.new_home && !o.whole_stack) return fail_with("--home requires --stack or --all");
           const auto to = move_target(o.agent(), o.stack, o.whole_stack, o.slot, o.node);
           if (!to) return fail_with(to.error());
-          return o.stack.name.empty() ? move_slot(o.agent(), o.slot, *to, o.no_copy, o.binds)
-                                      : move_stack(o.agent(), o.stack.name, *to, o.new_home);
+          return o.stack.name.empty() ? move_slot(o.agent(), o.slot, *to, o.no_copy, o.binds, o.yes)
+                                      : move_stack(o.agent(), o.stack.name, *to, o.new_home, o.yes);
         });
     move->add_flag("--no-copy", o.no_copy,
                    "Start it, and the services that share its storage, on whatever that host has");
@@ -855,6 +855,7 @@ class CommandLine {
     move->add_flag("--all", o.whole_host, "Move all that is protected in place; name only the host")
         ->excludes("--no-copy", "--bind", "--stack");
     move->add_flag("--home", o.new_home, "With --stack or --all: make that host its home");
+    move->add_flag("-y,--yes", o.yes, "Do not ask before newer writes are discarded");
     project_option(move, "", "with --stack, that of this folder")->excludes("--no-copy", "--bind");
     move->add_option(
             "NAME", o.slot,

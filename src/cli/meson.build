@@ -1,5 +1,5 @@
 cli_sources = files('alert_commands.cc', 'backup_commands.cc', 'cause_view.cc', 'client.cc', 'command_help.cc', 'commands.cc', 'conflict_commands.cc',
-  'doctor.cc', 'explain_command.cc', 'image_commands.cc', 'image_platforms.cc', 'key_commands.cc', 'main.cc', 'move_commands.cc',
+  'doctor.cc', 'explain_command.cc', 'image_commands.cc', 'image_platforms.cc', 'key_commands.cc', 'main.cc', 'move_commands.cc', 'move_consent.cc',
   'move_progress.cc', 'registry_login.cc', 'report.cc', 'schedule_commands.cc', 'socket_hint.cc', 'spec_diff.cc', 'stack_commands.cc',
   'stack_plan.cc', 'stack_wait.cc', 'status_command.cc', 'table.cc', 'task_commands.cc', 'terminal.cc', 'ui_commands.cc',
   'volume_commands.cc',

@@ -5,6 +5,7 @@
 
 #include "base/json.h"
 #include "cli/commands.h"
+#include "cli/move_consent.h"
 #include "cli/move_progress.h"
 #include "cli/report.h"
 #include "cli/table.h"
@@ -109,9 +110,10 @@ int show_moves(const AgentClient& agent, Format format) {
 }  // namespace
 
 int move_slot(const AgentClient& agent, const std::string& slot, const std::string& node,
-              bool no_copy, const std::vector<std::string>& binds) {
+              bool no_copy, const std::vector<std::string>& binds, bool yes) {
   const auto to = node.empty() ? chosen(agent, slot) : Result<std::string>(node);
   if (!to) return fail_with(to.error().message);
+  if (!consent_to_move(agent, {slot}, *to, no_copy, yes)) return 1;
   const Status moved = move(agent, slot, *to, no_copy, binds);
   if (!moved) return fail_with(moved.error().message);
   print_out("%s runs on %s\n", slot.c_str(), to->c_str());

@@ -6,6 +6,7 @@ import os
 import re
 import shutil
 import signal
+import subprocess
 import time
 
 import suggestions
@@ -203,6 +204,44 @@ def no_copy_does_not_start_empty_in_place_of_a_removed_standby(lab):
     suggestions.follow(second, done.stderr, "kith volume rm")
     assert "starts empty" in second.cli("move", "--no-copy", "db.1", "h2", timeout=60)
     assert second.engine.running("db") == 1
+
+
+def at_terminal(host, answer, *words):
+    """The exit status and the output of a command whose question gets that answer."""
+    keyboard, terminal = os.openpty()
+    with open(keyboard, "r+b", buffering=0) as screen:
+        screen.write(f"{answer}\n".encode())
+        status = subprocess.run([host.binary, *words], stdin=terminal, stdout=terminal, stderr=terminal, timeout=90,
+                                env=os.environ | {"KITH_SOCKET": host.kith_socket}).returncode
+        os.close(terminal)
+        said = b""
+        with contextlib.suppress(OSError):  # a terminal ends with EIO
+            while chunk := screen.read(4096):
+                said += chunk
+    return status, said.decode()
+
+
+@case(hosts=3, seconds=240)
+def a_move_that_would_discard_writes_says_which_and_asks(lab):
+    first = lab[0]
+    fill(first, "db")
+    with_mount(first, "db", "source=db", *LABELS)
+    standby = wait_standby(first)
+    (empty,) = lab.others(first.name, standby.name)
+    unasked = first.cli("move", "--no-copy", "db.1", empty.name, check=False)
+    assert unasked.returncode == 1 and "h1 has the newest data of volume db" in unasked.stdout and "--yes" in unasked.stderr, unasked
+    assert first.engine.running("db") == 1 and first.kith.get("/kith/v1/move/progress", slot="db.1") == {"move": 0}
+
+    first.power_off()
+    why = waits(standby, "db", "To keep those writes, bring h1 back instead")
+    words = suggestions.find(why, "kith move").split()[1:]
+    status, said = at_terminal(standby, "n", *words)
+    assert status == 1 and "h1 (down) has the newest data of volume db" in said and "last updated" in said, said
+    assert standby.kith.get("/kith/v1/move/progress", slot="db.1") == {"move": 0}
+    status, said = at_terminal(standby, "y", *words)
+    assert status == 0 and reads(lab, "db", hosts=[standby]) == (standby.name, "years"), said
+    assert "has the newest data of volume db" in standby.cli("move", "--no-copy", "--yes", "db.1", empty.name, timeout=90)
+    assert empty.engine.running("db") == 1
 
 
 @case(hosts=2, seconds=180)

@@ -385,6 +385,16 @@ void NativeApi::move(const Call& call) {
   });
 }
 
+void NativeApi::move_preview(const Call& call) {
+  const ExchangePtr& exchange = call.exchange;
+  const auto slot = parse_slot(query_of(exchange, "slot"), cluster_);
+  if (!slot) return refuse_with(exchange, slot.error());
+  const auto nodes = cluster_.nodes();
+  const auto node = find_node(nodes, query_of(exchange, "to"));
+  if (!node) return refuse_with(exchange, node.error());
+  copies_.preview(exchange, *slot, (*node)->view.id, docker_bool(query_of(exchange, "no_copy")));
+}
+
 void NativeApi::move_progress(const Call& call) {
   const auto slot = parse_slot(query_of(call.exchange, "slot"), cluster_);
   if (!slot) return refuse_with(call.exchange, slot.error());

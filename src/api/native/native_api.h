@@ -79,6 +79,7 @@ class NativeApi {
   void conflict(const Call& call);
   void leave(const Call& call);
   void move(const Call& call);
+  void move_preview(const Call& call);
   void move_progress(const Call& call);
   void verify_volume(const Call& call);
   void project_files(const Call& call);

@@ -67,6 +67,7 @@ std::span<const NativeApi::Row> NativeApi::table() {
       {{"POST", "/kith/v1/check/{what}", kAdmin}, &NativeApi::check},
       {{"POST", "/kith/v1/paths/test", kAdmin}, &NativeApi::test_paths},
       {{"POST", "/kith/v1/move", kAdmin}, &NativeApi::move},
+      {{"GET", "/kith/v1/move/preview", kAdmin}, &NativeApi::move_preview},
       {{"GET", "/kith/v1/move/progress", kAdmin}, &NativeApi::move_progress},
       {{"POST", "/kith/v1/volumes/verify", kAdmin}, &NativeApi::verify_volume},
       {{"GET", "/kith/v1/volumes/verify", kAdmin}, &NativeApi::verify_volume},

@@ -9,6 +9,8 @@
 #include "base/listed.h"
 #include "cluster/cluster_copies.h"
 #include "cluster/cluster_storage.h"
+#include "failover/copy_moves.h"
+#include "failover/input.h"
 
 namespace kith {
 namespace {
@@ -32,12 +34,13 @@ bool belongs_on(const StoragePlan& plan, const SlotKey& slot, const NodeId& node
 }
 
 /// Of the target's oldest copy, and the items of which it has none.
-void add_age(const TransferDoc& move, const std::vector<CopyLag>& lags, Json& data) {
+void add_age(const std::vector<StorageItem>& items, const NodeId& to,
+             const std::vector<CopyLag>& lags, Json& data) {
   std::optional<Duration> age;
   std::vector<std::string> uncopied;
-  for (const StorageItem& item : move.items) {
+  for (const StorageItem& item : items) {
     const auto copy = std::ranges::find_if(
-        lags, [&](const CopyLag& one) { return one.node == move.to && one.item == item; });
+        lags, [&](const CopyLag& one) { return one.node == to && one.item == item; });
     if (copy == lags.end())
       uncopied.push_back(item.name);
     else
@@ -66,6 +69,8 @@ std::string hindrance(const CopySet& set, const std::vector<NodeEntry>& nodes,
     if (!trouble.empty() && node.id != move.to) continue;
     if (!node.engine.up)
       trouble = "Docker is down on " + node.name;
+    else if (node.id == move.to && set.unfit.contains(node.id))
+      trouble = node.name + ": " + set.unfit.at(node.id).cause;
     else if (record != copies.records().end() && record->second->troubles.contains(set.name()))
       trouble = node.name + ": " + record->second->troubles.at(set.name());
   }
@@ -112,10 +117,24 @@ void CopiesApi::move(const ExchangePtr& exchange, const SlotKey& slot, const Nod
                                 {"mode", kTransferModes.at(static_cast<size_t>(move->mode))},
                                 {"from", name_of(move->from)}};
           for (const StorageItem& item : move->items) data["items"].push_back(item.name);
-          if (move->mode != TransferDoc::Mode::kCarry) add_age(*move, lags, data);
+          if (move->mode != TransferDoc::Mode::kCarry) add_age(move->items, move->to, lags, data);
         }
         exchange->send_json(200, dump(answer));
       });
+}
+
+void CopiesApi::preview(const ExchangePtr& exchange, const SlotKey& slot, const NodeId& to,
+                        bool no_copy) {
+  Json answer = {{"discards", ""}, {"rollback", false}};
+  if (ClusterStorage* storage = cluster_.storage()) {
+    const FailoverInput input = storage->placement();
+    if (const auto lost = discarded_writes(input.storage, input.plan, {slot, to, no_copy})) {
+      answer = {{"discards", lost->text}, {"rollback", lost->rollback}};
+      add_age(lost->items, to, copy_lags(storage->copies().copier(), cluster_.self(), read_now()),
+              answer);
+    }
+  }
+  exchange->send_json(200, dump(answer));
 }
 
 void CopiesApi::progress(const ExchangePtr& exchange, const SlotKey& slot) {

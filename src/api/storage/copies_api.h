@@ -15,6 +15,8 @@ class CopiesApi {
   /// Of a slot that moves by a change of its home.
   void move(const ExchangePtr& exchange, const SlotKey& slot, const NodeEntry& to, bool no_copy,
             std::vector<std::string> binds);
+  /// Which writes that move would discard. It changes nothing.
+  void preview(const ExchangePtr& exchange, const SlotKey& slot, const NodeId& to, bool no_copy);
   /// How the slot's last move with data is doing.
   void progress(const ExchangePtr& exchange, const SlotKey& slot);
   /// Begins a comparison, or with the `number` that this gave, tells how that is doing.

@@ -245,10 +245,10 @@ Status await_containers(const AgentClient& agent, const std::string& unit) {
 }
 
 int move_host(const AgentClient& agent, const StackChoice& choice, const std::string& node,
-              bool home) {
+              bool home, bool yes) {
   const auto host = chosen_host(agent, choice);
   if (!host) return fail_with(host.error());
-  if (const int status = move_stack(agent, text_at(*host, "name"), node, home)) return status;
+  if (const int status = move_stack(agent, text_at(*host, "name"), node, home, yes)) return status;
   const Status up = await_containers(agent, text_at(*host, "name"));
   return up ? 0 : fail_with(up.error());
 }
@@ -276,7 +276,7 @@ int eject_host(const AgentClient& agent, const StackChoice& choice, bool yes) {
                          ". To go on with this host's copy, run `kith start --alone -p " + name +
                          "` first");
     if (primary != here || field(*host, {"serving"}) != true)
-      if (const int status = move_host(agent, choice, here, false)) return status;
+      if (const int status = move_host(agent, choice, here, false, yes)) return status;
   }
   if (const auto removed = agent.ask("DELETE", "/services/" + HostUnit{name}.service()); !removed)
     return fail_with(removed.error());

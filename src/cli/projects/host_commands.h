@@ -15,7 +15,7 @@ int protect_in_place(const AgentClient& agent, const StackChoice& choice);
 int eject_host(const AgentClient& agent, const StackChoice& choice, bool yes);
 /// `kith move --all`
 int move_host(const AgentClient& agent, const StackChoice& choice, const std::string& node,
-              bool home);
+              bool home, bool yes);
 /// Waits until kith has started the containers of the unit.
 [[nodiscard]] Status await_containers(const AgentClient& agent, const std::string& unit);
 

@@ -1,6 +1,7 @@
 #include "cli/projects/move_stack.h"
 
 #include "base/json_path.h"
+#include "cli/move_consent.h"
 #include "cli/projects/host_commands.h"
 #include "cli/projects/operations.h"
 #include "cli/projects/project.h"
@@ -39,7 +40,7 @@ Status fetch_project_data(const AgentClient& agent, const Operation& within) {
 }
 
 int move_stack(const AgentClient& agent, const std::string& name, const std::string& node,
-               bool home) {
+               bool home, bool yes) {
   (void)std::setvbuf(stdout, nullptr, _IOLBF, 0);
   if (node.empty())
     return fail_with("name the host after the project. `kith node ls` lists the hosts");
@@ -52,6 +53,11 @@ int move_stack(const AgentClient& agent, const std::string& name, const std::str
   }
   if (home && !read_protection(agent, name).value_or(std::nullopt))
     return fail_with(name + " is not protected, so it has no home. Leave out --home");
+  std::vector<std::string> slots;
+  for (const Json& place : field(*places, {"services"}))
+    if (place["has_data"] == true && place["movable"] == true && place["spread"] != true)
+      slots.push_back(text_at(place, "slot"));
+  if (!consent_to_move(agent, slots, node, false, yes)) return 1;
   Operation move{.project = name,
                  .kind = Operation::Kind::kMove,
                  .patience = std::chrono::minutes(10),

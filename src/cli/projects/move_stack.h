@@ -22,6 +22,6 @@ namespace kith {
 
 /// `kith move --stack`. With `home`, the host also becomes the home of the protected project.
 int move_stack(const AgentClient& agent, const std::string& name, const std::string& node,
-               bool home);
+               bool home, bool yes);
 
 }  // namespace kith

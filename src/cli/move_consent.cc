@@ -1,0 +1,41 @@
+#include "cli/move_consent.h"
+
+#include <unistd.h>
+
+#include <set>
+
+#include "base/json_path.h"
+#include "base/size_text.h"
+#include "cli/projects/project.h"
+#include "cli/report.h"
+#include "cli/terminal.h"
+#include "io/http.h"
+
+namespace kith {
+
+bool consent_to_move(const AgentClient& agent, const std::vector<std::string>& slots,
+                     const std::string& node, bool no_copy, bool yes) {
+  std::set<std::string> said;  // services that share storage have one answer
+  bool rollback = false;
+  for (const std::string& slot : slots) {
+    const auto preview =
+        ask_json(agent, "/kith/v1/move/preview?slot=" + percent_encode(slot) +
+                            "&to=" + percent_encode(node) + (no_copy ? "&no_copy=1" : ""));
+    if (!preview && unknown_route(preview.error())) return true;  // an agent before 0.5.0
+    if (!preview) {
+      fail_with(preview.error());
+      return false;
+    }
+    std::string discards = text_at(*preview, "discards");
+    if (discards.empty() || !said.insert(discards).second) continue;
+    if (const Json& age = field(*preview, {"age_ms"}); age.is_number())
+      discards += " The copy on " + node + " was last updated " +
+                  span_text(std::chrono::milliseconds(age.get<int64_t>())) + " ago.";
+    print(discards + "\n");
+    rollback = rollback || field(*preview, {"rollback"}) == true;
+  }
+  const bool at_terminal = isatty(STDIN_FILENO) != 0 && isatty(STDOUT_FILENO) != 0;
+  return said.empty() || (!at_terminal && !rollback) || confirm("Discard those writes?", yes);
+}
+
+}  // namespace kith
