@@ -1,5 +1,7 @@
 // What is said of members: each claim judged by its incarnation, believed, passed on, or answered.
 #include <algorithm>
+#include <bit>
+#include <tuple>
 
 #include "base/defects.h"
 #include "membership/swim.h"
@@ -15,13 +17,27 @@ constexpr Incarnation last_incarnation(Epoch epoch) {
   return first_incarnation(epoch + 1) - 1;
 }
 constexpr Duration kClashGap = std::chrono::seconds(10);
+/// A live agent with this node's identity answers within this time.
+constexpr Duration kRivalAnswer = std::chrono::seconds(3);
 
-// Of a copied data_dir the later start has the higher epoch, so who hears of a later epoch of its
-// own began before. But what it hears may be the memory of one that is long dead (a data_dir from a
-// backup), so nobody stops at the first word: the elder says that it is one, the other asks once
-// more, and stops if it is answered. Bits of the incarnation, in an epoch taken for the purpose.
+// Two agents with one identity compare ranks. A rumor may be the memory of an agent that is long
+// dead (this data_dir is from a backup), so nobody stops at the first word. The lower rank asks,
+// and stops only if the other answers that very agent as the elder. Each word takes a new epoch,
+// and these bits of its incarnation. Agents before 0.5.0 set only the first two.
 constexpr Incarnation kElder = Incarnation{1} << 31;
 constexpr Incarnation kAsked = Incarnation{1} << 30;
+constexpr unsigned kRankShift = 24;  // 6 bits; 0: not stated
+constexpr unsigned kTagShift = 16;   // 8 bits of the boot that is answered
+constexpr uint64_t kRankBits = 0x3f;
+constexpr uint64_t kTagBits = 0xff;
+
+/// 1 to 31: one more for each doubling.
+constexpr uint64_t age_rank(Duration age) {
+  const auto quarters = static_cast<uint64_t>(age / std::chrono::milliseconds(250));
+  return std::min<uint64_t>(1 + static_cast<uint64_t>(std::bit_width(quarters)), 31);
+}
+/// From this rank on, an agent no longer counts as one that has just started.
+constexpr uint64_t kSettledRank = age_rank(std::chrono::seconds(4));
 
 /// Whether a claim about `claimed` can be true of a member last known at `known`.
 bool plausible(Incarnation known, Incarnation claimed, uint64_t epochs = kMaxEpochJump) {
@@ -123,6 +139,11 @@ void Swim::adopt(Member& member, const MemberRumor& alive, Instant now, SwimEffe
   const bool moved = member.address != alive.address;
   const bool restarted = member.epoch < alive.epoch;
   const bool unconfirmed = member.unconfirmed;
+  if (restarted && moved && member.present()) {
+    // Its agent may still run where it was. Then there are two, and each must hear of the other.
+    out.sends.push_back({member.id, member.address, Gossip{}, {alive}});
+    out.sends.push_back({member.id, alive.address, Gossip{}, {self().alive, member.alive}});
+  }
   end_suspicion(member.id);
   revival_.remove(member.id);
   told_dead_.erase(member.id);
@@ -133,10 +154,6 @@ void Swim::adopt(Member& member, const MemberRumor& alive, Instant now, SwimEffe
   member.boot = alive.boot;
   member.alive = alive;
   table_.touch(member);
-  if (restarted && moved && member.present()) {
-    // Its agent may still run where it was: then this is a copy, and that one must hear of it.
-    out.sends.push_back({member.id, member.address, Gossip{}, {alive}});
-  }
   table_.rename(member, alive.name);
   table_.move(member, alive.address);
   const auto tell = [&](MemberEventKind kind) {
@@ -170,25 +187,40 @@ void Swim::check_name(const Member& member, Instant now, SwimEffects& out) {
   }
 }
 
+/// The agent that the cluster has seen alive for longer comes first, and then the older one.
+uint64_t Swim::rank(Instant now) const {
+  const uint64_t known = age_rank(now - last_alone_);
+  return table_.present() > 1 && known >= kSettledRank ? 32 + known : age_rank(now - started_);
+}
+
 void Swim::own_alive_heard(const MemberRumor& rumor, Instant now, SwimEffects& out) {
   const Member& me = self();
-  if (rumor.boot == me.boot || rumor.epoch < me.epoch) return;  // mine, or of an earlier start
-  if (leaving_) return;
-  const bool elder_spoke = (rumor.incarnation & kElder) != 0;
-  if (elder_spoke && (me.incarnation & kAsked) != 0) {
+  if (rumor.boot == me.boot || leaving_) return;
+  // An earlier epoch at another address may be an agent that has yet to hear of this one.
+  if (rumor.epoch < me.epoch && rumor.address == me.address) return;
+  // The rank stays fixed during a contest, so that both agents compare the same two.
+  if (now >= contested_until_) contest_rank_ = rank(now);
+  contested_until_ = now + kRivalAnswer;
+  if (rumor.epoch < me.epoch) return;
+  rival_ = rumor.address;
+  const uint64_t theirs = rumor.incarnation >> kRankShift & kRankBits;
+  const bool answers_me = theirs == 0
+                              ? rumor.epoch == me.epoch + 1
+                              : (rumor.incarnation >> kTagShift & kTagBits) == (me.boot & kTagBits);
+  if (answers_me && (rumor.incarnation & kElder) != 0 && (me.incarnation & kAsked) != 0) {
     out.events.push_back({MemberEventKind::kIdentityClash, me.id, me.id, now});
     return;
   }
-  // It will speak, if it lives. If not, this data_dir is one from before it: nobody would take two
-  // boots of one epoch for one node.
-  if (!elder_spoke && rumor.epoch == me.epoch && rumor.boot < me.boot)
-    return raise_self(last_incarnation(rumor.epoch), now, out);
-  if ((rumor.incarnation & kAsked) != 0 && (!own_clash_ || now - *own_clash_ >= kClashGap)) {
+  const bool elder = theirs == 0 ? contest_rank_ >= kSettledRank
+                                 : std::tie(contest_rank_, rumor.boot) > std::tie(theirs, me.boot);
+  if (elder && answers_me && (rumor.incarnation & kAsked) != 0 &&
+      (!own_clash_ || now - *own_clash_ >= kClashGap)) {
     own_clash_ = now;
     out.events.push_back({MemberEventKind::kIdentityClash, me.id, {}, now});
   }
-  const Incarnation fresh = first_incarnation(rumor.epoch + 1);
-  raise_self(fresh + (elder_spoke ? kAsked : kElder) - 1, now, out);
+  const Incarnation word = (elder ? kElder : kAsked) | contest_rank_ << kRankShift |
+                           (rumor.boot & kTagBits) << kTagShift;
+  raise_self(first_incarnation(rumor.epoch + 1) + word - 1, now, out);
 }
 
 // --- Suspect -----------------------------------------------------------------------------------

@@ -38,8 +38,9 @@ Swim::Swim(SwimSelf self, const SwimConfig& config, Rng rng, Instant now)
       flaps_(config_),
       isolation_(config_.isolation_window),
       secret_(rng_.next()),
-      next_tick_(now +
-                 Duration(rng_.below(static_cast<uint64_t>(config_.probe_interval.count())))) {
+      next_tick_(now + Duration(rng_.below(static_cast<uint64_t>(config_.probe_interval.count())))),
+      started_(now),
+      last_alone_(now) {
   Member me;
   me.id = self.id;
   me.name = std::move(self.name);
@@ -336,6 +337,7 @@ void Swim::stalled(Duration lag, Instant now) {
 }
 
 void Swim::advance(Instant now, SwimEffects& out) {
+  if (table_.present() <= 1) last_alone_ = now;
   std::vector<NodeId> failed;
   prober_.advance(now, out, failed);
   const Claim verdict = defective(Defect::kNoSuspicion) ? Claim::kDead : Claim::kSuspect;

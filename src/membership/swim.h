@@ -140,6 +140,10 @@ class Swim {
   /// Counted within the window.
   [[nodiscard]] size_t flaps(Instant now) const { return flaps_.flaps(now); }
   [[nodiscard]] Instant held_until() const { return flaps_.held_until(); }
+  /// Until then another agent with this identity may still answer, and this one have to yield.
+  [[nodiscard]] Instant contested_until() const { return contested_until_; }
+  /// The other agent's address, after a kIdentityClash of this node.
+  [[nodiscard]] const Endpoint& rival() const { return rival_; }
   [[nodiscard]] const SwimConfig& config() const { return config_; }
 
  private:
@@ -150,6 +154,7 @@ class Swim {
   void hear_left(const MemberRumor& rumor, const NodeId& from, Instant now, SwimEffects& out);
   void accused(const MemberRumor& rumor, const NodeId& from, Instant now, SwimEffects& out);
   void own_alive_heard(const MemberRumor& rumor, Instant now, SwimEffects& out);
+  [[nodiscard]] uint64_t rank(Instant now) const;
   bool add_member(const MemberRumor& alive, const NodeId& from, Instant now, SwimEffects& out);
   void adopt(Member& member, const MemberRumor& alive, Instant now, SwimEffects& out);
   void begin_suspicion(Member& member, const MemberRumor& rumor, const NodeId& from, Instant now,
@@ -202,6 +207,11 @@ class Swim {
   std::optional<Instant> own_clash_;
   uint64_t secret_;  ///< of this start: marks nonces of pings outside any probe
   Instant next_tick_;
+  Instant started_;
+  Instant last_alone_;  ///< no other member was present
+  Instant contested_until_ = Instant::min();
+  uint64_t contest_rank_ = 0;
+  Endpoint rival_;
   Instant corrections_window_{};
   unsigned corrections_ = 0;
   bool leaving_ = false;
