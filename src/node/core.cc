@@ -3,6 +3,7 @@
 #include <utility>
 
 #include "node/controller.h"
+#include "node/peers/identity_check.h"
 
 namespace kith {
 namespace {
@@ -17,7 +18,7 @@ ByteView stored_ring(const LoadedState& loaded) {
 Core::Core(NodeSetup made_of, Rng random, Now at)
     : setup(std::move(made_of)),
       now(at),
-      life{at.mono, at.wall, at.mono},
+      life{at.mono, at.wall, at.mono, tenure_at_start(setup)},
       keys(setup.keys.primary(), stored_ring(setup.loaded)),
       rng(random),
       swim({setup.identity.id(), setup.name, setup.address, setup.epoch, setup.boot}, setup.swim,

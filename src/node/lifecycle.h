@@ -1,12 +1,20 @@
 #pragma once
 
 #include <chrono>
+#include <cstdint>
 #include <optional>
 
 #include "base/instant.h"
 #include "state/leave.h"
 
 namespace kith {
+
+/// Whether an agent may speak under its node's identity.
+enum class Tenure : uint8_t {
+  kHeld,
+  kProbation,  ///< its data_dir comes from another machine, whose agent may still run
+  kYielded,    ///< another agent has the identity
+};
 
 /// Where a node stands between its start and its goodbye. Every component reads it; only Node
 /// changes it.
@@ -17,6 +25,8 @@ struct Lifecycle {
   Instant started;
   WallTime started_wall;
   Instant unsynced_since;
+  /// Unless it is kHeld, the node sends nothing but greetings, and is not in sync.
+  Tenure tenure = Tenure::kHeld;
   bool synced = false;
   bool booted = false;        ///< after this start all have said what they run, or had their time
   bool others_known = false;  ///< after this start, once

@@ -103,7 +103,9 @@ void Node::drain(NodeEffects& out) {
   for (const auto& [address, loss] : std::exchange(core_.out.lost, {})) out.lost[address] = loss;
   if (core_.out.floating) out.floating = std::exchange(core_.out.floating, std::nullopt);
   if (core_.out.lans) out.lans = std::exchange(core_.out.lans, std::nullopt);
-  if (core_.out.mesh) out.mesh = std::exchange(core_.out.mesh, std::nullopt);
+  // A copy has the original's WireGuard key, and would take its tunnels over.
+  if (core_.out.mesh && core_.life.tenure == Tenure::kHeld)
+    out.mesh = std::exchange(core_.out.mesh, std::nullopt);
   move_to(core_.out.edits, out.edits);
   move_to(core_.out.attached, out.attached);
   move_to(core_.out.events, out.events);
@@ -278,9 +280,20 @@ void Node::epoch_raised(Epoch epoch, Now now) {
   core_.self_record.epoch_raised(now);
 }
 
+void Node::tenure_changed(Tenure tenure, Now now) {
+  core_.life.tenure = tenure;
+  core_.life.synced = false;
+  core_.life.unsynced_since = now.mono;
+  tasks_->stalled();
+  core_.pass.request();
+  if (tenure != Tenure::kHeld) return;
+  core_.life.started = now.mono;  // the others have their time from here on
+  peers_.announce(now);
+}
+
 /// What is absent here is absent only once a peer was asked, or nobody is there to ask.
 void Node::settle_synced(Now now) {
-  if (core_.life.synced) return;
+  if (core_.life.synced || core_.life.tenure != Tenure::kHeld) return;
   if (core_.swim.present_count() > 1) return peers_.anti_entropy().ask_anyone(now);
   const bool nobody_to_ask =
       peers_.anti_entropy().nobody_to_ask() && !peers_.discovery().awaits_answer(now);
@@ -293,7 +306,7 @@ void Node::settle_synced(Now now) {
 
 void Node::settle_boot(Now now) {
   const bool had_their_time = now.mono - core_.life.started >= Lifecycle::kLonely;
-  if (!core_.life.booted && core_.life.synced &&
+  if (!core_.life.booted && core_.life.synced && now.mono >= core_.swim.contested_until() &&
       (had_their_time || peers_.inventories().all_listed())) {
     core_.life.booted = true;
     core_.pass.request();
@@ -369,6 +382,12 @@ void Node::go_on_leaving(Now now) {
   // Docker has yet to say what runs.
   const bool unlisted =
       core_.setup.has_engine && !tasks_->listed() && now.mono < core_.engine.grace_until();
+  if (core_.life.tenure == Tenure::kYielded) {
+    if (!withdrawal_) withdrawal_.emplace(now.mono);
+    if (withdrawal_->advance(core_.context, reconciler(), !unlisted, now))
+      core_.out.stop = copy_notice();
+    return;
+  }
   if (core_.life.handover) {
     const auto stays = [](const TaskRecord& task) {
       return present(task) || task.state == TaskState::kRunning;  // what stops still answers
@@ -461,7 +480,8 @@ Instant Node::next_deadline() const {
   for (const auto& controller : core_.controllers)
     next = std::min(next, controller->next_deadline());
   if (!core_.life.booted && core_.life.synced)
-    next = std::min(next, core_.life.started + Lifecycle::kLonely);
+    next = std::min(
+        next, std::max(core_.life.started + Lifecycle::kLonely, core_.swim.contested_until()));
   if (!core_.life.others_known)
     next =
         std::min(next, std::max(core_.life.started + Lifecycle::kLonely, core_.pass.not_before()));

@@ -10,6 +10,7 @@
 #include "node/core.h"
 #include "node/peers/peers.h"
 #include "node/service_index.h"
+#include "node/withdrawal.h"
 #include "overlay/dns/dns_zone.h"
 #include "overlay/plan/host_events.h"
 
@@ -143,12 +144,15 @@ class Node final : private Peers::Listener {
   [[nodiscard]] std::string only_here() const;
   /// See Peers::removal. Such a node stops its tasks and then its agent, as after `leave`.
   [[nodiscard]] std::string removal() const { return peers_.removal(); }
+  /// See IdentityCheck::notice.
+  [[nodiscard]] std::string copy_notice() const { return peers_.copy_notice(); }
   /// It has said goodbye, and nothing of this host's is to stay.
   [[nodiscard]] bool left_clean() const { return core_.life.left_clean(); }
 
  private:
   void exchange_completed() override;
   void epoch_raised(Epoch epoch, Now now) override;
+  void tenure_changed(Tenure tenure, Now now) override;
   void lease_datagram(const NodeId& from, ByteView message, Now now) override;
 
   void look(Now now);
@@ -172,6 +176,7 @@ class Node final : private Peers::Listener {
   std::shared_ptr<FilesController> files_;
   std::shared_ptr<OperationController> operations_;
   Instant next_housekeeping_;
+  std::optional<Withdrawal> withdrawal_;
   bool stopping_ = false;
 };
 

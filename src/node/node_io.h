@@ -74,6 +74,10 @@ struct NodeSetup {
   bool new_identity = false;  ///< made at this start, so it has granted no lease before
   std::string fence_fault{};  ///< why this host cannot freeze containers; empty: it can
   TimeZones zones{};
+  std::vector<std::string> hardware{};  ///< this machine's MAC addresses; empty: not known
+  bool same_configuration = false;      ///< its files have not changed since the start before
+  bool confirmed = false;         ///< `kith confirm`: the state belongs to this machine and key
+  std::string command_options{};  ///< for `kith reset` and `kith confirm` in messages
 
   [[nodiscard]] OwnPorts own_ports() const {
     return {address.port, overlay.port, copier_port, overlay.wireguard_port};

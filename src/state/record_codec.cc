@@ -5,6 +5,7 @@
 #include <functional>
 
 #include "gossip/message.h"
+#include "state/introduction.h"
 #include "state/mesh_record.h"
 #include "state/records.h"
 #include "state/storage.h"
@@ -203,6 +204,15 @@ constexpr auto kGreetingFields = [](auto& field, auto& greeting) {
   kCapabilityFields(field, greeting.capabilities);
   field("in_use", greeting.in_use);
   field("clock", greeting.clock.ms);
+};
+
+constexpr auto kIntroductionFields = [](auto& field, auto& introduction) {
+  field("history", introduction.history);
+  field("presumed", introduction.presumed);
+  field("blank", introduction.blank);
+  field("knows_you", introduction.knows_you);
+  field("alive_at", introduction.alive_at);
+  field("copy_at", introduction.copy_at);
 };
 
 constexpr auto kInfoFields = [](auto& field, auto& info) {
@@ -418,6 +428,23 @@ Result<MeshRecord> decode_mesh_record(ByteView bytes) {
 }
 Bytes encode(const Greeting& greeting) {
   return encode_with(greeting, kGreetingFields);
+}
+
+Bytes encode(const Greeting& greeting, const Introduction& introduction) {
+  FieldPacker packer;
+  kGreetingFields(packer, greeting);
+  kIntroductionFields(packer, introduction);
+  return packer.finish();
+}
+
+std::optional<Introduction> decode_introduction(ByteView greeting) {
+  constexpr size_t kMaxAddress = 64;
+  auto read = decode_with<Introduction>(greeting, kIntroductionFields, "greeting");
+  if (!read || read->history.empty() || read->history.size() > kMaxKeyHistory ||
+      !std::ranges::is_sorted(read->history) || read->alive_at.size() > kMaxAddress ||
+      read->copy_at.size() > kMaxAddress)
+    return std::nullopt;
+  return std::move(*read);
 }
 
 Result<Greeting> decode_greeting(ByteView bytes) {

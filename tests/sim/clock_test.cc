@@ -24,6 +24,8 @@ TEST_CASE("sim: edits at a host whose clock is a day ahead, or stands at 1970, r
     REQUIRE(world->create(0, "here", 3).result);
     within(*world, 10s, "both run",
            [&] { return world->runs_exactly("there", 3) && world->runs_exactly("here", 3); });
+    within(*world, 10s, "each knows the other's",
+           [&] { return world->edit_of(0, "there", {}, {}) && world->edit_of(4, "here", {}, {}); });
     REQUIRE(world->scale(0, "there", 4).result);
     REQUIRE(world->scale(4, "here", 2).result);
     within(*world, 10s, "both as the last edit says",

@@ -391,6 +391,20 @@ void FakeEngine::crash() {
   changed();
 }
 
+void FakeEngine::copy(const FakeEngine& other, bool live) {
+  storage_ = other.storage_;
+  containers_ = other.containers_;
+  next_id_ = std::max(next_id_, other.next_id_);
+  next_step_ = std::max(next_step_, other.next_step_);
+  if (!live) return crash();
+  changed();
+}
+
+void FakeEngine::disown() {
+  containers_.clear();
+  changed();
+}
+
 void FakeEngine::stop_engine() {
   if (!up_) return;
   tell(EngineDown{"connection refused", {}});

@@ -66,6 +66,10 @@ class FakeEngine {
   // --- Faults ----------------------------------------------------------------------------------
   /// The host's power goes: all that runs ends. What existed is still there, exited.
   void crash();
+  /// It has the other's storage and containers, which run on only if `live`.
+  void copy(const FakeEngine& other, bool live);
+  /// Its containers are no tasks any more, so the simulator forgets them.
+  void disown();
   void stop_engine();
   void start_engine();
   /// It answers nobody, and does what it was asked for when it wakes; what runs goes on.

@@ -257,6 +257,7 @@ TEST_CASE("sim: two agents with one copied data_dir: the elder stays, the newer 
     auto world = settled(seed, hosts);
     const size_t copy = world->add_host();
     world->host(copy).become(world->host(elder));
+    world->host(copy).hardware = world->host(elder).hardware;  // nothing tells it at its start
     world->start(copy);
     within(*world, 20s, "the copy has stopped", [&] { return !world->host(copy).agent_up(); });
     CHECK(world->host(elder).agent_up());

@@ -47,6 +47,7 @@ SimHost::SimHost(size_t index, EventQueue& queue, Network& network, HostObserver
       engine_(
           queue, rng_.split(), [this] { observer_->stepped(index_); },
           [this](const ContainerInfo& ending) { observer_->stopping(index_, ending); }) {
+  hardware = {"mac-" + name_};
   engine_.clock([this](Instant mono) { return clocks_.when(mono); });
 }
 
@@ -73,6 +74,9 @@ void SimHost::start_agent(const ClusterKey& key) {
   setup.capabilities = capabilities;
   setup.fence_fault = fence_fault;
   setup.zones = zones;
+  setup.hardware = hardware;
+  setup.same_configuration = same_configuration;
+  setup.confirmed = std::exchange(confirmed, false);
   setup.watcher = this;
   NodeEffects effects;
   node_ = std::make_unique<Node>(std::move(setup), rng_.split(), now(), effects);
@@ -142,6 +146,17 @@ void SimHost::become(const SimHost& other) {
   identity_ = other.identity_;
   ++identities_;
   clone_ = true;
+}
+
+void SimHost::copy_machine(const SimHost& other, bool live) {
+  become(other);
+  engine_.copy(other.engine_, live);
+}
+
+void SimHost::reset() {
+  kill_agent();
+  lose_disk();
+  engine_.disown();
 }
 
 void SimHost::freeze() {

@@ -96,6 +96,9 @@ class SimHost final : private NodeWatcher {
   std::map<std::string, std::string> labels;
   Capabilities capabilities = own_capabilities();  ///< of the binary that starts next
   std::string fence_fault;
+  std::vector<std::string> hardware;  ///< its MAC addresses
+  bool same_configuration = true;
+  bool confirmed = false;  ///< `kith confirm`, for the next start
   TimeZones zones;
   /// Shared between all hosts of a world, for speed alone: NodeSetup.
   std::shared_ptr<VerifyCache> verified;
@@ -114,6 +117,13 @@ class SimHost final : private NodeWatcher {
   void put_back(const FakeDisk& before);
   /// Ends the agent; from here on its disk is a copy of the other's, identity and all.
   void become(const SimHost& other);
+  /// `become`, with the other's volumes and containers. Those are stopped, as after a boot, unless
+  /// `live`: a copy of a virtual machine with its memory.
+  void copy_machine(const SimHost& other, bool live);
+  /// `kith reset` but for the new start. Volumes stay, and no agent sees the containers any more.
+  void reset();
+  /// The checkers count it as a member again: its original is gone, or its state was confirmed.
+  void succeed() { clone_ = false; }
   /// SIGSTOP and, later, SIGCONT: what arrives waits.
   void freeze();
   void thaw();

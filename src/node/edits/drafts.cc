@@ -17,6 +17,10 @@ Drafting drafting(const Context& ctx) {
 }
 
 Status may_write(const Context& ctx, const std::string& key, std::string_view body) {
+  if (ctx.life.tenure != Tenure::kHeld)
+    return fail(ErrorCode::kUnavailable,
+                "this host may be a copy of another one, so it takes no changes. `kith status` "
+                "shows what to do");
   std::set<NodeId> others;
   if (!missing_features(required_features(body), ctx.catalog.features_in_use()).empty()) {
     if (!ctx.life.synced)

@@ -87,6 +87,10 @@ class Links {
   /// Sends one frame; false if the link is gone or not established.
   bool send(uint64_t stream, ByteView frame, std::vector<StreamCommand>& out);
   void close(uint64_t stream, std::vector<StreamCommand>& out);
+  /// As `close`, but the handler is told.
+  void drop(uint64_t stream, Now now, std::vector<StreamCommand>& out) {
+    lose(stream, Error{ErrorCode::kUnavailable, "refused"}, now, out);
+  }
   /// Ends every link with this peer, whoever began it.
   void drop_peer(const NodeId& peer, Now now, std::vector<StreamCommand>& out);
 

@@ -51,6 +51,7 @@ void note_member_event(const Context& ctx, const MemberEvent& event, Now now) {
                             event.by.docker_id() + "; change node.name on one of them");
       break;
     case MemberEventKind::kIdentityClash:
+      if (event.node == ctx.self() && event.by.none()) break;  // IdentityCheck names the copy
       say("identity clash", "two agents run with the identity of " + name +
                                 ": one data_dir was copied or restored beside the other");
       break;

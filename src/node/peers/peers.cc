@@ -35,6 +35,7 @@ Peers::Peers(Context& ctx, Swim& swim, Keys& keys, Peers::Listener& listener, No
       sites_(ctx, transport_),
       mesh_(ctx, sites_, streams_),
       discovery_(ctx, streams_, key_manager_, now),
+      identity_(ctx, streams_, std::bind_front(&Peers::Listener::tenure_changed, &listener)),
       removed_(ctx.setup.loaded.meta.contains(kRemovedMeta)) {}
 
 void Peers::stream_from(uint64_t stream, std::string address) {
@@ -60,6 +61,7 @@ void Peers::run_timers(Now now) {
   transport_.carry_out(members, now);
   streams_.links().advance(now, ctx_.out.streams);
   discovery_.advance(now);
+  identity_.advance(now);
 }
 
 void Peers::housekeep() {
@@ -84,6 +86,8 @@ void Peers::report(StatusReport& report) const {
   transport_.report(report);
   mesh_.report(report);
   discovery_.report(report);
+  history_.report(report);
+  identity_.report(report);
   if (removed_) report.warn_here("host_removed", {}, removal());
   size_t notes = 0;
   for (const RemovedNode& node : removed_nodes(ctx_.store.docs(), ctx_.keys.ring())) {
@@ -151,10 +155,10 @@ void Peers::member_event(const MemberEvent& event, Now now) {
       name_clashes_[event.node] = event.by;
       break;
     case MemberEventKind::kIdentityClash:
-      if (event.node == ctx_.self() && event.by == ctx_.self())
-        ctx_.out.stop = "an agent that started earlier has this node's identity (" +
-                        ctx_.self().docker_id() +
-                        "): this data_dir is a copy. Empty it to join as a new node";
+      if (event.by == ctx_.self())
+        identity_.yield_to(swim_.rival().host, now);
+      else if (event.node == ctx_.self())
+        identity_.copy_seen(event.node, swim_.rival().host, now);
       break;
     case MemberEventKind::kEpochRaised:
       if (ctx_.setup.epoch != swim_.self().epoch) listener_.epoch_raised(swim_.self().epoch, now);
@@ -239,7 +243,8 @@ void Peers::rumor(const Rumor& rumor, const NodeId& from, Now now) {
 
 /// One's own address among the seeds; or a second agent with this identity, of which nobody else
 /// may be there to tell.
-void Peers::greet_self(uint64_t stream) {
+void Peers::greet_self(uint64_t stream, Now now) {
+  if (ctx_.life.tenure != Tenure::kHeld) return send_greeting(stream, now);
   Message message;
   message.body = Gossip{};
   message.rumors = transport_.as_rumors({swim_.self_rumor()});
@@ -247,29 +252,51 @@ void Peers::greet_self(uint64_t stream) {
 }
 
 void Peers::hear_self(uint64_t stream, ByteView frame, Now now) {
-  const auto of_another = [&](const Rumor& rumor) {
-    const auto* member = std::get_if<MemberRumor>(&rumor);
-    return member != nullptr && member->boot != ctx_.setup.boot;
-  };
   const auto message = decode_message(frame.subspan(1));
-  if (frame[0] == kMessageFrame && message &&
-      std::any_of(message->rumors.begin(), message->rumors.end(), of_another)) {
+  const MemberRumor* twin = frame[0] == kMessageFrame && message && !message->rumors.empty()
+                                ? std::get_if<MemberRumor>(&message->rumors.front())
+                                : nullptr;
+  const auto copy =
+      frame[0] == kGreetingFrame ? decode_introduction(frame.subspan(1)) : std::nullopt;
+  if (twin != nullptr && twin->boot != ctx_.setup.boot) {
     anti_entropy_.seed_is_twin(stream);
-    transport_.hear(*message, ctx_.self(), streams_.links().key_id(stream), false, now);
+    if (ctx_.life.tenure == Tenure::kHeld)
+      transport_.hear(*message, ctx_.self(), streams_.links().key_id(stream), false, now);
+    else
+      identity_.yield_to(twin->address.host, now);
+  } else if (copy && copy->copy_at != ctx_.setup.address.host) {
+    anti_entropy_.seed_is_twin(stream);
+    identity_.copy_seen(ctx_.self(), copy->copy_at, now);
   }
   streams_.close(stream);
 }
 
-void Peers::link_established(uint64_t stream, Now now) {
+void Peers::send_greeting(uint64_t stream, Now now) {
   const NodeId peer = streams_.links().peer(stream);
-  const LinkPurpose purpose = streams_.links().purpose(stream);
-  anti_entropy_.seed_answered(stream, peer);
-  if (peer == ctx_.self()) return greet_self(stream);
   Greeting greeting = ctx_.store.compatibility().greeting(ctx_.setup.name);
   greeting.clock = now.wall;
-  streams_.send_frame(stream, kGreetingFrame, encode(greeting));
+  Introduction introduction = history_.introduce(peer);
+  identity_.introduce(peer, introduction);
+  streams_.send_frame(stream, kGreetingFrame, encode(greeting, introduction));
+}
+
+void Peers::link_established(uint64_t stream, Now now) {
+  const NodeId peer = streams_.links().peer(stream);
+  anti_entropy_.seed_answered(stream, peer);
+  if (peer == ctx_.self()) return greet_self(stream, now);
+  send_greeting(stream, now);
   // It hangs up by itself: a reset from here could discard the frame.
   if (ctx_.store.marked_removed(peer)) return streams_.send_frame(stream, kRemovedFrame, {});
+  const bool waits = streams_.links().purpose(stream) == LinkPurpose::kServe ||
+                     ctx_.life.tenure != Tenure::kHeld ||
+                     history_.doubts(peer, streams_.links().key_id(stream));
+  openings_[stream] = waits ? Opening::kWaiting : Opening::kBegun;
+  if (!waits) begin_talk(stream, now);
+}
+
+void Peers::begin_talk(uint64_t stream, Now now) {
+  const NodeId peer = streams_.links().peer(stream);
+  const LinkPurpose purpose = streams_.links().purpose(stream);
   if (purpose == LinkPurpose::kServe)
     sites_.called(peer, streams_.source(stream), now);
   else if (streams_.expected(stream).none())
@@ -287,6 +314,38 @@ void Peers::link_established(uint64_t stream, Now now) {
     case LinkPurpose::kFetch:
       return anti_entropy_.begin(stream, purpose);
   }
+}
+
+/// Judges a stream by its first frame. False if the peer is of another cluster, or if either end
+/// may be a copy of its node.
+bool Peers::screen_peer(uint64_t stream, ByteView frame, Now now) {
+  Links& links = streams_.links();
+  const bool held = ctx_.life.tenure == Tenure::kHeld;
+  const auto at = openings_.find(stream);
+  if (at == openings_.end()) {
+    if (!held) links.drop(stream, now, ctx_.out.streams);
+    return held;
+  }
+  if (at->second == Opening::kRefused) return false;
+  const bool waits = std::exchange(at->second, Opening::kRefused) == Opening::kWaiting;
+  const NodeId peer = links.peer(stream);
+  const bool called = links.purpose(stream) == LinkPurpose::kServe;
+  const ByteView greeting = frame[0] == kGreetingFrame ? frame.subspan(1) : ByteView();
+  const auto theirs = decode_introduction(greeting);
+  const bool copy = theirs && !theirs->copy_at.empty();
+  if (history_.accept(peer, decode_greeting(greeting).value_or(Greeting{}).name, theirs,
+                      links.key_id(stream), now)) {
+    if (copy) identity_.copy_seen(peer, theirs->copy_at, now);
+    identity_.greeted(theirs, called ? Endpoint{} : links.address(stream), now);
+    if (held && !copy) {
+      openings_.erase(stream);
+      if (waits) begin_talk(stream, now);
+      return links.alive(stream);
+    }
+  }
+  // A caller that introduces itself hangs up by itself: a reset could discard this node's greeting.
+  if (!called || !theirs) links.drop(stream, now, ctx_.out.streams);
+  return false;
 }
 
 /// False if the frame is used up: it was a greeting, or its sender is refused.
@@ -326,7 +385,7 @@ void Peers::link_frame(uint64_t stream, ByteView frame, Now now) {
     learn_of_removal(peer, now);
     return streams_.links().drop_peer(peer, now, ctx_.out.streams);
   }
-  if (!screen_frame(stream, frame, now)) return;
+  if (!screen_peer(stream, frame, now) || !screen_frame(stream, frame, now)) return;
   const ByteView payload = frame.subspan(1);
   if (streams_.links().purpose(stream) == LinkPurpose::kTunnel && frame[0] != kTunnelFrame &&
       frame[0] != kRingFrame)
@@ -338,7 +397,10 @@ void Peers::link_frame(uint64_t stream, ByteView frame, Now now) {
       return anti_entropy_.take_roster(stream, *message, now);
     return transport_.stream_message(stream, *message, now);
   }
-  if (frame[0] == kRingFrame) return key_manager_.take_ring(stream, payload, now);
+  if (frame[0] == kRingFrame) {
+    key_manager_.take_ring(stream, payload, now);
+    return history_.ring_changed();
+  }
   if (frame[0] == kTunnelFrame) return tunnels_.tunnel_frame(stream, payload);
   if (frame[0] == kSyncFrame) anti_entropy_.sync_frame(stream, payload, now);
 }
@@ -367,6 +429,7 @@ void Peers::link_lost(uint64_t stream, const Error& why, bool established, Now n
 }
 
 void Peers::stream_ended(uint64_t stream) {
+  openings_.erase(stream);
   transport_.take_ping(stream);
   anti_entropy_.stream_ended(stream);
   invitations_.stream_ended(stream);

@@ -7,6 +7,8 @@
 
 #include "node/context.h"
 #include "node/peers/anti_entropy.h"
+#include "node/peers/cluster_history.h"
+#include "node/peers/identity_check.h"
 #include "node/peers/inventories.h"
 #include "node/peers/invitations.h"
 #include "node/peers/key_manager.h"
@@ -31,6 +33,7 @@ class Peers final : public PeerPort, private LinkHandler, private Transport::Lis
     virtual void exchange_completed() = 0;
     /// The others remember a later start of this node than its disk did.
     virtual void epoch_raised(Epoch epoch, Now now) = 0;
+    virtual void tenure_changed(Tenure tenure, Now now) = 0;
     virtual void lease_datagram(const NodeId& from, ByteView message, Now now) = 0;
   };
 
@@ -60,6 +63,7 @@ class Peers final : public PeerPort, private LinkHandler, private Transport::Lis
   void report(StatusReport& report) const;
   /// Why this node may not be a member, and the fix; empty unless it has learned of its removal.
   [[nodiscard]] std::string removal() const;
+  [[nodiscard]] std::string copy_notice() const { return identity_.notice(); }
 
   void spread(const std::string& key, uint64_t version, const Bytes& envelope, Now now) override {
     transport_.tell_record(key, version, envelope, now);
@@ -77,6 +81,7 @@ class Peers final : public PeerPort, private LinkHandler, private Transport::Lis
   }
   void ring_committed(const SharedRing& ring, Now now) override {
     key_manager_.ring_committed(ring, now);
+    history_.ring_changed();
   }
   [[nodiscard]] const Ways& ways() const override { return mesh_.ways(); }
   [[nodiscard]] std::chrono::milliseconds clock_skew() const override {
@@ -104,10 +109,19 @@ class Peers final : public PeerPort, private LinkHandler, private Transport::Lis
     sites_.arrived(from, source, message, now);
   }
 
+  /// Of a stream whose peer has not been accepted.
+  enum class Opening : uint8_t {
+    kWaiting,  ///< only the greeting was sent
+    kBegun,    ///< this node has no doubt, and has sent its first frames
+    kRefused,
+  };
+  void send_greeting(uint64_t stream, Now now);
+  void begin_talk(uint64_t stream, Now now);
+  [[nodiscard]] bool screen_peer(uint64_t stream, ByteView frame, Now now);
   [[nodiscard]] bool screen_frame(uint64_t stream, ByteView frame, Now now);
   void learn_of_removal(const NodeId& from, Now now);
   void hear_removed(const NodeId& peer, uint64_t stream, ByteView frame, Now now);
-  void greet_self(uint64_t stream);
+  void greet_self(uint64_t stream, Now now);
   void hear_self(uint64_t stream, ByteView frame, Now now);
   void stream_ended(uint64_t stream);
   void remember_alive(const NodeId& node);
@@ -126,6 +140,9 @@ class Peers final : public PeerPort, private LinkHandler, private Transport::Lis
   Sites sites_;
   Mesh mesh_;
   LanDiscovery discovery_;
+  ClusterHistory history_{ctx_};
+  IdentityCheck identity_;
+  std::map<uint64_t, Opening> openings_;
   PeerClocks clocks_;
   std::map<NodeId, NodeId> name_clashes_;
   struct StillRunning {

@@ -134,6 +134,7 @@ void Transport::send(const NodeId& to, const Endpoint& address, Message message,
 }
 
 void Transport::post(const NodeId& to, const Endpoint& address, ByteView plain, bool exactly) {
+  if (ctx_.life.tenure != Tenure::kHeld) return;
   const Detour* detour = exactly ? nullptr : streams_.detour(to, address);
   Bytes sealed = sealer_.seal(plain, to.short_id());
   // The tunnel may be what has failed, and is slower to notice that than the failure detector.
@@ -234,6 +235,7 @@ std::optional<StreamPing> Transport::take_ping(uint64_t stream) {
 // --- In ----------------------------------------------------------------------------------------
 
 void Transport::datagram(const Endpoint& from, ByteView bytes, Now now) {
+  if (ctx_.life.tenure != Tenure::kHeld) return;
   auto opened = sealer_.open(bytes);
   if (!opened) return;
   if (!opened->plain.empty() &&
