@@ -16,6 +16,7 @@
 #include "agent/cluster_socket.h"
 #include "agent/debug_log.h"
 #include "agent/host_address.h"
+#include "agent/host_identity.h"
 #include "agent/host_tuning.h"
 #include "agent/identity_file.h"
 #include "agent/inplace/agent_in_place.h"
@@ -141,6 +142,7 @@ Result<NodeSetup> Agent::set_up() {
   const bool new_identity = access((config_.data_dir + "/identity").c_str(), F_OK) != 0;
   auto identity = load_identity(config_.data_dir);
   if (!identity) return fail(identity.error());
+  name_ = unclaimed_name(name_, config_.data_dir, identity->id());
   database_->seal_with(AtRest(keyed_hash(identity->seed(), "kith at rest", {})));
   auto loaded = database_->load();
   if (!loaded) return fail(loaded.error());
@@ -167,6 +169,7 @@ Result<NodeSetup> Agent::set_up() {
                  "list. Start the voters that are down. If they are gone for good, remove that "
                  "file and restart kith here");
 
+  const bool same_configuration = unchanged_since_last_start(config_);
   Epoch epoch = 1;
   if (const auto at = loaded->meta.find("epoch"); at != loaded->meta.end())
     epoch = std::strtoull(std::string(as_text(at->second)).c_str(), nullptr, 10) + 1;
@@ -193,6 +196,10 @@ Result<NodeSetup> Agent::set_up() {
                   draw(),
                   std::move(*loaded)};
   setup.new_identity = new_identity;
+  setup.hardware = hardware_addresses(device_);
+  setup.same_configuration = same_configuration;
+  setup.confirmed = take_confirmation(config_.data_dir, ClusterKey{config_.key});
+  setup.command_options = command_options(config_);
   setup.zones = host_time_zone;
   if (setup.has_engine) setup.fence_fault = fence_fault();
   setup.overlay = config_.overlay;
@@ -444,8 +451,16 @@ std::string Agent::run() {
              "this host does not have its address " + address_ +
                  " yet. Local services start, and it joins the cluster once it has an address");
   housekeeping_.start_repeating(kHousekeeping);
+  const auto keep_copy_notice = [this] {
+    if (const Status kept = save_copy_notice(config_.data_dir, node_->copy_notice(),
+                                             node_->catalog().name_of(self()));
+        !kept)
+      log_line(LogLevel::kError, kept.error().message);
+  };
+  keep_copy_notice();
   turn();  // a request that has waited over a restart must find a plan
   loop_.run();
+  keep_copy_notice();
   std::string removal = node_->removal();
   if (removal.empty() || left_clean()) return stop_reason_;
   if (const Status kept = save_removal(config_.data_dir, removal); !kept)

@@ -22,8 +22,9 @@ namespace kith {
 namespace {
 
 /// What this file's functions keep in data_dir.
-constexpr std::array<std::string_view, 8> kFiles = {
-    "identity", "epoch", "ring", "key", "logins", "address", "backup-keys", "removed"};
+constexpr std::array<std::string_view, 11> kFiles = {
+    "identity",    "epoch",   "ring", "key",        "logins",   "address",
+    "backup-keys", "removed", "copy", "taken-name", "confirmed"};
 
 const Bytes kUnreadable{0};
 
@@ -219,6 +220,43 @@ bool knows_of_removal(const std::string& data_dir) {
 
 Status save_removal(const std::string& data_dir, const std::string& why) {
   return replace_file(data_dir, data_dir + "/removed", why + "\n");
+}
+
+Status save_copy_notice(const std::string& data_dir, const std::string& why,
+                        const std::string& name) {
+  const std::string path = data_dir + "/copy";
+  if (!why.empty()) return replace_file(data_dir, path, why + "\n" + name + "\n");
+  if (unlink(path.c_str()) == 0 || errno == ENOENT) return {};
+  return fail(fault(path, "cannot be removed"));
+}
+
+std::string load_copied_name(const std::string& data_dir) {
+  std::ifstream in(data_dir + "/copy");
+  std::string why;
+  std::string name;
+  std::getline(std::getline(in, why), name);
+  return name;
+}
+
+std::string load_taken_name(const std::string& data_dir) {
+  std::string name;
+  std::ifstream(data_dir + "/taken-name") >> name;
+  return name;
+}
+
+Status save_taken_name(const std::string& data_dir, const std::string& name) {
+  return replace_file(data_dir, data_dir + "/taken-name", name + "\n");
+}
+
+Status save_confirmation(const std::string& data_dir, const ClusterKey& key) {
+  return replace_file(data_dir, data_dir + "/confirmed", key_id_text(key.id()) + "\n");
+}
+
+bool take_confirmation(const std::string& data_dir, const ClusterKey& key) {
+  const std::string path = data_dir + "/confirmed";
+  std::string id;
+  std::ifstream(path) >> id;
+  return unlink(path.c_str()) == 0 && id == key_id_text(key.id());
 }
 
 std::string load_logins(const std::string& data_dir) {

@@ -48,6 +48,21 @@ constexpr size_t kMaxBackupKeys = 256;
 [[nodiscard]] bool knows_of_removal(const std::string& data_dir);
 [[nodiscard]] Status save_removal(const std::string& data_dir, const std::string& why);
 
+/// `<data_dir>/copy`: the agent has exited while this host was, or may have been, a copy of the
+/// node `name`. A line with the reason, and one with that name. An empty `why` removes the file.
+[[nodiscard]] Status save_copy_notice(const std::string& data_dir, const std::string& why,
+                                      const std::string& name);
+/// Empty if there is no such file.
+[[nodiscard]] std::string load_copied_name(const std::string& data_dir);
+/// `<data_dir>/taken-name`: that name, after `kith reset`.
+[[nodiscard]] std::string load_taken_name(const std::string& data_dir);
+[[nodiscard]] Status save_taken_name(const std::string& data_dir, const std::string& name);
+
+/// `<data_dir>/confirmed`: `kith confirm` was run with this key in the configuration.
+[[nodiscard]] Status save_confirmation(const std::string& data_dir, const ClusterKey& key);
+/// Removes the file: it holds for one start.
+[[nodiscard]] bool take_confirmation(const std::string& data_dir, const ClusterKey& key);
+
 /// `<data_dir>/logins`: the dashboard's logins, as Logins encodes them. Empty if there are none.
 [[nodiscard]] std::string load_logins(const std::string& data_dir);
 [[nodiscard]] Status save_logins(const std::string& data_dir, const std::string& text);

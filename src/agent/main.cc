@@ -102,7 +102,8 @@ int main(int argc, char** argv) {
   if (argc == 3 && std::string_view(argv[1]) == kith::kDnsKeeperCommand)
     return kith::run_dns_keeper(argv[2]);
   namespace setup = kith::setup;
-  const kith::SetupHooks setup_hooks{setup::install, setup::uninstall, setup::invite,
-                                     setup::init_joined, setup::hand_over};
+  const kith::SetupHooks setup_hooks{setup::install,     setup::uninstall, setup::invite,
+                                     setup::init_joined, setup::hand_over, setup::reset,
+                                     setup::confirm};
   return kith::run_cli(argc, argv, {run_agent, print_initial_config, setup_hooks, kith::kCommit});
 }

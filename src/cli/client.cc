@@ -3,6 +3,7 @@
 #include <poll.h>
 #include <unistd.h>
 
+#include <array>
 #include <csignal>
 #include <cstdio>
 #include <cstdlib>
@@ -15,8 +16,9 @@ namespace kith {
 namespace {
 
 constexpr const char* kDefaultSocket = "/run/kith/docker.sock";
-/// In the default data_dir. The agent of a removed host leaves its reason there, and exits.
-constexpr const char* kRemovalFile = "/var/lib/kith/removed";
+/// In the default data_dir. The agent of a removed or copied host leaves its reason there, and
+/// exits.
+constexpr std::array kReasonFiles = {"/var/lib/kith/removed", "/var/lib/kith/copy"};
 constexpr std::string_view kUnknownRoute = "the server at this socket does not know this command";
 constexpr size_t kMaxLine = 1u << 20;
 
@@ -78,8 +80,9 @@ Error AgentClient::explain(const Error& error) const {
   if (cause == "permission denied")
     return {error.code, "permission denied on " + socket_ +
                             ": run this as root, or as a member of the group docker"};
-  if (std::string why; socket_ == kDefaultSocket && std::getline(std::ifstream(kRemovalFile), why))
-    return {error.code, "no agent runs, because " + why};
+  for (const char* file : kReasonFiles)
+    if (std::string why; socket_ == kDefaultSocket && std::getline(std::ifstream(file), why))
+      return {error.code, "no agent runs, because " + why};
   return {error.code,
           "no agent answers at " + socket_ + " (" + cause +
               "). Start it with `systemctl start kith`, or name another socket with --socket"};

@@ -43,6 +43,8 @@ const std::map<std::string, std::string>& examples() {
       {"kith install", "kith install\nssh root@h1 kith invite --once | ./kith install --join -"},
       {"kith invite", "kith invite --once\nkith invite --once --ttl 24h"},
       {"kith uninstall", "kith uninstall"},
+      {"kith reset", "kith reset"},
+      {"kith confirm", "kith confirm"},
       {"kith volume", "kith volume ls"},
       {"kith volume export", "kith volume export shop_db > shop_db.tar"},
       {"kith volume import", "kith volume import shop_db < shop_db.tar"},

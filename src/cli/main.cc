@@ -260,6 +260,10 @@ class CommandLine {
     install->add_flag("--no-context", o.no_context, "Do not offer the Docker context")
         ->excludes(context);
     install->add_flag("-f,--force", o.force, "Replace an edited unit or a newer version");
+    install
+        ->add_flag("--reset", o.reset,
+                   "Set aside the state of another cluster, as `kith reset` does")
+        ->needs(join);
     CLI::App* invite =
         add(app_, "invite", "Print the invitation that `kith install --join` needs",
             [this] { return hooks_.setup.invite(options_.config, options_.invite); });
@@ -273,6 +277,16 @@ class CommandLine {
     add(app_, "uninstall", "Move this host's tasks away and remove kith, keeping all data", [this] {
       return hooks_.setup.uninstall(options_.force);
     })->add_flag("-f,--force", options_.force, "Uninstall even if a project needs this host");
+    CLI::App* reset =
+        add(app_, "reset", "Make a cloned or foreign host a new, empty one, keeping volumes",
+            [this] { return hooks_.setup.reset(options_.config, options_.force); });
+    reset->add_flag("-f,--force", options_.force, "Reset even a working member");
+    CLI::App* confirm =
+        add(app_, "confirm", "Accept this host's state for this machine and the configured key",
+            [this] { return hooks_.setup.confirm(options_.config); });
+    for (CLI::App* command : {reset, confirm})
+      command->add_option("--config", options_.config, "The agent's configuration file")
+          ->capture_default_str();
   }
 
   void host_commands() {

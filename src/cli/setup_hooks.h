@@ -16,6 +16,7 @@ struct InstallOptions {
   std::string output;  ///< of `kith init --join`
   bool witness = false;
   bool force = false;
+  bool reset = false;
   bool context = false;
   bool no_context = false;
 };
@@ -32,6 +33,8 @@ struct SetupHooks {
   std::function<int(const std::string& config, const InviteOptions&)> invite;
   std::function<int(const InstallOptions&)> init_joined;
   std::function<int(const std::string& socket)> hand_over;
+  std::function<int(const std::string& config, bool force)> reset;
+  std::function<int(const std::string& config)> confirm;
 };
 
 }  // namespace kith

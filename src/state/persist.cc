@@ -281,9 +281,11 @@ Result<Database> Database::open(const std::string& data_dir, const std::string& 
   if (!meta) return fail(meta.error());
   const std::string owner(as_text((*meta)[std::string(kMetaCluster)]));
   if (!owner.empty() && owner != cluster)
-    return fail(ErrorCode::kInvalid, "data_dir " + data_dir + ": belongs to cluster `" + owner +
-                                         "`, the configuration says `" + cluster +
-                                         "`; use another data_dir or the right cluster name");
+    return fail(ErrorCode::kInvalid,
+                "data_dir " + data_dir + ": belongs to cluster `" + owner +
+                    "`, the configuration says `" + cluster +
+                    "`; correct the name, or run `kith reset` to set that state aside and "
+                    "join as a new, empty host");
   StoreBatch first;
   const auto as_value = [](std::string_view text) {
     return Bytes(as_bytes(text).begin(), as_bytes(text).end());

@@ -87,7 +87,8 @@ TEST_CASE("help: commands are grouped by task, protection first, and none is lef
   const std::string help = kith({"--help"}).out;
   INFO(help);
   CHECK(help.find("\nProtect a project:\n") < help.find("\nRun a project:\n  deploy "));
-  CHECK(help.find("\nOther commands: backup, completions, man, restore and version\n") !=
+  CHECK(help.find(
+            "\nOther commands: backup, completions, confirm, man, reset, restore and version\n") !=
         std::string::npos);
   for (const auto& words : all_commands())
     if (words.size() == 1) CHECK(help.find(" " + words[0]) != std::string::npos);

@@ -44,6 +44,7 @@ class Host:
         self.name = name
         self.address = f"fd77::{index}" if lab.ipv6 else f"{lab.subnet}.{index}"
         self.port = f"p{index}"  # on the switch
+        self.mac = (b"\x02" + os.urandom(5)).hex(":")  # of eth0, over all boots
         self.dir = os.path.join(lab.dir, name)
         self.docker_socket = os.path.join(self.dir, "docker.sock")
         self.kith_socket = os.path.join(self.dir, "kith.sock")
@@ -105,7 +106,7 @@ class Host:
         """A new cable, to the switch or to the host's router."""
         there = self.router.run if self.router else self.lab.on_switch
         self.remove_cable()
-        there("ip", "link", "add", self.port, "type", "veth", "peer", "name", "eth0", "netns", str(self.init.pid))
+        there("ip", "link", "add", self.port, "type", "veth", "peer", "name", "eth0", "address", self.mac, "netns", str(self.init.pid))
         there("ip", "link", "set", self.port, "master", "br0", "up")
         address = f"{self.address}/64 dev eth0 nodad" if self.lab.ipv6 else f"{self.address}/24 dev eth0"
         batch = (f"link set lo up\nlink set eth0 up\naddr add {address}\n"

@@ -41,6 +41,8 @@ QUICK = (
     "docker_restart: a slow docker shutdown",
     "encryption: a banned host",
     "floating: a bad address",
+    "identity: a clone yields",
+    "identity: a host of another cluster",
     "frozen_stop: docker stop ends a task",
     "generic: a gpu",
     "getting_started: the commands of the page",

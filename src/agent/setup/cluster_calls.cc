@@ -13,6 +13,7 @@
 #include "io/address.h"
 #include "io/loop.h"
 #include "io/resolver.h"
+#include "node/peers/cluster_history.h"
 #include "node/peers/frames.h"
 #include "volumes/tree/files.h"
 
@@ -185,6 +186,20 @@ bool is_shut_out(const Config& config, const Identity& identity) {
     if (frames) return frames->back() == Bytes{kRemovedFrame};
     // A banned identity gets no byte, while any other does.
     return frames.error().code == ErrorCode::kUnauthentic && greet(*seed, config).has_value();
+  });
+}
+
+bool shares_history(const Config& config, const Identity& identity,
+                    const std::vector<ClusterKey>& keys) {
+  Introduction mine;
+  for (const ClusterKey& key : keys) mine.history.push_back(key.id());
+  std::ranges::sort(mine.history);
+  return std::ranges::any_of(config.join, [&](const std::string& name) {
+    const auto seed = parse_host_port(name, config.gossip.port);
+    const auto frames =
+        seed ? first_frames(*seed, channel_to(config, identity)) : fail(seed.error());
+    return frames && one_cluster(mine, decode_introduction(ByteView(frames->front()).subspan(1)),
+                                 ClusterKey{config.key}.id());
   });
 }
 

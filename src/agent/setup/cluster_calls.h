@@ -3,6 +3,7 @@
 // What a host asks of a cluster before its agent runs. These calls block.
 
 #include <string>
+#include <vector>
 
 #include "agent/config.h"
 #include "agent/setup/invitation.h"
@@ -16,5 +17,9 @@ namespace kith::setup {
 [[nodiscard]] Result<Config> redeem(const SingleUse& invitation);
 /// Whether a host in `join` knows this identity as removed or banned.
 [[nodiscard]] bool is_shut_out(const Config& config, const Identity& identity);
+/// Whether a host in `join` has this identity on its roster, or has had one of these keys. Hosts
+/// before 0.5.0 do not tell.
+[[nodiscard]] bool shares_history(const Config& config, const Identity& identity,
+                                  const std::vector<ClusterKey>& keys);
 
 }  // namespace kith::setup

@@ -19,5 +19,8 @@ int invite(const std::string& config_path, const InviteOptions& options);
 int init_joined(const InstallOptions& options);
 /// Does nothing unless the init system is shutting the host down.
 int hand_over(const std::string& socket);
+/// Without `force`, it refuses while the agent runs and finds nothing wrong with its data_dir.
+int reset(const std::string& config_path, bool force);
+int confirm(const std::string& config_path);
 
 }  // namespace kith::setup

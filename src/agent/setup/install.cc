@@ -7,8 +7,9 @@
 #include <csignal>
 #include <cstdio>
 #include <filesystem>
-#include <set>
+#include <map>
 #include <thread>
+#include <utility>
 
 #include "agent/identity_file.h"
 #include "agent/setup/cluster_calls.h"
@@ -19,6 +20,7 @@
 #include "agent/setup/joining.h"
 #include "agent/setup/layout.h"
 #include "agent/setup/preflight.h"
+#include "agent/setup/reset.h"
 #include "base/json_path.h"
 #include "cli/client.h"
 #include "cli/terminal.h"
@@ -31,9 +33,13 @@ namespace {
 namespace fs = std::filesystem;
 
 constexpr const char* kThisProgram = "/proc/self/exe";
+constexpr const char* kEarlierConfig = "/etc/kith/kith.yaml.earlier";
 constexpr const char* kRemovedHost =
     "this host was removed from the cluster, so its agent does not run; to join as a new node, run "
     "`kith install --join -` with a new invitation";
+constexpr const char* kJoinEmpty =
+    "to set this host's state aside and join as a new, empty host, run `kith install --join - "
+    "--reset`; volumes and containers stay";
 constexpr Duration kStartTime = std::chrono::seconds(90);
 constexpr Duration kJoinTime = std::chrono::seconds(20);
 constexpr Duration kSettleTime = std::chrono::seconds(10);
@@ -47,14 +53,19 @@ bool is_accessible(const std::string& path) {
 Error of_another_cluster(const Config& config, const Config& invited) {
   return {ErrorCode::kFailed,
           std::string(kConfigPath) + " belongs to another cluster, named " + config.cluster +
-              (invited.cluster == config.cluster ? " too but with another key" : "") +
-              "; to move this host, run `kith uninstall`, move that file and " + config.data_dir +
-              " away, and join again"};
+              (invited.cluster == config.cluster ? " too but with another key" : "") + "; " +
+              kJoinEmpty};
 }
 
 Result<Config> existing_config(const InstallOptions& options, const Config* invited) {
   auto config = load_config(kConfigPath);
   if (!config) return config;
+  if (invited != nullptr && options.reset) {
+    const auto text = volumes::read_file(kConfigPath);
+    const auto rejoined = text ? rejoined_config(*text, *invited, true) : text;
+    config = rejoined ? parse_config(*rejoined, kConfigPath) : fail(rejoined.error());
+    if (!config) return config;
+  }
   if (invited != nullptr && invited->cluster != config->cluster)
     return fail(of_another_cluster(*config, *invited));
   const auto differs = [](const std::string& asked, const std::string& configured) {
@@ -92,6 +103,8 @@ struct Plan {
   bool joins = false;
   bool waits_for_call = false;  ///< the cluster is behind NAT, and has to connect to this host
   bool was_removed = false;     ///< the cluster refuses this host's identity
+  bool resets = false;          ///< its state is set aside
+  bool rewrite_config = false;  ///< the file gets the invitation's key
   std::string package = {};     ///< the program, if a package provides it and systemd's units
   bool had_folder = false;      ///< data_dir, which may be an empty mount point
   bool had_data = false;
@@ -169,13 +182,26 @@ Status check_same_cluster(Plan& plan) {
       plan.was_removed = is_shut_out(plan.invited->shared, *identity);
   if (!plan.invited && !plan.write_config && knows_of_removal(config.data_dir))
     return fail(kRemovedHost);
+  plan.rewrite_config = !plan.write_config && (plan.was_removed || plan.resets);
   const ClusterKey wanted{plan.invited ? plan.invited->shared.key : config.key};
-  if (plan.was_removed || stored_key(config.data_dir) == wanted) return {};
-  if (plan.write_config && is_accessible(config.data_dir + "/state.db"))
-    return fail(config.data_dir + " holds the state of an earlier cluster, but " + kConfigPath +
-                " is missing; restore that file, or move the folder away");
-  return wanted.secret == config.key ? Status{}
-                                     : fail(of_another_cluster(config, plan.invited->shared));
+  if (plan.was_removed || plan.resets || stored_key(config.data_dir) == wanted) return {};
+  if (plan.write_config ? !is_accessible(config.data_dir + "/state.db")
+                        : wanted.secret == config.key)
+    return {};
+  // A member may have missed a rotation.
+  if (plan.invited && is_accessible(config.data_dir + "/identity")) {
+    std::vector<ClusterKey> keys = load_backup_keys(config.data_dir);
+    if (!plan.write_config) keys.push_back({config.key});
+    if (const auto identity = load_identity(config.data_dir);
+        identity && shares_history(plan.invited->shared, *identity, keys)) {
+      plan.rewrite_config = !plan.write_config;
+      return {};
+    }
+  }
+  if (!plan.write_config) return fail(of_another_cluster(config, plan.invited->shared));
+  return fail(config.data_dir + " holds the state of an earlier cluster, but " + kConfigPath +
+              " is missing; restore that file, or " +
+              (plan.invited ? kJoinEmpty : "move the folder away"));
 }
 
 Status make_plan(const InstallOptions& options, Plan& plan) {
@@ -189,6 +215,7 @@ Status make_plan(const InstallOptions& options, Plan& plan) {
   }
   if (Status done = configure(options, plan.invited ? &plan.invited->shared : nullptr, plan); !done)
     return done;
+  plan.resets = options.reset;
   if (Status checked = check_same_cluster(plan); !checked) return checked;
   plan.had_folder = is_accessible(plan.config.data_dir);
   const auto files = node_files(plan.config.data_dir);
@@ -207,17 +234,33 @@ Status make_plan(const InstallOptions& options, Plan& plan) {
 
 // --- Carrying it out ---------------------------------------------------------------------------
 
+/// The earlier file is kept beside it.
+Status rewrite_config(const Plan& plan, FileChanges& files) {
+  const auto before = volumes::read_file(kConfigPath);
+  const auto after = before ? rejoined_config(*before, plan.invited->shared, plan.resets) : before;
+  if (!after) return fail(after.error());
+  if (Status kept = files.write(kEarlierConfig, *before, 0600); !kept) return kept;
+  return files.write(kConfigPath, *after, 0600);
+}
+
 /// Not undone after a failure: the old identity is of no use any more.
 Status become_new_node(Plan& plan) {
   if (plan.before.exists)
     if (Status stopped = plan.init.stop_and_disable(); !stopped) return stopped;
   plan.before.active = plan.before.starting = false;
-  const auto folder = retire_identity(plan.config.data_dir, kConfigPath, plan.invited->shared);
-  if (!folder) return fail(folder.error());
-  print(
-      "This host was removed from the cluster, so it joins as a new node. Its volumes stay, and "
-      "its earlier state and configuration are kept in " +
-      *folder + ".\n");
+  if (std::exchange(plan.rewrite_config, false)) {
+    FileChanges files;
+    if (Status written = rewrite_config(plan, files); !written) return written;
+    files.keep();
+    print(std::string("The earlier configuration is kept as ") + kEarlierConfig + ".\n");
+  }
+  const auto done =
+      plan.resets ? set_state_aside(plan.config) : retire_identity(plan.config.data_dir, "removed");
+  if (!done) return fail(done.error());
+  print(plan.resets ? *done
+                    : "This host was removed from the cluster, so it joins as a new node. Its "
+                      "volumes stay, and its earlier state is kept in " +
+                          *done + ".\n");
   return {};
 }
 
@@ -252,6 +295,7 @@ Status write_files(const Plan& plan, FileChanges& files) {
             packaged_units ? files.remove(unit.path) : files.write(unit.path, unit.text, unit.mode);
         !done)
       return done;
+  if (plan.rewrite_config) return rewrite_config(plan, files);
   if (!plan.write_config) return {};
   return files.write(kConfigPath,
                      "# Keep this file private: its key gives root access to every host.\n"
@@ -304,6 +348,13 @@ Members members_of(const AgentClient& agent, bool any_state) {
   return out;
 }
 
+/// Why the agent keeps its data_dir out of the cluster; empty if it does not.
+std::string kept_out(const std::map<std::string, std::string>& symptoms) {
+  for (const char* code : {"foreign_state", "host_copied"})
+    if (const auto at = symptoms.find(code); at != symptoms.end()) return at->second;
+  return {};
+}
+
 Result<Members> start_agent(const Plan& plan, const Interruptions& interruptions) {
   const InitSystem& init = plan.init;
   const auto start_fault = [&](const std::string& what) {
@@ -324,6 +375,8 @@ Result<Members> start_agent(const Plan& plan, const Interruptions& interruptions
     const Instant now = read_now().mono;
     if (!members.name.empty()) until = std::min(until, now + kJoinTime);
     if (now < until) continue;
+    // `settle` gives the reason, and the commands in it need the installation.
+    if (!kept_out(symptoms_of(agent)).empty()) return members;
     if (members.name.empty()) return fail(start_fault("the agent does not become ready"));
     return fail("the cluster answers over TCP, but this host cannot join it; open port " +
                 std::to_string(plan.config.gossip.port) + " for UDP and TCP in both directions");
@@ -368,17 +421,6 @@ Result<Members> carry_out(const Plan& plan) {
                                                "it, install its previous version."));
 }
 
-/// Their codes.
-std::set<std::string> symptoms_of(const AgentClient& agent) {
-  std::set<std::string> all;
-  const auto answer = agent.ask("GET", "/kith/v1/faults", {}, kSettleTime);
-  const Json faults = Json::parse(answer.value_or(""), nullptr, false);
-  if (!faults.is_array()) return all;
-  for (const Json& fault : faults)
-    for (const Json& symptom : field(fault, {"symptoms"})) all.insert(text_at(symptom, "code"));
-  return all;
-}
-
 /// Gives Docker and the other hosts time to answer the new agent. It may learn only then that it
 /// was removed.
 Status settle(const Config& config) {
@@ -390,6 +432,9 @@ Status settle(const Config& config) {
     std::this_thread::sleep_for(std::chrono::milliseconds(100));
     symptoms = symptoms_of(agent);
   }
+  if (const std::string why = kept_out(symptoms); !why.empty()) return fail(why);
+  if (const auto copy = volumes::read_file(config.data_dir + "/copy"); copy && symptoms.empty())
+    return fail(copy->substr(0, copy->find('\n')));
   if (!symptoms.contains("host_removed") && !knows_of_removal(config.data_dir)) return {};
   return fail(kRemovedHost);
 }
@@ -430,7 +475,7 @@ void report(const Plan& plan, const Members& members) {
 
 Status install_planned(const InstallOptions& options, Plan& plan) {
   if (Status made = make_plan(options, plan); !made) return made;
-  if (plan.was_removed)
+  if (plan.was_removed || plan.resets)
     if (Status renewed = become_new_node(plan); !renewed) return renewed;
   const auto members = carry_out(plan);
   if (!members) return fail(members.error());

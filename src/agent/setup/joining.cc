@@ -47,32 +47,6 @@ Result<Invitation> ask_for_invitation(const std::string& path) {
   return read_invitation(text);
 }
 
-/// `text` is a valid configuration. Its comments are lost.
-Result<std::string> with_key_and_seeds(const std::string& text, const Config& shared) {
-  try {
-    YAML::Node file = YAML::Load(text);
-    file.remove("key_file");
-    file["key"] = to_base64(shared.key);
-    file["join"] = shared.join;
-    return YAML::Dump(file) + "\n";
-  } catch (const YAML::Exception& fault) {
-    return fail(std::string("the configuration cannot be rewritten: ") + fault.what());
-  }
-}
-
-Status rewrite_config(const std::string& path, const std::string& copy, const Config& shared) {
-  const auto before = volumes::read_file(path);
-  if (!before) return before.error().code == ErrorCode::kNotFound ? Status{} : fail(before.error());
-  const auto after = with_key_and_seeds(*before, shared);
-  if (!after) return fail(after.error());
-  FileChanges files;
-  if (access(copy.c_str(), F_OK) != 0)
-    if (Status kept = files.write(copy, *before, 0600); !kept) return kept;
-  if (Status written = files.write(path, *after, 0600); !written) return written;
-  files.keep();
-  return {};
-}
-
 Status check_output(const std::string& path) {
   if (path.empty()) return {};
   if (access(path.c_str(), F_OK) == 0)
@@ -157,18 +131,37 @@ void follow_address_family(const std::string& own, Config& config) {
     config.node.address = own + "/64";
 }
 
-Result<std::string> retire_identity(const std::string& data_dir, const std::string& path,
-                                    const Config& shared) {
+Result<std::string> rejoined_config(const std::string& text, const Config& shared,
+                                    bool all_shared) {
+  try {
+    YAML::Node file = YAML::Load(text);
+    file.remove("key_file");
+    file["cluster"] = shared.cluster;
+    file["key"] = to_base64(shared.key);
+    file["join"] = shared.join;
+    const YAML::Node invited = YAML::Load(config_text(shared));
+    for (const char* section : {"discovery", "gossip", "overlay"}) {
+      if (!all_shared) break;
+      file.remove(section);
+      if (invited[section]) file[section] = invited[section];
+    }
+    return YAML::Dump(file) + "\n";
+  } catch (const YAML::Exception& fault) {
+    return fail(std::string("the configuration cannot be rewritten: ") + fault.what());
+  }
+}
+
+Result<std::string> retire_identity(const std::string& data_dir, const std::string& reason) {
   const auto identity = load_identity(data_dir);
   if (!identity) return fail(identity.error());
   auto files = node_files(data_dir);
   if (!files) return fail(files.error());
-  const std::string folder = data_dir + "/removed-" + identity->id().docker_id();
+  const std::string folder = data_dir + "/" + reason + "-" + identity->id().docker_id();
   if (mkdir(folder.c_str(), 0700) != 0 && errno != EEXIST)
     return volumes::errno_fault("create", folder);
-  if (Status done = rewrite_config(path, folder + "/kith.yaml", shared); !done)
-    return fail(done.error());
-  std::erase_if(*files, [](const std::string& file) { return file.ends_with("/backup-keys"); });
+  std::erase_if(*files, [](const std::string& file) {
+    return file.ends_with("/backup-keys") || file.ends_with("/taken-name");
+  });
   // These last: another attempt needs one of them to tell that this host was removed.
   std::ranges::partition(*files, [](const std::string& file) {
     return !file.ends_with("/identity") && !file.ends_with("/removed");

@@ -27,10 +27,14 @@ struct Invited {
 /// `own`: the address from which this host reaches the cluster.
 void follow_address_family(const std::string& own, Config& config);
 
-/// Makes a removed host, whose agent is stopped, a new node of the cluster. Its identity and state
-/// move to a folder in `data_dir`, which this returns. A configuration at `path` is kept there too,
-/// and gets the key and `join` of `shared`. After a failure it can be repeated.
+/// Moves the identity and state of a host whose agent is stopped to the folder `reason`-ID in
+/// `data_dir`, which this returns. After a failure it can be repeated.
 [[nodiscard]] Result<std::string> retire_identity(const std::string& data_dir,
-                                                  const std::string& path, const Config& shared);
+                                                  const std::string& reason);
+
+/// `text`, a valid configuration, with the cluster's name, key and `join` of `shared`. With
+/// `all_shared` it gets its other shared settings too. Its comments are lost.
+[[nodiscard]] Result<std::string> rejoined_config(const std::string& text, const Config& shared,
+                                                  bool all_shared);
 
 }  // namespace kith::setup

@@ -10,7 +10,7 @@
 #include <filesystem>
 
 #include "agent/host_address.h"
-#include "base/json.h"
+#include "base/json_path.h"
 #include "cli/client.h"
 #include "io/address.h"
 #include "volumes/tree/files.h"
@@ -86,6 +86,17 @@ bool is_read_only(const std::string& folder) {
 std::optional<ClusterKey> stored_key(const std::string& data_dir) {
   const auto key = ClusterKey::parse(volumes::read_file(data_dir + "/key").value_or(""));
   return key ? std::optional(*key) : std::nullopt;
+}
+
+std::map<std::string, std::string> symptoms_of(const AgentClient& agent) {
+  std::map<std::string, std::string> all;
+  const auto answer = agent.ask("GET", "/kith/v1/faults", {}, std::chrono::seconds(10));
+  const Json faults = Json::parse(answer.value_or(""), nullptr, false);
+  if (!faults.is_array()) return all;
+  for (const Json& fault : faults)
+    for (const Json& symptom : field(fault, {"symptoms"}))
+      all[text_at(symptom, "code")] = text_at(symptom, "text");
+  return all;
 }
 
 }  // namespace kith::setup

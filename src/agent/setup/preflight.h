@@ -2,10 +2,12 @@
 
 // What `kith install` checks before it changes anything.
 
+#include <map>
 #include <optional>
 #include <string>
 
 #include "agent/config.h"
+#include "cli/client.h"
 #include "gossip/key_ring.h"
 
 namespace kith::setup {
@@ -20,5 +22,8 @@ namespace kith::setup {
 
 /// The key in `data_dir`, which replaces the configured one after a rotation.
 [[nodiscard]] std::optional<ClusterKey> stored_key(const std::string& data_dir);
+
+/// The warnings of this host's agent, by code. Empty if it does not answer.
+[[nodiscard]] std::map<std::string, std::string> symptoms_of(const AgentClient& agent);
 
 }  // namespace kith::setup

@@ -106,6 +106,9 @@ RestoreRecords restore_records(const Cluster& cluster) {
 }
 
 Status may_snapshot(const Cluster& cluster, const std::string& project) {
+  // A clone would store its old data as the newest snapshot.
+  for (const Symptom& symptom : cluster.status().symptoms)
+    if (symptom.code == "host_copied") return fail(ErrorCode::kUnavailable, symptom.text);
   return operations_of(cluster).check(Activity::kSnapshot, project);
 }
 
