@@ -49,6 +49,7 @@ class Player {
       case FaultKind::kOwner:
         return copiers_->kill(at_);
       case FaultKind::kOperation:
+      case FaultKind::kPast:
         return;
       case FaultKind::kBlackout:
         return blackout();

@@ -22,6 +22,12 @@ RunShape patient(RunShape shape) {
   return shape;
 }
 
+/// For several jumps of the calendar.
+RunShape lasting(RunShape shape) {
+  shape.length = 8min;
+  return shape;
+}
+
 /// Only the creation of the services, before the crashes at the end.
 RunShape brief(RunShape shape) {
   shape.length = 600ms;
@@ -44,6 +50,7 @@ std::vector<DefectCase> all() {
       {Defect::kNoNewIncarnation, "no-new-incarnation", "membership", chaos({kFreeze, kPartition})},
       {Defect::kHoldDownIgnored, "hold-down-ignored", "membership", chaos({kFreeze}, 4)},
       {Defect::kTombstoneForgotten, "tombstone-forgotten", "documents", chaos(kGoing)},
+      {Defect::kAbsenceDeletes, "absence-deletes", "objects", lasting(chaos({kPast}, 5))},
       {Defect::kMergeKeepsMine, "merge-keeps-mine", "documents", chaos(kApart)},
       {Defect::kMergeByArrival, "merge-by-arrival", "documents", chaos(kApart)},
       {Defect::kNoAntiEntropy, "no-anti-entropy", "documents", chaos({kPartition, kLoss})},

@@ -44,8 +44,9 @@ enum class FaultKind : uint8_t {
   kWorn,  ///< a disk takes nothing, another host crashes, and after a blackout those two boot first
   kOperation,  ///< in the place of all others: project_stories.h
   kOwner,      ///< as kCopier, but all edits are by the owner of a host that is protected in place
+  kPast,       ///< in the place of all others: past.h
 };
-constexpr size_t kFaultKinds = 32;
+constexpr size_t kFaultKinds = 33;
 
 [[nodiscard]] std::string_view name_of(FaultKind kind);
 [[nodiscard]] std::optional<FaultKind> fault_kind(std::string_view name);

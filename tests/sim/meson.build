@@ -2,7 +2,7 @@
 sim_lib = static_library('sim',
   files('adversary.cc', 'chaos.cc', 'copied_hosts.cc', 'check_addresses.cc', 'check_documents.cc', 'check_growth.cc', 'check_jobs.cc', 'check_leases.cc', 'check_limits.cc', 'check_lineage.cc', 'check_membership.cc',
         'check_placement.cc', 'check_rollouts.cc', 'check_slots.cc', 'check_starts.cc', 'check_stops.cc', 'check_storage.cc', 'check_takeovers.cc', 'checker.cc', 'defects.cc', 'effects_digest.cc', 'event_queue.cc',
-        'fake_copiers.cc', 'fake_disk.cc', 'fake_engine.cc', 'fake_storage.cc', 'faults.cc', 'history.cc', 'made_signatures.cc', 'network.cc', 'people.cc', 'people_copies.cc',
+        'fake_copiers.cc', 'fake_disk.cc', 'fake_engine.cc', 'fake_storage.cc', 'faults.cc', 'history.cc', 'made_signatures.cc', 'check_objects.cc', 'past.cc', 'network.cc', 'people.cc', 'people_copies.cc',
         'rollout_bound.cc', 'scale.cc', 'sim_host.cc', 'world.cc', 'world_look.cc', 'check_forecast.cc', 'check_schedules.cc', 'fake_execs.cc', 'fake_unit.cc', 'check_succession.cc'),
   dependencies: [node, sodium, unfuzzed])
 sim = declare_dependency(link_with: sim_lib, dependencies: [node])

@@ -14,6 +14,7 @@
 
 #include "defects.h"
 #include "history.h"
+#include "past.h"
 #include "project_stories.h"
 
 namespace kith::sim {
@@ -123,8 +124,9 @@ Outcome run(const RunShape& shape, bool stop_at_violation, const std::string& hi
     follows = watcher.get();
     world.watch(std::move(watcher));
   }
-  outcome.chaos_at = shape.kinds == std::vector{FaultKind::kOperation}
-                         ? play_project_story(world)
+  outcome.chaos_at = shape.kinds == std::vector{FaultKind::kOperation} ? play_project_story(world)
+                     : shape.kinds == std::vector{FaultKind::kPast}
+                         ? play_past(world, shape.length)
                          : play(world, shape, stop_at_violation);
   outcome.violations = world.violations();
   for (const auto& checker : world.checkers())

@@ -36,6 +36,7 @@ constexpr char kHelp[] =
                    rotate storage wipe copier. Edits always come; with `copier` they concern
                    standby copies and moves with data, and the checker `lineage` judges.
                    `operation`, alone and with --nodes 3: one operation on a project, and one crash.
+                   `past`, alone and with 3 nodes or more: months in the life of a cluster.
   --only LIST      of the faults drawn, these by number (what a shrunk run replays)
   --drawn-for N    hosts the faults are drawn for [--nodes]; a host beyond --nodes wraps round
   --seeds COUNT    so many seeds from --seed on, a process each, one a core at a time
@@ -187,6 +188,9 @@ Options parse(int argc, char** argv) {
   if (std::ranges::count(shape.kinds, FaultKind::kOperation) != 0 &&
       (shape.kinds.size() != 1 || shape.hosts != 3))
     refuse("--faults operation takes no other kind, and needs --nodes 3");
+  if (std::ranges::count(shape.kinds, FaultKind::kPast) != 0 &&
+      (shape.kinds.size() != 1 || shape.hosts < 3))
+    refuse("--faults past takes no other kind, and needs 3 nodes or more");
   if (options.seeds == 0) refuse("--seeds: at least 1");
   if (options.seeds > 1 &&
       (!options.history.empty() || !options.digest.empty() || options.schedule))
@@ -356,7 +360,8 @@ int main_of(int argc, char** argv) {
     return true;
   });
   print_judged(judged);
-  const bool scheduled = options.shape.kinds != std::vector{FaultKind::kOperation};
+  const bool scheduled = options.shape.kinds != std::vector{FaultKind::kOperation} &&
+                         options.shape.kinds != std::vector{FaultKind::kPast};
   if (first_failed && options.shrink && scheduled) make_smaller(*first_failed, options);
   std::printf("%zu seeds, %zu failed\n", options.seeds, failed);
   return failed == 0 ? 0 : 1;
