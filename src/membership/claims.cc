@@ -91,6 +91,11 @@ void Swim::hear_alive(const MemberRumor& rumor, const NodeId& from, Instant now,
     add_member(rumor, from, now, out);
     return;
   }
+  // Its data_dir is from a backup, so it uses an epoch again. This node has the earlier agent's
+  // word only from its disk, and passes that to nobody. The member takes a new epoch when it hears
+  // it.
+  if (member->unconfirmed && rumor.epoch <= member->epoch && rumor.boot != member->boot)
+    return out.sends.push_back({member->id, rumor.address, Gossip{}, {member->alive}});
   if (member->epoch == rumor.epoch && member->boot != rumor.boot) {
     Instant& told = clash_told_.try_emplace(member->id, now - 2 * kClashGap).first->second;
     if (now - told >= kClashGap) {

@@ -282,6 +282,27 @@ TEST_CASE("sim: two agents with one copied data_dir: the elder stays, the newer 
   }
 }
 
+TEST_CASE("sim: a host that is restored from a backup meets one that was off meanwhile") {
+  for (const int reboots : {1, 2}) {
+    CAPTURE(reboots);
+    auto world = settled(3041, 2);
+    world->stop_watching("growth");  // its epoch goes back
+    const FakeDisk backup = world->host(1).disk();
+    for (int i = 0; i < reboots; ++i) {
+      world->host(1).kill_agent();
+      world->start(1);
+      world->run_for(5s);
+    }
+    for (const size_t host : {0, 1}) world->host(host).kill_agent();
+    world->host(1).put_back(backup);
+    world->start_all();
+    within(*world, 20s, "they are one cluster", [&] { return world->converged(); });
+    CHECK(world->host(1).node().membership().self().epoch > Epoch(1 + reboots));
+    CHECK(world->story().find("two agents run") == std::string::npos);
+    sound(*world);
+  }
+}
+
 TEST_CASE("sim: a data_dir of before is put back: what its host says is heard all the same") {
   auto world = settled(3040, 4);
   REQUIRE(world->create(0, "web", 8).result);
