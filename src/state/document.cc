@@ -27,6 +27,14 @@ std::vector<Ancestor> history_of(const Document& document) {
   return history;
 }
 
+/// Without the versions that it was only carried past, which are another object's.
+std::vector<Ancestor> own_history(std::vector<Ancestor> history) {
+  for (auto at = history.begin(); at != history.end(); ++at)
+    if (step_of(at->content_hash) == kCarriedStep && at + 1 != history.end())
+      at = history.erase(at + 1) - 1;
+  return history;
+}
+
 Error not_a_document(std::string why) {
   return {ErrorCode::kInvalid, "not a document: " + std::move(why)};
 }
@@ -68,7 +76,10 @@ Descent descent(const Document& older, const Document& newer) {
 bool unrelated(const Document& a, const Document& b) {
   const std::vector<Ancestor> of_a = history_of(a);
   const std::vector<Ancestor> of_b = history_of(b);
-  if (std::ranges::find_first_of(of_a, of_b) != of_a.end()) return false;
+  const std::vector<Ancestor> own = own_history(of_a);
+  if (std::ranges::find_first_of(own, own_history(of_b)) != own.end() ||
+      std::ranges::count(of_a, of_b.front()) + std::ranges::count(of_b, of_a.front()) != 0)
+    return false;
   // A history of full length may have lost its beginning.
   const bool whole_a = a.ancestors.size() < kMaxAncestors;
   const bool whole_b = b.ancestors.size() < kMaxAncestors;
@@ -83,7 +94,9 @@ Document carried_past(const Document& later, const Document& value) {
   next.version = {{(later.version.stamp.ms() + 1 + value.ancestors.size()) << 16},
                   value.version.author,
                   DocVersion::hash_of_step(kCarriedStep)};
+  // A tombstone keeps both histories, so that it deletes both objects.
   next.ancestors = history_of(later);
+  if (!value.deleted) next.ancestors.resize(1);
   std::ranges::copy(history_of(value), std::back_inserter(next.ancestors));
   std::ranges::sort(next.ancestors, std::greater());
   const auto same_step = [](const Ancestor& a, const Ancestor& b) {
