@@ -230,7 +230,7 @@ def a_busy_protected_host_is_upgraded_then_fails_over_goes_home_and_restores_an_
     home, diary = lab["h1"], DiaryInPlace()
     snapshot = upgrade_busy_projects(lab, release.LAST, diary)
     diary.write(lab["h2"], "away")
-    diary.run(home, "kith move --all h1")
+    suggestions.run(home, "kith move --all h1", limit=400)
     diary.check(home, "away")
     diary.run(home, f"kith snapshot restore {diary.name} {snapshot} --yes")
     diary.check(home, "old")
@@ -382,13 +382,13 @@ def the_sample_files_of_the_fourth_release_open_with_a_protected_host_its_gate_a
     wait_for(lambda: down(standby, "h1") and project_state(standby, diary.name)["voters_ready"], 90, "the two can vote", every=1)
     for host in (standby, witness):
         assert release_project.settings(host) == expected["settings"]
-    diary.run(standby, "kith move --all h2")
+    suggestions.run(standby, "kith move --all h2", limit=400)
     diary.check(standby, "new")
 
     home.start_agent(timeout=60)
     wait_protected(standby, diary.name)
     assert gate_refuses(home) and not gate_refuses(standby) and kept(standby) == []
-    diary.run(home, "kith move --all h1")
+    suggestions.run(home, "kith move --all h1", limit=400)
     diary.check(home, "new")
     diary.run(home, f"kith snapshot setup --env-file {server.env_file()}")  # pins this machine's image of restic
     diary.run(home, f"kith snapshot restore {diary.name} {expected['snapshot']} --yes --recovery-file {samples}/recovery.json")
