@@ -7,20 +7,21 @@
 #include "state/doc_store.h"
 #include "state/kinds.h"
 #include "state/records.h"
-#include "state/removed_node.h"
 
 namespace kith {
 namespace {
 
 constexpr std::chrono::milliseconds kClockUnset = std::chrono::hours(24);
 
-/// Whether a store with the watermarks `own` holds back a document that it lacks, when a store with
-/// the watermarks `other` has it. That store vouches for it if it has seen as many removals.
+/// Whether a store with the watermarks `own` holds back a document that it lacks, when `holder` has
+/// it. That host vouches for it if its watermarks show that it has seen as many removals.
 bool in_doubt(std::string_view key, const DocVersion& version, const Watermarks& own,
-              const Watermarks& other) {
-  if (version.stamp > own.latest() || kind_of(key).removed_by == RemovedBy::kNobody) return false;
-  const Stamp watermark = own.of(version.author, other);
-  return version.stamp <= watermark && other.of(version.author, own) < watermark;
+              const NodeId& holder, const Watermarks& holders) {
+  const auto covers = [&](const NodeId& host) {
+    return version.stamp <= own.of(host) && holders.of(host) < own.of(host);
+  };
+  return kind_of(key).removed_by != RemovedBy::kNobody &&
+         (covers(version.author) || covers(holder));
 }
 
 }  // namespace
@@ -58,17 +59,6 @@ std::optional<Document> DocStore::outliving(const Document& mine, const Document
   return next;
 }
 
-std::set<NodeId> DocStore::known_hosts() const {
-  std::set<NodeId> hosts;
-  for (const Listed& one : versions(std::bitset<kDocBuckets>().set(), {})) {
-    hosts.insert(one.version.author);
-    if (one.key.starts_with("roster/") || one.key.starts_with(kRemovedPrefix))
-      if (const auto node = NodeId::from_hex(one.key.substr(one.key.find('/') + 1)))
-        hosts.insert(*node);
-  }
-  return hosts;
-}
-
 void DocStore::forget_excess(Now now, DocEffects& out) {
   const bool all = defective(Defect::kTombstoneForgotten);
   const bool by_age = defective(Defect::kAbsenceDeletes);
@@ -90,7 +80,7 @@ void DocStore::forget_excess(Now now, DocEffects& out) {
   }
   if (keys.empty()) return;
   if (!all) {
-    watermarks_.add(forgotten_, known_hosts());
+    raise_watermarks(forgotten_);
     save_watermarks(out);
   }
   for (const std::string& key : keys) erase(key, out);
@@ -104,15 +94,27 @@ bool DocStore::too_old_to_keep(Stamp tombstone) const {
 
 // --- Watermarks --------------------------------------------------------------------------------
 
+/// A later document shows nothing: the two hosts may have met only after the removal.
+void DocStore::raise_watermarks(Stamp forgotten) {
+  if (forgotten == Stamp{}) return;
+  watermarks_.raise(config_.self, forgotten);
+  for (const Listed& one : versions(std::bitset<kDocBuckets>().set(), {})) {
+    if (one.version.stamp > forgotten) continue;
+    watermarks_.raise(one.version.author, forgotten);
+    if (const auto host = NodeId::from_hex(one.key.substr(one.key.rfind('/') + 1)))
+      watermarks_.raise(*host, forgotten);
+  }
+}
+
 void DocStore::restore_watermarks(ByteView stored) {
   const auto read = Watermarks::decode(stored);
   // An older agent has raised the stored horizon if this host was downgraded in between.
   const bool raised = read && read->latest() < horizon();
   if (raised)
-    watermarks_.add(*read);
+    watermarks_.raise(*read);
   else if (read)
     watermarks_ = *read;
-  watermarks_unsaved_ = !read || raised;
+  watermarks_unsaved_ = raised || (!read && horizon() != Stamp{});
   clock_.observe(horizon());
 }
 
@@ -127,7 +129,8 @@ bool DocStore::doubts(std::string_view key, const DocVersion& version, const Syn
   if (peer == nullptr) return true;
   // Only a mark of removal keeps a host out, since it would write its entry again.
   if (key == roster_key(peer->node)) return false;
-  return !peer->keeps_tombstones || in_doubt(key, version, watermarks_, peer->watermarks);
+  return !peer->keeps_tombstones ||
+         in_doubt(key, version, watermarks_, peer->node, peer->watermarks);
 }
 
 bool DocStore::needs_a_sync(const Document& document) const {
@@ -137,7 +140,8 @@ bool DocStore::needs_a_sync(const Document& document) const {
 
 bool DocStore::refuses(const SyncPeer& peer, std::string_view key,
                        const DocVersion& version) const {
-  if (peer.keeps_tombstones) return in_doubt(key, version, peer.watermarks, watermarks_);
+  if (peer.keeps_tombstones)
+    return in_doubt(key, version, peer.watermarks, config_.self, watermarks_);
   return version.stamp <= peer.watermarks.latest() && service_of_rollout(key).empty();
 }
 
@@ -169,7 +173,7 @@ void DocStore::compared(const SyncPeer& peer, const std::vector<std::string>& re
   // what it has yet to receive.
   if (!complete || !agreed) return;
   const Watermarks before = watermarks_;
-  watermarks_.add(peer.watermarks);
+  watermarks_.raise(peer.watermarks);
   if (watermarks_ != before) save_watermarks(out);
 }
 

@@ -81,7 +81,7 @@ void DocStore::restore(std::vector<Document> documents, std::vector<Conflict> co
     clock_.observe(document.version.stamp);
     if (!stored(document.key)) keep(std::move(document));
   }
-  watermarks_.add(horizon, known_hosts());
+  raise_watermarks(horizon);
   for (auto at = documents_.lower_bound(kServicePrefix);
        at != documents_.end() && at->first.starts_with(kServicePrefix); ++at)
     follow(at->second->key, nullptr);

@@ -6,7 +6,6 @@
 #include <map>
 #include <memory>
 #include <optional>
-#include <set>
 #include <string>
 #include <string_view>
 #include <vector>
@@ -118,6 +117,7 @@ struct DocStoreConfig {
   uint64_t digest_seed = 0;  ///< equal on all nodes of a cluster, whatever key each has
   size_t max_tombstones = kMaxTombstones;
   Pool* pool = nullptr;
+  NodeId self = {};  ///< the host of this store
 };
 
 /// The replicated documents: a pure, commutative, idempotent merge, last writer by DocVersion.
@@ -140,7 +140,7 @@ class DocStore {
   /// Puts back what was on disk, before any other call.
   void restore(std::vector<Document> documents, std::vector<Conflict> conflicts, Stamp horizon);
   /// After `restore`: the meta row kWatermarksMeta. Without one, the horizon is the watermark of
-  /// all hosts that the documents name, and the next change stores that.
+  /// the hosts that the documents up to it name, and the next change stores that.
   void restore_watermarks(ByteView stored);
 
   /// Makes the next version of a document: later by at least 1 ms than what it edits, whatever the
@@ -260,7 +260,8 @@ class DocStore {
   /// What takes the place of both if the later is the tombstone of another object of that name.
   [[nodiscard]] std::optional<Document> outliving(const Document& mine, const Document& theirs,
                                                   const SyncPeer* peer) const;
-  [[nodiscard]] std::set<NodeId> known_hosts() const;
+  /// Raises the watermark of each host that a document up to `forgotten` names.
+  void raise_watermarks(Stamp forgotten);
   void save_watermarks(DocEffects& out);
   bool list_held_back(const Document& document, Now now, DocEffects& out);
   bool add_conflict(Conflict conflict, DocEffects& out);

@@ -351,7 +351,7 @@ bool SyncSession::in_turn(SyncFrame type) const {
 bool SyncSession::receive_hello(wire::Elements& from) {
   Stamp horizon;
   from >> peer_.root >> horizon.value;
-  if (horizon != Stamp{}) peer_.store.watermarks.add(horizon, {peer_.store.node});
+  peer_.store.watermarks.raise(peer_.store.node, horizon);
   const size_t digests = from.left();
   if (digests != 0 && (digests != kDocBuckets || !initiator_)) return false;
   peer_.buckets.resize(digests);

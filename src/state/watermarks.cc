@@ -1,59 +1,35 @@
 #include "state/watermarks.h"
 
 #include <algorithm>
-#include <utility>
 
 #include "base/defects.h"
 #include "state/wire.h"
 
 namespace kith {
 
-void Watermarks::add(Stamp stamp, const std::set<NodeId>& hosts) {
-  size_t count = 0;
-  for (const Mark& mark : marks_) count += mark.hosts.size();
-  Mark joined{{}, stamp};
-  std::erase_if(marks_, [&](const Mark& mark) {
-    const auto shared = [&](const NodeId& host) { return hosts.contains(host); };
-    if (std::ranges::none_of(mark.hosts, shared)) return false;
-    joined.hosts.insert(mark.hosts.begin(), mark.hosts.end());
-    joined.stamp = std::max(joined.stamp, mark.stamp);
-    return true;
-  });
-  for (const NodeId& host : hosts)
-    if (count < kMaxHosts && joined.hosts.insert(host).second) ++count;
-  if (joined.hosts.empty()) return;
-  const auto place = std::ranges::find_if(
-      marks_, [&](const Mark& mark) { return *joined.hosts.begin() < *mark.hosts.begin(); });
-  marks_.insert(place, std::move(joined));
+void Watermarks::raise(const NodeId& host, Stamp stamp) {
+  if (stamp == Stamp{} || (by_host_.size() >= kMaxHosts && !by_host_.contains(host))) return;
+  by_host_[host] = std::max(by_host_[host], stamp);
+  latest_ = std::max(latest_, stamp);
 }
 
-void Watermarks::add(const Watermarks& other) {
-  for (const Mark& mark : other.marks_) add(mark.stamp, mark.hosts);
+void Watermarks::raise(const Watermarks& other) {
+  for (const auto& [host, stamp] : other.by_host_) raise(host, stamp);
 }
 
-Stamp Watermarks::of(const NodeId& author, const Watermarks& other) const {
-  if (defective(Defect::kAbsenceDeletes)) return latest();
-  Watermarks joined = *this;
-  for (const Mark& mark : other.marks_) joined.add({}, mark.hosts);
-  for (const Mark& mark : joined.marks_)
-    if (mark.hosts.contains(author)) return mark.stamp;
-  return {};
-}
-
-Stamp Watermarks::latest() const {
-  Stamp stamp;
-  for (const Mark& mark : marks_) stamp = std::max(stamp, mark.stamp);
-  return stamp;
+Stamp Watermarks::of(const NodeId& host) const {
+  if (defective(Defect::kAbsenceDeletes)) return latest_;
+  const auto at = by_host_.find(host);
+  return at == by_host_.end() ? Stamp{} : at->second;
 }
 
 Bytes Watermarks::encode() const {
   wire::Buffer buffer;
   wire::Packer packer(buffer);
-  packer.pack_array(static_cast<uint32_t>(marks_.size()));
-  for (const Mark& mark : marks_) {
-    packer.pack_array(static_cast<uint32_t>(1 + mark.hosts.size()));
-    packer.pack(mark.stamp.value);
-    for (const NodeId& host : mark.hosts) wire::pack_node(packer, host);
+  packer.pack_array(static_cast<uint32_t>(2 * by_host_.size()));
+  for (const auto& [host, stamp] : by_host_) {
+    wire::pack_node(packer, host);
+    packer.pack(stamp.value);
   }
   return buffer.take();
 }
@@ -62,20 +38,14 @@ std::optional<Watermarks> Watermarks::decode(ByteView bytes) {
   const auto handle = wire::parse(bytes);
   if (!handle) return std::nullopt;
   Watermarks watermarks;
-  wire::Elements marks(handle->get());
-  size_t count = 0;
-  while (marks.left() > 0) {
-    wire::Elements fields(*marks.next());
+  wire::Elements fields(handle->get());
+  while (fields.left() > 0) {
+    NodeId host;
     Stamp stamp;
-    fields >> stamp.value;
-    count += fields.left();
-    if (fields.left() == 0 || count > kMaxHosts) return std::nullopt;
-    std::set<NodeId> hosts;
-    for (NodeId host; fields.good() && fields.left() > 0; hosts.insert(host)) fields >> host;
-    if (!fields.good()) return std::nullopt;
-    watermarks.add(stamp, hosts);
+    fields >> host >> stamp.value;
+    watermarks.raise(host, stamp);
   }
-  return marks.good() ? std::optional(std::move(watermarks)) : std::nullopt;
+  return fields.good() ? std::optional(std::move(watermarks)) : std::nullopt;
 }
 
 }  // namespace kith

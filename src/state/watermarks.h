@@ -1,9 +1,8 @@
 #pragma once
 
 #include <cstddef>
+#include <map>
 #include <optional>
-#include <set>
-#include <vector>
 
 #include "base/bytes.h"
 #include "base/hlc.h"
@@ -14,33 +13,28 @@ namespace kith {
 /// Which removals a store may have forgotten. Agents before 0.5.0 forget tombstones after 30 days,
 /// and later ones only beyond kMaxTombstones.
 ///
-/// A watermark is the stamp of the latest forgotten tombstone, with the hosts that were one cluster
-/// then. It says nothing about a document that another host wrote, because the store never had
-/// that. Two watermarks with a host in common are of one cluster, and are joined.
+/// Each host that was in the cluster then has a watermark: the stamp of the latest forgotten
+/// tombstone. Other hosts have none, because the store never had their documents.
 class Watermarks {
  public:
-  static constexpr size_t kMaxHosts = 4'096;  ///< in all watermarks; further ones are left out
+  static constexpr size_t kMaxHosts = 4'096;  ///< further ones are left out
 
-  void add(Stamp stamp, const std::set<NodeId>& hosts);
-  void add(const Watermarks& other);
+  void raise(const NodeId& host, Stamp stamp);
+  void raise(const Watermarks& other);
 
-  /// Up to this stamp, a document of `author` that the store lacks may have been removed. `other`
-  /// can show that the author belonged to the cluster, although the store has forgotten that too.
-  [[nodiscard]] Stamp of(const NodeId& author, const Watermarks& other) const;
-  [[nodiscard]] Stamp latest() const;
+  /// Up to this stamp, a document that `host` wrote or has, and that the store lacks, may have been
+  /// removed.
+  [[nodiscard]] Stamp of(const NodeId& host) const;
+  [[nodiscard]] Stamp latest() const { return latest_; }
   bool operator==(const Watermarks&) const = default;
 
-  /// MessagePack: [[stamp, host...]...]. Never empty.
+  /// MessagePack: [host, stamp, host, stamp...]. Never empty.
   [[nodiscard]] Bytes encode() const;
   [[nodiscard]] static std::optional<Watermarks> decode(ByteView bytes);
 
  private:
-  struct Mark {
-    std::set<NodeId> hosts;
-    Stamp stamp;
-    bool operator==(const Mark&) const = default;
-  };
-  std::vector<Mark> marks_;  ///< disjoint, and ordered by their hosts
+  std::map<NodeId, Stamp> by_host_;
+  Stamp latest_;
 };
 
 }  // namespace kith

@@ -10,15 +10,14 @@ from cases import case, containers, create, views_agree, wait_each_once
 from polling import wait_for
 
 STAMP_EPOCH_S = 1_577_836_800
-TOMBSTONE_END = b"\xc3\xa0"  # MessagePack: deleted, and an empty body
 
 
-def forget_removals(host):
+def forget_removals(host, *keys):
     """Stops the agent, and leaves its data_dir as an agent before 0.5.0 does 30 days after the last removal."""
     host.stop_agent()
     horizon = int((time.time() - STAMP_EPOCH_S) * 1000) << 16
     with contextlib.closing(sqlite3.connect(f"{host.data_dir}/state.db")) as database, database:
-        assert database.execute("DELETE FROM documents WHERE substr(envelope, -2) = ?", (TOMBSTONE_END,)).rowcount
+        assert database.executemany("DELETE FROM documents WHERE key = ?", [(key,) for key in keys]).rowcount == len(keys)
         database.execute("DELETE FROM meta WHERE key = 'watermarks'")
         database.execute("INSERT OR REPLACE INTO meta VALUES('horizon', ?)", (horizon.to_bytes(8, "little"),))
 
@@ -43,7 +42,7 @@ def run_a_box_alone(lab):
     box.kith_docker("config", "create", "own", "-", text="made alone")
     create(box, "hello", 0)
     box.kith_docker("service", "rm", "hello")
-    forget_removals(box)
+    forget_removals(box, "service/hello")
     box.start_agent(timeout=60)
     running = containers(lab, "shop")
     lab.heal(box.name)
@@ -109,7 +108,7 @@ def a_forgotten_removal_is_reported_and_each_suggested_command_works(lab):
     first.kith_docker("secret", "rm", "word")
     wait_for(lambda: views_agree([first, second]), 30, "both know of the removals")
     away.stop_agent()
-    lab.each(forget_removals, [first, second])
+    lab.each(lambda host: forget_removals(host, "service/gone", "secret/word"), [first, second])
     running = containers(lab, "gone") | containers(lab, "own")
     lab.heal(away.name)
     lab.start_agents(timeout=60)

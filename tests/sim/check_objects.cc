@@ -12,6 +12,7 @@ std::string id_on(const World& world, size_t host, const std::string& key) {
 void ObjectChecker::document_stored(World& world, size_t host, const Document& document) {
   const auto at = objects.find(document.key);
   if (at == objects.end() || at->second.fate == Fate::kContested) return;
+  if (trial == std::pair(host, document.key)) return;
   Seen& seen = seen_[host];
   if (document.deleted) {
     if (seen.had.contains(document.key)) seen.removed.insert(document.key);

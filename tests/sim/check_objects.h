@@ -1,6 +1,7 @@
 #pragma once
 
 #include <map>
+#include <optional>
 #include <set>
 #include <string>
 #include <vector>
@@ -37,6 +38,8 @@ class ObjectChecker final : public Checker {
 
   std::map<std::string, Object> objects;  ///< by key
   std::set<NodeId> removed_hosts;
+  /// This host stores another object under this key, although a network has the same ID.
+  std::optional<std::pair<size_t, std::string>> trial;
 
  private:
   struct Seen {

@@ -6,6 +6,7 @@
 
 #include "check_objects.h"
 #include "copied_hosts.h"
+#include "state/removed_node.h"
 
 namespace kith::sim {
 namespace {
@@ -191,11 +192,13 @@ class ClusterLife {
     const std::string key = std::next(checker_->objects.begin(), at)->first;
     if (docs(*host).find_any(key) != nullptr) return;
     tell(*host, "tries and removes its own " + key);
+    checker_->trial = {*host, key};
     if (world_.ask(*host, creation(key, 1)).result) {
       const Edit edit = removal(key, id_on(world_, *host, key));
       (void)world_.run_until([&] { return world_.ask(*host, edit).result.has_value(); },
                              std::chrono::seconds(30));
     }
+    checker_->trial.reset();
   }
 
   // --- Time ------------------------------------------------------------------------------------
@@ -339,6 +342,8 @@ class ClusterLife {
     if (!host || !member || !hosts_[*host].shared_all || !checker_->removed_hosts.empty()) return;
     tell(*member, "removes " + world_.host(*host).name());
     if (!world_.ask(*member, RemoveNode{world_.host(*host).id()}).result) return;
+    // While a member's version is unknown, the command warns that the host can join again.
+    if (docs(*member).find(removed_key(world_.host(*host).id())) == nullptr) return;
     hosts_[*host].place = Place::kRemoved;
     checker_->removed_hosts.insert(world_.host(*host).id());
   }

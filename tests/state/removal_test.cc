@@ -90,6 +90,25 @@ TEST_CASE("removal: a stored watermark says nothing about hosts that were never 
   }
 }
 
+TEST_CASE("removal: hosts that met only after a forgotten removal do not doubt each other") {
+  Peer site(1);
+  Peer box(2);
+  for (Peer* peer : {&site, &box}) enrol(*peer);
+  site.put("secret/word");
+  box.put("service/trial");
+  box.ms = kDayMs;
+  box.remove("service/trial");
+  // As older agents, they have taken each other's roster entries and nothing else.
+  site.ms = box.ms = 40 * kDayMs;
+  enrol(site);
+  site.take_documents({*box.docs.find(roster_key(box.self))}, nullptr);
+  box.take_documents({*site.docs.find(roster_key(site.self))}, nullptr);
+  for (Peer* peer : {&site, &box}) peer->upgrade_after_forgetting();
+  sync(site, box);
+  CHECK(box.has("secret/word"));
+  CHECK(site.docs.refused_keys().empty());
+}
+
 TEST_CASE("removal: what may have been removed is neither taken in nor deleted, and is reported") {
   for (const bool turned : {false, true}) {
     Forgotten scene;
@@ -158,19 +177,19 @@ TEST_CASE("removal: watermarks survive a restart, and are made only once from an
   Forgotten scene;
   DocEffects out;
   REQUIRE(scene.awake.docs.put("service/next", "x", scene.awake.now(), NodeId{{9}}, out));
-  DocStore again(DocStoreConfig{.digest_seed = 7});
+  DocStore again(DocStoreConfig{.digest_seed = 7, .self = scene.awake.self});
   again.restore(everything(scene.awake.docs), {}, out.batch.horizon.value());
   again.restore_watermarks(out.batch.meta.at(std::string(kWatermarksMeta)));
   CHECK(again.watermarks() == scene.awake.docs.watermarks());
-  CHECK(again.watermarks().of(scene.away.self, {}) == again.horizon());
-  CHECK(again.watermarks().of(NodeId{{9}}, {}) == Stamp{});
+  CHECK(again.watermarks().of(scene.away.self) == again.horizon());
+  CHECK(again.watermarks().of(NodeId{{9}}) == Stamp{});
   CHECK(again.root() == scene.awake.docs.root());
-  CHECK_FALSE(Watermarks::decode(Bytes{0x91, 0x91, 0x01}));  // without a host
+  CHECK_FALSE(Watermarks::decode(Bytes{0x91, 0x01}));  // without a host
 }
 
 TEST_CASE("removal: a watermark from the future is ignored, unless this host has no clock") {
   SyncPeer peer{NodeId{{2}}};
-  peer.watermarks.add(Stamp::from_wall({kPeersStart + 60'000}), {peer.node});
+  peer.watermarks.raise(peer.node, Stamp::from_wall({kPeersStart + 60'000}));
   Peer host(1);
   host.put("service/a");
   host.compared(peer, {"service/a"}, true);
@@ -241,6 +260,30 @@ TEST_CASE("removal: the removal of another object of that name deletes nothing")
     meet(site, box, turned);
     CHECK(site.docs.removed("service/shop"));
   }
+}
+
+TEST_CASE("removal: nor do the removals of two other objects, in whatever order they meet") {
+  std::array order = {std::pair(0, 1), std::pair(0, 2), std::pair(1, 2)};
+  do {
+    std::vector<Peer> peers = {Peer(1), Peer(2), Peer(3)};
+    for (Peer& peer : peers) {
+      peer.ms = kDayMs * peer.self.key[0];
+      peer.put("config/motd", std::to_string(peer.self.key[0]));
+      if (&peer != &peers[0]) peer.remove("config/motd");
+    }
+    Peer fresh(4);
+    sync(fresh, peers[1]);  // it joins the two tombstones
+    sync(fresh, peers[2]);
+    for (int round = 0; round < 3; ++round) {
+      for (const auto& [a, b] : order) sync(peers[a], peers[b]);
+      sync(fresh, peers[0]);
+    }
+    for (const Peer& peer : peers) {
+      REQUIRE(peer.has("config/motd"));
+      CHECK(peer.docs.find("config/motd")->body == "1");
+      CHECK(peer.docs.root() == fresh.docs.root());
+    }
+  } while (std::ranges::next_permutation(order).found);
 }
 
 TEST_CASE("removal: an object's own removal holds, in whatever order it meets another's") {

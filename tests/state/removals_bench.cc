@@ -50,8 +50,6 @@ void remove_services(DocStore& docs, int64_t count, StoreBatch& batch) {
     if (!docs.remove(key, now, author, out)) std::abort();
     batch.documents.push_back(std::move(out.batch.documents.back()));
   }
-  // A data_dir that 0.5.0 has made.
-  batch.meta[std::string(kWatermarksMeta)] = Watermarks().encode();
 }
 
 size_t sync_once(Side& a, Side& b) {

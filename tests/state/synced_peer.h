@@ -25,7 +25,7 @@ inline std::vector<Document> everything(const DocStore& store) {
 struct SyncedPeer : SyncSink {
   explicit SyncedPeer(uint8_t n, size_t max_tombstones = kMaxTombstones)
       : self{{n}},
-        docs(DocStoreConfig{.digest_seed = 7, .max_tombstones = max_tombstones}),
+        docs(DocStoreConfig{.digest_seed = 7, .max_tombstones = max_tombstones, .self = self}),
         observed(self, 1, 42, [](ByteView) { return Signature{}; }) {}
 
   [[nodiscard]] Now now() const { return {Instant{}, WallTime{kPeersStart + ms}}; }
@@ -48,7 +48,7 @@ struct SyncedPeer : SyncSink {
     upgrade(std::move(live), horizon);
   }
   void upgrade(std::vector<Document> documents, Stamp horizon) {
-    docs = DocStore(DocStoreConfig{.digest_seed = 7}, docs.last_stamp());
+    docs = DocStore(DocStoreConfig{.digest_seed = 7, .self = self}, docs.last_stamp());
     docs.restore(std::move(documents), {}, horizon);
     docs.restore_watermarks({});
   }

@@ -27,7 +27,9 @@ uint64_t digest_seed(uint64_t cluster_id) {
 
 Replica::Replica(Context& ctx, NodeSetup& setup, const Keys& keys)
     : ctx_(ctx),
-      docs_({.digest_seed = digest_seed(cluster_id_of(setup.cluster)), .pool = setup.pool.get()},
+      docs_({.digest_seed = digest_seed(cluster_id_of(setup.cluster)),
+             .pool = setup.pool.get(),
+             .self = setup.identity.id()},
             setup.loaded.last_stamp),
       observed_(
           setup.identity.id(), setup.epoch, cluster_id_of(setup.cluster),
