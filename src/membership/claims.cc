@@ -109,7 +109,10 @@ void Swim::hear_alive(const MemberRumor& rumor, const NodeId& from, Instant now,
     return;
   }
   if (rumor.incarnation < member->incarnation) return;
-  if (!plausible(member->incarnation, rumor.incarnation)) return;
+  // Also from its own last word: a verdict may name an epoch that it uses again after a restore.
+  if (!plausible(member->incarnation, rumor.incarnation) &&
+      !plausible(member->alive.incarnation, rumor.incarnation))
+    return;
   // It may have refuted a mere suspicion elsewhere, and never hear that it was given up.
   if (member->state == MemberState::kDead && member->epoch == rumor.epoch && from == member->id &&
       member->accusations.size() >= config_.flap_accusers && config_.tell_accused)

@@ -203,6 +203,16 @@ TEST_CASE("swim: a claim from beyond what can be true changes nothing") {
   CHECK(one.said(MemberEventKind::kRestarted));
 }
 
+TEST_CASE("swim: a member returns in an epoch for which only a verdict is known") {
+  One one(4);
+  const Incarnation verdict = first_incarnation(kEpoch + 1);
+  one.hear(says(Claim::kLeft, 3, 3, verdict), 1);
+  REQUIRE(one.state(3) == MemberState::kLeft);
+  // It was restored from a backup, and has answered its own earlier word as the elder.
+  one.hear(alive(3, verdict + (Incarnation{1} << 31), 8), 3);
+  CHECK(one.state(3) == MemberState::kAlive);
+}
+
 TEST_CASE("swim: a malformed alive is dropped") {
   MemberRumor epoch = alive(3);
   epoch.epoch += 1;
