@@ -9,6 +9,7 @@ from bare_host import attempt, shell, strip
 from cases import case, create
 from lab import wait_for
 from test_install import refused
+from traffic import ask_once
 
 EX_CONFIG = 78
 DATA = ("--mount", "src=db,dst=/data")
@@ -50,6 +51,8 @@ def a_host_of_another_cluster_is_refused_until_it_is_reset(lab):
     spare.start_agent(timeout=60, join=[], key=base64.b64encode(os.urandom(32)).decode())
     pin_db(spare)
     trial, = names(spare)
+    create(spare, "site", 1, "/lab/web", options=("-p", "8080:80"))
+    wait_for(lambda: ask_once(real, spare.address, 8080), 60, "the trial answers")
     spare.stop_agent()
 
     spare.start_agent(timeout=60, key=lab.key)
@@ -63,8 +66,10 @@ def a_host_of_another_cluster_is_refused_until_it_is_reset(lab):
     assert spare.agent.wait(30) == 0
     spare.start_agent(timeout=60)
     wait_for(lambda: len(real.workers()) == len(spare.workers()) == 2, 60, "it has joined")
-    create(real, "web", 2)
+    create(real, "web", 2, "/lab/web", options=("-p", "8080:80"))
     wait_for(lambda: spare.engine.running("web"), 60, "it runs this cluster's tasks")
+    wait_for(lambda: ask_once(real, spare.address, 8080), 60, "its published port answers")
+    assert "Exited" in spare.docker("ps", "-a", "--filter", "name=site", "--format", "{{.Status}}")
     assert names(spare)[f"{trial}.before-reset"] == "running" and names(real) == before
     assert in_volume(spare, "cat /data/f") == "kept\n"
 

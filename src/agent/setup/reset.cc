@@ -6,6 +6,7 @@
 #include <sys/file.h>
 #include <unistd.h>
 
+#include <algorithm>
 #include <thread>
 
 #include "agent/host_identity.h"
@@ -19,6 +20,7 @@
 #include "cli/terminal.h"
 #include "engine/docker/container_spec.h"
 #include "io/http.h"
+#include "overlay/vxlan/engine_networks.h"
 #include "state/leave.h"
 #include "volumes/copier/engine.h"
 
@@ -27,36 +29,56 @@ namespace {
 
 constexpr const char* kKeptSuffix = ".before-reset";
 
-/// The containers that an agent would adopt: their IDs and names.
-Result<std::map<std::string, std::string>> task_containers(const Config& config) {
-  std::map<std::string, std::string> found;
-  if (config.engine.docker_socket.empty()) return found;
-  const std::string filter = R"({"label":[")" + std::string(kTaskLabel) + R"("]})";
+struct TaskContainer {
+  std::string name;
+  bool on_overlay = false;
+};
+
+Result<Json> list_labelled(const Config& config, const std::string& path, std::string_view label) {
+  const std::string filter = R"({"label":[")" + std::string(label) + R"("]})";
   const auto answer = volumes::Engine(config.engine.docker_socket)
-                          .ask("GET", "/containers/json?all=1&filters=" + percent_encode(filter));
+                          .ask("GET", path + "filters=" + percent_encode(filter));
   if (!answer)
     return fail("the containers cannot be listed: " + answer.error().message +
                 "; start Docker, and run this again");
-  for (const Json& container : Json::parse(*answer, nullptr, false))
+  return Json::parse(*answer, nullptr, false);
+}
+
+/// The containers that an agent would adopt, by their IDs.
+Result<std::map<std::string, TaskContainer>> task_containers(const Config& config) {
+  std::map<std::string, TaskContainer> found;
+  if (config.engine.docker_socket.empty()) return found;
+  const auto containers = list_labelled(config, "/containers/json?all=1&", kTaskLabel);
+  if (!containers) return fail(containers.error());
+  const auto overlays = list_labelled(config, "/networks?", kNetworkLabel);
+  if (!overlays) return fail(overlays.error());
+  for (const Json& container : *containers) {
+    const auto is_on = [&](const Json& overlay) {
+      return field(container, {"NetworkSettings", "Networks"}).contains(text_at(overlay, "Name"));
+    };
     for (const Json& name : field(container, {"Names"}))
       if (const std::string text = text_of(&name);
           text.ends_with("." + text_at(field(container, {"Labels"}), kTaskLabel.data())))
-        found[text_at(container, "Id")] = text.substr(1);
+        found[text_at(container, "Id")] = {text.substr(1),
+                                           std::any_of(overlays->begin(), overlays->end(), is_on)};
+  }
   return found;
 }
 
-/// Returns how many there are.
-Result<size_t> disown_containers(const Config& config, bool stop) {
+/// Returns how many there are. One on an overlay network always stops: it would keep the new
+/// cluster's network from coming up, and answer at the address of another task.
+Result<size_t> disown_containers(const Config& config, bool stop_all) {
   const auto containers = task_containers(config);
   if (!containers) return fail(containers.error());
   const auto docker = volumes::Engine(config.engine.docker_socket).with_timeout(kMaxHandover);
-  for (const auto& [id, name] : *containers) {
+  for (const auto& [id, container] : *containers) {
     const std::string path = "/containers/" + id;
-    if (stop) (void)docker.ask("POST", path + "/stop");  // fails if it is stopped
-    if (const auto done =
-            docker.ask("POST", path + "/rename?name=" + percent_encode(name + kKeptSuffix));
+    if (stop_all || container.on_overlay)
+      (void)docker.ask("POST", path + "/stop");  // fails if it is stopped
+    if (const auto done = docker.ask(
+            "POST", path + "/rename?name=" + percent_encode(container.name + kKeptSuffix));
         !done && done.error().code != ErrorCode::kNotFound)
-      return fail("container " + name + " cannot be renamed: " + done.error().message);
+      return fail("container " + container.name + " cannot be renamed: " + done.error().message);
   }
   return containers->size();
 }
@@ -181,7 +203,8 @@ Result<std::string> set_state_aside(const Config& config) {
                      std::string("is kept in ") + *folder + ".\n";
   if (*containers != 0)
     text += "kith no longer manages its " + std::to_string(*containers) +
-            " earlier containers. `docker ps -a --filter name=before-reset` lists them.\n";
+            " earlier containers, and has stopped those on its networks. `docker ps -a --filter "
+            "name=before-reset` lists them.\n";
   if (!original.empty())
     text += "If its hostname or node.name is still " + original +
             ", kith adds a suffix to the node's name.\n";
