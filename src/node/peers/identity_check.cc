@@ -136,14 +136,19 @@ void IdentityCheck::yield_to(const std::string& host, Now now) {
 std::string IdentityCheck::notice() const {
   if (ctx_.life.tenure == Tenure::kHeld) return {};
   const std::string& options = ctx_.setup.command_options;
-  const std::string name = ctx_.catalog.name_of(ctx_.self());
+  // The roster has the name under which the cluster knows the identity.
+  const auto entry = ctx_.catalog.roster().find(ctx_.self());
+  const std::string name =
+      entry == ctx_.catalog.roster().end() ? ctx_.setup.name : entry->second.name;
   const std::string fix = "make this host a new, empty one, run `kith reset" + options +
                           "`; its volumes and containers stay. If the original is gone for good, "
                           "run `kith confirm" +
                           options + "`";
   if (ctx_.life.tenure == Tenure::kYielded)
     return "this host is a copy of " + name + ": the agent at " + original_ +
-           " has the same identity, and stays. No task runs here. To " + fix;
+           " has the same identity, and stays. No task runs here. If this host is the original, "
+           "its data may be the newer: switch the other one off, and run `kith confirm" +
+           options + "` here. Otherwise, to " + fix;
   const std::string state = !alive_at_.empty() ? "The cluster still sees it alive at " + alive_at_
                             : quiet_since_ || other_hosts().empty()
                                 ? "That takes about 30 s"
