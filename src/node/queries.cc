@@ -17,6 +17,7 @@
 #include "node/store/replica.h"
 #include "placement/explain.h"
 #include "state/in_place.h"
+#include "state/ingress.h"
 #include "state/job.h"
 
 namespace kith {
@@ -226,8 +227,20 @@ bool has_current_tasks(const Context& ctx, const NodeInfo& info, Epoch epoch) {
   });
 }
 
+/// Both sides have made the ingress network by themselves, with the same settings.
+bool is_same_ingress(const Context& ctx, const Conflict& conflict) {
+  const Document* now = ctx.store.docs().find(conflict.lost.key);
+  if (now == nullptr || now->key != network_key(kIngressNetwork)) return false;
+  auto lost = network_from_json(conflict.lost.body);
+  const auto kept = network_from_json(now->body);
+  if (!lost || !kept) return false;
+  lost->created = kept->created;
+  return to_json(*lost) == to_json(*kept);
+}
+
 /// Two hosts have served a unit. The one that goes on writes again what it finds in Docker.
 bool loses_no_choice(const Context& ctx, const Conflict& conflict) {
+  if (is_same_ingress(ctx, conflict)) return true;
   const auto subject = ctx.catalog.subject_of(conflict.lost.key);
   if (!subject || subject->type != "service" || !ctx.catalog.services().contains(subject->name))
     return false;

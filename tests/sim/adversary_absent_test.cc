@@ -117,6 +117,41 @@ TEST_CASE("sim: a removal that an older release forgot: what runs stays until a 
   sound(*world);
 }
 
+TEST_CASE("sim: a service that a joining host has overwritten is restored on its own data") {
+  World world(799, 2);
+  for (const char* checker : {"storage", "slots", "stops", "starts"}) world.stop_watching(checker);
+  world.net().isolate(1, 2);
+  world.start_all();
+  world.run_for(5s);
+  for (const size_t host : {0, 1}) {
+    REQUIRE(
+        world
+            .ask(host, CreateService{R"({"Name":"web","EndpointSpec":{"Ports":[{"TargetPort":80,)"
+                                     R"("PublishedPort":80}]},"TaskTemplate":{"ContainerSpec":)"
+                                     R"({"Image":"nginx"}}})"})
+            .result);
+    world.run_for(1s);
+  }
+  const Answer real = world.create(0, "stored", 1);
+  REQUIRE(real.result);
+  world.run_for(5s);
+  REQUIRE(world.create(1, "stored", 1).result);
+  world.run_for(5s);
+  world.net().heal_all();
+  within(world, 30s, "in sync", [&] { return world.converged(); });
+  world.run_for(10s);
+  for (const ConflictEntry& conflict : world.host(0).node().conflicts())
+    CHECK(conflict.key != "network/ingress");
+
+  restore_conflict(world, 0, "service/stored");
+  within(world, 20s, "it runs where its data is", [&] {
+    return world.runs_exactly("stored", 1) &&
+           world.running().at({"stored", 1, {}}) == std::vector<size_t>{0};
+  });
+  CHECK(world.host(1).node().catalog().services().at("stored")->id == *real.result);
+  sound(world);
+}
+
 TEST_CASE("sim: back after 40 days: what was deleted stays so, what is new is there") {
   for (uint64_t seed = 790; seed < 794; ++seed) {
     auto world = settled(seed, 5);

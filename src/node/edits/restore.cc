@@ -228,6 +228,12 @@ class Plan {
     return out;
   }
 
+  [[nodiscard]] bool is_overwritten(const Backup::Entry& entry) const {
+    return std::ranges::any_of(docs_.conflicts(), [&](const Conflict* conflict) {
+      return conflict->lost.key == entry.key && conflict->lost.body == entry.body;
+    });
+  }
+
   Result<RestoreStep> service(const Backup::Entry& entry) {
     RestoreStep out = begin(entry);
     auto doc = service_from_json(entry.body);
@@ -260,6 +266,10 @@ class Plan {
       return out;
     }
     const ServiceDoc& now = *found->second;
+    // Another service of that name has overwritten it, so it returns to its own ID and data.
+    if (force_ && now.id != doc->id && is_overwritten(entry) &&
+        storage_needs(*doc).copies.count <= 1)
+      return service_with_data(entry, *doc);
     if (now.spec_json == doc->spec_json) {
       out.what = What::kSame;
       return out;
