@@ -82,7 +82,8 @@ RefusalController::Use RefusalController::use_of(const std::string& key, Now now
 
 bool RefusalController::runs(const std::string& service) const {
   const auto running = [&](const TaskRecord& task) {
-    return task.slot.service == service && present(task) && !task.backing_off;
+    return task.slot.service == service && present(task) && !task.backing_off &&
+           task.state >= TaskState::kStarting;  // not one that waits for its restart after a boot
   };
   bool found = false;
   tasks_.each_task([&](const TaskRecord& task) { found = found || running(task); });
