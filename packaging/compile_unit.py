@@ -22,8 +22,8 @@ CLANG = "clang++-19"
 ONLY_FOR_GCC = ("-fno-inline-functions-called-once", "--param=")
 # Outside the build folder, so that one clone's objects serve the next: ccache hashes the precompiled header, which holds its own path.
 HEADER_CACHE = Path(os.environ.get("XDG_CACHE_HOME") or Path.home() / ".cache") / "kith-pch"
-COMMON_HEADERS = ("algorithm array charconv chrono deque filesystem fstream functional future list map memory mutex optional set span sstream "
-                  "string thread tuple unordered_map variant vector nlohmann/json.hpp tl/expected.hpp").split()
+COMMON_HEADERS = """algorithm array charconv chrono deque filesystem fstream functional future list map memory mutex optional set span
+                    sstream string thread tuple unordered_map variant vector nlohmann/json.hpp tl/expected.hpp""".split()
 
 
 def precompiled_header(command: list[str]) -> Path:
@@ -43,7 +43,8 @@ def precompiled_header(command: list[str]) -> Path:
         fcntl.flock(lock, fcntl.LOCK_EX)
         if not (made.exists() and times.exists() and times.read_text() == modified()):
             header.write_text(source)
-            subprocess.run([CLANG, *flags, "-fpch-instantiate-templates", "-xc++-header", "-MD", "-MF", needs, "-o", made, header], check=True)
+            subprocess.run([CLANG, *flags, "-fpch-instantiate-templates", "-xc++-header", "-MD", "-MF", needs, "-o", made, header],
+                           check=True)
             times.write_text(modified())
     return made
 

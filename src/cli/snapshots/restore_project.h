@@ -17,7 +17,7 @@ struct RestoreClient {
   std::string member = {};  ///< the one project of a unit that is meant
 
   /// What the user has named.
-  [[nodiscard]] const std::string& subject(const std::string& project) const {
+  [[nodiscard]] std::string subject(const std::string& project) const {
     return member.empty() ? project : member;
   }
   /// Repeats a step of snapshots/restic/restore_steps.h until it is done. `host` empty: this one.
