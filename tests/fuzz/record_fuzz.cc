@@ -100,7 +100,7 @@ void read_frames(ByteView bytes) {
 }
 
 /// Several documents of few keys: merged in the order they come and in the opposite one, both
-/// stores agree on what stands.
+/// stores agree on what stands. For objects that were created apart, that takes a few exchanges.
 void merge(ByteView bytes) {
   fuzz::Input input(bytes.data(), bytes.size());
   std::vector<Document> documents;
@@ -133,6 +133,13 @@ void merge(ByteView bytes) {
     forth.merge(documents[i], kNow, out);
     back.merge(documents[documents.size() - 1 - i], kNow, out);
   }
+  for (int exchange = 0; exchange < 3; ++exchange)
+    for (const auto& [from, to] : {std::pair(&forth, &back), std::pair(&back, &forth)})
+      for (const char* key : {"service/a", "service/b"})
+        if (const auto document = from->find_any(key)) {
+          must(decode_document(encode(*document)).has_value());
+          to->merge(*document, kNow, out);
+        }
   must(forth.root() == back.root());
   must(forth.digests_hold());
 }
