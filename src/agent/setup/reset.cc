@@ -15,6 +15,7 @@
 #include "agent/setup/init_system.h"
 #include "agent/setup/joining.h"
 #include "agent/setup/preflight.h"
+#include "base/command_options.h"
 #include "base/json_path.h"
 #include "cli/client.h"
 #include "cli/terminal.h"
@@ -121,7 +122,8 @@ class LocalAgent {
 
   /// Returns the sentence for the user.
   [[nodiscard]] Result<std::string> start() const {
-    if (!host_) return "Start the agent with `kith agent" + command_options(config) + "`.\n";
+    if (!host_)
+      return "Start the agent with " + suggested("`kith agent`", command_options(config)) + ".\n";
     const InitSystem& init = *host_->init;
     if (Status enabled = init.enable(); !enabled) return fail(enabled.error());
     if (!init.restart()) return fail("the agent does not start; see " + init.log());

@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <utility>
 
+#include "base/command_options.h"
 #include "gossip/crypto.h"
 #include "node/store/disk_queue.h"
 #include "node/store/keys.h"
@@ -158,9 +159,10 @@ ClusterHistory::Refused ClusterHistory::refusal(const std::string& name,
                       "'s: it was stored under another key";
   return {"foreign_state",
           name,
-          finding + ". Nothing is merged. To set it aside and join as a new, empty host, run `" +
-              "kith reset" + options + "`; volumes and containers stay. If both hosts are of one " +
-              "cluster, run `kith confirm" + options + "` to merge their state",
+          finding + ". Nothing is merged. To set it aside and join as a new, empty host, run " +
+              suggested("`kith reset`", options) +
+              "; volumes and containers stay. If both hosts are of one cluster, run " +
+              suggested("`kith confirm`", options) + " to merge their state",
           {}};
 }
 
@@ -180,15 +182,13 @@ void ClusterHistory::report(StatusReport& report) const {
     report.warn_here(why.code, why.name, why.text);
   }
   if (!foreign_state && !keys_.contains(ctx_.keys.ring().primary_id()))
-    report.warn_here(
-        "other_key", {},
-        "this host's data_dir was stored under another key than the configured one, and no host "
-        "has "
-        "confirmed that the two are of one cluster. After a rotation that happens by itself. To "
-        "join another cluster as a new, empty host, run `kith reset" +
-            ctx_.setup.command_options +
-            "`. If you have replaced the key by hand, run `kith confirm" +
-            ctx_.setup.command_options + "`");
+    report.warn_here("other_key", {},
+                     "this host's data_dir was stored under another key than the configured one, "
+                     "and no host has confirmed that the two are of one cluster. After a rotation "
+                     "that happens by itself. To join another cluster as a new, empty host, run " +
+                         suggested("`kith reset`", ctx_.setup.command_options) +
+                         ". If you have replaced the key by hand, run " +
+                         suggested("`kith confirm`", ctx_.setup.command_options));
 }
 
 }  // namespace kith

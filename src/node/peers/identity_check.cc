@@ -4,6 +4,7 @@
 #include <sstream>
 #include <utility>
 
+#include "base/command_options.h"
 #include "node/peers/member_events.h"
 #include "node/store/disk_queue.h"
 
@@ -140,15 +141,16 @@ std::string IdentityCheck::notice() const {
   const auto entry = ctx_.catalog.roster().find(ctx_.self());
   const std::string name =
       entry == ctx_.catalog.roster().end() ? ctx_.setup.name : entry->second.name;
-  const std::string fix = "make this host a new, empty one, run `kith reset" + options +
-                          "`; its volumes and containers stay. If the original is gone for good, "
-                          "run `kith confirm" +
-                          options + "`";
+  const std::string confirm = suggested("`kith confirm`", options);
+  const std::string fix =
+      "make this host a new, empty one, run " + suggested("`kith reset`", options) +
+      "; its volumes and containers stay. If the original is gone for good, run " + confirm;
   if (ctx_.life.tenure == Tenure::kYielded)
     return "this host is a copy of " + name + ": the agent at " + original_ +
-           " has the same identity, and stays. No task runs here. If this host is the original, "
-           "its data may be the newer: switch the other one off, and run `kith confirm" +
-           options + "` here. Otherwise, to " + fix;
+           " has the same identity, and stays. No task runs here. To " + fix +
+           ". If this host is the original, its data may be the newer: switch the other one off, "
+           "and run " +
+           confirm + " here";
   const std::string state = !alive_at_.empty() ? "The cluster still sees it alive at " + alive_at_
                             : quiet_since_ || other_hosts().empty()
                                 ? "That takes about 30 s"
