@@ -58,7 +58,8 @@ def a_host_of_another_cluster_is_refused_until_it_is_reset(lab):
     spare.start_agent(timeout=60, key=lab.key)
     advice = warned(spare, "holds the state of another cluster")
     warned(real, "Run `kith reset` there")
-    assert list(real.nodes()) == ["h1"] and "kith reset" in spare.log()
+    assert list(real.nodes()) == ["h1"]
+    wait_for(lambda: "kith reset" in spare.log(), 10, "the log has it too")
     mistake = suggestions.attempt(real, f"kith reset --config {real.config_path}")
     assert mistake.status == 1 and "--force" in mistake.output, mistake
 
