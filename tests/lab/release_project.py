@@ -100,7 +100,7 @@ def prepare_hosts(lab: Lab) -> None:
     lab["h3"].write_config(engine={"docker": "none"})
 
 
-def start_cluster(lab: Lab, binary: Path) -> None:
+def start_cluster(lab: Lab, binary: Path | None) -> None:
     prepare_hosts(lab)
     layer = io.BytesIO()
     with tarfile.open(fileobj=layer, mode="w") as tar:

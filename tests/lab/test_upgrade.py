@@ -391,8 +391,13 @@ def the_sample_files_of_the_fourth_release_open_with_a_protected_host_its_gate_a
     suggestions.run(home, "kith move --all h1", limit=400)
     diary.check(home, "new")
     diary.run(home, f"kith snapshot setup --env-file {server.env_file()}")  # pins this machine's image of restic
-    diary.run(home, f"kith snapshot restore {diary.name} {expected['snapshot']} --yes --recovery-file {samples}/recovery.json")
+    diary.run(home, f"kith snapshot restore {diary.name} {expected['snapshot']} --yes")
     diary.check(home, "old")
     for host in lab:
         for fault in ("cannot read", "cannot be read", "damaged"):
             assert fault not in warnings(host) + host.log(), (host.name, fault)
+
+    lab.replace(*lab)
+    release_project.start_cluster(lab, None)
+    suggestions.run(lab["h1"], f"kith snapshot restore --all --yes --recovery-file {samples}/recovery.json", limit=400)
+    diary.check(lab["h1"], "old")
