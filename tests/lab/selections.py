@@ -37,6 +37,7 @@ QUICK = (
     "database: it waits for its host",
     "discovery: the cluster is whole",
     "discovery: two clusters",
+    "discovery: a first host takes changes",
     "dns: a restart of the agent denies nothing",
     "docker_restart: a slow docker shutdown",
     "encryption: a banned host",

@@ -106,3 +106,11 @@ def an_agent_on_loopback_announces_nothing(lab):
     wait_for(host.ready_nodes, 20)
     assert announcements(host) == 0 and broadcasts() == [0, 0]
     assert ".255:7117" not in host.run("ss", "-uln")
+
+
+@case(hosts=1, agents=False, patient=True)
+def a_first_host_takes_changes_while_it_listens_for_others(lab):
+    host, = lab
+    host.start_agent(timeout=60, join=[])
+    host.kith_docker("node", "update", "--label-add", "disk=ssd", host.name)
+    assert host.kith.get(f"/nodes/{host.name}")["Spec"]["Labels"] == {"disk": "ssd"}

@@ -50,6 +50,22 @@ Result<Drafted> with_removal_mark(const Context& ctx, const NodeId& node, Drafte
   return removal;
 }
 
+/// A new node without `join` listens on the LAN for a moment before it acts alone. Edits wait for
+/// that, since some would be refused meanwhile.
+bool looks_for_cluster(const Context& ctx) {
+  return !ctx.life.synced && ctx.life.tenure == Tenure::kHeld && !ctx.life.leaving &&
+         ctx.setup.discovery && ctx.setup.seeds.empty() && ctx.catalog.roster().empty() &&
+         ctx.now.mono - ctx.life.started < Lifecycle::kLonely;
+}
+
+/// A node lists itself before it has written its roster entry, and users may update what they see.
+UpdateNode* update_of_unwritten_self(const Context& ctx, Edit& edit) {
+  auto* update = std::get_if<UpdateNode>(&edit);
+  if (update == nullptr || update->node != ctx.self()) return nullptr;
+  const uint64_t unwritten = index_of(ctx.store.docs(), {});
+  return update->expected_index == unwritten ? update : nullptr;
+}
+
 }  // namespace
 
 uint64_t EditQueue::submit(Edit edit, Done done) {
@@ -102,7 +118,8 @@ void EditQueue::advance(Now now) {
 }
 
 Instant EditQueue::next_deadline() const {
-  if ((!edits_.empty() && !editing_) || restore_due()) return ctx_.now.mono;
+  if ((!edits_.empty() && !editing_ && !looks_for_cluster(ctx_)) || restore_due())
+    return ctx_.now.mono;
   return std::min(receipts_.next_deadline(),
                   awaiting_voters_.empty() ? kNever : gate_->next_poll());
 }
@@ -137,7 +154,7 @@ void EditQueue::poll_gate(Now now) {
 /// merged, told and acknowledged. What the disk refused never was.
 void EditQueue::run_edits(Now now) {
   if (restore_due()) continue_restore(now);
-  while (!editing_ && !edits_.empty()) {
+  while (!editing_ && !edits_.empty() && !looks_for_cluster(ctx_)) {
     PendingEdit pending = std::move(edits_.front());
     edits_.pop_front();
     if (const auto* keys = std::get_if<KeyEdit>(&pending.edit)) {
@@ -159,8 +176,19 @@ void EditQueue::run_edits(Now now) {
       if (auto first = needs_ingress(pending.edit, ctx_.catalog)) {
         edits_.push_front(std::move(pending));
         pending = {0, std::move(*first), true};
+      } else if (update_of_unwritten_self(ctx_, pending.edit) != nullptr &&
+                 !ctx_.store.docs().find_any(roster_key(ctx_.self()))) {
+        edits_.push_front(std::move(pending));
+        pending = {0,
+                   Enrol{ctx_.self(), ctx_.setup.name, ctx_.setup.address.text(),
+                         ctx_.keys.ring().admission(ctx_.self())},
+                   true};
       }
     }
+    if (UpdateNode* update = update_of_unwritten_self(ctx_, pending.edit))
+      if (const Document* entry = ctx_.store.docs().find(roster_key(ctx_.self()));
+          entry != nullptr && entry->ancestors.empty())
+        update->expected_index = version_index(entry->version);
     EditInFlight flight{0, pending.id, {}, {}, {}};
     StoreBatch batch;
     Result<Drafted> drafted = draft(pending.edit, ctx_.catalog, ctx_.store.docs(), ctx_.work,
