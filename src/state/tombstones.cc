@@ -76,7 +76,7 @@ void Tombstones::add(size_t bucket, const Document& document) {
   std::vector<char>& bytes = buckets_[bucket];
   const size_t size = bytes.size() + sizeof header + document.key.size() +
                       document.ancestors.size() * sizeof(Ancestor);
-  if (size > bytes.capacity()) bytes.reserve(size + size / 8);  // doubling would waste a third
+  if (size > bytes.capacity()) bytes.reserve(size + size / 32);  // doubling would waste a third
   const auto append = [&](const void* data, size_t length) {
     const auto* from = static_cast<const char*>(data);
     bytes.insert(bytes.end(), from, from + length);
