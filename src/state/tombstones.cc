@@ -84,7 +84,9 @@ void Tombstones::add(size_t bucket, const Document& document) {
   append(&header, sizeof header);
   append(document.key.data(), document.key.size());
   for (const Ancestor& ancestor : document.ancestors) append(&ancestor, sizeof ancestor);
-  periods_[period_of(document.version.stamp)] += version_digest(document.key, document.version);
+  const uint64_t digest = version_digest(document.key, document.version);
+  periods_[period_of(document.version.stamp)] += digest;
+  sum_ += digest;
   ++size_;
 }
 
@@ -95,7 +97,9 @@ std::optional<Document> Tombstones::erase(size_t bucket, std::string_view key) {
   const auto from = buckets_[bucket].begin() + static_cast<ptrdiff_t>(entry->offset);
   buckets_[bucket].erase(from, from + static_cast<ptrdiff_t>(entry->size));
   const auto period = periods_.try_emplace(period_of(document.version.stamp)).first;
-  period->second -= version_digest(document.key, document.version);
+  const uint64_t digest = version_digest(document.key, document.version);
+  period->second -= digest;
+  sum_ -= digest;
   if (period->second == 0) periods_.erase(period);
   --size_;
   return document;
@@ -121,9 +125,8 @@ Stamp Tombstones::period_of(Stamp stamp) {
 }
 
 uint64_t Tombstones::digest_before(Stamp period) const {
-  uint64_t digest = 0;
-  for (auto at = periods_.begin(); at != periods_.end() && at->first < period; ++at)
-    digest += at->second;
+  uint64_t digest = sum_;
+  for (auto at = periods_.lower_bound(period); at != periods_.end(); ++at) digest -= at->second;
   return digest;
 }
 

@@ -48,6 +48,7 @@ class Tombstones {
   std::vector<NodeId> authors_;
   std::map<NodeId, uint32_t> author_numbers_;
   std::map<Stamp, uint64_t> periods_;  ///< the sum of each one's version digests
+  uint64_t sum_ = 0;                   ///< of all periods
   size_t size_ = 0;
 };
 
