@@ -4,6 +4,7 @@
 
 #include "base/listed.h"
 #include "failover/copy_sets.h"
+#include "failover/part_fates.h"
 #include "failover/policy.h"
 #include "failover/storage_rules.h"
 #include "failover/terms.h"
@@ -84,7 +85,7 @@ class MovePlanner {
     if (from_ && from_ != to_ && can_send(*from_))
       return refuse_start(hosts_.name(*from_) +
                           " is up and has the newest data. Run the command there");
-    if (!has_whole_copy(hosts_[to_], items_))
+    if (!has_whole_copy(hosts_[to_], lead()))
       return refuse_start(
           "this host has no whole copy of its data. `kith volume ls` lists the copies");
     if (set_->unfit.contains(wish_.to)) return refuse_start(set_->unfit.at(wish_.to).cause);
@@ -185,6 +186,11 @@ class MovePlanner {
            (set_ == nullptr || !set_->reached(hosts_[host].id, Unfit::Stage::kGivenUp));
   }
 
+  /// What a host needs whole, to take the group over.
+  std::vector<StorageItem> lead() const {
+    return set_ != nullptr && set_->has_fates() ? set_->lead() : items_;
+  }
+
   bool replicated() const {
     return set_ != nullptr && !set_->items.empty() && !set_->primary.none();
   }
@@ -197,8 +203,8 @@ class MovePlanner {
   }
 
   bool has_standby() const {
-    return has_whole_copy(hosts_[to_], items_) &&
-           hosts_[to_].copies->find(items_.front())->copy.role == CopyRole::kStandby;
+    return has_whole_copy(hosts_[to_], lead()) &&
+           hosts_[to_].copies->find(lead().front())->copy.role == CopyRole::kStandby;
   }
 
   /// Where the slot is about to run. Its task may write there before the others hear that it runs.
@@ -297,6 +303,9 @@ class MovePlanner {
   }
 
   Planned carry() const {
+    if (const std::string why = set_ == nullptr ? "" : unfit_part(*set_, hosts_[to_].copies);
+        !why.empty())
+      return refuse(why);
     for (const StorageItem& item : items_)
       if (hosts_.lost(item, *from_) && !replicated())
         return refuse(item.text() + " is gone from " + hosts_.name(*from_) + ". Restore it there" +
@@ -312,17 +321,17 @@ class MovePlanner {
   Planned promote() const {
     const StorageHosts::Set standbys = hosts_.where([&](uint32_t host) {
       return replicated() && set_->record.standbys.contains(hosts_[host].id) &&
-             hosts_.present(host) && has_whole_copy(hosts_[host], items_);
+             hosts_.present(host) && has_whole_copy(hosts_[host], lead());
     });
     if (!standbys.empty() && !contains(standbys, to_))
       return refuse("its data is on " + hosts_.names({*from_}) + ", and " + hosts_.name(to_) +
                     " is not its standby. Use the copy on " + hosts_.names(standbys) +
                     or_no_copy());
     // The copy that a move has left behind counts only while that move is unfinished.
-    if (has_standby() || (set_ != nullptr && has_whole_copy(hosts_[to_], items_)))
+    if (has_standby() || (set_ != nullptr && has_whole_copy(hosts_[to_], lead())))
       return transfer(TransferDoc::Mode::kPromote);
     const StorageHosts::Set others = hosts_.where([&](uint32_t host) {
-      return replicated() && hosts_.present(host) && has_whole_copy(hosts_[host], items_);
+      return replicated() && hosts_.present(host) && has_whole_copy(hosts_[host], lead());
     });
     return refuse(
         "its data is on " + hosts_.names({*from_}) + ", and " + hosts_.name(to_) +

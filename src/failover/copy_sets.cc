@@ -10,6 +10,7 @@
 #include "base/hash.h"
 #include "base/move_commands.h"
 #include "base/size_text.h"
+#include "failover/part_fates.h"
 #include "failover/policy.h"
 #include "failover/storage_rules.h"
 #include "failover/terms.h"
@@ -64,10 +65,12 @@ class CopyPlanner {
     for (const StorageUnit& unit : group_) set_.members.push_back({unit.doc().name, unit.slot, {}});
     find_unfit();
     find_primary();
-    drop_joining();
+    set_.has_fates() ? divide() : drop_joining();
     find_alone();
     judge_transfer();
     set_.highest = highest_rank(view_, set_.all_items());
+    set_.highest.generation =
+        std::max(set_.highest.generation, highest_rank(view_, set_.elsewhere).generation);
     for (const StorageItem& item : set_.items)
       set_.highest.generation = std::max(set_.highest.generation, void_until(item));
     if (primary_) list_candidates();
@@ -118,7 +121,17 @@ class CopyPlanner {
     return set_.policy.unit && set_.policy.unit->joining.contains(item);
   }
 
-  /// The first copy of one project's new data must not keep a whole host from failing over.
+  /// A move of such a unit concerns whatever its primary has at the time.
+  void divide() {
+    const auto claim = [&](uint32_t host, const StorageItem& item) {
+      const PublishedCopy* record = claim_of(host, item);
+      return record == nullptr || handover_outdated(host, item) ? nullptr : record;
+    };
+    find_fates(hosts_, primary_, claim, set_);
+    if (set_.transfer) set_.transfer->items = set_.items;
+  }
+
+  /// In a unit without fates, one project's first copy must not keep all from failing over.
   void drop_joining() {
     if (!primary_ ||
         (hosts_.present(*primary_) && !set_.reached(set_.primary, Unfit::Stage::kGivenUp)))
@@ -157,7 +170,7 @@ class CopyPlanner {
     if (!transfer.refused.empty() ||
         std::ranges::none_of(move_counts(group_, transfer.slot), unmoved))
       set_.transfer.reset();
-    else if (!std::ranges::includes(transfer.items, needed))
+    else if (!set_.has_fates() && !std::ranges::includes(transfer.items, needed))
       overtake("its services have got other volumes meanwhile");
   }
 
@@ -235,14 +248,19 @@ class CopyPlanner {
   /// however recent its last round is.
   bool lacks_restore(std::optional<uint32_t> host) const {
     if (set_.record.copy.restored == 0 || set_.items.empty()) return false;
-    const PublishedCopy* record = host ? record_on(hosts_[*host], set_.items.front()) : nullptr;
+    const PublishedCopy* record = host ? record_on(hosts_[*host], set_.lead().front()) : nullptr;
     return record == nullptr || record->copy.rank.decisions < set_.record.copy.restored;
+  }
+
+  /// Those whose claims say which host is the primary.
+  std::vector<StorageItem> deciding_items() const {
+    return set_.has_fates() ? set_.lead() : set_.all_items();
   }
 
   /// The hosts that claim each item. An earlier primary may still claim one that joins.
   std::map<StorageItem, StorageHosts::Set> claimants() const {
     std::map<StorageItem, StorageHosts::Set> out;
-    for (const StorageItem& item : set_.all_items())
+    for (const StorageItem& item : deciding_items())
       if (!joins(item))
         out[item] = hosts_.where([&](uint32_t host) { return claim_of(host, item) != nullptr; });
     return out;
@@ -303,7 +321,7 @@ class CopyPlanner {
     set_.record = *winners.begin()->second;
     for (auto& [node, state] : set_.record.standbys)
       if (lacks_restore(hosts_.find(node))) state = StandbyState::kCopying;
-    for (const StorageItem& item : set_.all_items())
+    for (const StorageItem& item : deciding_items())
       if (const PublishedCopy* claim = claim_of(*primary_, item))
         set_.outranks = std::max(set_.outranks, claim->copy.rank.decisions);
     const Copy& own = set_.record.copy;
@@ -460,7 +478,7 @@ class CopyPlanner {
                                   ? set_.unfit.at(id).cause
                                   : obstacle(hosts_, group_, set_.items, *primary_, host);
       if (!why.empty()) set_.obstacles[id] = why;
-      const PublishedCopy* record = record_on(hosts_[host], set_.items.front());
+      const PublishedCopy* record = record_on(hosts_[host], set_.lead().front());
       const int head_start = (record == nullptr                        ? 0
                               : record->copy.successor == set_.primary ? 4
                                                                        : 2) +
@@ -475,7 +493,10 @@ class CopyPlanner {
   void inherit(const NodeId& heir, Succession how, std::vector<StorageItem> items) {
     set_.heir = heir;
     set_.how = how;
-    set_.inherits = std::move(items);
+    const bool chosen = how == Succession::kChoice;
+    set_.inherits = set_.has_fates() && (chosen || how == Succession::kFailover)
+                        ? inherited_items(hosts_, *hosts_.find(heir), chosen, set_)
+                        : std::move(items);
   }
 
   bool in_minority() const {
@@ -534,9 +555,9 @@ class CopyPlanner {
     for (uint32_t host = 0; host < hosts_.size(); ++host) {
       const NodeId& id = hosts_[host].id;
       if (!hosts_.usable(host) || set_.unfit.contains(id) ||
-          !has_whole_copy(hosts_[host], set_.items))
+          !has_whole_copy(hosts_[host], set_.lead()))
         continue;
-      const PublishedCopy& record = *record_on(hosts_[host], set_.items.front());
+      const PublishedCopy& record = *record_on(hosts_[host], set_.lead().front());
       const auto state = set_.record.standbys.find(id);
       const bool followed =
           state != set_.record.standbys.end() && !record.stale &&
@@ -547,7 +568,8 @@ class CopyPlanner {
         continue;
       uint64_t sequence = 0;
       for (const StorageItem& item : set_.items)
-        sequence += record_on(hosts_[host], item)->copy.lineage.sequence;
+        if (const PublishedCopy* one = record_on(hosts_[host], item))
+          sequence += one->copy.lineage.sequence;
       const std::tuple standing(record.copy.rank.decisions, record.copy.rank.generation, sequence,
                                 host);
       best = std::max(best.value_or(standing), standing);
@@ -703,16 +725,6 @@ bool CopySet::has(const SlotKey& slot) const {
   return std::ranges::any_of(members, [&](const SlotKey& member) {
     return member.service == slot.service && (member.index == 0 || member.index == slot.index);
   });
-}
-
-std::vector<LinkPart> CopySet::parts() const {
-  std::vector<LinkPart> out;
-  if (!policy.unit) return out;
-  for (std::vector<StorageItem>& part : policy.unit->parts()) {
-    const bool joining = std::ranges::find_first_of(part, policy.unit->joining) != part.end();
-    if (std::ranges::includes(items, part)) out.push_back({std::move(part), joining});
-  }
-  return out;
 }
 
 SlotKey CopySet::slot() const {

@@ -21,9 +21,13 @@ std::optional<TransferDoc> failed_move(const CopySet& set, const LocalFacts& fac
   std::optional<TransferDoc> move = set.overtaken;
   if (moves_from(set, facts.self)) {
     move = set.transfer;
-    const CopyLink* link = link_to(facts.copier, set, move->to);
-    if (link != nullptr && link->lasting && !link->error.empty())
-      move->refused = "copying to " + facts.target + ": " + link->error;
+    for (const StorageItem& item : set.all_items()) {
+      const CopyLink* link = part_link(facts.copier, set, move->to, &item);
+      const PartFate* part = set.fate_of(item);
+      if (link != nullptr && link->lasting && !link->error.empty() &&
+          (part == nullptr || part->state != PartFate::State::kHeld))
+        move->refused = "copying to " + facts.target + ": " + link->error;
+    }
     if (!facts.target_doubt.empty())
       move->refused = facts.target + " cannot start it: " + facts.target_doubt;
     if (facts.target_removed) move->refused = "its target was removed from the cluster";
@@ -60,7 +64,25 @@ Step step_of_heir(const CopySet& set, const LocalFacts& facts) {
   return promotion(set, facts);
 }
 
+/// What a unit has gained while its host serves it.
+Step take_on_pending(const CopySet& set, const LocalFacts& facts) {
+  if (set.pending.empty() || !facts.task_runs ||
+      (set.phase != Phase::kServing && set.phase != Phase::kCopying))
+    return {};
+  CopyJob job{.items = {}, .rank = {set.highest.decisions, set.highest.generation + 1}};
+  if (set.transfer) job.rank.decisions = std::min(job.rank.decisions, set.transfer->decisions - 1);
+  // The later kinds can fail for as long as a disk is missing.
+  for (const auto wanted : {CopyJob::Kind::kClaim, CopyJob::Kind::kTake, CopyJob::Kind::kPromote}) {
+    if (!job.items.empty()) break;
+    job.kind = wanted;
+    for (const auto& [item, kind] : set.pending)
+      if (kind == wanted) job.items.push_back(item);
+  }
+  return {Step::Kind::kClaim, std::move(job)};
+}
+
 Step claim_data(const CopySet& set, const LocalFacts& facts) {
+  if (set.has_fates() && !set.primary.none()) return take_on_pending(set, facts);
   const bool moves = moves_from(set, facts.self);
   if (!set.heir.none() || set.phase == Phase::kSplit ||
       (moves ? facts.claimed_for == set.transfer->decisions : set.transfer || !facts.task_runs))
@@ -122,6 +144,11 @@ Step give_way(const CopySet& set, const LocalFacts& facts) {
       !set.record.standbys.contains(facts.self) && !set.transfer &&
       std::cmp_greater_equal(std::ranges::count_if(set.record.standbys, current) + 1,
                              set.policy.count);
+  CopyJob deleted{.kind = CopyJob::Kind::kSetAside, .items = {}};
+  if (set.has_fates())
+    for (const StorageItem& item : set.policy.unit->deleted)
+      if (facts.own(item) != nullptr && facts.own(item)->role != CopyRole::kStandby)
+        deleted.items.push_back(item);
   CopyJob retire{.kind = CopyJob::Kind::kRetire, .items = {}};
   CopyJob discard{.kind = CopyJob::Kind::kDiscard, .items = {}};
   for (const StorageItem& item : set.items) {
@@ -140,8 +167,9 @@ Step give_way(const CopySet& set, const LocalFacts& facts) {
         (!copy->whole() || copy->lineage.ancestor_of(history)))
       discard.items.push_back(item);
   }
-  if (retire.items.empty() && discard.items.empty()) return {};
-  return {Step::Kind::kRunJob, std::move(retire.items.empty() ? discard : retire)};
+  for (CopyJob* job : {&retire, &deleted, &discard})
+    if (!job->items.empty()) return {Step::Kind::kRunJob, std::move(*job)};
+  return {};
 }
 
 }  // namespace
@@ -179,9 +207,32 @@ bool moves_from(const CopySet& set, const NodeId& node) {
 
 const CopyLink* link_to(const CopierFacts& facts, const CopySet& set, const NodeId& peer) {
   const auto at = std::ranges::find_if(facts.links, [&](const CopyLink& link) {
-    return link.peer == peer && (link.items == set.items || link.items == set.all_items());
+    return link.peer == peer && !link.part &&
+           (link.items == set.items || link.items == set.all_items());
   });
   return at == facts.links.end() ? nullptr : &*at;
+}
+
+const CopyLink* part_link(const CopierFacts& facts, const CopySet& set, const NodeId& peer,
+                          const StorageItem* item) {
+  if (!set.has_fates()) return link_to(facts, set, peer);
+  const StorageItem wanted = item == nullptr ? set.policy.unit->anchor() : *item;
+  const auto at = std::ranges::find_if(facts.links, [&](const CopyLink& link) {
+    return link.peer == peer && link.part && std::ranges::binary_search(link.items, wanted);
+  });
+  return at == facts.links.end() ? nullptr : &*at;
+}
+
+CopyJob in_parts(CopyJob job, const CopySet& set) {
+  // The first claim is of all or nothing, since an item without one counts as left elsewhere.
+  if (set.primary.none() && job.kind == CopyJob::Kind::kClaim) return job;
+  job.elsewhere = set.elsewhere;
+  for (const PartFate& part : set.fates) {
+    std::vector<StorageItem> own;
+    std::ranges::set_intersection(part.items, job.items, std::back_inserter(own));
+    if (!own.empty()) job.parts.push_back(std::move(own));
+  }
+  return job;
 }
 
 }  // namespace kith

@@ -36,7 +36,7 @@ struct LocalFacts {
   const CopiesDoc* primary = nullptr;  ///< null while that host is down
   std::string target = {};             ///< the name of the target of the set's move
   bool target_removed = false;         ///< from the cluster
-  std::string target_doubt = {};       ///< why any task may fail to start there
+  std::string target_doubt = {};       ///< why any task, or a project of a unit, may fail there
 
   [[nodiscard]] const Copy* own(const StorageItem& item) const;
   [[nodiscard]] bool too_old(const CopySet& set) const {
@@ -72,5 +72,10 @@ struct Step {
 /// Null if there is none with that host for any of the set's items.
 [[nodiscard]] const CopyLink* link_to(const CopierFacts& facts, const CopySet& set,
                                       const NodeId& peer);
+/// The same, but of a set with fates only the part that has the item, or else the anchor.
+[[nodiscard]] const CopyLink* part_link(const CopierFacts& facts, const CopySet& set,
+                                        const NodeId& peer, const StorageItem* item = nullptr);
+/// Gives the job the set's parts, each of which may fail by itself.
+[[nodiscard]] CopyJob in_parts(CopyJob job, const CopySet& set);
 
 }  // namespace kith

@@ -12,6 +12,7 @@
 #include "placement/view.h"
 #include "state/copier_io.h"
 #include "state/copies.h"
+#include "state/in_place.h"
 #include "state/records.h"
 #include "state/storage.h"
 
@@ -78,6 +79,25 @@ struct ServiceStorage {
   [[nodiscard]] const Reason& wait_of(uint32_t slot) const;
 };
 
+/// What becomes of one part of a unit: docs/design/in-place.md.
+struct PartFate {
+  enum class State : uint8_t {
+    kProtected,  ///< a standby would take it over
+    kFirstCopy,  ///< no standby has all of it at one instant
+    kTooOld,     ///< the standby's copy is beyond the lag limit, or has missed the last writes
+    kUnfit,      ///< the standby could not run it
+    kHeld,       ///< the primary cannot use its own copy
+    kLeft,       ///< its newest data is on another host than the primary, so it runs nowhere
+  };
+
+  std::vector<StorageItem> items;
+  std::set<std::string> projects = {};
+  State state = State::kFirstCopy;
+  NodeId host = {};      ///< kLeft: has the data, if any is known to. kUnfit: that standby.
+  std::string why = {};  ///< of kUnfit and kHeld; else the error of its connection, if any
+  std::set<NodeId> follows_to = {};  ///< the standbys that would take it over, also if it is held
+};
+
 /// A group whose data has standby copies or is being moved: docs/design/volumes.md.
 struct CopySet {
   /// Why `heir` is to become the primary.
@@ -137,7 +157,20 @@ struct CopySet {
   std::map<NodeId, std::string> obstacles = {};  ///< why the members could not start on a standby
   Reason fault = {};                             ///< why it is not protected as its labels ask
 
+  // Only of a unit with HostUnit::has_fates. Its `items` lack those that are left on another host.
+  std::vector<PartFate> fates = {};
+  std::vector<StorageItem> elsewhere = {};  ///< those items
+  /// Of `items`: the job that makes the primary's copy the primary one, where it is not yet.
+  std::map<StorageItem, CopyJob::Kind> pending = {};
+
   [[nodiscard]] bool consistent() const;
+  [[nodiscard]] bool has_fates() const { return policy.unit && policy.unit->has_fates(); }
+  /// The items without which no host takes the set over: the anchor of a unit, or else all.
+  [[nodiscard]] std::vector<StorageItem> lead() const {
+    return has_fates() ? std::vector{policy.unit->anchor()} : items;
+  }
+  /// Null without fates, and for the anchor.
+  [[nodiscard]] const PartFate* fate_of(const StorageItem& item) const;
   [[nodiscard]] bool has(const SlotKey& slot) const;
   /// A lease keeps its writers from running on two hosts.
   [[nodiscard]] bool leased() const { return failover == Failover::kMajority; }

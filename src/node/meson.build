@@ -1,7 +1,7 @@
 # The Node and all it leans on, without the outside world: what the simulator links.
 node_sources = files('core.cc', 'engine_state.cc', 'event_log.cc', 'node.cc', 'queries.cc', 'self_record.cc', 'service_index.cc',
   'copies/attendance.cc', 'copies/copies_record.cc', 'copies/copy_controller.cc', 'copies/copy_report.cc', 'copies/fitness.cc',
-  'copies/failover_report.cc', 'copies/peer_check.cc', 'copies/primary_role.cc', 'copies/two_hosts.cc',
+  'copies/failover_report.cc', 'copies/part_checks.cc', 'copies/peer_check.cc', 'copies/primary_role.cc', 'copies/two_hosts.cc',
   'edits/drafts.cc', 'edits/edit.cc', 'edits/edit_addresses.cc', 'edits/edit_copies.cc', 'edits/edit_ports.cc', 'edits/edit_queue.cc', 'edits/edit_rollout.cc',
   'edits/receipts.cc', 'edits/restore.cc', 'edits/restore_job.cc', 'edits/restored_data.cc',
   'images/image_controller.cc', 'images/image_stock.cc', 'images/standby_plan.cc',

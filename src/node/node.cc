@@ -191,6 +191,11 @@ void Node::images(const ImageEvent& event, Now now, NodeEffects& out) {
   drain(out);
 }
 
+void Node::projects_checked(UnfitProjects unfit, Now now) {
+  core_.now = now;
+  copies_->handle(std::move(unfit));
+}
+
 void Node::copier(const CopierFacts& facts, Now now, NodeEffects& out) {
   core_.now = now;
   leases_->handle(facts);

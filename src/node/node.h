@@ -57,6 +57,8 @@ class Node final : private Peers::Listener {
   void mesh(const MeshFacts& facts, Now now, NodeEffects& out);
   void images(const ImageEvent& event, Now now, NodeEffects& out);
   void copier(const CopierFacts& facts, Now now, NodeEffects& out);
+  /// Replaces what this host has found before, as a standby.
+  void projects_checked(UnfitProjects unfit, Now now);
   /// To an OperationCall. kUnavailable: it may work later.
   void answered(uint64_t call, Result<std::string> answer, Now now);
   void signal_operation(const std::string& id, OperationSignal signal, Now now);

@@ -27,6 +27,10 @@ struct UnitCandidate {
   std::map<std::string, int64_t> unmounted = {};
   WallTime created = {};  ///< its oldest container
   bool lasts = false;     ///< it is Compose's, has a restart policy, or has run for a while
+  /// Nothing new is known of it, as when its data is on another host. `summary` is the unit's.
+  bool unseen = false;
+  bool removed = false;                ///< its owner has removed its containers and its data
+  std::set<StorageItem> deleted = {};  ///< items that it had, and that its owner has deleted
 };
 using UnitCandidates = std::map<std::string, UnitCandidate>;
 

@@ -21,6 +21,7 @@ struct UnitRequest {
   std::set<std::string> include = {};  ///< what was skipped or excluded
   std::optional<bool> stay = {};
   bool dry_run = false;
+  std::optional<Duration> return_after = {};
 };
 [[nodiscard]] std::string to_json(const UnitRequest& request);
 [[nodiscard]] Result<UnitRequest> unit_request_from(const std::string& json);

@@ -16,7 +16,8 @@ namespace kith {
 /// Items of a unit that have their own rounds.
 struct LinkPart {
   std::vector<StorageItem> items;
-  bool joining = false;  ///< its first copy does not count as the link's lag
+  bool joining = false;  ///< it has an item of HostUnit::joining
+  bool stays = false;    ///< the handover does without it
   bool operator==(const LinkPart&) const = default;
 };
 
@@ -50,6 +51,8 @@ struct ReceiveOrder {
   bool project = false;  ///< the items are a protected project's
   std::string own_name = {};
   std::vector<LinkPart> parts = {};
+  /// Containers only read these, and this host's own programs may use them. They stay in place.
+  std::vector<StorageItem> in_place = {};
   bool operator==(const ReceiveOrder&) const = default;
 };
 
@@ -72,6 +75,7 @@ struct CopyJob {
     kDiscard,  ///< delete standby copies, or the kept copy
     kProbe,    ///< fail unless the copies are there, on disks that take writes
     kCompare,  ///< say whether kRetire would set one aside; changes nothing
+    kSetAside,  ///< the owner has deleted these on another host
   };
   uint64_t id = 0;
   Kind kind = Kind::kResume;
@@ -81,6 +85,10 @@ struct CopyJob {
   std::vector<Lineage> winner = {};  ///< of kRetire and kCompare, by item
   std::string kept = {};             ///< of kDiscard: a KeptCopy's id
   std::string host = {};             ///< this host's name, for commands in errors
+  /// Groups of `items` that may fail by themselves, while the job does all the others.
+  std::vector<std::vector<StorageItem>> parts = {};
+  std::vector<StorageItem> elsewhere = {};  ///< of the same unit; their primary is another host
+  std::vector<StorageItem> in_place = {};   ///< as in ReceiveOrder
 };
 
 /// Replaces the orders before it. Files without an order stay as they are.
@@ -112,8 +120,8 @@ struct CopyLink {
   std::string flaw = {};        ///< rounds go on, but a copy lacks something
   std::string slowed = {};      ///< why rounds are slow, with the fix
   Duration longest_pause{};
-  /// Those of joining parts, of which `current_at` says nothing.
-  std::vector<StorageItem> joining = {};
+  /// It is one LinkPart of the link before it, which is the sum of its parts.
+  bool part = false;
   bool ranges = false;           ///< large files are read by their changed ranges
   std::string whole_reads = {};  ///< why some are not
   /// A disk is lost with writes that the standby lacks, so later writes to other disks stay here.
@@ -126,6 +134,7 @@ struct CopyJobEnd {
   std::string error;  ///< empty: it worked
   bool lasting = false;
   bool differs = false;  ///< of kCompare
+  std::map<StorageItem, std::string> failed = {};  ///< each item of the CopyJob::parts that did
 };
 
 /// All that the copier knows, sent whenever some of it changes.
@@ -148,8 +157,7 @@ struct CopierFacts {
 /// None unless this host has a whole standby or closed copy of the item.
 [[nodiscard]] std::optional<Duration> own_copy_lag(const CopierFacts& facts,
                                                    const StorageItem& item, Now now);
-/// Of this host's standby and closed copies, and of the standbys that it sends to. Items that
-/// wait for the first copy of another have none.
+/// Of this host's standby and closed copies, and of the standbys that it sends to.
 [[nodiscard]] std::vector<CopyLag> copy_lags(const CopierFacts& facts, const NodeId& self, Now now);
 
 }  // namespace kith

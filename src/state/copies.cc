@@ -30,10 +30,12 @@ std::optional<Duration> own_copy_lag(const CopierFacts& facts, const StorageItem
   if (copy == facts.copies.end() || copy->second.role == CopyRole::kPrimary ||
       !copy->second.whole())
     return std::nullopt;
-  for (const CopyLink& link : facts.links)
-    if (!link.sends && link.current_at != Instant::min() &&
-        std::ranges::count(link.items, item) != 0)
-      return now.mono - link.current_at;
+  Instant current_at = Instant::min();
+  for (const CopyLink& link : facts.links)  // a part comes after its whole link
+    if (!link.sends && std::ranges::count(link.items, item) != 0) current_at = link.current_at;
+  if (current_at != Instant::min()) return now.mono - current_at;
+  if (copy->second.taken == WallTime{} && copy->second.role == CopyRole::kClosed)
+    return std::nullopt;
   return std::chrono::milliseconds(
       std::clamp<int64_t>(now.wall.ms - copy->second.taken.ms, 0, int64_t{1} << 42));
 }
@@ -44,10 +46,10 @@ std::vector<CopyLag> copy_lags(const CopierFacts& facts, const NodeId& self, Now
     if (const auto lag = own_copy_lag(facts, item, now)) lags[{item, self}] = *lag;
   for (const CopyLink& link : facts.links)
     for (const StorageItem& item : link.items)
-      if (link.current_at != Instant::min() && link.sends)
+      if (link.sends && link.current_at != Instant::min())
         lags[{item, link.peer}] = now.mono - link.current_at;
-  for (const CopyLink& link : facts.links)
-    for (const StorageItem& item : link.joining) lags.erase({item, link.sends ? link.peer : self});
+      else if (link.sends)
+        lags.erase({item, link.peer});
   std::vector<CopyLag> out;
   for (const auto& [key, lag] : lags) out.push_back({key.first, key.second, lag});
   return out;

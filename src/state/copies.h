@@ -49,6 +49,7 @@ struct PublishedCopy {
   /// Of a primary: it was unplugged or stalled for so long that a standby may have served instead.
   bool absent = false;
   OwnWrites writes = OwnWrites::kUnchecked;  ///< of a primary with a rival
+  std::string trouble = {};  ///< of a unit's item: why no container could start on this copy
   bool operator==(const PublishedCopy&) const = default;
 };
 
@@ -59,6 +60,9 @@ struct AloneStart {
   bool operator==(const AloneStart&) const = default;
 };
 
+/// Why a standby could not run a project of a unit, by the project's definition.
+using UnfitProjects = std::map<StorageItem, std::string>;
+
 /// `copies/<node>`
 struct CopiesDoc {
   NodeId node;
@@ -66,12 +70,14 @@ struct CopiesDoc {
   uint16_t port = 0;  ///< of its copier
   std::map<StorageItem, PublishedCopy> copies = {};
   std::vector<KeptCopy> kept = {};
-  std::map<std::string, std::string> troubles = {};     ///< by CopySet::name
+  /// By CopySet::name. Those of one part of a unit are under the name of its first item.
+  std::map<std::string, std::string> troubles = {};
   std::map<std::string, ProjectFilesState> files = {};  ///< by project
   std::map<std::string, AloneStart> alone = {};         ///< by service ID
   /// This host's branches that lost to another history, after one of the two was started alone.
   std::vector<uint64_t> lost_branches = {};
   std::vector<IgnoredData> ignored = {};
+  UnfitProjects unfit = {};
   bool operator==(const CopiesDoc&) const = default;
 
   [[nodiscard]] const PublishedCopy* find(const StorageItem& item) const;

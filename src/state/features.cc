@@ -143,6 +143,12 @@ constexpr std::array kFeatures = {
     Feature{kProjectsFeature, "service/", is_protected},
     Feature{kInPlaceFeature, "service/",
             [](const Value& doc) { return doc["spec"]["Labels"][kInPlaceLabel].present(); }},
+    Feature{kProjectFatesFeature, "service/",
+            [](const Value& doc) {
+              std::map<std::string, std::string> labels;
+              doc["spec"]["Labels"].read(labels);
+              return host_unit_in(labels).value_or(HostUnit{}).anchored;
+            }},
     Feature{kNetworkFeature, "service/", sets_network_options},
     Feature{kNetworkFeature, kNetworkPrefix, [](const Value& doc) { return doc["lan"].present(); }},
     Feature{"endpoint-options", "service/", sets_endpoint_options},

@@ -22,9 +22,11 @@ std::string definition_name(const StorageItem& item) {
 
 KITH_JSON_ENUM(Ailment, kUnhealthy)
 KITH_JSON(UnitProject, folder, containers, ports, sites, items, files, images, writes_share, runs,
-          starting, trouble, not_up)
+          starting, trouble, not_up, read_only, links)
+KITH_JSON(Taking, host, after, on_copy)
 KITH_JSON(HostUnit, name, origin, all, stay, chosen, skipped, excluded, accepted, projects, behind,
-          shares, joining, task, restore)
+          shares, joining, task, restore, anchored, return_after, unchecked, taking, unfit, behind_on,
+ removed, deleted)
 KITH_JSON(Clearance, serial, peers, items)
 
 std::string_view to_string(Ailment ailment) {
@@ -71,6 +73,7 @@ StorageItem HostUnit::definition(const std::string& project) const {
 
 std::vector<StorageItem> HostUnit::items() const {
   std::set<StorageItem> named;
+  if (anchored) named.insert(anchor());
   for (const auto& [key, project] : projects) {
     named.insert(definition(key));
     named.insert(project.items.begin(), project.items.end());
@@ -79,10 +82,11 @@ std::vector<StorageItem> HostUnit::items() const {
   return outermost(named);
 }
 
-std::vector<std::vector<StorageItem>> HostUnit::parts() const {
+std::vector<UnitPart> HostUnit::parts() const {
   const std::vector<StorageItem> copied = items();
   // What only Compose reads keeps the number 0, and is a part of its own.
   std::vector<size_t> part_of(copied.size());
+  std::map<std::string, size_t> definitions;
   size_t number = 0;
   for (const auto& [key, project] : projects) {
     ++number;
@@ -93,11 +97,29 @@ std::vector<std::vector<StorageItem>> HostUnit::parts() const {
         continue;
       if (const size_t other = part_of[i]; other != 0) std::ranges::replace(part_of, other, number);
       part_of[i] = number;
+      if (copied[i] == definition(key)) definitions[key] = i;
     }
   }
-  std::vector<std::vector<StorageItem>> out(number + 1);
-  for (size_t i = 0; i < copied.size(); ++i) out[part_of[i]].push_back(copied[i]);
-  std::erase(out, std::vector<StorageItem>{});
+  std::vector<UnitPart> out(number + 2);
+  for (size_t i = 0; i < copied.size(); ++i)
+    out[is_anchor(copied[i]) ? number + 1 : part_of[i]].items.push_back(copied[i]);
+  for (const auto& [key, i] : definitions) out[part_of[i]].projects.insert(key);
+  std::erase_if(out, [](const UnitPart& part) { return part.items.empty(); });
+  return out;
+}
+
+std::vector<StorageItem> HostUnit::read_only() const {
+  std::vector<StorageItem> out = items();
+  std::erase_if(out, [&](const StorageItem& item) {
+    bool read = false;
+    for (const auto& [key, project] : projects)
+      for (const StorageItem& own : project.items) {
+        if (!lies_in(own, item)) continue;
+        if (!project.read_only.contains(own)) return true;
+        read = true;
+      }
+    return !read;
+  });
   return out;
 }
 

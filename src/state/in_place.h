@@ -16,6 +16,8 @@
 namespace kith {
 
 constexpr std::string_view kInPlaceFeature = "in-place";
+/// Each project of a unit fails over by itself: HostUnit::anchored.
+constexpr std::string_view kProjectFatesFeature = "project-fates";
 /// Of the service whose one task means "the unit's containers may run here": its HostUnit.
 constexpr const char* kInPlaceLabel = "io.kith.in-place";
 /// Where the agent, the gate, the watchdog and the copier meet. It has a folder for each unit.
@@ -24,6 +26,8 @@ constexpr const char* kInPlaceRun = "/run/kith/in-place";
 constexpr const char* kDefinitionsLink = "/run/kith/in-place/definitions";
 /// Of a host with a unit. A stream numbers its items with one byte.
 constexpr size_t kMaxInPlaceItems = 250;
+/// Of HostUnit::removed. The containers of a project that is forgotten stay, and cannot start.
+constexpr size_t kMaxRemovedProjects = 64;
 
 struct UnitPort {
   std::string protocol = "tcp";
@@ -66,16 +70,37 @@ struct UnitProject {
   bool starting = false;                       ///< kith has started one that is not up yet
   std::string trouble = {};                    ///< why kith cannot bring it up
   std::map<std::string, Ailment> not_up = {};  ///< by the container's name
+  std::set<StorageItem> read_only = {};        ///< of `items`: paths that its containers only read
+  /// Paths that its containers mount, and that are other names of a place in an item: that place.
+  std::map<std::string, std::string> links = {};
   bool operator==(const UnitProject&) const = default;
 };
 
-/// The projects of one host, which fail over together.
+/// A host is to have the primary copy of an item, and has not published that yet.
+struct Taking {
+  NodeId host = {};
+  uint64_t after = 0;    ///< claims up to this generation are void
+  bool on_copy = false;  ///< the owner has chosen the host's standby copy
+  bool operator==(const Taking&) const = default;
+};
+
+/// Items that are copied at one instant, and fail over together.
+struct UnitPart {
+  std::vector<StorageItem> items;
+  std::set<std::string> projects = {};  ///< none: the anchor, or files that only Compose reads
+};
+
+/// The projects of one host, which share a lease and an address.
 struct HostUnit {
   std::string name;  ///< `host-nas`: its stack, and its project in operations
   NodeId origin = {};
+  /// It has the item `anchor`, so each part has its own fate. All agents must know that.
+  bool anchored = false;
+
   // The owner's choices.
   bool all = false;
   bool stay = false;
+  Duration return_after = {};  ///< the first wait before the way home; zero: the default
   std::set<std::string> chosen = {};
   std::set<std::string> skipped = {};
   std::set<std::string> excluded = {};  ///< absolute paths, and names of volumes
@@ -86,7 +111,14 @@ struct HostUnit {
   std::set<std::string> shares = {};               ///< bind sources on network file systems
   /// Added items that a standby lacks. No definition there needs them, so it can do without.
   std::set<StorageItem> joining = {};
-  std::string task = {};  ///< under which it has found that
+  /// Added items that no standby has accepted yet. They are not sent, and its gate ignores them.
+  std::set<StorageItem> unchecked = {};
+  std::map<StorageItem, Taking> taking = {};
+  std::map<std::string, std::string> unfit = {};   ///< why each of `projects` cannot follow now
+  std::map<std::string, NodeId> behind_on = {};    ///< the host of each of `behind`, if not the home
+  std::vector<std::string> removed = {};           ///< by the owner; the latest last
+  std::set<StorageItem> deleted = {};  ///< by the owner, while another host had them in place
+  std::string task = {};               ///< under which it has found that
   /// The latest restore. No definition from before it describes the containers of any host.
   std::string restore = {};
   bool operator==(const HostUnit&) const = default;
@@ -94,10 +126,16 @@ struct HostUnit {
   [[nodiscard]] std::string service() const { return name + "_containers"; }
   /// The folder with the project's recorded containers.
   [[nodiscard]] StorageItem definition(const std::string& project) const;
+  /// An empty folder that always goes with the lease. Its copies tell which host is the primary.
+  [[nodiscard]] StorageItem anchor() const { return definition(""); }
+  /// False until the standbys have the anchor: all projects then fail over together, as in 0.4.0.
+  [[nodiscard]] bool has_fates() const { return anchored && !joining.contains(anchor()); }
   /// Ordered; none lies in another.
   [[nodiscard]] std::vector<StorageItem> items() const;
   /// `items`, divided into the smallest groups that keep each project in one.
-  [[nodiscard]] std::vector<std::vector<StorageItem>> parts() const;
+  [[nodiscard]] std::vector<UnitPart> parts() const;
+  /// The paths among `items` that no container can write to.
+  [[nodiscard]] std::vector<StorageItem> read_only() const;
 };
 
 [[nodiscard]] std::string unit_name_of(std::string_view host);
@@ -113,6 +151,9 @@ struct HostUnit {
 [[nodiscard]] inline bool is_definition(const StorageItem& item) {
   return item.name.starts_with(kDefinitionsLink);
 }
+[[nodiscard]] inline bool is_anchor(const StorageItem& item) {
+  return is_definition(item) && item.name.find('.') + 1 == item.name.size();
+}
 [[nodiscard]] bool lies_in(const StorageItem& inner, const StorageItem& outer);
 /// Without those that lie in another.
 [[nodiscard]] std::vector<StorageItem> outermost(const std::set<StorageItem>& items);
@@ -126,7 +167,9 @@ struct UnitFiles {
   std::string permit = top + "/permit";    ///< the gate is open while this exists
   std::string task = top + "/task";        ///< for the next agent
   std::string live = top + "/live";        ///< they have passed the gate, and are to be fenced
-  std::string fresh = top + "/fresh";      ///< they have passed it, and may be in no definition
+  std::string open = top + "/open";        ///< by name: the projects that the permit covers
+  /// As `ID.PROJECT`: they have passed it, and may be in no definition of that project.
+  std::string fresh = top + "/fresh";
   std::string refused = top + "/refused";  ///< by the gate
   std::string owed = top + "/owed";        ///< kith has yet to start them
 

@@ -89,6 +89,7 @@ struct Copy {
   std::string mount = {};  ///< the mount point that it lies under
   std::string disk = {};   ///< identifies the top folder of that mount
   std::string inode = {};  ///< identifies a single file
+  bool in_place = false;   ///< of a standby: it stays where the host's own programs find it
   bool operator==(const Copy&) const = default;
 
   [[nodiscard]] bool whole() const { return role != CopyRole::kStandby || round != 0; }

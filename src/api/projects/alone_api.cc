@@ -27,10 +27,10 @@ bool serves_project(const CopySet& set, const StorageView& view, const std::stri
 Json own_copy_json(const CopySet& set, const CopierFacts& copier) {
   Json out = {{"slot", set.name()}, {"role", "none"}, {"age_ms", nullptr}};
   if (set.items.empty()) return out;
-  const Copy& copy = copier.copies.at(set.items.front());
+  const Copy& copy = copier.copies.at(set.lead().front());
   const Now now = read_now();
   out["role"] = copy.role == CopyRole::kPrimary ? "primary" : "standby";
-  if (const auto lag = own_copy_lag(copier, set.items.front(), now))
+  if (const auto lag = own_copy_lag(copier, set.lead().front(), now))
     out["age_ms"] = std::chrono::ceil<std::chrono::milliseconds>(*lag).count();
   return out;
 }
@@ -61,8 +61,8 @@ void preview_alone_start(Cluster& cluster, const ExchangePtr& exchange) {
       continue;
     if (const auto own = cluster.storage()->copies().records().find(cluster.self());
         !set.items.empty() && own != cluster.storage()->copies().records().end() &&
-        own->second->find(set.items.front()) != nullptr &&
-        !copier.copies.contains(set.items.front()))
+        own->second->find(set.lead().front()) != nullptr &&
+        !copier.copies.contains(set.lead().front()))
       return exchange->send_json(200, dump({{"ready", false}}));
     if (const auto start = plan_alone_start(input.storage, input.plan, set.slot(), cluster.self());
         !start)

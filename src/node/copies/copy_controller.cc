@@ -5,6 +5,7 @@
 
 #include "base/size_text.h"
 #include "failover/copy_sets.h"
+#include "failover/part_fates.h"
 #include "node/copies/copy_report.h"
 #include "node/edits/edit_queue.h"
 #include "node/engine_state.h"
@@ -100,6 +101,10 @@ void CopyController::handle(const CopierFacts& facts) {
   if (!facts.routine || steady_until_ == Instant::min()) ctx_.pass.request();
 }
 
+void CopyController::handle(UnfitProjects unfit) {
+  if (std::exchange(unfit_projects_, std::move(unfit)) != unfit_projects_) ctx_.pass.request();
+}
+
 void CopyController::handle(const LanFacts& lan) {
   attendance_.set_unplugged(lan.unplugged);
   two_hosts_.check().set_router(lan.router);
@@ -159,9 +164,10 @@ bool CopyController::all_primary(const std::vector<StorageItem>& items) const {
 }
 
 std::optional<Duration> CopyController::own_lag(const CopySet& set, Now at) const {
-  for (const StorageItem& item : set.all_items())
-    if (const auto lag = own_copy_lag(facts_, item, at)) return lag;
-  return std::nullopt;
+  std::optional<Duration> out;
+  for (const StorageItem& item : set.has_fates() ? set.lead() : set.all_items())
+    out = std::max(out, own_copy_lag(facts_, item, at));
+  return out;
 }
 
 LocalFacts CopyController::facts_of(const CopySet& set, const Part& part) const {
@@ -173,7 +179,7 @@ LocalFacts CopyController::facts_of(const CopySet& set, const Part& part) const 
   // A lease ends the primary's writes, however long the failure detector then takes.
   const bool suspected = set.leased() && part.failover && !part.failover->is_promoted();
   out.lag = own_lag(set, suspected ? part.failover->began() : part.owner_lost.value_or(ctx_.now));
-  const CopyLink* link = link_to(facts_, set, set.primary);
+  const CopyLink* link = part_link(facts_, set, set.primary);
   const auto state = set.record.standbys.find(ctx_.self());
   const StandbyState said =
       state == set.record.standbys.end() ? StandbyState::kStale : state->second;
@@ -197,6 +203,9 @@ LocalFacts CopyController::facts_of(const CopySet& set, const Part& part) const 
     out.target_removed = !ctx_.catalog.roster().contains(set.transfer->to);
     if (const Unfit* doubt = start_doubt(ctx_.catalog.info(set.transfer->to)))
       out.target_doubt = doubt->cause;
+    if (const auto doc = ctx_.catalog.copies().find(set.transfer->to);
+        out.target_doubt.empty() && doc != ctx_.catalog.copies().end())
+      out.target_doubt = unfit_part(set, doc->second.get());
   }
   return out;
 }
@@ -227,6 +236,7 @@ void CopyController::reconcile(Now now) {
   CopyOrders orders;
   for (const CopySet* set : mine) mark(*set);
   CopiesDoc doc = record_.draft(facts_);
+  doc.unfit = unfit_projects_;
   for (const CopySet* set : mine) {
     Part& part = parts_[set->name()];
     watch_others(*set, part);
@@ -262,7 +272,7 @@ bool CopyController::steady(const CopySet& set, const Part& part) const {
   return set.phase == CopySet::Phase::kServing && set.rival.none() && !set.record.absent &&
          std::ranges::all_of(set.record.standbys, current) && !part.failover &&
          !part.fitness.unfit() && part.stale_since == kNever && ctx_.now.mono >= part.retry_at &&
-         trouble(set, part).empty() &&
+         trouble(set, part).empty() && part.checks.all_well() &&
          (!part.role || (part.role->may_start() && !part.role->falls_behind(set) &&
                          (tasks_of(set).running || part.role->sent_all())));
 }
@@ -302,8 +312,14 @@ void CopyController::watch_fitness(const CopySet& set, Part& part) {
                         ctx_.now.mono);
   if (facts_.up && part.fitness.probe_due(ctx_.now.mono)) {
     part.fitness.probe_sent(ctx_.now.mono);
-    send({.kind = CopyJob::Kind::kProbe, .items = set.items},
+    if (const auto held = part.checks.held(); !held.empty() && part.role && !part.busy)
+      send(job_for(set, {.kind = CopyJob::Kind::kResume, .items = held}),
+           [this, held, name = set.name()](const CopyJobEnd& end) {
+             parts_[name].checks.resumed(held, end);
+           });
+    send(job_for(set, {.kind = CopyJob::Kind::kProbe, .items = set.items}),
          [this, name = set.name()](const CopyJobEnd& end) {
+           if (parts_[name].checks.probed(end)) ctx_.pass.request();
            parts_[name].fitness.probe_ended(facts_.up ? &end : nullptr, ctx_.now.mono);
          });
   }
@@ -320,6 +336,7 @@ void CopyController::watch_fitness(const CopySet& set, Part& part) {
   if (!ctx_.engine.up()) facts.cannot_start = "its Docker does not answer";
   // A unit's containers find each other through Docker's own DNS server.
   if (!ctx_.engine.up() && set.policy.unit) facts.runs = false;
+  facts.lost = lost_part(set, ctx_.self());
   part.fitness.update(set, facts, ctx_.now.mono);
 }
 
@@ -344,7 +361,10 @@ bool CopyController::has_stopped(const CopySet& set, Part& part) const {
   });
   // A killed process that waits for a hung disk does not end, but it runs no more either.
   if (!ended && killed) part.killed_since = std::min(killed_since, ctx_.now.mono);
-  if (!ended) return part.fitness.disk_failed() && part.killed_since <= ctx_.now.mono - kToEnd;
+  if (!ended && (!(part.fitness.disk_failed() || !lost_part(set, ctx_.self()).empty()) ||
+                 part.killed_since > ctx_.now.mono - kToEnd))
+    return false;
+  if (!ended && part.fitness.disk_failed()) return true;
   return !part.role || (part.role->sent_all() && (part.fitness.disk_failed() || set.transfer ||
                                                   !part.role->takeover_loses_writes(set)));
 }
@@ -368,7 +388,7 @@ void CopyController::watch_others(const CopySet& set, Part& part) {
   if (set.rival.none()) part.writes = OwnWrites::kUnchecked;
 
   const auto follows = [&](const auto& standby) {
-    const CopyLink* link = link_to(facts_, set, standby.first);
+    const CopyLink* link = part_link(facts_, set, standby.first);
     return link != nullptr && link->current_at > part.absent_at;
   };
   if (set.fails_over() && !set.leased() &&
@@ -423,7 +443,7 @@ void CopyController::follow(const CopySet& set, Part& part, CopyOrders& orders) 
     // A link without an order ends, and the next one reads both copies in full.
     const bool claimed = !moves_from(set, self) || set.all_items() == set.items ||
                          part.claimed_for == set.transfer->decisions;
-    if (set.heir.none() && claimed && all_primary(set.all_items()))
+    if (set.heir.none() && claimed && all_primary(set.has_fates() ? set.lead() : set.all_items()))
       part.role->add_orders(set, orders);
     return;
   }
@@ -431,12 +451,12 @@ void CopyController::follow(const CopySet& set, Part& part, CopyOrders& orders) 
   if (set.primary.none() || set.primary == self || set.record.copy.role != CopyRole::kPrimary)
     return;
   const auto unretired = [&](const StorageItem& item) { return all_primary({item}); };
-  if (std::ranges::any_of(set.items, unretired) &&
+  if (std::ranges::any_of(set.lead(), unretired) &&
       (set.record.standbys.contains(self) || set.contender == self))
     return;
   const auto receive = [&](const std::vector<StorageItem>& items, Duration note_every) {
     orders.receives.push_back({items, set.primary, note_every, ctx_.catalog.name_of(set.primary),
-                               !set.policy.project.empty(), ctx_.setup.name, set.parts()});
+                               !set.policy.project.empty(), ctx_.setup.name, set.parts(), in_place(set)});
   };
   if (set.transfer && set.transfer->to == self && set.phase != CopySet::Phase::kFencing) {
     if (set.transfer->mode == TransferDoc::Mode::kCarry) receive(set.transfer->items, {});
@@ -450,12 +470,15 @@ void CopyController::follow(const CopySet& set, Part& part, CopyOrders& orders) 
 void CopyController::add_to_record(const CopySet& set, Part& part, CopiesDoc& doc) const {
   const bool stale = facts_.up && facts_of(set, part).too_old(set);
   part.stale_since = stale ? std::min(part.stale_since, ctx_.now.mono) : kNever;
+  part.checks.describe(set, facts_, doc, [&](const NodeId& node) {
+    return ctx_.work.hidden(node) ? "" : ctx_.catalog.name_of(node);
+  });
   for (const StorageItem& item : set.all_items()) {
     const auto at = doc.copies.find(item);
     if (at == doc.copies.end()) continue;
     PublishedCopy& record = at->second;
     if (record.copy.role == CopyRole::kPrimary) {
-      if (part.role) part.role->describe(record, part.fitness.owes_last_round());
+      if (part.role) part.role->describe(set, item, record, part.fitness.owes_last_round());
       if (outruns_standbys(ctx_, set, part.role) && tasks_of(set).writes)
         for (auto& [node, state] : record.standbys)
           if (state != StandbyState::kCopying) state = StandbyState::kStale;
@@ -477,11 +500,11 @@ std::string CopyController::trouble(const CopySet& set, const Part& part) const 
   if (!part.error.empty()) return part.error;
   if (part.fitness.silent(ctx_.now.mono)) return Fitness::kSilence;
   for (const CopyLink& link : facts_.links)
-    if (link.sends && !link.error.empty() && link_to(facts_, set, link.peer) == &link &&
+    if (link.sends && !link.error.empty() && part_link(facts_, set, link.peer) == &link &&
         !ctx_.work.hidden(link.peer))
       return "copying to " + ctx_.catalog.name_of(link.peer) + ": " + link.error;
   for (const CopyLink& link : facts_.links)
-    if (!link.flaw.empty() && link_to(facts_, set, link.peer) == &link)
+    if (!link.flaw.empty() && part_link(facts_, set, link.peer) == &link)
       return "copying to " + ctx_.catalog.name_of(link.peer) + ": " + link.flaw;
   if (const auto own = set.record.standbys.find(ctx_.self());
       own != set.record.standbys.end() && own->second == StandbyState::kCopying)
@@ -499,18 +522,34 @@ void CopyController::send(CopyJob job, JobDone done) {
   ctx_.out.copier.emplace_back(std::move(job));
 }
 
+/// The home's own programs go on using what containers only read.
+std::vector<StorageItem> CopyController::in_place(const CopySet& set) const {
+  const bool at_home = set.has_fates() && (set.policy.unit->origin == ctx_.self() ||
+                                           set.policy.unit->name == unit_name_of(ctx_.setup.name));
+  return at_home ? set.policy.unit->read_only() : std::vector<StorageItem>{};
+}
+
+CopyJob CopyController::job_for(const CopySet& set, CopyJob job) const {
+  job.in_place = in_place(set);
+  return in_parts(std::move(job), set);
+}
+
 void CopyController::run(const CopySet& set, Part& part, CopyJob job,
                          std::function<void(Part&)> then) {
   // These jobs are a user's wish. The others are repeated for as long as the plan asks for them.
   const bool of_move = set.transfer && (moves_from(set, ctx_.self()) ||
                                         (set.heir == ctx_.self() && set.transfer->to == set.heir));
   part.busy = true;
-  send(std::move(job), [this, name = set.name(), move = of_move ? set.transfer : std::nullopt,
+  // A part that is not promoted stays with its primary. Any other job is repeated for it.
+  const bool repeats = set.heir != ctx_.self();
+  send(job_for(set, std::move(job)), [this, repeats, name = set.name(), move = of_move ? set.transfer : std::nullopt,
                         then = std::move(then)](const CopyJobEnd& end) {
     Part& ended = parts_[name];
     ended.busy = false;
     ended.error = end.error;
-    ended.retry_at = ctx_.now.mono + (end.error.empty() ? Duration{} : kRetry);
+    if (repeats) ended.checks.job_failed(end.failed);
+    const bool whole = end.error.empty() && (end.failed.empty() || !repeats);
+    ended.retry_at = ctx_.now.mono + (whole ? Duration{} : kRetry);
     if (end.error.empty() && then) then(ended);
     if (end.lasting && move)
       (void)ctx_.edits.submit(
@@ -545,7 +584,9 @@ void CopyController::act(const CopySet& set, Part& part) {
     case Step::Kind::kWait:
       break;
   }
-  if (facts_.up && ctx_.engine.up() && !part.busy && set.heir != ctx_.self()) part.error.clear();
+  if (!facts_.up || !ctx_.engine.up() || part.busy || set.heir == ctx_.self()) return;
+  part.error.clear();
+  part.checks.job_failed({});
 }
 
 void CopyController::promote(const CopySet& set, Part& part, CopyJob job) {
@@ -682,10 +723,13 @@ Result<Reason> CopyController::promote_for(const StartTask& start, const CopySet
                ? hold(kCopyTooOld)
                : Reason{kAwaitingPrimary, start.slot, ctx_.catalog.name_of(set.owner())};
   // The primary's copier has outlived its agent. The lease shows that its containers have frozen.
-  if (const CopyLink* link = link_to(facts_, set, set.primary);
-      link != nullptr && !set.relieved && part.failover &&
-      link->current_at > part.failover->began().mono && link->current_at < part.leased_since &&
-      ctx_.now.mono - part.leased_since < kLastRound)
+  const auto awaits_round = [&](const StorageItem& item) {
+    const CopyLink* link = part_link(facts_, set, set.primary, &item);
+    return link != nullptr && link->current_at > part.failover->began().mono &&
+           link->current_at < part.leased_since;
+  };
+  if (!set.relieved && part.failover && ctx_.now.mono - part.leased_since < kLastRound &&
+      std::ranges::any_of(set.inherits, awaits_round))
     return hold(kSwitching);
   if (planned) promote(set, part, std::move(step.job));
   return hold(kSwitching);
@@ -718,12 +762,18 @@ Result<Reason> CopyController::hold_start(StartTask& start) {
   if (fresh) {
     CopyJob job{.kind = CopyJob::Kind::kResume, .items = set->all_items()};
     std::erase_if(job.items, [&](const StorageItem& item) {
-      return own(item) == nullptr || own(item)->role == CopyRole::kStandby;
+      return own(item) == nullptr || own(item)->role == CopyRole::kStandby ||
+             set->pending.contains(item);
     });
-    send(std::move(job),
-         [this, task = start.task_id](const CopyJobEnd& end) { checks_[task] = end.error; });
+    send(job_for(*set, job), [this, task = start.task_id, name = set->name(),
+                              items = job.items](const CopyJobEnd& end) {
+      checks_[task] = end.error;
+      parts_[name].checks.resumed(items, end);
+    });
   }
-  if (!check->second) return hold(kCheckingCopy);
+  // The keeper learns from the record which projects must not start.
+  if (!check->second || (!part.checks.held().empty() && !record_.settled()))
+    return hold(kCheckingCopy);
   start.takes_over = part.promoted_at > ctx_.now.mono - kToRestart;
   if (check->second->empty()) return Reason{};
   return fail(*check->second + start_choices(ctx_, *set));

@@ -13,6 +13,7 @@
 #include "node/copies/copies_record.h"
 #include "node/copies/failover_report.h"
 #include "node/copies/fitness.h"
+#include "node/copies/part_checks.h"
 #include "node/copies/primary_role.h"
 #include "node/copies/two_hosts.h"
 #include "node/edits/edit.h"
@@ -31,6 +32,7 @@ class CopyController final : public Controller {
       : ctx_(ctx), tasks_(tasks), record_(ctx), alone_(ctx, leases) {}
 
   void handle(const CopierFacts& facts);
+  void handle(UnfitProjects unfit);
   void handle(const LanFacts& lan);
   void handle(const ArpAnswers& answers);
 
@@ -59,6 +61,7 @@ class CopyController final : public Controller {
     Instant serves_since = kNever;  ///< a task runs, and is not frozen
     Instant killed_since = kNever;  ///< its tasks were killed for a takeover, and have not ended
     Fitness fitness;
+    PartChecks checks;
     std::optional<FailoverReport> failover;
     std::optional<bool> absent;  ///< see PublishedCopy; none: as its record says
     Instant absent_at = Instant::min();
@@ -101,6 +104,8 @@ class CopyController final : public Controller {
   void remove_old_transfers();
 
   void send(CopyJob job, JobDone done);
+  [[nodiscard]] std::vector<StorageItem> in_place(const CopySet& set) const;
+  [[nodiscard]] CopyJob job_for(const CopySet& set, CopyJob job) const;
   void run(const CopySet& set, Part& part, CopyJob job, std::function<void(Part&)> then = {});
   void submit(const CopySet& set, Part& part, Edit edit);
 
@@ -109,6 +114,7 @@ class CopyController final : public Controller {
   CopiesRecord record_;
   AloneRuns alone_;
   CopierFacts facts_;
+  UnfitProjects unfit_projects_;
   Attendance attendance_;
   TwoHosts two_hosts_{ctx_, tasks_};
   std::vector<Unfit> unfit_;           ///< as its info says

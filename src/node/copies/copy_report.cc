@@ -30,17 +30,17 @@ Reason standby_fault(const Context& ctx, const CopySet& set, const NodeId& node,
   const StandbyState state = set.record.standbys.at(node);
   const StorageView::Host standby = with_copies(ctx, node);
   if (ctx.work.hidden(node)) return {ReasonCode::kStandbyDown, set.slot(), name};
-  if (state == StandbyState::kCopying || !has_whole_copy(standby, set.items)) {
+  if (state == StandbyState::kCopying || !has_whole_copy(standby, set.lead())) {
     const StorageItem* item = replaced_since(with_copies(ctx, set.primary), standby, set.items);
     return {ReasonCode::kStandbyIncomplete,
             set.slot(),
             name,
             {item == nullptr ? "" : ": it is from before " + item->text() + " was replaced"}};
   }
-  const PublishedCopy* record = standby.copies->find(set.items.front());
+  const PublishedCopy* record = standby.copies->find(set.lead().front());
   if (state == StandbyState::kCurrent && !record->stale) return {};
   const auto lag = std::ranges::find_if(
-      lags, [&](const CopyLag& one) { return one.node == node && one.item == set.items.front(); });
+      lags, [&](const CopyLag& one) { return one.node == node && one.item == set.lead().front(); });
   const bool stale = state == StandbyState::kStale || record->stale;
   return {stale ? ReasonCode::kStandbyStale : ReasonCode::kStandbyLags,
           set.slot(),
@@ -51,7 +51,7 @@ Reason standby_fault(const Context& ctx, const CopySet& set, const NodeId& node,
 /// What happens, or what a user can do, while the primary is unfit.
 std::string way_out(const Context& ctx, const CopySet& set) {
   for (const auto& [node, state] : set.record.standbys) {
-    if (!has_whole_copy(with_copies(ctx, node), set.items) || ctx.work.hidden(node) ||
+    if (!has_whole_copy(with_copies(ctx, node), set.lead()) || ctx.work.hidden(node) ||
         set.obstacles.contains(node) || start_doubt(ctx.catalog.info(node)) != nullptr)
       continue;
     const std::string name = ctx.catalog.name_of(node);
@@ -132,7 +132,7 @@ void report_set(const Context& ctx, const CopySet& set, const CopierFacts& facts
     }
   }
   const auto slowed = std::ranges::find_if(facts.links, [&](const CopyLink& link) {
-    return link.items == set.items && !link.slowed.empty();
+    return !link.part && link.items == set.items && !link.slowed.empty();
   });
   if (slowed != facts.links.end()) {
     const Reason slow{ReasonCode::kCopierTrouble,

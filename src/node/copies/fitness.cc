@@ -27,6 +27,7 @@ void Fitness::probe_ended(const CopyJobEnd* end, Instant now) {
 
 void Fitness::update(const CopySet& set, const Facts& facts, Instant now) {
   std::string cause = probed_.lasting || !facts.runs ? probed_.error : "";
+  if (cause.empty()) cause = facts.lost;
   // A container outlives Docker and the copier, and a slow disk is no reason to stop it.
   if (cause.empty() && !facts.runs) cause = facts.cannot_start;
   if (cause.empty() && !facts.runs && silent(now)) cause = kSilence;
@@ -41,7 +42,7 @@ void Fitness::update(const CopySet& set, const Facts& facts, Instant now) {
     return;
   }
   since_ = std::min(since_, now);
-  if (writes_held_ && probed_.lasting && now - since_ >= kPatienceWhileHeld)
+  if (writes_held_ && (probed_.lasting || !facts.lost.empty()) && now - since_ >= kPatienceWhileHeld)
     since_ = std::min(since_, now - kPatience);
   Unfit::Stage stage = Unfit::Stage::kWatching;
   if (set.owner() == facts.self && now - since_ >= kPatience) {

@@ -26,6 +26,7 @@ class Fitness {
     bool stopped = false;       ///< it has no task left, and has sent what it can
     bool heir_at_work = false;  ///< a standby is taking over, and reports no trouble
     bool cannot_store = false;  ///< the disk of its data_dir
+    std::string lost = {};      ///< why it cannot use one part of a unit, which a standby could run
   };
 
   /// The same for all sets, so that one pass sends all probes.

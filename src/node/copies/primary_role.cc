@@ -1,6 +1,9 @@
 #include "node/copies/primary_role.h"
 
 #include <algorithm>
+
+#include "base/defects.h"
+#include "failover/part_fates.h"
 #include <set>
 #include <utility>
 
@@ -56,15 +59,40 @@ const PublishedCopy* published_by(const Context& ctx, const NodeId& node, const 
 
 PrimaryRole::PrimaryRole(const Context& ctx, const CopySet& set, bool promoted,
                          const NodeId& source)
-    : ctx_(ctx), since_(ctx.now.mono), heard_(promoted), source_(source) {
+    : ctx_(ctx), since_(ctx.now.mono), had_fates_(set.has_fates()), heard_(promoted), source_(source) {
   // The record can be from while the promotion was ending.
   for (const auto& [node, state] : set.record.standbys) {
-    standbys_[node] = {node == source ? StandbyState::kCurrent : state, since_};
-    standbys_[node].as_at_boot = state == StandbyState::kCurrent;
+    Standby& standby = standbys_[node] = new_standby(set, node, state);
+    standby.lead.as_at_boot = state == StandbyState::kCurrent;
+    for (const StorageItem& item : set.items)
+      if (const PublishedCopy* own = published_by(ctx, ctx.self(), item);
+          !promoted && set.fate_of(item) && own != nullptr && own->standbys.contains(node))
+        standby.items[item] = {.state = own->standbys.at(node),
+                               .current_at = since_,
+                               .as_at_boot = own->standbys.at(node) == StandbyState::kCurrent};
   }
   for (const StorageItem& item : set.items)
     if (const PublishedCopy* record = published_by(ctx, ctx.self(), item))
       contents_[item] = content_of(record->copy);
+}
+
+/// The source of a handover has what it has handed over.
+PrimaryRole::Standby PrimaryRole::new_standby(const CopySet& set, const NodeId& node,
+                                              StandbyState state) const {
+  const Progress current{StandbyState::kCurrent, ctx_.now.mono};
+  if (node != source_) return {{state, ctx_.now.mono}};
+  Standby out{current};
+  for (const StorageItem& item : set.items)
+    if (const PublishedCopy* theirs = published_by(ctx_, node, item);
+        set.fate_of(item) && theirs != nullptr && theirs->copy.successor == ctx_.self())
+      out.items[item] = current;
+  return out;
+}
+
+/// This host cannot read its part, so no standby can get more of it.
+bool PrimaryRole::is_excused(const CopySet& set, const StorageItem& item) const {
+  const PartFate* part = set.fate_of(item);
+  return part != nullptr && part->state == PartFate::State::kHeld;
 }
 
 bool PrimaryRole::runs_tasks(const NodeId& node, bool active) const {
@@ -84,7 +112,8 @@ void PrimaryRole::update(const CopySet& set, const CopierFacts& facts, const Tas
   const bool fenced = set.relieved && !set.heir.none();
   watch_content(set, facts, tasks);
   if (!fenced)
-    for (auto& [node, standby] : standbys_) follow_link(set, node, facts, standby);
+    for (auto& [node, standby] : standbys_) follow_standby(set, node, facts, standby);
+  had_fates_ = set.has_fates();
   listen_for_rivals(set, tasks);
   if (heard_ && successor_.none() && !fenced) choose_standbys(set, facts);
   plan_handover(set, facts, tasks);
@@ -92,41 +121,68 @@ void PrimaryRole::update(const CopySet& set, const CopierFacts& facts, const Tas
 
 /// A failover to the content from before would undo what the owner has done, however short the lag.
 void PrimaryRole::watch_content(const CopySet& set, const CopierFacts& facts, const Tasks& tasks) {
+  const auto begin_again = [&](const StorageItem& key) {
+    for (auto& [node, standby] : standbys_)
+      (key.name.empty() ? standby.lead : standby.items[key]).state = StandbyState::kCopying;
+  };
   // A round from before the start may have caught the owner half way through an archive.
-  if (tasks.writes && std::exchange(replaced_while_idle_, false)) {
-    edits_ended_ = ctx_.now.mono;
-    for (auto& [node, standby] : standbys_) standby.state = StandbyState::kCopying;
-  }
+  for (auto& [key, replacement] : replacements_)
+    if (tasks.writes && std::exchange(replacement.while_idle, false)) {
+      replacement.edits_ended = ctx_.now.mono;
+      begin_again(key);
+    }
   for (const StorageItem& item : set.items) {
     const auto copy = facts.copies.find(item);
     if (copy == facts.copies.end()) continue;
     const uint64_t content = content_of(copy->second);
     if (std::exchange(contents_.try_emplace(item, content).first->second, content) == content)
       continue;
-    content_since_ = ctx_.now.mono;
-    replaced_while_idle_ = !tasks.writes;
-    for (auto& [node, standby] : standbys_) standby.state = StandbyState::kCopying;
+    const StorageItem key = set.fate_of(item) == nullptr ? StorageItem{} : item;
+    replacements_[key].since = ctx_.now.mono;
+    replacements_[key].while_idle = !tasks.writes;
+    begin_again(key);
   }
 }
 
 /// By its own record. A standby before 0.4.0 has no content IDs.
-bool PrimaryRole::has_content(const CopySet& set, const NodeId& node) const {
-  return std::ranges::all_of(set.items, [&](const StorageItem& item) {
+bool PrimaryRole::has_content(const std::vector<StorageItem>& items, const NodeId& node) const {
+  return std::ranges::all_of(items, [&](const StorageItem& item) {
     const PublishedCopy* record = published_by(ctx_, node, item);
     return record != nullptr && contents_.contains(item) &&
            content_of(record->copy) == contents_.at(item);
   });
 }
 
-void PrimaryRole::follow_link(const CopySet& set, const NodeId& node, const CopierFacts& facts,
-                              Standby& standby) const {
-  const CopyLink* link = link_to(facts, set, node);
-  standby.as_at_boot = standby.as_at_boot && !has_run_ && !facts.up;
-  // The first round with new content may have begun before this agent learnt of it.
-  const bool measured = link != nullptr && link->current_at > edits_ended_ &&
-                        (link->current_at > content_since_ || has_content(set, node));
-  if (measured) standby.current_at = link->current_at;
+void PrimaryRole::follow_standby(const CopySet& set, const NodeId& node, const CopierFacts& facts,
+                                 Standby& standby) const {
+  const CopyLink* link = part_link(facts, set, node);
   standby.greeted = standby.greeted || (link != nullptr && link->greeted);
+  std::erase_if(standby.items, [&](const auto& one) {
+    return !std::ranges::binary_search(set.items, one.first);
+  });
+  for (const PartFate& part : set.fates)
+    for (const StorageItem& item : part.items) {
+      if (part.state == PartFate::State::kLeft) break;
+      const Progress added{StandbyState::kCopying, ctx_.now.mono};
+      // When a unit gets its anchor, each item is as current as the whole set was.
+      const bool known = had_fates_ || set.policy.unit->joining.contains(item);
+      follow_link(set, node, facts, &item,
+                  standby.items.try_emplace(item, known ? added : standby.lead).first->second);
+    }
+  follow_link(set, node, facts, nullptr, standby.lead);
+}
+
+void PrimaryRole::follow_link(const CopySet& set, const NodeId& node, const CopierFacts& facts,
+                              const StorageItem* item, Progress& standby) const {
+  const CopyLink* link = part_link(facts, set, node, item);
+  standby.as_at_boot = standby.as_at_boot && !has_run_ && !facts.up;
+  const auto known = replacements_.find(item == nullptr ? StorageItem{} : *item);
+  const Replacement replaced = known == replacements_.end() ? Replacement{} : known->second;
+  // The first round with new content may have begun before this agent learnt of it.
+  const bool measured = link != nullptr && link->current_at > replaced.edits_ended &&
+                        (link->current_at > replaced.since ||
+                         has_content(item == nullptr ? set.lead() : std::vector{*item}, node));
+  if (measured) standby.current_at = link->current_at;
   standby.ready = measured && link->caught_up && link->error.empty();
   // The owner may change the data of a stopped service, until the host begins to shut down.
   const Instant edits_end =
@@ -191,9 +247,9 @@ void PrimaryRole::choose_standbys(const CopySet& set, const CopierFacts& facts) 
   };
   NodeId lost;
   for (auto& [node, standby] : standbys_) {
-    const CopyLink* link = link_to(facts, set, node);
+    const CopyLink* link = part_link(facts, set, node);
     const bool down = !runs_tasks(node, false);
-    const bool fails = facts.up && standby.state != StandbyState::kCurrent &&
+    const bool fails = facts.up && standby.lead.state != StandbyState::kCurrent &&
                        (link == nullptr || !link->error.empty());
     const bool unfit = down || fails || (!could_run(node) && could_run(other));
     standby.unfit_since = unfit ? std::min(standby.unfit_since, now) : kNever;
@@ -207,18 +263,18 @@ void PrimaryRole::choose_standbys(const CopySet& set, const CopierFacts& facts) 
   }
   const size_t wanted = set.items.empty() ? 0 : set.policy.count - 1;
   for (NodeId next; standbys_.size() < wanted && !(next = spare(set)).none();)
-    standbys_[next] = {next == source_ ? StandbyState::kCurrent : StandbyState::kCopying, now};
+    standbys_[next] = new_standby(set, next, StandbyState::kCopying);
   source_ = {};
   while (standbys_.size() > wanted)
     standbys_.erase(std::ranges::min_element(
-        standbys_, {}, [](const auto& one) { return one.second.state == StandbyState::kCurrent; }));
+        standbys_, {}, [](const auto& one) { return one.second.lead.state == StandbyState::kCurrent; }));
 }
 
 NodeId PrimaryRole::fit_standby(const CopySet& set) const {
   NodeId best;
   for (const auto& [node, standby] : standbys_)
     if (runs_tasks(node, true) && !set.obstacles.contains(node) &&
-        (best.none() || node == successor_ || (standby.ready && !standbys_.at(best).ready)))
+        (best.none() || node == successor_ || (standby.lead.ready && !standbys_.at(best).lead.ready)))
       best = node;
   return best;
 }
@@ -228,32 +284,82 @@ bool PrimaryRole::hands_over(const CopySet& set) const {
   if (!ctx_.life.ends_by(Leave::kAgentStop)) return set.transfer || !to.none();
   // A handover could only kill frozen tasks, and the standby needs none to get their lease.
   return !successor_.none() ||
-         (set.fails_over() && !frozen_ && !to.none() && standbys_.at(to).ready &&
+         (set.fails_over() && !frozen_ && !to.none() && standbys_.at(to).lead.ready &&
           quorum_of(ctx_.work.nodes()) != Quorum::kMinority);
 }
 
 bool PrimaryRole::sent_all() const {
   if (idle_since_ == kNever) return false;
   const Duration idle = ctx_.now.mono - idle_since_;
+  const auto over = [&](const Progress& one) {
+    return one.has_all || one.state == StandbyState::kCopying ||
+           idle >= (one.failing ? kLastWritesRetried : kLastWritesLimit);
+  };
+  // A project that is too old for a takeover anyway does not keep the others waiting.
+  const auto item_over = [&](const auto& one) {
+    return over(one.second) || one.second.state == StandbyState::kStale;
+  };
   return std::ranges::all_of(standbys_, [&](const auto& one) {
     const auto& [node, standby] = one;
-    return standby.has_all || standby.state == StandbyState::kCopying || ctx_.work.hidden(node) ||
-           idle >= (standby.failing ? kLastWritesRetried : kLastWritesLimit);
+    return ctx_.work.hidden(node) ||
+           (over(standby.lead) && std::ranges::all_of(standby.items, item_over));
   });
 }
 
 bool PrimaryRole::takeover_loses_writes(const CopySet& set) const {
-  return std::ranges::any_of(set.record.standbys, [&](const auto& one) {
-    const auto& [node, state] = one;
-    return (state == StandbyState::kCurrent || state == StandbyState::kLagging) &&
-           (!standbys_.contains(node) || standbys_.at(node).lacks_writes());
-  });
+  const auto follows = [](const PublishedCopy* record, const NodeId& node) {
+    return record != nullptr && record->standbys.contains(node) &&
+           (record->standbys.at(node) == StandbyState::kCurrent ||
+            record->standbys.at(node) == StandbyState::kLagging);
+  };
+  for (const auto& [node, state] : set.record.standbys) {
+    if (!follows(&set.record, node)) continue;
+    if (!standbys_.contains(node) || standbys_.at(node).lead.lacks_writes()) return true;
+    for (const auto& [item, progress] : standbys_.at(node).items)
+      if (progress.lacks_writes() && !is_excused(set, item) &&
+          follows(published_by(ctx_, ctx_.self(), item), node))
+        return true;
+  }
+  return false;
 }
 
 bool PrimaryRole::falls_behind(const CopySet& set) const {
   const Instant due = ctx_.now.mono - std::max(2 * set.policy.interval, kProofLasts / 2);
-  return std::ranges::any_of(standbys_,
-                             [&](const auto& one) { return one.second.current_at < due; });
+  return std::ranges::any_of(standbys_, [&](const auto& one) {
+    return one.second.lead.current_at < due ||
+           std::ranges::any_of(one.second.items, [&](const auto& item) {
+             return item.second.current_at < due || item.second.state != StandbyState::kCurrent;
+           });
+  });
+}
+
+/// A host that leaves keeps each part that the successor cannot take with its last writes. False
+/// while one may yet get them.
+bool PrimaryRole::choose_staying(const CopySet& set) {
+  staying_.clear();
+  if (carries(set) || !standbys_.contains(successor_)) return true;
+  const auto theirs = ctx_.catalog.copies().find(successor_);
+  const CopiesDoc* doc = theirs == ctx_.catalog.copies().end() ? nullptr : theirs->second.get();
+  const std::map<StorageItem, Progress>& items = standbys_.at(successor_).items;
+  bool decided = true;
+  for (const PartFate& part : set.fates) {
+    bool hopeless = part.state == PartFate::State::kHeld ||
+                    !unfit_on(*set.policy.unit, part, doc).empty();
+    bool goes = !hopeless;
+    for (const StorageItem& item : part.items) {
+      const auto at = items.find(item);
+      const Progress progress = at == items.end() ? Progress{} : at->second;
+      // What was current a moment ago has little left to send.
+      const bool recent = progress.current_at > idle_since_ - set.policy.interval - kFewRounds;
+      goes = goes && progress.ready && (recent || progress.has_all);
+      hopeless = hopeless || progress.state == StandbyState::kCopying ||
+                 progress.state == StandbyState::kStale;
+    }
+    if (goes) continue;
+    staying_.insert(part.items.begin(), part.items.end());
+    decided = decided && hopeless;
+  }
+  return decided || idle_since_ <= ctx_.now.mono - kLastWritesRetried;
 }
 
 void PrimaryRole::plan_handover(const CopySet& set, const CopierFacts& facts, const Tasks& tasks) {
@@ -263,13 +369,23 @@ void PrimaryRole::plan_handover(const CopySet& set, const CopierFacts& facts, co
                     (ctx_.life.ends_by(Leave::kAgentStop) && hands_over(set));
   const bool drains = goes && quorum_of(ctx_.work.nodes()) != Quorum::kMinority;
   const NodeId to = carries(set) ? set.transfer->to : drains ? fit_standby(set) : NodeId{};
-  const CopyLink* link = link_to(facts, set, to);
+  const CopyLink* link = part_link(facts, set, to);
+  const CopyLink* whole = link_to(facts, set, to);
+  // A user's move takes every part that runs. Only a standby has a connection for each.
+  bool all_work = true;
+  bool all_ready = true;
+  for (const StorageItem& item : set.items)
+    if (carries(set) && set.fate_of(item) != nullptr && !is_excused(set, item)) {
+      const CopyLink* own = part_link(facts, set, to, &item);
+      all_work = all_work && own != nullptr && (hand_over_ != 0 || own->error.empty());
+      all_ready = all_ready && all_work && (own->caught_up || !standbys_.contains(to));
+    }
   // A host that leaves would stop anyway, so for it a doubtful standby is worth a try.
   const bool fit =
       !set.unfit.contains(to) && (!carries(set) || start_doubt(ctx_.catalog.info(to)) == nullptr);
   // A standby's link is about to end if the move takes more than the set's items.
-  const bool works = heard_ && facts.up && link != nullptr && link->error.empty() &&
-                     (!carries(set) || link->items == set.all_items()) && runs_tasks(to, true) &&
+  const bool works = heard_ && facts.up && link != nullptr && link->error.empty() && all_work &&
+                     (!carries(set) || (whole != nullptr && whole->items == set.all_items())) && runs_tasks(to, true) &&
                      fit;
   if (!successor_.none() && (to != successor_ || !works)) {
     if (to == successor_) {
@@ -277,11 +393,12 @@ void PrimaryRole::plan_handover(const CopySet& set, const CopierFacts& facts, co
       handover_retry_ = std::min(2 * handover_retry_, kLongestRetry);
     }
     successor_ = {};
-  } else if (works && link->caught_up && ctx_.now.mono >= handover_not_before_) {
+  } else if (works && link->caught_up && all_ready && ctx_.now.mono >= handover_not_before_) {
     successor_ = to;
   }
-  hand_over_ = 0;
+  const bool ordered = std::exchange(hand_over_, 0) != 0;
   if (!successor_.none() && set.phase == CopySet::Phase::kHandingOver && !tasks.any &&
+      (ordered || choose_staying(set)) &&
       (files_handed_over(ctx_, set, facts) || idle_since_ <= ctx_.now.mono - kLastWritesRetried))
     hand_over_ = carries(set) ? set.transfer->decisions : set.outranks + 1;
 }
@@ -292,6 +409,9 @@ void PrimaryRole::add_orders(const CopySet& set, CopyOrders& orders) const {
   std::set<NodeId> peers;
   for (const auto& [node, standby] : standbys_) peers.insert(node);
   if (carries(set)) peers.insert(set.transfer->to);
+  std::vector<LinkPart> parts = set.parts();
+  for (LinkPart& part : parts)
+    part.stays = part.stays || (hand_over_ != 0 && staying_.contains(part.items.front()));
   for (const NodeId& peer : peers) {
     const auto doc = ctx_.catalog.copies().find(peer);
     const NodeView* view = view_of(ctx_, peer);
@@ -310,18 +430,24 @@ void PrimaryRole::add_orders(const CopySet& set, CopyOrders& orders) const {
          idle_since_ != kNever,
          frozen_,
          set.policy.max_lag,
-         set.parts()});
+         parts});
   }
 }
 
-void PrimaryRole::describe(PublishedCopy& record, bool gave_up) const {
+void PrimaryRole::describe(const CopySet& set, const StorageItem& item, PublishedCopy& record,
+                           bool gave_up) const {
   record.sent_all = ctx_.life.handover && sent_all();
   record.standbys.clear();
+  const bool own_fate = set.fate_of(item) != nullptr;
+  const bool ended = (record.sent_all && has_run_) ||
+                     (gave_up && sent_all() && !is_excused(set, item));
   for (const auto& [node, standby] : standbys_) {
+    const auto at = standby.items.find(item);
+    const Progress copy = !own_fate ? standby.lead : at == standby.items.end() ? Progress{} : at->second;
     // The host is expected back, with writes that this standby lacks.
-    const bool missed = standby.state != StandbyState::kCopying && standby.lacks_writes() &&
-                        ((record.sent_all && has_run_) || (gave_up && sent_all()));
-    record.standbys[node] = missed ? StandbyState::kStale : standby.state;
+    const bool missed = copy.state != StandbyState::kCopying && copy.lacks_writes() && ended &&
+                        !(own_fate && defective(Defect::kLastRoundAssumed));
+    record.standbys[node] = missed ? StandbyState::kStale : copy.state;
   }
   record.stopping = stopping();
   record.unheard = !heard_ && ctx_.now.mono - since_ >= kQuietWait;

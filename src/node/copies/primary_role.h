@@ -30,7 +30,8 @@ class PrimaryRole {
   void update(const CopySet& set, const CopierFacts& facts, const Tasks& tasks);
   void add_orders(const CopySet& set, CopyOrders& orders) const;
   /// `gave_up`: it has stopped for a takeover, which must lose no write.
-  void describe(PublishedCopy& record, bool gave_up) const;
+  void describe(const CopySet& set, const StorageItem& item, PublishedCopy& record,
+ bool gave_up) const;
 
   [[nodiscard]] bool may_start() const { return heard_ && successor_.none(); }
   [[nodiscard]] bool stopping() const { return !successor_.none(); }
@@ -46,12 +47,11 @@ class PrimaryRole {
   [[nodiscard]] bool falls_behind(const CopySet& set) const;
 
  private:
-  struct Standby {
+  /// Of one standby's copy of the whole set, or of one item in a set with fates.
+  struct Progress {
     StandbyState state = StandbyState::kCopying;
-    Instant current_at;  ///< until it is known: when it was chosen, or the agent started
-    bool greeted = false;
-    bool ready = false;  ///< a handover would be short
-    Instant unfit_since = kNever;
+    Instant current_at = Instant::min();  ///< until it is known: when it was chosen, or the agent started
+    bool ready = false;    ///< a handover would be short
     bool has_all = false;  ///< that the tasks wrote before they stopped
     bool failing = false;
     /// It was current before this agent started, and neither a task nor the copier has run since.
@@ -59,15 +59,34 @@ class PrimaryRole {
 
     [[nodiscard]] bool lacks_writes() const { return !has_all && !as_at_boot; }
   };
+  struct Standby {
+    Progress lead;                               ///< of CopySet::lead
+    std::map<StorageItem, Progress> items = {};  ///< the others
+    bool greeted = false;
+    Instant unfit_since = kNever;
+  };
+  /// When the owner has put other content in the place of an item.
+  struct Replacement {
+    Instant since = Instant::min();        ///< when it learnt of that
+    bool while_idle = false;               ///< and no task has started since
+    Instant edits_ended = Instant::min();  ///< when the first task started on such content
+  };
 
+  [[nodiscard]] Standby new_standby(const CopySet& set, const NodeId& node,
+                                    StandbyState state) const;
+  [[nodiscard]] bool is_excused(const CopySet& set, const StorageItem& item) const;
   [[nodiscard]] bool runs_tasks(const NodeId& node, bool active) const;
   void watch_content(const CopySet& set, const CopierFacts& facts, const Tasks& tasks);
-  [[nodiscard]] bool has_content(const CopySet& set, const NodeId& node) const;
+  [[nodiscard]] bool has_content(const std::vector<StorageItem>& items, const NodeId& node) const;
+  void follow_standby(const CopySet& set, const NodeId& node, const CopierFacts& facts,
+                      Standby& standby) const;
+  /// `item`: null for the lead.
   void follow_link(const CopySet& set, const NodeId& node, const CopierFacts& facts,
-                   Standby& standby) const;
+                   const StorageItem* item, Progress& standby) const;
   void listen_for_rivals(const CopySet& set, const Tasks& tasks);
   void choose_standbys(const CopySet& set, const CopierFacts& facts);
   [[nodiscard]] NodeId spare(const CopySet& set) const;
+  [[nodiscard]] bool choose_staying(const CopySet& set);
   void plan_handover(const CopySet& set, const CopierFacts& facts, const Tasks& tasks);
 
   const Context& ctx_;
@@ -75,9 +94,9 @@ class PrimaryRole {
   std::map<NodeId, Standby> standbys_;
   std::map<NodeId, Instant> replaced_;        ///< when: they are not chosen again soon
   std::map<StorageItem, uint64_t> contents_;  ///< tells each item's content from earlier ones
-  Instant content_since_ = Instant::min();    ///< when it learnt that the owner has replaced one
-  bool replaced_while_idle_ = false;          ///< and no task has started since
-  Instant edits_ended_ = Instant::min();      ///< when the first task started on such content
+  /// By item in a set with fates, and under an empty one for the lead.
+  std::map<StorageItem, Replacement> replacements_;
+  bool had_fates_;
   bool heard_;
   NodeId source_;
   Instant idle_since_ = kNever;
@@ -86,6 +105,7 @@ class PrimaryRole {
   Instant in_company_since_ = kNever;
   NodeId successor_;        ///< its tasks stop for a handover to this host
   uint64_t hand_over_ = 0;  ///< see SendOrder
+  std::set<StorageItem> staying_;  ///< here, while the others are handed over
   Instant handover_not_before_ = Instant::min();
   Duration handover_retry_ = std::chrono::seconds(5);
 };

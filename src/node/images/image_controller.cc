@@ -55,7 +55,10 @@ bool ImageController::may_remove() const {
            const auto own = set.record.standbys.find(ctx_.self());
            return set.policy.unit && own != set.record.standbys.end() &&
                   (own->second != StandbyState::kCurrent || !set.policy.unit->joining.empty() ||
-                   set.phase != CopySet::Phase::kServing);
+                   set.phase != CopySet::Phase::kServing ||
+                   std::ranges::any_of(set.fates, [&](const PartFate& part) {
+                     return !part.follows_to.contains(ctx_.self());
+                   }));
          });
 }
 
@@ -182,7 +185,7 @@ void ImageController::plan(Instant now) {
   if (!plan_->done()) return;
   std::set<std::string> services = plan_->services_of(ctx_.self());
   for (const CopySet& set : ctx_.work.storage().copy_sets)
-    if (set.record.standbys.contains(ctx_.self()) ||
+    if (set.record.standbys.contains(ctx_.self()) || set.primary == ctx_.self() ||
         (set.transfer && set.transfer->to == ctx_.self()))
       for (const SlotKey& member : set.members) {
         services.insert(member.service);

@@ -132,7 +132,7 @@ LeaseChoice choose_lease(const Context& ctx, const CopySet& set, const VoterList
     at_least(kLeaseTime, {});
   const auto lags = [&](const auto& standby) {
     if (set.items.empty() || ctx.work.hidden(standby.first)) return false;
-    const auto at = facts.copied_at.find({set.items.front(), standby.first});
+    const auto at = facts.copied_at.find({set.lead().front(), standby.first});
     return at != facts.copied_at.end() &&
            ctx.now.mono > at->second + set.policy.interval + kShortLag;
   };

@@ -4,15 +4,31 @@
 
 namespace kith::volumes {
 
+namespace {
+
+/// The gate of 0.4.0 names no project.
+bool has_fresh(const UnitFiles& files, const std::string& project) {
+  bool found = false;
+  if (const auto folder = open_root(files.fresh))
+    (void)each_name(folder->get(), [&](std::string_view name) {
+      const size_t dot = name.find('.');
+      found = found || dot == std::string_view::npos || name.substr(dot + 1) == project;
+      return Status{};
+    });
+  return found;
+}
+
+}  // namespace
+
 Result<std::vector<uint64_t>> read_clearances(const std::vector<StorageItem>& items,
                                               const std::optional<NodeId>& peer) {
   std::vector<uint64_t> serials;
   for (const StorageItem& item : items) {
-    if (!is_definition(item)) continue;
+    if (!is_definition(item) || is_anchor(item)) continue;
     const UnitFiles files = UnitFiles::of(item);
     const std::string project = item.name.substr(item.name.find('.') + 1);
     // In this order: the agent withdraws a clearance before it takes a container off that list.
-    const bool fresh = has_entries(files.fresh);
+    const bool fresh = has_fresh(files, project);
     const auto clearance = clearance_from_json(read_file(files.clearance(item)).value_or(""));
     if (!clearance || !clearance->allows(peer, items, fresh))
       return fail(!clearance || fresh

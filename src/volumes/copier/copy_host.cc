@@ -12,10 +12,7 @@ void Links::Link::add_up() {
   const bool all_join = std::ranges::all_of(parts, &Part::joining);
   for (const auto& [part, joining] : parts) {
     whole.greeted = whole.greeted || part.greeted;
-    if (joining && !all_join)
-      whole.joining.insert(whole.joining.end(), part.items.begin(), part.items.end());
-    else
-      whole.current_at = std::min(whole.current_at, part.current_at);
+    if (!joining || all_join) whole.current_at = std::min(whole.current_at, part.current_at);
     whole.caught_up = whole.caught_up && part.caught_up;
     whole.total_bytes += part.total_bytes;
     whole.read_bytes += part.read_bytes;
@@ -56,9 +53,17 @@ void Links::set_orders(CopyOrders orders, Credentials credentials) {
     const bool stays = known != before.end() && known->second.whole.sends == sends;
     Link& link = links_[{order.items, peer}] = {stays ? known->second.whole
                                                       : CopyLink{order.items, peer, sends}};
-    for (const LinkPart& part : order.parts)
+    for (const LinkPart& part : order.parts) {
       link.parts.push_back({earlier({part.items, peer, sends}), part.joining});
-    if (!link.parts.empty() && (!stays || !link.whole.joining.empty())) link.add_up();
+      link.parts.back().link.part = true;
+    }
+    // A connection with all items reports to the whole link.
+    const auto same = [](const Part& a, const Part& b) {
+      return a.joining == b.joining && a.link.items == b.link.items;
+    };
+    if (!link.parts.empty() &&
+        (!stays || !std::ranges::equal(link.parts, known->second.parts, same)))
+      link.add_up();
   };
   for (const SendOrder& order : orders_.sends) keep(order, order.to, true);
   for (const ReceiveOrder& order : orders_.receives) keep(order, order.from, false);
@@ -124,6 +129,13 @@ void Links::update(const Items& items, const NodeId& peer,
   if (own != parts.end()) {
     change(own->link);
     link->second.add_up();
+  } else if (!parts.empty() && is_anchor(parts.front().link.items.front()) &&
+             std::ranges::any_of(part, is_anchor)) {
+    // It is the only connection, and carries several parts.
+    change(parts.front().link);
+    link->second.whole = parts.front().link;
+    link->second.whole.items = items;
+    link->second.whole.part = false;
   } else if (parts.empty() || part == items) {
     change(link->second.whole);
   }
@@ -133,7 +145,10 @@ void Links::update(const Items& items, const NodeId& peer,
 std::vector<CopyLink> Links::all() const {
   const std::lock_guard lock(mutex_);
   std::vector<CopyLink> out;
-  for (const auto& [key, link] : links_) out.push_back(link.whole);
+  for (const auto& [key, link] : links_) {
+    out.push_back(link.whole);
+    for (const Part& part : link.parts) out.push_back(part.link);
+  }
   return out;
 }
 

@@ -99,22 +99,23 @@ Result<bool> needs_installing(CopyHost& host, const StorageItem& item, const Cop
 }
 
 /// After `compose down -v`, the next `compose up` must be able to make the volume here too.
-void unmark_dropped(CopyHost& host, const Items& unit) {
-  if (std::ranges::none_of(unit, is_definition)) return;
+void unmark_dropped(CopyHost& host, const CopyJob& job) {
+  if (std::ranges::none_of(job.items, is_definition)) return;
   for (const auto& [item, copy] : host.ledger.state().copies)
-    if (copy.role == CopyRole::kStandby && copy.whole() && host.links.source_of(item).from.none())
+    if (copy.role == CopyRole::kStandby && copy.whole() && host.links.source_of(item).from.none() &&
+        std::ranges::count(job.elsewhere, item) + std::ranges::count(job.items, item) == 0)
       host.places.remove_marker(item);
 }
 
-/// `primary`: they must be that already.
-Status promote(CopyHost& host, const CopyJob& job, bool primary) {
+/// Adds the job's copies to `chosen`, and those that are not in their places to `moving`.
+Status choose_promoted(CopyHost& host, const CopyJob& job, Copies& chosen, Items& moving) {
   const Copies all = host.ledger.state().copies;
   if (!promotable(all, job.items))
     return fail(ErrorCode::kInvalid, "there is no whole copy of all its data there");
-  Copies chosen;
-  Items moving;
+  const bool primary = job.kind == CopyJob::Kind::kResume;
+  Items elsewhere;
   for (const StorageItem& item : job.items) {
-    const Copy& copy = chosen[item] = all.at(item);
+    const Copy& copy = all.at(item);
     if (primary && copy.role != CopyRole::kPrimary)
       return fail(item.text() + " was handed over to another host");
     if (job.round != 0 && copy.round != job.round)
@@ -124,11 +125,62 @@ Status promote(CopyHost& host, const CopyJob& job, bool primary) {
     if (primary && job.rank != CopyRank{}) continue;
     const auto moves = needs_installing(host, item, copy);
     if (!moves) return fail(moves.error());
-    if (*moves) moving.push_back(item);
+    if (*moves) elsewhere.push_back(item);
   }
+  for (const StorageItem& item : job.items) chosen[item] = all.at(item);
+  moving.insert(moving.end(), elsewhere.begin(), elsewhere.end());
+  return {};
+}
+
+using Failed = std::map<StorageItem, std::string>;
+
+/// Calls `step` with the job of the items that are in no part, and then with that of each part
+/// that has not failed yet. Only the error of the first ends it.
+Status each_part(const CopyJob& job, Failed& failed,
+                 const std::function<Status(const CopyJob&)>& step) {
+  CopyJob one = job;
+  one.elsewhere.insert(one.elsewhere.end(), job.items.begin(), job.items.end());
+  const auto narrow = [&](const auto& belongs) {
+    one.items.clear();
+    one.winner.clear();
+    for (size_t i = 0; i < job.items.size(); ++i) {
+      if (!belongs(job.items[i])) continue;
+      one.items.push_back(job.items[i]);
+      if (i < job.winner.size()) one.winner.push_back(job.winner[i]);
+    }
+  };
+  const auto has = [](const Items& part, const StorageItem& item) {
+    return std::ranges::binary_search(part, item);
+  };
+  narrow([&](const StorageItem& item) {
+    return std::ranges::none_of(job.parts, [&](const Items& part) { return has(part, item); });
+  });
+  if (!one.items.empty() || job.parts.empty())
+    if (Status done = step(one); !done) return done;
+  for (const Items& part : job.parts) {
+    if (failed.contains(part.front())) continue;
+    narrow([&](const StorageItem& item) { return has(part, item); });
+    if (const Status done = step(one); !done)
+      for (const StorageItem& item : part) failed[item] = done.error().message;
+  }
+  return {};
+}
+
+Status promote(CopyHost& host, const CopyJob& job, Failed& failed) {
+  Copies chosen;
+  Items moving;
+  if (Status found = each_part(
+          job, failed,
+          [&](const CopyJob& part) { return choose_promoted(host, part, chosen, moving); });
+      !found)
+    return found;
   if (Status noted = make_primaries(host, chosen, job.rank); !noted) return noted;
-  unmark_dropped(host, job.items);
-  return install_all(host, moving);
+  unmark_dropped(host, job);
+  return each_part(job, failed, [&](const CopyJob& part) {
+    Items own = part.items;
+    std::erase_if(own, [&](const auto& item) { return std::ranges::count(moving, item) == 0; });
+    return install_all(host, own);
+  });
 }
 
 /// The copy that the folder which containers use is, or becomes.
@@ -186,7 +238,7 @@ Status claim(CopyHost& host, const CopyJob& job) {
   });
   Copies chosen;
   for (const StorageItem& item : job.items) {
-    auto copy = in_use(host, item, false, grows ? Places::Why::kReplaced : Places::Why::kDiverged);
+    auto copy = in_use(host, item, is_anchor(item), grows ? Places::Why::kReplaced : Places::Why::kDiverged);
     if (!copy) return fail(copy.error());
     chosen[item] = std::move(*copy);
   }
@@ -215,7 +267,7 @@ Status take(CopyHost& host, const CopyJob& job) {
     chosen[item] = std::move(*copy);
   }
   if (Status noted = make_primaries(host, chosen, job.rank); !noted) return noted;
-  unmark_dropped(host, job.items);
+  unmark_dropped(host, job);
   return install_all(host, moving);
 }
 
@@ -247,7 +299,7 @@ Status discard(CopyHost& host, const CopyJob& job) {
 }
 
 /// The error is lasting if it concerns the data itself, which a running container cannot bear.
-Status probe(CopyHost& host, const Items& items) {
+Status probe_items(CopyHost& host, const Items& items) {
   for (const StorageItem& item : items) {
     const auto copy = host.ledger.find(item);
     if (!copy) continue;
@@ -263,8 +315,17 @@ Status probe(CopyHost& host, const Items& items) {
         host.ledger.find(item).value_or(Copy{}).restored == copy->restored)
       return usable;
   }
+  return {};
+}
+
+Status probe(CopyHost& host, const CopyJob& job, Failed& failed) {
+  const auto disks = [&](const CopyJob& part) { return probe_items(host, part.items); };
+  if (Status usable = each_part(job, failed, disks); !usable) return usable;
   const Status docker = probe_folder(host.places.folder(), "Docker's data");
-  if (docker) return host.rehearsal.run(items, read_now().mono);
+  if (docker)
+    return each_part(job, failed, [&](const CopyJob& part) {
+      return host.rehearsal.run(part.items, read_now().mono);
+    });
   // Containers run on beside a full disk, but a failed one has their programs.
   return docker.error().code == ErrorCode::kTooLarge ? fail(docker.error().message) : docker;
 }
@@ -286,9 +347,9 @@ Result<bool> has_own_writes(CopyHost& host, const CopyJob& job) {
   return false;
 }
 
-Status run_job(CopyHost& host, const CopyJob& job) {
+/// Brings the copies to rest, and checks those that are to be used.
+Status prepare_job(CopyHost& host, const CopyJob& job) {
   using enum CopyJob::Kind;
-  const ItemLocks::Hold hold = host.locks.hold(job.items, nullptr);
   for (const StorageItem& item : job.items)
     if (Status settled = host.ledger.check_settled(item); !settled) return settled;
   // A copy that has no room for its journal can still be deleted.
@@ -301,10 +362,17 @@ Status run_job(CopyHost& host, const CopyJob& job) {
   if (job.kind == kPromote || job.kind == kTake)
     for (const StorageItem& item : job.items)
       if (Status intact = check_standby(host, item, job); !intact) return intact;
+  return {};
+}
+
+Status run_step(CopyHost& host, const CopyJob& job) {
+  using enum CopyJob::Kind;
   switch (job.kind) {
-    case kResume:
-    case kPromote:
-      return promote(host, job, job.kind == kResume);
+    case kSetAside:
+      for (const StorageItem& item : job.items)
+        if (host.ledger.find(item))
+          if (Status kept = host.places.set_aside(item, Places::Why::kReplaced); !kept) return kept;
+      return {};
     case kTake:
       return take(host, job);
     case kClaim:
@@ -321,11 +389,22 @@ Status run_job(CopyHost& host, const CopyJob& job) {
       return {};
     case kDiscard:
       return discard(host, job);
+    case kResume:
+    case kPromote:
     case kProbe:
     case kCompare:
       break;
   }
   return {};
+}
+
+Status run_job(CopyHost& host, const CopyJob& job, Failed& failed) {
+  const ItemLocks::Hold hold = host.locks.hold(job.items, nullptr);
+  if (Status ready = each_part(job, failed, std::bind_front(prepare_job, std::ref(host))); !ready)
+    return ready;
+  if (job.kind == CopyJob::Kind::kResume || job.kind == CopyJob::Kind::kPromote)
+    return promote(host, job, failed);
+  return each_part(job, failed, std::bind_front(run_step, std::ref(host)));
 }
 
 /// The names become parts of paths, and a restore's trees come from a repository.
@@ -396,13 +475,13 @@ CopyJobEnd answer_job(CopyHost& host, const CopyJob& job) {
   Status done;
   // These two take no lock, because that would end a link.
   if (job.kind == CopyJob::Kind::kProbe) {
-    done = probe(host, job.items);
+    done = probe(host, job, end.failed);
   } else if (job.kind == CopyJob::Kind::kCompare) {
     const auto differs = has_own_writes(host, job);
     end.differs = differs.value_or(false);
     if (!differs) done = fail(differs.error());
   } else {
-    done = run_job(host, job);
+    done = run_job(host, job, end.failed);
     for (const StorageItem& item : job.items) drop_manifests(host, item);
   }
   if (!done) end.error = done.error().message, end.lasting = is_lasting(done.error());

@@ -60,6 +60,19 @@ struct Share {
   std::atomic<bool>& over;  ///< the added items have arrived
 };
 
+/// A handover closes all copies in one round, and so does the one of a move.
+std::vector<Items> connections_of(const SendOrder& order) {
+  if (order.parts.empty()) return {order.items};
+  std::vector<Items> out;
+  Items going;
+  for (const LinkPart& part : order.parts) {
+    out.push_back(part.items);
+    if (!part.stays) going.insert(going.end(), part.items.begin(), part.items.end());
+  }
+  std::ranges::sort(going);
+  return order.hand_over != 0 || order.interval == Duration{} ? std::vector<Items>{going} : out;
+}
+
 class Sender final : public OpSink, public InstantImager::Owner {
  public:
   Sender(CopyHost& host, Session& session, const Items& set, const NodeId& to, const Share& share)
@@ -283,7 +296,12 @@ class Sender final : public OpSink, public InstantImager::Owner {
 
   [[nodiscard]] std::optional<SendOrder> current_order() const {
     auto order = host_.links.send_order(set_, to_);
-    if (order && share_.kind != Share::Kind::kAll) order->items = items_, order->hand_over = 0;
+    if (order) order->items = items_;
+    if (order && share_.kind != Share::Kind::kAll) order->hand_over = 0;
+    // The connection that carries a handover ends when the parts that go with it change.
+    if (order && order->hand_over != 0 && !order->parts.empty() &&
+        connections_of(*order).front() != items_)
+      order->hand_over = 0;
     if (order && !has_all()) order->verify = 0;
     return order;
   }
@@ -883,33 +901,30 @@ class Sender final : public OpSink, public InstantImager::Owner {
   uint64_t silent_ = 0;  ///< changes under an unchanged stamp, since the last verify
 };
 
-/// A handover closes all copies in one round, and so does the one of a move.
-std::vector<Items> connections_of(const SendOrder& order) {
-  if (order.hand_over != 0 || order.interval == Duration{} || order.parts.empty())
-    return {order.items};
-  std::vector<Items> out;
-  out.reserve(order.parts.size());
-  for (const LinkPart& part : order.parts) out.push_back(part.items);
-  return out;
-}
-
 /// Each part of a unit has a connection, so that a download does not delay a database.
 void send_parts(CopyHost& host, Session& session, const Items& items, const NodeId& to) {
+  struct Connection {
+    Session session;
+    std::jthread thread;
+  };
   std::atomic<bool> never = false;
-  for (auto order = host.links.send_order(items, to); order && session.check();) {
-    const std::vector<Items> connections = connections_of(*order);
-    std::deque<Session> sessions;
-    std::vector<std::jthread> threads;
-    threads.reserve(connections.size());
-    for (const Items& part : connections)
-      threads.emplace_back([&, &own = sessions.emplace_back()] {
-        const Share share{part == items ? Share::Kind::kAll : Share::Kind::kPart, part, never};
-        Sender(host, own, items, to, share).run();
-      });
-    while (session.sleep(1h) && (order = host.links.send_order(items, to)) &&
-           connections_of(*order) == connections)
-      std::ranges::for_each(sessions, &Session::wake);
-    std::ranges::for_each(sessions, &Session::stop);
+  std::map<std::pair<Items, Share::Kind>, Connection> running;
+  for (std::optional<SendOrder> order;; (void)session.sleep(1h)) {
+    std::set<std::pair<Items, Share::Kind>> wanted;
+    if (session.check() && (order = host.links.send_order(items, to)))
+      for (Items& part : connections_of(*order))
+        wanted.emplace(std::move(part), order->hand_over != 0 || order->interval == Duration{}
+                                            ? Share::Kind::kAll
+                                            : Share::Kind::kPart);
+    for (auto& [key, one] : running) wanted.contains(key) ? one.session.wake() : one.session.stop();
+    std::erase_if(running, [&](const auto& one) { return !wanted.contains(one.first); });
+    if (wanted.empty()) return;
+    for (const auto& key : wanted)
+      if (const auto [at, added] = running.try_emplace(key); added)
+        at->second.thread = std::jthread([&, &entry = *at] {
+          const Share share{entry.first.second, entry.first.first, never};
+          Sender(host, entry.second.session, items, to, share).run();
+        });
   }
 }
 

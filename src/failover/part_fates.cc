@@ -1,0 +1,234 @@
+#include "failover/part_fates.h"
+
+#include <algorithm>
+
+#include "base/listed.h"
+
+namespace kith {
+namespace {
+
+using Fate = PartFate::State;
+
+const PublishedCopy* record_in(const CopiesDoc* doc, const StorageItem& item) {
+  return doc == nullptr ? nullptr : doc->find(item);
+}
+
+StandbyState state_in(const PublishedCopy* primary, const NodeId& standby) {
+  return primary == nullptr || !primary->standbys.contains(standby) ? StandbyState::kCopying
+                                                                    : primary->standbys.at(standby);
+}
+
+bool is_recent(StandbyState state) {
+  return state == StandbyState::kCurrent || state == StandbyState::kLagging;
+}
+
+/// What the standby's copy of the part is good for. `any_age`: the primary's word does not count.
+Fate judge_copy(const CopySet& set, const PartFate& part, const CopiesDoc* primary,
+                const StorageView::Host& standby, bool any_age) {
+  if (!unfit_on(*set.policy.unit, part, standby.copies).empty()) return Fate::kUnfit;
+  Fate out = Fate::kProtected;
+  const PublishedCopy* first = record_in(standby.copies, part.items.front());
+  for (const StorageItem& item : part.items) {
+    const PublishedCopy* source = record_in(primary, item);
+    const PublishedCopy* theirs = record_in(standby.copies, item);
+    if (source == nullptr || theirs == nullptr || !theirs->copy.whole() ||
+        set.pending.contains(item) || set.policy.unit->unchecked.contains(item) ||
+        theirs->copy.lineage.seed != source->copy.lineage.seed ||
+        (theirs->copy.role == CopyRole::kStandby && theirs->copy.round != first->copy.round))
+      return Fate::kFirstCopy;
+    if (any_age) continue;
+    const StandbyState state = state_in(source, standby.id);
+    if (state == StandbyState::kCopying || theirs->copy.role == CopyRole::kPrimary ||
+        theirs->copy.rank.decisions < source->copy.restored)
+      return Fate::kFirstCopy;
+    if (state == StandbyState::kStale) out = Fate::kTooOld;
+  }
+  return out;
+}
+
+class FateFinder {
+ public:
+  FateFinder(const StorageHosts& hosts, uint32_t primary, const ClaimOf& claim_of, CopySet& set)
+      : hosts_(hosts), primary_(primary), claim_of_(claim_of), set_(set) {}
+
+  void judge(PartFate& part) {
+    std::map<StorageItem, CopyJob::Kind> pending;
+    for (const StorageItem& item : part.items)
+      if (const std::optional<NodeId> other = holder_elsewhere(item, pending)) {
+        part.state = Fate::kLeft;
+        if (part.host.none()) part.host = *other;
+      }
+    if (part.state == Fate::kLeft) return;
+    set_.pending.merge(pending);
+    const CopiesDoc* own = hosts_[primary_].copies;
+    if (const auto trouble = own->troubles.find(part.items.front().name);
+        trouble != own->troubles.end())
+      part.why = trouble->second;
+    judge_standbys(part);
+    for (const StorageItem& item : part.items) {
+      outrank_others(item);
+      if (const PublishedCopy* record = own->find(item); record && !record->trouble.empty()) {
+        part.state = Fate::kHeld;
+        part.why = record->trouble;
+      }
+    }
+  }
+
+ private:
+  /// Nothing if the primary has the item's newest data, or is to take it on.
+  std::optional<NodeId> holder_elsewhere(const StorageItem& item,
+                                         std::map<StorageItem, CopyJob::Kind>& pending) const {
+    const auto& all = set_.policy.unit->taking;
+    const auto at = all.find(item);
+    // The owner's choice of a copy ends when the lease moves on.
+    const Taking* taking =
+        at == all.end() || (at->second.on_copy && at->second.host != set_.primary) ? nullptr
+                                                                                   : &at->second;
+    const StorageHosts::Set claimants = hosts_.where([&](uint32_t host) {
+      const PublishedCopy* claim = claim_of_(host, item);
+      return claim != nullptr && (taking == nullptr || claim->copy.rank.generation > taking->after);
+    });
+    if (claimants.empty()) {
+      if (taking == nullptr) return NodeId{};
+      if (taking->host != set_.primary) return taking->host;
+      pending[item] = taking->on_copy ? CopyJob::Kind::kTake : CopyJob::Kind::kClaim;
+      return std::nullopt;
+    }
+    // What the primary has taken over or claimed in its present turn stays with it, whatever rank
+    // another host has given its own copy unheard.
+    const auto standing = [&](uint32_t host) {
+      const Copy& copy = claim_of_(host, item)->copy;
+      return std::tuple(host == primary_ && copy.rank.generation >= set_.record.copy.rank.generation,
+                        copy.rank.decisions, copy.rank.generation, host == primary_, host);
+    };
+    const uint32_t best = std::ranges::max(claimants, {}, standing);
+    if (best != primary_) return hosts_[best].id;
+    // The successor of an earlier handover has not promoted it.
+    if (claim_of_(best, item)->copy.role == CopyRole::kClosed &&
+        set_.record.copy.role == CopyRole::kPrimary)
+      pending[item] = CopyJob::Kind::kPromote;
+    return std::nullopt;
+  }
+
+  void outrank_others(const StorageItem& item) {
+    const PublishedCopy* own = claim_of_(primary_, item);
+    if (own != nullptr) set_.outranks = std::max(set_.outranks, own->copy.rank.decisions);
+    if (own == nullptr || set_.pending.contains(item) || own->copy.role != CopyRole::kPrimary ||
+        set_.record.copy.role != CopyRole::kPrimary)
+      return;
+    for (uint32_t host = 0; host < hosts_.size(); ++host)
+      if (const PublishedCopy* claim = claim_of_(host, item);
+          host != primary_ && claim != nullptr && !claim->copy.rank.below(own->copy.rank)) {
+        set_.outranks = std::max(set_.outranks, claim->copy.rank.decisions);
+        if (set_.contender.none()) set_.contender = set_.primary;
+      }
+  }
+
+  void judge_standbys(PartFate& part) const {
+    for (const auto& [node, state] : set_.record.standbys) {
+      const auto host = hosts_.find(node);
+      if (!host) continue;
+      const Fate fate = judge_copy(set_, part, hosts_[primary_].copies, hosts_[*host], false);
+      if (fate == Fate::kProtected) part.follows_to.insert(node);
+      if (part.follows_to.empty()) part.state = fate, part.host = node;
+    }
+    if (!part.follows_to.empty()) part.state = Fate::kProtected;
+    if (part.state == Fate::kUnfit)
+      part.why = unfit_on(*set_.policy.unit, part, hosts_[*hosts_.find(part.host)].copies);
+    else
+      part.host = {};
+  }
+
+  const StorageHosts& hosts_;
+  uint32_t primary_;
+  const ClaimOf& claim_of_;
+  CopySet& set_;
+};
+
+}  // namespace
+
+std::string unfit_on(const HostUnit& unit, const PartFate& part, const CopiesDoc* theirs) {
+  for (const std::string& project : part.projects) {
+    if (unit.unfit.contains(project)) return unit.unfit.at(project);
+    if (theirs != nullptr && theirs->unfit.contains(unit.definition(project)))
+      return theirs->unfit.at(unit.definition(project));
+  }
+  for (const StorageItem& item : part.items)
+    if (const PublishedCopy* record = record_in(theirs, item);
+        record != nullptr && record->copy.role != CopyRole::kPrimary && !record->trouble.empty())
+      return "On " + theirs->name + ", " + record->trouble;
+  return {};
+}
+
+std::string unfit_part(const CopySet& set, const CopiesDoc* theirs) {
+  for (const PartFate& part : set.fates)
+    if (part.state != Fate::kLeft && part.state != Fate::kHeld && !part.projects.empty())
+      if (const std::string why = unfit_on(*set.policy.unit, part, theirs); !why.empty())
+        return listed({part.projects.begin(), part.projects.end()}) + " cannot follow. " + why;
+  return {};
+}
+
+void find_fates(const StorageHosts& hosts, std::optional<uint32_t> primary, const ClaimOf& claim_of,
+                CopySet& set) {
+  for (UnitPart& found : set.policy.unit->parts()) {
+    if (is_anchor(found.items.front())) continue;
+    PartFate& part =
+        set.fates.emplace_back(PartFate{std::move(found.items), std::move(found.projects)});
+    if (primary) FateFinder(hosts, *primary, claim_of, set).judge(part);
+    if (part.state == Fate::kLeft)
+      set.elsewhere.insert(set.elsewhere.end(), part.items.begin(), part.items.end());
+  }
+  std::ranges::sort(set.elsewhere);
+  std::erase_if(set.items, [&](const StorageItem& item) {
+    return std::ranges::binary_search(set.elsewhere, item);
+  });
+}
+
+std::vector<StorageItem> inherited_items(const StorageHosts& hosts, uint32_t heir, bool chosen,
+                                         const CopySet& set) {
+  const auto primary = hosts.find(set.primary);
+  if (!primary || heir == *primary) return set.items;
+  const bool any_age = chosen && !is_recent(state_in(&set.record, hosts[heir].id));
+  std::vector<StorageItem> out = set.lead();
+  for (const PartFate& part : set.fates)
+    if (part.state != Fate::kLeft &&
+        judge_copy(set, part, hosts[*primary].copies, hosts[heir], any_age) == Fate::kProtected)
+      out.insert(out.end(), part.items.begin(), part.items.end());
+  std::ranges::sort(out);
+  return out;
+}
+
+const PartFate* CopySet::fate_of(const StorageItem& item) const {
+  const auto at = std::ranges::find_if(
+      fates, [&](const PartFate& part) { return std::ranges::binary_search(part.items, item); });
+  return at == fates.end() ? nullptr : &*at;
+}
+
+std::vector<LinkPart> CopySet::parts() const {
+  std::vector<LinkPart> out;
+  if (!policy.unit) return out;
+  const HostUnit& unit = *policy.unit;
+  const auto add = [&](std::vector<StorageItem> part, bool stays) {
+    const bool joining = std::ranges::find_first_of(part, unit.joining) != part.end();
+    if (!part.empty() && std::ranges::includes(items, part))
+      out.push_back({std::move(part), joining, stays});
+  };
+  if (!has_fates()) {
+    for (UnitPart& part : unit.parts()) add(std::move(part.items), false);
+    return out;
+  }
+  add(lead(), false);
+  for (const PartFate& part : fates) {
+    // A first copy has a connection of its own, so that the project's other data is copied on.
+    std::vector<StorageItem> known;
+    std::vector<StorageItem> added;
+    for (const StorageItem& item : part.items)
+      if (!unit.unchecked.contains(item))
+        (unit.joining.contains(item) && !is_definition(item) ? added : known).push_back(item);
+    add(std::move(known), part.state == Fate::kHeld);
+    add(std::move(added), part.state == Fate::kHeld);
+  }
+  return out;
+}
+
+}  // namespace kith

@@ -1,0 +1,79 @@
+#include "node/copies/part_checks.h"
+
+#include <algorithm>
+
+#include "failover/next_step.h"
+
+namespace kith {
+namespace {
+
+constexpr size_t kMaxItemTrouble = 240;
+
+/// JSON would store other bytes, and the record would never seem written.
+std::string storable(std::string text) {
+  text.resize(std::min(text.size(), kMaxItemTrouble));
+  std::ranges::replace_if(
+      text, [](char c) { return static_cast<uint8_t>(c) > 126; }, '?');
+  return text;
+}
+
+}  // namespace
+
+void PartChecks::resumed(const std::vector<StorageItem>& items, const CopyJobEnd& end) {
+  if (!end.error.empty()) return;
+  for (const StorageItem& item : items) held_.erase(item);
+  held_.insert(end.failed.begin(), end.failed.end());
+}
+
+bool PartChecks::probed(const CopyJobEnd& end) {
+  return end.error.empty() && std::exchange(of_probe_, end.failed) != end.failed;
+}
+
+std::vector<StorageItem> PartChecks::held() const {
+  std::vector<StorageItem> out;
+  for (const auto& [item, why] : held_) out.push_back(item);
+  return out;
+}
+
+void PartChecks::describe(const CopySet& set, const CopierFacts& facts, CopiesDoc& doc,
+                          const std::function<std::string(const NodeId&)>& name_if_up) {
+  const bool leads = set.primary == doc.node;
+  // An earlier agent has held these, and its task may still run.
+  if (!std::exchange(begun_, true))
+    for (const auto& [item, record] : doc.copies)
+      if (!record.trouble.empty() && set.fate_of(item) != nullptr) held_[item] = record.trouble;
+  std::erase_if(held_, [&](const auto& one) {
+    return !leads || !std::ranges::binary_search(set.items, one.first);
+  });
+  link_fails_ = false;
+  for (const PartFate& part : set.fates) {
+    if (part.state == PartFate::State::kLeft) continue;
+    std::string trouble;
+    for (const StorageItem& item : part.items) {
+      if (const auto at = doc.copies.find(item); at != doc.copies.end()) {
+        const Failures& failures = held_.contains(item) ? held_ : of_probe_;
+        at->second.trouble = failures.contains(item) ? storable(failures.at(item)) : "";
+      }
+      if (of_job_.contains(item)) trouble = of_job_.at(item);
+      for (const auto& [node, state] : set.record.standbys) {
+        const CopyLink* link = leads ? part_link(facts, set, node, &item) : nullptr;
+        if (link == nullptr || !trouble.empty() || (link->error.empty() && link->flaw.empty()))
+          continue;
+        if (const std::string name = name_if_up(node); !name.empty())
+          trouble = "copying to " + name + ": " + (link->error.empty() ? link->flaw : link->error);
+      }
+    }
+    link_fails_ = link_fails_ || !trouble.empty();
+    if (!trouble.empty()) doc.troubles[part.items.front().name] = std::move(trouble);
+  }
+}
+
+std::string lost_part(const CopySet& set, const NodeId& host) {
+  for (const PartFate& part : set.fates)
+    if (set.primary == host && set.fails_over() && part.state == PartFate::State::kHeld &&
+        !part.follows_to.empty() && !part.projects.empty())
+      return part.why;
+  return {};
+}
+
+}  // namespace kith
