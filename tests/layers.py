@@ -26,9 +26,9 @@ MAY_INCLUDE = {
     "alerts": {"base", "state", "placement", "failover", "report"},
     "snapshots": {"base", "state", "placement", "failover", "report", "schedules"},
     "projects": {"base", "state", "placement", "failover", "engine", "overlay", "report", "schedules", "snapshots"},
-    "inplace": {"base", "state"},
+    "inplace": {"base", "state", "failover", "projects"},
     "cluster": {"base", "io", "state", "placement", "failover", "report", "projects"},
-    "node": EVERYTHING - {"io", "cluster", "api"},
+    "node": EVERYTHING - {"io", "cluster", "api"} | {"inplace"},
     "api": EVERYTHING - {"api"},
     "dashboard": {"base", "io", "gossip", "state", "placement", "failover", "engine", "report", "projects", "cluster", "api"},
     "compose": {"base"},
@@ -39,7 +39,7 @@ MAY_INCLUDE = {
 # What a feature's driver may include beside what its core may.
 FEATURE_DRIVERS = {
     "alerts/delivery": {"io", "projects", "cluster"},
-    "inplace/docker": {"io", "failover", "projects", "volumes"},
+    "inplace/docker": {"io", "volumes"},
     "snapshots/restic": {"io", "engine", "projects", "cluster"},
 }
 

@@ -426,12 +426,17 @@ std::string Agent::run() {
     });
     guard_->take_over(fence_fault().empty());
     docker_->guard_with(*guard_);
-    in_place_ = std::make_unique<AgentInPlace>(loop_, *this, *node_, *guard_, config_, address_,
-                                               [this](const HostEvent& event) {
-                                                 log_host_event(event);
-                                                 node_->host(event, wake(), effects_);
-                                                 soon();
-                                               });
+    in_place_ = std::make_unique<AgentInPlace>(
+        loop_, *this, *node_, *guard_, config_, address_,
+        [this](const HostEvent& event) {
+          log_host_event(event);
+          node_->host(event, wake(), effects_);
+          soon();
+        },
+        [this](UnfitProjects unfit) {
+          node_->projects_checked(std::move(unfit), wake());
+          soon();
+        });
     storage_->add_facts_with(
         [this](HostFacts& facts, bool plans) { in_place_->describe(facts, plans); });
     // Two agents may have their sockets in one folder.

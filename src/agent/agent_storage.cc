@@ -97,10 +97,15 @@ void AgentStorage::add_kernel_facts(HostFacts& facts) {
   if (const Status tried = nftables_tried_ ? Status{} : try_nftables(); !tried)
     facts.nftables_fault = tried.error().message;
   nftables_tried_ = facts.nftables_fault.empty();
+  facts.listeners = ipv4_listeners();
+}
+
+std::vector<HostFacts::Listener> ipv4_listeners() {
+  std::vector<HostFacts::Listener> out;
   for (const auto& [one, user] : host_listeners().value_or(ListenerOwners{}))
-    if (!one.address6 && facts.listeners.size() < HostFacts::kMaxListeners)
-      facts.listeners.push_back(
-          {one.protocol == PortProtocol::kTcp ? "tcp" : "udp", one.port, one.address});
+    if (!one.address6 && out.size() < HostFacts::kMaxListeners)
+      out.push_back({one.protocol == PortProtocol::kTcp ? "tcp" : "udp", one.port, one.address});
+  return out;
 }
 
 std::vector<StorageItem> AgentStorage::items_of(std::span<const std::string> specs) const {

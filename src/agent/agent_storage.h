@@ -9,6 +9,7 @@
 #include "cluster/host_evidence.h"
 #include "engine/docker/storage_probe.h"
 #include "node/node.h"
+#include "state/host_facts.h"
 
 namespace kith {
 
@@ -67,5 +68,8 @@ class AgentStorage final : public ClusterStorage {
   MoreFacts more_facts_;
   bool nftables_tried_ = false;  ///< with success
 };
+
+/// HostFacts::listeners, from any thread.
+[[nodiscard]] std::vector<HostFacts::Listener> ipv4_listeners();
 
 }  // namespace kith

@@ -193,7 +193,8 @@ void CopierLink::tell(CopierFacts facts) {
     const auto known = [&](const CopyLink& old) {
       return old.items == link.items && old.peer == link.peer && old.error == link.error;
     };
-    if (link.sends && !link.part && !link.error.empty() && std::ranges::none_of(facts_.links, known))
+    if (link.sends && !link.part && !link.error.empty() &&
+        std::ranges::none_of(facts_.links, known))
       log_line(LogLevel::kInfo, "copying " + link.items.front().text() + ": " + link.error);
   }
   facts_ = std::move(facts);

@@ -50,11 +50,11 @@ enum class Defect : uint8_t {
   kActsBeforeStoring,      ///< an operation acts on a step before its record is on disk
   kFreshContainerIgnored,  ///< a round is taken before the agent has recorded a new container
   kStopsBeforePromotion,   ///< a primary stops as soon as a user has chosen another host
-  kGateOpenForAll,       ///< the permit also covers a project that is left on another host
-  kLastRoundAssumed,     ///< a project follows a shutdown without its last writes
-  kUnseenProjectDropped,  ///< the keeper takes a project that it cannot see for removed
-  kAbsentProjectRemoved,  ///< ... removes the containers of a project that the unit does not list
-  kOneHoldsAll,           ///< ... starts no project while one is held
+  kGateOpenForAll,         ///< the permit also covers a project that is left on another host
+  kLastRoundAssumed,       ///< a project follows a shutdown without its last writes
+  kUnseenProjectDropped,   ///< the keeper takes a project that it cannot see for removed
+  kAbsentProjectRemoved,   ///< ... removes the containers of a project that the unit does not list
+  kOneHoldsAll,            ///< ... starts no project while one is held
 
   // Of leases: tests/models finds these.
   kLeaseTimedFromReply,        ///< it begins when the majority has answered

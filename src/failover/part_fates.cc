@@ -7,7 +7,7 @@
 namespace kith {
 namespace {
 
-using Fate = PartFate::State;
+using PartState = PartFate::State;
 
 const PublishedCopy* record_in(const CopiesDoc* doc, const StorageItem& item) {
   return doc == nullptr ? nullptr : doc->find(item);
@@ -23,10 +23,10 @@ bool is_recent(StandbyState state) {
 }
 
 /// What the standby's copy of the part is good for. `any_age`: the primary's word does not count.
-Fate judge_copy(const CopySet& set, const PartFate& part, const CopiesDoc* primary,
-                const StorageView::Host& standby, bool any_age) {
-  if (!unfit_on(*set.policy.unit, part, standby.copies).empty()) return Fate::kUnfit;
-  Fate out = Fate::kProtected;
+PartState judge_copy(const CopySet& set, const PartFate& part, const CopiesDoc* primary,
+                     const StorageView::Host& standby, bool any_age) {
+  if (!unfit_on(*set.policy.unit, part, standby.copies).empty()) return PartState::kUnfit;
+  PartState out = PartState::kProtected;
   const PublishedCopy* first = record_in(standby.copies, part.items.front());
   for (const StorageItem& item : part.items) {
     const PublishedCopy* source = record_in(primary, item);
@@ -35,13 +35,13 @@ Fate judge_copy(const CopySet& set, const PartFate& part, const CopiesDoc* prima
         set.pending.contains(item) || set.policy.unit->unchecked.contains(item) ||
         theirs->copy.lineage.seed != source->copy.lineage.seed ||
         (theirs->copy.role == CopyRole::kStandby && theirs->copy.round != first->copy.round))
-      return Fate::kFirstCopy;
+      return PartState::kFirstCopy;
     if (any_age) continue;
     const StandbyState state = state_in(source, standby.id);
     if (state == StandbyState::kCopying || theirs->copy.role == CopyRole::kPrimary ||
         theirs->copy.rank.decisions < source->copy.restored)
-      return Fate::kFirstCopy;
-    if (state == StandbyState::kStale) out = Fate::kTooOld;
+      return PartState::kFirstCopy;
+    if (state == StandbyState::kStale) out = PartState::kTooOld;
   }
   return out;
 }
@@ -55,10 +55,10 @@ class FateFinder {
     std::map<StorageItem, CopyJob::Kind> pending;
     for (const StorageItem& item : part.items)
       if (const std::optional<NodeId> other = holder_elsewhere(item, pending)) {
-        part.state = Fate::kLeft;
+        part.state = PartState::kLeft;
         if (part.host.none()) part.host = *other;
       }
-    if (part.state == Fate::kLeft) return;
+    if (part.state == PartState::kLeft) return;
     set_.pending.merge(pending);
     const CopiesDoc* own = hosts_[primary_].copies;
     if (const auto trouble = own->troubles.find(part.items.front().name);
@@ -68,7 +68,7 @@ class FateFinder {
     for (const StorageItem& item : part.items) {
       outrank_others(item);
       if (const PublishedCopy* record = own->find(item); record && !record->trouble.empty()) {
-        part.state = Fate::kHeld;
+        part.state = PartState::kHeld;
         part.why = record->trouble;
       }
     }
@@ -98,8 +98,9 @@ class FateFinder {
     // another host has given its own copy unheard.
     const auto standing = [&](uint32_t host) {
       const Copy& copy = claim_of_(host, item)->copy;
-      return std::tuple(host == primary_ && copy.rank.generation >= set_.record.copy.rank.generation,
-                        copy.rank.decisions, copy.rank.generation, host == primary_, host);
+      return std::tuple(
+          host == primary_ && copy.rank.generation >= set_.record.copy.rank.generation,
+          copy.rank.decisions, copy.rank.generation, host == primary_, host);
     };
     const uint32_t best = std::ranges::max(claimants, {}, standing);
     if (best != primary_) return hosts_[best].id;
@@ -128,12 +129,12 @@ class FateFinder {
     for (const auto& [node, state] : set_.record.standbys) {
       const auto host = hosts_.find(node);
       if (!host) continue;
-      const Fate fate = judge_copy(set_, part, hosts_[primary_].copies, hosts_[*host], false);
-      if (fate == Fate::kProtected) part.follows_to.insert(node);
+      const PartState fate = judge_copy(set_, part, hosts_[primary_].copies, hosts_[*host], false);
+      if (fate == PartState::kProtected) part.follows_to.insert(node);
       if (part.follows_to.empty()) part.state = fate, part.host = node;
     }
-    if (!part.follows_to.empty()) part.state = Fate::kProtected;
-    if (part.state == Fate::kUnfit)
+    if (!part.follows_to.empty()) part.state = PartState::kProtected;
+    if (part.state == PartState::kUnfit)
       part.why = unfit_on(*set_.policy.unit, part, hosts_[*hosts_.find(part.host)].copies);
     else
       part.host = {};
@@ -162,7 +163,7 @@ std::string unfit_on(const HostUnit& unit, const PartFate& part, const CopiesDoc
 
 std::string unfit_part(const CopySet& set, const CopiesDoc* theirs) {
   for (const PartFate& part : set.fates)
-    if (part.state != Fate::kLeft && part.state != Fate::kHeld && !part.projects.empty())
+    if (part.state != PartState::kLeft && part.state != PartState::kHeld && !part.projects.empty())
       if (const std::string why = unfit_on(*set.policy.unit, part, theirs); !why.empty())
         return listed({part.projects.begin(), part.projects.end()}) + " cannot follow. " + why;
   return {};
@@ -175,7 +176,7 @@ void find_fates(const StorageHosts& hosts, std::optional<uint32_t> primary, cons
     PartFate& part =
         set.fates.emplace_back(PartFate{std::move(found.items), std::move(found.projects)});
     if (primary) FateFinder(hosts, *primary, claim_of, set).judge(part);
-    if (part.state == Fate::kLeft)
+    if (part.state == PartState::kLeft)
       set.elsewhere.insert(set.elsewhere.end(), part.items.begin(), part.items.end());
   }
   std::ranges::sort(set.elsewhere);
@@ -191,8 +192,8 @@ std::vector<StorageItem> inherited_items(const StorageHosts& hosts, uint32_t hei
   const bool any_age = chosen && !is_recent(state_in(&set.record, hosts[heir].id));
   std::vector<StorageItem> out = set.lead();
   for (const PartFate& part : set.fates)
-    if (part.state != Fate::kLeft &&
-        judge_copy(set, part, hosts[*primary].copies, hosts[heir], any_age) == Fate::kProtected)
+    if (part.state != PartState::kLeft && judge_copy(set, part, hosts[*primary].copies, hosts[heir],
+                                                     any_age) == PartState::kProtected)
       out.insert(out.end(), part.items.begin(), part.items.end());
   std::ranges::sort(out);
   return out;
@@ -225,8 +226,8 @@ std::vector<LinkPart> CopySet::parts() const {
     for (const StorageItem& item : part.items)
       if (!unit.unchecked.contains(item))
         (unit.joining.contains(item) && !is_definition(item) ? added : known).push_back(item);
-    add(std::move(known), part.state == Fate::kHeld);
-    add(std::move(added), part.state == Fate::kHeld);
+    add(std::move(known), part.state == PartState::kHeld);
+    add(std::move(added), part.state == PartState::kHeld);
   }
   return out;
 }

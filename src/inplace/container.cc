@@ -41,9 +41,10 @@ void change_partners(Json& host, Change change) {
 
 class InspectionReader {
  public:
-  InspectionReader(const Json& json, const Names& names)
+  InspectionReader(const Json& json, const Names& names, const ImageLabels& image_labels)
       : json_(json),
         names_(names),
+        image_labels_(image_labels),
         config_(field(json, {"Config"})),
         host_(field(json, {"HostConfig"})) {}
 
@@ -106,11 +107,25 @@ class InspectionReader {
     if (field(host_, {"OomKillDisable"}) != true) host_.erase("OomKillDisable");
   }
 
+  /// An image from `docker commit` passes all labels on. Compose would have given the container its
+  /// usual name, or other values.
+  [[nodiscard]] bool inherits_labels() const {
+    const std::string name = final_name(out_.name);
+    for (const char* dash : {"-", "_"})
+      if (name ==
+          compose("project") + dash + compose("service") + dash + compose("container-number"))
+        return false;
+    if (!image_labels_) return false;
+    Names of_image = image_labels_(out_.image.id);
+    return of_image["com.docker.compose.config-hash"] == compose("config-hash") &&
+           of_image["com.docker.compose.image"] == compose("image");
+  }
+
   void read_labels() {
     using enum Observed::Kind;
     // An image that Compose has built passes the other labels on to any container.
-    const bool composed =
-        !compose("config-hash").empty() && is_unit_project_name(compose("project"));
+    const bool composed = !compose("config-hash").empty() &&
+                          is_unit_project_name(compose("project")) && !inherits_labels();
     const bool builds = !composed && !out_.restarts &&
                         text_at(config_, "Image").starts_with("sha256:") &&
                         field(host_, {"LogConfig", "Type"}) == "none";
@@ -168,6 +183,9 @@ class InspectionReader {
       const bool writes = field(mount, {"RW"}) != false;
       const std::string type = text_at(mount, "Type");
       const std::string source = std::max<std::string>(clean_path(text_at(mount, "Source")), "/");
+      // It was made from a shell that stood in a folder when that became a standby copy.
+      if (source.find(kStandbyCopyPrefix) != std::string::npos && out_.recordable())
+        out_.kind = Observed::Kind::kPassing;
       if (type == "bind") out_.mounts[{StorageItem::Kind::kPath, source}] |= writes;
       if (type != "volume") continue;
       const std::string name = text_at(mount, "Name");
@@ -253,6 +271,7 @@ class InspectionReader {
 
   const Json& json_;
   const Names& names_;
+  const ImageLabels& image_labels_;
   Json config_;
   Json host_;
   Observed out_;
@@ -266,12 +285,13 @@ std::string final_name(std::string_view name) {
   return std::string(name.substr(temporary ? kShortId + 1 : 0));
 }
 
-Result<Observed> read_container(std::string_view inspection, const Names& names) {
+Result<Observed> read_container(std::string_view inspection, const Names& names,
+                                const ImageLabels& image_labels) {
   const Json json = Json::parse(inspection, nullptr, false);
   if (!field(json, {"Config"}).is_object() || !field(json, {"HostConfig"}).is_object() ||
       !text_at(json, "Name").starts_with('/'))
     return fail(ErrorCode::kInvalid, "Docker's description of a container cannot be read");
-  return InspectionReader(json, names).read();
+  return InspectionReader(json, names, image_labels).read();
 }
 
 CreateRequest create_request(const Container& container, const Translation& here) {

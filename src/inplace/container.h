@@ -2,6 +2,8 @@
 
 // One of the owner's containers: what Docker shows of it, and what creates it again.
 
+#include <functional>
+
 #include <cstdint>
 #include <map>
 #include <set>
@@ -12,6 +14,9 @@
 #include "state/records.h"
 
 namespace kith::inplace {
+
+/// Begins the folder beside an item that holds its standby copy: io/standby_marker.h.
+constexpr const char* kStandbyCopyPrefix = "/.kith-standby-";
 
 /// What is recorded. It has environment values, so only the primary and its standbys hold it.
 struct Container {
@@ -71,9 +76,13 @@ struct Observed : Container {
 /// Compose creates a replacement under a temporary name, and renames it later.
 [[nodiscard]] std::string final_name(std::string_view name);
 
+/// The labels of the image with that ID.
+using ImageLabels = std::function<std::map<std::string, std::string>(const std::string&)>;
+
 /// `names`: of all containers, by ID. Of its image it gives only the name and the ID.
 [[nodiscard]] Result<Observed> read_container(std::string_view inspection,
-                                              const std::map<std::string, std::string>& names);
+                                              const std::map<std::string, std::string>& names,
+                                              const ImageLabels& image_labels = {});
 
 /// What differs on the host that creates a recorded container.
 struct Translation {

@@ -44,10 +44,14 @@ Container follow_one(const Container* before, const Observed& now, bool owner_de
 KITH_JSON(Container, id, name, service, replica, body, image, tag, mounts, copied, networks, ports,
           sites, partners, depends_on, restarts, wanted, sound, twins, injected)
 KITH_JSON(Definition, format, author, address, folder, containers, networks, volumes, tags, items,
-          files, writes_share)
+          files, writes_share, links)
 
 UnitProject Definition::summary() const {
-  UnitProject out{.folder = folder, .items = items, .files = files, .writes_share = writes_share};
+  UnitProject out{.folder = folder,
+                  .items = items,
+                  .files = files,
+                  .writes_share = writes_share,
+                  .links = links};
   for (const Container& one : containers) {
     out.containers.insert(one.name);
     if (!one.image.key.empty()) out.images.insert(one.image);

@@ -28,6 +28,7 @@ struct Definition {
   std::set<StorageItem> items = {};                  ///< as in UnitProject
   std::set<StorageItem> files = {};
   bool writes_share = false;
+  std::map<std::string, std::string> links = {};  ///< as in UnitProject
   bool operator==(const Definition&) const = default;
 
   [[nodiscard]] UnitProject summary() const;

@@ -30,16 +30,28 @@ refuse() {
   exit 1
 }
 
+needs() {
+  [ -e "$files/open/$1" ] || shut=$1
+  projects="$projects $1"
+}
 unit() {
-  files=$run/$1 refusal=$2
-  shift 2
+  files=$run/$1 refusal=$2 projects_of=$3 projects='' shut=''
+  shift 3
   case $verb in
     create | restore)
-      grep -qsF "$@" "$record" "$bundle/config.json" || return 0
+      found=$(grep -ohsF "$@" "$record" "$bundle/config.json")
+      [ "$found" ] || return 0
       grep -qsF -e '"io.kith.task":' -e '"io.kith.restic":' "$record" && return 0
-      if [ -e "$files/permit" ]; then
+      $projects_of
+      [ "$shut" = /standby ] && refuse "$stray"
+      if [ -e "$files/permit" ] && [ "$shut" ]; then
+        refusal="\"kith: project $shut waits for its data. kith then starts it, and \`kith status\` says why it waits\""
+      elif [ -e "$files/permit" ]; then
         [ -e "$files/live/$id" ] && return 0
-        true >"$files/fresh/$id" && true >"$files/live/$id" && return 0
+        for project in ${projects:-''}; do
+          true >"$files/fresh/$id.$project" || shut=$project/
+        done
+        [ -z "$shut" ] && true >"$files/live/$id" && return 0
       fi ;;
     start)
       [ -e "$files/live/$id" ] || [ -e "$files/live/$id.shut" ] || return 0
@@ -59,6 +71,10 @@ if [ "$verb" = create ] && [ -e "$run/$canary" ] && grep -qsF "\"Name\":\"/$cana
 fi
 
 )";
+
+constexpr const char* kStrayRefused =
+    "kith: this container mounts a standby copy, because its folder has moved to another host. "
+    "Leave that folder with `cd /`, and see `kith status`";
 
 constexpr std::string_view kGateEnd = R"(
 # A copy round freezes a container for milliseconds. That must not fail `docker exec`.
@@ -81,31 +97,97 @@ std::string go_text(const std::string& text) {
   return out;
 }
 
-std::string gate_patterns(const GateRule& rule) {
-  std::string out;
-  const auto add = [&](const char* before, const std::string& text, const char* after) {
-    out += " \\\n  -e " + shell_word(before + go_text(text) + after);
-  };
+using Patterns = std::set<std::string>;
+
+/// What Docker's record and the bundle have, if a container mounts the item.
+void add_patterns(const StorageItem& item, Patterns& out) {
+  if (item.kind == StorageItem::Kind::kVolume)
+    out.insert("/volumes/" + go_text(item.name) + "/_data");
+  else
+    for (const char* end : {"\"", "/"}) out.insert(R"("source":")" + go_text(item.name) + end);
+}
+
+/// By project. The last one is never open.
+std::vector<std::pair<std::string, Patterns>> project_patterns(const GateRule& rule) {
+  std::map<std::string, Patterns> projects;
   for (const std::string& name : rule.projects)
-    add(R"("com.docker.compose.project":")", name, "\"");
-  for (const std::string& name : rule.names) add(R"("Name":"/)", name, "\"");
+    projects[name].insert(R"("com.docker.compose.project":")" + go_text(name) + "\"");
+  for (const std::string& name : rule.names)
+    projects[name].insert(R"("Name":"/)" + go_text(name) + "\"");
+  for (const auto& [name, items] : rule.data)
+    for (const StorageItem& item : items) add_patterns(item, projects[name]);
+  std::vector<std::pair<std::string, Patterns>> out(projects.begin(), projects.end());
+  Patterns copies;
   for (const StorageItem& item : rule.items)
-    if (item.kind == StorageItem::Kind::kVolume)
-      add("/volumes/", item.name, "/_data");
-    else
-      for (const char* end : {"\"", "/"}) add(R"("source":")", item.name, end);
+    if (item.kind == StorageItem::Kind::kPath)
+      copies.insert(kStandbyCopyPrefix + go_text(item.name.substr(item.name.rfind('/') + 1)) +
+                    "/copy");
+  if (!copies.empty()) out.emplace_back("/standby", std::move(copies));
   return out;
+}
+
+/// One `grep` finds the patterns of all projects, and a function then tells whose they are.
+std::string unit_call(const GateRule& rule, const std::string& function) {
+  Patterns all;
+  for (const StorageItem& item : rule.items) add_patterns(item, all);
+  std::string out = function + "() {\n";
+  for (const auto& [name, patterns] : project_patterns(rule)) {
+    all.insert(patterns.begin(), patterns.end());
+    std::string any;
+    for (const std::string& one : patterns)
+      any += (any.empty() ? "*" : " | *") + shell_word(one) + "*";
+    out += "  case $found in " + any + ") needs " + shell_word(name) + " ;; esac\n";
+  }
+  out += "  :\n}\nunit " + shell_word(rule.unit) + " " +
+         shell_word(dump(Json("kith: " + rule.refusal))) + " " + function;
+  for (const std::string& one : all) out += " \\\n  -e " + shell_word(one);
+  return all.empty() ? "" : out + "\n";
 }
 
 }  // namespace
 
-bool GateRule::matches(const Observed& container) const {
-  const auto copied = [&](const auto& mount) {
+void GateRule::add(const std::string& project, bool loose, const UnitProject& summary) {
+  projects.insert(project);
+  if (loose) names.insert(project);
+  add_data(project, summary);
+}
+
+void GateRule::add_data(const std::string& project, const UnitProject& summary) {
+  for (const StorageItem& item : summary.items) data[project].insert(item);
+  for (const auto& [link, place] : summary.links)
+    data[project].insert({StorageItem::Kind::kPath, link});
+}
+
+void GateRule::forget(const std::string& project) {
+  projects.erase(project);
+  names.erase(project);
+  for (const StorageItem& item : data[project]) items.erase(item);
+  data.erase(project);
+}
+
+namespace {
+
+bool mounts_any(const Observed& container, const std::set<StorageItem>& items) {
+  return std::ranges::any_of(container.mounts, [&](const auto& mount) {
     return std::ranges::any_of(items, [&](const auto& item) { return lies_in(mount.first, item); });
-  };
+  });
+}
+
+}  // namespace
+
+std::set<std::string> GateRule::projects_of(const Observed& container) const {
+  std::set<std::string> out;
+  if (!container.service.empty() && projects.contains(container.project))
+    out.insert(container.project);
+  if (names.contains(container.name)) out.insert(container.name);
+  for (const auto& [project, own] : data)
+    if (mounts_any(container, own)) out.insert(project);
+  return out;
+}
+
+bool GateRule::matches(const Observed& container) const {
   return container.kind != Observed::Kind::kOfKith &&
-         ((!container.service.empty() && projects.contains(container.project)) ||
-          names.contains(container.name) || std::ranges::any_of(container.mounts, copied));
+         (mounts_any(container, items) || !projects_of(container).empty());
 }
 
 std::string gate_script(const std::vector<GateRule>& rules, const std::string& docker_root,
@@ -115,12 +197,11 @@ std::string gate_script(const std::vector<GateRule>& rules, const std::string& d
                     "# The agent writes this file. Without it, Docker starts every container.\n"
                     "run=" +
                     shell_word(run) + " docker=" + shell_word(docker_root) + " canary=" + kCanary +
-                    " holds=" + shell_word(dump(Json(kCanaryRefused))) + "\n";
+                    " holds=" + shell_word(dump(Json(kCanaryRefused))) +
+                    "\nstray=" + shell_word(dump(Json(kStrayRefused))) + "\n";
   out += kGateBody;
-  for (const GateRule& rule : rules)
-    if (const std::string patterns = gate_patterns(rule); !patterns.empty())
-      out += "unit " + shell_word(rule.unit) + " " +
-             shell_word(dump(Json("kith: " + rule.refusal))) + patterns + "\n";
+  for (size_t i = 0; i < rules.size(); ++i)
+    out += unit_call(rules[i], "projects" + std::to_string(i));
   return out.append(kGateEnd);
 }
 

@@ -25,10 +25,18 @@ struct GateRule {
   std::set<std::string> names = {};     ///< of loose containers
   std::set<StorageItem> items = {};     ///< and any container that mounts one of these
   std::string refusal = {};
+  /// A container that mounts a project's data needs that project's part of the permit too.
+  std::map<std::string, std::set<StorageItem>> data = {};
   bool operator==(const GateRule&) const = default;
 
+  /// `loose`: it is one container without Compose.
+  void add(const std::string& project, bool loose, const UnitProject& summary);
+  void add_data(const std::string& project, const UnitProject& summary);
+  void forget(const std::string& project);
   /// As the script decides.
   [[nodiscard]] bool matches(const Observed& container) const;
+  /// The projects whose permits it needs.
+  [[nodiscard]] std::set<std::string> projects_of(const Observed& container) const;
 };
 
 /// `run`: kInPlaceRun.

@@ -12,6 +12,20 @@ namespace {
 
 constexpr size_t kMaxBehindText = 700;
 
+/// Those that a standby has accepted.
+std::vector<StorageItem> checked_items(const HostUnit& unit) {
+  std::vector<StorageItem> out = unit.items();
+  std::erase_if(out, [&](const StorageItem& item) { return unit.unchecked.contains(item); });
+  return out;
+}
+
+std::string sentences(const std::vector<std::string>& reasons) {
+  std::string text;
+  for (const std::string& one : reasons)
+    if (text.size() < kMaxBehindText) text += (text.empty() ? "" : ". ") + one;
+  return text;
+}
+
 /// Fits projects onto one standby.
 class UnitFitter {
  public:
@@ -20,7 +34,8 @@ class UnitFitter {
       : view_(view),
         survey_(survey),
         plan_{unit, standby},
-        copied_(unit.items()),
+        copied_(checked_items(unit)),
+        at_home_(is_home(unit, view)),
         here_(data_host(view.self)),
         there_(data_host(standby)) {}
 
@@ -37,6 +52,10 @@ class UnitFitter {
     for (const auto& [unlisted, bytes, name] : order) add(name, added.at(name));
     while (drop_dependent(added)) {
     }
+    plan_.unit.unchecked.clear();
+    for (const StorageItem& item : plan_.unit.items())
+      if (plan_.unit.has_fates() && !covers(copied_, item) && !covers(accepted_, item))
+        plan_.unit.unchecked.insert(item);
     plan_.sd_card = wears_flash(fitted_, here_) || wears_flash(fitted_, there_);
     return std::move(plan_);
   }
@@ -94,31 +113,53 @@ class UnitFitter {
     mounts.push_back({unit.definition(name), "kith's data_dir", name});
     std::vector<std::string> why = candidate.obstacles;
     std::ranges::move(primary_refusals(mounts, here_), std::back_inserter(why));
+    const bool fits_here = why.empty();
+    const bool is_new = is_unproven(name);
     if (!there_.name.empty()) {
       std::ranges::move(standby_refusals(mounts, here_, there_), std::back_inserter(why));
       // A project that is covered stays so, and status reports these.
-      if (const StorageAnswer& answer = survey_.answers.at(plan_.standby);
-          answer.host && !unit.projects.contains(name)) {
+      if (const StorageAnswer& answer = survey_.answers.at(plan_.standby); answer.host && is_new) {
         for (Objection& one : check_unit_project(name, candidate.summary, {there_.name, answer}))
           why.push_back(std::move(one.text));
         check_subnets(candidate, *answer.host, why);
       }
     }
-    if (!why.empty()) return leave_behind(name, why);
+    // What this host cannot copy itself must not become an item.
+    if (!why.empty() && (!fits_here || !stays_listed(name))) return leave_behind(name, why);
+    if (why.empty() && there_.name.empty() && unit.has_fates())
+      why.emplace_back("No standby has answered whether it could hold its new data");
+    unit.unfit.erase(name);
+    if (!why.empty()) unit.unfit[name] = sentences(why);
     unit.behind.erase(name);
+    unit.behind_on.erase(name);
     unit.accepted.erase(name);
     UnitProject& project = unit.projects[name] = candidate.summary;
     for (const ProjectMount& mount : mounts)
       if (mount.shared() && project.items.erase(mount.item) + project.files.erase(mount.item) != 0)
         unit.shares.insert(mount.item.name);
+    if (!why.empty()) return;
+    accepted_.push_back(unit.definition(name));
+    for (const auto* items : {&project.items, &project.files})
+      accepted_.insert(accepted_.end(), items->begin(), items->end());
     fitted_ = std::move(mounts);
   }
 
+  /// No standby has ever accepted it.
+  [[nodiscard]] bool is_unproven(const std::string& name) const {
+    return !plan_.unit.projects.contains(name) ||
+           plan_.unit.unchecked.contains(plan_.unit.definition(name));
+  }
+
+  /// The home has older containers and data of it, so only the way home can end its protection.
+  [[nodiscard]] bool stays_listed(const std::string& name) const {
+    return !at_home_ && plan_.unit.has_fates() && !is_unproven(name);
+  }
+
   void leave_behind(const std::string& name, const std::vector<std::string>& reasons) {
+    if (stays_listed(name)) return void(plan_.unit.unfit[name] = sentences(reasons));
     plan_.unit.projects.erase(name);
-    std::string& text = plan_.unit.behind[name] = {};
-    for (const std::string& one : reasons)
-      if (text.size() < kMaxBehindText) text += (text.empty() ? "" : ". ") + one;
+    plan_.unit.behind[name] = sentences(reasons);
+    if (!at_home_) plan_.unit.behind_on[name] = view_.self;
   }
 
   /// Docker cannot create a container without the one whose network or volumes it uses.
@@ -126,6 +167,7 @@ class UnitFitter {
     for (const auto& [name, candidate] : added)
       for (const std::string& partner : candidate.partners)
         if (plan_.unit.projects.contains(name) &&
+            !(stays_listed(name) && plan_.unit.unfit.contains(name)) &&
             std::ranges::none_of(plan_.unit.projects, [&](const auto& other) {
               return other.second.containers.contains(partner);
             })) {
@@ -140,9 +182,11 @@ class UnitFitter {
   const SurveyOutcome& survey_;
   UnitPlan plan_;
   const std::vector<StorageItem> copied_;
+  const bool at_home_;
   const DataHost here_;
   const DataHost there_;  ///< nameless if there is no standby to ask
   std::vector<ProjectMount> fitted_;
+  std::vector<StorageItem> accepted_;  ///< by the standby, just now
 };
 
 }  // namespace
@@ -179,19 +223,25 @@ UnitCandidates wanted_by(const HostUnit& unit, const UnitCandidates& all,
 
 bool adds_to(const HostUnit& unit, const std::string& name, const UnitCandidate& candidate) {
   const auto at = unit.projects.find(name);
-  return at == unit.projects.end() || !candidate.obstacles.empty() ||
+  return at == unit.projects.end() || unit.unfit.contains(name) || !candidate.obstacles.empty() ||
          std::ranges::count(candidate.mounts, MountRole::kTooBroad, &ProjectMount::role) != 0 ||
          !std::ranges::includes(at->second.items, candidate.summary.items) ||
          !std::ranges::includes(at->second.files, candidate.summary.files);
 }
 
 StorageQuestion unit_question(const HostUnit& unit, const UnitCandidates& added) {
-  const std::vector<StorageItem> copied = unit.items();
+  const std::vector<StorageItem> copied = checked_items(unit);
   std::set<StorageItem> items;
   for (const auto& [name, candidate] : added)
     for (const ProjectMount& mount : candidate.mounts)
       if (!covers(copied, mount.item) && mount.item.name != "/") items.insert(mount.item);
   return {.items = {items.begin(), items.end()}, .measure = true, .users = true, .host = true};
+}
+
+bool is_home(const HostUnit& unit, const ClusterView& view) {
+  const std::map<std::string, Protection> settings = protection_settings(view.configs);
+  return settings.contains(unit.name) ? settings.at(unit.name).home == view.name_of(view.self)
+                                      : unit.origin == view.self;
 }
 
 UnitPlan plan_unit(const HostUnit& unit, const UnitCandidates& added,

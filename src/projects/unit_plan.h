@@ -53,8 +53,11 @@ struct UnitPlan {
   std::map<std::string, int64_t> bytes = {};  ///< to be copied, by project
   bool sd_card = false;
 };
+/// Whether this host is the one whose projects the unit has.
+[[nodiscard]] bool is_home(const HostUnit& unit, const ClusterView& view);
+
 /// Each of `added` ends up in `unit.projects` or in `unit.behind`. The standby is the one of
-/// `standbys` that leaves the fewest behind.
+/// `standbys` that leaves the fewest behind. If none has answered, new items are unchecked.
 [[nodiscard]] UnitPlan plan_unit(const HostUnit& unit, const UnitCandidates& added,
                                  const std::vector<NodeId>& standbys, const ClusterView& view,
                                  const SurveyOutcome& survey);

@@ -38,6 +38,20 @@ UnitCandidates unclaimed(UnitCandidates found, const HostUnit& unit, const Clust
   return found;
 }
 
+/// A project must not come to share data with one that is left on another host.
+void refuse_left_data(const CopySet& set, const HostUnit& unit, const std::string& name,
+                      UnitCandidate& candidate) {
+  if (candidate.unseen) return;
+  for (const StorageItem& item : candidate.summary.items)
+    if (std::ranges::any_of(set.elsewhere, [&](const StorageItem& left) {
+          return (lies_in(item, left) || lies_in(left, item)) &&
+                 !set.fate_of(left)->projects.empty() &&
+                 !(unit.projects.contains(name) && unit.projects.at(name).items.contains(item));
+        }))
+      candidate.obstacles.push_back("It mounts " + item.text() +
+                                    ", whose newest data is on another host");
+}
+
 }  // namespace
 
 std::string to_json(const UnitRequest& request) {
@@ -85,7 +99,8 @@ Result<UnitRequest> unit_request_from(const std::string& json) {
   return out;
 }
 
-Result<UnitProposal> UnitProposal::begin(const UnitRequest& request, const ClusterView& view) {
+Result<UnitProposal> UnitProposal::begin(const UnitRequest& request, const ClusterView& view,
+                                         bool fates) {
   const std::string self = view.name_of(view.self);
   UnitProposal out;
   out.request_ = request;
@@ -105,6 +120,7 @@ Result<UnitProposal> UnitProposal::begin(const UnitRequest& request, const Clust
     if (host.unit) out.before_ = *host.unit;
   }
   HostUnit& unit = out.unit_ = out.before_;
+  unit.anchored = unit.anchored || (fates && out.before_.projects.empty());
   unit.all = unit.all || request.all;
   unit.stay = request.stay.value_or(unit.stay);
   if (!request.all) unit.skipped.erase(*unit.chosen.insert(request.project).first);
@@ -115,6 +131,7 @@ Result<UnitProposal> UnitProposal::begin(const UnitRequest& request, const Clust
       out.refusals_.push_back("--include " + name + ": that is neither skipped nor excluded");
   for (const std::string& name : unit.skipped) unit.projects.erase(name);
   unit.behind.clear();
+  unit.behind_on.clear();
   return out;
 }
 
@@ -131,7 +148,13 @@ StorageQuestion UnitProposal::take(const UnitCandidates& found, const ClusterVie
                               : "kith runs " + name +
                                     " itself. Run `kith eject` in its folder first");
   added_ = wanted_by(unit_, found_, std::nullopt);
-  std::erase_if(added_, [&](const auto& one) { return !adds_to(unit_, one.first, one.second); });
+  const CopySet* set = project_named(view, unit_.name).set;
+  std::erase_if(added_, [&](const auto& one) {
+    // This host's containers of a project that is left on another one are outdated.
+    const bool left =
+        set != nullptr && std::ranges::binary_search(set->elsewhere, unit_.definition(one.first));
+    return left || !adds_to(unit_, one.first, one.second);
+  });
   return unit_question(unit_, added_);
 }
 
@@ -244,30 +267,99 @@ bool may_follow_changes(const Project& host, const ClusterView& view) {
 
 UnitChanges changes_of(const HostUnit& unit, const UnitCandidates& found, const Project& host,
                        const ClusterView& view, WallTime since) {
-  const bool at_home =
-      host.setting ? host.setting->home == view.name_of(view.self) : unit.origin == view.self;
+  const bool at_home = is_home(unit, view);
   // A host that is protected itself takes its new projects, unless they are linked to its guests.
   HostUnit asking = unit;
   for (const auto& [name, other] : at_home ? std::map<std::string, Project>{} : all_projects(view))
     if (other.unit && other.unit->all && other.setting &&
         other.setting->home == view.name_of(view.self))
       asking.all = false;
-  UnitChanges out{unit, wanted_by(asking, unclaimed(found, unit, view),
-                                  at_home ? std::nullopt : std::optional(since))};
-  const auto gone = [&](const auto& one) { return !out.added.contains(one.first); };
-  // The last definition stays, since its copies tell which host is the primary.
-  if (std::ranges::all_of(unit.projects, gone))
-    for (auto& [name, project] : out.next.projects) project = {};
-  else
-    std::erase_if(out.next.projects, gone);
-  if (at_home) std::erase_if(out.next.behind, gone);
+  UnitCandidates present = unclaimed(found, unit, view);
+  HostUnit next = unit;
+  // Only the keeper's word that the owner has removed a project takes it off the list.
+  std::set<std::string> removed;
+  for (const auto& [name, project] : unit.projects) {
+    const auto at = present.find(name);
+    if (at == present.end()) continue;
+    next.deleted.insert(at->second.deleted.begin(), at->second.deleted.end());
+    if (at->second.removed) removed.insert(present.extract(at).key());
+  }
+  for (const std::string& name : removed) {
+    // The last one stays, since a unit without projects would count as a new one.
+    if (removed.size() == unit.projects.size()) {
+      next.projects[name] = {};
+      continue;
+    }
+    next.projects.erase(name);
+    next.removed.push_back(name);
+  }
+  UnitChanges out{std::move(next),
+                  wanted_by(asking, present, at_home ? std::nullopt : std::optional(since))};
+  std::erase_if(out.next.behind, [&](const auto& one) {
+    const auto on = unit.behind_on.find(one.first);
+    return on == unit.behind_on.end() ? at_home && !out.added.contains(one.first)
+                                      : on->second == view.self && !present.contains(one.first);
+  });
   std::erase_if(out.next.accepted, [&](auto& name) { return !out.next.behind.contains(name); });
+  for (auto& [name, candidate] : out.added) refuse_left_data(*host.set, unit, name, candidate);
   std::erase_if(out.added, [&](const auto& one) {
-    if (adds_to(unit, one.first, one.second)) return unit.accepted.contains(one.first);
-    out.next.projects[one.first] = one.second.summary;
-    return true;
+    const auto& [name, candidate] = one;
+    const auto listed_as = unit.projects.find(name);
+    if (listed_as == unit.projects.end()) {
+      if (candidate.unseen && out.next.behind.emplace(name, candidate.summary.trouble).second &&
+          !at_home)
+        out.next.behind_on[name] = view.self;
+      return candidate.unseen || unit.accepted.contains(name);
+    }
+    if (std::ranges::includes(listed_as->second.items, candidate.summary.items) &&
+        std::ranges::includes(listed_as->second.files, candidate.summary.files))
+      out.next.projects[name] = candidate.summary;
+    return candidate.unseen || !adds_to(unit, name, candidate);
   });
   return out;
+}
+
+HostUnit settled_unit(const HostUnit& before, HostUnit next, const Project& host,
+                      const ClusterView& view, bool fates) {
+  next.anchored = next.anchored || fates;
+  next.joining = joining_items(before, next, items_on_standbys(host, view));
+  const std::vector<StorageItem> earlier = before.items();
+  const std::vector<StorageItem> items = next.items();
+  const auto is_item = [&](const StorageItem& one) {
+    return std::ranges::binary_search(items, one);
+  };
+  const StorageView& storage = view.placement->storage;
+  const auto has_in_place = [&](const StorageItem& item, bool here) {
+    return std::ranges::any_of(storage.hosts, [&](const StorageView::Host& one) {
+      const PublishedCopy* record = one.copies == nullptr ? nullptr : one.copies->find(item);
+      return (one.id == view.self) == here && record != nullptr &&
+             record->copy.role != CopyRole::kStandby;
+    });
+  };
+  const auto generation = [&](const StorageItem& one) {
+    return highest_rank(storage, {one}).generation;
+  };
+  std::erase_if(next.taking, [&](const auto& one) {
+    return !is_item(one.first) || generation(one.first) > one.second.after ||
+           (one.second.on_copy && one.second.host != view.self);
+  });
+  // The first claim of a new unit is of all its items at once.
+  for (const StorageItem& item : items)
+    if (next.anchored && !before.projects.empty() &&
+        (!std::ranges::binary_search(earlier, item) ||
+         (!before.has_fates() && !has_in_place(item, true))))
+      next.taking[item] = {view.self, generation(item)};
+  std::erase_if(next.unchecked, std::not_fn(is_item));
+  std::erase_if(next.deleted, [&](const StorageItem& item) {
+    return is_item(item) || !has_in_place(item, false);
+  });
+  std::erase_if(next.unfit, [&](const auto& one) { return !next.projects.contains(one.first); });
+  std::erase_if(next.behind_on, [&](const auto& one) { return !next.behind.contains(one.first); });
+  std::erase_if(next.removed, [&](const std::string& name) {
+    return next.projects.contains(name) || next.behind.contains(name);
+  });
+  while (next.removed.size() > kMaxRemovedProjects) next.removed.erase(next.removed.begin());
+  return next;
 }
 
 std::vector<StorageItem> items_on_standbys(const Project& host, const ClusterView& view) {

@@ -36,8 +36,9 @@ struct UnitDecision {
 /// One request on its way: `begin`, `take`, `decide`.
 class UnitProposal {
  public:
+  /// `fates`: all agents know kProjectFatesFeature.
   [[nodiscard]] static Result<UnitProposal> begin(const UnitRequest& request,
-                                                  const ClusterView& view);
+                                                  const ClusterView& view, bool fates);
   /// It has no project if the protection is new.
   [[nodiscard]] const HostUnit& before() const { return before_; }
   /// With the choices of the request.
@@ -68,6 +69,15 @@ struct UnitChanges {
 /// `since`: when this host began to serve the unit.
 [[nodiscard]] UnitChanges changes_of(const HostUnit& unit, const UnitCandidates& found,
                                      const Project& host, const ClusterView& view, WallTime since);
+
+/// Completes an edit of the unit by the host that serves it, with what follows from the change of
+/// its items and from the hosts' records. `fates`: as for UnitProposal.
+[[nodiscard]] HostUnit settled_unit(const HostUnit& before, HostUnit next, const Project& host,
+                                    const ClusterView& view, bool fates);
+/// Whether `settled_unit` will have more to do soon.
+[[nodiscard]] inline bool is_settling(const HostUnit& unit) {
+  return !unit.joining.empty() || !unit.taking.empty();
+}
 
 /// For `joining_items`.
 [[nodiscard]] std::vector<StorageItem> items_on_standbys(const Project& host,

@@ -41,8 +41,8 @@ std::string stays_behind(const HostUnit& unit, const std::string& name) {
 /// Its rounds, and those of the projects that share data with it, wait for a first copy.
 bool awaits_first_copy(const HostUnit& unit, const std::string& name) {
   return !unit.joining.empty() && std::ranges::any_of(unit.parts(), [&](const auto& part) {
-    return std::ranges::count(part, unit.definition(name)) != 0 &&
-           std::ranges::find_first_of(part, unit.joining) != part.end();
+    return part.projects.contains(name) &&
+           std::ranges::find_first_of(part.items, unit.joining) != part.items.end();
   });
 }
 

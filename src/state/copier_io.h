@@ -66,15 +66,15 @@ struct CopyOrders {
 /// Answered by a CopierFacts with this id in `done`.
 struct CopyJob {
   enum class Kind : uint8_t {
-    kResume,   ///< check that the primary copies are in their places
-    kClaim,    ///< what containers use on this host becomes the primary
-    kPromote,  ///< the standby or closed copies become the primary
-    kTake,     ///< promote each whole copy, and claim the rest, creating what is missing
-    kRetire,   ///< another primary has won: close these, or set them aside
-    kForget,   ///< drop the records of copies that a user has deleted
-    kDiscard,  ///< delete standby copies, or the kept copy
-    kProbe,    ///< fail unless the copies are there, on disks that take writes
-    kCompare,  ///< say whether kRetire would set one aside; changes nothing
+    kResume,    ///< check that the primary copies are in their places
+    kClaim,     ///< what containers use on this host becomes the primary
+    kPromote,   ///< the standby or closed copies become the primary
+    kTake,      ///< promote each whole copy, and claim the rest, creating what is missing
+    kRetire,    ///< another primary has won: close these, or set them aside
+    kForget,    ///< drop the records of copies that a user has deleted
+    kDiscard,   ///< delete standby copies, or the kept copy
+    kProbe,     ///< fail unless the copies are there, on disks that take writes
+    kCompare,   ///< say whether kRetire would set one aside; changes nothing
     kSetAside,  ///< the owner has deleted these on another host
   };
   uint64_t id = 0;
@@ -133,7 +133,7 @@ struct CopyJobEnd {
   uint64_t id = 0;
   std::string error;  ///< empty: it worked
   bool lasting = false;
-  bool differs = false;  ///< of kCompare
+  bool differs = false;                            ///< of kCompare
   std::map<StorageItem, std::string> failed = {};  ///< each item of the CopyJob::parts that did
 };
 

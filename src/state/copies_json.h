@@ -101,9 +101,11 @@ KITH_JSON(KeptCopy, item, id, path, since, diverged, form, bytes, files, names, 
           branch, refused)
 KITH_JSON(IgnoredData::Extent, bytes, written, partial)
 KITH_JSON(IgnoredData, item, path, aside, found, copy)
-KITH_JSON(PublishedCopy, copy, since, standbys, stopping, unheard, stale, sent_all, absent, writes, trouble)
+KITH_JSON(PublishedCopy, copy, since, standbys, stopping, unheard, stale, sent_all, absent, writes,
+          trouble)
 KITH_JSON(AloneStart, decisions, ended)
-KITH_JSON(CopiesDoc, node, name, port, copies, kept, troubles, files, ignored, alone, lost_branches, unfit)
+KITH_JSON(CopiesDoc, node, name, port, copies, kept, troubles, files, ignored, alone, lost_branches,
+          unfit)
 KITH_JSON(TransferDoc, slot, service_id, from, to, mode, items, decisions, moves, refused)
 KITH_JSON(LinkPart, items, joining, stays)
 KITH_JSON(SendOrder, items, to, address, services, interval, hand_over, verify, idle, frozen,

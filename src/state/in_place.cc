@@ -25,8 +25,8 @@ KITH_JSON(UnitProject, folder, containers, ports, sites, items, files, images, w
           starting, trouble, not_up, read_only, links)
 KITH_JSON(Taking, host, after, on_copy)
 KITH_JSON(HostUnit, name, origin, all, stay, chosen, skipped, excluded, accepted, projects, behind,
-          shares, joining, task, restore, anchored, return_after, unchecked, taking, unfit, behind_on,
- removed, deleted)
+          shares, joining, task, restore, anchored, return_after, unchecked, taking, unfit,
+          behind_on, removed, deleted)
 KITH_JSON(Clearance, serial, peers, items)
 
 std::string_view to_string(Ailment ailment) {

@@ -114,9 +114,9 @@ struct HostUnit {
   /// Added items that no standby has accepted yet. They are not sent, and its gate ignores them.
   std::set<StorageItem> unchecked = {};
   std::map<StorageItem, Taking> taking = {};
-  std::map<std::string, std::string> unfit = {};   ///< why each of `projects` cannot follow now
-  std::map<std::string, NodeId> behind_on = {};    ///< the host of each of `behind`, if not the home
-  std::vector<std::string> removed = {};           ///< by the owner; the latest last
+  std::map<std::string, std::string> unfit = {};  ///< why each of `projects` cannot follow now
+  std::map<std::string, NodeId> behind_on = {};   ///< the host of each of `behind`, if not the home
+  std::vector<std::string> removed = {};          ///< by the owner; the latest last
   std::set<StorageItem> deleted = {};  ///< by the owner, while another host had them in place
   std::string task = {};               ///< under which it has found that
   /// The latest restore. No definition from before it describes the containers of any host.
@@ -164,10 +164,10 @@ struct UnitFiles {
   [[nodiscard]] static UnitFiles of(const StorageItem& definition);
 
   std::string top;
-  std::string permit = top + "/permit";    ///< the gate is open while this exists
-  std::string task = top + "/task";        ///< for the next agent
-  std::string live = top + "/live";        ///< they have passed the gate, and are to be fenced
-  std::string open = top + "/open";        ///< by name: the projects that the permit covers
+  std::string permit = top + "/permit";  ///< the gate is open while this exists
+  std::string task = top + "/task";      ///< for the next agent
+  std::string live = top + "/live";      ///< they have passed the gate, and are to be fenced
+  std::string open = top + "/open";      ///< by name: the projects that the permit covers
   /// As `ID.PROJECT`: they have passed it, and may be in no definition of that project.
   std::string fresh = top + "/fresh";
   std::string refused = top + "/refused";  ///< by the gate

@@ -2,11 +2,12 @@
 
 #include <algorithm>
 
+#include "agent/agent_storage.h"
 #include "agent/log.h"
 #include "base/json_path.h"
 #include "inplace/docker/gate.h"
 #include "inplace/docker/marks.h"
-#include "node/images/image_controller.h"
+#include "node/unit_orders.h"
 #include "state/host_facts.h"
 #include "volumes/copier/control.h"
 
@@ -16,7 +17,7 @@ namespace {
 using UnitGoal = inplace::UnitOrder::Goal;
 
 constexpr const char* kOwnerEvents =
-    R"({"event":["create","start","die","destroy","rename","update","health_status","connect",)"
+    R"({"event":["create","start","stop","die","destroy","rename","update","health_status","connect",)"
     R"("disconnect","tag","untag","pull","import","load","delete"]})";
 /// Docker's events come in bursts.
 constexpr Duration kEventsSettle = std::chrono::milliseconds(100);
@@ -26,11 +27,13 @@ constexpr Duration kUnitRecheck = std::chrono::seconds(20);
 }  // namespace
 
 AgentInPlace::AgentInPlace(Loop& loop, Cluster& cluster, const Node& node, GuardLink& guard,
-                           const Config& config, const std::string& address, UnitTasks::Tell tell)
+                           const Config& config, const std::string& address, UnitTasks::Tell tell,
+                           TellUnfit tell_unfit)
     : loop_(loop),
       cluster_(cluster),
       node_(node),
       data_dir_(config.data_dir),
+      tell_unfit_(std::move(tell_unfit)),
       docker_(loop, StreamAddress::local(config.engine.docker_socket)),
       tasks_(loop, guard, std::move(tell), [this] { pass_by(read_now().mono); }),
       editor_(
@@ -40,7 +43,8 @@ AgentInPlace::AgentInPlace(Loop& loop, Cluster& cluster, const Node& node, Guard
               found(fail("Docker does not answer"));
           },
           [this] { pass_by(read_now().mono); }),
-      keeper_(config.engine.docker_socket, config.data_dir, node.self().hex(), address),
+      keeper_(config.engine.docker_socket, {node.self().hex(), address, config.data_dir},
+              ipv4_listeners),
       report_{.served = keeper_.served()},
       timer_(loop, [this] { pass(); }) {}
 
@@ -87,94 +91,18 @@ void AgentInPlace::describe(HostFacts& facts, bool plans) const {
 
 // --- Orders --------------------------------------------------------------------------------------
 
-void AgentInPlace::follow_task(const std::string& unit, inplace::UnitOrder& order) const {
-  using enum UnitTasks::Task::Phase;
-  const auto at = tasks_.by_unit().find(unit);
-  if (at == tasks_.by_unit().end()) return;
-  const auto phase = at->second.phase;
-  order.task = at->second.info.task_id;
-  if (phase >= kStopping)
-    order.goal = UnitGoal::kStop;
-  else if (order.unit)
-    order.goal = phase == kPreparing ? UnitGoal::kPrepare : UnitGoal::kServe;
-}
-
-inplace::UnitOrder AgentInPlace::order_for(const CopySet& set) {
-  const Catalog& catalog = node_.catalog();
-  const NodeId& self = node_.self();
-  inplace::UnitOrder order{.unit = set.policy.unit};
-  order.first = set.phase == CopySet::Phase::kUnclaimed && order.unit->origin == self &&
-                order.unit->task.empty();
-  std::set<NodeId> peers;
-  for (const auto& [node, state] : set.record.standbys) peers.insert(node);
-  if (set.transfer) peers.insert(set.transfer->to);
-  if (peers.contains(self) || set.primary == self) order.goal = UnitGoal::kStandBy;
-  // A restore stops the service, and then replaces its definitions. When it starts the service
-  // again, the plan has the author from before for a moment.
-  const auto needs = catalog.storage_needs().find(order.unit->service());
-  const bool current = needs != catalog.storage_needs().end() && needs->second->copies.unit &&
-                       needs->second->copies.unit->restore == order.unit->restore;
-  if (set.primary == self && set.heir.none() && current &&
-      catalog.services().at(order.unit->service())->spec.replicas != 0)
-    order.goal = UnitGoal::kHold;
-  if (!set.primary.none() && set.owner() != self) order.runs_on = catalog.name_of(set.owner());
-  follow_task(order.unit->name, order);
-  if (order.goal < UnitGoal::kHold) return order;
-  // A restore has brought them to a new cluster.
-  if (set.phase == CopySet::Phase::kUnclaimed && !order.first)
-    order.placed = set.items;
-  else if (const auto own = catalog.copies().find(self); own != catalog.copies().end())
-    for (const StorageItem& item : set.items)
-      if (const PublishedCopy* record = own->second->find(item);
-          record != nullptr && record->copy.role == CopyRole::kPrimary)
-        order.placed.push_back(item);
-  const auto before = orders_.units.find(order.unit->name);
-  for (const NodeId& peer : peers) {
-    std::set<std::string>& keys = order.images[peer];
-    // A peer lists no image for a moment after its agent has started.
-    const auto had = [&](const std::string& key) {
-      return before != orders_.units.end() && before->second.images.contains(peer) &&
-             before->second.images.at(peer).contains(key);
-    };
-    for (const auto& [name, project] : order.unit->projects)
-      for (const UnitImage& image : project.images)
-        if (had(image.key) || lists_image(catalog.info(peer), image.key)) keys.insert(image.key);
-  }
-  return order;
-}
-
-/// For a unit that has no copy set.
-inplace::UnitOrder AgentInPlace::last_order_for(const std::string& unit) {
-  const Catalog& catalog = node_.catalog();
-  const std::string service = HostUnit{unit}.service();
-  inplace::UnitOrder order;
-  if (node_.synced() && !catalog.services().contains(service) &&
-      !catalog.unreadable().contains(service_key(service))) {
-    const NodeId holder = last_holder(unit, catalog.copies());
-    if (holder == node_.self() || (holder.none() && inplace::is_there(UnitFiles(unit).permit))) {
-      tasks_.release(unit);
-      order.goal = UnitGoal::kRelease;
-    } else if (!holder.none()) {
-      order.goal = UnitGoal::kDiscard;
-    }
-  }
-  follow_task(unit, order);
-  return order;
-}
-
 void AgentInPlace::refresh() {
-  std::map<std::string, inplace::UnitOrder> units;
-  for (const CopySet& set : node_.work().storage().copy_sets)
-    if (set.policy.unit && node_.catalog().services().contains(set.policy.unit->service()))
-      units[set.policy.unit->name] = order_for(set);
-  std::set<std::string> known;
-  for (const auto& [unit, projects] : report_.served) known.insert(unit);
-  for (const auto& [unit, task] : tasks_.by_unit()) known.insert(unit);
-  for (const std::string& unit : known)
-    if (!units.contains(unit)) units[unit] = last_order_for(unit);
-  std::erase_if(units, [&](const auto& one) {
-    return one.second.goal == UnitGoal::kApart && !known.contains(one.first);
-  });
+  std::map<std::string, UnitTask> tasks;
+  for (const auto& [unit, task] : tasks_.by_unit()) {
+    using enum UnitTasks::Task::Phase;
+    tasks[unit] = {task.info.task_id, task.phase >= kStopping    ? UnitTask::Phase::kStopping
+                                      : task.phase == kPreparing ? UnitTask::Phase::kPreparing
+                                                                 : UnitTask::Phase::kServing};
+  }
+  auto units = unit_orders({node_.self(), node_.catalog(), node_.work().storage(), node_.synced(),
+                            tasks, report_.served, orders_.units});
+  for (const auto& [unit, order] : units)
+    if (order.goal == UnitGoal::kRelease && order.task.empty()) tasks_.release(unit);
   if (units == orders_.units) return;
   orders_.host = node_.catalog().name_of(node_.self());
   if (std::exchange(orders_.units, std::move(units)).empty())
@@ -194,6 +122,9 @@ void AgentInPlace::follow_events() {
     for (const std::string& line : volumes::take_lines(event_line_, bytes)) {
       const Json event = Json::parse(line, nullptr, false);
       const std::string type = text_at(event, "Type");
+      if (const std::string action = text_at(event, "Action");
+          action == "stop" || action == "start")
+        outdated_.stopped[text_of(&field(event, {"Actor", "ID"}))] = action == "stop";
       outdated_.images = outdated_.images || type == "image";
       outdated_.containers.insert(
           text_of(type == "container" ? &field(event, {"Actor", "ID"})
@@ -246,6 +177,10 @@ void AgentInPlace::passed(const inplace::HostOrders& orders, inplace::HostReport
         inplace::is_there(UnitFiles(unit).permit))
       editor_.follow(*order.unit, *found, order.task, task->second.info.created);
   }
+  UnfitProjects unfit = report_.unfit;
+  for (const auto& [unit, order] : orders.units)
+    if (order.unit && !report_.gate_fault.empty()) unfit[order.unit->anchor()] = report_.gate_fault;
+  if (std::exchange(unfit_, unfit) != unfit) tell_unfit_(std::move(unfit));
   refresh();
   pass_by(orders_.units.empty() ? kNever : std::min(report_.again, read_now().mono + kUnitRecheck));
 }

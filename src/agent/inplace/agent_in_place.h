@@ -14,8 +14,11 @@ namespace kith {
 /// on a host without a part in a unit.
 class AgentInPlace {
  public:
+  using TellUnfit = std::function<void(UnfitProjects)>;
+
   AgentInPlace(Loop& loop, Cluster& cluster, const Node& node, GuardLink& guard,
-               const Config& config, const std::string& address, UnitTasks::Tell tell);
+               const Config& config, const std::string& address, UnitTasks::Tell tell,
+               TellUnfit tell_unfit);
 
   [[nodiscard]] UnitTasks& tasks() { return tasks_; }
   /// An event of the other driver, before the node gets it.
@@ -28,9 +31,6 @@ class AgentInPlace {
   void describe(HostFacts& facts, bool plans) const;
 
  private:
-  [[nodiscard]] inplace::UnitOrder order_for(const CopySet& set);
-  [[nodiscard]] inplace::UnitOrder last_order_for(const std::string& unit);
-  void follow_task(const std::string& unit, inplace::UnitOrder& order) const;
   void follow_events();
   void pass_by(Instant at);
   void pass();
@@ -41,12 +41,14 @@ class AgentInPlace {
   Cluster& cluster_;
   const Node& node_;
   const std::string data_dir_;
+  const TellUnfit tell_unfit_;
   HttpClient docker_;
   UnitTasks tasks_;
   UnitEditor editor_;
   inplace::HostKeeper keeper_;  ///< the worker's
   inplace::HostOrders orders_;
   inplace::HostReport report_;
+  UnfitProjects unfit_;  ///< as the node knows them
   inplace::Outdated outdated_;
   HttpCall events_;
   std::string event_line_;

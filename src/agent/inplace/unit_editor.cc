@@ -15,6 +15,8 @@ namespace kith {
 namespace {
 
 constexpr Duration kMisfitRests = std::chrono::minutes(10);
+/// For a project that is protected otherwise.
+constexpr Duration kUnfitRests = std::chrono::seconds(20);
 constexpr Duration kFollowAgain = std::chrono::seconds(1);
 
 }  // namespace
@@ -60,7 +62,8 @@ void UnitEditor::update(const HostUnit& before, HostUnit next, const Protection*
   const Project project = project_named(view, next.name);
   if (project.unit ? *project.unit != before : !before.projects.empty())
     return done(fail(ErrorCode::kConflict, "its containers have changed meanwhile. Try again"));
-  next.joining = joining_items(before, next, items_on_standbys(project, view));
+  next =
+      settled_unit(before, std::move(next), project, view, cluster_.may_use(kProjectFatesFeature));
   if (next == before && setting == nullptr) return done({});
   if (Status made = make_folders(before, next); !made) return done(made);
   const ServiceEntry* service = project.service(next.service());
@@ -98,7 +101,8 @@ void UnitEditor::store(const HostUnit& before, const UnitDecision& decision,
 }
 
 void UnitEditor::protect(const UnitRequest& request, const Cluster::Created& done) {
-  const auto asked = UnitProposal::begin(request, cluster_view(cluster_));
+  const auto asked =
+      UnitProposal::begin(request, cluster_view(cluster_), cluster_.may_use(kProjectFatesFeature));
   if (!asked) return done(fail(asked.error()));
   look_(asked->unit(), [this, proposal = *asked, dry = request.dry_run,
                         done](const Result<UnitCandidates>& found) mutable {
@@ -122,31 +126,41 @@ void UnitEditor::follow(const HostUnit& unit, const UnitCandidates& found, const
   if (!busy_.empty() || !may_follow_changes(project, view)) return again_.start(kFollowAgain);
   UnitChanges changes = changes_of(unit, found, project, view, since);
   changes.next.task = task;
-  std::erase_if(misfits_, [&](const auto& one) { return view.now.mono >= one.second.until; });
+  std::vector<NodeId> standbys;
+  for (const auto& [node, state] : project.set->record.standbys) standbys.push_back(node);
+  const bool reached =
+      std::ranges::any_of(standbys, [&](auto& node) { return view.reaches(node); });
+  std::erase_if(misfits_, [&](const auto& one) {
+    return view.now.mono >= one.second.until || one.second.reached != reached;
+  });
   std::erase_if(changes.added, [&](const auto& one) {
-    return unit.behind.contains(one.first) && misfits_.contains(one.first) &&
-           misfits_.at(one.first).items == one.second.summary.items;
+    return (unit.behind.contains(one.first) || unit.unfit.contains(one.first)) &&
+           misfits_.contains(one.first) && misfits_.at(one.first).items == one.second.summary.items;
   });
   busy_.insert(unit.name);
   const Cluster::Done ended = guarded_([this, unit](const Status& stored) {
     busy_.erase(unit.name);
     if (!stored && stored.error().code != ErrorCode::kConflict)
       log_line(LogLevel::kError, unit.name + ": " + stored.error().message);
-    if (!stored || !unit.joining.empty()) again_.start(kFollowAgain);
+    if (!stored || is_settling(unit)) again_.start(kFollowAgain);
   });
   if (changes.added.empty()) return update(unit, changes.next, nullptr, ended);
-  std::vector<NodeId> standbys;
-  for (const auto& [node, state] : project.set->record.standbys) standbys.push_back(node);
-  survey(unit_question(changes.next, changes.added), [this, unit, changes, standbys,
+  survey(unit_question(changes.next, changes.added), [this, unit, changes, standbys, reached,
                                                       ended](const SurveyOutcome& outcome) {
     const ClusterView now = cluster_view(cluster_);
     if (!outcome.answers.contains(now.self) ||
         !may_follow_changes(project_named(now, unit.name), now))
       return ended(fail(ErrorCode::kConflict, "it is changing hosts"));
     const HostUnit next = plan_unit(changes.next, changes.added, standbys, now, outcome).unit;
+    // A standby that has just come back may not have answered yet.
+    const bool answered =
+        std::ranges::any_of(standbys, [&](auto& node) { return outcome.answers.contains(node); });
     for (const auto& [name, candidate] : changes.added)
-      if (next.behind.contains(name))
-        misfits_[name] = {candidate.summary.items, now.now.mono + kMisfitRests};
+      if ((next.behind.contains(name) || next.unfit.contains(name)) && (answered || !reached))
+        misfits_[name] = {
+            candidate.summary.items,
+            now.now.mono + (next.unfit.contains(name) && reached ? kUnfitRests : kMisfitRests),
+            reached};
     update(unit, next, nullptr, ended);
   });
 }

@@ -30,6 +30,7 @@ class UnitEditor {
   struct Misfit {
     std::set<StorageItem> items;
     Instant until;
+    bool reached;  ///< a standby was up
   };
 
   void survey(const StorageQuestion& question, std::function<void(const SurveyOutcome&)> then);

@@ -5,7 +5,7 @@
 
 #include "engine/guard/guard_link.h"
 #include "engine/host.h"
-#include "inplace/docker/orders.h"
+#include "inplace/orders.h"
 
 namespace kith {
 

@@ -11,23 +11,24 @@
 namespace kith::setup {
 
 Status remove_gate(const Config& config) {
-  using enum inplace::UnitOrder::Goal;
-  inplace::HostKeeper keeper(config.engine.docker_socket, config.data_dir, {}, {});
+  inplace::HostKeeper keeper(config.engine.docker_socket, {{}, {}, config.data_dir});
   const auto served = keeper.served();
   if (served.empty()) return inplace::install_gate({});
   if (Status linked = inplace::link_definitions(config.data_dir); !linked) return linked;
   inplace::HostOrders orders;
-  for (const auto& [unit, projects] : served) {
-    const bool runs_here = inplace::is_there(UnitFiles(unit).permit);
-    orders.units[unit].goal = runs_here ? kRelease : kDiscard;
-    if (!runs_here)
-      print("The stopped containers of " + listed({projects.begin(), projects.end()}) +
-            " are removed, because another host may have newer data.\n");
-  }
-  for (const auto& [unit, ended] : keeper.pass(orders, {}).units)
-    if (!ended)
+  for (const auto& [unit, projects] : served)
+    orders.units[unit].goal = inplace::UnitOrder::Goal::kAbandon;
+  for (const auto& [unit, projects] : served)
+    if (!inplace::is_there(UnitFiles(unit).permit))
+      print("Another host may have newer data of " + listed({projects.begin(), projects.end()}) +
+            ". Their containers are not started. Stopped ones are removed if this host has only a "
+            "standby copy of their data.\n");
+  const inplace::HostReport report = keeper.pass(orders, {});
+  for (const auto& [unit, ended] : report.units)
+    if (!ended || report.served.contains(unit))
       return fail(std::string(inplace::kGatePath) + " stays, because the containers of " + unit +
-                  " cannot be checked: " + ended.error().message +
+                  " cannot be checked: " +
+                  (ended ? "Docker has not removed the outdated ones" : ended.error().message) +
                   ". Start Docker, and run `kith uninstall` again");
   return inplace::install_gate({});
 }

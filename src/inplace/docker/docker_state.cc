@@ -23,6 +23,8 @@ Result<Json> docker_json(const volumes::Engine& engine, const std::string& targe
 void DockerState::note(Outdated outdated) {
   outdated_.all = outdated_.all || outdated.all;
   outdated_.containers.merge(outdated.containers);
+  for (const auto& [id, stopped] : outdated.stopped)
+    stopped ? (void)view.stopped.insert(id) : (void)view.stopped.erase(id);
   if (outdated.all || outdated.images) images_.clear();
 }
 
@@ -46,11 +48,17 @@ Status DockerState::read_containers() {
     if (const std::string state = text_at(one, "State"); state != "removing" && state != "dead")
       states[id] = state;
   }
+  auto& containers = view.containers;
+  std::erase_if(view.stopped, [&](const std::string& id) { return !states.contains(id); });
+  // A failure shows below, where the image is needed.
+  const auto labels_of = [&](const std::string& id) {
+    return inspect_image(id) ? images_.at(id).labels : std::map<std::string, std::string>{};
+  };
   std::erase_if(containers, [&](const auto& one) { return !states.contains(one.first); });
   for (const auto& [id, state] : states) {
     if (!outdated_.all && !outdated_.containers.contains(id) && states_[id] == state) continue;
     const auto body = engine.ask("GET", "/containers/" + id + "/json");
-    auto one = body ? read_container(*body, names) : fail(body.error());
+    auto one = body ? read_container(*body, names, labels_of) : fail(body.error());
     if (!one && one.error().code == ErrorCode::kFailed) return fail(one.error());
     containers.erase(id);
     if (!one) continue;
@@ -67,13 +75,14 @@ Status DockerState::read_containers() {
 Status DockerState::read_networks() {
   const auto list = docker_json(engine, "/networks");
   if (!list) return fail(list.error());
-  networks.clear();
+  view.networks.clear();
   for (const Json& one : *list) {
     Json request = {{"CheckDuplicate", true}};
     for (const char* key : {"Name", "Driver", "IPAM", "Internal", "Attachable", "EnableIPv4",
                             "EnableIPv6", "Options", "Labels"})
       if (const Json& value = field(one, {key}); !value.is_null()) request[key] = value;
-    Network& network = networks[text_at(one, "Name")] = {text_at(one, "Id"), dump(request)};
+    DockerView::Network& network =
+        view.networks[text_at(one, "Name")] = {text_at(one, "Id"), dump(request)};
     network.spans_hosts =
         text_at(one, "Scope") == "swarm" || !field(one, {"Labels", "io.kith.network"}).is_null();
     for (const Json& range : field(one, {"IPAM", "Config"}))
@@ -85,17 +94,17 @@ Status DockerState::read_networks() {
 Status DockerState::read_volumes() {
   const auto list = docker_json(engine, "/volumes");
   if (!list) return fail(list.error());
-  volumes.clear();
+  view.volumes.clear();
   for (const Json& one : field(*list, {"Volumes"})) {
     const std::string name = text_at(one, "Name");
     const std::string driver = text_at(one, "Driver");
     std::map<std::string, std::string> options;
     for (const auto& option : field(one, {"Options"}).items())
       options[option.key()] = text_of(&option.value());
-    Volume& volume = volumes[name] = {dump({{"Name", name},
-                                            {"Driver", driver},
-                                            {"DriverOpts", options},
-                                            {"Labels", field(one, {"Labels"})}})};
+    DockerView::Volume& volume = view.volumes[name] = {dump({{"Name", name},
+                                                             {"Driver", driver},
+                                                             {"DriverOpts", options},
+                                                             {"Labels", field(one, {"Labels"})}})};
     volume.remote = shared_volume(driver, options);
     volume.plain = !volume.remote && !options.contains("device");
     volume.anonymous = name.size() == kAnonymousName && from_hex(name);
@@ -107,25 +116,20 @@ Status DockerState::read_volumes() {
   return {};
 }
 
-const Observed* DockerState::find(const std::string& id) const {
-  const auto at = containers.find(id);
-  return at == containers.end() ? nullptr : &at->second;
-}
-
-std::map<std::string, std::vector<const Observed*>> DockerState::projects() const {
-  std::map<std::string, std::vector<const Observed*>> out;
-  for (const auto& [id, one] : containers)
-    if (one.recordable()) out[one.project].push_back(&one);
-  return out;
+Status DockerState::inspect_image(const std::string& reference) {
+  if (images_.contains(reference)) return {};
+  const auto body = engine.ask("GET", "/images/" + percent_encode(reference) + "/json");
+  if (!body && body.error().code != ErrorCode::kNotFound) return fail(body.error());
+  Image& image = images_[reference] = {parse_image_info(body.value_or("")), {}};
+  const Json json = Json::parse(body.value_or(""), nullptr, false);
+  for (const auto& label : field(json, {"Config", "Labels"}).items())
+    image.labels[label.key()] = text_of(&label.value());
+  return {};
 }
 
 Result<UnitImage> DockerState::image(const std::string& reference, const std::string& name) {
-  if (!images_.contains(reference)) {
-    const auto body = engine.ask("GET", "/images/" + percent_encode(reference) + "/json");
-    if (!body && body.error().code != ErrorCode::kNotFound) return fail(body.error());
-    images_[reference] = parse_image_info(body.value_or(""));
-  }
-  std::optional<ImageInfo> info = images_.at(reference);
+  if (Status read = inspect_image(reference); !read) return fail(read.error());
+  std::optional<ImageInfo> info = images_.at(reference).info;
   if (!info) return UnitImage{name};
   const ImagePin known = pin_to_image(name, *info, {}, {});
   // Its key is then that of its content, and so equal on all hosts.
@@ -145,7 +149,7 @@ std::map<std::string, int64_t> DockerState::layer_sizes() const {
 }
 
 Status DockerState::remove(const std::string& container) const {
-  const auto removed = engine.ask("DELETE", "/containers/" + container + "?force=1");
+  const auto removed = engine.ask("DELETE", "/containers/" + container);
   return removed || removed.error().code == ErrorCode::kNotFound ? Status{} : fail(removed.error());
 }
 

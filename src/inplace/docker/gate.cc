@@ -87,7 +87,7 @@ Status prove_gate(const DockerState& docker, const std::string& runtime) {
   const std::string name = kCanary;
   const volumes::Engine& engine = docker.engine;
   const auto clean_up = [&] {
-    (void)docker.remove(name);
+    (void)engine.ask("DELETE", "/containers/" + name + "?force=1");
     (void)engine.ask("DELETE", "/images/" + name);
     unmark(kInPlaceRun, name);
   };

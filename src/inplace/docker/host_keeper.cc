@@ -7,23 +7,48 @@
 #include <filesystem>
 
 #include "inplace/docker/gate.h"
+#include "inplace/docker/injected_files.h"
 #include "inplace/docker/marks.h"
-#include "inplace/docker/project_reader.h"
+#include "inplace/docker/recreation.h"
+#include "io/command.h"
+#include "io/in_parallel.h"
 #include "io/loop.h"
 #include "state/in_place_json.h"
+#include "volumes/copier/places.h"
 #include "volumes/tree/files.h"
 
 namespace kith::inplace {
 namespace {
 
-constexpr Duration kAfterFailure = std::chrono::seconds(2);
+/// A step asks or changes something, and containers start in at most so many waves.
+constexpr int kMostSteps = 1000;
+constexpr Duration kDockerRetry = std::chrono::seconds(2);
+constexpr Duration kLongestStart = std::chrono::minutes(2);
+constexpr Duration kLongestStop = std::chrono::minutes(10);
 constexpr Duration kProveAgain = std::chrono::seconds(30);
 /// Less than this outside a container's mounts is mostly PID files and generated settings.
 constexpr int64_t kNotableLayer = 100'000;
 
+std::string folder_of(const UnitFiles& files, UnitMarks::Kind kind) {
+  const std::array<std::string, UnitMarks::kKinds> folders = {
+      files.open, files.live, files.fresh, files.refused, files.owed, files.top + "/earlier"};
+  return folders.at(static_cast<size_t>(kind));
+}
+
+std::string definition_file(const StorageItem& item) {
+  return item.name + "/" + kDefinitionFile;
+}
+
+bool host_shuts_down() {
+  if (volumes::read_file("/run/openrc/softlevel").value_or("").starts_with("shutdown")) return true;
+  if (!is_there("/run/systemd/system")) return false;
+  const auto end = run_command({"systemctl", "is-system-running"});
+  return end && end->output.starts_with("stopping");
+}
+
 }  // namespace
 
-KITH_JSON(GateRule, unit, projects, names, items)
+KITH_JSON(GateRule, unit, projects, names, items, data)
 KITH_JSON(UnitMemory, served, held)
 
 Status link_definitions(const std::string& data_dir) {
@@ -39,14 +64,14 @@ Status link_definitions(const std::string& data_dir) {
              : volumes::errno_fault("create", kDefinitionsLink);
 }
 
-HostKeeper::HostKeeper(const std::string& docker_socket, const std::string& data_dir,
-                       std::string author, std::string address)
-    : docker_(docker_socket),
-      site_{docker_, std::move(author), std::move(address), [this] { return commit(); }},
-      memory_file_(data_dir + "/in-place.json") {
-  if (auto read = from_json_text<decltype(memory_)>(volumes::read_file(memory_file_).value_or(""),
-                                                    "in-place.json"))
-    stored_ = memory_ = std::move(*read);
+HostKeeper::HostKeeper(const std::string& docker_socket, Site site, Listeners listeners)
+    : site_(std::move(site)),
+      listeners_(std::move(listeners)),
+      keeper_(site_),
+      docker_(docker_socket, sight_.docker) {
+  if (auto read = from_json_text<decltype(stored_)>(
+          volumes::read_file(site_.data_dir + "/in-place.json").value_or(""), "in-place.json"))
+    stored_ = std::move(*read);
 }
 
 std::map<std::string, std::set<std::string>> HostKeeper::served() const {
@@ -55,62 +80,147 @@ std::map<std::string, std::set<std::string>> HostKeeper::served() const {
   return out;
 }
 
-GateRule HostKeeper::rule_of(const std::string& unit, const UnitOrder& order) {
-  GateRule rule = memory_[unit].served;
-  rule.unit = unit;
-  rule.refusal =
-      order.runs_on.empty()
-          ? "this container is moving, or this host has yet to learn that it has the newest "
-            "data. kith then starts it, or `kith status` says why not. If that shows the other "
-            "hosts as down and they are off, run `kith start --alone -p " +
-                unit + "`"
-          : "this container's project runs on " + order.runs_on +
-                ". To run it here, use `kith move --all -p " + unit + " " + orders_.host + "`";
-  if (order.goal == UnitOrder::Goal::kApart || order.goal == UnitOrder::Goal::kServe ||
-      !order.unit || order.first)
-    return rule;
-  auto present = docker_.projects();
-  for (const auto& [name, project] : order.unit->projects) {
-    // This host's own project of that name must go on working.
-    if (std::ranges::any_of(present[name],
-                            [](auto* one) { return one->state != Observed::State::kCreated; }))
-      continue;
-    rule.projects.insert(name);
-    if (project.folder.empty()) rule.names.insert(name);
+/// The marks first: only the containers that they name are sure to be listed by Docker.
+Status HostKeeper::read() {
+  using Kind = UnitMarks::Kind;
+  sight_.marks.clear();
+  sight_.paths.clear();
+  sight_.tags.clear();
+  for (const auto& [unit, order] : orders_.units) {
+    const UnitFiles files(unit);
+    UnitMarks& marks = sight_.marks[unit];
+    marks.permit = is_there(files.permit);
+    // The watchdog renames the file of a live container.
+    for (const Kind kind :
+         {Kind::kOpen, Kind::kLive, Kind::kFresh, Kind::kRefused, Kind::kOwed, Kind::kEarlier})
+      marks[kind] = marks_in(folder_of(files, kind), kind == Kind::kLive);
   }
-  for (const StorageItem& item : order.unit->items())
-    if (!is_definition(item)) rule.items.insert(item);
-  return rule;
+  const Status refreshed = docker_.refresh();
+  for (auto& [unit, marks] : sight_.marks)
+    marks.permit = marks.permit && is_there(UnitFiles(unit).permit);
+  return refreshed;
 }
 
-Status HostKeeper::commit() {
-  std::vector<GateRule> rules;
-  for (const auto& [unit, order] : orders_.units)
-    if (GateRule rule = rule_of(unit, order); !rule.projects.empty() || !rule.items.empty())
-      rules.push_back(std::move(rule));
-  gated_ = !rules.empty();
-  std::map<std::string, UnitMemory> kept = memory_;
-  std::erase_if(kept, [](const auto& one) { return one.second.served.projects.empty(); });
-  if (kept != stored_)
-    if (Status written = volumes::replace_file(memory_file_, json_text(kept)); !written)
-      return written;
-  stored_ = std::move(kept);
-  return install_gate(gated_ ? gate_script(rules, orders_.docker_root, kInPlaceRun) : "");
+// --- Effects -------------------------------------------------------------------------------------
+
+Status HostKeeper::perform(const Look& look) {
+  paths_.answer(look.paths, sight_.paths);
+  for (const std::string& name : look.tags) {
+    auto image = docker_.image(name, name);
+    if (!image) return fail(image.error());
+    sight_.tags[name] = std::move(*image);
+  }
+  for (const StorageItem& item : look.definitions) {
+    const auto text = volumes::read_file(definition_file(item));
+    sight_.definitions.insert_or_assign(item,
+                                        text ? definition_from_json(*text) : fail(text.error()));
+  }
+  for (const std::string& id : look.injected)
+    sight_.injected[id] =
+        injected_files(docker_, *sight_.docker.find(id)).value_or(std::vector<std::string>{});
+  if (look.listeners)
+    sight_.listeners = listeners_ ? listeners_() : std::vector<HostFacts::Listener>{};
+  if (look.shutting_down) sight_.shutting_down = host_shuts_down();
+  return {};
 }
+
+Status HostKeeper::perform(const SetMark& effect) {
+  const std::string folder = folder_of(UnitFiles(effect.unit), effect.kind);
+  if (!effect.present) unmark(folder, effect.name);
+  if (!effect.present || mark(folder, effect.name)) return {};
+  return volumes::errno_fault("write to", folder);
+}
+
+Status HostKeeper::perform(const StoreDefinition& effect) {
+  const std::string path = definition_file(effect.item);
+  return effect.definition ? volumes::replace_file(path, to_json(*effect.definition))
+                           : volumes::remove_tree(path);
+}
+
+Status HostKeeper::perform(const SetClearance& effect) {
+  const UnitFiles files = UnitFiles::of(effect.item);
+  const std::string path = files.clearance(effect.item);
+  if (!effect.clearance) return volumes::remove_tree(path);
+  Clearance next = *effect.clearance;
+  next.serial = volumes::random_number();
+  std::error_code shows_below;
+  std::filesystem::create_directories(files.top, shows_below);
+  return volumes::replace_file(path, to_json(next));
+}
+
+Status HostKeeper::perform(const Commit& effect) {
+  if (effect.memory != stored_)
+    if (Status written =
+            volumes::replace_file(site_.data_dir + "/in-place.json", json_text(effect.memory));
+        !written)
+      return written;
+  stored_ = effect.memory;
+  return install_gate(
+      effect.rules.empty() ? "" : gate_script(effect.rules, orders_.docker_root, kInPlaceRun));
+}
+
+Status HostKeeper::perform(const RemovePermit& effect) {
+  (void)unlink(UnitFiles(effect.unit).permit.c_str());
+  return {};
+}
+
+Status HostKeeper::perform(const RemoveMarks& effect) {
+  sight_.marks.erase(effect.unit);
+  sight_.clearances.clear();
+  return volumes::remove_tree(UnitFiles(effect.unit).top);
+}
+
+Status HostKeeper::perform(const Remove& effect) {
+  const std::vector<std::string> ids(effect.containers.begin(), effect.containers.end());
+  in_parallel(ids.size(), [&](size_t i) { (void)docker_.remove(ids[i]); });
+  return read();
+}
+
+Status HostKeeper::perform(const Create& effect) {
+  auto created = recreate(docker_, effect, site_.address);
+  if (!created) return fail(created.error());
+  sight_.created = std::move(*created);
+  return read();
+}
+
+Status HostKeeper::perform(const Start& effect) {
+  const std::vector<std::string>& ids = effect.containers;
+  const volumes::Engine patient = docker_.engine.with_timeout(kLongestStart);
+  std::vector<std::string> errors(ids.size());
+  in_parallel(ids.size(), [&](size_t i) {
+    if (const auto started = patient.ask("POST", "/containers/" + ids[i] + "/start"); !started)
+      errors[i] = started.error().message;
+  });
+  for (size_t i = 0; i < ids.size(); ++i) {
+    sight_.docker.stopped.erase(ids[i]);
+    sight_.start_errors.erase(ids[i]);
+    if (!errors[i].empty()) sight_.start_errors[ids[i]] = errors[i];
+  }
+  docker_.note({.containers = {ids.begin(), ids.end()}});
+  return read();
+}
+
+Status HostKeeper::perform(const Stop& effect) {
+  const volumes::Engine patient = docker_.engine.with_timeout(kLongestStop);
+  for (const std::vector<std::string>& ids : effect.groups)
+    in_parallel(ids.size(),
+                [&](size_t i) { (void)patient.ask("POST", "/containers/" + ids[i] + "/stop"); });
+  return read();
+}
+
+// --- Passes --------------------------------------------------------------------------------------
 
 void HostKeeper::check_gate(HostReport& report) {
-  if (const Status installed = commit(); !installed) {
-    report.gate_fault = installed.error().message;
-    return;
-  }
+  if (!report.gate_fault.empty()) return;
+  const bool gated = sight_.gate && !sight_.gate->empty();
   std::set<std::string> runtimes = {"runc"};
-  for (const auto& [id, seen] : docker_.containers)
+  for (const auto& [id, seen] : sight_.docker.containers)
     for (const auto& [unit, memory] : stored_)
       if (memory.served.matches(seen)) runtimes.insert(seen.runtime);
   const bool hurried = std::ranges::any_of(
       orders_.units, [](const auto& one) { return one.second.goal == UnitOrder::Goal::kPrepare; });
   for (const std::string& runtime : runtimes) {
-    if (!gated_ || hurried || proven_.contains(runtime) || read_now().mono < prove_at_) continue;
+    if (!gated || hurried || proven_.contains(runtime) || read_now().mono < prove_at_) continue;
     const Status proof = prove_gate(docker_, runtime);
     proof_fault_ = proof ? "" : proof.error().message;
     if (proof)
@@ -118,8 +228,8 @@ void HostKeeper::check_gate(HostReport& report) {
     else
       prove_at_ = read_now().mono + kProveAgain;
   }
-  report.gate_proven = gated_ && std::ranges::includes(proven_, runtimes);
-  if (!gated_ || report.gate_proven || proof_fault_.empty()) return;
+  report.gate_proven = gated && std::ranges::includes(proven_, runtimes);
+  if (!gated || report.gate_proven || proof_fault_.empty()) return;
   report.gate_fault = proof_fault_;
   report.again = std::min(report.again, prove_at_);
 }
@@ -130,42 +240,56 @@ HostReport HostKeeper::pass(const HostOrders& orders, Outdated outdated) {
     prove_at_ = Instant::min();
   }
   for (const auto& [unit, memory] : stored_) orders_.units.try_emplace(unit);
-  std::erase_if(keepers_, [&](const auto& one) { return !orders_.units.contains(one.first); });
-  for (const auto& [unit, order] : orders_.units)
-    keepers_.try_emplace(unit, site_, unit, memory_[unit]).first->second.begin_pass();
   docker_.note(std::move(outdated));
-  const Status read = docker_.refresh();
-  HostReport report;
-  for (auto& [unit, keeper] : keepers_) {
-    const auto& found = report.units[unit] =
-        read ? keeper.carry_out(orders_.units.at(unit)) : fail(read.error());
-    report.again =
-        std::min(report.again, found ? keeper.next_deadline() : read_now().mono + kAfterFailure);
+  sight_.forget_answers();
+  sight_.memory = stored_;
+  sight_.gate.reset();  // someone may have removed it
+  keeper_.begin_pass(orders_);
+  Status seen = read();
+  for (int steps = 0; seen; ++steps) {
+    const std::vector<Effect> effects = keeper_.step(sight_, read_now());
+    if (effects.empty()) break;
+    Status done = steps % kMostSteps == kMostSteps - 1 ? fail("its keeper does not come to an end")
+                                                       : Status{};
+    for (const Effect& effect : effects)
+      if (done) done = std::visit([&](const auto& one) { return perform(one); }, effect);
+    if (done) continue;
+    keeper_.failed(done.error());
+    sight_.forget_answers();
+    sight_.clearances.clear();
+    sight_.memory = stored_;
+    sight_.gate.reset();
+    seen = read();
   }
-  if (read) check_gate(report);
-  report.served = served();
+  HostReport report{.served = served(), .again = read_now().mono + kDockerRetry};
+  if (!seen) {
+    for (const auto& [unit, order] : orders_.units) report.units.emplace(unit, fail(seen.error()));
+    return report;
+  }
+  report = keeper_.report(sight_, read_now().mono);
+  check_gate(report);
   return report;
 }
 
 Result<UnitCandidates> HostKeeper::look(const HostUnit& unit) {
   docker_.note({.all = true});
-  if (Status read = docker_.refresh(); !read) return fail(read.error());
-  std::map<std::string, int64_t> layers = docker_.layer_sizes();
-  UnitCandidates out;
-  for (const auto& [project, containers] : docker_.projects()) {
-    if (unit.skipped.contains(project)) {
-      out[project];
-      continue;
-    }
-    Definition definition{.containers = follow({}, containers, [](auto&) { return true; })};
-    auto candidate = read_project(docker_, unit, {}, project, definition);
-    if (!candidate) return fail(candidate.error());
-    candidate->lasts = candidate->lasts || candidate->summary.runs;
-    for (const Container& one : definition.containers)
-      if (layers[one.id] >= kNotableLayer) candidate->unmounted[one.name] = layers[one.id];
-    out[project] = std::move(*candidate);
+  if (Status seen = read(); !seen) return fail(seen.error());
+  const auto root = docker_.engine.root_dir();
+  if (!root) return fail(root.error());
+  std::optional<UnitCandidates> found;
+  while (!found) {
+    Step step(sight_, read_now());
+    found = keeper_.survey(step, unit, *root);
+    for (const Effect& effect : std::move(step).finish())
+      if (Status answered = perform(std::get<Look>(effect)); !answered)
+        return fail(answered.error());
   }
-  return out;
+  for (const auto& [id, bytes] : docker_.layer_sizes())
+    if (const Observed* one = sight_.docker.find(id);
+        one != nullptr && bytes >= kNotableLayer && found->contains(one->project) &&
+        found->at(one->project).summary.containers.contains(one->name))
+      found->at(one->project).unmounted[one->name] = bytes;
+  return std::move(*found);
 }
 
 }  // namespace kith::inplace

@@ -1,16 +1,18 @@
 #pragma once
 
-#include "inplace/docker/unit_keeper.h"
+#include "inplace/docker/docker_state.h"
+#include "inplace/docker/path_looks.h"
+#include "inplace/keeper.h"
 
 namespace kith::inplace {
 
-/// Carries out the orders for all units of this host, and keeps the gate that they share. Its calls
-/// block, and come from one thread at a time.
+/// The keeper's driver: shows it Docker and the disks, performs its effects, and proves the gate.
+/// Its calls block, and come from one thread at a time.
 class HostKeeper {
  public:
-  /// `author` and `address`: as in Definition.
-  HostKeeper(const std::string& docker_socket, const std::string& data_dir, std::string author,
-             std::string address);
+  using Listeners = std::function<std::vector<HostFacts::Listener>()>;
+
+  HostKeeper(const std::string& docker_socket, Site site, Listeners listeners = {});
 
   [[nodiscard]] HostReport pass(const HostOrders& orders, Outdated outdated);
   /// All projects of this Docker, as `unit` would cover them. It changes nothing.
@@ -19,18 +21,28 @@ class HostKeeper {
   [[nodiscard]] std::map<std::string, std::set<std::string>> served() const;
 
  private:
-  [[nodiscard]] Status commit();
-  [[nodiscard]] GateRule rule_of(const std::string& unit, const UnitOrder& order);
+  [[nodiscard]] Status read();
+  [[nodiscard]] Status perform(const Look& look);
+  [[nodiscard]] Status perform(const SetMark& effect);
+  [[nodiscard]] Status perform(const StoreDefinition& effect);
+  [[nodiscard]] Status perform(const SetClearance& effect);
+  [[nodiscard]] Status perform(const Commit& effect);
+  [[nodiscard]] Status perform(const RemovePermit& effect);
+  [[nodiscard]] Status perform(const RemoveMarks& effect);
+  [[nodiscard]] Status perform(const Remove& effect);
+  [[nodiscard]] Status perform(const Create& effect);
+  [[nodiscard]] Status perform(const Start& effect);
+  [[nodiscard]] Status perform(const Stop& effect);
   void check_gate(HostReport& report);
 
+  const Site site_;
+  const Listeners listeners_;
+  Keeper keeper_;
+  Sight sight_;
   DockerState docker_;
-  const UnitKeeper::Site site_;
-  const std::string memory_file_;
-  std::map<std::string, UnitMemory> memory_;  ///< by unit
-  std::map<std::string, UnitMemory> stored_;
-  std::map<std::string, UnitKeeper> keepers_;
+  PathLooks paths_;
+  std::map<std::string, UnitMemory> stored_;  ///< by unit
   HostOrders orders_;
-  bool gated_ = false;
   std::set<std::string> proven_;  ///< runtimes, since Docker's last start
   std::string proof_fault_;
   Instant prove_at_ = Instant::min();

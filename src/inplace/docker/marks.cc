@@ -9,11 +9,11 @@
 
 namespace kith::inplace {
 
-std::set<std::string> marks_in(const std::string& folder) {
+std::set<std::string> marks_in(const std::string& folder, bool cut) {
   std::set<std::string> out;
   if (const auto opened = volumes::open_root(folder))
     (void)volumes::each_name(opened->get(), [&](std::string_view name) {
-      out.emplace(name.substr(0, name.find('.')));
+      out.emplace(cut ? name.substr(0, name.find('.')) : name);
       return Status{};
     });
   return out;

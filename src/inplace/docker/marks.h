@@ -7,8 +7,8 @@
 
 namespace kith::inplace {
 
-/// The containers that have a file in the folder.
-[[nodiscard]] std::set<std::string> marks_in(const std::string& folder);
+/// The names of the files in the folder. `cut`: only up to their first dot.
+[[nodiscard]] std::set<std::string> marks_in(const std::string& folder, bool cut = true);
 /// Creates the folder too.
 bool mark(const std::string& folder, const std::string& name);
 void unmark(const std::string& folder, const std::string& name);

@@ -1,41 +1,48 @@
 #include "inplace/docker/recreation.h"
 
 #include <algorithm>
+#include <filesystem>
 #include <mutex>
 #include <shared_mutex>
 
 #include "base/json_path.h"
-#include "failover/storage_groups.h"
-#include "inplace/docker/project_reader.h"
 #include "io/http.h"
 #include "io/in_parallel.h"
+#include "io/standby_marker.h"
 
 namespace kith::inplace {
 namespace {
 
 class Recreation {
  public:
-  Recreation(DockerState& docker, const RecreationSite& site, Definitions& definitions)
-      : docker_(docker), site_(site), definitions_(definitions) {}
+  Recreation(DockerState& docker, const Create& order, const std::string& address)
+      : docker_(docker), order_(order), definitions_(order.definitions), address_(address) {
+    for (const Creation& one : order.jobs)
+      jobs_.push_back({one.project, &one.recorded, one.id, {}, one.error});
+  }
 
-  Result<Troubles> run(const std::set<std::string>* only) {
-    match(only);
-    if (Status removed = remove_outdated(); !removed) return fail(removed.error());
+  Result<std::vector<Creation>> run() {
+    make_links();
     create_networks();
     create_volumes();
     if (Status found = find_images(); !found) return fail(found.error());
+    remove_replaced();
     while (create_next()) {
     }
     docker_.note({.images = true});
     if (Status read = docker_.refresh(); !read) return fail(read.error());
-    return adopt();
+    std::vector<Creation> out;
+    for (Job& job : jobs_) {
+      check_image(job);
+      out.push_back({job.project, *job.recorded, job.id, job.error});
+    }
+    return out;
   }
 
  private:
-  /// A recorded container that is not this host's yet.
   struct Job {
     std::string project;
-    Container* recorded;
+    const Container* recorded;
     std::string id = {};  ///< here
     std::string image_id = {};
     std::string error = {};
@@ -43,43 +50,9 @@ class Recreation {
     [[nodiscard]] bool open() const { return id.empty() && error.empty(); }
   };
 
-  [[nodiscard]] bool arrives(const Definition& one) const { return one.author != site_.author; }
-  [[nodiscard]] bool concerns(const std::string& project) const {
-    return arrives(definitions_.at(project)) ||
-           std::ranges::count(jobs_, project, &Job::project) != 0;
-  }
-
-  /// One from an earlier turn keeps its ID, its log and its writable layer.
-  [[nodiscard]] std::string twin_of(const Container& recorded) const {
-    const auto exists = [&](const std::string& id) {
-      return std::ranges::any_of(docker_.networks, [&](auto& one) { return one.second.id == id; });
-    };
-    for (const auto& [id, seen] : docker_.containers)
-      if ((id == recorded.id || recorded.twins.contains(id)) && seen.name == recorded.name &&
-          !seen.active() && seen.restarts == recorded.restarts &&
-          std::ranges::all_of(seen.network_ids, exists))
-        return id;
-    return {};
-  }
-
-  void match(const std::set<std::string>* only) {
-    auto present = docker_.projects();
-    for (auto& [project, definition] : definitions_)
-      for (Container& one : definition.containers) {
-        if (!arrives(definition) &&
-            (!(only == nullptr ? one.wanted : only->contains(one.id)) ||
-             std::ranges::count(present[project], one.replica, &Observed::replica) != 0))
-          continue;
-        Job& job = jobs_.emplace_back(Job{project, &one});
-        for (const StorageItem& item : one.copied)
-          if (!covers(site_.placed, item) && !is_left_out(site_.unit, item))
-            job.error = "this host has no copy of " + item.text();
-        if (job.open() && arrives(definition)) job.id = twin_of(one);
-      }
-    // A twin names its partners by their IDs.
-    for (size_t depth = 0; depth < jobs_.size(); ++depth)
-      for (Job& job : jobs_)
-        if (!job.recorded->partners.empty() && lacks_partner(job)) job.id.clear();
+  void fail_project(const std::string& project, const std::string& why) {
+    for (Job& job : jobs_)
+      if (job.project == project && job.error.empty()) job.error = why;
   }
 
   [[nodiscard]] bool lacks_partner(const Job& job) const {
@@ -88,26 +61,39 @@ class Recreation {
     });
   }
 
-  /// None of them may be left when the gate opens: it could be an old image.
-  Status remove_outdated() {
-    std::vector<std::string> ids;
-    for (const auto& [id, seen] : docker_.containers) {
-      const auto definition = definitions_.find(seen.project);
-      if (!seen.recordable() || definition == definitions_.end() || !arrives(definition->second) ||
-          std::ranges::count(jobs_, id, &Job::id) != 0)
-        continue;
-      if (site_.served.projects.contains(seen.project) || seen.state == Observed::State::kCreated)
-        ids.push_back(id);
+  /// Docker would make an empty folder in the place of a missing link.
+  void make_links() {
+    namespace fs = std::filesystem;
+    for (const auto& [project, definition] : definitions_)
+      for (const auto& [link, place] : definition.links) {
+        std::error_code failed;
+        if (fs::equivalent(link, place, failed)) continue;
+        remove_standby_marker(link);
+        if (fs::is_directory(fs::symlink_status(link, failed)))
+          fs::remove(link, failed);  // if empty
+        fs::create_directories(fs::path(link).parent_path(), failed);
+        fs::create_symlink(place, link, failed);
+        if (std::error_code unknown; failed && !fs::equivalent(link, place, unknown) &&
+                                     fs::read_symlink(link, unknown) != place)
+          fail_project(project, link + " must lead to " + place + ": " + failed.message());
+      }
+  }
+
+  void remove_replaced() {
+    std::vector<std::pair<std::string, std::string>> all;  // project and ID
+    for (const auto& [project, ids] : order_.replaced) {
+      const auto doomed = std::ranges::find_if(jobs_, [&, &name = project](const Job& job) {
+        return job.project == name && job.recorded->wanted && !job.error.empty();
+      });
+      if (doomed != jobs_.end())
+        fail_project(project, std::string(doomed->error));
       else
-        occupied_.insert(seen.project);
+        for (const std::string& id : ids) all.emplace_back(project, id);
     }
-    for (Job& job : jobs_)
-      if (occupied_.contains(job.project))
-        job = {job.project, job.recorded, {}, {}, "this host has its own project of that name"};
-    std::vector<Status> ends(ids.size());
-    in_parallel(ids.size(), [&](size_t i) { ends[i] = docker_.remove(ids[i]); });
-    const auto failed = std::ranges::find(ends, false, &Status::has_value);
-    return failed == ends.end() ? Status{} : *failed;
+    std::vector<Status> ends(all.size());
+    in_parallel(all.size(), [&](size_t i) { ends[i] = docker_.remove(all[i].second); });
+    for (size_t i = 0; i < all.size(); ++i)
+      if (!ends[i]) fail_project(all[i].first, ends[i].error().message);
   }
 
   /// With their subnets where those are free. The others come last, so that they take none of them.
@@ -115,7 +101,7 @@ class Recreation {
     std::map<std::string, std::string> missing;
     for (const auto& [project, definition] : definitions_)
       for (const auto& network : definition.networks)
-        if (concerns(project) && !docker_.networks.contains(network.first)) missing.insert(network);
+        if (!docker_.view.networks.contains(network.first)) missing.insert(network);
     std::erase_if(missing, [&](const auto& one) {
       return docker_.engine.ask("POST", "/networks/create", one.second).has_value();
     });
@@ -135,8 +121,8 @@ class Recreation {
       for (const auto& [name, request] : definition.volumes) {
         const StorageItem item{StorageItem::Kind::kVolume, name};
         const auto copies_it = [&](const Job& job) { return job.recorded->copied.contains(item); };
-        if (!concerns(project) || docker_.volumes.contains(name) ||
-            definition.items.contains(item) || std::ranges::any_of(jobs_, copies_it))
+        if (docker_.view.volumes.contains(name) || definition.items.contains(item) ||
+            std::ranges::any_of(jobs_, copies_it))
           continue;
         const auto made = docker_.engine.ask("POST", "/volumes/create", request);
         for (Job& job : jobs_)
@@ -190,7 +176,6 @@ class Recreation {
     }
     for (const auto& [project, definition] : definitions_)
       for (const auto& [tag, image] : definition.tags) {
-        if (!concerns(project)) continue;
         const auto id = local_id(image);
         if (!id) return fail(id.error());
         if (!id->empty() || !tags_.contains(tag)) tags_[tag] = *id;
@@ -225,7 +210,7 @@ class Recreation {
 
   void create(Job& job, const std::map<std::string, std::string>& ids) {
     const CreateRequest request = create_request(
-        *job.recorded, {ids, job.image_id, definitions_.at(job.project).address, site_.address});
+        *job.recorded, {ids, job.image_id, definitions_.at(job.project).address, address_});
     auto step = create_from_tag(job, request.body);
     const std::string id = text_at(Json::parse(step.value_or(""), nullptr, false), "Id");
     for (const auto& [network, body] : request.connects)
@@ -253,41 +238,20 @@ class Recreation {
     return !ready.empty();
   }
 
-  Troubles adopt() {
-    Troubles out;
-    for (Job& job : jobs_) {
-      Container& recorded = *job.recorded;
-      const Observed* seen = docker_.find(job.id);
-      if (seen != nullptr && seen->image.id != job.image_id &&
-          seen->image.key != recorded.image.key && !seen->image.key.empty()) {
-        (void)docker_.remove(job.id);
-        docker_.containers.erase(job.id);
-        job.error = "its tag was moved meanwhile";
-      }
-      if (seen == nullptr || !job.error.empty()) {
-        if (recorded.wanted)
-          out.emplace(job.project, "container " + recorded.name + " cannot be created: " +
-                                       (job.error.empty() ? "it needs another one" : job.error));
-        continue;
-      }
-      recorded.twins.insert(std::exchange(recorded.id, job.id));
-      recorded.twins.erase(job.id);
-      recorded.body = seen->body;
-      if (!seen->image.key.empty()) recorded.image = seen->image;
-    }
-    for (auto& [project, definition] : definitions_)
-      if (!occupied_.contains(project)) {
-        definition.author = site_.author;
-        definition.address = site_.address;
-      }
-    return out;
+  void check_image(Job& job) {
+    const Observed* seen = docker_.view.find(job.id);
+    if (seen == nullptr || seen->image.id == job.image_id ||
+        seen->image.key == job.recorded->image.key || seen->image.key.empty())
+      return;
+    (void)docker_.remove(job.id);
+    job.error = "its tag was moved meanwhile";
   }
 
   DockerState& docker_;
-  const RecreationSite& site_;
-  Definitions& definitions_;
+  const Create& order_;
+  const std::map<std::string, Definition>& definitions_;
+  const std::string& address_;
   std::vector<Job> jobs_;
-  std::set<std::string> occupied_;  ///< projects of which this host has containers of its own
   std::map<std::string, std::string> tags_;     ///< the ID that each is to mean
   std::map<std::string, std::string> fetched_;  ///< IDs, by key
   std::shared_mutex tagging_;
@@ -295,9 +259,9 @@ class Recreation {
 
 }  // namespace
 
-Result<Troubles> recreate(DockerState& docker, const RecreationSite& site, Definitions& definitions,
-                          const std::set<std::string>* only) {
-  return Recreation(docker, site, definitions).run(only);
+Result<std::vector<Creation>> recreate(DockerState& docker, const Create& order,
+                                       const std::string& address) {
+  return Recreation(docker, order, address).run();
 }
 
 }  // namespace kith::inplace

@@ -456,7 +456,8 @@ void CopyController::follow(const CopySet& set, Part& part, CopyOrders& orders) 
     return;
   const auto receive = [&](const std::vector<StorageItem>& items, Duration note_every) {
     orders.receives.push_back({items, set.primary, note_every, ctx_.catalog.name_of(set.primary),
-                               !set.policy.project.empty(), ctx_.setup.name, set.parts(), in_place(set)});
+                               !set.policy.project.empty(), ctx_.setup.name, set.parts(),
+                               in_place(set)});
   };
   if (set.transfer && set.transfer->to == self && set.phase != CopySet::Phase::kFencing) {
     if (set.transfer->mode == TransferDoc::Mode::kCarry) receive(set.transfer->items, {});
@@ -542,19 +543,20 @@ void CopyController::run(const CopySet& set, Part& part, CopyJob job,
   part.busy = true;
   // A part that is not promoted stays with its primary. Any other job is repeated for it.
   const bool repeats = set.heir != ctx_.self();
-  send(job_for(set, std::move(job)), [this, repeats, name = set.name(), move = of_move ? set.transfer : std::nullopt,
-                        then = std::move(then)](const CopyJobEnd& end) {
-    Part& ended = parts_[name];
-    ended.busy = false;
-    ended.error = end.error;
-    if (repeats) ended.checks.job_failed(end.failed);
-    const bool whole = end.error.empty() && (end.failed.empty() || !repeats);
-    ended.retry_at = ctx_.now.mono + (whole ? Duration{} : kRetry);
-    if (end.error.empty() && then) then(ended);
-    if (end.lasting && move)
-      (void)ctx_.edits.submit(
-          EndTransfer{move->slot, move->decisions, ctx_.setup.name + ": " + end.error});
-  });
+  send(job_for(set, std::move(job)),
+       [this, repeats, name = set.name(), move = of_move ? set.transfer : std::nullopt,
+        then = std::move(then)](const CopyJobEnd& end) {
+         Part& ended = parts_[name];
+         ended.busy = false;
+         ended.error = end.error;
+         if (repeats) ended.checks.job_failed(end.failed);
+         const bool whole = end.error.empty() && (end.failed.empty() || !repeats);
+         ended.retry_at = ctx_.now.mono + (whole ? Duration{} : kRetry);
+         if (end.error.empty() && then) then(ended);
+         if (end.lasting && move)
+           (void)ctx_.edits.submit(
+               EndTransfer{move->slot, move->decisions, ctx_.setup.name + ": " + end.error});
+       });
 }
 
 void CopyController::submit(const CopySet& set, Part& part, Edit edit) {

@@ -42,7 +42,8 @@ void Fitness::update(const CopySet& set, const Facts& facts, Instant now) {
     return;
   }
   since_ = std::min(since_, now);
-  if (writes_held_ && (probed_.lasting || !facts.lost.empty()) && now - since_ >= kPatienceWhileHeld)
+  if (writes_held_ && (probed_.lasting || !facts.lost.empty()) &&
+      now - since_ >= kPatienceWhileHeld)
     since_ = std::min(since_, now - kPatience);
   Unfit::Stage stage = Unfit::Stage::kWatching;
   if (set.owner() == facts.self && now - since_ >= kPatience) {

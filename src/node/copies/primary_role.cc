@@ -2,10 +2,10 @@
 
 #include <algorithm>
 
-#include "base/defects.h"
-#include "failover/part_fates.h"
 #include <set>
 #include <utility>
+#include "base/defects.h"
+#include "failover/part_fates.h"
 
 #include "failover/copy_sets.h"
 #include "node/store/work.h"
@@ -59,7 +59,11 @@ const PublishedCopy* published_by(const Context& ctx, const NodeId& node, const 
 
 PrimaryRole::PrimaryRole(const Context& ctx, const CopySet& set, bool promoted,
                          const NodeId& source)
-    : ctx_(ctx), since_(ctx.now.mono), had_fates_(set.has_fates()), heard_(promoted), source_(source) {
+    : ctx_(ctx),
+      since_(ctx.now.mono),
+      had_fates_(set.has_fates()),
+      heard_(promoted),
+      source_(source) {
   // The record can be from while the promotion was ending.
   for (const auto& [node, state] : set.record.standbys) {
     Standby& standby = standbys_[node] = new_standby(set, node, state);
@@ -157,9 +161,8 @@ void PrimaryRole::follow_standby(const CopySet& set, const NodeId& node, const C
                                  Standby& standby) const {
   const CopyLink* link = part_link(facts, set, node);
   standby.greeted = standby.greeted || (link != nullptr && link->greeted);
-  std::erase_if(standby.items, [&](const auto& one) {
-    return !std::ranges::binary_search(set.items, one.first);
-  });
+  std::erase_if(standby.items,
+                [&](const auto& one) { return !std::ranges::binary_search(set.items, one.first); });
   for (const PartFate& part : set.fates)
     for (const StorageItem& item : part.items) {
       if (part.state == PartFate::State::kLeft) break;
@@ -266,15 +269,17 @@ void PrimaryRole::choose_standbys(const CopySet& set, const CopierFacts& facts) 
     standbys_[next] = new_standby(set, next, StandbyState::kCopying);
   source_ = {};
   while (standbys_.size() > wanted)
-    standbys_.erase(std::ranges::min_element(
-        standbys_, {}, [](const auto& one) { return one.second.lead.state == StandbyState::kCurrent; }));
+    standbys_.erase(std::ranges::min_element(standbys_, {}, [](const auto& one) {
+      return one.second.lead.state == StandbyState::kCurrent;
+    }));
 }
 
 NodeId PrimaryRole::fit_standby(const CopySet& set) const {
   NodeId best;
   for (const auto& [node, standby] : standbys_)
     if (runs_tasks(node, true) && !set.obstacles.contains(node) &&
-        (best.none() || node == successor_ || (standby.lead.ready && !standbys_.at(best).lead.ready)))
+        (best.none() || node == successor_ ||
+         (standby.lead.ready && !standbys_.at(best).lead.ready)))
       best = node;
   return best;
 }
@@ -343,8 +348,8 @@ bool PrimaryRole::choose_staying(const CopySet& set) {
   const std::map<StorageItem, Progress>& items = standbys_.at(successor_).items;
   bool decided = true;
   for (const PartFate& part : set.fates) {
-    bool hopeless = part.state == PartFate::State::kHeld ||
-                    !unfit_on(*set.policy.unit, part, doc).empty();
+    bool hopeless =
+        part.state == PartFate::State::kHeld || !unfit_on(*set.policy.unit, part, doc).empty();
     bool goes = !hopeless;
     for (const StorageItem& item : part.items) {
       const auto at = items.find(item);
@@ -385,8 +390,8 @@ void PrimaryRole::plan_handover(const CopySet& set, const CopierFacts& facts, co
       !set.unfit.contains(to) && (!carries(set) || start_doubt(ctx_.catalog.info(to)) == nullptr);
   // A standby's link is about to end if the move takes more than the set's items.
   const bool works = heard_ && facts.up && link != nullptr && link->error.empty() && all_work &&
-                     (!carries(set) || (whole != nullptr && whole->items == set.all_items())) && runs_tasks(to, true) &&
-                     fit;
+                     (!carries(set) || (whole != nullptr && whole->items == set.all_items())) &&
+                     runs_tasks(to, true) && fit;
   if (!successor_.none() && (to != successor_ || !works)) {
     if (to == successor_) {
       handover_not_before_ = ctx_.now.mono + handover_retry_;
@@ -439,11 +444,13 @@ void PrimaryRole::describe(const CopySet& set, const StorageItem& item, Publishe
   record.sent_all = ctx_.life.handover && sent_all();
   record.standbys.clear();
   const bool own_fate = set.fate_of(item) != nullptr;
-  const bool ended = (record.sent_all && has_run_) ||
-                     (gave_up && sent_all() && !is_excused(set, item));
+  const bool ended =
+      (record.sent_all && has_run_) || (gave_up && sent_all() && !is_excused(set, item));
   for (const auto& [node, standby] : standbys_) {
     const auto at = standby.items.find(item);
-    const Progress copy = !own_fate ? standby.lead : at == standby.items.end() ? Progress{} : at->second;
+    const Progress copy = !own_fate                   ? standby.lead
+                          : at == standby.items.end() ? Progress{}
+                                                      : at->second;
     // The host is expected back, with writes that this standby lacks.
     const bool missed = copy.state != StandbyState::kCopying && copy.lacks_writes() && ended &&
                         !(own_fate && defective(Defect::kLastRoundAssumed));

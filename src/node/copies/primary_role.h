@@ -31,7 +31,7 @@ class PrimaryRole {
   void add_orders(const CopySet& set, CopyOrders& orders) const;
   /// `gave_up`: it has stopped for a takeover, which must lose no write.
   void describe(const CopySet& set, const StorageItem& item, PublishedCopy& record,
- bool gave_up) const;
+                bool gave_up) const;
 
   [[nodiscard]] bool may_start() const { return heard_ && successor_.none(); }
   [[nodiscard]] bool stopping() const { return !successor_.none(); }
@@ -50,7 +50,8 @@ class PrimaryRole {
   /// Of one standby's copy of the whole set, or of one item in a set with fates.
   struct Progress {
     StandbyState state = StandbyState::kCopying;
-    Instant current_at = Instant::min();  ///< until it is known: when it was chosen, or the agent started
+    Instant current_at =
+        Instant::min();    ///< until it is known: when it was chosen, or the agent started
     bool ready = false;    ///< a handover would be short
     bool has_all = false;  ///< that the tasks wrote before they stopped
     bool failing = false;
@@ -103,8 +104,8 @@ class PrimaryRole {
   bool has_run_ = false;
   bool frozen_ = false;
   Instant in_company_since_ = kNever;
-  NodeId successor_;        ///< its tasks stop for a handover to this host
-  uint64_t hand_over_ = 0;  ///< see SendOrder
+  NodeId successor_;               ///< its tasks stop for a handover to this host
+  uint64_t hand_over_ = 0;         ///< see SendOrder
   std::set<StorageItem> staying_;  ///< here, while the others are handed over
   Instant handover_not_before_ = Instant::min();
   Duration handover_retry_ = std::chrono::seconds(5);

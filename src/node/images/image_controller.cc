@@ -21,21 +21,12 @@ namespace {
 
 constexpr Duration kBetweenPlanSteps = std::chrono::milliseconds(5);
 
-/// Short, because a host lists many.
-uint64_t image_mark(const std::string& key) {
-  return stable_hash(key) >> 32;
-}
-
 bool runs_current_version(const TaskRecord& task, const ServiceDoc& service) {
   return task.service_id == service.id && task.generation == service.generation &&
          task.state == TaskState::kRunning && present(task);
 }
 
 }  // namespace
-
-bool lists_image(const NodeInfo* info, const std::string& key) {
-  return info != nullptr && std::ranges::binary_search(info->images, image_mark(key));
-}
 
 ImageController::ImageController(Context& ctx) : ctx_(ctx) {
   for (const auto& [name, service] : ctx.catalog.services()) read_service(name, ctx.now.mono);

@@ -9,6 +9,7 @@
 #include "node/controller.h"
 #include "node/images/image_stock.h"
 #include "node/images/standby_plan.h"
+#include "node/store/listed_images.h"
 
 namespace kith {
 
@@ -99,8 +100,5 @@ class ImageController final : public Controller {
   std::optional<Unpinned> pinning_;
   Instant pin_not_before_ = Instant::min();
 };
-
-/// Whether the host has published that it has the image with that ImagePin::key.
-[[nodiscard]] bool lists_image(const NodeInfo* info, const std::string& key);
 
 }  // namespace kith

@@ -13,9 +13,10 @@ std::string alone_advice(const Context& ctx, const CopySet& set) {
   std::string host;
   for (const NodeView& node : ctx.work.nodes()) {
     const auto doc = ctx.catalog.copies().find(node.id);
-    const bool has_data = set.items.empty() ||
-                          (doc != ctx.catalog.copies().end() &&
-                           has_whole_copy({.id = node.id, .copies = doc->second.get()}, set.lead()));
+    const bool has_data =
+        set.items.empty() ||
+        (doc != ctx.catalog.copies().end() &&
+         has_whole_copy({.id = node.id, .copies = doc->second.get()}, set.lead()));
     if (has_data && node.runs_tasks && !ctx.work.hidden(node.id) && !set.unfit.contains(node.id) &&
         (host.empty() || node.id == set.host))
       host = node.name;

@@ -61,10 +61,9 @@ std::vector<ImageRequest> images_for(const NodeView& host, const FittedDefinitio
 /// For each project of a unit: the items that go back together with it.
 Json members_json(const HostUnit& unit) {
   Json out = Json::object();
-  for (const std::vector<StorageItem>& part : unit.parts())
-    for (const auto& [name, project] : unit.projects)
-      if (std::ranges::count(part, unit.definition(name)) != 0)
-        for (const StorageItem& item : part) out[name].push_back(item.name);
+  for (const UnitPart& part : unit.parts())
+    for (const std::string& name : part.projects)
+      for (const StorageItem& item : part.items) out[name].push_back(item.name);
   return out;
 }
 

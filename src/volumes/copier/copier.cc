@@ -216,7 +216,8 @@ class Copier {
     std::thread([this, job] {
       loop_.post([this, kind = job.kind, end = answer_job(*host_, job)] {
         done_.push_back(end);
-        kind == CopyJob::Kind::kProbe && end.error.empty() && end.failed.empty() ? report_soon() : report(true);
+        kind == CopyJob::Kind::kProbe&& end.error.empty() && end.failed.empty() ? report_soon()
+                                                                                : report(true);
       });
     }).detach();
   }

@@ -3,6 +3,7 @@
 #include <algorithm>
 
 #include "io/loop.h"
+#include "state/in_place.h"
 
 namespace kith::volumes {
 

@@ -238,7 +238,8 @@ Status claim(CopyHost& host, const CopyJob& job) {
   });
   Copies chosen;
   for (const StorageItem& item : job.items) {
-    auto copy = in_use(host, item, is_anchor(item), grows ? Places::Why::kReplaced : Places::Why::kDiverged);
+    auto copy = in_use(host, item, is_anchor(item),
+                       grows ? Places::Why::kReplaced : Places::Why::kDiverged);
     if (!copy) return fail(copy.error());
     chosen[item] = std::move(*copy);
   }

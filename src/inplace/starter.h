@@ -1,7 +1,6 @@
 #pragma once
 
-#include "inplace/definition.h"
-#include "inplace/docker/docker_state.h"
+#include "inplace/effects.h"
 
 namespace kith::inplace {
 
@@ -13,34 +12,33 @@ class Starter {
   /// A crash this soon after the start counts as a failure of the takeover.
   static constexpr Duration kWatchedFor = std::chrono::seconds(5);
 
-  /// `owed`: UnitFiles::owed.
-  Starter(DockerState& docker, std::string owed) : docker_(docker), owed_(std::move(owed)) {}
+  explicit Starter(std::string unit) : unit_(std::move(unit)) {}
 
-  /// Starts what need not wait. `sound`: the containers that were up before.
-  [[nodiscard]] Status advance(const std::set<std::string>& sound);
+  /// Starts those of `due` that need not wait. `sound`: the containers that were up before.
+  void advance(Step& step, const std::set<std::string>& due, const std::set<std::string>& sound);
   void forget() { watched_.clear(); }
 
   [[nodiscard]] bool watches(const std::string& id) const { return watched_.contains(id); }
   /// Adds to `starting` and `trouble`.
-  void describe(const std::string& id, UnitProject& project) const;
-  [[nodiscard]] Instant next_deadline() const;
+  void describe(const Observed& container, UnitProject& project) const;
+  [[nodiscard]] Instant next_deadline(const DockerView& docker, Instant now) const;
 
  private:
   struct Watch {
+    enum class State : uint8_t { kOwed, kAsked, kStarted };
     Instant since;
     Instant tried = Instant::min();
-    bool started = false;
+    State state = State::kOwed;
     std::string error = {};
   };
 
-  [[nodiscard]] std::vector<std::string> startable(Instant now) const;
+  [[nodiscard]] std::vector<std::string> startable(const DockerView& docker, Instant now) const;
 
-  DockerState& docker_;
-  std::string owed_;
+  std::string unit_;
   std::map<std::string, Watch> watched_;  ///< by ID
 };
 
-/// Each with its own signal and grace period, and before those that it needs.
-void stop_containers(const DockerState& docker, std::vector<const Observed*> containers);
+/// Each before those that it needs.
+[[nodiscard]] Stop stop_order(std::vector<const Observed*> containers);
 
 }  // namespace kith::inplace

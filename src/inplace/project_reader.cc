@@ -1,19 +1,16 @@
-#include "inplace/docker/project_reader.h"
+#include "inplace/project_reader.h"
 
 #include <algorithm>
-#include <filesystem>
 
 #include "base/shell_word.h"
 #include "failover/storage_groups.h"
-#include "io/loop.h"
 #include "state/host_paths.h"
-#include "volumes/sqlite_file.h"
-#include "volumes/tree/files.h"
 
 namespace kith::inplace {
 namespace {
 
-namespace fs = std::filesystem;
+using Detail = PathQuestion::Detail;
+using PathKind = PathFacts::Kind;
 
 /// A container without Compose or a restart policy is a passing one until then.
 constexpr int64_t kLastsAfterMs = 30'000;
@@ -22,53 +19,106 @@ StorageItem path_item(const std::string& path) {
   return {StorageItem::Kind::kPath, path};
 }
 
-fs::file_type type_at(const std::string& path) {
-  std::error_code unknown;
-  const fs::file_type type = fs::status(path, unknown).type();
-  return unknown ? fs::file_type::not_found : type;
-}
-
-/// Empty if nothing is there.
-std::string without_links(const std::string& path) {
-  std::error_code missing;
-  return fs::canonical(path, missing).string();
-}
-
 bool within_any(const std::set<std::string>& names, const StorageItem& item) {
   return std::ranges::any_of(names, [&](const auto& one) { return path_within(item.name, one); });
 }
 
+/// Docker's and kith's own folders are each host's own, wherever they are.
+MountRole role_here(Step& step, const Surroundings& around, const StorageItem& item, bool writes) {
+  if (within_any(around.unit.excluded, item)) return MountRole::kExcluded;
+  const MountRole role = Coverage{}.role_of(item.name, writes);
+  if (role != MountRole::kData || item.kind != StorageItem::Kind::kPath) return role;
+  for (const std::string& folder : {around.docker_root, around.data_dir})
+    for (const std::string& own : {folder, step.path(folder).real})
+      for (const std::string& path : {item.name, step.path(item.name).real}) {
+        if (own.empty() || path.empty()) continue;
+        if (path_within(path, own)) return MountRole::kHosts;
+        if (path_within(own, path)) return writes ? MountRole::kTooBroad : MountRole::kHosts;
+      }
+  return role;
+}
+
 class ProjectReader {
  public:
-  ProjectReader(DockerState& docker, const HostUnit& unit, const std::vector<StorageItem>& placed,
+  ProjectReader(Step& step, const Surroundings& around, const std::string& project, bool held,
                 Definition& definition)
-      : docker_(docker), unit_(unit), placed_(placed), before_(definition), now_(definition) {}
+      : step_(step),
+        around_(around),
+        docker_(step.sight.docker),
+        unit_(around.unit),
+        placed_(around.placed),
+        project_(project),
+        listed_(unit_.projects.contains(project) ? unit_.projects.at(project) : UnitProject{}),
+        held_(held),
+        before_(definition),
+        now_(definition) {}
 
-  Result<UnitCandidate> read(const std::string& project) {
+  UnitCandidate read() {
     now_.items = now_.files = {};
     now_.writes_share = false;
+    absent_ = std::ranges::any_of(
+        now_.containers, [&](const Container& one) { return docker_.find(one.id) == nullptr; });
+    if (!absent_) now_.links.clear();
     for (Container& container : now_.containers)
       if (const Observed* seen = docker_.find(container.id))
         add_container(container, *seen);
       else
-        absent_ = true;
-    add_own_volumes(project);
+        add_absent(container);
+    add_own_volumes(project_);
     add_folder();
     keep_what_remains();
     follow_links();
     check_exclusions();
-    if (Status read = read_tags(); !read) return fail(read.error());
+    read_tags();
     const std::vector<StorageItem> outer = outermost(now_.items);
     std::erase_if(now_.files, [&](const StorageItem& file) { return covers(outer, file); });
     out_.summary = now_.summary();
     out_.summary.items = {outer.begin(), outer.end()};
+    for (const StorageItem& item : outer)
+      if (only_read(item)) out_.summary.read_only.insert(item);
+    for (const StorageItem& item : listed_.items)
+      if (item.kind == StorageItem::Kind::kVolume && !docker_.volumes.contains(item.name) &&
+          !now_.items.contains(item))
+        out_.deleted.insert(item);
+    if (!silent_.empty()) {
+      out_.unseen = true;
+      out_.summary.trouble = silent_ + " does not answer. Check its disk or its server";
+      out_.obstacles = {out_.summary.trouble};
+      out_.mounts.clear();
+    }
     return std::move(out_);
   }
 
  private:
+  const PathFacts& look(const std::string& path, Detail detail = Detail::kNone) {
+    const PathFacts& found = step_.path(path, detail);
+    if (found.kind == PathKind::kSilent) silent_ = path;
+    return found;
+  }
+
   [[nodiscard]] MountRole role_of(const StorageItem& item, bool writes) const {
-    if (within_any(unit_.excluded, item)) return MountRole::kExcluded;
-    return Coverage{}.role_of(item.name, writes);
+    return role_here(step_, around_, item, writes);
+  }
+
+  /// The name under which the path is copied. Another host gets a link for the other one.
+  StorageItem named(const StorageItem& item) {
+    const auto alias = around_.aliases.find(item.name);
+    if (alias == around_.aliases.end()) return item;
+    now_.links.insert_or_assign(item.name, alias->second);
+    return path_item(alias->second);
+  }
+
+  /// It stays so while the project has no container that mounts it.
+  [[nodiscard]] bool only_read(const StorageItem& item) const {
+    const auto inside = [&](const StorageItem& one) { return lies_in(one, item); };
+    return item.kind == StorageItem::Kind::kPath && std::ranges::none_of(written_, inside) &&
+           (listed_.read_only.contains(item) || (!absent_ && std::ranges::any_of(read_, inside)));
+  }
+
+  /// A prune or a shutdown has removed it, or it has yet to be created here.
+  void add_absent(const Container& container) {
+    for (const StorageItem& item : container.copied)
+      if (covers(placed_, item) && !is_left_out(unit_, item)) copy(item);
   }
 
   void note(const StorageItem& item, MountRole role, const std::string& user = {}) {
@@ -106,7 +156,7 @@ class ProjectReader {
     if (container.wanted) out_.partners.insert(seen.partners.begin(), seen.partners.end());
     out_.created = out_.created == WallTime{} ? seen.created : std::min(out_.created, seen.created);
     out_.lasts = out_.lasts || seen.kind == Observed::Kind::kCompose || seen.restarts ||
-                 (seen.active() && read_now().wall.ms - seen.created.ms >= kLastsAfterMs);
+                 (seen.active() && step_.now.wall.ms - seen.created.ms >= kLastsAfterMs);
     if (seen.folder.starts_with('/') && seen.created >= newest_) {
       newest_ = seen.created;
       now_.folder = clean_path(seen.folder);
@@ -116,7 +166,7 @@ class ProjectReader {
 
   void add_volume(Container& container, const Observed& seen, const StorageItem& item,
                   bool writes) {
-    const DockerState::Volume& volume = docker_.volumes.at(item.name);
+    const DockerView::Volume& volume = docker_.volumes.at(item.name);
     now_.volumes[item.name] = volume.request;
     mounted_volumes_.insert(item.name);
     now_.writes_share = now_.writes_share || (writes && volume.remote);
@@ -148,24 +198,38 @@ class ProjectReader {
       return;
     }
     if (item.name.ends_with("/docker.sock")) return;
+    // Such a folder is Docker's to make, so the whole volume is copied.
+    const std::string volumes = around_.docker_root + "/volumes/";
+    if (item.name.starts_with(volumes)) {
+      const std::string name =
+          item.name.substr(volumes.size(), item.name.find('/', volumes.size()) - volumes.size());
+      if (docker_.volumes.contains(name) && path_within(item.name, volumes + name + "/_data"))
+        return add_volume(container, seen, {StorageItem::Kind::kVolume, name}, writes);
+    }
     if (const MountRole role = role_of(item, writes); role != MountRole::kData)
       return note(item, role, seen.name);
-    using enum fs::file_type;
-    const fs::file_type type = type_at(item.name);
+    const PathKind kind = look(item.name).kind;
     // The copier reports the loss of a running container's folder.
-    const bool lost = type == not_found && container.wanted && covers(placed_, item);
+    const StorageItem known =
+        before_.links.contains(item.name) ? path_item(before_.links.at(item.name)) : item;
+    const bool lost =
+        kind == PathKind::kMissing && (container.wanted || held_) && covers(placed_, known);
     for (const StorageItem& outer : before_.items)
-      if (lost && lies_in(item, outer)) copy(outer);  // the owner may have renamed that
-    if (type == directory || type == regular || lost)
-      copy(*container.copied.insert(item).first);
-    else if (type != not_found)
+      if (lost && lies_in(known, outer)) copy(outer);  // the owner may have renamed that
+    if (lost && known != item) now_.links[item.name] = known.name;
+    if (kind == PathKind::kFolder || kind == PathKind::kFile || lost) {
+      const StorageItem copied = lost ? known : named(item);
+      (writes ? written_ : read_).insert(copied);
+      copy(*container.copied.insert(copied).first);
+    } else if (kind != PathKind::kMissing) {
       note(item, MountRole::kHosts, seen.name);
-    else if (seen.state == Observed::State::kRunning)
+    } else if (seen.state == Observed::State::kRunning) {
       out_.obstacles.push_back(seen.name + " mounts " + item.name +
                                ", which kith cannot find. Keep it outside /tmp, or leave it out "
                                "with --exclude " +
                                shell_word(item.name));
-    if (type == regular && writes && volumes::is_sqlite_with_wal(item.name) &&
+    }
+    if (kind == PathKind::kFile && writes && look(item.name, Detail::kDatabase).sqlite_with_wal &&
         !container.mounts.contains(path_item(item.name + "-wal")))
       out_.obstacles.push_back(item.name +
                                " is an SQLite database in WAL mode, so its latest commits are in "
@@ -179,11 +243,12 @@ class ProjectReader {
 
   void add_file(const std::string& path) {
     if (!path.starts_with('/') || is_left_out(unit_, path_item(path))) return;
-    const StorageItem file = path_item(without_links(path));
+    const PathFacts& found = look(path);
+    const StorageItem file = path_item(found.real);
     const auto holds_it = [&](const StorageItem& item) {
-      return item.kind == file.kind && lies_in(file, path_item(without_links(item.name)));
+      return item.kind == file.kind && lies_in(file, path_item(look(item.name).real));
     };
-    if (may_copy(file) && type_at(file.name) == fs::file_type::regular &&
+    if (found.kind == PathKind::kFile && may_copy(file) &&
         std::ranges::none_of(now_.items, holds_it) && now_.files.insert(file).second)
       note(file, MountRole::kData);
   }
@@ -194,17 +259,16 @@ class ProjectReader {
     if (now_.folder.empty() || is_left_out(unit_, folder)) return;
     const auto inside = [&](const std::string& name) { return path_within(name, now_.folder); };
     if (may_copy(folder) && std::ranges::none_of(unit_.excluded, inside) &&
-        type_at(now_.folder) == fs::file_type::directory) {
-      copy(folder);
-      std::error_code ended;
-      for (fs::directory_iterator at(now_.folder, ended), end; at != end; at.increment(ended))
-        if (std::error_code gone; at->is_symlink(gone)) add_file(at->path());
+        look(now_.folder, Detail::kLinks).kind == PathKind::kFolder) {
+      copy(*written_.insert(named(folder)).first);
+      for (const std::string& link : look(now_.folder, Detail::kLinks).links) add_file(link);
     }
     add_file(now_.folder + "/.env");
     for (const std::string& path : compose_files_) {
       add_file(path);
       // Such as `env_file: ../common.env`.
-      const std::string text = volumes::read_file(path).value_or("");
+      if (!path.starts_with('/') || is_left_out(unit_, path_item(path))) continue;
+      const std::string& text = look(path, Detail::kText).text;
       for (size_t at = 0; (at = text.find("./", at)) != std::string::npos;) {
         const size_t begin = text.find_last_not_of('.', at) + 1;
         at = text.find_first_of(" \t\r\n\"':,]}", at);
@@ -223,13 +287,20 @@ class ProjectReader {
       const auto inside = [&](const std::string& name) { return path_within(name, item.name); };
       if (may_copy(item) && covers(placed_, item) && std::ranges::none_of(unit_.excluded, inside) &&
           (item.kind == StorageItem::Kind::kVolume ? volume_remains(item.name)
-                                                   : !without_links(item.name).empty()))
-        copy(item);
+                                                   : look(item.name).kind != PathKind::kMissing))
+        copy(named(item));
     }
+    for (const StorageItem& item : listed_.items)
+      if (held_ && now_.containers.empty()) copy(item);
     for (const StorageItem& file : before_.files) add_file(file.name);
     if (absent_) return;
     std::erase_if(now_.volumes, [&](const auto& one) { return !volume_remains(one.first); });
-    std::erase_if(now_.networks, [&](auto& one) { return !docker_.networks.contains(one.first); });
+    std::erase_if(now_.networks, [&](auto& one) {
+      return !docker_.networks.contains(one.first) &&
+             std::ranges::none_of(now_.containers, [&](const Container& container) {
+               return container.wanted && container.networks.contains(one.first);
+             });
+    });
   }
 
   /// The copy of a folder has its links, and not what they lead to.
@@ -240,12 +311,14 @@ class ProjectReader {
     for (const StorageItem& item : std::set(now_.items))
       for (const StorageItem& folder : outer) {
         if (item == folder || !lies_in(item, folder)) continue;
-        const StorageItem real = path_item(without_links(item.name));
-        if (real.name.empty() || lies_in(real, path_item(without_links(folder.name)))) continue;
-        if (may_copy(real))
+        const StorageItem real = path_item(look(item.name).real);
+        if (real.name.empty() || lies_in(real, path_item(look(folder.name).real))) continue;
+        if (may_copy(real)) {
+          (written_.contains(item) ? written_ : read_).insert(real);
           copy(real);
-        else if (!is_left_out(unit_, real))
+        } else if (!is_left_out(unit_, real)) {
           note(real, role_of(real, true), item.name);
+        }
       }
   }
 
@@ -257,7 +330,7 @@ class ProjectReader {
                                    ", which is mounted. Exclude that too, or move it out");
   }
 
-  Status read_tags() {
+  void read_tags() {
     std::set<std::string> names;
     for (const Container& container : now_.containers)
       if (!container.tag.empty()) names.insert(container.tag);
@@ -267,24 +340,31 @@ class ProjectReader {
       if (!now_.tags.contains(name)) updated.insert(ImageName::parse(name).repository);
     for (const auto& [name, image] : std::exchange(now_.tags, {}))
       if (!updated.contains(ImageName::parse(name).repository)) names.insert(name);
-    for (const std::string& name : names) {
-      const auto image = docker_.image(name, name);
-      if (!image) return fail(image.error());
-      if (!image->key.empty()) now_.tags[name] = *image;
-    }
-    return {};
+    for (const std::string& name : names)
+      if (UnitImage image = step_.tag(name); !image.key.empty())
+        now_.tags[name] = std::move(image);
+      else if (absent_ && before_.tags.contains(name))
+        now_.tags[name] = before_.tags.at(name);
   }
 
-  DockerState& docker_;
+  Step& step_;
+  const Surroundings& around_;
+  const DockerView& docker_;
   const HostUnit& unit_;
   const std::vector<StorageItem>& placed_;
+  const std::string& project_;
+  const UnitProject listed_;  ///< as the unit has it
+  const bool held_;
   const Definition before_;
   Definition& now_;
   UnitCandidate out_;
   std::set<std::string> compose_files_;
   std::set<std::string> mounted_volumes_;
+  std::set<StorageItem> read_;
+  std::set<StorageItem> written_;
+  std::string silent_;  ///< a path that does not answer
   WallTime newest_;
-  bool absent_ = false;  ///< a recorded container has yet to be created here
+  bool absent_ = false;  ///< a recorded container does not exist here
 };
 
 }  // namespace
@@ -293,10 +373,55 @@ bool is_left_out(const HostUnit& unit, const StorageItem& item) {
   return within_any(unit.excluded, item) || within_any(unit.shares, item);
 }
 
-Result<UnitCandidate> read_project(DockerState& docker, const HostUnit& unit,
-                                   const std::vector<StorageItem>& placed,
-                                   const std::string& project, Definition& definition) {
-  return ProjectReader(docker, unit, placed, definition).read(project);
+void find_aliases(Step& step, Surroundings& around) {
+  // An agent of 0.4.0 would not make the links.
+  if (!around.unit.anchored) return;
+  const std::vector<StorageItem> copied = around.unit.items();
+  std::set<StorageItem> paths(copied.begin(), copied.end());
+  for (const auto& [id, seen] : step.sight.docker.containers) {
+    if (!seen.recordable() || around.unit.skipped.contains(seen.project)) continue;
+    if (seen.folder.starts_with('/')) paths.insert(path_item(clean_path(seen.folder)));
+    for (const auto& [item, writes] : seen.mounts) paths.insert(item);
+  }
+  std::erase_if(paths, [&](const StorageItem& item) {
+    return item.kind != StorageItem::Kind::kPath || item.name.empty() || is_definition(item) ||
+           is_left_out(around.unit, item) ||
+           role_here(step, around, item, true) != MountRole::kData ||
+           step.path(item.name).real.empty();
+  });
+  // The copy of a folder has the links in it, so only the outermost names can collide.
+  const std::vector<StorageItem> outer = outermost(paths);
+  const auto rank = [&](const StorageItem& item) {
+    return std::tuple(!std::ranges::binary_search(copied, item),
+                      step.path(item.name).real != item.name, item.name);
+  };
+  const auto place_of = [&](const StorageItem& item) {
+    const PathFacts& own = step.path(item.name);
+    const StorageItem* best = &item;
+    std::string below;
+    for (const StorageItem& other : outer) {
+      const PathFacts& theirs = step.path(other.name);
+      if (theirs.identity == own.identity) {
+        if (below.empty() && rank(other) < rank(*best)) best = &other;
+      } else if (path_within(own.real, theirs.real)) {
+        const std::string rest = own.real.substr(theirs.real.size());
+        if (rest.size() > below.size() || (rest == below && rank(other) < rank(*best)))
+          best = &other, below = rest;
+      }
+    }
+    return best->name + below;
+  };
+  for (const StorageItem& item : outer) {
+    const std::string place = place_of(item);
+    for (const StorageItem& inner : paths)
+      if (place != item.name && lies_in(inner, item))
+        around.aliases[inner.name] = place + inner.name.substr(item.name.size());
+  }
+}
+
+UnitCandidate read_project(Step& step, const Surroundings& around, const std::string& project,
+                           bool held, Definition& definition) {
+  return ProjectReader(step, around, project, held, definition).read();
 }
 
 }  // namespace kith::inplace

@@ -1,6 +1,6 @@
 #pragma once
 
-// What the agent's loop and the thread that talks to Docker tell each other.
+// What the cluster asks of one host's keeper, and what the keeper reports.
 
 #include <memory>
 
@@ -17,9 +17,10 @@ struct UnitOrder {
     kPrepare,  ///< it has a task, and the gate is still shut
     kServe,
     kStop,
-    kRelease,  ///< the protection has ended, and it has the newest data
-    kDiscard,  ///< the protection has ended, and another host has
+    kRelease,  ///< the protection has ended
+    kAbandon,  ///< kith is removed from this host, which cannot ask the cluster
   };
+
   Goal goal = Goal::kApart;
   std::shared_ptr<const HostUnit> unit = {};  ///< null once the protection has ended
   std::string task = {};
@@ -27,6 +28,11 @@ struct UnitOrder {
   std::string runs_on = {};  ///< the name of the primary, if that is another host
   std::vector<StorageItem> placed = {};                 ///< whose primary copies are here
   std::map<NodeId, std::set<std::string>> images = {};  ///< the keys that each peer has
+  /// Projects that must not start here. True: another host has their data, so they stop too.
+  std::map<std::string, bool> left = {};
+  std::set<std::string> held = {};      ///< projects whose data here cannot be used
+  std::set<std::string> outdated = {};  ///< of those that it has served: another host has since
+
   bool operator==(const UnitOrder&) const = default;
 };
 
@@ -42,9 +48,17 @@ struct HostReport {
   /// By unit: all projects of this Docker, if the unit is held or served here.
   std::map<std::string, Result<UnitCandidates>> units = {};
   std::map<std::string, std::set<std::string>> served = {};  ///< the projects, by unit
+  UnfitProjects unfit = {};                                  ///< as a standby
   bool gate_proven = false;
   std::string gate_fault = {};
   Instant again = kNever;
+};
+
+/// The host of a keeper.
+struct Site {
+  std::string author;  ///< as in Definition
+  std::string address;
+  std::string data_dir;
 };
 
 }  // namespace kith::inplace

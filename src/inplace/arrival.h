@@ -1,0 +1,30 @@
+#pragma once
+
+// How the recorded containers of a project become this host's own.
+
+#include "inplace/effects.h"
+#include "inplace/orders.h"
+
+namespace kith::inplace {
+
+/// Adds all containers of a definition by another author to `out`, and those that they replace.
+/// `served`: an earlier turn may have left containers of the project here. Gives the reason if
+/// nothing of the project can be created.
+[[nodiscard]] std::string plan_arrival(const DockerView& docker, const UnitOrder& order,
+                                       const std::string& project, const Definition& definition,
+                                       bool served, Create& out);
+
+/// The same for those of `owed` in a definition of this host that are gone, or have lost a network,
+/// as by a prune.
+void plan_repair(const DockerView& docker, const UnitOrder& order, const std::string& project,
+                 const Definition& definition, const std::set<std::string>& owed, Create& out);
+
+/// Gives the definition the IDs of the containers that were created. Gives the first failure.
+[[nodiscard]] std::string adopt_created(const Sight& sight, const std::string& project,
+                                        Definition& definition);
+
+/// Whether no container of the project is left here that the definition does not know.
+[[nodiscard]] bool has_only_recorded(const DockerView& docker, const std::string& project,
+                                     const Definition& definition);
+
+}  // namespace kith::inplace

@@ -1,0 +1,89 @@
+#include "inplace/docker/path_looks.h"
+
+#include <sys/stat.h>
+
+#include <algorithm>
+#include <condition_variable>
+#include <deque>
+#include <filesystem>
+#include <mutex>
+#include <thread>
+
+#include "state/host_paths.h"
+#include "volumes/sqlite_file.h"
+#include "volumes/tree/files.h"
+
+namespace kith::inplace {
+namespace {
+
+PathFacts look_at(const PathQuestion& question) {
+  using enum PathFacts::Kind;
+  const std::string& path = question.path;
+  struct stat info {};
+  std::error_code ended;
+  PathFacts out;
+  if (stat(path.c_str(), &info) != 0) return out;
+  out.real = std::filesystem::canonical(path, ended).string();
+  if (ended) return out;
+  out.kind = S_ISDIR(info.st_mode) ? kFolder : S_ISREG(info.st_mode) ? kFile : kOther;
+  out.identity = std::to_string(info.st_dev) + ":" + std::to_string(info.st_ino);
+  if (out.kind == kFolder && question.detail == PathQuestion::Detail::kLinks)
+    for (std::filesystem::directory_iterator at(path, ended), end; at != end; at.increment(ended))
+      if (std::error_code gone; at->is_symlink(gone)) out.links.push_back(at->path());
+  if (out.kind == kFile && question.detail == PathQuestion::Detail::kText)
+    out.text = volumes::read_file(path).value_or("");
+  out.sqlite_with_wal = out.kind == kFile && question.detail == PathQuestion::Detail::kDatabase &&
+                        volumes::is_sqlite_with_wal(path);
+  return out;
+}
+
+/// The work of one thread.
+struct LookBatch {
+  std::deque<PathQuestion> open;  ///< it is at the first
+  std::map<PathQuestion, PathFacts> answers = {};
+  bool abandoned = false;
+};
+
+}  // namespace
+
+struct PathLooks::Shared {
+  std::mutex mutex;
+  std::condition_variable progressed;
+  std::multiset<std::string> hung;
+
+  void work(LookBatch& batch) {
+    for (std::unique_lock lock(mutex); !batch.open.empty(); progressed.notify_all()) {
+      const PathQuestion question = batch.open.front();
+      PathFacts facts{PathFacts::Kind::kSilent};
+      if (std::ranges::none_of(hung, [&](auto& one) { return path_within(question.path, one); })) {
+        lock.unlock();
+        facts = look_at(question);
+        lock.lock();
+      }
+      if (batch.abandoned) return void(hung.erase(hung.find(question.path)));
+      batch.answers[question] = std::move(facts);
+      batch.open.pop_front();
+    }
+  }
+};
+
+PathLooks::PathLooks() : shared_(std::make_shared<Shared>()) {}
+
+void PathLooks::answer(const std::set<PathQuestion>& questions,
+                       std::map<PathQuestion, PathFacts>& out) {
+  std::unique_lock lock(shared_->mutex);
+  for (std::deque<PathQuestion> open(questions.begin(), questions.end()); !open.empty();) {
+    const auto batch = std::make_shared<LookBatch>(LookBatch{std::move(open)});
+    std::thread([shared = shared_, batch] { shared->work(*batch); }).detach();
+    for (size_t left = batch->open.size(); left != 0; left = batch->open.size())
+      if (!shared_->progressed.wait_for(lock, kPatience,
+                                        [&] { return batch->open.size() != left; }))
+        break;
+    out.merge(batch->answers);
+    open = batch->open;
+    batch->abandoned = !open.empty();
+    if (batch->abandoned) shared_->hung.insert(open.front().path);
+  }
+}
+
+}  // namespace kith::inplace

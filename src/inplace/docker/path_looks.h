@@ -1,0 +1,24 @@
+#pragma once
+
+#include <memory>
+
+#include "inplace/sight.h"
+
+namespace kith::inplace {
+
+/// Looks at paths on another thread, so that a share which hangs holds up only its own project.
+class PathLooks {
+ public:
+  static constexpr Duration kPatience = std::chrono::seconds(2);
+
+  PathLooks();
+  /// Waits `kPatience` for each. A path whose look has yet to end, and all below it, is silent at
+  /// once.
+  void answer(const std::set<PathQuestion>& questions, std::map<PathQuestion, PathFacts>& out);
+
+ private:
+  struct Shared;
+  std::shared_ptr<Shared> shared_;  ///< with threads that may never end
+};
+
+}  // namespace kith::inplace

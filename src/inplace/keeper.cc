@@ -1,0 +1,122 @@
+#include "inplace/keeper.h"
+
+#include <algorithm>
+
+namespace kith::inplace {
+namespace {
+
+constexpr Duration kAfterFailure = std::chrono::seconds(2);
+
+}  // namespace
+
+void Keeper::begin_pass(HostOrders orders) {
+  orders_ = std::move(orders);
+  ended_.clear();
+  gated_.reset();
+  std::erase_if(units_, [&](const auto& one) { return !orders_.units.contains(one.first); });
+  for (const auto& [unit, order] : orders_.units)
+    units_.try_emplace(unit, site_, unit).first->second.begin_pass();
+}
+
+std::vector<Effect> Keeper::step(Sight& sight, Now now) {
+  for (auto& [unit, keeper] : units_) {
+    if (ended_.contains(unit)) continue;
+    at_ = unit;
+    Step step(sight, now);
+    keeper.advance(step, orders_, [&](UnitMemory next) {
+      std::map<std::string, UnitMemory> memory = sight.memory;
+      memory[at_] = std::move(next);
+      commit(step, std::move(memory));
+    });
+    if (std::vector<Effect> effects = std::move(step).finish(); !effects.empty()) return effects;
+    ended_.emplace(unit, Status{});
+  }
+  at_.clear();
+  Step step(sight, now);
+  if (!gated_) commit(step, sight.memory);
+  if (!gated_) gated_ = Status{};
+  return std::move(step).finish();
+}
+
+void Keeper::failed(const Error& error) {
+  if (at_.empty()) return void(gated_ = Status(fail(error)));
+  units_.at(at_).pass_failed();
+  ended_.emplace(at_, fail(error));
+}
+
+HostReport Keeper::report(const Sight& sight, Instant now) const {
+  HostReport out;
+  for (const auto& [unit, keeper] : units_) {
+    const Status& ended = ended_.at(unit);
+    out.units.emplace(unit, ended ? Result<UnitCandidates>(keeper.found()) : fail(ended.error()));
+    out.unfit.insert(keeper.unfit().begin(), keeper.unfit().end());
+    out.again =
+        std::min(out.again, ended ? keeper.next_deadline(sight.docker, now) : now + kAfterFailure);
+  }
+  if (gated_ && !*gated_) out.gate_fault = gated_->error().message;
+  for (const auto& [unit, memory] : sight.memory) out.served[unit] = memory.served.projects;
+  return out;
+}
+
+ProjectPhase Keeper::phase_of(const std::string& unit, const std::string& project) const {
+  return units_.contains(unit) ? units_.at(unit).phase_of(project) : ProjectPhase::kAway;
+}
+
+void Keeper::commit(Step& step, std::map<std::string, UnitMemory> memory) const {
+  std::vector<GateRule> rules;
+  for (const auto& [unit, order] : orders_.units)
+    if (GateRule rule = rule_of(step.sight.docker, memory[unit].served, unit, order);
+        !rule.projects.empty() || !rule.items.empty())
+      rules.push_back(std::move(rule));
+  std::erase_if(memory, [](const auto& one) { return one.second.served.projects.empty(); });
+  step.commit(std::move(memory), std::move(rules));
+}
+
+GateRule Keeper::rule_of(const DockerView& docker, GateRule served, const std::string& unit,
+                         const UnitOrder& order) const {
+  GateRule rule = std::move(served);
+  rule.unit = unit;
+  rule.refusal =
+      order.runs_on.empty()
+          ? "this container is moving, or this host has yet to learn that it has the newest "
+            "data. kith then starts it, or `kith status` says why not. If that shows the other "
+            "hosts as down and they are off, run `kith start --alone -p " +
+                unit + "`"
+          : "this container's project runs on " + order.runs_on +
+                ". To run it here, use `kith move --all -p " + unit + " " + orders_.host + "`";
+  if (order.goal == UnitOrder::Goal::kApart || !order.unit || order.first) return rule;
+  auto present = docker.projects();
+  const std::set<StorageItem>& unchecked = order.unit->unchecked;
+  for (const auto& [name, project] : order.unit->projects) {
+    if (unchecked.contains(order.unit->definition(name))) continue;
+    UnitProject checked{.items = project.items, .links = project.links};
+    std::erase_if(checked.items, [&](const StorageItem& item) { return unchecked.contains(item); });
+    // This host's own project of that name must go on working.
+    const bool own = !rule.projects.contains(name) &&
+                     std::ranges::any_of(present[name], [](const Observed* one) {
+                       return one->state != Observed::State::kCreated;
+                     });
+    own ? rule.add_data(name, checked) : rule.add(name, project.folder.empty(), checked);
+  }
+  for (const StorageItem& item : order.unit->items())
+    if (!is_definition(item) && !unchecked.contains(item)) rule.items.insert(item);
+  return rule;
+}
+
+std::optional<UnitCandidates> Keeper::survey(Step& step, const HostUnit& unit,
+                                             const std::string& docker_root) const {
+  const std::vector<StorageItem> none;
+  Surroundings around{unit, none, docker_root, site_.data_dir};
+  find_aliases(step, around);
+  UnitCandidates out;
+  for (const auto& [project, containers] : step.sight.docker.projects()) {
+    UnitCandidate& candidate = out[project];
+    if (unit.skipped.contains(project)) continue;
+    Definition definition{.containers = follow({}, containers, [](auto&) { return true; })};
+    candidate = read_project(step, around, project, false, definition);
+    candidate.lasts = candidate.lasts || candidate.summary.runs;
+  }
+  return step.asks() ? std::nullopt : std::optional(std::move(out));
+}
+
+}  // namespace kith::inplace

@@ -1,0 +1,115 @@
+#pragma once
+
+// What Docker and the disks of one host show to its keeper.
+
+#include <array>
+#include <optional>
+
+#include "inplace/definition.h"
+#include "inplace/gate_script.h"
+#include "state/host_facts.h"
+
+namespace kith::inplace {
+
+struct DockerView {
+  struct Network {
+    std::string id;
+    std::string request;  ///< that creates it
+    std::optional<Ipv4Prefix> subnet = {};
+    bool spans_hosts = false;
+  };
+  struct Volume {
+    std::string request;
+    std::string folder = {};   ///< of one that is only a name for a folder or a device
+    std::string project = {};  ///< whose Compose has made it, unless it only holds a marker
+    bool plain = false;        ///< Docker holds its files
+    bool remote = false;
+    bool anonymous = false;
+  };
+
+  std::map<std::string, Observed> containers = {};  ///< by ID
+  std::map<std::string, Network> networks = {};     ///< by name
+  std::map<std::string, Volume> volumes = {};       ///< by name
+  std::set<std::string> stopped = {};  ///< containers whose last run has ended by `docker stop`
+
+  /// Null if there is none.
+  [[nodiscard]] const Observed* find(const std::string& id) const;
+  /// The recordable containers, by project.
+  [[nodiscard]] std::map<std::string, std::vector<const Observed*>> projects() const;
+  /// Whether all networks of the container still exist.
+  [[nodiscard]] bool has_networks_of(const Observed& container) const;
+};
+
+struct PathQuestion {
+  enum class Detail : uint8_t { kNone, kLinks, kText, kDatabase };
+  std::string path;
+  Detail detail = Detail::kNone;
+  auto operator<=>(const PathQuestion&) const = default;
+};
+
+/// Of what the path leads to.
+struct PathFacts {
+  enum class Kind : uint8_t { kMissing, kFolder, kFile, kOther, kSilent };
+  Kind kind = Kind::kMissing;
+  std::string real = {};                ///< without links
+  std::string identity = {};            ///< equal for all names of one folder or file
+  std::vector<std::string> links = {};  ///< the paths of the symbolic links in a folder
+  std::string text = {};
+  bool sqlite_with_wal = false;
+};
+
+/// The files of UnitFiles.
+struct UnitMarks {
+  enum class Kind : uint8_t { kOpen, kLive, kFresh, kRefused, kOwed, kEarlier };
+  static constexpr size_t kKinds = 6;
+
+  /// The names of the files. They are read before Docker is, which is then sure to list them.
+  std::array<std::set<std::string>, kKinds> of_kind = {};
+  bool permit = false;  ///< both before and after Docker was read
+
+  [[nodiscard]] std::set<std::string>& operator[](Kind kind) {
+    return of_kind.at(static_cast<size_t>(kind));
+  }
+};
+
+/// What a host must remember of a unit through a boot.
+struct UnitMemory {
+  GateRule served = {};  ///< these containers here are the unit's
+  /// Outside containers that use its data, and were stopped with it.
+  std::set<std::string> held = {};
+  bool operator==(const UnitMemory&) const = default;
+};
+
+/// A recorded container that is not this host's yet.
+struct Creation {
+  std::string project;
+  Container recorded;
+  std::string id = {};  ///< here
+  std::string error = {};
+};
+
+struct Sight {
+  DockerView docker = {};
+  std::map<std::string, UnitMarks> marks = {};  ///< by unit
+
+  // What the keeper has had written. Whoever fails to do so must correct these.
+  std::map<std::string, UnitMemory> memory = {};                    ///< by unit
+  std::optional<std::vector<GateRule>> gate = {};                   ///< nothing: not known
+  std::map<StorageItem, std::optional<Clearance>> clearances = {};  ///< by definition, if known
+
+  // The answers to a Look. They count for one pass, and those on paths until Docker is read again.
+  std::map<PathQuestion, PathFacts> paths = {};
+  std::map<std::string, UnitImage> tags = {};  ///< the key is empty if Docker has no such image
+  std::map<StorageItem, Result<Definition>> definitions = {};     ///< kNotFound: there is no file
+  std::map<std::string, std::vector<std::string>> injected = {};  ///< by container
+  std::optional<std::vector<HostFacts::Listener>> listeners = {};
+  std::optional<bool> shutting_down = {};
+
+  // The results of the last Create and Start.
+  std::vector<Creation> created = {};
+  std::map<std::string, std::string> start_errors = {};  ///< by container
+
+  void forget_answers();
+};
+
+}  // namespace kith::inplace

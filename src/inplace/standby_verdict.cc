@@ -1,0 +1,32 @@
+#include "inplace/standby_verdict.h"
+
+namespace kith::inplace {
+
+UnfitProjects standby_verdict(Step& step, const HostUnit& unit, const std::string& host) {
+  StorageAnswer answer{.host = std::make_shared<HostFacts>()};
+  answer.host->listeners = step.listeners();
+  for (const auto& [name, memory] : step.sight.memory)
+    answer.host->served.insert(memory.served.projects.begin(), memory.served.projects.end());
+  for (const auto& [id, seen] : step.sight.docker.containers)
+    answer.users.push_back({id,
+                            seen.name,
+                            seen.state == Observed::State::kCreated ? "created" : "exited",
+                            seen.service.empty() ? "" : seen.project,
+                            {},
+                            {},
+                            {}});
+  UnfitProjects out;
+  for (const auto& [name, project] : unit.projects) {
+    for (const Objection& one : check_unit_project(name, project, {host, answer}))
+      out.emplace(unit.definition(name), one.text);
+    for (const auto& [link, place] : project.links)
+      if (const PathFacts& found = step.path(link);
+          found.kind != PathFacts::Kind::kMissing && found.identity != step.path(place).identity)
+        out.emplace(unit.definition(name), host + " has its own " + link + ", which " + name +
+                                               " uses as another name of " + place +
+                                               ". Move it away there");
+  }
+  return out;
+}
+
+}  // namespace kith::inplace

@@ -1,0 +1,110 @@
+#include "inplace/starter.h"
+
+#include <algorithm>
+
+namespace kith::inplace {
+namespace {
+
+bool is_up(const Observed& one) {
+  return one.state == Observed::State::kRunning &&
+         (one.health == Health::kNone || one.health == Health::kHealthy);
+}
+
+/// By itself or by `docker stop`.
+bool has_ended_well(const Observed& one) {
+  constexpr int kKilled = 137, kTerminated = 143;
+  return one.state == Observed::State::kExited && one.error.empty() &&
+         (one.exit_code == 0 || one.exit_code == kKilled || one.exit_code == kTerminated);
+}
+
+}  // namespace
+
+std::vector<std::string> Starter::startable(const DockerView& docker, Instant now) const {
+  std::vector<std::string> out;
+  for (const auto& [id, watch] : watched_) {
+    const Observed* one = docker.find(id);
+    const auto blocks = [&, waited = now - watch.since](const auto& other) {
+      const auto its = watched_.find(other.first);
+      return start_waits_for(*one, other.second,
+                             its != watched_.end() && its->second.tried == Instant::min(), waited);
+    };
+    if (one != nullptr && watch.state == Watch::State::kOwed && watch.tried <= now - kRetry &&
+        std::ranges::none_of(docker.containers, blocks))
+      out.push_back(id);
+  }
+  return out;
+}
+
+void Starter::advance(Step& step, const std::set<std::string>& due,
+                      const std::set<std::string>& sound) {
+  using enum Watch::State;
+  const DockerView& docker = step.sight.docker;
+  const Instant now = step.now.mono;
+  for (const std::string& id : due) {
+    Watch& watch = watched_.try_emplace(id, Watch{now}).first->second;
+    if (std::exchange(watch.state, kOwed) != kAsked) continue;
+    const auto error = step.sight.start_errors.find(id);
+    watch.tried = now;
+    watch.error = error == step.sight.start_errors.end() ? "" : error->second;
+    if (!watch.error.empty()) continue;
+    watch.state = kStarted;
+    step.mark(unit_, UnitMarks::Kind::kOwed, id, false);
+  }
+  std::erase_if(watched_, [&](const auto& entry) {
+    const auto& [id, watch] = entry;
+    const Observed* one = docker.find(id);
+    if (one == nullptr || watch.state != kStarted) return one == nullptr || !due.contains(id);
+    return !sound.contains(id) || has_ended_well(*one) || docker.stopped.contains(id) ||
+           (is_up(*one) && now >= watch.tried + kWatchedFor);
+  });
+  Start start{startable(docker, now)};
+  for (const std::string& id : start.containers) watched_.at(id).state = kAsked;
+  if (!start.containers.empty()) step.add(std::move(start));
+}
+
+void Starter::describe(const Observed& container, UnitProject& project) const {
+  const auto at = watched_.find(container.id);
+  if (at == watched_.end() || is_up(container)) return;
+  const bool started = at->second.state == Watch::State::kStarted;
+  const std::string subject = "container " + container.name;
+  const std::string advice = ". See `docker logs " + container.name + "`";
+  if (!at->second.error.empty())
+    project.trouble = subject + " cannot start: " + at->second.error;
+  else if (started && container.state != Observed::State::kRunning)
+    project.trouble =
+        subject + " exits with status " + std::to_string(container.exit_code) + advice;
+  else if (started && container.health == Health::kUnhealthy)
+    project.trouble = subject + " is unhealthy" + advice;
+  else
+    project.starting = true;
+}
+
+Instant Starter::next_deadline(const DockerView& docker, Instant now) const {
+  Instant next = kNever;
+  for (const auto& [id, watch] : watched_) {
+    const bool started = watch.state == Watch::State::kStarted;
+    if (const Observed* one = docker.find(id); !started || (one && is_up(*one)))
+      next = std::min(next, std::max(watch.tried + (started ? kWatchedFor : kRetry),
+                                     now + std::chrono::seconds(1)));
+  }
+  return next;
+}
+
+Stop stop_order(std::vector<const Observed*> containers) {
+  Stop out;
+  while (!containers.empty()) {
+    std::vector<const Observed*> free;
+    for (const Observed* one : containers)
+      if (std::ranges::none_of(containers, [&](auto* other) { return needs(*other, *one); }))
+        free.push_back(one);
+    if (free.empty()) free = containers;
+    std::vector<std::string>& group = out.groups.emplace_back();
+    for (const Observed* one : free) {
+      group.push_back(one->id);
+      std::erase(containers, one);
+    }
+  }
+  return out;
+}
+
+}  // namespace kith::inplace

@@ -1,0 +1,559 @@
+#include "inplace/unit_keeper.h"
+
+#include <algorithm>
+#include <cassert>
+
+#include "base/defects.h"
+#include "failover/storage_groups.h"
+#include "inplace/arrival.h"
+#include "inplace/standby_verdict.h"
+
+namespace kith::inplace {
+namespace {
+
+using Goal = UnitOrder::Goal;
+using Mark = UnitMarks::Kind;
+
+constexpr size_t kMaxProjectTrouble = 400;
+constexpr Duration kPermitPoll = std::chrono::milliseconds(200);
+/// Docker says nothing when a program closes its port, or a share answers again.
+constexpr Duration kUnfitRecheck = std::chrono::seconds(5);
+
+}  // namespace
+
+struct UnitKeeper::Turn {
+  Step& step;
+  const HostOrders& orders;
+  const UnitOrder& order;
+  const CommitMemory& commit;
+  const std::string& name;
+  const DockerView& docker = step.sight.docker;
+  UnitMarks& marks = step.sight.marks[name];
+  UnitMemory memory = step.sight.memory.contains(name) ? step.sight.memory.at(name) : UnitMemory{};
+  std::map<std::string, std::vector<const Observed*>> present = docker.projects();
+  std::string author = {};  ///< of the definitions that describe the containers here
+
+  [[nodiscard]] const HostUnit& unit() const { return *order.unit; }
+  [[nodiscard]] StorageItem item_of(const std::string& project) const {
+    return HostUnit{name}.definition(project);
+  }
+  /// Null unless it has been read.
+  [[nodiscard]] const Definition* definition(const std::string& project) const {
+    const auto at = step.sight.definitions.find(item_of(project));
+    return at == step.sight.definitions.end() || !at->second ? nullptr : &*at->second;
+  }
+  void mark(Mark kind, const std::string& file, bool there) { step.mark(name, kind, file, there); }
+  [[nodiscard]] bool has_containers(const std::string& project) const {
+    return present.contains(project) && !present.at(project).empty();
+  }
+};
+
+void UnitKeeper::Project::become(ProjectPhase next) {
+  assert(may_become(phase, next));
+  if (next < ProjectPhase::kReady) stopping_since = kNever;
+  phase = next;
+}
+
+void UnitKeeper::begin_pass() {
+  removed_ = stopped_ = ended_ = false;
+  creating_.clear();
+}
+
+ProjectPhase UnitKeeper::phase_of(const std::string& project) const {
+  return projects_.contains(project) ? projects_.at(project).phase : ProjectPhase::kAway;
+}
+
+void UnitKeeper::advance(Step& step, const HostOrders& orders, const CommitMemory& commit) {
+  Turn turn{step, orders, orders.units.at(name_), commit, name_};
+  const UnitOrder& order = turn.order;
+  found_.clear();
+  unfit_.clear();
+  awaits_permit_ =
+      order.goal == Goal::kServe && !turn.marks.permit && !turn.marks[Mark::kOwed].empty();
+  if (order.goal >= Goal::kRelease) return end(turn);
+  if (order.goal != Goal::kServe && order.goal != Goal::kStop) {
+    starter_.forget();
+    ailments_ = {};
+  }
+  if (order.goal == Goal::kStop) return stop(turn);
+  remove_deleted(turn);
+  if (step.over()) return;
+  if (order.goal < Goal::kHold) return stand_by(turn);
+  if (order.goal == Goal::kPrepare && order.first) return;
+  if (order.goal == Goal::kPrepare) begin_task(turn);
+  classify(turn);
+  if (step.over()) return;
+  if (order.goal == Goal::kServe) return serve(turn);
+  if (order.goal == Goal::kPrepare) create(turn);
+  if (!step.over()) record(turn, Stops::kNotOwners);
+  if (step.over() || order.goal == Goal::kHold) return;
+  open(turn);
+  for (const std::string& id : std::exchange(turn.memory.held, {}))
+    turn.mark(Mark::kOwed, id, true);
+  own(turn);
+}
+
+Instant UnitKeeper::next_deadline(const DockerView& docker, Instant now) const {
+  Instant next = std::min(starter_.next_deadline(docker, now), ailments_.next_deadline());
+  if (awaits_permit_) next = std::min(next, now + kPermitPoll);
+  const auto is_silent = [](const auto& one) {
+    return one.second.unseen && !one.second.summary.trouble.empty();
+  };
+  if (!unfit_.empty() || std::ranges::any_of(found_, is_silent))
+    next = std::min(next, now + kUnfitRecheck);
+  for (const auto& [name, project] : projects_) {
+    if (project.stopping_since != kNever)
+      next = std::min(next, project.stopping_since + kStopCountsAfter);
+    if (!project.trouble.empty()) next = std::min(next, now + Starter::kRetry);
+  }
+  return next;
+}
+
+// --- Without the unit ----------------------------------------------------------------------------
+
+void UnitKeeper::stand_by(Turn& turn) {
+  projects_.clear();
+  for (const auto& [item, clearance] : std::map(turn.step.sight.clearances))
+    if (clearance && item.name.starts_with(turn.item_of("").name)) turn.step.clear(item, {});
+  if (!turn.order.unit) return;
+  // The owner may use the name again for a project of this host.
+  for (const std::string& project : std::set(turn.memory.served.projects))
+    if (!turn.unit().projects.contains(project) && !turn.has_containers(project))
+      turn.memory.served.forget(project);
+  turn.commit(turn.memory);
+  if (turn.order.goal == Goal::kStandBy && !turn.order.runs_on.empty())
+    unfit_ = standby_verdict(turn.step, turn.unit(), turn.orders.host);
+}
+
+/// The owner has removed these projects on another host.
+void UnitKeeper::remove_deleted(Turn& turn) {
+  if (!turn.order.unit || removed_) return;
+  Remove remove;
+  for (const std::string& project : turn.memory.served.projects) {
+    const bool deleted = (turn.order.outdated.contains(project) &&
+                          std::ranges::count(turn.unit().removed, project) != 0) ||
+                         defective(Defect::kAbsentProjectRemoved);
+    if (!deleted || turn.unit().projects.contains(project)) continue;
+    for (const Observed* seen : turn.present[project])
+      if (!seen->active()) remove.containers.insert(seen->id);
+  }
+  removed_ = true;
+  if (!remove.containers.empty()) turn.step.add(std::move(remove));
+}
+
+// --- Each project's phase ------------------------------------------------------------------------
+
+void UnitKeeper::classify(Turn& turn) {
+  using enum ProjectPhase;
+  const UnitOrder& order = turn.order;
+  turn.author = site_.author + turn.unit().restore;
+  std::erase_if(projects_,
+                [&](const auto& one) { return !turn.unit().projects.contains(one.first); });
+  const bool serves = order.goal >= Goal::kServe;
+  for (const auto& [name, summary] : turn.unit().projects) {
+    Project& project = projects_[name];
+    const bool open = serves && turn.marks[Mark::kOpen].contains(name);
+    const bool served = turn.memory.served.projects.contains(name);
+    if (order.left.contains(name) && (order.left.at(name) || !open)) {
+      project = {kLeft};
+      continue;
+    }
+    // Until the copier has taken a new definition on, only a file of this task counts.
+    const StorageItem item = turn.item_of(name);
+    const bool counts = (!order.first && covers(order.placed, item)) || (open && served);
+    const Result<Definition>* stored = counts ? turn.step.definition(item) : nullptr;
+    if (counts && stored == nullptr) continue;
+    const Definition* definition = turn.definition(name);
+    const bool unreadable = counts && !*stored && stored->error().code != ErrorCode::kNotFound;
+    if (unreadable) project.trouble = stored->error().message;
+    if (unreadable || (order.held.contains(name) && !open)) {
+      project.become(kHeld);
+    } else if (definition != nullptr ? definition->author != turn.author
+                                     : served && !open && order.outdated.contains(name)) {
+      project.become(kArriving);
+    } else {
+      if (project.phase == kHeld) project.trouble.clear();
+      project.become(kReady);
+      if (open) project.become(kOpen);
+    }
+  }
+}
+
+// --- Recording -----------------------------------------------------------------------------------
+
+void UnitKeeper::clear(Turn& turn, const std::string& name) const {
+  const Definition& definition = *turn.definition(name);
+  Clearance next{0, {}, definition.items};
+  // Their first copy has a connection of its own, and no standby takes over before it has ended.
+  if (turn.unit().has_fates())
+    std::erase_if(next.items, [&](const StorageItem& item) {
+      return covers({turn.unit().joining.begin(), turn.unit().joining.end()}, item);
+    });
+  const std::set<std::string> needed = definition.needed_images(
+      [&](const std::string& id) { return turn.docker.find(id) != nullptr; });
+  for (const auto& [peer, keys] : turn.order.images)
+    if (std::ranges::includes(keys, needed)) next.peers.insert(peer);
+  turn.step.clear(turn.item_of(name), std::move(next));
+}
+
+UnitKeeper::Reading UnitKeeper::read(Turn& turn, const Surroundings& around,
+                                     const std::string& name,
+                                     std::span<const Observed* const> containers,
+                                     Stops stops) const {
+  const Definition* known = turn.definition(name);
+  const Definition before = known != nullptr ? *known : Definition{.author = turn.author};
+  const ProjectPhase phase = phase_of(name);
+  Reading out{before, {}};
+  // A project that is new has no permit of its own yet, and nothing to wait for.
+  out.by_owner = stops != Stops::kNotOwners && (phase == ProjectPhase::kOpen ||
+                                                (known == nullptr && phase != ProjectPhase::kHeld));
+  const auto owner_decides = [&](const std::string& id) {
+    return out.by_owner && !turn.marks[Mark::kOwed].contains(id) && !starter_.watches(id);
+  };
+  Definition& next = out.definition;
+  next.address = site_.address;
+  next.containers = follow(before.containers, containers, owner_decides);
+  // A systemd unit's `compose down` is undone by its `compose up` at the next boot.
+  if (stops_one(before.containers, next.containers) && turn.step.shutting_down()) {
+    out.by_owner = false;
+    next.containers = follow(before.containers, containers, owner_decides);
+  }
+  out.candidate = read_project(turn.step, around, name, phase == ProjectPhase::kHeld, next);
+  if (!projects_.contains(name) || out.candidate.unseen) return out;
+  for (Container& one : next.containers)
+    if (const Observed* seen = turn.docker.find(one.id);
+        seen != nullptr && seen->pid != 0 && one.injected.empty() && !examined_.contains(one.id))
+      one.injected = turn.step.injected(one.id);
+  return out;
+}
+
+void UnitKeeper::keep(Turn& turn, const std::string& name, Reading reading, Stops stops) {
+  Project& project = projects_.at(name);
+  const Definition* known = turn.definition(name);
+  Definition& next = reading.definition;
+  const bool exists = !next.containers.empty() || !next.items.empty();
+  const bool stopping = stops == Stops::kOwnersIfLasting && known != nullptr &&
+                        stops_one(known->containers, next.containers);
+  project.stopping_since = stopping ? std::min(project.stopping_since, turn.step.now.mono) : kNever;
+  UnitCandidate& found = found_[name] = {.summary = turn.unit().projects.at(name), .unseen = true};
+  if (reading.candidate.unseen) found.summary.trouble = reading.candidate.summary.trouble;
+  // Meanwhile the standby keeps the project as it was while it ran.
+  if (reading.candidate.unseen ||
+      (stopping && turn.step.now.mono < project.stopping_since + kStopCountsAfter)) {
+    if (reading.candidate.unseen) project.stopping_since = kNever;
+    return turn.step.clear(turn.item_of(name), {});
+  }
+  project.stopping_since = kNever;
+  UnitProject& summary = reading.candidate.summary;
+  for (const Container& one : next.containers) {
+    const Observed* seen = turn.docker.find(one.id);
+    summary.starting = summary.starting || (project.phase >= ProjectPhase::kReady && one.wanted &&
+                                            turn.marks[Mark::kOwed].contains(one.id));
+    if (seen == nullptr) continue;
+    if (seen->pid != 0) examined_.insert(one.id);
+    starter_.describe(*seen, summary);
+    if (const auto ailment = ailments_.of(*seen)) summary.not_up[one.name] = *ailment;
+  }
+  if (!project.trouble.empty()) summary.trouble = project.trouble;
+  summary.trouble.resize(std::min(summary.trouble.size(), kMaxProjectTrouble));
+  if (!reading.by_owner) reading.candidate.deleted.clear();
+  reading.candidate.removed = !exists;
+  if (exists || reading.by_owner) found = std::move(reading.candidate);
+  if (known == nullptr && (!exists || !reading.by_owner)) return;
+  turn.step.store(turn.item_of(name), std::move(next));
+  clear(turn, name);
+}
+
+void UnitKeeper::record(Turn& turn, Stops stops) {
+  const HostUnit& unit = turn.unit();
+  if (!turn.marks.permit) stops = Stops::kNotOwners;
+  Surroundings around{unit, turn.order.placed, turn.orders.docker_root, site_.data_dir};
+  find_aliases(turn.step, around);
+  for (const auto& [name, summary] : unit.projects) turn.present[name];
+  const auto is_ours = [&](const std::string& name) {
+    const Definition* definition = turn.definition(name);
+    return phase_of(name) >= ProjectPhase::kReady ||
+           (phase_of(name) == ProjectPhase::kHeld && definition &&
+            definition->author == turn.author);
+  };
+  std::map<std::string, Reading> readings;
+  for (const auto& [name, containers] : turn.present)
+    if (projects_.contains(name) ? is_ours(name)
+                                 : !unit.skipped.contains(name) && !containers.empty() &&
+                                       !(turn.memory.served.projects.contains(name) &&
+                                         turn.order.outdated.contains(name)))
+      readings.emplace(name, read(turn, around, name, containers, stops));
+  if (turn.step.asks()) return;
+
+  ailments_.update(turn.docker.containers, turn.step.now.mono);
+  for (const auto& [name, project] : projects_) {
+    if (readings.contains(name)) continue;
+    UnitCandidate& found = found_[name] = {.summary = unit.projects.at(name), .unseen = true};
+    found.summary.starting = false;
+    found.summary.trouble = project.trouble.substr(0, kMaxProjectTrouble);
+    // Without fates, a failover does without a project whose first copy has not ended.
+    found.removed = (project.phase == ProjectPhase::kArriving && !turn.definition(name)) ||
+                    defective(Defect::kUnseenProjectDropped);
+    if (turn.definition(name) != nullptr) clear(turn, name);
+  }
+  for (auto& [name, reading] : readings) {
+    // An update gives it new containers, and does not make it a new project.
+    if (turn.marks[Mark::kEarlier].contains(name)) reading.candidate.created = {};
+    if (projects_.contains(name))
+      keep(turn, name, std::move(reading), stops);
+    else
+      found_[name] = std::move(reading.candidate);
+  }
+  for (const std::string& file : std::set(turn.marks[Mark::kFresh]))
+    turn.mark(Mark::kFresh, file, false);
+  std::erase_if(examined_, [&](const std::string& id) { return turn.docker.find(id) == nullptr; });
+}
+
+// --- Taking over ---------------------------------------------------------------------------------
+
+void UnitKeeper::begin_task(Turn& turn) {
+  if (std::exchange(prepared_task_, turn.order.task) == turn.order.task) return;
+  projects_.clear();
+  for (const Mark kind : {Mark::kOpen, Mark::kOwed, Mark::kEarlier})
+    for (const std::string& file : std::set(turn.marks[kind])) turn.mark(kind, file, false);
+  for (const auto& [name, containers] : turn.present)
+    if (!turn.unit().projects.contains(name) && !containers.empty() &&
+        !turn.memory.served.projects.contains(name))
+      turn.mark(Mark::kEarlier, name, true);
+}
+
+void UnitKeeper::create(Turn& turn) {
+  if (!creating_.empty()) adopt(turn);
+  Create plan;
+  for (auto& [name, project] : projects_) {
+    const Definition* definition = turn.definition(name);
+    if (definition == nullptr || project.phase < ProjectPhase::kArriving) continue;
+    const std::set<std::string>& owed = turn.marks[Mark::kOwed];
+    Create repair;
+    if (project.phase != ProjectPhase::kArriving) {
+      plan_repair(turn.docker, turn.order, name, *definition, owed, repair);
+      if (repair.jobs.empty()) project.trouble.clear();
+      if (repair.jobs.empty()) continue;
+    }
+    if (turn.step.now.mono < project.create_at) continue;
+    project.create_at = turn.step.now.mono + Starter::kRetry;
+    if (project.phase == ProjectPhase::kArriving)
+      project.trouble = plan_arrival(turn.docker, turn.order, name, *definition,
+                                     turn.memory.served.projects.contains(name), plan);
+    else
+      plan_repair(turn.docker, turn.order, name, *definition, owed, plan);
+  }
+  for (const auto& [name, definition] : plan.definitions) creating_.insert(name);
+  if (!creating_.empty()) turn.step.add(std::move(plan));
+}
+
+/// A container that could not be created stays in the definition as it was, and is owed.
+void UnitKeeper::adopt(Turn& turn) {
+  for (const std::string& name : std::exchange(creating_, {})) {
+    Project& project = projects_.at(name);
+    const Definition before = *turn.definition(name);
+    Definition next = before;
+    project.trouble = adopt_created(turn.step.sight, name, next);
+    // The attempt may have taken longer than the pause between two.
+    project.create_at =
+        project.trouble.empty() ? Instant::min() : turn.step.now.mono + Starter::kRetry;
+    const bool arrives = project.phase == ProjectPhase::kArriving;
+    if (arrives && !has_only_recorded(turn.docker, name, next)) {
+      if (project.trouble.empty()) project.trouble = "its earlier containers cannot be removed";
+      project.create_at = turn.step.now.mono + Starter::kRetry;
+      continue;
+    }
+    for (const Container& one : next.containers) {
+      const bool exists = turn.docker.find(one.id) != nullptr;
+      if (exists ? one.wanted && before.find(one.id) == nullptr : arrives)
+        turn.mark(Mark::kOwed, one.id, true);
+      // The owner may have stopped it on the other host since.
+      if (arrives) turn.mark(Mark::kRefused, one.id, false);
+      if (!exists && project.trouble.empty())
+        project.create_at = turn.step.now.mono + Starter::kRetry;
+    }
+    next.author = turn.author;
+    next.address = site_.address;
+    turn.step.store(turn.item_of(name), std::move(next));
+    if (arrives) project.become(ProjectPhase::kReady);
+  }
+}
+
+/// Gives each project that is ready its part of the permit, and takes it from the others.
+void UnitKeeper::open(Turn& turn) {
+  const bool one_held = defective(Defect::kOneHoldsAll) && !turn.order.held.empty();
+  for (auto& [name, project] : projects_) {
+    if (project.phase < ProjectPhase::kReady || one_held) {
+      turn.mark(Mark::kOpen, name, defective(Defect::kGateOpenForAll));
+      continue;
+    }
+    if (const Definition* definition = turn.definition(name);
+        definition != nullptr && !turn.marks[Mark::kOpen].contains(name))
+      for (const Container& one : definition->containers)
+        if (const Observed* seen = turn.docker.find(one.id);
+            one.wanted && (seen == nullptr || !seen->active()))
+          turn.mark(Mark::kOwed, one.id, true);
+    turn.mark(Mark::kOpen, name, true);
+    project.become(ProjectPhase::kOpen);
+  }
+}
+
+/// The gate knows the containers of each project that is recorded here. It forgets those of a
+/// project that has left the unit only if this host has its newest data.
+void UnitKeeper::own(Turn& turn) const {
+  GateRule next{name_};
+  for (const auto& [name, summary] : turn.unit().projects)
+    if (const Definition* definition = turn.definition(name);
+        definition != nullptr && definition->author == turn.author)
+      next.add(name, definition->folder.empty(), summary);
+  const GateRule& before = turn.memory.served;
+  for (const std::string& name : before.projects) {
+    const bool listed = turn.unit().projects.contains(name);
+    const bool outdated =
+        turn.order.outdated.contains(name) && !turn.marks[Mark::kOpen].contains(name);
+    if (!next.projects.contains(name) && turn.has_containers(name) && (listed || outdated))
+      next.add(name, before.names.contains(name), {});
+  }
+  for (const StorageItem& item : turn.unit().items())
+    if (!is_definition(item)) next.items.insert(item);
+  turn.memory.served = std::move(next);
+  turn.commit(turn.memory);
+  for (const std::string& name : std::set(turn.marks[Mark::kOpen]))
+    if (!projects_.contains(name)) turn.mark(Mark::kOpen, name, false);
+}
+
+/// Docker does not repeat a start that the gate has refused.
+void UnitKeeper::owe_refused(Turn& turn) const {
+  const auto may_start = [&](const Observed& seen) {
+    if (!seen.recordable()) return false;
+    if (!projects_.contains(seen.project))
+      return !turn.memory.served.projects.contains(seen.project);
+    const Definition* definition = turn.definition(seen.project);
+    return definition == nullptr ? phase_of(seen.project) >= ProjectPhase::kReady
+                                 : definition->author == turn.author && definition->find(seen.id);
+  };
+  for (const std::string& id : std::set(turn.marks[Mark::kRefused])) {
+    if (const Observed* seen = turn.docker.find(id); seen != nullptr && may_start(*seen))
+      turn.mark(Mark::kOwed, id, true);
+    turn.mark(Mark::kRefused, id, false);
+  }
+  for (const std::string& id : std::set(turn.marks[Mark::kOwed])) {
+    const Observed* seen = turn.docker.find(id);
+    const auto records_it = [&](const auto& one) {
+      return turn.definition(one.first) != nullptr && turn.definition(one.first)->find(id);
+    };
+    // Another has replaced it.
+    if (seen == nullptr ? std::ranges::none_of(projects_, records_it) : !may_start(*seen))
+      turn.mark(Mark::kOwed, id, false);
+  }
+}
+
+void UnitKeeper::start_owed(Turn& turn) {
+  std::set<std::string> due;
+  std::set<std::string> sound;
+  for (const std::string& id : turn.marks[Mark::kOwed])
+    if (const Observed* seen = turn.docker.find(id);
+        seen != nullptr &&
+        (!projects_.contains(seen->project) || phase_of(seen->project) == ProjectPhase::kOpen))
+      due.insert(id);
+  for (const auto& [name, project] : projects_)
+    if (const Definition* definition = turn.definition(name))
+      for (const Container& one : definition->containers)
+        if (one.sound) sound.insert(one.id);
+  starter_.advance(turn.step, due, sound);
+}
+
+void UnitKeeper::serve(Turn& turn) {
+  std::vector<const Observed*> strays;
+  for (const auto& [name, project] : projects_) {
+    if (project.phase != ProjectPhase::kLeft || defective(Defect::kGateOpenForAll)) continue;
+    turn.mark(Mark::kOpen, name, false);
+    for (const Observed* seen : turn.present[name])
+      if (seen->active() && turn.marks[Mark::kLive].contains(seen->id)) strays.push_back(seen);
+  }
+  if (!strays.empty() && !std::exchange(stopped_, true)) return turn.step.add(stop_order(strays));
+  if (turn.marks.permit) create(turn);
+  if (turn.marks.permit && !turn.step.over()) start_owed(turn);
+  if (!turn.step.over()) record(turn, Stops::kOwnersIfLasting);
+  if (turn.step.over() || !turn.marks.permit) return;
+  const GateRule before = turn.memory.served;
+  open(turn);
+  own(turn);
+  owe_refused(turn);
+  // Those that ran before the gate knew them.
+  const GateRule& served = turn.memory.served;
+  for (const auto& [id, seen] : turn.docker.containers)
+    if (served.matches(seen) ? seen.active() : before.matches(seen))
+      turn.mark(Mark::kLive, id, served.matches(seen));
+  for (const std::string& id : std::set(turn.marks[Mark::kLive]))
+    if (turn.docker.find(id) == nullptr) turn.mark(Mark::kLive, id, false);
+}
+
+// --- Giving up -----------------------------------------------------------------------------------
+
+void UnitKeeper::stop(Turn& turn) {
+  // A later pass can outlast the task, and would write over the definitions of a restore.
+  if (turn.order.unit && !stopped_ &&
+      (stopped_task_ != turn.order.task || !turn.marks[Mark::kFresh].empty())) {
+    classify(turn);
+    if (!turn.step.over()) record(turn, Stops::kOwners);
+    if (turn.step.over()) return;
+    stopped_task_ = turn.order.task;
+  }
+  found_.clear();
+  if (std::exchange(stopped_, true)) return;
+  turn.step.add(RemovePermit{name_});
+  std::vector<const Observed*> running;
+  for (const std::string& id : turn.marks[Mark::kLive])
+    if (const Observed* seen = turn.docker.find(id); seen != nullptr && seen->active()) {
+      running.push_back(seen);
+      if (seen->recordable() && !turn.memory.served.projects.contains(seen->project))
+        turn.memory.held.insert(id);
+    }
+  turn.commit(turn.memory);
+  if (!running.empty()) turn.step.add(stop_order(running));
+}
+
+/// Without the gate, a container from an earlier turn could start on outdated data.
+void UnitKeeper::end(Turn& turn) {
+  projects_.clear();
+  if (ended_) {
+    starter_.advance(turn.step, std::set(turn.marks[Mark::kOwed]), {});
+    if (turn.step.over() || std::exchange(stopped_, true)) return;
+    starter_.forget();
+    return turn.step.add(RemoveMarks{name_});
+  }
+  const std::set<std::string>& served = turn.memory.served.projects;
+  for (const std::string& name : served) (void)turn.step.definition(turn.item_of(name));
+  if (turn.step.over()) return;
+  const bool abandoned = turn.order.goal == Goal::kAbandon;
+  // A standby has its copy of the definition out of that place.
+  const auto outdated = [&](const std::string& name) {
+    return abandoned ? !turn.marks.permit && !turn.step.sight.definitions.at(turn.item_of(name))
+                     : turn.order.outdated.contains(name);
+  };
+  Remove remove;
+  for (const std::string& name : served)
+    for (const Observed* seen : turn.present[name])
+      if (outdated(name) && !seen->active()) remove.containers.insert(seen->id);
+  if (!remove.containers.empty() && !std::exchange(removed_, true))
+    return turn.step.add(std::move(remove));
+  // The gate stays, and a later pass tries again.
+  if (!remove.containers.empty()) return;
+  turn.commit({});
+  ended_ = true;
+  for (const std::string& id : std::set(turn.marks[Mark::kOwed]))
+    if (abandoned && !turn.marks.permit) turn.mark(Mark::kOwed, id, false);
+  for (const std::string& name : served) {
+    const Definition* definition = turn.definition(name);
+    if (definition == nullptr || outdated(name)) continue;
+    for (const Container& one : definition->containers)
+      if (one.wanted && !turn.marks.permit && !abandoned) turn.mark(Mark::kOwed, one.id, true);
+    turn.step.add(StoreDefinition{turn.item_of(name), std::nullopt});
+  }
+  for (const std::string& id : turn.memory.held)
+    if (!abandoned && std::ranges::none_of(served, outdated)) turn.mark(Mark::kOwed, id, true);
+  end(turn);
+}
+
+}  // namespace kith::inplace

@@ -1,0 +1,89 @@
+#pragma once
+
+#include "inplace/ailments.h"
+#include "inplace/project_phase.h"
+#include "inplace/project_reader.h"
+#include "inplace/starter.h"
+
+namespace kith::inplace {
+
+/// Decides which of one unit's containers are recorded, created, started, stopped and removed on
+/// this host.
+class UnitKeeper {
+ public:
+  /// Stores the unit's memory, and brings the gate up to date with it.
+  using CommitMemory = std::function<void(UnitMemory)>;
+
+  UnitKeeper(const Site& site, const std::string& unit)
+      : site_(site), name_(unit), starter_(unit) {}
+
+  void begin_pass();
+  /// An effect of the pass has failed, so nothing counts as done.
+  void pass_failed() { prepared_task_ = stopped_task_ = {}; }
+  /// The order is carried out once this leaves the step not `over`.
+  void advance(Step& step, const HostOrders& orders, const CommitMemory& commit);
+
+  /// All projects of this Docker, if the unit is held or served here.
+  [[nodiscard]] const UnitCandidates& found() const { return found_; }
+  [[nodiscard]] const UnfitProjects& unfit() const { return unfit_; }
+  [[nodiscard]] ProjectPhase phase_of(const std::string& project) const;
+  [[nodiscard]] Instant next_deadline(const DockerView& docker, Instant now) const;
+
+ private:
+  struct Project {
+    ProjectPhase phase = ProjectPhase::kAway;
+    Instant stopping_since = kNever;  ///< a stop that does not count yet
+    Instant create_at = Instant::min();
+    std::string trouble = {};  ///< with its definition, or of the last creation
+
+    void become(ProjectPhase next);
+  };
+  /// What lasts for one step.
+  struct Turn;
+  /// Whose doing a stop is.
+  enum class Stops : uint8_t { kNotOwners, kOwnersIfLasting, kOwners };
+  /// Of a project, before it is stored.
+  struct Reading {
+    Definition definition;
+    UnitCandidate candidate;
+    bool by_owner = false;
+  };
+
+  void stand_by(Turn& turn);
+  void remove_deleted(Turn& turn);
+  void classify(Turn& turn);
+  void begin_task(Turn& turn);
+  void create(Turn& turn);
+  void adopt(Turn& turn);
+  void record(Turn& turn, Stops stops);
+  [[nodiscard]] Reading read(Turn& turn, const Surroundings& around, const std::string& name,
+                             std::span<const Observed* const> containers, Stops stops) const;
+  void keep(Turn& turn, const std::string& name, Reading reading, Stops stops);
+  void clear(Turn& turn, const std::string& name) const;
+  void open(Turn& turn);
+  void own(Turn& turn) const;
+  void owe_refused(Turn& turn) const;
+  void start_owed(Turn& turn);
+  void serve(Turn& turn);
+  void stop(Turn& turn);
+  void end(Turn& turn);
+
+  const Site& site_;
+  const std::string name_;
+  std::map<std::string, Project> projects_;
+  Starter starter_;
+  Ailments ailments_;
+  std::string prepared_task_;
+  std::string stopped_task_;        ///< whose last state is recorded
+  std::set<std::string> examined_;  ///< containers, for injected files
+  std::set<std::string> creating_;  ///< the projects of the last step's Create
+  UnitCandidates found_;
+  UnfitProjects unfit_;
+  bool awaits_permit_ = false;  ///< to start containers; the watchdog gives it without a word
+  // Once in a pass, since they can fail without a trace.
+  bool removed_ = false;
+  bool stopped_ = false;
+  bool ended_ = false;
+};
+
+}  // namespace kith::inplace

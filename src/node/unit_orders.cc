@@ -1,0 +1,155 @@
+#include "node/unit_orders.h"
+
+#include <algorithm>
+
+#include "node/store/listed_images.h"
+#include "projects/unit_request.h"
+
+namespace kith {
+namespace {
+
+using inplace::UnitOrder;
+using UnitGoal = UnitOrder::Goal;
+
+void follow_task(const UnitOrderInput& in, const std::string& unit, UnitOrder& order) {
+  const auto at = in.tasks.find(unit);
+  if (at == in.tasks.end()) return;
+  order.task = at->second.id;
+  if (at->second.phase == UnitTask::Phase::kStopping)
+    order.goal = UnitGoal::kStop;
+  else if (order.unit)
+    order.goal =
+        at->second.phase == UnitTask::Phase::kPreparing ? UnitGoal::kPrepare : UnitGoal::kServe;
+}
+
+/// The projects that this host has served, and whose definitions it has given up or lost since.
+std::set<std::string> outdated_here(const UnitOrderInput& in, const std::string& unit) {
+  std::set<std::string> out;
+  if (!in.served.contains(unit)) return out;
+  for (const std::string& project : in.served.at(unit)) {
+    const Copy* own = nullptr;
+    std::optional<CopyRank> others;
+    for (const auto& [node, doc] : in.catalog.copies()) {
+      const PublishedCopy* record = doc->find(HostUnit{unit}.definition(project));
+      if (record == nullptr) continue;
+      if (node == in.self)
+        own = &record->copy;
+      else if (record->copy.role == CopyRole::kPrimary &&
+               (!others || others->below(record->copy.rank)))
+        others = record->copy.rank;
+    }
+    if (own == nullptr ? others.has_value()
+                       : own->role == CopyRole::kStandby || (others && own->rank.below(*others)))
+      out.insert(project);
+  }
+  return out;
+}
+
+void add_fates(const UnitOrderInput& in, const CopySet& set, UnitOrder& order) {
+  for (const PartFate& part : set.fates) {
+    const auto awaits_promotion = [&](const StorageItem& item) {
+      return set.pending.contains(item) && set.pending.at(item) != CopyJob::Kind::kClaim;
+    };
+    const bool left = part.state == PartFate::State::kLeft;
+    for (const std::string& project : part.projects) {
+      // Until a rival has raised its rank, the plan shows the other host's side.
+      const bool lacks = set.primary != in.self && !set.primary.none() &&
+                         !std::ranges::binary_search(order.placed, order.unit->definition(project));
+      if (left ? part.host != in.self || set.primary == in.self
+               : lacks || std::ranges::any_of(part.items, awaits_promotion))
+        order.left[project] = left && set.primary == in.self && !part.host.none();
+      if (part.state == PartFate::State::kHeld && set.primary == in.self)
+        order.held.insert(project);
+    }
+  }
+}
+
+void add_images(const UnitOrderInput& in, const std::set<NodeId>& peers, UnitOrder& order) {
+  const auto before = in.before.find(order.unit->name);
+  for (const NodeId& peer : peers) {
+    std::set<std::string>& keys = order.images[peer];
+    const NodeInfo* info = in.catalog.info(peer);
+    // A peer lists no image for a moment after its agent has started.
+    const auto had = [&](const std::string& key) {
+      return before != in.before.end() && before->second.images.contains(peer) &&
+             before->second.images.at(peer).contains(key);
+    };
+    for (const auto& [name, project] : order.unit->projects)
+      for (const UnitImage& image : project.images)
+        if (had(image.key) || lists_image(info, image.key)) keys.insert(image.key);
+  }
+}
+
+UnitOrder order_for(const UnitOrderInput& in, const CopySet& set) {
+  const Catalog& catalog = in.catalog;
+  const NodeId& self = in.self;
+  UnitOrder order{.unit = set.policy.unit};
+  order.first = set.phase == CopySet::Phase::kUnclaimed && order.unit->origin == self &&
+                order.unit->task.empty();
+  std::set<NodeId> peers;
+  for (const auto& [node, state] : set.record.standbys) peers.insert(node);
+  if (set.transfer) peers.insert(set.transfer->to);
+  if (peers.contains(self) || set.primary == self) order.goal = UnitGoal::kStandBy;
+  // A restore stops the service, and then replaces its definitions. When it starts the service
+  // again, the plan has the author from before for a moment.
+  const auto needs = catalog.storage_needs().find(order.unit->service());
+  const bool current = needs != catalog.storage_needs().end() && needs->second->copies.unit &&
+                       needs->second->copies.unit->restore == order.unit->restore;
+  if (set.primary == self && set.heir.none() && current &&
+      catalog.services().at(order.unit->service())->spec.replicas != 0)
+    order.goal = UnitGoal::kHold;
+  if (!set.primary.none() && set.owner() != self) order.runs_on = catalog.name_of(set.owner());
+  order.outdated = outdated_here(in, order.unit->name);
+  follow_task(in, order.unit->name, order);
+  if (order.goal < UnitGoal::kHold) return order;
+  // A restore has brought them to a new cluster.
+  if (set.phase == CopySet::Phase::kUnclaimed && !order.first)
+    order.placed = set.items;
+  else if (const auto own = catalog.copies().find(self); own != catalog.copies().end())
+    for (const StorageItem& item : order.unit->items())
+      if (const PublishedCopy* record = own->second->find(item);
+          record != nullptr && record->copy.role == CopyRole::kPrimary &&
+          (set.primary != self || std::ranges::binary_search(set.items, item)))
+        order.placed.push_back(item);
+  add_fates(in, set, order);
+  add_images(in, peers, order);
+  return order;
+}
+
+/// For a unit that has no copy set.
+UnitOrder last_order_for(const UnitOrderInput& in, const std::string& unit) {
+  const std::string service = HostUnit{unit}.service();
+  UnitOrder order;
+  if (in.synced && !in.catalog.services().contains(service) &&
+      !in.catalog.unreadable().contains(service_key(service))) {
+    const NodeId holder = last_holder(unit, in.catalog.copies());
+    const auto task = in.tasks.find(unit);
+    const bool serves = task != in.tasks.end() && task->second.phase == UnitTask::Phase::kServing;
+    const bool released = in.before.contains(unit) && in.before.at(unit).goal == UnitGoal::kRelease;
+    if (!holder.none() || serves || released) order.goal = UnitGoal::kRelease;
+    order.outdated = outdated_here(in, unit);
+    if (holder == in.self || (holder.none() && serves)) return order;
+  }
+  follow_task(in, unit, order);
+  return order;
+}
+
+}  // namespace
+
+std::map<std::string, UnitOrder> unit_orders(const UnitOrderInput& input) {
+  std::map<std::string, UnitOrder> out;
+  for (const CopySet& set : input.plan.copy_sets)
+    if (set.policy.unit && input.catalog.services().contains(set.policy.unit->service()))
+      out[set.policy.unit->name] = order_for(input, set);
+  std::set<std::string> known;
+  for (const auto& [unit, projects] : input.served) known.insert(unit);
+  for (const auto& [unit, task] : input.tasks) known.insert(unit);
+  for (const std::string& unit : known)
+    if (!out.contains(unit)) out[unit] = last_order_for(input, unit);
+  std::erase_if(out, [&](const auto& one) {
+    return one.second.goal == UnitGoal::kApart && !known.contains(one.first);
+  });
+  return out;
+}
+
+}  // namespace kith
