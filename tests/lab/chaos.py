@@ -2,6 +2,7 @@
 """Ordinary trouble on real hosts, judged by what a user sees. tests/lab/README.md describes it.
 
     tests/lab/chaos.py [--seed N] [--events N] [--hosts 2 | --in-place] [--busy-file] [--only KIND,...] [--skip KIND,...] [--plan]
+    tests/lab/chaos.py --in-place --life [--seed N] [--steps N] [--only KIND,...] [--skip KIND,...]
 """
 
 import argparse
@@ -12,9 +13,11 @@ import random
 import shutil
 import sys
 import traceback
+from collections.abc import Callable
 from pathlib import Path
 
 import images
+import life
 import outside
 import release
 import versions
@@ -28,6 +31,7 @@ from chaos_workload import DISK_MB, IMAGES, NO_ANSWER, Cluster
 from downloads import Unavailable
 from host import REPO
 from lab import Lab
+from life_steps import STEPS
 from runner import positive
 
 LOGS = Path(REPO, "build", "logs", "chaos")
@@ -132,43 +136,58 @@ def run(steps: list[Step], hosts: int, logs: Path, in_place: bool, busy_file: bo
     return results
 
 
+def choose(parser: argparse.ArgumentParser, asked: argparse.Namespace, known: list[str]) -> list[str]:
+    if unknown := [name for name in (*asked.only, *asked.skip) if name not in known]:
+        parser.error(f"'{unknown[0]}' is no kind of event; choose from {', '.join(known)}")
+    chosen = [kind for kind in known if kind in (asked.only or known) and kind not in asked.skip]
+    if not chosen:
+        parser.error("--skip leaves no kind of event")
+    return chosen
+
+
 def kinds(text: str) -> list[str]:
-    if unknown := [name for name in text.split(",") if name not in KINDS]:
-        raise argparse.ArgumentTypeError(f"'{unknown[0]}' is no kind of event; choose from {', '.join(KINDS)}")
     return text.split(",")
 
 
-def main() -> int:
-    parser = argparse.ArgumentParser(prog="./run chaos", description="Ordinary trouble on real hosts, judged by what a user sees.",
-                                     epilog=f"Kinds: {', '.join(KINDS)}")
-    parser.add_argument("--seed", type=int, default=random.SystemRandom().randrange(10**6), metavar="N", help="default: a random one")
-    parser.add_argument("--events", type=positive, default=12, metavar="N", help="default: %(default)s")
-    parser.add_argument("--hosts", type=int, choices=(2, 3), default=3, help="with 2 there is no witness, and failover is eager")
-    parser.add_argument("--in-place", action="store_true", help="Compose runs the projects, under `kith protect --all`")
-    parser.add_argument("--busy-file", action="store_true", help="the main project also keeps writing to a file of 24 MB")
-    parser.add_argument("--only", type=kinds, default=list(KINDS), metavar="KIND,...", help="draw only these kinds")
-    parser.add_argument("--skip", type=kinds, default=[], metavar="KIND,...", help="do not draw these kinds")
-    parser.add_argument("--plan", action="store_true", help="print the events and end")
-    asked = parser.parse_args()
-    if asked.in_place and asked.hosts == 2:
-        parser.error("--in-place needs three hosts, because two do not fail over by themselves")
-    if asked.in_place:
-        asked.skip.append("upgrade")  # the last release cannot protect in place
-    chosen = [kind for kind in KINDS if kind in asked.only and kind not in asked.skip]
-    if not chosen:
-        parser.error("--skip leaves no kind of event")
-    steps = plan(asked.seed, asked.events, [f"h{number + 1}" for number in range(asked.hosts)], chosen)
-    print(f"seed {asked.seed}, {asked.hosts} hosts, {len(steps)} events", flush=True)
-    if asked.plan:
-        print("\n".join(f"{number}. {describe(step)}" for number, step in enumerate(steps, 1)))
-        return 0
+def conclude(run: Callable[[], list[bool]]) -> int:
     try:
-        results = run(steps, asked.hosts, LOGS / f"seed-{asked.seed}-hosts-{asked.hosts}", asked.in_place, asked.busy_file)
+        results = run()
     except Unavailable as reason:
         print(f"FAILED  {reason}")
         results = [False]
     print(f"{results.count(True)} passed, {results.count(False)} failed")
     return 0 if all(results) else 1
+
+
+def main() -> int:
+    parser = argparse.ArgumentParser(prog="./run chaos", description="Ordinary trouble on real hosts, judged by what a user sees.",
+                                     epilog=f"Kinds: {', '.join(KINDS)}. With --life: {', '.join(STEPS)}.")
+    parser.add_argument("--seed", type=int, default=random.SystemRandom().randrange(10**6), metavar="N", help="default: a random one")
+    parser.add_argument("--events", "--steps", type=positive, metavar="N", help="default: 12, or 60 with --life")
+    parser.add_argument("--hosts", type=int, choices=(2, 3), default=3, help="with 2 there is no witness, and failover is eager")
+    parser.add_argument("--in-place", action="store_true", help="Compose runs the projects, under `kith protect --all`")
+    parser.add_argument("--life", action="store_true", help="with --in-place: a long life of one host, compared with a plain twin")
+    parser.add_argument("--busy-file", action="store_true", help="the main project also keeps writing to a file of 24 MB")
+    parser.add_argument("--only", type=kinds, default=[], metavar="KIND,...", help="draw only these kinds")
+    parser.add_argument("--skip", type=kinds, default=[], metavar="KIND,...", help="do not draw these kinds")
+    parser.add_argument("--plan", action="store_true", help="print the events and end")
+    asked = parser.parse_args()
+    if asked.in_place and asked.hosts == 2:
+        parser.error("--in-place needs three hosts, because two do not fail over by themselves")
+    if asked.life:
+        if not asked.in_place or asked.busy_file or asked.plan:
+            parser.error("--life needs --in-place, and takes neither --busy-file nor --plan")
+        chosen, count = choose(parser, asked, list(STEPS)), asked.events or 60
+        print(f"seed {asked.seed}, {count} steps", flush=True)
+        return conclude(lambda: life.run(asked.seed, count, chosen, LOGS / f"seed-{asked.seed}-life"))
+    if asked.in_place:
+        asked.skip.append("upgrade")  # the last release cannot protect in place
+    steps = plan(asked.seed, asked.events or 12, [f"h{number + 1}" for number in range(asked.hosts)], choose(parser, asked, list(KINDS)))
+    print(f"seed {asked.seed}, {asked.hosts} hosts, {len(steps)} events", flush=True)
+    if asked.plan:
+        print("\n".join(f"{number}. {describe(step)}" for number, step in enumerate(steps, 1)))
+        return 0
+    return conclude(lambda: run(steps, asked.hosts, LOGS / f"seed-{asked.seed}-hosts-{asked.hosts}", asked.in_place, asked.busy_file))
 
 
 if __name__ == "__main__":

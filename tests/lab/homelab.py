@@ -77,9 +77,9 @@ class Homelab(Terminal):
             return str(failure.out)
         raise AssertionError(f"`{command}` has worked on {host.name}: {said}")
 
-    def release(self, tag: str, version: int, host: Host | None = None) -> None:
-        """Moves the tag to a new image, as a pull does."""
-        (host or self.primary).import_image(image_tar(), tag, (f"ENV VERSION={version}",))
+    def release(self, tag: str, version: int, host: Host | None = None, *changes: str) -> None:
+        """Moves the tag to a new image, as a pull does. `changes`: Dockerfile instructions."""
+        (host or self.primary).import_image(image_tar(), tag, (f"ENV VERSION={version}", *changes))
 
     def protect(self, options: str = "") -> str:
         return self.run(self.primary, f"kith protect --all --yes --address {self.floating} {options}")
@@ -144,11 +144,14 @@ def starts(host: Host) -> dict[str, tuple[str, str]]:
     return {name: (one["Id"], one["State"]["StartedAt"]) for name, one in inspect_all(host).items()}
 
 
+def shape_of(one: Json) -> Json:
+    """What an owner would notice of a container."""
+    return {"runs": one["State"]["Running"], "env": sorted(one["Config"]["Env"] or []), "image": one["Config"]["Image"],
+            "hash": one["Config"]["Labels"].get("com.docker.compose.config-hash"),
+            "networks": sorted(one["NetworkSettings"]["Networks"]), "ports": one["HostConfig"]["PortBindings"] or {},
+            "restart": one["HostConfig"]["RestartPolicy"]["Name"],
+            "mounts": sorted((mount["Destination"], mount["Type"], mount["RW"]) for mount in one["Mounts"])}
+
+
 def shapes(host: Host) -> dict[str, Json]:
-    """What an owner would notice of each container."""
-    return {name: {"runs": one["State"]["Running"], "env": sorted(one["Config"]["Env"] or []), "image": one["Config"]["Image"],
-                   "hash": one["Config"]["Labels"].get("com.docker.compose.config-hash"),
-                   "networks": sorted(one["NetworkSettings"]["Networks"]), "ports": one["HostConfig"]["PortBindings"] or {},
-                   "restart": one["HostConfig"]["RestartPolicy"]["Name"],
-                   "mounts": sorted((mount["Destination"], mount["Type"], mount["RW"]) for mount in one["Mounts"])}
-            for name, one in inspect_all(host).items()}
+    return {name: shape_of(one) for name, one in inspect_all(host).items()}

@@ -85,7 +85,7 @@ class Terminal:
 
     def install(self) -> None:
         """On three hosts with systemd. The third becomes a witness."""
-        first, second, witness = self.lab
+        first, second, witness, *_ = self.lab
         self.lab.each(bare_host.strip)
         witness.stop_docker()
         self.run(first, f"{bare_host.HOME}/kith install")

@@ -39,6 +39,7 @@ class SystemdHost(Host):
             raise Unavailable(f"a systemd host needs {SYSTEMD} and a cgroup2 mount on {unified}")
         self.procs: str | None = None
         self.init_program = SYSTEMD
+        self.boot_states: tuple[str, ...] = ("running",)  # of `systemctl is-system-running`, at which a boot has ended
         self.cgroup = unified / lab.id / name
         self.boots = len(list(self.cgroup.glob("boot*")))  # those of a host that this one replaces
         if self.drive:
@@ -86,7 +87,7 @@ class SystemdHost(Host):
         self._wait_booted()
 
     def _wait_booted(self) -> None:
-        wait_for(lambda: self.systemctl("is-system-running"), 30, f"systemd boots on {self.name}")
+        wait_for(lambda: self.systemctl("is-system-running", check=False).strip() in self.boot_states, 60, f"systemd boots on {self.name}")
 
     def halt(self) -> None:
         super().halt()
