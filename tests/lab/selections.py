@@ -47,6 +47,7 @@ QUICK = (
     "frozen_stop: docker stop ends a task",
     "generic: a gpu",
     "getting_started: the commands of the page",
+    "home: a project that was left",
     "host_setup: a mounted api socket",
     "host_setup: doctor names an old a new",
     "host_setup: published ports pass the nftables backend",

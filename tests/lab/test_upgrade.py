@@ -5,6 +5,7 @@ import json
 import os
 import shutil
 import time
+from pathlib import Path
 
 import images
 import outside
@@ -14,11 +15,13 @@ import suggestions
 import versions
 from cases import case, containers, create, down, views_agree, wait_each_once, wait_known, wait_settled
 from copies import copies_folder, kept, volume_path, wait_standby
+from homelab import Homelab, site, starts
 from lab import wait_for
 from lan import deploy, on
 from outside import RestServer
 from owner import project_state, wait_protected
 from release_project import Diary, DiaryInPlace
+from test_home import store, take_port, wait_fates, wait_running
 from traffic import Client, ask_once
 
 VOTER_SILENCE_S = 20  # a restarted agent grants no lease for this long
@@ -234,6 +237,50 @@ def a_busy_protected_host_is_upgraded_then_fails_over_goes_home_and_restores_an_
     diary.check(home, "away")
     diary.run(home, f"kith snapshot restore {diary.name} {snapshot} --yes")
     diary.check(home, "old")
+
+
+@case(agents=False, needs=(release.last_binary, versions.compose), seconds=1200)
+def hosts_of_two_versions_protect_each_other_and_get_fates_with_the_last_upgrade(lab):
+    old, new, witness = lab
+    for host in lab:
+        host.binary = release.last_binary()
+    home = Homelab(lab)
+
+    def upgrade(host):
+        switch(host, None)
+        Path(host.dir, "home/kith").unlink()
+        Path(host.dir, "home/kith").symlink_to(Path(host.binary).absolute())
+
+    home.up("wiki", {"app": site(8001)})
+    home.up("mail", {"app": site(8002)})
+    home.protect()
+    upgrade(new)
+    upgrade(witness)
+    home.up("blog", {"app": site(8003)}, new)
+    home.run(new, "kith protect --all --yes")
+    for host, other, project, port in ((old, new, "wiki", 8001), (new, old, "blog", 8003)):
+        store(host, project, "at home")
+        wait_protected(host, project)
+        assert {one["fate"] for one in home.projects(new).values()} == {""}
+        home.cut_power(host)
+        home.wait_page(port, "at home", 180, address=other.address)
+        wait_running(other, "wiki", "mail", "blog")
+        store(other, project, "on the standby")
+        home.boot(host)
+        wait_protected(other, project)
+        home.run(host, f"kith move --all -p host-{host.name} {host.name}")
+        home.wait_page(port, "on the standby", address=host.address)
+        wait_protected(host, project)
+
+    before = starts(old), starts(new)
+    upgrade(old)
+    wait_fates(home, old, wiki="protected", mail="protected", blog="protected")
+    assert (starts(old), starts(new)) == before
+    take_port(new, 8002)
+    wait_fates(home, new, wiki="protected", mail="unfit")
+    home.cut_power(old)
+    wait_running(new, "wiki", "blog")
+    wait_fates(home, new, mail="left")
 
 
 @case(hosts=2, agents=False, needs=(release.binary,), seconds=180)
