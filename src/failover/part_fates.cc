@@ -125,15 +125,26 @@ class FateFinder {
       }
   }
 
+  /// A power cut can keep the primary's last word from the standby, which then takes nothing over.
+  bool knows_it(const PartFate& part, const StorageView::Host& standby) const {
+    const auto heard = [&](const StorageItem& item) {
+      return is_recent(state_in(record_in(standby.copies, item), standby.id));
+    };
+    // The verdict on the whole set covers an anchor that lags.
+    return std::ranges::all_of(part.items, heard) &&
+           (heard(set_.lead().front()) || !is_recent(state_in(&set_.record, standby.id)));
+  }
+
   void judge_standbys(PartFate& part) const {
     for (const auto& [node, state] : set_.record.standbys) {
       const auto host = hosts_.find(node);
       if (!host) continue;
-      const PartState fate = judge_copy(set_, part, hosts_[primary_].copies, hosts_[*host], false);
+      PartState fate = judge_copy(set_, part, hosts_[primary_].copies, hosts_[*host], false);
       if (fate == PartState::kProtected) part.follows_to.insert(node);
-      if (part.follows_to.empty()) part.state = fate, part.host = node;
+      if (fate == PartState::kProtected && !knows_it(part, hosts_[*host]))
+        fate = PartState::kFirstCopy;
+      if (part.state != PartState::kProtected) part.state = fate, part.host = node;
     }
-    if (!part.follows_to.empty()) part.state = PartState::kProtected;
     if (part.state == PartState::kUnfit)
       part.why = unfit_on(*set_.policy.unit, part, hosts_[*hosts_.find(part.host)].copies);
     else

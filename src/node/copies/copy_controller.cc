@@ -487,6 +487,14 @@ void CopyController::add_to_record(const CopySet& set, Part& part, CopiesDoc& do
       record.writes = part.writes;
     }
     if (record.copy.role != CopyRole::kStandby || !facts_.up) continue;
+    // It repeats the primary's word, so that no project is called protected before it knows that.
+    if (const auto theirs = ctx_.catalog.copies().find(set.primary);
+        set.has_fates() && theirs != ctx_.catalog.copies().end())
+      if (const PublishedCopy* source = theirs->second->find(item);
+          source != nullptr && source->standbys.contains(ctx_.self()) &&
+          (source->standbys.at(ctx_.self()) == StandbyState::kCurrent ||
+           source->standbys.at(ctx_.self()) == StandbyState::kLagging))
+        record.standbys[ctx_.self()] = StandbyState::kCurrent;
     record.stale = stale && (part.owner_lost || ctx_.now.mono - part.stale_since >= kStaleSettles);
     if (part.owner_lost)
       record.copy.lineage.sequence = own(item)->lineage.sequence;  // the newest is promoted
