@@ -33,7 +33,8 @@ AgentCopies::AgentCopies(Loop& loop, Node& node, const Config& config, const Ide
              static_cast<int64_t>(config.volumes.scrub_mbit) * 125'000,
              std::chrono::hours(config.volumes.scrub_hours),
              config.volumes.ranges,
-             std::chrono::milliseconds(config.volumes.max_freeze_ms)},
+             std::chrono::milliseconds(config.volumes.max_freeze_ms),
+             config.data_dir},
       link_(
           loop, config.api.socket + ".cp", [this] { return setup(); }, std::move(tell)),
       data_(loop, node, link_) {}

@@ -61,7 +61,9 @@ void make_primary(Copy& copy, const CopyRank& rank, Rng& rng) {
     lineage.branches.insert(lineage.branches.begin(),
                             {rng.next() | 1U, lineage.sequence, copy.digest});
   if (lineage.branches.size() > Lineage::kMaxBranches) lineage.branches.pop_back();
-  if (copy.role != CopyRole::kPrimary) copy.mount = copy.disk = copy.inode = {};
+  if (copy.role != CopyRole::kPrimary) copy.inode = {};
+  if (copy.role != CopyRole::kPrimary && !copy.in_place) copy.mount = copy.disk = {};
+  copy.in_place = false;
   copy.role = CopyRole::kPrimary;
   copy.rank = rank;
   copy.successor = {};

@@ -80,7 +80,12 @@ void TestHost::restart() {
       setup, Ledger::read(copies_folder(root)).value(), boot, freezer_, [] {}, most_watches));
 }
 
+void TestHost::enter() const {
+  if (unshare(CLONE_FS) == 0) (void)!chdir(own_folder.c_str());
+}
+
 void TestHost::run(CopyJob job) {
+  job.in_place = in_place;
   if (job.kept.empty()) job.items = items;
   REQUIRE(answer_job(*copier, job).error == "");
 }
@@ -93,12 +98,18 @@ void TestHost::run_container(const std::string& id, int pid, const std::string& 
 TestLink::TestLink(TestHost& from, TestHost& to, Duration interval) : from_(from), to_(to) {
   sockaddr_in address{AF_INET, 0, {htonl(INADDR_LOOPBACK)}, {}};
   listener_ = listen_at(AF_INET, address);
-  to.copier->links.set_orders({{}, {{to.items, from.identity.id()}}}, {to.identity, keys_});
+  to.copier->links.set_orders({{},
+                               {{.items = to.items,
+                                 .from = from.identity.id(),
+                                 .own_name = "home",
+                                 .in_place = to.in_place}}},
+                              {to.identity, keys_});
   change_order([&](SendOrder& order) {
     order = {
         from.items, to.identity.id(), {"127.0.0.1", ntohs(address.sin_port)}, {"db"}, interval};
   });
   receiver_ = std::thread([this] {
+    to_.enter();
     std::vector<std::jthread> connections;
     while (Fd socket{accept(listener_.get(), nullptr, nullptr)})
       connections.emplace_back(
@@ -108,8 +119,10 @@ TestLink::TestLink(TestHost& from, TestHost& to, Duration interval) : from_(from
           },
           std::move(socket));
   });
-  sender_ =
-      std::thread([this] { send_copies(*from_.copier, sending_, from_.items, to_.identity.id()); });
+  sender_ = std::thread([this] {
+    from_.enter();
+    send_copies(*from_.copier, sending_, from_.items, to_.identity.id());
+  });
 }
 
 TestLink::~TestLink() {

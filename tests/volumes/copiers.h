@@ -12,6 +12,9 @@
 
 namespace kith::volumes {
 
+/// The same path on each host, with other files behind it.
+constexpr const char* kOwnFolder = "/proc/thread-self/cwd";
+
 /// One host. Its volumes `db` and `www` are folders below `root`.
 class TestHost {
  public:
@@ -21,6 +24,8 @@ class TestHost {
   /// Starts its copier again. No link may be running.
   void restart();
   void run(CopyJob job);
+  /// From now on, `kOwnFolder` leads this thread and its later ones to `own_folder`.
+  void enter() const;
   /// Its Docker lists that process as a container that writes to the folder. No link may be
   /// running.
   void run_container(const std::string& id, int pid, const std::string& folder);
@@ -30,8 +35,10 @@ class TestHost {
 
   const StorageItem item{StorageItem::Kind::kVolume, "db"};
   Items items = {item};  ///< of its jobs and links
+  Items in_place;        ///< of those
   const std::string root;
   const std::string volume = root + "/volumes/db/_data";
+  const std::string own_folder = root + "-srv";
   const Identity identity = Identity::generate();
   CopierSetup setup;
   std::string boot = "first";

@@ -29,6 +29,7 @@ struct CopierSetup {
   Duration scrub_interval{};  ///< zero: no scrubs
   bool ranges = true;
   Duration max_freeze = std::chrono::seconds(2);  ///< for a round
+  std::string data_dir = {};
   bool operator==(const CopierSetup&) const = default;
 };
 

@@ -117,7 +117,7 @@ struct CopyHost {
            size_t most_watches = 0)
       : engine(setup.engine_socket),
         ledger(copies_folder(setup.docker_root), std::move(state), changed),
-        places(copies_folder(setup.docker_root), ledger, engine),
+        places(copies_folder(setup.docker_root), ledger, engine, setup.data_dir),
         links(changed),
         trackers(places.folder(), most_watches, setup.ranges),
         bandwidth(setup.bytes_per_second),

@@ -13,6 +13,7 @@
 #include "io/loop.h"
 #include "io/standby_marker.h"
 #include "state/host_paths.h"
+#include "state/in_place.h"
 #include "volumes/parents.h"
 #include "volumes/tree/files.h"
 
@@ -89,7 +90,58 @@ Status check_renamable(const std::string& folder, const StorageItem& item,
   return {};
 }
 
+/// What follows `outer` in `inner`, such as `/a/b`. `mounts`: also through a bind mount.
+std::optional<std::string> path_below(const std::string& inner, const std::string& outer,
+                                      bool mounts) {
+  if (path_within(inner, outer)) return inner.substr(outer.size());
+  std::error_code missing;
+  for (std::string at = inner; mounts && at.size() > 1; at = parent_of(at))
+    if (std::filesystem::equivalent(at, outer, missing)) return inner.substr(at.size());
+  return std::nullopt;
+}
+
+/// `below`: a path in Docker's data folder.
+bool in_a_volume(std::string_view below) {
+  constexpr std::string_view kVolumes = "/volumes/";
+  const size_t end = below.find('/', kVolumes.size());
+  return below.starts_with(kVolumes) && end != std::string_view::npos &&
+         path_within(below.substr(end), "/_data");
+}
+
 }  // namespace
+
+Places::Places(std::string folder, Ledger& ledger, const Engine& engine,
+               const std::string& data_dir)
+    : folder_(std::move(folder)),
+      docker_root_(resolved(parent_of(folder_)).value_or(parent_of(folder_))),
+      data_dir_(data_dir.starts_with('/') ? resolved(data_dir).value_or(data_dir) : ""),
+      ledger_(ledger),
+      engine_(engine) {}
+
+Status Places::check_outside(const StorageItem& item, const std::string& real) const {
+  if (is_volume(item) || is_definition(item)) return {};
+  // Each round asks this, so a known place costs no system call.
+  const bool mounts =
+      !ledger_.ask([&](const LedgerState& state) { return is_known_place(state, item, real); });
+  const auto check = [&](const std::string& own, const std::string& what) -> Status {
+    if (path_below(real, own, mounts))
+      return fail(ErrorCode::kInvalid,
+                  item.name + " is part of " + what + " " + own +
+                      ", which kith does not copy. Exclude it, or move it to another folder");
+    if (real == "/" || path_below(own, real, mounts))
+      return fail(ErrorCode::kInvalid, item.name + " holds " + what + " " + own +
+                                           ", which kith does not copy. Name a folder inside it");
+    return {};
+  };
+  // With userns-remap, Docker keeps its data in the folder `UID.GID` of its data-root.
+  const auto [above, name] = split_path(docker_root_);
+  const bool remapped = !above.empty() && name.find('.') != std::string::npos &&
+                        name.find_first_not_of("0123456789.") == std::string::npos;
+  if (!in_a_volume(path_below(real, docker_root_, mounts).value_or("")))
+    if (Status outside = check(remapped ? above : docker_root_, "Docker's data-root"); !outside)
+      return outside;
+  return data_dir_.empty() ? Status{} : check(data_dir_, "kith's data_dir");
+}
 
 std::string standby_path(const std::string& folder, const StorageItem& item,
                          const std::string& path) {
@@ -113,10 +165,7 @@ Result<std::string> Places::real_path(const StorageItem& item) const {
     found = trusted_path(item.name);
   if (!found) return found;
   const std::string& real = *found;
-  if (real == "/" || (folder_ + "/").starts_with(real + "/"))
-    return fail(ErrorCode::kInvalid, item.name +
-                                         " holds the system or Docker's own data, which kith does "
-                                         "not copy. Name a folder inside it");
+  if (Status outside = check_outside(item, real); !outside) return fail(outside.error());
   if (Status mounted = check_fstab(real); !mounted) return fail(mounted.error());
   return real;
 }
@@ -154,6 +203,7 @@ Status Places::check_replaceable(const StorageItem& item, const std::string& pat
 KeptCopy Places::new_kept(const StorageItem& item, const std::string& real,
                           const std::string& id) const {
   KeptCopy kept{item, id, real + kKeptSuffix + id, read_now().wall};
+  if (ledger_.find(item).value_or(Copy{}).in_place) (void)make_shelter(item, real);
   if (is_volume(item))
     kept.path = folder_ + "/kept-" + id + "-" + item.name;
   else if (open_folder(AT_FDCWD, shelter_of(real)))
@@ -188,7 +238,8 @@ void Places::mark_absence(const StorageItem& item, const Copy& copy,
 }
 
 void Places::remove_marker(const StorageItem& item) const {
-  const std::string path = marker_path(item);
+  std::string path = marker_path(item);
+  if (path.empty()) path = resolved(item.name).value_or("");  // 0.4.0 has copied it
   if (remove_standby_marker(path)) drop_volume(item, path);
   if (!is_volume(item) && !path.empty()) rmdir(shelter_of(path).c_str());
 }

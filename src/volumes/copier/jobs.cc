@@ -17,6 +17,7 @@
 #include "volumes/copier/folder_probe.h"
 #include "volumes/copier/installation.h"
 #include "volumes/copier/kept.h"
+#include "volumes/copier/read_only.h"
 #include "volumes/copier/replacements.h"
 #include "volumes/copier/standby.h"
 #include "volumes/copier/work_space.h"
@@ -57,7 +58,7 @@ Status check_standby(CopyHost& host, const StorageItem& item, const CopyJob& job
   for (const KeptCopy& kept : host.ledger.state().kept)
     if (move != 0 && kept.item == item && kept.refused == move && !(copy && copy->whole()))
       return damaged();
-  if (!copy || copy->role != CopyRole::kStandby || !copy->whole()) return {};
+  if (!copy || copy->role != CopyRole::kStandby || !copy->whole() || copy->in_place) return {};
   const std::string path = host.places.locate(item, *copy);
   if (path.empty()) return {};
   const auto digest = digest_at_rest(host, item, *copy, path);
@@ -86,13 +87,19 @@ Status make_primaries(CopyHost& host, const Copies& copies, const CopyRank& rank
   });
 }
 
-/// For a whole copy. False: it is the primary already, and stays where it is.
+/// For a whole copy. False: it is the primary already, or the host's own, and stays where it is.
 Result<bool> needs_installing(CopyHost& host, const StorageItem& item, const Copy& copy) {
   if (copy.role == CopyRole::kPrimary) {
+    if (!host.places.check_outside(item, copy.path)) return false;  // an older kith has copied it
     const auto content = open_content(host, item, Occasion::kStart);
     if (!content) return fail(content.error());
     if (content->displaced || content->path == host.ledger.find(item).value_or(copy).path)
       return false;
+  }
+  if (const std::string found = copy.in_place ? host.places.locate(item, copy) : "";
+      !found.empty() && found != host.places.standby(item, copy)) {
+    const Status same = host.places.check_same_place(item, copy);
+    return same ? Result<bool>(false) : fail(same.error());
   }
   const Status ready = check_installable(host, item, copy);
   return ready ? Result<bool>(true) : fail(ready.error());
@@ -333,6 +340,7 @@ Status probe(CopyHost& host, const CopyJob& job, Failed& failed) {
 
 Result<bool> has_own_writes(CopyHost& host, const CopyJob& job) {
   for (size_t i = 0; i < std::min(job.items.size(), job.winner.size()); ++i) {
+    if (std::ranges::count(job.in_place, job.items[i]) != 0) continue;
     const auto content = open_content(host, job.items[i]);
     std::optional<Copy> copy = host.ledger.find(job.items[i]);
     if (!content || !copy) return content ? gone(job.items[i]) : fail(content.error());
@@ -360,6 +368,7 @@ Status prepare_job(CopyHost& host, const CopyJob& job) {
       if (Status noted = abandon_round(host, item); !noted) return noted;
     for (const StorageItem& item : job.items) host.log.release(host.log.unsettled(item));
   }
+  if (Status closed = close_in_place(host, job); !closed) return closed;
   if (job.kind == kPromote || job.kind == kTake)
     for (const StorageItem& item : job.items)
       if (Status intact = check_standby(host, item, job); !intact) return intact;

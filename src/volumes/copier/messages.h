@@ -59,6 +59,10 @@ struct Message {
   std::vector<StorageItem> keep = {};
   /// Of kCommit and kCurrent: writes may have been left out, so the lag goes on growing.
   bool behind = false;
+  /// Of the answer to kSizes: the standby has its own version of these, and gets no op for them.
+  std::vector<StorageItem> apart = {};
+  std::vector<StorageItem> in_place =
+      {};  ///< only in a journal: each Copy::in_place that it changes
 };
 
 /// Whether trying again is of no use until a user has changed something.

@@ -38,12 +38,16 @@ enum class Readers : uint8_t {
 /// can be repeated after a crash. The caller holds the item.
 class Places {
  public:
-  Places(std::string folder, Ledger& ledger, const Engine& engine)
-      : folder_(std::move(folder)), ledger_(ledger), engine_(engine) {}
+  /// `data_dir`: the agent's, if it is known.
+  Places(std::string folder, Ledger& ledger, const Engine& engine,
+         const std::string& data_dir = {});
 
   [[nodiscard]] const std::string& folder() const { return folder_; }
   /// Of a folder: its path without links, if kith may copy it. Of a volume: empty.
   [[nodiscard]] Result<std::string> real_path(const StorageItem& item) const;
+  /// Fails if `real` is, holds or lies in Docker's data-root or kith's data_dir. The content of a
+  /// volume and kith's definitions are exempt.
+  [[nodiscard]] Status check_outside(const StorageItem& item, const std::string& real) const;
   [[nodiscard]] std::string standby(const StorageItem& item, const Copy& copy) const {
     return standby_path(folder_, item, copy.path);
   }
@@ -76,7 +80,8 @@ class Places {
     kRepair,    ///< it is damaged, and the primary has all its rounds
     kReplaced,  ///< by a restore
   };
-  /// Keeps the copy's files for a user to look at, and forgets the copy. `refused`: as in KeptCopy.
+  /// Keeps the copy's files for a user to look at, and forgets the copy. The host's own files stay
+  /// where they are. `refused`: as in KeptCopy.
   [[nodiscard]] Status set_aside(const StorageItem& item, Why why = Why::kDiverged,
                                  uint64_t refused = 0);
   /// Deletes a standby's files, and forgets a copy of any role.
@@ -101,6 +106,9 @@ class Places {
   void drop_volume(const StorageItem& item, const std::string& mountpoint) const;
 
   std::string folder_;
+  // Without links.
+  std::string docker_root_;
+  std::string data_dir_;
   Ledger& ledger_;
   const Engine& engine_;
 };

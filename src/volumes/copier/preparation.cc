@@ -6,6 +6,7 @@
 #include "io/standby_marker.h"
 #include "state/host_paths.h"
 #include "volumes/copier/kept.h"
+#include "volumes/copier/read_only.h"
 #include "volumes/copier/standby.h"
 #include "volumes/parents.h"
 
@@ -33,6 +34,7 @@ class Preparation {
     const auto real = host_.places.real_path(item_);
     if (!real) return fail(real.error());
     path_ = own_ ? own_->path : *real;
+    if ((in_place_ = record_in_place(host_, item_, *real))) return {};
     if (Status made = prepare_parents(); !made) return made;
     if (Status moved = host_.places.make_private(item_); !moved) return moved;
     const std::string standby = standby_path(host_.places.folder(), item_, path_);
@@ -72,7 +74,13 @@ class Preparation {
   }
 
   Status carry_out() {
-    if (reused_) return reuse();
+    if (in_place_) return stay();
+    if (reused_) {
+      if (Status done = reuse(); !done || !returns_to_its_place()) return done;
+      in_place_ = host_.ledger.find(item_);
+      tracker.reset();
+      return stay();
+    }
     if (own_)
       if (Status kept = host_.places.set_aside(item_, damaged_      ? Places::Why::kRepair
                                                       : made_anew() ? Places::Why::kReplaced
@@ -114,12 +122,13 @@ class Preparation {
   }
 
   void mark_absence() const {
-    if (order_.project || (exact_ && item_.kind == StorageItem::Kind::kPath))
+    if (!in_place_ && (order_.project || (exact_ && item_.kind == StorageItem::Kind::kPath)))
       host_.places.mark_absence(item_, *host_.ledger.find(item_), order_.from_name);
   }
 
   TrackerHold tracker;
   std::optional<Rewind> rewind;
+  bool apart = false;
 
  private:
   /// The owner of a unit has deleted it, and has made another of that name.
@@ -128,6 +137,12 @@ class Preparation {
            std::ranges::any_of(order_.parts, [&](const LinkPart& part) {
              return part.joining && std::ranges::count(part.items, item_) != 0;
            });
+  }
+
+  /// It has become read-only since it was withdrawn.
+  [[nodiscard]] bool returns_to_its_place() const {
+    return own_->whole() && std::ranges::count(order_.in_place, item_) != 0 && !is_volume(item_) &&
+           is_standby_marker(path_);
   }
 
   /// If the folder of a known copy is missing, so is its disk. A user who moves one service by hand
@@ -179,6 +194,14 @@ class Preparation {
     return intact ? Status{} : fail(intact.error());
   }
 
+  Status stay() {
+    const auto ready = stand_by_in_place(host_, item_, *in_place_, source_, progress_);
+    if (!ready) return fail(ready.error());
+    tracker = ready->tracker;
+    apart = ready->apart;
+    return {};
+  }
+
   Status reuse() {
     // A single file in its place is recognised only by the role.
     if (own_->file) {
@@ -225,6 +248,7 @@ class Preparation {
   const ReceiveOrder order_;
   OpSink& progress_;
   std::optional<Copy> own_;
+  std::optional<Copy> in_place_;
   std::string path_;
   WallTime written_;
   bool reused_ = false;
@@ -248,6 +272,7 @@ Result<Bases> prepare_standby(CopyHost& host, const Message& offer,
     one.mark_absence();
     bases.trackers.push_back(one.tracker);
     bases.rewinds.push_back(one.rewind);
+    bases.apart.push_back(one.apart);
   }
   return bases;
 }

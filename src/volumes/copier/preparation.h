@@ -22,6 +22,7 @@ struct Rewind {
 struct Bases {
   std::vector<TrackerHold> trackers;
   std::vector<std::optional<Rewind>> rewinds;
+  std::vector<bool> apart;  ///< as in InPlace
 };
 
 /// Makes each item a standby copy that the offer's primary may overwrite, setting aside what it may

@@ -80,7 +80,9 @@ class Receiver {
     for (size_t i = 0; i < items_.size(); ++i) {
       Manifest& manifest = bases_.trackers[i]->manifest;
       done.digests.push_back(manifest.digest());
-      if (sizes->digests.empty() || sizes->digests[i] != manifest.digest())
+      if (bases_.apart[i])
+        done.apart.push_back(items_[i]);
+      else if (sizes->digests.empty() || sizes->digests[i] != manifest.digest())
         if (Status sent = manifest.describe(static_cast<uint8_t>(i), wire_); !sent) return sent;
     }
     return wire_.send(done);
@@ -95,6 +97,7 @@ class Receiver {
   /// Before the first op of a round.
   Status keep_replaced(const Message& mark) {
     for (size_t i = 0; i < items_.size(); ++i) {
+      if (bases_.apart[i]) continue;
       const uint64_t content = offer_.copies[i].content;
       if (std::ranges::count(mark.keep, items_[i]) != 0 ||
           (content != 0 && content != host_.ledger.find(items_[i]).value_or(Copy{}).content))
@@ -134,7 +137,8 @@ class Receiver {
       Tracker& tracker = *bases_.trackers[i];
       const Copy copy = *host_.ledger.find(items_[i]);
       const Instant begun = read_now().mono;
-      if (!copy.whole() || (!walks && !tracker.changes.watched() && begun < tracker.next_walk))
+      if (!copy.whole() || copy.in_place ||
+          (!walks && !tracker.changes.watched() && begun < tracker.next_walk))
         continue;
       if (walks) tracker.changes.suspect_all();
       const auto intact = rescan(tracker, (*roots)[i], copy, wire_, true);
@@ -169,7 +173,7 @@ class Receiver {
     for (size_t i = 0; i < items_.size(); ++i)
       if (const std::string text = bases_.trackers[i]->manifest.flaw(); !text.empty())
         return items_[i].text() + ": " + text;
-    return {};
+    return offer_.exact ? disputed_ : "";
   }
 
   Status round() {
@@ -199,7 +203,23 @@ class Receiver {
     }
   }
 
-  Status commit(Round& round, const Message& message) {
+  /// A copy that is apart stays the image that it was, and is of each round all the same.
+  void leave_out_apart(Message& commit) {
+    disputed_.clear();
+    for (size_t i = 0; i < std::min(items_.size(), commit.copies.size()); ++i) {
+      if (!bases_.apart[i]) continue;
+      const Copy own = *host_.ledger.find(items_[i]);
+      commit.copies[i].lineage = own.lineage;
+      if (std::exchange(commit.copies[i].digest, own.digest) != own.digest)
+        disputed_ = items_[i].text() +
+                    " was changed on both hosts, and is not copied. `kith move --all " +
+                    host_.links.source_of(items_[i]).own_name +
+                    "` uses the files there, and `kith conflicts` then lists the others";
+    }
+  }
+
+  Status commit(Round& round, Message message) {
+    leave_out_apart(message);
     const WallTime taken =
         message.behind ? std::max(current_, own_copies().front().taken) : marked_.wall;
     if (Status durable = round.commit(message, taken, round_); !durable) return durable;
@@ -276,6 +296,7 @@ class Receiver {
   Scrubs scrubs_{host_, items_, bases_.trackers};
   uint64_t round_ = 0;  ///< the last one that was committed
   WallTime current_;
+  std::string disputed_;  ///< a flaw: the primary has changes of an item that is apart
   Instant check_at_ = read_now().mono + kCheckEvery;
   Instant settle_at_ = kNever;
   Instant noted_at_ = Instant::min();

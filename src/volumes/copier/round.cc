@@ -35,7 +35,8 @@ Status Round::open() {
     Part& part = parts_.emplace_back();
     part.root = std::move(*root);
     part.base = copy.round;
-    part.journaled = copy.whole() || rewind;
+    part.journaled = copy.whole() || rewind || copy.in_place;
+    if (copy.in_place) part.own_changes.emplace(manifest, part.root);
     part.room = usable_bytes(part.root.fd.get());
     const std::string stage = host_.places.stage(items_[i], copy);
     auto kept = rewind ? rewind->kept : find_kept(host_.ledger, manifest.note(kOwedNote));
@@ -44,8 +45,8 @@ Status Round::open() {
       part.keeper.emplace(*kept, part.root.fd.get(), stage,
                           rewind ? rewind->rule : Keeper::WithoutRoom::kSkip);
     part.intake.emplace(static_cast<uint8_t>(i), manifest, part.root, stage,
-                        part.journaled ? &journal_ : nullptr,
-                        part.keeper ? &*part.keeper : nullptr);
+                        part.journaled ? &journal_ : nullptr, part.keeper ? &*part.keeper : nullptr,
+                        copy.in_place);
   }
   checkpoint_at_ = read_now().mono + kRoundCheckpoint;
   return {};
@@ -63,8 +64,15 @@ Status Round::keep(const Op& op) {
   return file ? keep_good_file(host_, items_[op.item], op, file.get()) : Status{};
 }
 
+/// The next connection then compares the whole tree.
+Status Round::note_dispute(size_t index, Status status) {
+  if (!status && status.error().code == ErrorCode::kConflict && parts_[index].own_changes)
+    ++bases_.trackers[index]->disputes;
+  return status;
+}
+
 Status Round::put(const Op& op) {
-  if (op.item >= items_.size())
+  if (op.item >= items_.size() || bases_.apart[op.item])
     return fail(ErrorCode::kInvalid, "damaged copy data: no such volume");
   if (Status opened = open(); !opened) return opened;
   if (op.kind == Op::Kind::kKeep) return keep(op);
@@ -73,8 +81,9 @@ Status Round::put(const Op& op) {
   if (op.kind == Op::Kind::kReplace && read_now().mono >= checkpoint_at_)
     if (Status synced = checkpoint(); !synced) return synced;
   Part& part = parts_[op.item];
-  const Status taken = part.intake->put(op);
-  if (taken) return {};
+  Status taken = part.own_changes ? part.own_changes->check(op) : Status{};
+  if (taken) taken = part.intake->put(op);
+  if (note_dispute(op.item, taken)) return {};
   const Error error{taken.error().code, items_[op.item].text() + ": " + taken.error().message};
   if (error.code == ErrorCode::kTooLarge && bases_.rewinds[op.item])
     bases_.trackers[op.item]->shortage = {error, part.room + part.room / 20,
@@ -97,7 +106,7 @@ Status Round::check_room(const Message& mark) {
   std::map<dev_t, int64_t> needed = {{device_of(journals->get()), mark.patched}};
   std::set<dev_t> patched;
   for (size_t i = 0; i < items_.size(); ++i) {
-    if (!host_.ledger.find(items_[i])->whole() && !bases_.rewinds[i]) continue;
+    if (bases_.apart[i] || (!host_.ledger.find(items_[i])->whole() && !bases_.rewinds[i])) continue;
     if (mark.patched > usable_bytes(journals->get()))
       return fail(ErrorCode::kTooLarge,
                   "the disk for Docker's data is full there, and the next round needs " +
@@ -124,9 +133,13 @@ Status Round::seal(size_t index, Message& commit) {
   if (own.whole() && !own.lineage.ancestor_of(commit.copies[index].lineage))
     return fail("the copy of " + items_[index].text() + " there is not an ancestor of this one");
   if (Status sealed = part.intake->seal(); !sealed) return sealed;
+  if (part.own_changes && part.own_changes->has_ops()) {
+    if (Status same = part.own_changes->check_again(); !same) return same;
+    commit.in_place.push_back(items_[index]);
+  }
   if (part.intake->journaled_bytes() > usable_bytes(part.root.fd.get()))
     return no_room(index, part.intake->journaled_bytes());
-  if (tracker.manifest.digest() != commit.copies[index].digest) {
+  if (!bases_.apart[index] && tracker.manifest.digest() != commit.copies[index].digest) {
     tracker.manifest.clear();
     return fail("the list of the files of " + items_[index].text() +
                 " there is wrong, so it is made again");
@@ -153,7 +166,7 @@ bool Round::is_routine(const Message& commit, uint64_t before) const {
         own.content != commit.copies[i].content)
       return false;
   }
-  return before != 0 && !commit.last && commit.kept.empty();
+  return before != 0 && !commit.last && commit.kept.empty() && commit.in_place.empty();
 }
 
 Status Round::settle() {
@@ -186,10 +199,10 @@ Status Round::log(ByteView ops, Message commit) {
 Status Round::commit(Message message, WallTime taken, uint64_t before) {
   if (Status opened = open(); !opened) return opened;
   if (message.items != items_ || message.round == 0 || !message.bases.empty() ||
-      !message.kept.empty())
+      !message.kept.empty() || !message.in_place.empty())
     return fail(ErrorCode::kInvalid, "damaged copy data: a commit");
   for (size_t i = 0; i < items_.size(); ++i) {
-    if (Status sealed = seal(i, message); !sealed) return sealed;
+    if (Status sealed = note_dispute(i, seal(i, message)); !sealed) return sealed;
     message.copies[i].taken = taken;
   }
   if (const auto ops = journal_.repeatable(); ops && is_routine(message, before))
@@ -213,6 +226,8 @@ Status Round::apply() {
   const auto write = logged_ ? Manifest::Write::kLater : Manifest::Write::kNow;
   for (Part& part : parts_)
     if (Status finished = part.intake->finish(write); !finished) return finished;
+  for (size_t i = 0; i < items_.size(); ++i)
+    if (!bases_.apart[i]) bases_.trackers[i]->disputes = 0;
   for (std::optional<Rewind>& rewind : bases_.rewinds) rewind.reset();
   return remove_stages(host_, items_);
 }

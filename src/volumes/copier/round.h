@@ -3,6 +3,7 @@
 #include <deque>
 
 #include "volumes/copier/preparation.h"
+#include "volumes/copier/read_only.h"
 #include "volumes/tree/intake.h"
 
 namespace kith::volumes {
@@ -31,10 +32,12 @@ class Round final : public OpSink {
     int64_t room = 0;  ///< before the round
     std::optional<Keeper> keeper;
     std::optional<Intake> intake;
+    std::optional<OwnChanges> own_changes;  ///< of a copy in place
   };
 
   [[nodiscard]] Status open();
   [[nodiscard]] Status keep(const Op& op);
+  [[nodiscard]] Status note_dispute(size_t index, Status status);
   [[nodiscard]] Status seal(size_t index, Message& commit);
   [[nodiscard]] bool is_routine(const Message& commit, uint64_t before) const;
   [[nodiscard]] Status settle();

@@ -121,6 +121,7 @@ class Sender final : public OpSink, public InstantImager::Owner {
 
   // OpSink
   Status put(const Op& op) override {
+    if (std::ranges::count(apart_, items_[op.item]) != 0) return {};
     round_bytes_ += static_cast<int64_t>(op.bytes.size());
     changed_ = changed_ || op.kind != Op::Kind::kKeep;
     Status sent = op.kind == Op::Kind::kKeep ? keep(op) : wire_->put(op);
@@ -555,6 +556,7 @@ class Sender final : public OpSink, public InstantImager::Owner {
     const auto theirs = wire_->ask(sizes, kDone, &list);
     if (!theirs) return fail(theirs.error());
     if (!theirs_.empty()) theirs_ = theirs->copies;
+    apart_ = theirs->apart;
     for (size_t i = 0; i < items_.size(); ++i) {
       if (!learners[i].begun()) continue;
       if (Status learned = learners[i].finish(); !learned) return learned;
@@ -874,6 +876,7 @@ class Sender final : public OpSink, public InstantImager::Owner {
   std::map<size_t, Error> left_out_;  ///< of this round, by item
   std::optional<size_t> failed_item_;
   Items added_;
+  Items apart_;                       ///< as in Message
   std::vector<uint64_t> clearances_;  ///< before the instant of this round
   std::string content_flaw_;
   std::string shown_;       ///< the last error that it gave the link

@@ -1,5 +1,6 @@
 #include "volumes/copier/standby.h"
 
+#include <fcntl.h>
 #include <sys/file.h>
 #include <sys/stat.h>
 #include <unistd.h>
@@ -7,6 +8,7 @@
 #include <algorithm>
 
 #include "volumes/copier/kept.h"
+#include "volumes/copier/read_only.h"
 #include "volumes/tree/imager.h"
 #include "volumes/tree/journal.h"
 #include "volumes/tree/touched.h"
@@ -32,13 +34,17 @@ bool concerns(const CopyHost& host, const StorageItem& first, const StorageItem&
 /// Holds their locks meanwhile.
 Status change_copies(CopyHost& host, const Items& items, const Applier::Refused& refused,
                      const std::function<Status(Applier&)>& change) {
-  const auto roots = open_copies(host, items);
+  auto roots = open_copies(host, items);
   if (!roots) return fail(roots.error());
   std::vector<int> fds;
   std::vector<std::string> stages;
   for (size_t i = 0; i < roots->size(); ++i) {
-    if (Status alone = lock_standby(fds.emplace_back((*roots)[i].fd.get())); !alone) return alone;
-    stages.push_back(host.places.stage(items[i], *host.ledger.find(items[i])));
+    const Copy copy = *host.ledger.find(items[i]);
+    stages.push_back(host.places.stage(items[i], copy));
+    // The folder around a single file in its place is no part of the copy.
+    if (copy.in_place && copy.file) (*roots)[i].fd = open_folder(AT_FDCWD, stages.back());
+    fds.push_back((*roots)[i].fd.get());
+    if (Status alone = copy.in_place ? Status{} : lock_standby(fds.back()); !alone) return alone;
   }
   Applier applier(std::move(fds), std::move(stages));
   applier.refused = refused;
@@ -49,8 +55,10 @@ Status apply_commit(CopyHost& host, const Journal& journal, const Message& commi
                     const Applier::Refused& refused) {
   for (const KeptCopy& kept : commit.kept)
     if (Status landed = land_kept(host, kept); !landed) return landed;
+  if (Status kept = keep_later_writes(host, journal, commit); !kept) return kept;
   return change_copies(host, commit.items, refused, [&](Applier& applier) {
-    const Status applied = journal.apply(applier);
+    Status applied = journal.apply(applier);
+    if (applied) applied = place_single_files(host, commit);
     return applied ? record_round(host, commit) : applied;
   });
 }
@@ -84,8 +92,10 @@ Status sync_records(CopyHost& host, const RoundLog::Records& records) {
 /// Its folder was deleted, on a disk that is still there.
 bool was_deleted(const CopyHost& host, const StorageItem& item) {
   const auto copy = host.ledger.find(item);
-  const std::string path = copy ? host.places.standby(item, *copy) : "";
-  return copy && identity_of(path).empty() &&
+  return copy &&
+         (copy->in_place ? host.places.locate(item, *copy)
+                         : identity_of(host.places.standby(item, *copy)))
+             .empty() &&
          identity_of(host.places.above(item, copy->path)) == copy->above;
 }
 

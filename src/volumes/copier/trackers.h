@@ -23,6 +23,7 @@ struct Tracker {
   // Of a standby:
   bool damaged = false;                ///< since the last `kith volume verify`
   Instant next_walk = Instant::min();  ///< while it has no watches
+  int disputes = 0;  ///< of one in place: the rounds in a row that have met changes of this host
   /// Why the last rewind has failed. It is tried again with more room than this, or at that time.
   struct Shortage {
     Error error;

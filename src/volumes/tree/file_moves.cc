@@ -68,8 +68,10 @@ Status move_file(int parent, const std::string& name, int root, const std::strin
   const std::string last = split_path(path).second;
   const auto folder = make_beneath(root, split_path(path).first);
   if (!folder) return fail(folder.error());
-  // Renaming onto another name of the same file would do nothing.
-  if (Status removed = remove_tree(folder->get(), last); !removed) return removed;
+  // Renaming onto another name of the same file would do nothing. Any other is replaced at once.
+  if (struct stat old{}; fstatat(folder->get(), last.c_str(), &old, AT_SYMLINK_NOFOLLOW) == 0 &&
+                         (S_ISDIR(old.st_mode) || old.st_nlink > 1))
+    if (Status removed = remove_tree(folder->get(), last); !removed) return removed;
   if (renameat(parent, name.c_str(), folder->get(), last.c_str()) == 0) return {};
   if (errno != EXDEV) return errno_fault("rename a file to", "/" + path);
   // The tree is a Btrfs subvolume, or has a quota of its own.

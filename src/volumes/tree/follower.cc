@@ -38,7 +38,7 @@ Follower::Follower(Manifest& manifest, const Root& root, Keeper* keeper)
 Fd Follower::open_base(const std::string& path, const Known& known) const {
   const auto moved = moved_from_.find(known.stamp.inode);
   for (const std::string& at : {path, moved == moved_from_.end() ? known.origin : moved->second}) {
-    Fd file = open_file_beneath(root_.fd.get(), at);
+    Fd file = open_file_beneath(root_.fd.get(), root_.only.empty() ? at : root_.only);
     if (struct stat info{};
         file && fstat(file.get(), &info) == 0 && info.st_ino == known.stamp.inode)
       return file;

@@ -5,12 +5,13 @@
 namespace kith::volumes {
 
 Intake::Intake(uint8_t item, Manifest& manifest, const Root& root, std::string stage,
-               JournalWriter* journal, Keeper* keeper)
+               JournalWriter* journal, Keeper* keeper, bool in_use)
     : item_(item),
       manifest_(manifest),
       root_(root),
       stage_(std::move(stage)),
       journal_(journal),
+      in_use_(in_use),
       follower_(manifest, root, keeper) {
   if (journal_ == nullptr) open_applier(root.fd.get());
 }
@@ -60,14 +61,21 @@ Status Intake::open_stage() {
 
 Result<bool> Intake::stages(const Op& op) {
   if (staged_ && open_file_beneath(staged_.get(), op.path)) return true;
-  if (journal_->size() + op.entry.size <= kSmallJournal) return false;
+  const bool single = in_use_ && !root_.only.empty();
+  const bool always = single || (in_use_ && op.entry.size <= kSmallJournal);
+  if (!always && journal_->size() + op.entry.size <= kSmallJournal) return false;
   Fd base;
   if (op.kind == Op::Kind::kPut) {
     // Copying a file that has more than doubled takes less room than journaling its growth.
     const auto known = manifest_.find(op.path);
-    if (!known || !known->stamped() || op.entry.size < 2 * known->entry.size + kSmallJournal ||
+    const auto rewritten = [&](const Entry& old) {
+      return single || old.mtime_s != op.entry.mtime_s || old.mtime_ns != op.entry.mtime_ns;
+    };
+    if (!known || !known->stamped() ||
+        (always ? !rewritten(known->entry)
+                : op.entry.size < 2 * known->entry.size + kSmallJournal) ||
         !manifest_.links_to(op.path).empty() || !(base = follower_.open_base(op.path, *known)))
-      return false;
+      return single ? Result<bool>(changed_by_others()) : false;
     renamed_in_.insert(split_path(op.path).first);
   }
   if (Status opened = open_stage(); !opened) return fail(opened.error());

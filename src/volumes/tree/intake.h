@@ -18,9 +18,10 @@ class Intake final : public OpSink {
   static constexpr uint64_t kSmallJournal = 2 << 20;
 
   /// `stage`: a missing folder on the tree's file system, which the caller removes after the
-  /// journal. `journal` and `keeper` may be null. All must outlive this.
+  /// journal. `journal` and `keeper` may be null. All must outlive this. `in_use`: other programs
+  /// read the tree, so a small or single file is written beside it too.
   Intake(uint8_t item, Manifest& manifest, const Root& root, std::string stage,
-         JournalWriter* journal, Keeper* keeper = nullptr);
+         JournalWriter* journal, Keeper* keeper = nullptr, bool in_use = false);
 
   /// All but kKeep.
   [[nodiscard]] Status put(const Op& op) override;
@@ -50,6 +51,7 @@ class Intake final : public OpSink {
   const Root& root_;
   std::string stage_;
   JournalWriter* journal_;
+  bool in_use_;
   Follower follower_;
   std::optional<Applier> applier_;  ///< of the tree itself, or else of `staged_`
   Fd staged_;

@@ -1,0 +1,69 @@
+"""Folders and files that containers only read stay in place on the home while the projects run on the standby."""
+
+import suggestions
+import versions
+from cases import case
+from homelab import Homelab, site
+from polling import wait_for
+
+HOME = {"agents": False, "needs": (versions.compose,), "seconds": 500}
+
+
+def protected_proxy(lab):
+    home = Homelab(lab)
+    for name, text in (("keys/authorized", "owner"), ("keys/config", "first"), ("certs/archive/cert1", "expired")):
+        home.write(name, text)
+    home.run(home.primary, "mkdir certs/live; ln -s ../archive/cert1 certs/live/cert")
+    mounts = ["./data:/data", f"{home.folder}/keys:/keys:ro", f"{home.folder}/certs/live/cert:/cert:ro"]
+    home.up("proxy", {"app": site(8001, container_name="proxy", volumes=mounts)})
+    home.protect("--stay")
+    return home
+
+
+def warning(host, words):
+    return next((one for one in host.kith.get("/kith/v1/status")["warnings"] if words in one), None)
+
+
+@case(**HOME, patient=True)
+def both_hosts_change_a_folder_that_containers_only_read(lab):
+    home = protected_proxy(lab)
+    nas, nuc = home.primary, home.standby
+    inode = home.file(nas, "keys").stat().st_ino
+    home.run(nas, "kith move --all h2")
+    home.wait_protected(nuc)
+    assert home.run(nas, "cat keys/authorized certs/live/cert") == "ownerexpired"
+
+    home.run(nas, "printf renewed > certs/archive/cert2; ln -sf ../archive/cert2 certs/live/cert; printf guest > keys/authorized")
+    home.write("keys/config", "second", nuc)
+    wait_for(lambda: home.file(nas, "keys/config").read_text() == "second", 30, "the other host's change reaches the home")
+    home.wait_protected(nuc)
+
+    home.write("keys/authorized", "other", nuc)
+    said = wait_for(lambda: warning(nuc, "was changed on both hosts"), 60, "status warns", every=0.5)
+    suggestions.follow(nuc, said, "kith move")
+    home.wait_protected(nas)
+    assert nas.docker("exec", "proxy", "cat", "/keys/authorized", "/keys/config", "/cert") == "guestsecondrenewed"
+    assert home.file(nas, "keys").stat().st_ino == inode
+    assert home.run(nuc, "cat .kith-standby-keys/copy/authorized .kith-standby-keys/kept-*/authorized") == "guestother"
+    assert f"{home.folder}/keys" in suggestions.attempt(nas, "kith conflicts").output
+
+
+@case(**HOME)
+def a_power_cut_rolls_no_folder_back_and_a_removed_one_is_copied_again(lab):
+    home = protected_proxy(lab)
+    nas, nuc = home.primary, home.standby
+    home.wait_protected(nas)
+    home.cut_power(nas)
+    home.wait_page(8001, "proxy ok")
+    with open(f"{nas.dir}/srv/stacks/keys/authorized", "w") as keys:
+        keys.write("before the agent starts")
+    home.boot(nas)
+    home.wait_protected(nuc)
+    assert home.file(nas, "keys/authorized").read_text() == "before the agent starts"
+
+    home.run(nas, "rm certs/archive/cert1")
+    said = wait_for(lambda: warning(nuc, "was removed there"), 60, "status warns", every=0.5)
+    suggestions.follow(nuc, said, "kith volume rm")
+    home.wait_protected(nuc)
+    home.run(nuc, "kith move --all h1")
+    assert nas.docker("exec", "proxy", "cat", "/keys/authorized", "/cert") == "before the agent startsexpired"
