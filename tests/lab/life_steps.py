@@ -325,7 +325,7 @@ def lose_host(world: World, orderly: bool) -> bool:
         world.left = {name for name, one in after.items() if one["fate"] == "left"}
         assert all(after[name]["data_on"] == host.name for name in world.left), after
     else:
-        world.left = {name for name, one in before.items() if "first copy" in one["summary"]}
+        world.left = set(before) - promised - set(world.remnants)  # by the old rules, nothing is known of these until they are back
     world.say(f"    left on {host.name}: {', '.join(sorted(world.left)) or 'nothing'}")
     assert not promised & world.left, f"these were called protected, and were left: {[before[name] for name in promised & world.left]}"
     if not orderly:

@@ -229,7 +229,7 @@ class World(Homelab):
                      state_of(self, self.serving, project, ours.get(project.name, {})).differences(expected[project.name], self.doubtful)]
             found += [f"{name} has containers, but not on the twin" for name in ours if name not in theirs]
             found += [f"{name} was left, but runs" for name in self.left
-                      if any(one["State"]["Running"] for one in ours.get(name, {}).values())]
+                      if self.has_fates() and any(one["State"]["Running"] for one in ours.get(name, {}).values())]
             assert not found, found
             return True
 

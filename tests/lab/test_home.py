@@ -54,7 +54,7 @@ def wait_running(host, *projects, timeout=180):
 
 
 def store(host, project, text, path="/data/index.html"):
-    host.docker_exec(f"{project}-app-1", "sh", "-c", f"printf %s '{text}' > {path}")
+    host.docker_exec(f"{project}-app-1", "sh", "-c", 'printf %s "$0" > "$1"', text, path)
 
 
 def stored(host, project, path="/data/index.html"):
