@@ -13,7 +13,7 @@ import versions
 from homelab import UNIT
 from host import Host
 from life_twin import PROJECT_LABEL, Project, containers_of, impose
-from life_world import PATIENCE_S, READS, RETURN_AFTER_S, World
+from life_world import LONGEST_RETURN_S, PATIENCE_S, READS, World
 from systemd_host import SystemdHost
 
 NAMES = ("blog", "books", "chat", "films", "git", "mail", "music", "notes", "photos", "recipes", "shop", "todo", "vault", "wiki")
@@ -298,7 +298,6 @@ def switch_off(world: World, host: Host, orderly: bool) -> None:
         world.cut_power(host)
     if host is world.standby:
         world.occupied.clear()
-        world.return_wait = world.return_wait and RETURN_AFTER_S
 
 
 def lose_host(world: World, orderly: bool) -> bool:
@@ -351,13 +350,12 @@ def move(world: World, host: Host, suggested: bool) -> None:
 
 
 def come_home(world: World) -> None:
-    """Each return doubles the wait before the next, so the owner soon loses patience."""
-    if world.return_wait is None or world.return_wait > 2 * RETURN_AFTER_S:
+    if not world.returns:
         return move(world, world.primary, suggested=True)
     world.say("    the projects return by themselves")
     with world.visitors():
-        world.wait_serving(world.primary, PATIENCE_S + world.return_wait)
-    world.left, world.return_wait = set(), 2 * world.return_wait
+        world.wait_serving(world.primary, PATIENCE_S + LONGEST_RETURN_S)
+    world.left = set()
 
 
 def boot(world: World) -> bool:

@@ -23,7 +23,7 @@ from outside import RestServer
 from polling import wait_for
 
 PATIENCE_S = int(os.environ.get("KITH_LIFE_PATIENCE", 240))  # several runs may share two cores
-RETURN_AFTER_S = 10
+RETURN_AFTER_S, LONGEST_RETURN_S = 10, 96  # returns in quick succession double the wait
 NOTICE_S = 3  # a round this long after a command has that command's result
 NO_ANSWER = (OSError, http.client.HTTPException, ApiError)
 READS = re.compile(r"kith (status|doctor|conflicts|events|explain|volume ls|node ls|service ps|snapshot ls)|docker (logs|ps)")
@@ -44,7 +44,7 @@ class World(Homelab):
         self.snapshot: dict[int, tuple[Project, State]] = {}
         self.changed_at = time.monotonic()
         self.slow = False
-        self.return_wait: int | None = None  # None: the projects only return on a command
+        self.returns = False  # by themselves; with 0.4.0, that would take five minutes
         self.numbers, self.rows = itertools.count(1), itertools.count(1)
         self.acknowledged: list[tuple[float, str, str]] = []  # when, project, row
         self.doubtful: set[str] = set()  # rows without an answer, and those that a power cut may have taken
@@ -83,9 +83,8 @@ class World(Homelab):
 
     def protect_all(self) -> None:
         """A longer lease, because a busy machine must not cause a failover of its own."""
-        returns = "--return-after" in self.primary.cli("protect", "--help")
-        self.protect(f"--return-after {RETURN_AFTER_S}s" if returns else "")
-        self.return_wait = RETURN_AFTER_S if returns else None
+        self.returns = "--return-after" in self.primary.cli("protect", "--help")
+        self.protect(f"--return-after {RETURN_AFTER_S}s" if self.returns else "")
         self.primary.kith_docker("service", "update", "--label-add", "io.kith.lease=10s", f"{UNIT}_containers", timeout=PATIENCE_S)
         self.wait_copied(all_of_them=True)
 
