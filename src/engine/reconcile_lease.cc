@@ -5,7 +5,7 @@
 
 #include "engine/reconcile.h"
 #include "lease/lease.h"
-#include "state/in_place.h"
+#include "state/unit_service.h"
 
 namespace kith {
 namespace {
@@ -76,8 +76,7 @@ void Reconciler::unguard(const SlotKey& slot, LocalSlot& local, Instant now,
 void Reconciler::guard_in_place(const SlotKey& slot, LocalSlot& local, Instant now,
                                 ReconcileEffects& out) const {
   const ServiceDoc* service = local.leased && local.holds(now) ? service_of(slot) : nullptr;
-  if (service == nullptr || !needs_lease(*service) || !service->spec.labels.contains(kInPlaceLabel))
-    return;
+  if (service == nullptr || !needs_lease(*service) || !is_unit(service->spec)) return;
   for (Task& task : local.tasks)
     if (task.record.service_id == service->id && task.phase == TaskPhase::kRunning &&
         !std::exchange(task.guarded, true))

@@ -14,7 +14,7 @@
 #include "failover/policy.h"
 #include "failover/storage_rules.h"
 #include "failover/terms.h"
-#include "state/in_place.h"
+#include "state/unit_service.h"
 
 namespace kith {
 namespace {
@@ -118,7 +118,7 @@ class CopyPlanner {
   }
 
   bool joins(const StorageItem& item) const {
-    return set_.policy.unit && set_.policy.unit->joining.contains(item);
+    return unit_or_empty(set_.policy).joining.contains(item);
   }
 
   /// A move of such a unit concerns whatever its primary has at the time.

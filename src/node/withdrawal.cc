@@ -2,7 +2,7 @@
 
 #include "engine/reconcile.h"
 #include "node/store/disk_queue.h"
-#include "state/in_place.h"
+#include "state/unit_service.h"
 
 namespace kith {
 
@@ -17,7 +17,7 @@ bool Withdrawal::advance(Context& ctx, const Reconciler& reconciler, bool listed
     const ServiceSpec spec =
         service == ctx.catalog.services().end() ? ServiceSpec{} : service->second->spec;
     // StopTask cancels a start, and removes none of the containers that Docker runs in place.
-    if (starting || spec.labels.contains(kInPlaceLabel))
+    if (starting || is_unit(spec))
       ctx.out.commands.emplace_back(StopTask{task.id, spec.stop_grace});
     else
       ctx.out.commands.emplace_back(HaltTask{task.id, spec.stop_grace});

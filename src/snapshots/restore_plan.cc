@@ -12,7 +12,7 @@
 #include "snapshots/restore_paths.h"
 #include "state/daily_labels.h"
 #include "state/host_paths.h"
-#include "state/in_place.h"
+#include "state/unit_service.h"
 
 namespace kith {
 namespace {
@@ -356,8 +356,7 @@ std::vector<ImagePin> RestoreSource::pins() const {
   std::vector<ImagePin> out;
   for (const auto& [name, service] : definitions.services) {
     std::vector<ImagePin> own = unit_pins(service.spec.labels);
-    if (const auto pin = image_pin_of(service.spec_json);
-        pin && !service.spec.labels.contains(kInPlaceLabel))
+    if (const auto pin = image_pin_of(service.spec_json); pin && !is_unit(service.spec))
       own.push_back(*pin);
     for (const ImagePin& pin : own)
       if (std::ranges::none_of(out, [&](const ImagePin& known) {
@@ -387,8 +386,7 @@ bool mounts_part(const ServiceDoc& service, const PartContents& part) {
   if (service.storage.had_data)
     for (const auto& [name, data] : *service.storage.had_data) names.insert(name);
   for (const MountSpec& mount : service.spec.mounts) names.insert(mount.source);
-  if (const auto unit = host_unit_in(service.spec.labels))
-    for (const StorageItem& item : unit->items()) names.insert(item.name);
+  for (const StorageItem& item : unit_or_empty(service.spec).items()) names.insert(item.name);
   for (const std::string& name : names)
     for (const DataTree& tree : part.trees)
       if (name_within(name, tree.item.name)) return true;

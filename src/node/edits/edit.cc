@@ -21,10 +21,10 @@
 #include "overlay/plan/reserved_addresses.h"
 #include "overlay/plan/small_subnet.h"
 #include "schedules/runs.h"
-#include "state/in_place.h"
 #include "state/ingress.h"
 #include "state/lease_label.h"
 #include "state/protection.h"
+#include "state/unit_service.h"
 
 namespace kith {
 namespace {
@@ -178,7 +178,7 @@ Result<Drafted> make(const UpdateService& edit, const Catalog& catalog, const Do
   const Status settled = rolling.settle(*old, edit.rollback, doc, out);
   if (!settled) return fail(settled.error());
   // A rollback would bring back an outdated list of what is copied.
-  if (doc.spec.labels.contains(kInPlaceLabel) && doc.rollout.none()) doc.previous_json.clear();
+  if (is_unit(doc.spec) && doc.rollout.none()) doc.previous_json.clear();
   if (auto voters = give_voters(doc, old.get(), host); !voters) return fail(voters.error());
   if (auto known = check_networks(doc.spec, catalog); !known) return fail(known.error());
   if (auto given = give_addresses(doc, old.get(), catalog, host.former); !given)

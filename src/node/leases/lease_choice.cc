@@ -7,9 +7,9 @@
 #include "engine/plan.h"
 #include "node/leases/voters.h"
 #include "node/store/work.h"
-#include "state/in_place.h"
 #include "state/lease_label.h"
 #include "state/run_options.h"
+#include "state/unit_service.h"
 
 namespace kith {
 namespace {
@@ -51,10 +51,9 @@ std::string escapes_freeze(const Context& ctx, const ServiceDoc& service) {
     return service.name + " shares the network of " + options->network_of + ", which has no lease";
   const auto needs = ctx.catalog.storage_needs().find(service.name);
   if (needs == ctx.catalog.storage_needs().end()) return {};
-  if (const auto& unit = needs->second->copies.unit)
-    for (const auto& [name, project] : unit->projects)
-      if (project.writes_share)
-        return name + " can write to a network share; mount it read-only if that is enough";
+  for (const auto& [name, project] : unit_or_empty(needs->second->copies).projects)
+    if (project.writes_share)
+      return name + " can write to a network share; mount it read-only if that is enough";
   for (const StorageNeed& need : needs->second->items)
     if (need.writes && on_shared_storage(ctx, service, need.item))
       return service.name + " can write to " + need.item.text() +

@@ -5,8 +5,8 @@
 #include "base/size_text.h"
 #include "node/store/storage_needs.h"
 #include "state/copies.h"
-#include "state/in_place.h"
 #include "state/protection.h"
+#include "state/unit_service.h"
 
 namespace kith {
 namespace {
@@ -78,7 +78,7 @@ Result<CopyPolicy> copy_policy(const ServiceDoc& doc, const std::vector<StorageN
     if (count == spec.labels.end())
       return bad_label(label, value, "has no effect without io.kith.volume-copies=2");
   }
-  if (spec.labels.contains(kInPlaceLabel)) {
+  if (is_unit(spec)) {
     auto unit = host_unit_in(spec.labels);
     if (!unit || unit->service() != doc.name || policy.count < 2 || spec.replicas > 1 ||
         !spec.mounts.empty())

@@ -7,9 +7,9 @@
 #include "failover/policy.h"
 #include "failover/storage_groups.h"
 #include "node/store/copy_policy.h"
-#include "state/in_place.h"
 #include "state/protection.h"
 #include "state/run_options.h"
+#include "state/unit_service.h"
 
 namespace kith {
 namespace {
@@ -145,9 +145,8 @@ StorageNeeds storage_needs(const ServiceDoc& doc) {
                                .slot = is_pinned(doc.spec) ? slot : 0,
                                .writes = true});
   }
-  if (out.copies.unit)
-    for (StorageItem& item : out.copies.unit->items())
-      out.anonymous.push_back({.item = std::move(item), .writes = true});
+  for (StorageItem& item : unit_or_empty(out.copies).items())
+    out.anonymous.push_back({.item = std::move(item), .writes = true});
   const bool had_mounts = doc.previous_json.find("\"Mounts\"") != std::string::npos;
   if (doc.rollout.none() || !had_mounts) return out;
   if (const auto before = parse_service_spec(doc.previous_json))

@@ -13,7 +13,7 @@
 #include "snapshots/restic/restore_listing.h"
 #include "snapshots/restic/restore_verify.h"
 #include "snapshots/restic/snapshot_state.h"
-#include "state/in_place.h"
+#include "state/unit_service.h"
 
 namespace kith {
 namespace {
@@ -47,8 +47,7 @@ std::vector<ImageRequest> images_for(const NodeView& host, const FittedDefinitio
   for (const ServiceDoc& service : fitted.services) {
     for (ImagePin& pin : unit_pins(service.spec.labels)) out.push_back({std::move(pin)});
     const auto request = image_request_of(service.spec_json);
-    if (!request || service.spec.labels.contains(kInPlaceLabel) ||
-        service.storage.origin != host.id ||
+    if (!request || is_unit(service.spec) || service.storage.origin != host.id ||
         !request->pin.applies_to(platform_text(host.engine.os, host.engine.architecture)))
       continue;
     if (std::ranges::count(source.parts.front().images, request->pin.key) != 0 ||
@@ -191,7 +190,7 @@ class RestoreSteps::Impl {
     Json members = Json::object();
     for (const auto& [name, service] : call.source->definitions.services) {
       services.push_back(name);
-      if (const auto unit = host_unit_in(service.spec.labels)) members = members_json(*unit);
+      members.update(members_json(unit_or_empty(service.spec)));
       if (!is_stopped(service.spec)) running.push_back(name);
     }
     Json items = Json::array();
