@@ -13,7 +13,7 @@ api_sources = files('api_server.cc', 'container_names.cc', 'native/backup_api.cc
   'cluster_socket/container_json.cc', 'cluster_socket/discovery_api.cc', 'cluster_socket/standalone_watch.cc',
   'projects/stack_settings.cc', 'projects/project_json.cc',
   'projects/files_api.cc',
-  'projects/alone_api.cc', 'projects/operations_api.cc',
+  'projects/alone_api.cc', 'projects/on_copy_api.cc', 'projects/operations_api.cc',
   'health/causes.cc', 'health/faults.cc',
   'alerts/alerts_api.cc',
   'schedules/schedule_status.cc',

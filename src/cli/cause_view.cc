@@ -50,7 +50,8 @@ void add_sentence(std::string& to, const std::string& sentence) {
 
 bool is_fault_in_place(const Json& objection) {
   const std::string code = text_at(objection, "code");
-  return code == "project_behind" || code == "container_down" || code == "container_failing";
+  return code == "project_behind" || code == "container_down" || code == "container_failing" ||
+         code == "project_left" || code == "project_held";
 }
 
 CauseView::CauseView(const Json& faults, const Json& projects, const Json& services, Format format)
@@ -149,6 +150,8 @@ std::vector<std::string> CauseView::row_of(const Json& project, const Json& serv
   if (!text_at(project, "unit").empty())
     state = std::ranges::find(kServiceStates, state_in_place(project));
   if (const std::string primary = text_at(project, "primary"); !primary.empty()) hosts = {primary};
+  const bool left = text_at(project, "fate") == "left";
+  if (left) hosts = {text_at(project, "data_on")};
   std::string protection = text_at(project, "protection");
   std::ranges::replace(protection, '_', ' ');
   const auto cell = [](const std::string& text) { return text.empty() ? "-" : text; };
@@ -156,7 +159,7 @@ std::vector<std::string> CauseView::row_of(const Json& project, const Json& serv
           state == kServiceStates.end() ? "-" : *state,
           protection == "down" || protection == "stopped" ? "-" : protection,
           cell(listed({hosts.begin(), hosts.end()})),
-          cell(listed(strings_in(field(project, {"standbys"})))),
+          cell(left ? "" : listed(strings_in(field(project, {"standbys"})))),
           note_on(project, trouble)};
 }
 

@@ -78,7 +78,7 @@ const std::map<std::string, std::string>& examples() {
       {"kith restore", "kith restore --dry-run kith.backup\nkith restore kith.backup"},
       {"kith restart", "kith restart web"},
       {"kith run", "kith run --rm web ./manage.py migrate"},
-      {"kith start", "kith start\nkith start -p shop db"},
+      {"kith start", "kith start\nkith start -p shop db\nkith start --on-copy -p photos"},
       {"kith stop", "kith stop\nkith stop -t 60 db"},
       {"kith schedule", "kith schedule ls"},
       {"kith schedule logs", "kith schedule logs blog_dump"},

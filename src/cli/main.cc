@@ -16,6 +16,7 @@
 #include "cli/projects/host_commands.h"
 #include "cli/projects/lifecycle_commands.h"
 #include "cli/projects/move_stack.h"
+#include "cli/projects/on_copy_command.h"
 #include "cli/projects/operations.h"
 #include "cli/projects/project.h"
 #include "cli/projects/run_command.h"
@@ -67,6 +68,7 @@ struct Options {
   bool whole_stack = false;
   bool yes = false;
   bool alone = false;
+  bool on_copy = false;
   bool whole_host = false;
   std::vector<std::string> binds;
   bool orphans = false;
@@ -432,6 +434,8 @@ class CommandLine {
           if (flags.all || flags.in_place) return protect_in_place(o.agent(), o.stack);
           if (!flags.standby.empty() || !flags.skip.empty() || flags.stay)
             return fail_with("--standby, --skip and --stay need --all or --in-place");
+          if (!flags.return_after.empty())
+            return fail_with("--return-after needs --all or --in-place");
           return flags.off ? end_protection(o.agent(), o.stack) : deploy_stack(o.agent(), o.stack);
         });
     file_options(protect);
@@ -449,6 +453,10 @@ class CommandLine {
         "--stay", [&flags] { flags.stay = true; }, "In place: do not move back after a failover");
     protect->add_flag_callback(
         "--no-stay", [&flags] { flags.stay = false; }, "Undo --stay");
+    protect
+        ->add_option("--return-after", flags.return_after,
+                     "In place: the wait before that move; default 5m")
+        ->type_name("DURATION");
     protect
         ->add_option("--address", flags.address, "An unused LAN address that follows it, or none")
         ->type_name("IP");
@@ -509,13 +517,21 @@ class CommandLine {
                          on_services("stop", o.lifecycle.services, [&o] {
                            return stop_services(o.agent(), o.stack, o.lifecycle);
                          }));
+    const auto start_stopped = on_services("start", o.lifecycle.services, [&o] {
+      return o.alone ? start_services_alone(o.agent(), o.stack, o.lifecycle, o.yes)
+                     : start_services(o.agent(), o.stack, o.lifecycle);
+    });
     CLI::App* start =
-        add(app_, "start", "Start the project's stopped services",
-            on_services("start", o.lifecycle.services, [&o] {
-              return o.alone ? start_services_alone(o.agent(), o.stack, o.lifecycle, o.yes)
-                             : start_services(o.agent(), o.stack, o.lifecycle);
-            }));
+        add(app_, "start", "Start the project's stopped services", [&o, start_stopped] {
+          if (!o.on_copy) return start_stopped();
+          if (!o.lifecycle.services.empty())
+            return fail_with("--on-copy starts a whole project. Name it with `-p " +
+                             o.lifecycle.services.front() + "`");
+          return start_project_on_copy(o.agent(), o.stack, o.yes);
+        });
     start->add_flag("--alone", o.alone, "Run on this host's copy although most hosts are off");
+    start->add_flag("--on-copy", o.on_copy, "Run a project that was left behind on its older copy")
+        ->excludes("--alone");
     start->add_flag("-y,--yes", o.yes, "Do not ask");
     CLI::App* restart = add(app_, "restart", "Restart the project's services",
                             on_services("restart", o.lifecycle.services, [&o] {

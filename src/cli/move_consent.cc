@@ -5,6 +5,7 @@
 #include <set>
 
 #include "base/json_path.h"
+#include "base/listed.h"
 #include "base/size_text.h"
 #include "cli/projects/project.h"
 #include "cli/report.h"
@@ -17,6 +18,7 @@ bool consent_to_move(const AgentClient& agent, const std::vector<std::string>& s
                      const std::string& node, bool no_copy, bool yes) {
   std::set<std::string> said;  // services that share storage have one answer
   bool rollback = false;
+  std::string others;  // of a protected host: what stays behind, or gives way
   for (const std::string& slot : slots) {
     const auto preview =
         ask_json(agent, "/kith/v1/move/preview?slot=" + percent_encode(slot) +
@@ -26,6 +28,10 @@ bool consent_to_move(const AgentClient& agent, const std::vector<std::string>& s
       fail_with(preview.error());
       return false;
     }
+    for (const Json& sentence : field(*preview, {"stays"})) others += text_of(&sentence) + ".\n";
+    if (const auto paths = strings_in(field(*preview, {"displaces"})); !paths.empty())
+      others += node + " has files of its own in " + listed(paths) +
+                ". The move sets them aside, and `kith conflicts` then lists them.\n";
     std::string discards = text_at(*preview, "discards");
     if (discards.empty() || !said.insert(discards).second) continue;
     if (const Json& age = field(*preview, {"age_ms"}); age.is_number())
@@ -35,7 +41,9 @@ bool consent_to_move(const AgentClient& agent, const std::vector<std::string>& s
     rollback = rollback || field(*preview, {"rollback"}) == true;
   }
   const bool at_terminal = isatty(STDIN_FILENO) != 0 && isatty(STDOUT_FILENO) != 0;
-  return said.empty() || (!at_terminal && !rollback) || confirm("Discard those writes?", yes);
+  print(others);
+  return (said.empty() && others.empty()) || (!at_terminal && !rollback) ||
+         confirm(said.empty() ? "Move all the same?" : "Discard those writes?", yes);
 }
 
 }  // namespace kith

@@ -24,6 +24,7 @@ struct ProtectChoice {
   std::string standby = {};
   std::vector<std::string> skip = {};
   std::optional<bool> stay = {};
+  std::string return_after = {};
 };
 
 /// Of `kith deploy`, `kith diff` and `kith protect`.

@@ -8,6 +8,7 @@
 #include "failover/policy.h"
 #include "failover/storage_rules.h"
 #include "failover/terms.h"
+#include "failover/unit_moves.h"
 #include "state/in_place.h"
 
 namespace kith {
@@ -101,9 +102,12 @@ class MovePlanner {
     if (!planned || (*planned ? (*planned)->mode == TransferDoc::Mode::kCarry : !wish_.no_copy))
       return std::nullopt;
     std::map<uint32_t, std::vector<std::string>> newer;
+    const MoveOutlook outlook = set_ != nullptr && *planned
+                                    ? move_outlook(view_, *set_, wish_.to, (*planned)->mode)
+                                    : MoveOutlook{};
     DiscardedWrites out;
     for (const auto& [item, host] : newest_copies()) {
-      if (host == to_ || is_definition(item)) continue;
+      if (host == to_ || is_definition(item) || covers(outlook.staying, item)) continue;
       newer[host].push_back(item.text());
       out.items.push_back(item);
     }

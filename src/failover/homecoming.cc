@@ -2,29 +2,111 @@
 
 #include <algorithm>
 
+#include "failover/part_fates.h"
 #include "failover/terms.h"
+#include "failover/unit_moves.h"
+#include "state/unit_service.h"
 
 namespace kith {
+namespace {
+
+/// Its data has never been on another host than its primary.
+bool began_on(const CopiesDoc& primary, const PartFate& part) {
+  return std::ranges::any_of(part.items, [&](const StorageItem& item) {
+    const PublishedCopy* record = primary.find(item);
+    return record == nullptr || record->copy.lineage.branches.size() < 2;
+  });
+}
+
+std::string obstacle_of(const CopySet& set, const PartFate& part, const CopiesDoc& primary,
+                        const NodeView& home, const CopiesDoc& theirs) {
+  const std::string name = part_name(part);
+  if (const std::string why = unfit_on(*set.policy.unit, part, &theirs); !why.empty())
+    return name + " cannot follow. " + why;
+  if (const auto paths = displaced_paths(part, theirs); !paths.empty())
+    return home.name + " has files of its own in " + listed(paths) + ". Move them away there";
+  // Only a standby checks new mounts. A host that was down for long has been replaced as one.
+  if (!set.record.standbys.contains(home.id))
+    return began_on(primary, part)
+               ? name + " has new data, and " + home.name +
+                     " is not the standby, so kith has not checked whether that would displace "
+                     "files there"
+               : "";
+  if (part.follows_to.contains(home.id)) return {};
+  return "the copy of " + name + " on " + home.name +
+         (part.state == PartFate::State::kTooOld ? " is too old" : " is not complete");
+}
+
+}  // namespace
+
+Duration Homecoming::memory(Duration first_wait) {
+  using namespace std::chrono_literals;
+  const int64_t seconds = std::min(first_wait, kFirstWait) / 1s;
+  const int64_t usual = kFirstWait / 1s;
+  return std::max<Duration>(first_wait,
+                            1s * (kLongestWait / 1s * seconds * seconds / (usual * usual)));
+}
 
 void Homecoming::update(const CopySet& set, const TransferDoc* last_move, const NodeId& home,
                         Instant now) {
-  const bool on_purpose =
-      last_move != nullptr && last_move->to == set.primary &&
-      last_move->mode == TransferDoc::Mode::kCarry && last_move->refused.empty() &&
-      commands_in(last_move->decisions) == commands_in(set.record.copy.rank.decisions);
+  const Duration chosen = unit_or_empty(set.policy).return_after;
+  first_wait_ = chosen == Duration{} ? kFirstWait : std::clamp(chosen, kShortestWait, kLongestWait);
+  if (std::exchange(primary_, set.primary) != set.primary) tried_ = false;
+  const auto runs = [](const PartFate& part) {
+    return runs_on_primary(part) && !part.projects.empty();
+  };
+  const auto waits_at_home = [&](const PartFate& part) {
+    return part.state == PartFate::State::kLeft && part.host == home && !part.projects.empty();
+  };
+  urgent_ = std::ranges::none_of(set.fates, runs) && std::ranges::any_of(set.fates, waits_at_home);
   const auto standby = set.record.standbys.find(home);
   const bool fit =
-      !on_purpose && set.phase == CopySet::Phase::kServing &&
+      !moved_on_purpose(set, last_move) && set.phase == CopySet::Phase::kServing &&
       std::ranges::count(set.candidates, home) != 0 && !set.obstacles.contains(home) &&
       (standby == set.record.standbys.end() || standby->second == StandbyState::kCurrent);
-  if (fit_since_ == kNever && last_return_ < now - kMemory) wait_ = kFirstWait;
+  if (fit_since_ == kNever && last_return_ < now - memory(first_wait_)) returns_ = 0;
   fit_since_ = fit ? std::min(fit_since_, now) : kNever;
+}
+
+Duration Homecoming::wait() const {
+  const Duration longest = memory(first_wait_);
+  Duration out = first_wait_;
+  for (uint32_t i = 0; i < returns_ && out < longest; ++i) out *= 2;
+  return std::min(out, longest);
+}
+
+Instant Homecoming::due() const {
+  if (fit_since_ == kNever) return kNever;
+  return urgent_ && !tried_ ? fit_since_ : fit_since_ + wait();
 }
 
 void Homecoming::begun(Instant now) {
   fit_since_ = kNever;
   last_return_ = now;
-  wait_ = std::min(2 * wait_, kMemory);
+  tried_ = true;
+  ++returns_;
+}
+
+bool moved_on_purpose(const CopySet& set, const TransferDoc* last_move) {
+  return last_move != nullptr && last_move->to == set.primary &&
+         last_move->mode == TransferDoc::Mode::kCarry && last_move->refused.empty() &&
+         commands_in(last_move->decisions) == commands_in(set.record.copy.rank.decisions);
+}
+
+std::string way_home_obstacle(const CopySet& set, const CopiesDoc& primary, const NodeView& home,
+                              const CopiesDoc& theirs) {
+  if (!set.has_fates()) return {};
+  const StorageItem anchor = set.policy.unit->anchor();
+  // Until then, its document may be from before it went down.
+  if (const PublishedCopy* record = theirs.find(anchor);
+      set.record.standbys.contains(home.id) &&
+      (record == nullptr || record->copy.role != CopyRole::kStandby || !record->copy.whole()))
+    return home.name + " has not answered yet";
+  if (theirs.unfit.contains(anchor)) return "on " + home.name + ", " + theirs.unfit.at(anchor);
+  for (const PartFate& part : set.fates)
+    if (runs_on_primary(part))
+      if (std::string why = obstacle_of(set, part, primary, home, theirs); !why.empty()) return why;
+  return {};
 }
 
 }  // namespace kith

@@ -1,5 +1,7 @@
 #pragma once
 
+#include <string>
+
 #include "failover/storage.h"
 
 namespace kith {
@@ -7,21 +9,40 @@ namespace kith {
 /// When the projects of a host that is protected in place go back to it after a failover.
 class Homecoming {
  public:
+  /// Unless the unit has HostUnit::return_after.
   static constexpr Duration kFirstWait = std::chrono::minutes(5);
-  /// Each return within this time of the last doubles the wait, up to this time.
-  static constexpr Duration kMemory = std::chrono::hours(24);
+  static constexpr Duration kShortestWait = std::chrono::seconds(5);
+  static constexpr Duration kLongestWait = std::chrono::hours(24);
 
-  /// On the primary. `home`: none while that host cannot take tasks. `last_move`: null if there was
-  /// none.
+  /// Each return within this time of the last doubles the wait, up to this time. It is
+  /// kLongestWait from kFirstWait on, and falls with the square of a shorter first wait.
+  [[nodiscard]] static Duration memory(Duration first_wait);
+
+  /// On the primary. `home`: none while that host cannot take tasks, or `way_home_obstacle`
+  /// objects. `last_move`: null if there was none.
   void update(const CopySet& set, const TransferDoc* last_move, const NodeId& home, Instant now);
-  [[nodiscard]] Instant due() const { return fit_since_ == kNever ? kNever : fit_since_ + wait_; }
+  [[nodiscard]] Instant due() const;
   /// The move was asked for.
   void begun(Instant now);
 
  private:
+  [[nodiscard]] Duration wait() const;
+
   Instant fit_since_ = kNever;
   Instant last_return_ = Instant::min();
-  Duration wait_ = kFirstWait;
+  Duration first_wait_ = kFirstWait;
+  uint32_t returns_ = 0;  ///< in a row, each within `memory` of the one before
+  bool urgent_ = false;   ///< no project runs here, and one waits at the home
+  NodeId primary_;
+  bool tried_ = false;  ///< since `primary_` has been the primary
 };
+
+/// The owner has moved the set to its primary, so it does not go home by itself.
+[[nodiscard]] bool moved_on_purpose(const CopySet& set, const TransferDoc* last_move);
+
+/// Why a unit with fates does not go to its home by itself now, as a clause; empty if it may. The
+/// documents are those of its primary and of the home.
+[[nodiscard]] std::string way_home_obstacle(const CopySet& set, const CopiesDoc& primary,
+                                            const NodeView& home, const CopiesDoc& theirs);
 
 }  // namespace kith

@@ -82,7 +82,7 @@ class ProjectReader {
         out_.deleted.insert(item);
     if (!silent_.empty()) {
       out_.unseen = true;
-      out_.summary.trouble = silent_ + " does not answer. Check its disk or its server";
+      out_.summary.trouble = silent_ + std::string(kSilentPath);
       out_.obstacles = {out_.summary.trouble};
       out_.mounts.clear();
     }

@@ -289,7 +289,9 @@ void UnitKeeper::record(Turn& turn, Stops stops) {
   for (const auto& [name, project] : projects_) {
     if (readings.contains(name)) continue;
     UnitCandidate& found = found_[name] = {.summary = unit.projects.at(name), .unseen = true};
-    found.summary.starting = false;
+    // The owner has started it on its copy, and its containers are yet to be created.
+    found.summary.starting = found.summary.starting && (unit.taking.contains(turn.item_of(name)) ||
+                                                        project.phase == ProjectPhase::kArriving);
     found.summary.trouble = project.trouble.substr(0, kMaxProjectTrouble);
     // Without fates, a failover does without a project whose first copy has not ended.
     found.removed = (project.phase == ProjectPhase::kArriving && !turn.definition(name)) ||

@@ -15,6 +15,7 @@ namespace kith {
 struct CopySet;
 struct Drafting;
 struct FailoverInput;
+struct PartFate;
 
 /// How long a task or a container waits for an overlay network to come up on its host.
 constexpr Duration kNetworkOnItsWay = std::chrono::seconds(15);
@@ -49,8 +50,11 @@ class Controller {
   /// With `waits`, it completes "The task ...".
   [[nodiscard]] virtual std::string explain(const ServiceDoc&, bool /*waits*/) const { return {}; }
 
-  /// What keeps this host from completing its first copy of the set; empty if it knows nothing.
-  [[nodiscard]] virtual std::string blocks_first_copy(const CopySet&) const { return {}; }
+  /// What keeps this host from completing its first copy of the set, or any round of that part of
+  /// it; empty if it knows nothing.
+  [[nodiscard]] virtual std::string blocks_copy(const CopySet&, const PartFate*) const {
+    return {};
+  }
 
   /// False until this controller has published all that the host had before this start.
   [[nodiscard]] virtual bool inventory_listed(Now) const { return true; }

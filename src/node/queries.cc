@@ -16,7 +16,7 @@
 #include "node/store/keys.h"
 #include "node/store/replica.h"
 #include "placement/explain.h"
-#include "state/in_place.h"
+#include "projects/unit_request.h"
 #include "state/ingress.h"
 #include "state/job.h"
 
@@ -245,14 +245,8 @@ bool loses_no_choice(const Context& ctx, const Conflict& conflict) {
   if (!subject || subject->type != "service" || !ctx.catalog.services().contains(subject->name))
     return false;
   const ServiceSpec& spec = ctx.catalog.services().at(subject->name)->spec;
-  const auto now = host_unit_in(spec.labels);
   const auto lost = service_from_json(conflict.lost.body);
-  const auto then = now && lost ? host_unit_in(lost->spec.labels) : std::nullopt;
-  const auto choices = [](const HostUnit& unit, const ServiceSpec& its) {
-    return std::tie(unit.all, unit.stay, unit.chosen, unit.skipped, unit.excluded, its.floating,
-                    its.failover);
-  };
-  return now && then && choices(*now, spec) == choices(*then, lost->spec);
+  return lost && have_same_choices(spec, lost->spec);
 }
 
 }  // namespace

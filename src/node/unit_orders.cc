@@ -2,8 +2,8 @@
 
 #include <algorithm>
 
-#include "node/store/listed_images.h"
 #include "projects/unit_request.h"
+#include "state/listed_images.h"
 
 namespace kith {
 namespace {

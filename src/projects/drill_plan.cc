@@ -2,7 +2,9 @@
 
 #include <algorithm>
 
+#include "base/listed.h"
 #include "failover/policy.h"
+#include "failover/unit_moves.h"
 #include "projects/protection_checks.h"
 #include "projects/unit_status.h"
 #include "state/network_options.h"
@@ -12,11 +14,10 @@ namespace {
 
 std::vector<DrillPort> drill_ports(const Project& project) {
   std::vector<DrillPort> out;
-  if (project.unit != nullptr)
-    for (const auto& [name, member] : project.unit->projects)
-      for (const UnitPort& port : member.ports)
-        if (port.protocol == "tcp" && port.address.empty() && out.size() < kMaxDrillPorts)
-          out.push_back({project.setting.value_or(Protection{}).address, port.number});
+  for (const auto& [name, member] : unit_or_empty(project).projects)
+    for (const UnitPort& port : member.ports)
+      if (port.protocol == "tcp" && port.address.empty() && out.size() < kMaxDrillPorts)
+        out.push_back({project.setting.value_or(Protection{}).address, port.number});
   for (const ServiceEntry* service : project.services) {
     const ServiceSpec& spec = service->doc.spec;
     for (const PortSpec& port : spec.ports) {
@@ -43,7 +44,7 @@ void add_sites(const Project& host, std::vector<DrillPort>& ports) {
   };
   const uint16_t number = published(kHttps) && !published(kHttp) ? kHttps : kHttp;
   std::set<std::string> sites;
-  for (const auto& [name, member] : host.unit->projects)
+  for (const auto& [name, member] : unit_or_empty(host).projects)
     for (const std::string& site : member.sites)
       if (sites.size() < kMaxDrillSites && sites.insert(site).second)
         ports.push_back({.address = host.setting.value_or(Protection{}).address,
@@ -76,10 +77,9 @@ std::string drill_obstacle(const Project& project, const ClusterView& view) {
   const ProjectChecks checks = check_projects(view)[project.name];
   for (const Objections* list : {&checks.of_services, &checks.of_hosts})
     if (!list->empty()) return list->front().text;
-  if (project.unit != nullptr)
-    for (const auto& [name, member] : project.unit->projects)
-      if (const Objections own = unit_project_objections(project, name, view); !own.empty())
-        return own.front().text;
+  for (const auto& [name, member] : unit_or_empty(project).projects)
+    if (const Objections own = unit_project_objections(project, name, view); !own.empty())
+      return own.front().text;
   if (!checks.of_return.empty()) return "it could not come back: " + checks.of_return.front().text;
   if (const auto unfit = set.unfit.find(set.primary); unfit != set.unfit.end())
     return "its primary reports: " + unfit->second.cause;
@@ -106,7 +106,7 @@ Result<Operation> plan_drill(const Project& project, const ClusterView& view) {
               .home_name = view.name_of(set.primary),
               .ports = drill_ports(project),
               .started = view.now.wall};
-  if (project.unit != nullptr) add_sites(project, drill.ports);
+  add_sites(project, drill.ports);
   for (const NodeEntry& node : view.nodes) {
     const auto standby = set.record.standbys.find(node.view.id);
     if (standby == set.record.standbys.end() || standby->second != StandbyState::kCurrent ||
@@ -118,6 +118,11 @@ Result<Operation> plan_drill(const Project& project, const ClusterView& view) {
   }
   if (drill.standby.none())
     return cannot_drill(project.name, "no standby is ready. `kith status` shows why");
+  if (const MoveOutlook outlook =
+          move_outlook(view.placement->storage, set, drill.standby, TransferDoc::Mode::kCarry);
+      !outlook.displaced.empty())
+    return cannot_drill(project.name, drill.standby_name + " has files of its own in " +
+                                          listed(outlook.displaced) + ". Move them away there");
   if (const Unhealthy found = unhealthy_on(drill.home_name, project, view); !found.text.empty())
     return cannot_drill(project.name, found.text);
   return Operation{.project = project.name, .kind = Operation::Kind::kDrill, .drill = drill};
@@ -169,10 +174,10 @@ Unhealthy unhealthy_on(const std::string& host, const Project& project, const Cl
     if (!service.reason.empty()) out.text += ": " + service.reason;
     if (out.text.ends_with('.')) out.text.pop_back();
   }
-  if (project.unit == nullptr || !out.text.empty()) return out;
-  for (const auto& [name, member] : project.unit->projects)
+  if (!out.text.empty()) return out;
+  for (const auto& [name, member] : unit_or_empty(project).projects)
     for (const Objection& one : unit_project_objections(project, name, view))
-      if (one.host.empty() && (out.text.empty() || !one.passing)) out.text = one.text;
+      if (is_outage(one) && (out.text.empty() || !one.passing)) out.text = one.text;
   return out;
 }
 

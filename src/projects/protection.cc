@@ -123,8 +123,8 @@ class ProjectJudge {
         return set.policy.unit && problem.code == ReasonCode::kCopierTrouble &&
                problem.slot == set.slot() && problem.host == out.standbys.back();
       };
-      if (link != nullptr && link->sends && link->current_at == Instant::min() &&
-          link->error.empty() && link->total_bytes > 0 &&
+      if (link != nullptr && link->sends && !set.has_fates() &&
+          link->current_at == Instant::min() && link->error.empty() && link->total_bytes > 0 &&
           std::ranges::none_of(report_.problems, blocks))
         out.copying = {std::min(link->read_bytes, link->total_bytes), link->total_bytes};
     }
@@ -138,6 +138,7 @@ class ProjectJudge {
       if (problem.slot == set.slot() && problem.code >= ReasonCode::kNothingToCopy)
         out.objections.push_back(
             {std::string(problem.name()), problem.text(), ends_by_itself(problem)});
+    if (set.has_fates()) return;  // each project has its own lag
     for (const CopyEntry& copy : report_.copies) {
       if (std::ranges::count(set.items, copy.volume, &StorageItem::name) == 0) continue;
       out.lag = std::max(out.lag.value_or(copy.lag), copy.lag);
@@ -255,6 +256,8 @@ Json to_json(const ProjectStatus& project) {
               {"containers", project.containers},
               {"not_up", project.not_up},
               {"behind", project.behind},
+              {"fate", project.fate},
+              {"data_on", project.data_on},
               {"excluded", setting.excluded}};
   if (project.lag)
     out["lag_ms"] = std::chrono::ceil<std::chrono::milliseconds>(*project.lag).count();

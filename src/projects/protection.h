@@ -54,6 +54,8 @@ struct ProjectStatus {
   std::set<std::string> containers = {};
   std::map<std::string, std::string> not_up = {};  ///< their Ailments, as words
   std::string behind = {};                         ///< why it does not follow its unit
+  std::string fate = {};                           ///< empty unless its unit has fates
+  std::string data_on = {};                        ///< the host with its newest data
   std::vector<ProjectStatus> members = {};         ///< of a unit
 
   /// Completes "The project ...".

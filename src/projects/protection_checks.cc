@@ -4,6 +4,7 @@
 #include <set>
 #include <utility>
 
+#include "failover/unit_moves.h"
 #include "projects/unit_status.h"
 #include "state/daily_labels.h"
 
@@ -56,6 +57,9 @@ class ProjectChecker {
     for (const Unit& unit : units_) {
       ProjectChecks checks;
       check_hosts(unit, needs_of(unit), checks);
+      for (const PartFate& part : unit.set->fates)
+        if (runs_on_primary(part) && part.follows_to.empty())
+          checks.of_hosts.push_back({{}, part_name(part) + " would be left behind"});
       const auto objection = std::ranges::find(checks.of_hosts, false, &Objection::passing);
       if (objection == checks.of_hosts.end() || unit.standbys.empty()) continue;
       const std::string& primary = unit.primary->view.name;
@@ -106,7 +110,8 @@ class ProjectChecker {
   }
 
   [[nodiscard]] ProjectNeeds needs_of(const Unit& unit) const {
-    ProjectNeeds out{.name = unit.project, .copied = unit.set->items};
+    // With fates, a container in the way of one project's data concerns only that project.
+    ProjectNeeds out{.name = unit.project, .copied = unit.set->lead()};
     for (const ServiceEntry& service : services_) {
       const ServiceSpec& spec = service.doc.spec;
       const bool own = stack_of(spec) == unit.project;
@@ -160,13 +165,11 @@ class ProjectChecker {
       return node.view.name == home && takes_tasks(node.view) && node.view.ready &&
              !set.unfit.contains(node.view.id) && !set.obstacles.contains(node.view.id);
     };
-    if (std::ranges::none_of(nodes_, receives)) return {};
-    if (!view_.operations.check(Activity::kMove, unit.project)) return {};
-    if (set.policy.unit)
-      return "The projects of " + home + " run on " + primary + ", so scripts on " + home +
-             " do not find their data. To bring them back now, run `kith move --all -p " +
-             unit.project + " " + home + "`";
-    return away_warning(unit.project, primary, home);
+    const auto receiver = std::ranges::find_if(nodes_, receives);
+    if (receiver == nodes_.end() || !view_.operations.check(Activity::kMove, unit.project))
+      return {};
+    return set.policy.unit ? unit_away(projects_.at(unit.project), receiver->view, view_)
+                           : away_warning(unit.project, primary, home);
   }
 
   const ClusterView& view_;
@@ -216,8 +219,7 @@ std::vector<Symptom> project_symptoms(const ClusterView& view) {
           {.code = "project_away", .subject = name, .text = checks.away, .project = name});
   }
   for (const auto& [name, project] : projects)
-    if (project.unit != nullptr)
-      std::ranges::move(unit_symptoms(project, view), std::back_inserter(out));
+    std::ranges::move(unit_symptoms(project, view), std::back_inserter(out));
   return out;
 }
 

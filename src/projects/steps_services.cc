@@ -78,11 +78,10 @@ bool has_other_risk(const ProjectStatus& status, const Project& project) {
 /// The task of a protected host runs before its containers do.
 bool containers_start(const Turn& turn) {
   const Project& host = turn.project;
-  return host.unit != nullptr && any_member_runs(host) &&
-         std::ranges::any_of(host.unit->projects, [&](const auto& one) {
-           const Objections own = unit_project_objections(host, one.first, turn.view);
-           return !own.empty() && own.front().code == "service_starting";
-         });
+  return std::ranges::any_of(unit_or_empty(host).projects, [&](const auto& one) {
+    const Objections own = unit_project_objections(host, one.first, turn.view);
+    return any_member_runs(host) && !own.empty() && own.front().code == "service_starting";
+  });
 }
 
 }  // namespace

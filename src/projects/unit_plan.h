@@ -15,6 +15,9 @@
 
 namespace kith {
 
+/// Follows a path in UnitProject::trouble. The project's containers may run, but are not copied.
+constexpr std::string_view kSilentPath = " does not answer. Check its disk or its server";
+
 /// A project that this host's Docker has.
 struct UnitCandidate {
   UnitProject summary = {};

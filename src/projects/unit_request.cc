@@ -5,6 +5,7 @@
 #include "base/json_path.h"
 #include "base/shell_word.h"
 #include "failover/copy_sets.h"
+#include "failover/homecoming.h"
 #include "failover/policy.h"
 #include "state/host_facts.h"
 
@@ -64,6 +65,7 @@ std::string to_json(const UnitRequest& request) {
                {"exclude", request.exclude},
                {"include", request.include},
                {"stay", request.stay ? Json(*request.stay) : Json()},
+               {"return_after", request.return_after},
                {"dry_run", request.dry_run}});
 }
 
@@ -86,7 +88,14 @@ Result<UnitRequest> unit_request_from(const std::string& json) {
                   names("exclude"),
                   names("include"),
                   stay.is_boolean() ? std::optional(stay == true) : std::nullopt,
-                  field(*posted, {"dry_run"}) == true};
+                  field(*posted, {"dry_run"}) == true,
+                  text_at(*posted, "return_after")};
+  if (const Json& given = field(*posted, {"return_after"}); !given.is_null() && given != "")
+    if (const auto wait = duration_from(out.return_after);
+        !wait || *wait < Homecoming::kShortestWait || *wait > Homecoming::kLongestWait)
+      return fail(ErrorCode::kInvalid, "--return-after " +
+                                           (given.is_string() ? out.return_after : dump(given)) +
+                                           " must be a time from 5s to 24h, such as 90s or 10m");
   if (!out.all && out.project.empty())
     return fail(ErrorCode::kInvalid, "name a project, or ask for all");
   if (!out.address.empty() && out.address != "none" && !Ipv4::parse(out.address))
@@ -123,6 +132,13 @@ Result<UnitProposal> UnitProposal::begin(const UnitRequest& request, const Clust
   unit.anchored = unit.anchored || (fates && out.before_.projects.empty());
   unit.all = unit.all || request.all;
   unit.stay = request.stay.value_or(unit.stay);
+  if (!request.return_after.empty()) {
+    if (!fates)
+      return fail(
+          ErrorCode::kInvalid,
+          "--return-after needs kith 0.5.0 on every host. `kith node ls` shows their versions");
+    unit.return_after = duration_from(request.return_after).value_or(unit.return_after);
+  }
   if (!request.all) unit.skipped.erase(*unit.chosen.insert(request.project).first);
   unit.skipped.insert(request.skip.begin(), request.skip.end());
   unit.excluded.insert(request.exclude.begin(), request.exclude.end());
@@ -249,6 +265,9 @@ std::string UnitProposal::json_of(const UnitDecision& decision, const ClusterVie
                                                                                  : "manual"},
                {"address", decision.setting.address},
                {"stay", unit.stay},
+               {"return_after_ms",
+                (unit.return_after == Duration{} ? Homecoming::kFirstWait : unit.return_after) /
+                    std::chrono::milliseconds(1)},
                {"projects", std::move(projects)},
                {"behind", std::move(behind)},
                {"skipped", unit.skipped},
@@ -379,6 +398,16 @@ std::vector<StorageItem> items_on_standbys(const Project& host, const ClusterVie
     });
   }
   return out;
+}
+
+bool have_same_choices(const ServiceSpec& one, const ServiceSpec& other) {
+  const auto first = host_unit_in(one.labels);
+  const auto second = first ? host_unit_in(other.labels) : std::nullopt;
+  const auto choices = [](const HostUnit& unit, const ServiceSpec& spec) {
+    return std::tie(unit.all, unit.stay, unit.return_after, unit.chosen, unit.skipped,
+                    unit.excluded, spec.floating, spec.failover);
+  };
+  return second && choices(*first, one) == choices(*second, other);
 }
 
 NodeId last_holder(const std::string& unit,

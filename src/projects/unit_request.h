@@ -21,7 +21,7 @@ struct UnitRequest {
   std::set<std::string> include = {};  ///< what was skipped or excluded
   std::optional<bool> stay = {};
   bool dry_run = false;
-  std::optional<Duration> return_after = {};
+  std::string return_after = {};  ///< a duration, such as `90s`
 };
 [[nodiscard]] std::string to_json(const UnitRequest& request);
 [[nodiscard]] Result<UnitRequest> unit_request_from(const std::string& json);
@@ -82,6 +82,9 @@ struct UnitChanges {
 /// For `joining_items`.
 [[nodiscard]] std::vector<StorageItem> items_on_standbys(const Project& host,
                                                          const ClusterView& view);
+
+/// Both are units, and differ at most in what their hosts have found in Docker.
+[[nodiscard]] bool have_same_choices(const ServiceSpec& one, const ServiceSpec& other);
 
 /// The host with the newest data of a unit whose service is gone. None if no host has a copy.
 [[nodiscard]] NodeId last_holder(const std::string& unit,

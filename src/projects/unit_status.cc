@@ -2,13 +2,17 @@
 
 #include <algorithm>
 
+#include "failover/homecoming.h"
+#include "failover/part_fates.h"
+#include "failover/unit_moves.h"
+#include "projects/unit_fates.h"
 #include "projects/unit_plan.h"
 #include "state/host_facts.h"
 
 namespace kith {
 namespace {
 
-constexpr const char* kFirstCopy = "first_copy";
+constexpr const char* kProjectStarting = "service_starting";
 constexpr const char* kContainerDown = "container_down";
 constexpr const char* kContainerFailing = "container_failing";
 
@@ -32,37 +36,172 @@ bool is_reported(const Project& host, const ClusterView& view) {
   });
 }
 
-std::string stays_behind(const HostUnit& unit, const std::string& name) {
-  return name + " would stay behind in a failover. " + unit.behind.at(name) +
+std::string stays_behind(const HostUnit& unit, const std::string& name, const ClusterView& view) {
+  const auto on = unit.behind_on.find(name);
+  return name + (on == unit.behind_on.end() ? "" : " on " + view.name_of(on->second)) +
+         " would stay behind in a failover. " + unit.behind.at(name) +
          ". To accept that, run `kith protect " + (unit.all ? "--all" : "--in-place -p " + name) +
          "`";
 }
 
-/// Its rounds, and those of the projects that share data with it, wait for a first copy.
+/// Without fates, its rounds and those of the projects that share data with it wait for that copy.
 bool awaits_first_copy(const HostUnit& unit, const std::string& name) {
-  return !unit.joining.empty() && std::ranges::any_of(unit.parts(), [&](const auto& part) {
-    return part.projects.contains(name) &&
-           std::ranges::find_first_of(part.items, unit.joining) != part.items.end();
+  return !unit.has_fates() && !unit.joining.empty() &&
+         std::ranges::any_of(unit.parts(), [&](const auto& part) {
+           return part.projects.contains(name) &&
+                  std::ranges::find_first_of(part.items, unit.joining) != part.items.end();
+         });
+}
+
+/// Null without fates.
+const PartFate* part_of(const Project& host, const std::string& name) {
+  return host.set->fate_of(host.unit->definition(name));
+}
+
+/// The primary has yet to put its copy in place.
+bool awaits_promotion(const CopySet& set, const PartFate& part) {
+  return std::ranges::any_of(part.items, [&](const StorageItem& item) {
+    return set.pending.contains(item) && set.pending.at(item) != CopyJob::Kind::kClaim;
   });
+}
+
+/// By the standbys' last answers about their containers and ports.
+Objections standby_objections(const Project& host, const std::string& name,
+                              const ClusterView& view) {
+  Objections out;
+  if (host.set->phase != CopySet::Phase::kServing || !view.evidence) return out;
+  const PartFate* part = part_of(host, name);
+  for (const auto& [node, state] : host.set->record.standbys) {
+    const HostAnswer* evidence = view.evidence(node);
+    if (evidence == nullptr || !view.reaches(node)) continue;
+    const CheckedHost standby{view.name_of(node), evidence->answer};
+    std::ranges::move(check_unit_project(name, host.unit->projects.at(name), standby),
+                      std::back_inserter(out));
+    if (part != nullptr && part->state != PartFate::State::kUnfit)
+      std::ranges::move(check_data_users({.name = name, .copied = part->items}, standby),
+                        std::back_inserter(out));
+  }
+  return out;
+}
+
+/// Of the files that only Compose reads, and that belong to no project.
+Objections file_objections(const Project& host, const ClusterView& view) {
+  Objections out;
+  for (const PartFate& part : host.set->fates) {
+    if (!part.projects.empty()) continue;
+    const PartVerdict verdict(host, part, part_name(part), view);
+    const std::optional<Objection> outage = verdict.outage();
+    std::ranges::move(outage ? Objections{*outage} : verdict.risks(), std::back_inserter(out));
+    if (outage) out.back().code = "files_unavailable";
+  }
+  return out;
+}
+
+/// Lasting objections and a first copy come before those of the host.
+void add_own(const Objections& own, ProjectStatus& status) {
+  auto lead = status.objections.begin();
+  for (const Objection& one : own)
+    if (!one.passing || one.code == kFirstCopyObjection)
+      lead = std::next(status.objections.insert(lead, one));
+  for (const Objection& one : own) {
+    if (one.passing && one.code != kFirstCopyObjection) status.objections.push_back(one);
+    status.state = std::max(status.state, one.passing      ? ProjectState::kSyncing
+                                          : is_outage(one) ? ProjectState::kDown
+                                                           : ProjectState::kAtRisk);
+  }
+}
+
+void add_to_host(const Objections& own, ProjectStatus& host) {
+  for (const Objection& one : own) {
+    if (std::ranges::count(host.objections, one.text, &Objection::text) == 0)
+      host.objections.push_back(one);
+    host.state = std::max(host.state, one.passing ? ProjectState::kSyncing : ProjectState::kAtRisk);
+  }
+}
+
+/// The host's lag is the longest of its parts', and its first copy is their sum.
+void sum_up_parts(const Project& host, const ClusterView& view, ProjectStatus& out) {
+  bool complete = true;
+  for (const PartFate& part : host.set->fates) {
+    if (!runs_on_primary(part)) continue;
+    const PartVerdict verdict(host, part, part_name(part), view);
+    complete = complete && part.state != PartFate::State::kFirstCopy;
+    out.lag = std::max(out.lag, verdict.lag());
+    const auto copying = verdict.copying();
+    if (!copying) continue;
+    if (!out.copying) out.copying = ProjectStatus::FirstCopy{};
+    out.copying->read_bytes += copying->read_bytes;
+    out.copying->total_bytes += copying->total_bytes;
+  }
+  if (!complete) out.lag.reset();
+}
+
+/// `whole`, with what describes this project.
+ProjectStatus member_status(const Project& host, const std::string& name, ProjectStatus whole,
+                            const ClusterView& view) {
+  const UnitProject& project = host.unit->projects.at(name);
+  ProjectStatus out = std::move(whole);
+  out.name = name;
+  out.unit = host.name;
+  out.containers = project.containers;
+  out.services.clear();
+  out.data_on = out.primary;
+  if (out.setting) out.setting->directory = project.folder;
+  for (const UnitPort& port : project.ports)
+    if (port.protocol == "tcp" && port.address.empty()) out.ports.insert(port.number);
+  if (awaits_first_copy(*host.unit, name)) out.lag.reset();
+  if (const PartFate* part = part_of(host, name)) {
+    const PartVerdict verdict(host, *part, name, view);
+    out.fate = to_string(part->state);
+    out.lag = verdict.lag();
+    if (runs_on_primary(*part)) out.copying = verdict.copying();
+    if (part->state == PartFate::State::kLeft) out.data_on = view.name_of(part->host);
+  }
+  return out;
 }
 
 }  // namespace
 
+const HostUnit& unit_or_empty(const Project& project) {
+  static const HostUnit kEmpty;
+  return project.unit != nullptr ? *project.unit : kEmpty;
+}
+
+bool is_outage(const Objection& objection) {
+  return objection.code == kProjectStarting || objection.code == kContainerDown ||
+         objection.code == kProjectLeft || objection.code == kProjectHeld;
+}
+
 Objections unit_project_objections(const Project& host, const std::string& name,
                                    const ClusterView& view) {
   const UnitProject& project = host.unit->projects.at(name);
+  const PartFate* part = part_of(host, name);
+  const Objection starting{kProjectStarting, name + " is starting", true};
+  if (part != nullptr) {
+    if (const auto outage = PartVerdict(host, *part, name, view).outage()) return {*outage};
+    if (awaits_promotion(*host.set, *part))
+      return {part->why.empty() || part->state == PartFate::State::kUnfit
+                  ? starting
+                  : Objection{kContainerDown, name + " cannot start: " + part->why}};
+  }
   const bool reported = is_reported(host, view);
+  if (reported && project.trouble.ends_with(kSilentPath))
+    return {{"path_silent", name + " is not being copied, because " + project.trouble}};
   if (reported && !project.trouble.empty()) return {{kContainerDown, project.trouble}};
-  if (!reported || project.starting) return {{"service_starting", name + " is starting", true}};
+  if (!reported || project.starting) return {starting};
   Objections out;
-  if (host.set == nullptr || host.set->phase != CopySet::Phase::kServing || !view.evidence)
-    return out;
-  for (const auto& [node, state] : host.set->record.standbys)
-    if (const HostAnswer* evidence = view.evidence(node); evidence && view.reaches(node))
-      std::ranges::move(check_unit_project(name, project, {view.name_of(node), evidence->answer}),
-                        std::back_inserter(out));
-  if (awaits_first_copy(*host.unit, name))
-    out.push_back({kFirstCopy,
+  if (part != nullptr) out = PartVerdict(host, *part, name, view).risks();
+  for (Objection& one : standby_objections(host, name, view)) {
+    // The standby's keeper has found the same, and this has the more exact code.
+    const auto same = std::ranges::find_if(
+        out, [&](const Objection& known) { return known.text.ends_with(one.text); });
+    if (same != out.end())
+      same->code = one.code;
+    else
+      out.push_back(std::move(one));
+  }
+  if (host.set->phase == CopySet::Phase::kServing && awaits_first_copy(*host.unit, name))
+    out.push_back({kFirstCopyObjection,
                    "the first copy of new data is under way. Until it ends, a failover finds " +
                        name + " as it was before",
                    true});
@@ -80,65 +219,85 @@ Objections check_gate(const CheckedHost& host) {
 ProjectStatus unit_status(const Project& host, const ProjectStatus& whole,
                           const ClusterView& view) {
   using enum ProjectState;
+  const bool idle = whole.state == kDown || whole.state == kStopped;
   ProjectStatus out = whole;
   out.unit = host.name;
+  out.data_on = out.primary;
+  sum_up_parts(host, view, out);
   for (const auto& [name, project] : host.unit->projects) {
-    ProjectStatus& one = out.members.emplace_back(whole);
-    one.name = name;
-    one.unit = host.name;
-    one.containers = project.containers;
-    one.services.clear();
+    ProjectStatus& one = out.members.emplace_back(member_status(host, name, whole, view));
     if (out.members.size() > 1) one.away.clear();
-    if (awaits_first_copy(*host.unit, name)) one.lag = out.lag = std::nullopt;
-    if (one.setting) one.setting->directory = project.folder;
-    for (const UnitPort& port : project.ports)
-      if (port.protocol == "tcp" && port.address.empty()) one.ports.insert(port.number);
-    if (whole.state == kDown || whole.state == kStopped) continue;
-    for (const Objection& own : unit_project_objections(host, name, view)) {
-      const bool leads = !own.passing || own.code == kFirstCopy;
-      one.objections.insert(leads ? one.objections.begin() : one.objections.end(), own);
-      one.state = std::max(one.state, own.code == kContainerDown ? kDown
-                                      : own.passing              ? kSyncing
-                                                                 : kAtRisk);
-      out.objections.push_back(own);
-      out.state = std::max(out.state, own.passing ? kSyncing : kAtRisk);
-    }
+    if (awaits_first_copy(*host.unit, name)) out.lag.reset();
+    const Objections own = unit_project_objections(host, name, view);
+    const bool stranded =
+        !own.empty() && (own.front().code == kProjectLeft || own.front().code == kProjectHeld);
+    if (idle && !stranded) continue;
+    add_own(own, one);
+    add_to_host(own, out);
     if (!project.runs && one.objections.empty()) one.state = kStopped;
-    if (!is_reported(host, view)) continue;
+    if (stranded || !is_reported(host, view)) continue;
     for (const auto& [container, ailment] : project.not_up)
       one.not_up[container] = to_string(ailment);
     for (std::string& text : failing_containers(project))
       one.objections.push_back({kContainerFailing, std::move(text)});
   }
+  if (const Objections files = idle ? Objections{} : file_objections(host, view); !files.empty()) {
+    add_to_host(files, out);
+    // Status and doctor list only the members.
+    for (ProjectStatus& one : out.members)
+      if (!host.unit->projects.at(one.name).files.empty()) add_own(files, one);
+  }
   for (const auto& [name, why] : host.unit->behind) {
-    out.members.push_back({.name = name, .unit = host.name, .behind = why});
+    const auto on = host.unit->behind_on.find(name);
+    ProjectStatus& one =
+        out.members.emplace_back(ProjectStatus{.name = name, .unit = host.name, .behind = why});
+    one.primary = one.data_on = on != host.unit->behind_on.end()
+                                    ? view.name_of(on->second)
+                                    : host.setting.value_or(Protection{}).home;
     if (!host.unit->accepted.contains(name))
-      out.members.back().objections = {{"project_behind", stays_behind(*host.unit, name)}};
+      one.objections = {{"project_behind", stays_behind(*host.unit, name, view)}};
   }
   return out;
 }
 
+std::string unit_away(const Project& host, const NodeView& home, const ClusterView& view) {
+  const CopySet& set = *host.set;
+  const CopiesDoc& theirs = copies_on(view, home.id);
+  std::string out = "The projects of " + home.name + " run on " + view.name_of(set.primary) +
+                    ", so scripts on " + home.name + " do not find their data";
+  if (const std::string refusal = unfit_part(set, &theirs); !refusal.empty())
+    return out + ". They cannot return, because " + refusal;
+  if (const std::string why = way_home_obstacle(set, copies_on(view, set.primary), home, theirs);
+      !why.empty() && !host.unit->stay && !moved_on_purpose(set, view.last_move(set.slot())))
+    out += ". Their return waits, because " + why;
+  return out + ". To bring them back now, run `kith move --all -p " + host.name + " " + home.name +
+         "`";
+}
+
 std::vector<Symptom> unit_symptoms(const Project& host, const ClusterView& view) {
+  const HostUnit& unit = unit_or_empty(host);
   std::vector<Symptom> out;
-  for (const auto& [name, project] : host.unit->projects)
+  for (const auto& [name, project] : unit.projects) {
     for (const Objection& one : unit_project_objections(host, name, view)) {
       if (one.passing) continue;
       Symptom& symptom = out.emplace_back(Symptom{one.code, name, {}, {}, one.host, {}, name});
-      symptom.text = name + " is at risk. " + one.text;
+      symptom.text = is_outage(one) ? one.text : name + " is at risk. " + one.text;
+      symptom.local = one.code == kCopySlowed;
       if (one.code != kContainerDown) continue;
       symptom.text = "a container of " + name + " has not come up. `kith doctor` shows why";
       symptom.output = one.text;
     }
-  for (const auto& [name, project] : host.unit->projects)
+    const PartFate* part = part_of(host, name);
     if (const auto failing = failing_containers(project);
-        !failing.empty() && is_reported(host, view))
+        !failing.empty() && is_reported(host, view) && (part == nullptr || runs_on_primary(*part)))
       out.push_back(
           {.code = kContainerFailing, .subject = name, .text = failing.front(), .project = name});
-  for (const auto& [name, why] : host.unit->behind)
-    if (!host.unit->accepted.contains(name))
+  }
+  for (const auto& [name, why] : unit.behind)
+    if (!unit.accepted.contains(name))
       out.push_back({.code = "project_behind",
                      .subject = name,
-                     .text = stays_behind(*host.unit, name),
+                     .text = stays_behind(unit, name, view),
                      .project = name});
   return out;
 }

@@ -6,9 +6,14 @@
 #include <vector>
 
 #include "projects/protection.h"
-#include "state/in_place.h"
+#include "state/unit_service.h"
 
 namespace kith {
+
+/// Empty unless the project stands for a protected host.
+[[nodiscard]] const HostUnit& unit_or_empty(const Project& project);
+/// Whether the objection means that containers of its project do not run yet, or no longer.
+[[nodiscard]] bool is_outage(const Objection& objection);
 
 /// What is wrong with one of its projects alone.
 [[nodiscard]] Objections unit_project_objections(const Project& host, const std::string& name,
@@ -19,6 +24,9 @@ namespace kith {
                                         const ClusterView& view);
 /// That no container of a unit can start there without its permit.
 [[nodiscard]] Objections check_gate(const CheckedHost& host);
+/// The warning that its projects run on another host than `home`, which is up and takes tasks.
+[[nodiscard]] std::string unit_away(const Project& host, const NodeView& home,
+                                    const ClusterView& view);
 [[nodiscard]] std::vector<Symptom> unit_symptoms(const Project& host, const ClusterView& view);
 
 }  // namespace kith

@@ -360,8 +360,9 @@ def a_project_that_waits_for_a_first_copy_shows_no_lag(lab):
     for host in lab:
         wait_for(lambda: home.projects(host)["films"]["lag_ms"] is None and host.kith.get("/kith/v1/hosts")[0]["lag_ms"] is None,
                  10, f"{host.name} claims no lag")
-        wait_for(lambda: [word for word in ("wiki", "films") if f'/{word}",node=' in host.kith.raw("GET", "/metrics")[1].decode()]
-                 == ["wiki"], 10, f"the metrics of {host.name} have only the neighbour's lag")
+        wait_for(lambda: [word for word in ("wiki", "films", "media", f"{UNIT}.")
+                          if f'/{word}",node=' in host.kith.raw("GET", "/metrics")[1].decode()] == ["wiki", "films"],
+                 10, f"the metrics of {host.name} have the lag of all but the new folder and the anchor")
 
 
 @case(**HOME | {"needs": (versions.compose, outside.programs)})

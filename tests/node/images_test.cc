@@ -220,13 +220,20 @@ TEST_CASE(
   t.fetches_fail = true;
   t.deploy("web", build('1'));
   t.run(10s);
-  CHECK(t.controller->blocks_first_copy(set).empty());
+  CHECK(t.controller->blocks_copy(set, nullptr).empty());
   t.run(10s);
-  CHECK(t.controller->blocks_first_copy(set) == "cannot fetch image i of wiki: no route");
-  CHECK(t.controller->blocks_first_copy(CopySet{}).empty());
+  CHECK(t.controller->blocks_copy(set, nullptr) == "cannot fetch image i of wiki: no route");
+  CHECK(t.controller->blocks_copy(CopySet{}, nullptr).empty());
+  unit.anchored = true;
+  CopySet with_fates{.members = {}, .fates = {{{}, {"wiki"}}, {{}, {"mail"}}}};
+  with_fates.policy.unit = std::make_shared<const HostUnit>(unit);
+  CHECK(t.controller->blocks_copy(with_fates, nullptr).empty());
+  CHECK(
+      t.controller->blocks_copy(with_fates, &with_fates.fates.front()).starts_with("cannot fetch"));
+  CHECK(t.controller->blocks_copy(with_fates, &with_fates.fates.back()).empty());
   t.fetches_hang = true;
   t.run(30s);
-  CHECK(t.controller->blocks_first_copy(set).empty());
+  CHECK(t.controller->blocks_copy(set, nullptr).empty());
 }
 
 TEST_CASE("image controller: cancels the fetch of an image that was replaced") {

@@ -7,6 +7,7 @@
 #include "cluster/cluster_storage.h"
 #include "failover/forecast.h"
 #include "failover/terms.h"
+#include "failover/unit_moves.h"
 #include "state/protection.h"
 
 namespace kith {
@@ -53,11 +54,13 @@ alerts::Event failover_event(const Cluster& cluster, const CopySet& set,
   for (const ServiceEntry& service : cluster.services())
     if (std::ranges::count(set.members, service.doc.name, &SlotKey::service) != 0)
       names.insert(project_or_service(service.doc));
+  const std::string left = left_projects_text(set);
   // The seed outlasts a change of the set's members, and differs for new data under an old name.
   return {.key = "failover/" + std::to_string(set.record.copy.lineage.seed) + "." + generation,
           .code = alerts::kFailover,
           .title = listed({names.begin(), names.end()}) + " failed over from " + from + " to " +
                    to + ".",
+          .details = left.empty() ? "" : left + ". `kith status` shows the choices.",
           .host = from};
 }
 
@@ -127,8 +130,8 @@ std::optional<alerts::Event> failover_in(const ClusterEvent& event, Cluster& clu
   alerts::Event out =
       failover_event(cluster, *set, about.at("generation"), about.at("from"), about.at("node"));
   if (about.contains("at_risk"))
-    out.details =
-        "Writes of the last " + about.at("at_risk") + " on " + out.host + " may be missing.";
+    out.details = "Writes of the last " + about.at("at_risk") + " on " + out.host +
+                  " may be missing." + (out.details.empty() ? "" : " " + out.details);
   return out;
 }
 

@@ -16,6 +16,7 @@
 #include "api/native/native_json.h"
 #include "api/native/public_view.h"
 #include "api/projects/files_api.h"
+#include "api/projects/on_copy_api.h"
 #include "api/projects/project_json.h"
 #include "base/json.h"
 #include "base/time_text.h"
@@ -247,6 +248,10 @@ void NativeApi::protect_host(const Call& call) {
       exchange->send_error(to_api_error(plan.error()).status, plan.error().message);
     });
   });
+}
+
+void NativeApi::on_copy(const Call& call) {
+  start_on_copy(cluster_, call.exchange, [&](const NodeId& host) { forward(call.exchange, host); });
 }
 
 void NativeApi::conflict(const Call& call) {

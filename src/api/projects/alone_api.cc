@@ -10,6 +10,7 @@
 #include "failover/copy_sets.h"
 #include "failover/input.h"
 #include "failover/policy.h"
+#include "failover/unit_moves.h"
 #include "io/loop.h"
 
 namespace kith {
@@ -24,13 +25,18 @@ bool serves_project(const CopySet& set, const StorageView& view, const std::stri
   });
 }
 
-Json own_copy_json(const CopySet& set, const CopierFacts& copier) {
-  Json out = {{"slot", set.name()}, {"role", "none"}, {"age_ms", nullptr}};
+Json own_copy_json(const CopySet& set, const MoveOutlook& outlook, const CopierFacts& copier) {
+  Json out = {
+      {"slot", set.name()}, {"role", "none"}, {"age_ms", nullptr}, {"stays", outlook.stays}};
   if (set.items.empty()) return out;
   const Copy& copy = copier.copies.at(set.lead().front());
   const Now now = read_now();
   out["role"] = copy.role == CopyRole::kPrimary ? "primary" : "standby";
-  if (const auto lag = own_copy_lag(copier, set.lead().front(), now))
+  std::optional<Duration> lag;
+  for (const StorageItem& item : set.items)
+    if (!std::ranges::binary_search(outlook.staying, item))
+      lag = std::max(lag, own_copy_lag(copier, item, now));
+  if (lag && copy.role != CopyRole::kPrimary)
     out["age_ms"] = std::chrono::ceil<std::chrono::milliseconds>(*lag).count();
   return out;
 }
@@ -67,7 +73,9 @@ void preview_alone_start(Cluster& cluster, const ExchangePtr& exchange) {
     if (const auto start = plan_alone_start(input.storage, input.plan, set.slot(), cluster.self());
         !start)
       return exchange->send_error(409, start.error().message);
-    copies.push_back(own_copy_json(set, copier));
+    copies.push_back(own_copy_json(
+        set, move_outlook(input.storage, set, cluster.self(), TransferDoc::Mode::kPromote),
+        copier));
     copies.back()["replaced"] = replaced_item(set, input.storage, cluster.self());
   }
   exchange->send_json(200, dump({{"ready", true},

@@ -46,8 +46,14 @@ Json verdicts_json(Cluster& cluster, bool units, bool others) {
                                      ? Json()
                                      : operation_json(*operation, view, progress[operation->id])}};
     common.update(unattended_project_json(unattended, status.name));
-    if (project.unit != nullptr ? units : others) out.emplace_back(to_json(status)).update(common);
-    if (project.unit != nullptr && units) out.back().update(unit_json(project, view));
+    if (project.unit == nullptr) {
+      if (others) out.emplace_back(to_json(status)).update(common);
+      continue;
+    }
+    if (units) {
+      out.emplace_back(to_json(status)).update(common);
+      out.back().update(unit_json(project, view));
+    }
     if (!others) continue;
     for (const ProjectStatus& member : status.members) {
       out.emplace_back(to_json(member)).update(common);

@@ -11,17 +11,41 @@
 #include "cluster/cluster_storage.h"
 #include "failover/copy_moves.h"
 #include "failover/input.h"
+#include "failover/unit_moves.h"
 
 namespace kith {
 namespace {
 
 constexpr std::array kTransferModes = {"copy", "promote", "take"};
 
-const CopyLink* sending(const CopierFacts& facts, const StorageItem& item, const NodeId& to) {
+/// `part`: the link of the item's own part of a unit, and not their sum.
+const CopyLink* sending(const CopierFacts& facts, const StorageItem& item, const NodeId& to,
+                        bool part = false) {
   const auto at = std::ranges::find_if(facts.links, [&](const CopyLink& link) {
-    return link.sends && link.peer == to && std::ranges::binary_search(link.items, item);
+    return link.sends && link.peer == to && link.part == part &&
+           std::ranges::binary_search(link.items, item);
   });
   return at == facts.links.end() ? nullptr : &*at;
+}
+
+/// Empty for a move that would be refused.
+MoveOutlook outlook_of(const FailoverInput& input, const MoveWish& wish) {
+  const CopySet* set = input.plan.copy_set_of(wish.slot);
+  if (set == nullptr || set->fates.empty()) return {};
+  const auto planned = plan_transfer(input.storage, input.plan, wish);
+  if (!planned) return {};
+  return move_outlook(input.storage, *set, wish.to,
+                      *planned ? (*planned)->mode : TransferDoc::Mode::kCarry);
+}
+
+/// Of the set as a whole, or else of a part that a move has to take. Empty if there is none.
+std::string trouble_in(const CopiesDoc& doc, const CopySet& set) {
+  if (doc.troubles.contains(set.name())) return doc.troubles.at(set.name());
+  for (const PartFate& part : set.fates)
+    if (const auto at = doc.troubles.find(part.items.front().name);
+        at != doc.troubles.end() && runs_on_primary(part))
+      return at->second;
+  return {};
 }
 
 /// Whether the plan has the slot on that host, or lets it go there.
@@ -71,8 +95,8 @@ std::string hindrance(const CopySet& set, const std::vector<NodeEntry>& nodes,
       trouble = "Docker is down on " + node.name;
     else if (node.id == move.to && set.unfit.contains(node.id))
       trouble = node.name + ": " + set.unfit.at(node.id).cause;
-    else if (record != copies.records().end() && record->second->troubles.contains(set.name()))
-      trouble = node.name + ": " + record->second->troubles.at(set.name());
+    else if (record != copies.records().end() && !trouble_in(*record->second, set).empty())
+      trouble = node.name + ": " + trouble_in(*record->second, set);
   }
   return down.empty() ? trouble : listed(down) + (down.size() == 1 ? " is down" : " are down");
 }
@@ -106,9 +130,12 @@ void CopiesApi::move(const ExchangePtr& exchange, const SlotKey& slot, const Nod
         home != service.doc.homes.end() && home->second != to.view.id)
       answer["home"] = name_of(home->second);
   const std::vector<CopyLag> lags = copy_lags(copies.copier(), cluster_.self(), read_now());
+  const std::vector<StorageItem> staying =
+      outlook_of(cluster_.storage()->placement(), {slot, to.view.id, no_copy}).staying;
   copies.move(
       slot, to.view.id, no_copy, std::move(binds),
-      [this, exchange, answer, lags](const Result<std::optional<TransferDoc>>& begun) mutable {
+      [this, exchange, answer, lags,
+       staying](const Result<std::optional<TransferDoc>>& begun) mutable {
         if (!begun)
           return exchange->send_error(to_api_error(begun.error()).status, begun.error().message);
         if (const std::optional<TransferDoc>& move = *begun) {
@@ -116,8 +143,13 @@ void CopiesApi::move(const ExchangePtr& exchange, const SlotKey& slot, const Nod
               answer["data"] = {{"move", move->decisions},
                                 {"mode", kTransferModes.at(static_cast<size_t>(move->mode))},
                                 {"from", name_of(move->from)}};
-          for (const StorageItem& item : move->items) data["items"].push_back(item.name);
-          if (move->mode != TransferDoc::Mode::kCarry) add_age(move->items, move->to, lags, data);
+          std::vector<StorageItem> items = move->items;
+          std::erase_if(items, [&](const StorageItem& item) {
+            return is_anchor(item) || std::ranges::binary_search(staying, item);
+          });
+          data["items"] = Json::array();
+          for (const StorageItem& item : items) data["items"].push_back(item.name);
+          if (move->mode != TransferDoc::Mode::kCarry) add_age(items, move->to, lags, data);
         }
         exchange->send_json(200, dump(answer));
       });
@@ -133,6 +165,8 @@ void CopiesApi::preview(const ExchangePtr& exchange, const SlotKey& slot, const 
       add_age(lost->items, to, copy_lags(storage->copies().copier(), cluster_.self(), read_now()),
               answer);
     }
+    const MoveOutlook outlook = outlook_of(input, {slot, to, no_copy});
+    answer.update({{"stays", outlook.stays}, {"displaces", outlook.displaced}});
   }
   exchange->send_json(200, dump(answer));
 }
@@ -176,6 +210,10 @@ void CopiesApi::verify(const ExchangePtr& exchange, const std::string& name,
                        std::optional<uint64_t> number) {
   ClusterCopies& copies = cluster_.storage()->copies();
   const StorageItem item = item_named(name);
+  for (const CopySet& one : copies.plan().copy_sets)
+    if (const PartFate* part = one.fate_of(item); part != nullptr && !runs_on_primary(*part))
+      return exchange->send_error(409, item.text() + " is not being copied, because " +
+                                           part_name(*part) + " does not run. See `kith status`");
   const auto set = std::ranges::find_if(copies.plan().copy_sets, [&](const CopySet& one) {
     return std::ranges::binary_search(one.items, item);
   });
@@ -194,7 +232,7 @@ void CopiesApi::verify(const ExchangePtr& exchange, const std::string& name,
   Json answer = {
       {"verification", asked}, {"primary", name_of(set->primary)}, {"copies", Json::array()}};
   for (const auto& [node, state] : set->record.standbys) {
-    const CopyLink* link = sending(copies.copier(), item, node);
+    const CopyLink* link = sending(copies.copier(), item, node, set->has_fates());
     const bool done = link != nullptr && link->verified >= asked;
     const std::string error = done              ? ""
                               : !is_up(node)    ? "it is down"

@@ -105,6 +105,7 @@ void add_copies(ClusterCopies& copies, const Names& names, const Survey::Outcome
                            doc->name, silent == survey.silent.end() ? "" : silent->second,
                            false,     {Presence::kData}};
     for (const auto& [item, record] : doc->copies) {
+      if (is_anchor(item)) continue;
       const auto same = [&, &name = item](const VolumeCopy& copy) {
         return copy.item == name && copy.node == there.node;
       };
@@ -122,9 +123,12 @@ void add_copies(ClusterCopies& copies, const Names& names, const Survey::Outcome
         for (const CopySet& set : copies.plan().copy_sets)
           if (!set.primary.none() && std::ranges::binary_search(set.items, item))
             copy->role = set.primary == node ? "primary" : "old";
+          else if (std::ranges::binary_search(set.elsewhere, item))
+            copy->role = set.fate_of(item)->host == node ? "primary" : "old";
       }
     }
     for (const KeptCopy& kept : doc->kept) {
+      if (is_anchor(kept.item)) continue;
       VolumeCopy& copy = out.emplace_back(there);
       copy.item = {kept.item.kind, kept.name()};
       copy.role = "kept";
@@ -194,11 +198,13 @@ std::vector<VolumeCopy> volume_copies(Cluster& cluster, const Survey::Outcome& s
                        !names.contains(node),
                        {kept.presence}});
   }
+  std::erase_if(out, [](const VolumeCopy& copy) { return is_anchor(copy.item); });
   add_copies(storage.copies(), names, survey, out);
   const auto users = storage.users();
   for (VolumeCopy& copy : out) {
     const auto keeps_it = [&](const CopySet& set) {
-      return std::ranges::binary_search(set.all_items(), copy.item);
+      return std::ranges::binary_search(set.all_items(), copy.item) ||
+             std::ranges::binary_search(set.elsewhere, copy.item);
     };
     if (copy.of_copier() && std::ranges::none_of(storage.copies().plan().copy_sets, keeps_it))
       continue;

@@ -44,9 +44,10 @@ std::string own_copy_words(const Json& copy) {
 int start_services_alone(const AgentClient& agent, const StackChoice& stack,
                          const LifecycleChoice& choice, bool yes) {
   const std::string unit = unit_meant(agent, stack);
+  AwaitedProjects awaited;
   const auto start = [&] {
     if (unit.empty()) return start_services(agent, stack, choice);
-    const Status up = await_containers(agent, unit);
+    const Status up = await_containers(agent, unit, awaited);
     return up ? 0 : fail_with(up.error());
   };
   const auto project =
@@ -63,6 +64,10 @@ int start_services_alone(const AgentClient& agent, const StackChoice& stack,
   for (const Json& copy : copies)
     print_out("%s %s.\n", (copies.size() == 1 ? project->name : text(copy, "slot")).c_str(),
               own_copy_words(copy).c_str());
+  for (const Json& copy : copies) {
+    for (const Json& sentence : field(copy, {"stays"})) print(text_of(&sentence) + ".\n");
+    awaited.staying.merge(staying_projects(copy));
+  }
   const auto others = plan->value("unreachable", std::vector<std::string>{});
   if (!others.empty())
     print_out(

@@ -13,6 +13,7 @@
 #include "cli/table.h"
 #include "cli/terminal.h"
 #include "inplace/gate_script.h"
+#include "io/http.h"
 #include "io/loop.h"
 #include "projects/unit_request.h"
 #include "state/host_paths.h"
@@ -43,17 +44,6 @@ std::set<std::string> absolute_sources(const std::vector<std::string>& names) {
                     : name);
   }
   return out;
-}
-
-/// The name that Compose has given to the containers of this folder.
-Result<std::string> running_project(const AgentClient& agent, const StackChoice& choice) {
-  std::error_code unknown;
-  if (!names_project(choice))
-    for (const Json& one : ask_list(agent, "/containers/json?all=1").value_or(Json()))
-      if (const Json& labels = field(one, {"Labels"}); std::filesystem::equivalent(
-              text_at(labels, "com.docker.compose.project.working_dir"), ".", unknown))
-        return text_at(labels, "com.docker.compose.project");
-  return project_name(agent, choice);
 }
 
 Result<Json> ask_protection(const AgentClient& agent, const UnitRequest& request) {
@@ -145,7 +135,59 @@ void print_protected(const Json& host, const Json& plan) {
     print("To hear of a failover, run `kith alerts add`.\n");
 }
 
+/// The rows of the unit's projects in GET /kith/v1/projects.
+Result<std::vector<Json>> unit_members(const AgentClient& agent, const std::string& unit) {
+  const auto all = ask_list(agent, "/kith/v1/projects");
+  if (!all) return fail(all.error());
+  std::vector<Json> out;
+  for (const Json& one : *all)
+    if (text_at(one, "unit") == unit && text_at(one, "behind").empty()) out.push_back(one);
+  if (out.empty()) return fail(ErrorCode::kNotFound, unit + " is no longer protected");
+  return out;
+}
+
+/// How far the start of a unit's projects is. Each set has sentences.
+struct UnitStart {
+  std::set<std::string> waits = {};
+  std::set<std::string> troubles = {};
+  std::set<std::string> warnings = {};
+
+  void add(const Json& project, bool stays) {
+    for (const Json& objection : field(project, {"objections"})) {
+      const std::string code = text_at(objection, "code");
+      const std::string words = text_at(objection, "text");
+      if (code == "service_starting" || code == "service_down" || code == "service_degraded")
+        waits.insert(words);
+      if (code == "container_down" || code == "project_held") troubles.insert(words);
+      if (code == "project_left") (stays ? warnings : troubles).insert(words);
+    }
+  }
+};
+
+/// Fails if the projects' end as plain containers on `here` would strand one on another host.
+Status check_none_left(const AgentClient& agent, const std::string& unit, const std::string& here) {
+  const auto members = unit_members(agent, unit);
+  if (!members) return fail(members.error());
+  std::string lines;
+  for (const Json& one : *members)
+    if (text_at(one, "fate") == "left" && text_at(one, "data_on") != here)
+      lines += "\n- " + text_at(field(one, {"objections"}).front(), "text");
+  if (lines.empty()) return {};
+  return fail("the protection goes on, because not all projects have their newest data on " + here +
+              ":" + lines);
+}
+
 }  // namespace
+
+Result<std::string> running_project(const AgentClient& agent, const StackChoice& choice) {
+  std::error_code unknown;
+  if (!names_project(choice))
+    for (const Json& one : ask_list(agent, "/containers/json?all=1").value_or(Json()))
+      if (const Json& labels = field(one, {"Labels"}); std::filesystem::equivalent(
+              text_at(labels, "com.docker.compose.project.working_dir"), ".", unknown))
+        return text_at(labels, "com.docker.compose.project");
+  return project_name(agent, choice);
+}
 
 int protect_in_place(const AgentClient& agent, const StackChoice& choice) {
   (void)std::setvbuf(stdout, nullptr, _IOLBF, 0);
@@ -161,9 +203,13 @@ int protect_in_place(const AgentClient& agent, const StackChoice& choice) {
                       absolute_sources(flags.exclude),
                       absolute_sources(flags.include),
                       flags.stay,
-                      true};
+                      true,
+                      flags.return_after};
   auto plan = ask_protection(agent, request);
   if (!plan) return fail_with(plan.error());
+  if (!flags.return_after.empty() && !plan->contains("return_after_ms"))
+    return fail_with(
+        "this host's agent is too old for --return-after. Upgrade it with `kith install`");
   print_host_plan(*plan);
   if (!field(*plan, {"refusals"}).empty()) return refuse_protection(*plan);
   if (choice.dry_run) return 0;
@@ -222,34 +268,48 @@ Status check_not_in_place(const AgentClient& agent, const std::string& project,
   return {};
 }
 
-Status await_containers(const AgentClient& agent, const std::string& unit) {
+Status await_containers(const AgentClient& agent, const std::string& unit,
+                        const AwaitedProjects& awaited) {
   const Instant until = read_now().mono + std::chrono::minutes(5);
   for (Instant well_at = read_now().mono;; std::this_thread::sleep_for(kHostPoll)) {
-    const auto host = project_state(agent, unit);
-    if (!host) return fail(host.error());
-    std::string troubles;
-    bool starting = false;
-    for (const Json& objection : field(*host, {"objections"})) {
-      const std::string code = text_at(objection, "code");
-      starting = starting || code == "service_starting" || code == "service_down" ||
-                 code == "service_degraded";
-      if (code == "container_down") troubles += "\n- " + text_at(objection, "text");
-    }
+    const auto members = unit_members(agent, unit);
+    if (!members) return fail(members.error());
+    UnitStart arrival;
+    for (const Json& one : *members)
+      if (const std::string name = text_at(one, "name");
+          awaited.only.empty() || awaited.only.contains(name))
+        arrival.add(one, awaited.staying.contains(name));
     const Instant now = read_now().mono;
-    if (troubles.empty()) well_at = now;
-    if (troubles.empty() && !starting) return {};
+    if (arrival.troubles.empty()) well_at = now;
+    if (arrival.troubles.empty() && arrival.waits.empty()) {
+      for (const std::string& line : arrival.warnings) print("warning: " + line + "\n");
+      return {};
+    }
     // An application may exit a few times until its database answers.
-    if (now >= until || now - well_at >= std::chrono::seconds(30))
-      return fail(troubles.empty() ? text_at(*host, "summary") : "not all is up:" + troubles);
+    if (now < until && now - well_at < std::chrono::seconds(30)) continue;
+    std::string message = "not all is up:";
+    for (const std::string& line : arrival.troubles.empty() ? arrival.waits : arrival.troubles)
+      message += "\n- " + line;
+    return fail(message);
   }
+}
+
+std::set<std::string> staying_projects(const Json& preview) {
+  std::set<std::string> out;
+  for (const auto& one : field(preview, {"stays"}).items()) out.insert(one.key());
+  return out;
 }
 
 int move_host(const AgentClient& agent, const StackChoice& choice, const std::string& node,
               bool home, bool yes) {
   const auto host = chosen_host(agent, choice);
   if (!host) return fail_with(host.error());
-  if (const int status = move_stack(agent, text_at(*host, "name"), node, home, yes)) return status;
-  const Status up = await_containers(agent, text_at(*host, "name"));
+  const std::string name = text_at(*host, "name");
+  const Json preview = ask_json(agent, "/kith/v1/move/preview?slot=" + HostUnit{name}.service() +
+                                           ".1&to=" + percent_encode(node))
+                           .value_or(Json());
+  if (const int status = move_stack(agent, name, node, home, yes)) return status;
+  const Status up = await_containers(agent, name, {.staying = staying_projects(preview)});
   return up ? 0 : fail_with(up.error());
 }
 
@@ -260,6 +320,8 @@ int eject_host(const AgentClient& agent, const StackChoice& choice, bool yes) {
   const std::string here = text_at(*host, "seen_from");
   const std::string primary = text_at(*host, "primary");
   const std::string address = text_at(*host, "address");
+  if (const Status whole = check_none_left(agent, name, here); !whole)
+    return fail_with(whole.error());
   print("kith stops protecting " + listed(strings_in(field(*host, {"projects"}))) + ". " +
         (primary.empty() || primary == here
              ? "Their containers keep running.\n"
@@ -278,6 +340,13 @@ int eject_host(const AgentClient& agent, const StackChoice& choice, bool yes) {
     if (primary != here || field(*host, {"serving"}) != true)
       if (const int status = move_host(agent, choice, here, false, yes)) return status;
   }
+  // The move leaves a project that was held.
+  if (const Status whole = check_none_left(agent, name, here); !whole)
+    return fail_with(whole.error());
+  for (const Json& one : unit_members(agent, name).value_or(std::vector<Json>{}))
+    if (text_at(one, "fate") == "held")
+      print("warning: " + text_at(one, "name") + " does not run, because its data on " + here +
+            " cannot be used. Start it with Docker once that is repaired.\n");
   if (const auto removed = agent.ask("DELETE", "/services/" + HostUnit{name}.service()); !removed)
     return fail_with(removed.error());
   if (const Status removed = remove_protection(agent, name); !removed)

@@ -2,6 +2,7 @@
 
 // The commands for a host that is protected in place.
 
+#include <set>
 #include <string>
 
 #include "base/json_fwd.h"
@@ -16,8 +17,20 @@ int eject_host(const AgentClient& agent, const StackChoice& choice, bool yes);
 /// `kith move --all`
 int move_host(const AgentClient& agent, const StackChoice& choice, const std::string& node,
               bool home, bool yes);
-/// Waits until kith has started the containers of the unit.
-[[nodiscard]] Status await_containers(const AgentClient& agent, const std::string& unit);
+
+struct AwaitedProjects {
+  std::set<std::string> only = {};     ///< empty: all of the unit
+  std::set<std::string> staying = {};  ///< the user was told that these would be left
+};
+/// Waits until kith has started the containers of the unit. It fails for a project that is held or
+/// left, and only warns of one in `staying`.
+[[nodiscard]] Status await_containers(const AgentClient& agent, const std::string& unit,
+                                      const AwaitedProjects& awaited = {});
+/// The keys of `stays` in the preview of a move or of a start alone.
+[[nodiscard]] std::set<std::string> staying_projects(const Json& preview);
+/// The project of `choice`, or the name that Compose has given to the containers of this folder.
+[[nodiscard]] Result<std::string> running_project(const AgentClient& agent,
+                                                  const StackChoice& choice);
 
 /// The entry in GET /kith/v1/hosts that a command on this host means. kNotFound: there is none.
 [[nodiscard]] Result<Json> chosen_host(const AgentClient& agent, const StackChoice& choice);

@@ -139,6 +139,10 @@ export type Project = {
   unit?: string;
   not_up?: Record<string, string>;
   containers?: string[];
+  /** Empty while a host of the cluster is older than 0.5.0. */
+  fate?: "" | "protected" | "first_copy" | "too_old" | "unfit" | "held" | "left";
+  /** The host with its newest data. */
+  data_on?: string;
   /** Why it cannot follow its host's other projects. */
   behind?: string;
   /** Of a protected host; the client adds them. */

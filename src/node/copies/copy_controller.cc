@@ -474,6 +474,11 @@ void CopyController::add_to_record(const CopySet& set, Part& part, CopiesDoc& do
   part.checks.describe(set, facts_, doc, [&](const NodeId& node) {
     return ctx_.work.hidden(node) ? "" : ctx_.catalog.name_of(node);
   });
+  if (set.record.standbys.contains(ctx_.self()))
+    for (const PartFate& fate : set.fates)
+      for (const auto& controller : ctx_.controllers)
+        if (std::string why = controller->blocks_copy(set, &fate); !why.empty())
+          doc.troubles.emplace(fate.items.front().name, std::move(why));
   for (const StorageItem& item : set.all_items()) {
     const auto at = doc.copies.find(item);
     if (at == doc.copies.end()) continue;
@@ -518,7 +523,7 @@ std::string CopyController::trouble(const CopySet& set, const Part& part) const 
   if (const auto own = set.record.standbys.find(ctx_.self());
       own != set.record.standbys.end() && own->second == StandbyState::kCopying)
     for (const auto& controller : ctx_.controllers)
-      if (std::string why = controller->blocks_first_copy(set); !why.empty()) return why;
+      if (std::string why = controller->blocks_copy(set, nullptr); !why.empty()) return why;
   return {};
 }
 

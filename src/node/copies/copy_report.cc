@@ -121,7 +121,13 @@ void report_set(const Context& ctx, const CopySet& set, const CopierFacts& facts
                      set.primary.none() || ctx.work.hidden(set.primary) ? 0U : 1U};
   for (const auto& [node, state] : set.record.standbys) {
     const Reason fault = standby_fault(ctx, set, node, lags);
-    fault ? warn(fault) : (void)++entry.current;
+    const auto follows = [&, &standby = node](const PartFate& part) {
+      return part.follows_to.contains(standby);
+    };
+    if (fault)
+      warn(fault);
+    else if (std::ranges::all_of(set.fates, follows))
+      ++entry.current;
     if (const auto obstacle = set.obstacles.find(node); obstacle != set.obstacles.end())
       warn({ReasonCode::kStandbyUnfit, set.slot(), ctx.catalog.name_of(node), {obstacle->second}});
     if (const CopyLink* link = link_to(facts, set, node); link != nullptr && link->sends) {
@@ -134,7 +140,8 @@ void report_set(const Context& ctx, const CopySet& set, const CopierFacts& facts
   const auto slowed = std::ranges::find_if(facts.links, [&](const CopyLink& link) {
     return !link.part && link.items == set.items && !link.slowed.empty();
   });
-  if (slowed != facts.links.end()) {
+  // With fates, that is an objection of the project that it concerns.
+  if (slowed != facts.links.end() && !set.has_fates()) {
     const Reason slow{ReasonCode::kCopierTrouble,
                       set.slot(),
                       ctx.setup.name,
@@ -207,7 +214,8 @@ void report_copies(const Context& ctx, const CopierFacts& facts, StatusReport& r
   for (const CopySet& set : ctx.work.storage().copy_sets) {
     report_set(ctx, set, facts, lags, report);
     for (const CopyLag& one : lags)
-      if (set.record.standbys.contains(one.node) && std::ranges::binary_search(set.items, one.item))
+      if (set.record.standbys.contains(one.node) &&
+          std::ranges::binary_search(set.items, one.item) && !is_anchor(one.item))
         report.copies.push_back({one.item.name, ctx.catalog.name_of(one.node), one.lag});
   }
   report_large_files(facts, report);

@@ -5,6 +5,7 @@
 
 #include "base/size_text.h"
 #include "engine/plan.h"
+#include "failover/unit_moves.h"
 
 namespace kith {
 namespace {
@@ -45,11 +46,12 @@ bool FailoverReport::finish(Context& ctx, const CopySet& set, const LocalTasks& 
   if (!well && now - kPatience < promoted_at_) return false;
 
   const auto after = [&](Instant at) { return std::to_string(whole_ms(at - began_.mono)); };
+  const std::string left = left_projects_text(set);
   const std::string text =
       set.name() + (set.members.size() > 1 ? " and its group" : "") + " failed over from " + from_ +
       " to " + ctx.setup.name + (well ? " in " : ", but did not become healthy in ") +
       tenths_text(now - began_.mono) + ". The data is from " + tenths_text(at_risk_) + " before " +
-      from_ + " was lost, and later writes may be missing";
+      from_ + " was lost, and later writes may be missing" + (left.empty() ? "" : ". " + left);
   ctx.events.note("cluster", "failover", {}, set.name(), text, ctx.now,
                   {{"from", from_},
                    {"node", ctx.setup.name},

@@ -15,6 +15,7 @@
 #include "node/store/work.h"
 #include "snapshots/setting.h"
 #include "state/in_place.h"
+#include "state/unit_service.h"
 
 namespace kith {
 namespace {
@@ -102,8 +103,8 @@ void ImageController::read_unit(const std::string& service, Instant now) {
   for (const std::string& entry : unit_entries(service)) before.insert(services_.extract(entry));
   ImagesByService current;
   if (const auto needs = ctx_.catalog.storage_needs().find(service);
-      needs != ctx_.catalog.storage_needs().end() && needs->second->copies.unit)
-    for (const auto& [name, project] : needs->second->copies.unit->projects)
+      needs != ctx_.catalog.storage_needs().end())
+    for (const auto& [name, project] : unit_or_empty(needs->second->copies).projects)
       for (const UnitImage& image : project.images)
         current[service + "/" + image.key].current = ImageRequest{image.pin()};
   // The rounds of a project wait for its new image.
@@ -321,19 +322,21 @@ void ImageController::describe_failover(FailoverInput& input) const {
              lists_image(ctx_.catalog.info(host), pins->second.current->pin.key);
     };
     const CopySet* set = ctx_.work.storage().copy_set_of({service, 1, {}});
-    return set != nullptr && set->policy.unit ? std::ranges::all_of(unit_entries(service), has)
-                                              : has(service);
+    if (set == nullptr || !set->policy.unit) return has(service);
+    // With fates, the verdict of each project asks for its own images.
+    return set->has_fates() || std::ranges::all_of(unit_entries(service), has);
   };
 }
 
-std::string ImageController::blocks_first_copy(const CopySet& set) const {
+std::string ImageController::blocks_copy(const CopySet& set, const PartFate* part) const {
   const bool transfers = under_way_ && std::holds_alternative<FetchImage>(*under_way_) &&
                          ctx_.now.mono - sent_at_ >= kQuickFetch;
-  if (!set.policy.unit || transfers) return {};
-  for (const auto& [name, project] : set.policy.unit->projects)
+  if (transfers || (part == nullptr && set.has_fates())) return {};
+  for (const auto& [name, project] : unit_or_empty(set.policy).projects)
     for (const UnitImage& image : project.images)
       if (const auto attempt = attempts_.find(image.key);
-          attempt != attempts_.end() && attempt->second.failures >= kFailuresBeforeWarning)
+          (part == nullptr || part->projects.contains(name)) && attempt != attempts_.end() &&
+          attempt->second.failures >= kFailuresBeforeWarning)
         return "cannot fetch image " + image.name + " of " + name + ": " + attempt->second.error;
   return {};
 }

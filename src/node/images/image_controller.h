@@ -9,7 +9,7 @@
 #include "node/controller.h"
 #include "node/images/image_stock.h"
 #include "node/images/standby_plan.h"
-#include "node/store/listed_images.h"
+#include "state/listed_images.h"
 
 namespace kith {
 
@@ -37,7 +37,7 @@ class ImageController final : public Controller {
   void reconcile(Now now) override;
   void advance(Now now) override;
   [[nodiscard]] Instant next_deadline() const override;
-  [[nodiscard]] std::string blocks_first_copy(const CopySet& set) const override;
+  [[nodiscard]] std::string blocks_copy(const CopySet& set, const PartFate* part) const override;
   void describe(NodeInfo& info) override;
   void describe_failover(FailoverInput& input) const override;
   void report(StatusReport& report) const override;

@@ -18,8 +18,16 @@ NodeId HomecomingController::home_of(const CopySet& set) const {
   for (const NodeView& node : ctx_.work.nodes())
     if (node.name == home && node.liveness == Liveness::kAlive && node.runs_tasks &&
         node.availability == Availability::kActive)
-      return node.id;
+      return way_home_obstacle(set, copies_of(ctx_.self()), node, copies_of(node.id)).empty()
+                 ? node.id
+                 : NodeId{};
   return {};
+}
+
+const CopiesDoc& HomecomingController::copies_of(const NodeId& node) const {
+  static const CopiesDoc kNone{};
+  const auto doc = ctx_.catalog.copies().find(node);
+  return doc == ctx_.catalog.copies().end() ? kNone : *doc->second;
 }
 
 void HomecomingController::reconcile(Now now) {

@@ -22,8 +22,9 @@ class HomecomingController final : public Controller {
     Homecoming timing;
   };
 
-  /// None unless it is up, and this host is to send the set there.
+  /// None unless it is up, could take the set, and this host is to send the set there.
   [[nodiscard]] NodeId home_of(const CopySet& set) const;
+  [[nodiscard]] const CopiesDoc& copies_of(const NodeId& node) const;
 
   Context& ctx_;
   std::map<SlotKey, Guest> guests_;

@@ -58,6 +58,9 @@ export function MemberRow({ project, host, state }: Props & { host: Project }) {
   const shared = (text: string) =>
     host.members?.every((one) => one.behind || one.objections.some((objection) => objection.text === text));
   const note = project.behind || project.objections.find(({ text }) => !shared(text))?.text;
+  let status = protectionStatus(project, state.hosts);
+  if (project.behind) status = { tone: "idle", word: "stays behind" };
+  if (project.fate === "left") status = { tone: "bad", word: `left on ${project.data_on || "no host"}` };
   const containers = project.containers?.map((name) =>
     project.not_up?.[name] ? `${name} (${project.not_up[name]})` : name,
   );
@@ -67,9 +70,7 @@ export function MemberRow({ project, host, state }: Props & { host: Project }) {
         <b>{project.name}</b>
         <small>{containers?.join(", ")}</small>
       </div>
-      <Badge
-        status={project.behind ? { tone: "idle", word: "stays behind" } : protectionStatus(project, state.hosts)}
-      />
+      <Badge status={status} />
       {note && (
         <p class="detail">
           <Sentence text={note} />

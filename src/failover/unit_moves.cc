@@ -1,0 +1,92 @@
+#include "failover/unit_moves.h"
+
+#include <algorithm>
+
+#include "failover/part_fates.h"
+
+namespace kith {
+namespace {
+
+/// Completes "It stays, because".
+std::string why_it_stays(const CopySet& set, const PartFate& part, const std::string& target,
+                         const CopiesDoc* theirs) {
+  if (part.state == PartFate::State::kLeft) return "its newest data is not on " + target;
+  if (part.state == PartFate::State::kHeld) return "its data cannot be used: " + part.why;
+  if (const std::string why = unfit_on(*set.policy.unit, part, theirs); !why.empty())
+    return target + " could not run it. " + why;
+  return part.state == PartFate::State::kTooOld ? "its copy on " + target + " is too old"
+                                                : target + " has no complete copy of it";
+}
+
+}  // namespace
+
+MoveOutlook move_outlook(const StorageView& view, const CopySet& set, const NodeId& to,
+                         TransferDoc::Mode mode) {
+  const StorageHosts hosts(view);
+  const auto target = hosts.find(to);
+  if (!target || set.fates.empty()) return {};
+  const CopiesDoc* theirs = hosts[*target].copies;
+  const std::vector<StorageItem> taken =
+      mode == TransferDoc::Mode::kPromote ? inherited_items(hosts, *target, true, set) : set.items;
+  const bool hands_over = mode == TransferDoc::Mode::kCarry && to != set.primary;
+  MoveOutlook out;
+  for (const PartFate& part : set.fates) {
+    const bool left = part.state == PartFate::State::kLeft;
+    if (left && part.host == to) continue;
+    if (std::ranges::includes(taken, part.items) &&
+        !(hands_over && part.state == PartFate::State::kHeld)) {
+      if (theirs != nullptr)
+        std::ranges::move(displaced_paths(part, *theirs), std::back_inserter(out.displaced));
+      continue;
+    }
+    if (!left) out.staying.insert(out.staying.end(), part.items.begin(), part.items.end());
+    const auto holder = hosts.find(left ? part.host : set.primary);
+    for (const std::string& project : part.projects)
+      out.stays[project] = project + " stays " + (holder ? "on " + hosts.name(*holder) : "behind") +
+                           " and does not run, because " +
+                           why_it_stays(set, part, hosts.name(*target), theirs);
+  }
+  std::ranges::sort(out.staying);
+  return out;
+}
+
+std::vector<std::string> displaced_paths(const PartFate& part, const CopiesDoc& theirs) {
+  std::vector<std::string> out;
+  for (const IgnoredData& data : theirs.ignored) {
+    const PublishedCopy* record = theirs.find(data.item);
+    if (std::ranges::binary_search(part.items, data.item) &&
+        (record == nullptr || !record->copy.in_place))
+      out.push_back(data.path);
+  }
+  return out;
+}
+
+std::vector<std::string> left_projects(const CopySet& set) {
+  std::vector<std::string> out;
+  for (const PartFate& part : set.fates) {
+    const bool left = part.state == PartFate::State::kLeft;
+    if (set.heir.none() ? left
+        : left          ? part.host != set.heir
+                        : !std::ranges::includes(set.inherits, part.items))
+      out.insert(out.end(), part.projects.begin(), part.projects.end());
+  }
+  std::ranges::sort(out);
+  return out;
+}
+
+std::string left_projects_text(const CopySet& set) {
+  const std::vector<std::string> names = left_projects(set);
+  if (names.empty()) return {};
+  return listed(names) +
+         (names.size() == 1 ? " was left behind, and does" : " were left behind, and do") +
+         " not run";
+}
+
+std::string part_name(const PartFate& part) {
+  std::vector<std::string> names(part.projects.begin(), part.projects.end());
+  if (names.empty())
+    for (const StorageItem& item : part.items) names.push_back(item.name);
+  return listed(names);
+}
+
+}  // namespace kith

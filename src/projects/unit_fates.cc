@@ -1,0 +1,236 @@
+#include "projects/unit_fates.h"
+
+#include <algorithm>
+#include <array>
+
+#include "base/size_text.h"
+#include "failover/part_fates.h"
+#include "state/listed_images.h"
+
+namespace kith {
+namespace {
+
+using FateState = PartFate::State;
+
+std::string code_name(ReasonCode code) {
+  return std::string(Reason{code, {}}.name());
+}
+
+Objection copier_trouble(const std::string& host, const std::string& text) {
+  const Reason reason{ReasonCode::kCopierTrouble, {}, host, {text}};
+  return {std::string(reason.name()), reason.text(), false, host};
+}
+
+}  // namespace
+
+std::string_view to_string(PartFate::State state) {
+  constexpr std::array<std::string_view, 6> kWords = {"protected", "first_copy", "too_old",
+                                                      "unfit",     "held",       "left"};
+  return kWords.at(static_cast<size_t>(state));
+}
+
+const CopiesDoc& copies_on(const ClusterView& view, const NodeId& host) {
+  static const CopiesDoc kNone{};
+  const auto& hosts = view.placement->storage.hosts;
+  const auto at = std::ranges::find(hosts, host, &StorageView::Host::id);
+  return at == hosts.end() || at->copies == nullptr ? kNone : *at->copies;
+}
+
+PartVerdict::PartVerdict(const Project& host, const PartFate& part, std::string name,
+                         const ClusterView& view)
+    : host_(host),
+      set_(*host.set),
+      part_(part),
+      name_(std::move(name)),
+      view_(view),
+      primary_(view.name_of(host.set->primary)) {}
+
+// --- Left and held -------------------------------------------------------------------------------
+
+std::optional<Objection> PartVerdict::outage() const {
+  if (part_.state == FateState::kLeft) return left();
+  if (part_.state == FateState::kHeld && view_.reaches(set_.primary)) return held();
+  return std::nullopt;
+}
+
+Objection PartVerdict::left() const {
+  const bool exists = view_.node(part_.host) != nullptr;
+  const std::string holder = view_.name_of(part_.host);
+  std::string text = name_ + (exists ? " was left on " + holder + ", which has its newest data"
+                                     : " has its newest data on no host of the cluster");
+  if (part_.projects.empty()) return {kProjectLeft, text + ". Only Compose reads that"};
+  if (exists && host_.setting && host_.setting->home == holder)
+    text += ". It starts there when the projects return";
+  else if (view_.reaches(part_.host) && !set_.obstacles.contains(part_.host) &&
+           unfit_part(set_, &copies_on(view_, part_.host)).empty())
+    text += ". It starts there after `" + move_command(part_.host) + "`";
+  else if (exists)
+    text += ". It starts when the projects move there";
+  if (!could_start_on_copy(set_.primary)) {
+    text += ". " + primary_ + " has no copy to start it on";
+    if (!exists)
+      text += ". To give it up, run `" + move_command(set_.primary, true) + " && " +
+              skip_command() + "` on " + primary_;
+    return {kProjectLeft, text};
+  }
+  const std::optional<Duration> age = lag();
+  return {kProjectLeft,
+          text + ". To start it on the copy on " + primary_ +
+              (age ? ", which is " + span_text(*age) + " old" : ", without the later writes") +
+              ", run `kith start --on-copy -p " + name_ + "`"};
+}
+
+Objection PartVerdict::held() const {
+  std::string text = name_ + " cannot be used on " + primary_ + ": " + part_.why;
+  if (part_.projects.empty()) return {kProjectHeld, text};
+  text = name_ + " cannot run on " + primary_ + ": " + part_.why +
+         ". Once that is repaired, it starts by itself";
+  for (const auto& [node, state] : set_.record.standbys)
+    if (view_.reaches(node) && could_start_on_copy(node)) {
+      text += ". To start it on the copy on " + view_.name_of(node) + " instead, run `" +
+              move_command(node) + " && kith start --on-copy -p " + name_ + "`";
+      break;
+    }
+  // Only the home changes what is protected.
+  if (host_.setting && host_.setting->home == primary_)
+    text += ". To end its protection, run `" + skip_command() + "` on " + primary_;
+  return {kProjectHeld, text};
+}
+
+bool PartVerdict::could_start_on_copy(const NodeId& node) const {
+  return std::ranges::all_of(part_.projects, [&](const std::string& project) {
+    const PublishedCopy* record = copies_on(view_, node).find(host_.unit->definition(project));
+    return record != nullptr && record->copy.whole();
+  });
+}
+
+std::string PartVerdict::move_command(const NodeId& to, bool as_home) const {
+  return std::string("kith move --all ") + (as_home ? "--home " : "") + "-p " + host_.name + " " +
+         view_.name_of(to);
+}
+
+std::string PartVerdict::skip_command() const {
+  const auto& all = host_.unit->projects;
+  const auto other = std::ranges::find_if(
+      all, [&](const auto& one) { return !part_.projects.contains(one.first); });
+  if (other == all.end() && part_.state == FateState::kHeld)
+    return "kith eject --all -p " + host_.name;
+  std::string out = host_.unit->all || other == all.end()
+                        ? "kith protect --all"
+                        : "kith protect --in-place -p " + other->first;
+  for (const std::string& project : part_.projects) out += " --skip " + project;
+  return out;
+}
+
+// --- The standby's copy --------------------------------------------------------------------------
+
+Objections PartVerdict::risks() const {
+  Objections out;
+  for (const auto& [node, state] : set_.record.standbys)
+    if (view_.reaches(node) && (part_.follows_to.empty() || part_.follows_to.contains(node))) {
+      // The host's verdict has a standby that is behind with everything.
+      const bool own = state == StandbyState::kCurrent || part_.state == FateState::kUnfit ||
+                       part_.state == FateState::kFirstCopy;
+      for (const Objections& more : {troubles(node), own ? risks_on(node) : Objections{}})
+        out.insert(out.end(), more.begin(), more.end());
+    }
+  return out;
+}
+
+Objections PartVerdict::troubles(const NodeId& standby) const {
+  Objections out;
+  const auto& theirs = copies_on(view_, standby).troubles;
+  if (const auto at = theirs.find(part_.items.front().name); at != theirs.end())
+    out.push_back(copier_trouble(view_.name_of(standby), at->second));
+  if (part_.state != FateState::kUnfit && !part_.why.empty())
+    out.push_back(copier_trouble(primary_, part_.why));
+  return out;
+}
+
+Objections PartVerdict::risks_on(const NodeId& standby) const {
+  const std::string there = view_.name_of(standby);
+  const std::string leaves = "a failover would leave it on " + primary_;
+  if (part_.state == FateState::kUnfit)
+    return {{"project_unfit", name_ + " cannot follow, so " + leaves + ". " + part_.why, false,
+             view_.name_of(part_.host)}};
+  if (part_.state == FateState::kFirstCopy)
+    return {
+        {kFirstCopyObjection,
+         "the first copy of " + name_ + " to " + there + " is under way. Until it ends, " + leaves,
+         true, there}};
+  Objections out;
+  const std::optional<Duration> behind = lag_on(standby);
+  const std::string lags = "the copy of " + name_ + " on " + there + " lags" +
+                           (behind ? " by " + span_text(*behind) : "");
+  const std::string fix = ". Check the link and the disks, or exclude files that change too fast";
+  const auto is_lagging = [&](const StorageItem& item) {
+    const PublishedCopy* record = copies_on(view_, set_.primary).find(item);
+    return record != nullptr && record->standbys.contains(standby) &&
+           record->standbys.at(standby) == StandbyState::kLagging;
+  };
+  if (part_.state == FateState::kTooOld)
+    out.push_back({code_name(ReasonCode::kStandbyStale),
+                   lags + ". It is too old, so " + leaves + fix, false, there});
+  else if (std::ranges::any_of(part_.items, is_lagging) ||
+           (behind && !check_lag(there, *behind, set_.policy.interval).empty()))
+    out.push_back({code_name(ReasonCode::kStandbyLags), lags + fix, false, there});
+  for (const CopyLink* link : links_to(standby))
+    if (!link->slowed.empty())
+      out.push_back(
+          {kCopySlowed, "copying " + name_ + " is slow, because " + link->slowed, false, primary_});
+  const NodeEntry* node = view_.node(standby);
+  const auto is_listed = [&](const UnitImage& image) {
+    return lists_image(node->info ? &*node->info : nullptr, image.key);
+  };
+  if (out.empty() && part_.projects.contains(name_) &&
+      !std::ranges::all_of(host_.unit->projects.at(name_).images, is_listed))
+    out.push_back({code_name(ReasonCode::kImageUnconfirmed),
+                   there + " has not confirmed that it has the images of " + name_, true, there});
+  return out;
+}
+
+std::optional<Duration> PartVerdict::lag() const {
+  if (part_.state == FateState::kLeft)
+    return view_.self == set_.primary ? lag_on(view_.self) : std::nullopt;
+  std::optional<Duration> out;
+  if (part_.state != FateState::kFirstCopy)
+    for (const auto& [node, state] : set_.record.standbys) out = std::max(out, lag_on(node));
+  return out;
+}
+
+std::optional<Duration> PartVerdict::lag_on(const NodeId& node) const {
+  std::optional<Duration> out;
+  if (view_.copier == nullptr) return out;
+  for (const StorageItem& item : part_.items)
+    if (node == view_.self) out = std::max(out, own_copy_lag(*view_.copier, item, view_.now));
+  for (const CopyLink* link : links_to(node))
+    if (link->current_at != Instant::min())
+      out = std::max(out, std::optional(view_.now.mono - link->current_at));
+  return out;
+}
+
+std::optional<ProjectStatus::FirstCopy> PartVerdict::copying() const {
+  std::optional<ProjectStatus::FirstCopy> out;
+  for (const auto& [node, state] : set_.record.standbys)
+    for (const CopyLink* link : links_to(node))
+      if (link->current_at == Instant::min() && link->error.empty() && link->total_bytes > 0 &&
+          troubles(node).empty()) {
+        if (!out) out = ProjectStatus::FirstCopy{};
+        out->read_bytes += std::min(link->read_bytes, link->total_bytes);
+        out->total_bytes += link->total_bytes;
+      }
+  return out;
+}
+
+/// A part has two while new items join it.
+std::vector<const CopyLink*> PartVerdict::links_to(const NodeId& standby) const {
+  std::vector<const CopyLink*> out;
+  if (view_.copier == nullptr) return out;
+  for (const CopyLink& link : view_.copier->links)
+    if (link.part && link.sends && link.peer == standby &&
+        std::ranges::find_first_of(link.items, part_.items) != link.items.end())
+      out.push_back(&link);
+  return out;
+}
+
+}  // namespace kith

@@ -1,0 +1,90 @@
+#include "projects/unit_on_copy.h"
+
+#include <algorithm>
+#include <cassert>
+
+#include "base/json.h"
+#include "failover/copy_sets.h"
+#include "projects/unit_fates.h"
+#include "projects/unit_status.h"
+
+namespace kith {
+namespace {
+
+struct LeftProject {
+  Project host;
+  const PartFate* part = nullptr;
+};
+
+Result<LeftProject> find_left(const std::string& project, const ClusterView& view) {
+  const auto refuse = [&](const std::string& why) {
+    return fail(ErrorCode::kConflict, project + " cannot start on a copy: " + why);
+  };
+  for (auto& [name, host] : all_projects(view)) {
+    if (!unit_or_empty(host).projects.contains(project)) continue;
+    const CopySet& set = *host.set;
+    const PartFate* part = set.fate_of(host.unit->definition(project));
+    const std::string primary = view.name_of(set.primary);
+    if (part == nullptr || part->state != PartFate::State::kLeft)
+      return refuse("it was not left behind" +
+                    (primary.empty() ? "" : ", and has its newest data on " + primary) +
+                    ". `kith status` shows its state");
+    if (set.phase != CopySet::Phase::kServing)
+      return refuse(
+          name + " " +
+          (set.waits ? set.waits.text() : "is changing hosts. Try again when that is over"));
+    if (Status free = view.operations.check(Activity::kStart, name); !free)
+      return fail(free.error());
+    return LeftProject{std::move(host), part};
+  }
+  return fail(ErrorCode::kNotFound,
+              project + " is no project of a protected host. `kith status` lists them");
+}
+
+}  // namespace
+
+Result<NodeId> on_copy_host(const std::string& project, const ClusterView& view) {
+  const auto left = find_left(project, view);
+  return left ? Result<NodeId>(left->host.set->primary) : fail(left.error());
+}
+
+Result<OnCopyStart> plan_on_copy(const std::string& project, const ClusterView& view) {
+  const auto left = find_left(project, view);
+  if (!left) return fail(left.error());
+  const auto& [host, part] = *left;
+  assert(host.set->primary == view.self);
+  const std::string here = view.name_of(view.self);
+  OnCopyStart out{host.service(host.unit->service()), *host.unit};
+  std::vector<std::string> empty;
+  for (const StorageItem& item : part->items) {
+    const PublishedCopy* own = copies_on(view, view.self).find(item);
+    if (own == nullptr || !own->copy.whole()) {
+      // Without a definition, the keeper would take the project for one that its owner has removed.
+      if (is_definition(item))
+        return fail(ErrorCode::kConflict,
+                    project + " cannot start on a copy: " + here +
+                        " has no record of its containers. It starts on the host that has its "
+                        "data, when the projects return there");
+      empty.push_back(item.name);
+    }
+    out.next.taking[item] = {view.self, highest_rank(view.placement->storage, {item}).generation,
+                             true};
+  }
+  for (const std::string& name : part->projects) {
+    UnitProject& summary = out.next.projects.at(name);
+    summary.starting = true;
+    summary.trouble.clear();
+  }
+  const std::optional<Duration> age = PartVerdict(host, *part, project, view).lag();
+  out.json = dump(
+      {{"unit", host.name},
+       {"projects", part->projects},
+       {"node", here},
+       {"data_on", view.name_of(part->host)},
+       {"data_reachable", view.reaches(part->host)},
+       {"age_ms", age ? Json(std::chrono::ceil<std::chrono::milliseconds>(*age).count()) : Json()},
+       {"empty", empty}});
+  return out;
+}
+
+}  // namespace kith

@@ -1,0 +1,392 @@
+// The verdict on a protected host whose projects have their own fates, and its ways to other hosts.
+
+#include "projects/unit_status.h"
+
+#include <doctest/doctest.h>
+
+#include "../api/fake_cluster.h"
+#include "base/json.h"
+#include "failover/homecoming.h"
+#include "failover/unit_moves.h"
+#include "projects/drill_plan.h"
+#include "projects/protection_checks.h"
+#include "projects/unit_on_copy.h"
+#include "projects/unit_request.h"
+#include "state/host_facts.h"
+
+namespace kith::unit_status_test {
+
+using namespace std::chrono_literals;
+using Fate = PartFate::State;
+using Mode = TransferDoc::Mode;
+
+const NodeId kNas = test::make_node(8, "nas").view.id;
+const NodeId kNuc = test::make_node(9, "nuc").view.id;
+
+/// Equals each text that has it as a part.
+struct Contains {
+  std::string part;
+  explicit Contains(std::string text) : part(std::move(text)) {}
+  friend bool operator==(const std::string& text, const Contains& wanted) {
+    return text.find(wanted.part) != std::string::npos;
+  }
+};
+
+StorageItem data_of(const std::string& project) {
+  return {StorageItem::Kind::kPath, "/srv/" + project};
+}
+
+/// The home nas has mail and wiki. One of the two hosts serves, and the other is a current standby.
+struct Home {
+  Now now{Instant(100h), {1'800'000'000'000}};
+  std::vector<NodeEntry> nodes = {test::make_node(8, "nas"), test::make_node(9, "nuc")};
+  std::shared_ptr<HostUnit> unit =
+      std::make_shared<HostUnit>(HostUnit{"host-nas", kNas, true, true});
+  ServiceEntry service = test::make_service(unit->service(), unit_spec(*unit));
+  DataEntry setting;
+  std::map<NodeId, CopiesDoc> docs = {{kNas, {kNas, "nas"}}, {kNuc, {kNuc, "nuc"}}};
+  CopierFacts copier;
+  HostAnswer answer{{.host = std::make_shared<HostFacts>()}, now.mono};
+  PlacementView placement;
+  Ring ring{placement};
+  Assignment assignment;
+  StoragePlan plan{{}, {}, {{.members = {{unit->service(), 1, {}}}}}};
+  CopySet& set = plan.copy_sets.front();
+  NodeId standby;
+
+  Home() {
+    for (const char* name : {"mail", "wiki"})
+      unit->projects[name] = {.containers = {name}, .items = {data_of(name)}, .runs = true};
+    auto config = std::make_shared<DataDoc>();
+    config->name = protection_config_name(unit->name);
+    config->labels = {{kProtectedStackLabel, unit->name},
+                      {kProtectionLabel, to_json(Protection{.directory = {}, .home = "nas"})}};
+    setting.doc = config;
+    service.doc.spec.labels[kProtectedLabel] = "{}";
+    answer.answer.host->gate_proven = true;
+    serve_on(kNas, kNuc);
+  }
+
+  void serve_on(const NodeId& primary, const NodeId& other) {
+    standby = other;
+    set = {.phase = CopySet::Phase::kServing, .members = set.members, .items = unit->items()};
+    set.policy = {.count = 2, .interval = 1s, .project = unit->name, .unit = unit};
+    set.failover = Failover::kMajority;
+    set.since = {1};
+    set.primary = set.host = primary;
+    set.candidates = {other};
+    set.record.standbys = {{other, StandbyState::kCurrent}};
+    unit->task = test::make_task(service.doc, 1, primary).id;
+    for (const StorageItem& item : set.items) {
+      docs[primary].copies[item] = {.copy = {CopyRole::kPrimary}, .standbys = set.record.standbys};
+      docs[primary].copies[item].copy.lineage.branches.resize(2);
+      docs[other].copies[item] = {.copy = {CopyRole::kStandby}};
+      docs[other].copies[item].copy.round = 1;
+    }
+    copier.links.clear();
+    for (const UnitPart& one : unit->parts()) {
+      copier.links.push_back({.items = one.items, .peer = other, .sends = true});
+      copier.links.back().current_at = now.mono - 1s;
+      copier.links.back().part = true;
+      if (!one.projects.empty())
+        set.fates.push_back({one.items, one.projects, Fate::kProtected, {}, {}, {other}});
+    }
+  }
+
+  PartFate& mail() { return set.fates.front(); }
+  CopyLink& mail_link() { return copier.links.front(); }
+  void make_mail(Fate state, const std::string& why = {}) {
+    mail() = {mail().items, mail().projects, state, {}, why};
+    if (state == Fate::kLeft || state == Fate::kUnfit) mail().host = standby;
+    if (state == Fate::kUnfit) docs[standby].unfit[unit->definition("mail")] = why;
+    if (state != Fate::kLeft) return;
+    set.elsewhere = mail().items;
+    for (const StorageItem& item : mail().items) {
+      std::erase(set.items, item);
+      std::swap(docs[kNas].copies[item], docs[kNuc].copies[item]);
+      docs[standby].copies[item].copy.rank.generation = 7;
+      copier.copies[item] = docs[set.primary].copies[item].copy;
+      copier.copies[item].taken = {now.wall.ms - 12 * 60'000};
+    }
+  }
+
+  [[nodiscard]] StorageView storage() const {
+    StorageView out;
+    for (const NodeEntry& node : nodes)
+      out.hosts.push_back(
+          {.id = node.view.id, .node = &node.view, .copies = &docs.at(node.view.id)});
+    return out;
+  }
+  [[nodiscard]] ClusterView view() const {
+    ClusterView out{.self = set.primary, .now = now, .nodes = nodes, .services = {service}};
+    out.tasks = {test::make_task(service.doc, 1, set.primary)};
+    out.configs = {setting};
+    out.placement.emplace(FailoverInput{placement, ring, assignment, storage(), plan});
+    out.copier = &copier;
+    out.evidence = [this](const NodeId&) { return &answer; };
+    out.status = [this] {
+      StatusReport report;
+      for (const CopyLag& one : copy_lags(copier, set.primary, now))
+        report.copies.push_back({one.item.name, docs.at(one.node).name, one.lag});
+      return report;
+    };
+    return out;
+  }
+  [[nodiscard]] ProjectStatus host() const { return project_statuses(view()).at(0); }
+  /// Of mail. Whatever happens to that, wiki is protected and the host is not.
+  [[nodiscard]] ProjectStatus troubled() const {
+    const ProjectStatus all = host();
+    CHECK(all.members.at(1).summary() == "is protected");
+    CHECK(all.members.at(1).lag == 1s);
+    CHECK(all.state > ProjectState::kManual);
+    return all.members.at(0);
+  }
+  [[nodiscard]] std::string obstacle() const {
+    return way_home_obstacle(set, docs.at(kNuc), nodes.front().view, docs.at(kNas));
+  }
+};
+
+TEST_CASE_FIXTURE(Home, "unit status: a project that lags is at risk alone") {
+  CHECK(host().state == ProjectState::kProtected);
+  CHECK(host().lag == 1s);
+  mail_link().current_at = now.mono - 40s;
+  CHECK(troubled().summary() == Contains("is at risk: the copy of mail on nuc lags by 40 s"));
+  CHECK(troubled().fate == "protected");
+  CHECK(host().lag == 40s);
+  make_mail(Fate::kTooOld);
+  CHECK(troubled().summary() == Contains("too old, so a failover would leave it on nas"));
+  CHECK(to_json(troubled()).at("fate") == "too_old");
+  CHECK(to_json(troubled()).at("data_on") == "nas");
+}
+
+TEST_CASE_FIXTURE(Home, "unit status: a first copy shows its progress, or what holds it up") {
+  make_mail(Fate::kFirstCopy);
+  mail_link().current_at = Instant::min();
+  mail_link().total_bytes = 100;
+  CHECK(troubled().state == ProjectState::kSyncing);
+  CHECK(troubled().summary() == Contains("Until it ends, a failover would leave it on nas"));
+  CHECK_FALSE(host().lag);
+  REQUIRE(host().copying);
+  CHECK(host().copying->total_bytes == 100);
+  CHECK_FALSE(host().members.at(1).copying);
+  docs[kNuc].troubles[mail().items.front().name] = "cannot fetch image i of mail: no route";
+  CHECK(troubled().summary() == "is at risk: nuc reports: cannot fetch image i of mail: no route");
+  CHECK_FALSE(host().copying);
+}
+
+TEST_CASE_FIXTURE(Home, "unit status: a taken port is named once") {
+  unit->projects["mail"].ports = {{"tcp", 25}};
+  answer.answer.host->listeners.push_back({});
+  answer.answer.host->listeners.back().protocol = "tcp";
+  answer.answer.host->listeners.back().port = 25;
+  const std::string why = troubled().objections.at(0).text;
+  make_mail(Fate::kUnfit, why);
+  REQUIRE(troubled().objections.size() == 1);
+  CHECK(troubled().objections[0].code == "port_taken");
+  CHECK(troubled().objections[0].text ==
+        "mail cannot follow, so a failover would leave it on nas. " + why);
+}
+
+TEST_CASE_FIXTURE(Home, "unit status: other trouble with a copy stays in its project") {
+  SUBCASE("a path that does not answer") {
+    unit->projects["mail"].trouble = "/srv/mail" + std::string(kSilentPath);
+    CHECK(troubled().summary() == Contains("is at risk: mail is not being copied"));
+  }
+  SUBCASE("a slow copy") {
+    mail_link().slowed = "it has too many folders";
+    CHECK(troubled().summary() == Contains("copying mail is slow"));
+    CHECK(project_symptoms(view()).at(0).local);
+  }
+  SUBCASE("a link that fails") {
+    mail().why = "copying to nuc: no space left";
+    CHECK(troubled().summary() == "is at risk: nas reports: copying to nuc: no space left");
+  }
+  SUBCASE("an image that the standby lacks") {
+    unit->projects["mail"].images = {{"postfix", "key"}};
+    CHECK(troubled().objections.at(0).code == "image_unconfirmed");
+  }
+  SUBCASE("a container of the standby in the place of its data") {
+    answer.answer.users.push_back({"id", "other", "running", {}, {}, {}, {}});
+    answer.answer.users.back().writes = {data_of("mail")};
+    CHECK(troubled().objections.at(0).code == "data_in_use");
+  }
+}
+
+TEST_CASE_FIXTURE(Home, "unit status: a held project is down, with a command for each choice") {
+  make_mail(Fate::kHeld, "/srv/mail is gone");
+  CHECK(troubled().summary() ==
+        "is down: mail cannot run on nas: /srv/mail is gone. Once that is repaired, it starts by "
+        "itself. To start it on the copy on nuc instead, run `kith move --all -p host-nas nuc && "
+        "kith start --on-copy -p mail`. To end its protection, run `kith protect --all --skip "
+        "mail` on nas");
+  unit->all = false;
+  CHECK(troubled().summary() == Contains("`kith protect --in-place -p wiki --skip mail`"));
+  CHECK(plan_drill(project_named(view(), "host-nas"), view()).error().message ==
+        Contains("mail cannot run on nas"));
+  CHECK(on_copy_host("mail", view()).error().message == Contains("it was not left behind"));
+  CHECK(move_outlook(storage(), set, kNuc, Mode::kCarry).stays.at("mail") ==
+        "mail stays on nas and does not run, because its data cannot be used: /srv/mail is gone");
+}
+
+TEST_CASE_FIXTURE(Home, "unit status: a left project is down until it starts on its copy") {
+  serve_on(kNuc, kNas);
+  make_mail(Fate::kLeft);
+  CHECK(troubled().summary() ==
+        "is down: mail was left on nas, which has its newest data. It starts there when the "
+        "projects return. To start it on the copy on nuc, which is 12 min old, run `kith start "
+        "--on-copy -p mail`");
+  CHECK(troubled().data_on == "nas");
+  CHECK(project_symptoms(view()).at(0).code == "project_left");
+  CHECK(left_projects_text(set) == "mail was left behind, and does not run");
+  CHECK(move_outlook(storage(), set, kNas, Mode::kCarry).stays.empty());
+  CHECK(on_copy_host("wiki", view()).error().code == ErrorCode::kConflict);
+  CHECK(on_copy_host("blog", view()).error().code == ErrorCode::kNotFound);
+
+  docs[kNuc].copies.erase(data_of("mail"));
+  const ClusterView seen = view();
+  const auto start = plan_on_copy("mail", seen);
+  REQUIRE(start);
+  const Taking taking{kNuc, 7, true};
+  CHECK(start->next.taking == std::map<StorageItem, Taking>{{unit->definition("mail"), taking},
+                                                            {data_of("mail"), taking}});
+  CHECK(start->next.projects.at("mail").starting);
+  CHECK(Json::parse(start->json).at("empty") == Json::array({"/srv/mail"}));
+  CHECK(Json::parse(start->json).at("age_ms") == 12 * 60'000);
+
+  docs[kNuc].copies.erase(unit->definition("mail"));
+  CHECK(plan_on_copy("mail", view()).error().message == Contains("no record of its containers"));
+  CHECK(troubled().summary().ends_with("nuc has no copy to start it on"));
+}
+
+TEST_CASE_FIXTURE(Home, "unit status: a project that stays behind names its host") {
+  unit->behind = {{"films", "It is too large"}, {"gpu", "It uses a GPU"}};
+  unit->behind_on["gpu"] = kNuc;
+  CHECK(host().members.at(2).data_on == "nas");
+  CHECK(host().members.at(3).data_on == "nuc");
+  CHECK(host().members.at(3).objections.at(0).text.starts_with("gpu on nuc would stay behind"));
+}
+
+TEST_CASE_FIXTURE(Home, "unit status: without fates, all projects share one lag") {
+  unit->anchored = false;
+  serve_on(kNas, kNuc);
+  set.fates.clear();
+  mail_link().current_at = now.mono - 40s;
+  CHECK(host().members.at(1).state == ProjectState::kAtRisk);
+  CHECK(host().members.at(1).fate.empty());
+}
+
+TEST_CASE_FIXTURE(Home, "unit moves: a promotion names what it leaves, and a move what gives way") {
+  docs[kNas].copies[data_of("mail")].standbys[kNuc] = StandbyState::kStale;
+  make_mail(Fate::kTooOld);
+  const MoveOutlook promotion = move_outlook(storage(), set, kNuc, Mode::kPromote);
+  CHECK(promotion.staying == mail().items);
+  CHECK(promotion.stays.size() == 1);
+  CHECK(promotion.stays.at("mail") == Contains("because its copy on nuc is too old"));
+  docs[kNuc].ignored = {{data_of("wiki"), "/srv/wiki"}};
+  const MoveOutlook move = move_outlook(storage(), set, kNuc, Mode::kCarry);
+  CHECK(move.stays.empty());
+  CHECK(move.displaced == std::vector<std::string>{"/srv/wiki"});
+  set.heir = kNuc;
+  set.inherits = set.fates.back().items;
+  CHECK(left_projects(set) == std::vector<std::string>{"mail"});
+}
+
+TEST_CASE_FIXTURE(Home, "homecoming: it waits with the reason while the verdict objects") {
+  serve_on(kNuc, kNas);
+  CHECK(obstacle() == "");
+  std::string expected;
+  SUBCASE("a first copy") {
+    make_mail(Fate::kFirstCopy);
+    expected = "the copy of mail on nas is not complete";
+  }
+  SUBCASE("a failing gate") {
+    docs[kNas].unfit[unit->anchor()] = "the gate is gone";
+    expected = "on nas, the gate is gone";
+  }
+  SUBCASE("files of the home") {
+    docs[kNas].ignored = {{data_of("mail"), "/srv/mail"}};
+    expected = "nas has files of its own in /srv/mail. Move them away there";
+  }
+  SUBCASE("a document from before the failure") {
+    docs[kNas].copies[unit->anchor()].copy.role = CopyRole::kPrimary;
+    expected = "nas has not answered yet";
+  }
+  CHECK(obstacle() == expected);
+  CHECK(host().away == Contains("Their return waits, because " + expected));
+  unit->anchored = false;
+  CHECK(obstacle() == "");
+}
+
+TEST_CASE_FIXTURE(Home, "homecoming: status suggests no move that would be refused") {
+  serve_on(kNuc, kNas);
+  make_mail(Fate::kUnfit, "Its port is taken");
+  CHECK(obstacle() == "mail cannot follow. Its port is taken");
+  CHECK(host().away.ends_with("They cannot return, because " + obstacle()));
+}
+
+TEST_CASE_FIXTURE(Home, "homecoming: what does not run here, or stays in place, is no obstacle") {
+  serve_on(kNuc, kNas);
+  docs[kNas].ignored = {{data_of("mail"), "/srv/mail"}};
+  SUBCASE("left") {
+    make_mail(Fate::kLeft);
+  }
+  SUBCASE("held") {
+    make_mail(Fate::kHeld, "its disk is gone");
+  }
+  SUBCASE("only read") {
+    docs[kNas].copies[data_of("mail")].copy.in_place = true;
+  }
+  CHECK(obstacle() == "");
+}
+
+TEST_CASE_FIXTURE(Home, "homecoming: a home that is no standby takes only data that it has had") {
+  serve_on(kNuc, kNas);
+  set.record.standbys.clear();
+  docs[kNas].copies.clear();
+  CHECK(obstacle() == "");
+  docs[kNuc].copies[data_of("mail")].copy.lineage.branches.resize(1);
+  CHECK(obstacle() == Contains("mail has new data, and nas is not the standby"));
+}
+
+TEST_CASE_FIXTURE(Home, "homecoming: it is at once if all projects wait at home, but only once") {
+  serve_on(kNuc, kNas);
+  make_mail(Fate::kLeft);
+  Homecoming timing;
+  timing.update(set, nullptr, kNas, now.mono);
+  CHECK(timing.due() == now.mono + 5min);
+  set.fates.pop_back();
+  timing.update(set, nullptr, kNas, now.mono);
+  CHECK(timing.due() == now.mono);
+  timing.begun(now.mono);
+  timing.update(set, nullptr, kNas, now.mono);
+  CHECK(timing.due() == now.mono + 10min);
+}
+
+TEST_CASE_FIXTURE(Home, "homecoming: a short first wait stays short") {
+  serve_on(kNuc, kNas);
+  unit->return_after = 10s;
+  Homecoming timing;
+  for (const int seconds : {10, 20, 40, 80, 96, 96}) {
+    timing.update(set, nullptr, kNas, now.mono);
+    CHECK(timing.due() == now.mono + 1s * seconds);
+    timing.begun(now.mono = timing.due());
+  }
+  timing.update(set, nullptr, kNas, now.mono + 97s);
+  CHECK(timing.due() == now.mono + 107s);
+  CHECK(Homecoming::memory(5min) == 24h);
+  CHECK(Homecoming::memory(24h) == 24h);
+}
+
+TEST_CASE_FIXTURE(Home, "unit request: the wait before the way home has limits") {
+  const auto asking = [](const Json& wait) {
+    return unit_request_from(dump({{"all", true}, {"return_after", wait}}));
+  };
+  for (const Json& bad : {Json("4s"), Json("25h"), Json("soon"), Json("10"), Json(10)})
+    CHECK(asking(bad).error().message == Contains("must be a time from 5s to 24h"));
+  CHECK(UnitProposal::begin(*asking("90s"), view(), true)->unit().return_after == 90s);
+  CHECK(UnitProposal::begin(*asking("90s"), view(), false).error().message == Contains("0.5.0"));
+  unit->return_after = 1h;
+  CHECK(UnitProposal::begin(*asking(""), view(), true)->unit().return_after == 1h);
+}
+
+}  // namespace kith::unit_status_test
