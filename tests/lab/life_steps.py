@@ -9,6 +9,7 @@ from collections.abc import Callable
 
 import bare_host
 import images
+import suggestions
 import versions
 from homelab import UNIT
 from host import Host
@@ -171,6 +172,7 @@ def prune(world: World) -> bool:
     world.say(f"    on {host.name}")
     world.run(host, PRUNE)
     if host is world.serving:
+        world.pruned_while_left = set(world.left)
         for project in world.here():
             if not project.runs:
                 world.run(world.twin, f"docker container prune -f --filter label={PROJECT_LABEL}={project.name}; docker volume prune -f")
@@ -238,6 +240,11 @@ def start_on_copy(world: World) -> bool:
     project = world.owned[world.dice.choice(names)]
     world.say(f"    `{commands[project.name]}`")
     free_ports(world)
+    if project.name in world.pruned_while_left:
+        outcome = suggestions.attempt(world.serving, commands[project.name], limit=PATIENCE_S, answer="y")
+        assert outcome.status == 1 and world.listed()[project.name]["fate"] == "left", \
+            f"{project.name} cannot run without its image, so its newest data must not be given up: {outcome.output}"
+        return True
     world.follow(commands[project.name])
     container = world.until(lambda: containers_of(world.serving)[project.name][project.container], f"{project.name} has its container")
     world.until(lambda: world.listed()[project.name]["fate"] != "left" and "is starting" not in json.dumps(world.listed()[project.name]),
@@ -319,7 +326,7 @@ def lose_host(world: World, orderly: bool) -> bool:
     switch_off(world, host, orderly)
     with world.visitors():
         world.wait_serving(world.idle)
-    after = world.listed()
+    after, world.pruned_while_left = world.listed(), set()
     if world.has_fates():
         world.left = {name for name, one in after.items() if one["fate"] == "left"}
         assert all(after[name]["data_on"] == host.name for name in world.left), after

@@ -40,6 +40,7 @@ class World(Homelab):
         self.owned: dict[str, Project] = {}
         self.remnants: dict[str, Project] = {}  # old names of renamed projects, whose volume still exists
         self.left: set[str] = set()  # on the other host
+        self.pruned_while_left: set[str] = set()  # the host that serves has lost their images
         self.occupied: dict[str, Any] = {}  # a program on the standby has the port of these projects
         self.snapshot: dict[int, tuple[Project, State]] = {}
         self.changed_at = time.monotonic()

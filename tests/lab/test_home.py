@@ -110,8 +110,11 @@ def three_projects_in_trouble_hold_up_no_other_in_a_power_cut_or_a_shutdown(lab)
     home.release("shop:latest", 2)
     home.compose("shop", "up -d")
 
+    wait_fates(home, nas, 180, shop="too_old")
     for loss, lose in (("a power cut", home.cut_power), ("a shutdown", lambda host: shut_down(home, host))):
-        wait_fates(home, nas, 180, wiki="protected", vault="protected", shop="too_old", mail="unfit", films="unfit too_old first_copy")
+        # After a return, a copy that has had no round yet counts as a first copy.
+        wait_fates(home, nas, wiki="protected", vault="protected", mail="unfit", shop="too_old first_copy",
+                   films="unfit too_old first_copy")
         for name in healthy + troubled:
             store(nas, name, f"before {loss}")
         if loss == "a power cut":
@@ -343,12 +346,10 @@ def what_the_owner_does_while_the_home_is_off_comes_home_and_displaces_nothing(l
     home.up("fetch", {"app": service("touch /media/new", volumes=["../media:/media"])}, nuc)
     wait_for(lambda: {"food", "fetch"} <= set(home.projects(nuc)) and "links" not in home.projects(nuc), 60, "the changes are recorded")
     home.boot(nas)
-    wait_fates(home, nuc, wiki="protected", food="protected", fetch="unfit")
-    assert "fetch" in home.refused(nas, "kith move --all h1")
-    assert [path.name for path in home.file(nas, "media").iterdir()] == ["film"] and running(nas) == {"films-app-1"}
-
-    home.compose("fetch", "down; cd ..; rm -r fetch media", nuc)
     wait_running(nas, "wiki", "food", "films", timeout=240)
+    wait_for(lambda: f"other data in {home.folder}/media" in home.projects(nas)["fetch"]["behind"], 60, "status says why fetch has stayed")
+    assert [path.name for path in home.file(nas, "media").iterdir()] == ["film"]
+    assert running(nuc) == {"fetch-app-1"} and home.file(nuc, "media/new").exists()
     home.wait_protected(nas, "wiki", "food")
     home.wait_page(8002, "recipes ok")
     assert set(inspect_all(nas)) == {"wiki-app-1", "food-app-1", "films-app-1"}
