@@ -20,8 +20,8 @@ def protected_proxy(lab):
     return home
 
 
-def warning(host, words):
-    return next((one for one in host.kith.get("/kith/v1/status")["warnings"] if words in one), None)
+def objection(home, host, words):
+    return next((one["text"] for one in home.projects(host)["proxy"]["objections"] if words in one["text"]), None)
 
 
 @case(**HOME, patient=True)
@@ -39,12 +39,12 @@ def both_hosts_change_a_folder_that_containers_only_read(lab):
     home.wait_protected(nuc)
 
     home.write("keys/authorized", "other", nuc)
-    said = wait_for(lambda: warning(nuc, "was changed on both hosts"), 60, "status warns", every=0.5)
+    said = wait_for(lambda: objection(home, nuc, "was changed on both hosts"), 60, "status warns", every=0.5)
     suggestions.follow(nuc, said, "kith move")
     home.wait_protected(nas)
     assert nas.docker("exec", "proxy", "cat", "/keys/authorized", "/keys/config", "/cert") == "guestsecondrenewed"
     assert home.file(nas, "keys").stat().st_ino == inode
-    assert home.run(nuc, "cat .kith-standby-keys/copy/authorized .kith-standby-keys/kept-*/authorized") == "guestother"
+    assert home.run(nuc, "cat .kith-standby-keys/copy/authorized keys.kith-kept-*/authorized") == "guestother"
     assert f"{home.folder}/keys" in suggestions.attempt(nas, "kith conflicts").output
 
 
@@ -61,8 +61,8 @@ def a_power_cut_rolls_no_folder_back_and_a_removed_one_is_copied_again(lab):
     home.wait_protected(nuc)
     assert home.file(nas, "keys/authorized").read_text() == "before the agent starts"
 
-    home.run(nas, "rm certs/archive/cert1")
-    said = wait_for(lambda: warning(nuc, "was removed there"), 60, "status warns", every=0.5)
+    home.run(nas, "mv certs/archive/cert1 certs/archive/old")
+    said = wait_for(lambda: objection(home, nuc, "was removed there"), 60, "status warns", every=0.5)
     suggestions.follow(nuc, said, "kith volume rm")
     home.wait_protected(nuc)
     home.run(nuc, "kith move --all h1")

@@ -383,6 +383,21 @@ TEST_CASE_FIXTURE(Project, "read-only: a missing folder gets no marker, and is f
   CHECK(difference(describe(other_keys), describe(keys)) == "");
 }
 
+TEST_CASE_FIXTURE(Project, "read-only: its removal leaves the project's other copies whole") {
+  if (!start()) return;
+  hand_over(home, other);
+  {
+    const TestLink link(other, home);
+    link.wait_current();
+    check_follows(link);
+    REQUIRE_FALSE(home.copier->log.unsettled(home.item).empty());
+    fs::rename(keys, keys + ".away");
+    link.wait_until([&] { return link.state().lasting; });
+  }
+  fs::rename(keys + ".away", keys);
+  CHECK(ask(home, {.kind = Job::kPromote, .items = {}}).error == "");
+}
+
 TEST_CASE_FIXTURE(Project, "read-only: a withdrawn copy returns when it enters the list") {
   if (!start()) return;
   const Items listed = std::exchange(home.in_place, {});

@@ -31,10 +31,26 @@ bool concerns(const CopyHost& host, const StorageItem& first, const StorageItem&
   return both_whole && commit.error().code != ErrorCode::kNotFound;
 }
 
+/// Without each copy in place that the round does not change, which its owner may have removed.
+Result<std::vector<Root>> open_changed(const CopyHost& host, const Message& commit) {
+  std::vector<Root> out(commit.items.size());
+  for (size_t i = 0; i < out.size(); ++i) {
+    const StorageItem& item = commit.items[i];
+    if (host.ledger.find(item).value_or(Copy{}).in_place &&
+        std::ranges::count(commit.in_place, item) == 0)
+      continue;
+    auto one = open_copies(host, {item});
+    if (!one) return fail(one.error());
+    out[i] = std::move(one->front());
+  }
+  return out;
+}
+
 /// Holds their locks meanwhile.
-Status change_copies(CopyHost& host, const Items& items, const Applier::Refused& refused,
+Status change_copies(CopyHost& host, const Message& commit, const Applier::Refused& refused,
                      const std::function<Status(Applier&)>& change) {
-  auto roots = open_copies(host, items);
+  const Items& items = commit.items;
+  auto roots = open_changed(host, commit);
   if (!roots) return fail(roots.error());
   std::vector<int> fds;
   std::vector<std::string> stages;
@@ -56,7 +72,7 @@ Status apply_commit(CopyHost& host, const Journal& journal, const Message& commi
   for (const KeptCopy& kept : commit.kept)
     if (Status landed = land_kept(host, kept); !landed) return landed;
   if (Status kept = keep_later_writes(host, journal, commit); !kept) return kept;
-  return change_copies(host, commit.items, refused, [&](Applier& applier) {
+  return change_copies(host, commit, refused, [&](Applier& applier) {
     Status applied = journal.apply(applier);
     if (applied) applied = place_single_files(host, commit);
     return applied ? record_round(host, commit) : applied;
@@ -64,7 +80,7 @@ Status apply_commit(CopyHost& host, const Journal& journal, const Message& commi
 }
 
 Status apply_record(CopyHost& host, RoundLog::Record& record, const Applier::Refused& refused) {
-  return change_copies(host, record.commit.items, refused, [&](Applier& applier) -> Status {
+  return change_copies(host, record.commit, refused, [&](Applier& applier) -> Status {
     if (Status applied = record.read(applier); !applied) return applied;
     const auto closed = applier.close_file();
     record.applied = closed.has_value();
@@ -82,7 +98,7 @@ Status sync_records(CopyHost& host, const RoundLog::Records& records) {
       if (Status applied = apply_record(host, *record, ignore_refusal); !applied) return applied;
     if (Status read = record->read(touched); !read) return read;
   }
-  const auto roots = open_copies(host, records.back()->commit.items);
+  const auto roots = open_changed(host, records.back()->commit);
   Status synced = roots ? touched.sync(*roots) : fail(roots.error());
   // The kernel drops what it could not write.
   for (const auto& record : records) record->applied = synced.has_value();
