@@ -1,10 +1,10 @@
 # Reading, hashing and writing files: built for speed.
-tree_sources = files('long_paths.cc', 'tar_end.cc',
+tree_sources = files('long_paths.cc', 'sqlite_file.cc', 'tar_end.cc',
   'tree/applier.cc', 'tree/block_hashes.cc', 'tree/changes.cc', 'tree/database.cc', 'tree/file_moves.cc', 'tree/file_reader.cc',
   'tree/files.cc', 'tree/follower.cc', 'tree/freezer.cc', 'tree/imager.cc', 'tree/instant_image.cc', 'tree/intake.cc',
   'tree/journal.cc', 'tree/keeper.cc', 'tree/manifest.cc', 'tree/metadata.cc', 'tree/notifier.cc', 'tree/op_file.cc',
   'tree/open_files.cc', 'tree/ops.cc', 'tree/repair.cc', 'tree/root.cc', 'tree/scrubber.cc',
-  'tree/touched.cc', 'tree/exec_hold.cc', 'tree/pass_plan.cc',
+  'tree/touched.cc', 'tree/exec_hold.cc', 'tree/pass_plan.cc', 'tree/stillness.cc',
   'ranges/block_set.cc', 'ranges/extent_map.cc', 'ranges/tracepoints.cc', 'ranges/write_trace.cc',
   'ranges/range_support.cc', 'ranges/traced_file.cc', 'ranges/changed_ranges.cc',
   'tree/new_pages.cc')
@@ -13,7 +13,8 @@ copier_sources = files('archive.cc', 'copier/control.cc', 'copier/copier.cc', 'c
   'copier/kept.cc', 'copier/preparation.cc', 'copier/round.cc', 'copier/scrubs.cc', 'copier/startup.cc', 'copier/trackers.cc',
   'copier/wire.cc', 'copier/writers.cc', 'copier/clearance.cc',
   'parents.cc', 'project/file_io.cc', 'project/file_sync.cc', 'project/file_watch.cc',
-  'sqlite_file.cc', 'trusted_path.cc',
+  'trusted_path.cc',
+  'copier/file_mounts.cc', 'copier/lookout.cc', 'copier/quiet_streams.cc',
   'copier/local_image.cc',
   'copier/checkpoints.cc', 'copier/replacements.cc', 'copier/room.cc', 'copier/swap.cc',
   'copier/linked_trees.cc', 'copier/reuse.cc',

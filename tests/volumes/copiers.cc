@@ -60,8 +60,9 @@ void TestHost::serve_docker() const {
     if (request.starts_with("POST")) std::filesystem::create_directories(folder);
     if (request.starts_with("DELETE")) std::filesystem::remove_all(parent_of(folder));
     const bool containers = request.starts_with("GET /containers");
-    const std::string body = request.starts_with("GET /containers/json") ? "[" + container_ + "]"
-                             : containers                                ? container_
+    const std::string body = request.starts_with("GET /containers/json")
+                                 ? "[" + (stopped_ ? "" : container_) + "]"
+                             : containers ? container_
                                           : R"({"Driver":"local","Mountpoint":")" + folder + "\"}";
     const std::string answer =
         std::string("HTTP/1.1 ") + (containers || std::filesystem::exists(folder) ? "200" : "404") +
@@ -91,22 +92,27 @@ void TestHost::run(CopyJob job) {
 }
 
 void TestHost::run_container(const std::string& id, int pid, const std::string& folder) {
+  stopped_ = false;
   container_ = R"({"Id":")" + id + R"(","State":{"Pid":)" + std::to_string(pid) +
                R"(},"Mounts":[{"Source":")" + folder + R"("}]})";
 }
 
-TestLink::TestLink(TestHost& from, TestHost& to, Duration interval) : from_(from), to_(to) {
+TestLink::TestLink(TestHost& from, TestHost& to, Duration interval,
+                   const std::vector<LinkPart>& parts)
+    : from_(from), to_(to) {
   sockaddr_in address{AF_INET, 0, {htonl(INADDR_LOOPBACK)}, {}};
   listener_ = listen_at(AF_INET, address);
   to.copier->links.set_orders({{},
                                {{.items = to.items,
                                  .from = from.identity.id(),
                                  .own_name = "home",
+                                 .parts = parts,
                                  .in_place = to.in_place}}},
                               {to.identity, keys_});
   change_order([&](SendOrder& order) {
     order = {
         from.items, to.identity.id(), {"127.0.0.1", ntohs(address.sin_port)}, {"db"}, interval};
+    order.parts = parts;
   });
   receiver_ = std::thread([this] {
     to_.enter();

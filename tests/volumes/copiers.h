@@ -29,6 +29,8 @@ class TestHost {
   /// Its Docker lists that process as a container that writes to the folder. No link may be
   /// running.
   void run_container(const std::string& id, int pid, const std::string& folder);
+  /// That container has stopped.
+  void run_nothing() { stopped_ = true; }
   [[nodiscard]] Copy copy() const { return copier->ledger.find(item).value_or(Copy{}); }
   [[nodiscard]] std::string path() const { return copier->places.locate(item, copy()); }
   [[nodiscard]] std::vector<KeptCopy> kept() const { return copier->ledger.state().kept; }
@@ -51,6 +53,7 @@ class TestHost {
 
   const Freezer& freezer_;
   std::string container_;  ///< as JSON
+  std::atomic<bool> stopped_ = false;
   Fd docker_;
   std::thread docker_thread_;
 };
@@ -59,7 +62,8 @@ class TestHost {
 class TestLink {
  public:
   /// `interval`: zero for a move.
-  TestLink(TestHost& from, TestHost& to, Duration interval = std::chrono::milliseconds(30));
+  TestLink(TestHost& from, TestHost& to, Duration interval = std::chrono::milliseconds(30),
+           const std::vector<LinkPart>& parts = {});
   ~TestLink();
 
   void change_order(const std::function<void(SendOrder&)>& change);

@@ -3,15 +3,18 @@
 #include <unistd.h>
 
 #include <algorithm>
+#include <array>
 #include <deque>
 
 #include "base/escape.h"
+#include "base/listed.h"
 #include "base/path_pattern.h"
 #include "base/size_text.h"
 #include "io/loop.h"
 #include "volumes/copier/checkpoint_source.h"
 #include "volumes/copier/checkpoint_store.h"
 #include "volumes/copier/checkpoint_view.h"
+#include "volumes/copier/clearance.h"
 #include "volumes/copier/content.h"
 #include "volumes/copier/local_image.h"
 #include "volumes/copier/mounts.h"
@@ -45,13 +48,17 @@ WallTime noted_time(Manifest& manifest, const char* key) {
   return {std::strtoll(manifest.note(key).c_str(), nullptr, 10)};
 }
 
+/// Why each item cannot be in a checkpoint.
+using ItemTroubles = std::map<StorageItem, std::string>;
+
 class Checkpointer {
  public:
   Checkpointer(CopyHost& host, const DataJob& job, Session& session)
       : host_(host), job_(job), session_(session), folder_(checkpoint_folder(host, job.name)) {}
 
   Result<Checkpoint> run() {
-    Status done = find_parts();
+    Status done = job_.parts.empty() ? Status{} : await_clearances();
+    if (done) done = find_parts();
     if (done) done = prepare();
     if (done) done = take_image();
     for (Part& part : parts_)
@@ -60,6 +67,9 @@ class Checkpointer {
     for (Part& part : parts_) out_.trees.push_back(part.tree);
     return std::move(out_);
   }
+
+  /// After a failure: the items without which another run may work.
+  [[nodiscard]] const ItemTroubles& troubles() const { return troubles_; }
 
  private:
   struct Part {
@@ -92,36 +102,82 @@ class Checkpointer {
     return root;
   }
 
+  /// A lack of room or of time concerns all items, and has its own advice.
+  Status blame(const StorageItem& item, Status status) {
+    using enum ErrorCode;
+    if (!status &&
+        std::ranges::count(std::array{kTooLarge, kRefused, kConflict}, status.error().code) == 0)
+      troubles_.emplace(item, status.error().message);
+    return status;
+  }
+
+  [[nodiscard]] Items items() const {
+    Items out;
+    std::ranges::transform(job_.trees, std::back_inserter(out), &DataTree::item);
+    return out;
+  }
+
+  Status check_clearances() {
+    const Items all = items();
+    Status out;
+    for (const StorageItem& definition : all) {
+      if (!is_definition(definition)) continue;
+      Items carried = all;
+      std::erase_if(carried,
+                    [&](const auto& one) { return is_definition(one) && one != definition; });
+      if (const auto cleared = read_clearances(carried, std::nullopt); !cleared)
+        out = blame(definition, fail(cleared.error()));
+    }
+    return out;
+  }
+
+  /// Before anything is copied, since a failure discards that.
+  Status await_clearances() {
+    for (const Instant until = read_now().mono + host_.clearance_comes;; troubles_.clear()) {
+      if (Status cleared = check_clearances(); cleared || read_now().mono >= until) return cleared;
+      if (Status slept = session_.sleep(kClearancePoll); !slept) return slept;
+    }
+  }
+
   Status find_parts() {
     const auto running = host_.engine.running();
     if (!running) return fail(running.error());
-    for (DataTree tree : job_.trees) {
-      const auto source = find_source(host_, tree, job_.expectation(tree.item));
-      if (!source) return fail(source.error());
-      if (source->empty()) continue;
-      Part& part = parts_.emplace_back();
-      part.tree = std::move(tree);
-      part.tree.path = part.source = *source;
-      part.identity = identity_of(*source);
-      if (Status surveyed = survey(part); !surveyed)
-        return fail(surveyed.error().code, part.tree.item.text() + ": " + surveyed.error().message);
-      if (!part.survey.repositories.empty() && part.survey.files == 0) {
-        out_.left_out[part.tree.item] = "it holds the repository";
-        parts_.pop_back();
-        continue;
-      }
-      for (const std::string& path : part.survey.repositories) {
-        part.tree.excluded.push_back(PathPattern::literal(path));
-        out_.left_out[{part.tree.item.kind, part.tree.item.name + "/" + path}] =
-            "it is the repository";
-      }
-      for (const std::string& path : databases_without_log(*running, part.tree))
-        out_.gaps.push_back(
-            "the latest commits of " + path +
-            ": this SQLite database is in WAL mode, and its -wal file is not mounted. Mount a "
-            "folder that holds the database");
+    Status found;
+    for (const DataTree& tree : job_.trees) {
+      const Status added = blame(tree.item, add_part(tree, *running));
+      if (found) found = added;
+      if (!found && (job_.parts.empty() || !session_.check())) break;
     }
-    return check_sources();
+    return found ? check_sources() : found;
+  }
+
+  Status add_part(DataTree tree, const std::vector<Engine::Container>& running) {
+    const auto source = find_source(host_, tree, job_.expectation(tree.item));
+    if (!source) return fail(source.error());
+    // A unit lists only what its host has had.
+    if (source->empty()) return job_.parts.empty() ? Status{} : gone(tree.item);
+    Part& part = parts_.emplace_back();
+    part.tree = std::move(tree);
+    part.tree.path = part.source = *source;
+    part.identity = identity_of(*source);
+    if (Status surveyed = survey(part); !surveyed)
+      return fail(surveyed.error().code, part.tree.item.text() + ": " + surveyed.error().message);
+    if (!part.survey.repositories.empty() && part.survey.files == 0) {
+      out_.left_out[part.tree.item] = "it holds the repository";
+      parts_.pop_back();
+      return {};
+    }
+    for (const std::string& path : part.survey.repositories) {
+      part.tree.excluded.push_back(PathPattern::literal(path));
+      out_.left_out[{part.tree.item.kind, part.tree.item.name + "/" + path}] =
+          "it is the repository";
+    }
+    for (const std::string& path : databases_without_log(running, part.tree))
+      out_.gaps.push_back(
+          "the latest commits of " + path +
+          ": this SQLite database is in WAL mode, and its -wal file is not mounted. Mount a "
+          "folder that holds the database");
+    return {};
   }
 
   Status survey(Part& part) {
@@ -179,18 +235,22 @@ class Checkpointer {
   }
 
   /// A failover, a restore or an unmount may take one away at any time.
-  [[nodiscard]] Status check_sources() const {
-    for (const Part& part : parts_) {
-      const StorageItem& item = part.tree.item;
-      if (Status settled = host_.ledger.check_settled(item); !settled) return settled;
-      if (identity_of(part.source) != part.identity) return gone(item);
-      if (!job_.expectation(item).primary) continue;
-      const auto copy = host_.ledger.find(item);
-      if (!copy || copy->role != CopyRole::kPrimary)
-        return fail(ErrorCode::kUnavailable, item.text() + " has moved to another host");
-      if (const auto root = open_source(part); !root) return fail(root.error());
-    }
+  [[nodiscard]] Status check_sources() {
+    for (const Part& part : parts_)
+      if (Status there = blame(part.tree.item, check_source(part)); !there) return there;
     return {};
+  }
+
+  [[nodiscard]] Status check_source(const Part& part) const {
+    const StorageItem& item = part.tree.item;
+    if (Status settled = host_.ledger.check_settled(item); !settled) return settled;
+    if (identity_of(part.source) != part.identity) return gone(item);
+    if (!job_.expectation(item).primary) return {};
+    const auto copy = host_.ledger.find(item);
+    if (!copy || copy->role != CopyRole::kPrimary)
+      return fail(ErrorCode::kUnavailable, item.text() + " has moved to another host");
+    const auto root = open_source(part);
+    return root ? Status{} : fail(root.error());
   }
 
   /// Docker's data may be on an SD card, and the folder on a large disk.
@@ -298,7 +358,7 @@ class Checkpointer {
       if (Status known = open_manifest(part); !known) return known;
       if (Status chosen = choose_files(part); !chosen) return chosen;
       auto from = open_source(part);
-      if (!from) return fail(from.error());
+      if (!from) return blame(part.tree.item, fail(from.error()));
       LocalTree& tree = trees.emplace_back(LocalTree{part.tree.item, part.source, std::move(*from),
                                                      part.copy.fd.get(), *part.manifest});
       // Also without a view, because the next checkpoint of this copy may have one.
@@ -308,13 +368,14 @@ class Checkpointer {
         return stays;
       };
     }
-    std::vector<StorageItem> items;
-    std::ranges::transform(job_.trees, std::back_inserter(items), &DataTree::item);
-    const auto image =
-        take_local_image({host_.engine, host_.freezer, host_.places.folder(), session_,
-                          [this] { return check_sources(); }, items, &host_.trackers.ranges()},
-                         std::move(trees));
-    if (!image) return fail(image.error());
+    std::optional<StorageItem> blamed;
+    const auto image = take_local_image({host_.engine, host_.freezer, host_.places.folder(),
+                                         session_, [this] { return check_sources(); }, items(),
+                                         &host_.trackers.ranges(), &host_.file_mounts, &blamed},
+                                        std::move(trees));
+    if (!image && !troubles_.empty()) return fail(image.error());
+    if (!image && blamed) return blame(*blamed, fail(image.error()));
+    if (!image) return (void)check_clearances(), fail(image.error());
     out_.taken = image->taken;
     out_.pause = image->pause;
     return {};
@@ -401,7 +462,43 @@ class Checkpointer {
   Room room_;
   std::deque<Part> parts_;
   Checkpoint out_;
+  ItemTroubles troubles_;
 };
+
+/// Takes the item and the rest of its part out of the job, and says in `lacks` why.
+void leave_out_part(DataJob& job, const StorageItem& item, const std::string& why,
+                    Checkpoint& lacks) {
+  if (lacks.left_out.contains(item)) return;
+  const auto part = std::ranges::find_if(
+      job.parts, [&](const Items& one) { return std::ranges::count(one, item) != 0; });
+  const Items items = part == job.parts.end() ? Items{item} : *part;
+  std::vector<std::string> projects;
+  for (const StorageItem& one : items)
+    if (is_definition(one)) projects.push_back(one.name.substr(one.name.find('.') + 1));
+  const std::string subject = projects.empty() ? item.text() : listed(projects);
+  lacks.gaps.push_back(subject + ": " + why);
+  for (const StorageItem& one : items) {
+    lacks.left_out[one] = projects.empty() ? "it is out of reach" : "it belongs to " + subject;
+    std::erase_if(job.trees, [&](const DataTree& tree) { return tree.item == one; });
+  }
+}
+
+Result<Checkpoint> take_all_that_work(CopyHost& host, DataJob job, Session& session) {
+  for (Checkpoint lacks;;) {
+    const DataJob attempt = job;
+    Checkpointer checkpointer(host, attempt, session);
+    auto taken = checkpointer.run();
+    if (taken) {
+      taken->left_out.merge(lacks.left_out);
+      taken->gaps.insert(taken->gaps.begin(), lacks.gaps.begin(), lacks.gaps.end());
+    }
+    if (taken || job.parts.empty() || !session.check()) return taken;
+    for (const auto& [item, why] : checkpointer.troubles()) leave_out_part(job, item, why, lacks);
+    if (job.trees.size() == attempt.trees.size() ||
+        std::ranges::none_of(job.trees, is_definition, &DataTree::item))
+      return taken;
+  }
+}
 
 Status confirm_entry(const std::string& entry, const StorageItem& item) {
   std::optional<Manifest> manifest;
@@ -427,7 +524,7 @@ Result<Checkpoint> take_checkpoint(CopyHost& host, const DataJob& job) {
   free_old_checkpoints(host);
   Session session;
   const ItemLocks::Hold hold = hold_checkpoint(host, job.name, &session);
-  auto taken = Checkpointer(host, job, session).run();
+  auto taken = take_all_that_work(host, job, session);
   if (!session.check()) return fail(ErrorCode::kUnavailable, "the checkpoint was cancelled");
   return taken;
 }

@@ -40,4 +40,14 @@ Result<std::vector<uint64_t>> read_clearances(const std::vector<StorageItem>& it
   return serials;
 }
 
+std::vector<std::string> clearance_files(const std::vector<StorageItem>& items) {
+  std::vector<std::string> paths;
+  for (const StorageItem& item : items)
+    if (is_definition(item) && !is_anchor(item)) {
+      const UnitFiles files = UnitFiles::of(item);
+      paths.insert(paths.end(), {files.fresh, files.clearance(item)});
+    }
+  return paths;
+}
+
 }  // namespace kith::volumes

@@ -17,5 +17,7 @@ constexpr Duration kClearancePoll = std::chrono::milliseconds(100);
 /// `peer`: the host that gets the image; nothing for a snapshot.
 [[nodiscard]] Result<std::vector<uint64_t>> read_clearances(const std::vector<StorageItem>& items,
                                                             const std::optional<NodeId>& peer);
+/// That answer can change only with the stamp of one of these.
+[[nodiscard]] std::vector<std::string> clearance_files(const std::vector<StorageItem>& items);
 
 }  // namespace kith::volumes

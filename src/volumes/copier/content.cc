@@ -107,6 +107,13 @@ class PrimaryPlace {
     return filled() && !below(real) && !below(item_.name) ? Disk::kThere : Disk::kMissing;
   }
 
+  [[nodiscard]] bool writes_only_inside(const Engine::Container& container) const {
+    return !volume() && container.mounts(item_, copy_.path, true) &&
+           std::ranges::all_of(container.writes, [&](const StorageItem& mount) {
+             return mount != item_ && mount.name != copy_.path;
+           });
+  }
+
   [[nodiscard]] Result<Users> find_users() const {
     const Engine engine = host_.engine.with_timeout(std::chrono::seconds(starts_ ? 30 : 5));
     const auto running = engine.running();
@@ -117,31 +124,31 @@ class PrimaryPlace {
       if (!host_.links.is_user(item_, container.service) ||
           !container.mounts(item_, copy_.path, false))
         continue;
-      // Its mounts would show neither the old top folder nor the new one.
-      if (!starts_ && !volume() && container.mounts(item_, copy_.path, true) &&
-          std::ranges::all_of(container.writes, [&](const StorageItem& mount) {
-            return mount != item_ && mount.name != copy_.path;
-          }))
-        return fail(item_.text() + " was replaced or renamed while " + container.shown() +
-                    " writes to a folder in it. " +
-                    (container.service.empty()
-                         ? "Put the folder back, or run `docker compose up -d` in the new one"
-                         : "Restart that service"));
       const auto group = engine.freezer(container);
       if (!group && group.error().code != ErrorCode::kUnavailable)
         return fail(group.error().message);
+      const std::vector<int> processes = group ? processes_of({*group}) : std::vector<int>{};
+      users.any = users.any || !processes.empty();
+      bool found = false;
       // A process may just have ended, or have a sandbox with other mounts.
-      for (const int pid : group ? processes_of({*group}) : std::vector<int>{}) {
-        users.any = true;
+      for (const int pid : processes) {
         MountedTree old = find_mounted(pid, copy_.mount.empty() ? disk : copy_.mount, known());
         const MountedTree fresh = old.found ? MountedTree{} : find_mounted(pid, disk, inode_);
         if (!old.found && !fresh.found) continue;
+        found = true;
         users.has_new = users.has_new || fresh.found;
         users.writes_new = users.writes_new || fresh.writable;
         if (old.found && !users.old.writable)
           users.old = std::move(old), users.old_user = container.shown();
         break;
       }
+      // What it writes to has left the folder.
+      if (!found && !processes.empty() && !starts_ && writes_only_inside(container))
+        return fail(item_.text() + " was replaced or removed while " + container.shown() +
+                    " writes to a folder in it. " +
+                    (container.service.empty()
+                         ? "Put the folder back, or run `docker compose up -d --force-recreate`"
+                         : "Restart that service"));
     }
     return users;
   }
@@ -153,16 +160,17 @@ class PrimaryPlace {
     auto users = find_users();
     // A mere reader of the old folder must not let a writer start on a missing one.
     const bool startable = !starts_ || (!inode_.empty() && disk == Disk::kThere);
-    if (users && users->old.found && (users->old.writable || (!users->has_new && startable)))
-      return open_mounted(*users);
     const bool same_kind = !inode_.empty() && identity_of(path_).empty() == copy_.file;
-    if (users && disk == Disk::kThere && same_kind && (filled() || starts_ || users->any))
-      return record(true);
+    const bool successor = disk == Disk::kThere && same_kind;
+    // Only a writer can have something in the old one that the next start must get.
+    if (users && users->old.found &&
+        (users->old.writable || (!users->has_new && startable && !(successor && filled()))))
+      return open_mounted(*users);
+    if (users && successor && (filled() || starts_ || users->any)) return record(true);
     // The last writes of a task that has stopped are where its folder was renamed to.
-    if (const std::string renamed = host_.displaced.of(item_).path;
-        !starts_ && !(users && users->has_new) && !renamed.empty() &&
-        identity_of(renamed) == copy_.root)
-      return open_at(renamed, true);
+    if (const std::string moved = starts_ || (users && users->has_new) ? "" : renamed(disk);
+        !moved.empty())
+      return open_at(moved, true);
     if (!users) return fail(users.error());
     const ErrorCode code =
         users->has_new || disk != Disk::kThere ? ErrorCode::kInvalid : ErrorCode::kNotFound;
@@ -175,6 +183,22 @@ class PrimaryPlace {
       return refuse(code,
                     " was replaced by an empty folder, which counts from its service's next start");
     return refuse(code, " is another folder than before, and may be on the wrong disk");
+  }
+
+  /// Empty if that is not known.
+  [[nodiscard]] std::string renamed(Disk disk) const {
+    if (std::string last = host_.displaced.of(item_).path;
+        !last.empty() && inode_of(AT_FDCWD, last) == known())
+      return last;
+    // A project that is protected in place also needs folders that no container mounts. A single
+    // file that has another name is an editor's backup.
+    const bool in_place = host_.links.is_user(item_, {});
+    if (!in_place || volume() || disk != Disk::kThere || !inode_.empty() ||
+        (copy_.file && !identity_of(parent_of(copy_.path)).empty()))
+      return {};
+    std::string path = find_renamed(copy_.path, known());
+    host_.displaced.change(item_, [&](Displaced::Item& one) { one.path = path; });
+    return path;
   }
 
   Result<Content> open_mounted(Users& users) const {

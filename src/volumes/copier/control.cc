@@ -22,7 +22,7 @@ namespace kith::volumes {
 KITH_JSON(Expectation, exists, primary, unmounted, newer, lost)
 KITH_JSON_ENUM(DataJob::Kind, kUnstage)
 KITH_JSON(DataJob, id, kind, name, trees, expected, except, stage, items, highest, refusal, copying,
-          keys)
+          keys, parts)
 KITH_JSON(DataJobEnd, id, error, checkpoint, staged, kept, work)
 KITH_JSON(CopierSetup, version, engine_socket, docker_root, port, bytes_per_second, cluster,
           identity, keys, scrub_bytes_per_second, scrub_interval, ranges, max_freeze, data_dir)

@@ -153,6 +153,19 @@ std::vector<CopyLink> Links::all() const {
   return out;
 }
 
+void Links::stay_current(const Items& items, const NodeId& peer,
+                         const std::vector<const Items*>& parts, Instant at) {
+  const std::lock_guard lock(mutex_);
+  for (auto& [key, link] : links_) {
+    if (key.second != peer || key.first != items) continue;
+    for (Part& part : link.parts)
+      if (std::ranges::any_of(parts, [&](const Items* one) { return *one == part.link.items; }))
+        part.link.current_at = std::max(part.link.current_at, at);
+    if (!link.parts.empty()) link.add_up();
+    changed_();
+  }
+}
+
 ItemLocks::Hold ItemLocks::hold(const Items& items, Session* yields) {
   std::unique_lock lock(mutex_);
   released_.wait(lock, [&] {

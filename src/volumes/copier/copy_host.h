@@ -9,8 +9,12 @@
 #include <tuple>
 
 #include "state/copier_io.h"
+#include "volumes/copier/clearance.h"
 #include "volumes/copier/control.h"
+#include "volumes/copier/file_mounts.h"
+#include "volumes/copier/lookout.h"
 #include "volumes/copier/places.h"
+#include "volumes/copier/quiet_streams.h"
 #include "volumes/copier/rehearsal.h"
 #include "volumes/copier/round_log.h"
 #include "volumes/copier/trackers.h"
@@ -45,6 +49,9 @@ class Links {
   /// the link becomes the sum of its parts.
   void update(const Items& items, const NodeId& peer, const std::function<void(CopyLink&)>& change,
               const Items& part = {});
+  /// Raises CopyLink::current_at of those LinkParts.
+  void stay_current(const Items& items, const NodeId& peer, const std::vector<const Items*>& parts,
+                    Instant at);
   [[nodiscard]] std::vector<CopyLink> all() const;
 
  private:
@@ -97,7 +104,7 @@ class Bandwidth {
 class Displaced {
  public:
   struct Item {
-    std::string path = {};  ///< that its folder was renamed to while a task had it mounted
+    std::string path = {};                ///< that it was renamed to while it was in use
     std::optional<TreeSize> copied = {};  ///< what a standby has of it
   };
   [[nodiscard]] Item of(const StorageItem& item) const;
@@ -137,14 +144,18 @@ struct CopyHost {
   RoundLog log{places.folder()};
   Links links;
   Displaced displaced;
+  FileMounts file_mounts;
   ItemLocks locks;
   std::mutex parts_begin;
   Trackers trackers;
+  Lookout lookout{ledger, links, trackers.notifier()};
+  QuietStreams quiet_streams{links};
   Bandwidth bandwidth;
   Bandwidth scrub_budget;
   Bandwidth audit_budget{2 << 20};
   const Duration scrub_interval;
   const Duration max_freeze;
+  Duration clearance_comes = kClearanceComes;  ///< for a checkpoint
   const std::string boot;
   const Freezer& freezer;
   /// So that sequence numbers follow the instants. Only within a change of the ledger.

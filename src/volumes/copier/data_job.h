@@ -45,6 +45,9 @@ struct DataJob {
   // Of kCheckpoint and kRelease, as in CheckpointOrder:
   Copying copying = Copying::kBusy;
   std::vector<std::string> keys = {};
+  /// Of a unit's checkpoint: the items of each project, and of those that share its data. A part in
+  /// trouble is left out whole, as a gap. An item that is in none is a part of its own.
+  std::vector<std::vector<StorageItem>> parts = {};
 
   [[nodiscard]] Expectation expectation(const StorageItem& item) const {
     return expected.contains(item) ? expected.at(item) : Expectation{};

@@ -307,14 +307,14 @@ Status discard(CopyHost& host, const CopyJob& job) {
 }
 
 /// The error is lasting if it concerns the data itself, which a running container cannot bear.
-Status probe_items(CopyHost& host, const Items& items) {
+Status probe_items(CopyHost& host, const Items& items, ProbedMounts& passed) {
   for (const StorageItem& item : items) {
     const auto copy = host.ledger.find(item);
     if (!copy) continue;
     const auto path = copy->role == CopyRole::kPrimary ? find_disk(host, item, *copy)
                                                        : host.places.locate(item, *copy);
     if (path && path->empty()) continue;  // a missing standby is made again
-    Status usable = path ? probe_folder(*path, item.text()) : fail(path.error());
+    Status usable = path ? probe_folder(*path, item.text(), &passed) : fail(path.error());
     // The owner may have removed or replaced it just now.
     if (!usable && path)
       usable = access(path->c_str(), F_OK) != 0 && vanished() ? Status{}
@@ -327,9 +327,10 @@ Status probe_items(CopyHost& host, const Items& items) {
 }
 
 Status probe(CopyHost& host, const CopyJob& job, Failed& failed) {
-  const auto disks = [&](const CopyJob& part) { return probe_items(host, part.items); };
+  ProbedMounts passed;
+  const auto disks = [&](const CopyJob& part) { return probe_items(host, part.items, passed); };
   if (Status usable = each_part(job, failed, disks); !usable) return usable;
-  const Status docker = probe_folder(host.places.folder(), "Docker's data");
+  const Status docker = probe_folder(host.places.folder(), "Docker's data", &passed);
   if (docker)
     return each_part(job, failed, [&](const CopyJob& part) {
       return host.rehearsal.run(part.items, read_now().mono);

@@ -95,6 +95,7 @@ Status Ledger::change(const std::function<Status(LedgerState&)>& edit, Write wri
   {
     const std::lock_guard lock(mutex_);
     state_ = std::move(next);
+    ++serial_;
   }
   changed_();
   return {};

@@ -1,5 +1,6 @@
 #pragma once
 
+#include <atomic>
 #include <functional>
 #include <mutex>
 #include <string>
@@ -60,6 +61,8 @@ class Ledger {
 
   [[nodiscard]] LedgerState state() const;
   [[nodiscard]] std::optional<Copy> find(const StorageItem& item) const;
+  /// Rises with each change.
+  [[nodiscard]] uint64_t serial() const { return serial_; }
   /// Answers a question without a copy of the whole state. It must not call the ledger.
   template <class Question>
   [[nodiscard]] auto ask(const Question& question) const {
@@ -92,6 +95,7 @@ class Ledger {
   std::mutex writing_;
   std::map<uint64_t, uint64_t> reserved_;  ///< the sequence numbers in the file, by branch
   LedgerState state_;
+  std::atomic<uint64_t> serial_ = 1;
   std::function<void()> changed_;
 };
 

@@ -67,6 +67,7 @@ class LocalImager final : public InstantImager::Owner, public OpSink {
 
   // InstantImager::Owner
   Status attempt(bool /*sends*/) override {
+    if (setup_.blamed != nullptr) setup_.blamed->reset();
     for (const Instant until = read_now().mono + kClearanceComes;;) {
       auto now = read_clearances(setup_.cleared, std::nullopt);
       if (now) return clearances_ = std::move(*now), Status{};
@@ -88,6 +89,7 @@ class LocalImager final : public InstantImager::Owner, public OpSink {
       if (!freezer) return fail(freezer.error());
       freezers.push_back(known_[container.id] = *freezer);
     }
+    file_mounts().note(freezers);
     return freezers;
   }
   Result<OpenFiles> open_files() override {
@@ -114,8 +116,23 @@ class LocalImager final : public InstantImager::Owner, public OpSink {
   }
   Status sleep(Duration time) override { return setup_.session.sleep(time); }
   void paused(Duration time) override { image_.pause = std::max(image_.pause, time); }
+  std::string torn(const Source& source) override {
+    std::string why = file_mounts().torn(source);
+    if (why.empty()) why = Owner::torn(source);
+    if (why.empty()) return why;
+    failed_at(source.how.item);
+    return trees_[source.how.item].item.text() + ": " + why;
+  }
+  bool accepts_race(uint8_t item) override { return failed_at(item), false; }
+  void failed_at(uint8_t item) override {
+    if (setup_.blamed != nullptr) *setup_.blamed = trees_[item].item;
+  }
 
  private:
+  FileMounts& file_mounts() {
+    return setup_.file_mounts != nullptr ? *setup_.file_mounts : own_mounts_;
+  }
+
   Status check_room(int fd, size_t bytes) {
     if ((unchecked_ += bytes) < kBytesPerRoomCheck) return {};
     unchecked_ = 0;
@@ -132,6 +149,7 @@ class LocalImager final : public InstantImager::Owner, public OpSink {
   std::vector<Changes*> untested_;  ///< a store to a mapped page may move no stamp there
   std::vector<Source> sources_;
   std::map<std::string, std::string> known_;  ///< freezers, by container
+  FileMounts own_mounts_;
   std::vector<uint64_t> clearances_;
   size_t unchecked_ = 0;
   LocalImage image_;

@@ -7,6 +7,7 @@
 #include <vector>
 
 #include "volumes/copier/engine.h"
+#include "volumes/copier/file_mounts.h"
 #include "volumes/copier/session.h"
 #include "volumes/tree/freezer.h"
 #include "volumes/tree/imager.h"
@@ -38,6 +39,10 @@ struct LocalImageSetup {
   std::vector<StorageItem> cleared = {};
   /// With it, a pause reads only the changed ranges of large files.
   RangeSupport* ranges = nullptr;
+  /// With it, the image also waits for a transaction of a container that has stopped.
+  FileMounts* file_mounts = nullptr;
+  /// Gets the item that is the cause of a failure, if one is.
+  std::optional<StorageItem>* blamed = nullptr;
 };
 
 /// Of the containers that write to the item. `path`: where it really is.

@@ -63,6 +63,10 @@ struct Message {
   std::vector<StorageItem> apart = {};
   std::vector<StorageItem> in_place =
       {};  ///< only in a journal: each Copy::in_place that it changes
+  /// Of a greeting: a kQuiet on another connection can speak for this one by that number. 0.4.0
+  /// gives none, and no set but a unit has one.
+  uint32_t stream = 0;
+  std::vector<uint32_t> streams = {};  ///< of kQuiet: it speaks for these, and not for its own
 };
 
 /// Whether trying again is of no use until a user has changed something.

@@ -1,5 +1,9 @@
 #include "volumes/copier/mounts.h"
 
+#include <fcntl.h>
+
+#include <algorithm>
+#include <array>
 #include <cstdlib>
 #include <filesystem>
 #include <sstream>
@@ -14,7 +18,11 @@ struct MountLine {
   std::string source;  ///< within its file system; empty for the top
   std::string point;   ///< empty for `/`
   std::string options;
+  std::string type = {};
+  std::string settings = {};  ///< the options of its file system
 };
+
+constexpr std::string_view kDeletedSource = "//deleted";
 
 std::string mount_path(std::string text) {
   for (size_t at = 0; (at = text.find('\\', at)) != std::string::npos; ++at)
@@ -26,29 +34,49 @@ std::string mount_path(std::string text) {
 std::vector<MountLine> mount_lines(const std::string& process) {
   std::vector<MountLine> out;
   std::istringstream lines(read_file(process + "/mountinfo").value_or(""));
-  for (std::string line, id; std::getline(lines, line);)
-    if (MountLine one; std::istringstream(line) >> id >> id >> one.device >> one.source >>
-                       one.point >> one.options)
-      out.push_back({one.device, mount_path(one.source), mount_path(one.point), one.options});
+  for (std::string line, skipped; std::getline(lines, line);) {
+    std::istringstream fields(line);
+    MountLine one;
+    if (!(fields >> skipped >> skipped >> one.device >> one.source >> one.point >> one.options))
+      continue;
+    while (fields >> skipped && skipped != "-") {
+    }
+    fields >> one.type >> skipped >> one.settings;
+    one.source = mount_path(one.source);
+    one.point = mount_path(one.point);
+    out.push_back(std::move(one));
+  }
   return out;
 }
 
-/// Through the container, a folder would show the container's other mounts inside it.
+/// Of the mount's source, or of the folder above that which has the inode. Through the container, a
+/// folder would show the container's other mounts inside it.
 std::string path_on_host(const std::vector<MountLine>& host, const MountLine& mount,
                          const std::string& inode) {
-  for (const MountLine& own : host)
-    if (own.device == mount.device && (mount.source + "/").starts_with(own.source + "/"))
-      if (std::string path = own.point + mount.source.substr(own.source.size());
-          identity_of(path) == inode)
-        return path;
+  const std::string source = mount.source.ends_with(kDeletedSource)
+                                 ? parent_of(mount.source.substr(0, mount.source.rfind("//")))
+                                 : mount.source;
+  for (const MountLine& own : host) {
+    if (own.device != mount.device || !(source + "/").starts_with(own.source + "/")) continue;
+    for (std::string path = own.point + source.substr(own.source.size()); !path.empty();
+         path = path == own.point ? "" : split_path(path).first)
+      if (inode_of(AT_FDCWD, path) == inode) return path;
+  }
   return {};
+}
+
+/// Looking at its files may wait for another host or process.
+bool may_hang(const MountLine& mount) {
+  return std::ranges::any_of(std::array{"nfs", "cifs", "smb", "ceph", "9p", "fuse", "autofs"},
+                             [&](const char* type) { return mount.type.starts_with(type); });
 }
 
 }  // namespace
 
 std::vector<std::string> mounts_inside(const std::string& folder) {
   std::error_code missing;
-  const std::string top = std::filesystem::canonical(folder, missing).string() + "/";
+  std::string top = std::filesystem::canonical(folder, missing).string();
+  if (top != "/") top += "/";
   std::vector<std::string> out;
   for (const MountLine& mount : mount_lines("/proc/thread-self"))
     if (!missing && mount.point.starts_with(top)) out.push_back(mount.point.substr(top.size()));
@@ -68,20 +96,75 @@ MountedTree find_mounted(int pid, const std::string& disk, const std::string& in
     if (mount.device != device || mount.point.empty()) continue;
     const auto [above, name] = split_path(mount.point.substr(1));
     Fd folder = open_beneath(top->get(), above);
-    if (!folder || inode_of(folder.get(), name) != inode) continue;
-    if (!open_folder(folder.get(), name)) {
+    const std::string path = path_on_host(host, mount, inode);
+    if (!folder || inode_of(folder.get(), name) != inode) {
+      if (identity_of(path).empty()) continue;
+    } else if (!open_folder(folder.get(), name)) {
       Fd file = open_file(folder.get(), name);
       if (!file || inode_of(file.get(), "") != inode) continue;
       out.file = {.fd = std::move(folder), .only = name, .required = true, .held = std::move(file)};
-    } else if (mount.source.ends_with("//deleted")) {
+    } else if (mount.source.ends_with(kDeletedSource)) {
       continue;
-    } else {
-      out.path = path_on_host(host, mount, inode);
     }
+    out.path = path;
     out.found = true;
     out.writable = out.writable || mount.options.starts_with("rw");
   }
   return out;
+}
+
+std::optional<MountedFiles> files_mounted_by(int pid) {
+  constexpr std::string_view kUpper = ",upperdir=";
+  const std::string process = "/proc/" + std::to_string(pid);
+  const std::vector<MountLine> mounts = mount_lines(process);
+  const auto top = open_root(process + "/root");
+  if (!top || mounts.empty()) return std::nullopt;
+  MountedFiles out;
+  for (const MountLine& mount : mounts) {
+    if (const size_t at = mount.settings.find(kUpper);
+        mount.point.empty() && at != std::string::npos) {
+      const std::string rest = mount.settings.substr(at + kUpper.size());
+      out.layer = mount_path(rest.substr(0, rest.find(',')));
+    }
+    const auto is_in_the_way = [&](const MountLine& other) {
+      return !other.point.empty() && may_hang(other) &&
+             (mount.point + "/").starts_with(other.point + "/");
+    };
+    if (mount.point.empty() || mount.source.empty() || !mount.options.starts_with("rw") ||
+        std::ranges::any_of(mounts, is_in_the_way))
+      continue;
+    const auto [above, name] = split_path(mount.point.substr(1));
+    const Fd folder = open_beneath(top->get(), above);
+    if (struct stat info{}; fstatat(folder.get(), name.c_str(), &info, AT_SYMLINK_NOFOLLOW) == 0 &&
+                            S_ISREG(info.st_mode))
+      out.files.push_back({mount.point.substr(1), info.st_ino, inode_of(folder.get(), name)});
+  }
+  return out;
+}
+
+std::string find_renamed(const std::string& path, const std::string& inode) {
+  constexpr int kMostNames = 10'000;
+  std::string missing = path;
+  while (missing != "/" && identity_of(parent_of(missing)).empty()) missing = parent_of(missing);
+  const std::string above = split_path(missing).first + "/";
+  const auto folder = open_root(above);
+  if (!folder || inode.empty()) return {};
+  const std::vector<std::string> mounts = mounts_inside(above);
+  std::string found;
+  int names = 0;
+  (void)each_name(folder->get(), [&](const char* name) -> Status {
+    const std::string inner = name + path.substr(missing.size());
+    const auto is_in_the_way = [&](const std::string& point) {
+      return (inner + "/").starts_with(point + "/");
+    };
+    if (std::ranges::none_of(mounts, is_in_the_way)) {
+      const auto [between, last] = split_path(inner);
+      if (inode_of(open_beneath(folder->get(), between).get(), last) == inode)
+        found = above + inner;
+    }
+    return found.empty() && ++names < kMostNames ? Status{} : fail("the search is over");
+  });
+  return found;
 }
 
 }  // namespace kith::volumes

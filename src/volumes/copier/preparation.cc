@@ -148,7 +148,10 @@ class Preparation {
   /// If the folder of a known copy is missing, so is its disk. A user who moves one service by hand
   /// chooses the disk for it.
   Status prepare_parents() const {
-    if (is_volume(item_) || own_ || !(exact_ || order_.project)) return {};
+    // Unless that disk is there: the owner has renamed a folder above a copy that was in use.
+    const bool renamed = own_ && own_->role != CopyRole::kStandby && !own_->mount.empty() &&
+                         identity_of(own_->mount) == own_->disk;
+    if (is_volume(item_) || (own_ && !renamed) || !(exact_ || order_.project)) return {};
     // A folder around it was copied until now.
     for (const auto& [outer, copy] : host_.ledger.state().copies)
       if (path_within(item_.name, outer.name) && host_.links.source_of(outer).from.none())

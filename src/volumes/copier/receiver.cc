@@ -15,6 +15,14 @@ namespace {
 using enum Message::Kind;
 
 constexpr Duration kCheckEvery = std::chrono::seconds(5);
+/// How long a Stillness stands in for the checks of a unit's part.
+constexpr Duration kStillnessLasts = std::chrono::minutes(5);
+
+/// The receivers of a host wake together.
+Instant next_check() {
+  const Instant now = read_now().mono;
+  return now + kCheckEvery - now.time_since_epoch() % kCheckEvery;
+}
 
 class Receiver {
  public:
@@ -28,8 +36,11 @@ class Receiver {
 
   void run() {
     ItemLocks::Hold hold = host_.locks.hold(items_, &session_);
+    if (items_ != set_) stream_ = host_.quiet_streams.open(wire_.peer(), items_);
     Status done = begin();
     while (done) done = round();
+    current_ = std::max(current_, host_.quiet_streams.current(stream_).wall);
+    host_.quiet_streams.close(stream_);
     bases_ = {};
     (void)finish_journals(host_, items_);
     note_age();
@@ -61,6 +72,7 @@ class Receiver {
                      .copies = own_copies(),
                      .manifests = true,
                      .parts = true};
+    greeting.stream = stream_;
     for (size_t i = 0; i < items_.size(); ++i) {
       const auto own = host_.ledger.find(items_[i]);
       if (own && !may_follow(*own, offer_.copies[i].rank))
@@ -131,6 +143,9 @@ class Receiver {
   /// Between rounds: that no other program has touched a whole copy. `walks`: also without an
   /// event.
   Status check_copies(bool walks) {
+    if (!walks && is_still()) return scrubs_.settle(), check_at_ = next_check(), Status{};
+    still_.reset();
+    Stillness still(read_now().wall);
     const auto roots = open_copies(host_, items_);
     if (!roots) return fail(roots.error().message);  // the next connection says whether it lasts
     for (size_t i = 0; i < items_.size(); ++i) {
@@ -148,9 +163,24 @@ class Receiver {
         if (i == 0 || link.slowed.empty()) link.slowed = tracker.changes.slowed();
       });
     }
+    for (size_t i = 0; i < items_.size() && stream_ != 0 && still.possible(); ++i) {
+      const Copy copy = *host_.ledger.find(items_[i]);
+      if (!is_volume(items_[i])) still.add_name(items_[i].name);
+      if (!copy.in_place)
+        still.add_tree(bases_.trackers[i]->changes, (*roots)[i],
+                       host_.places.locate(items_[i], copy));
+    }
+    if (stream_ != 0 && still.possible() && all_whole())
+      still_ = std::move(still), still_until_ = read_now().mono + kStillnessLasts;
     scrubs_.settle();
-    check_at_ = read_now().mono + kCheckEvery;
+    check_at_ = next_check();
     return {};
+  }
+
+  [[nodiscard]] bool is_still() const {
+    if (!still_ || read_now().mono >= still_until_) return false;
+    host_.trackers.notifier().catch_up();
+    return still_->undisturbed() && still_->same_stamps();
   }
 
   /// Until the primary sends something.
@@ -164,7 +194,10 @@ class Receiver {
       }
       const auto wait = scrubs_.advance();
       if (!wait) return fail(wait.error().message);
-      if (wire_.readable(*wait)) break;
+      if (*wait != Scrubs::kIdle) still_.reset();
+      if (const Now at = host_.quiet_streams.current(stream_); at.wall > current_)
+        current_ = at.wall, note_age_if_due(at.mono);
+      if (wire_.readable(std::clamp(check_at_ - read_now().mono, Duration{}, *wait))) break;
     }
     return {};
   }
@@ -187,7 +220,7 @@ class Receiver {
       if (message->kind == kCurrent && round.empty() && all_whole())
         return message->behind ? void() : stays_current(marked_), Status{};
       if (message->kind == kQuiet && round.empty() && all_whole() && current_ != WallTime{})
-        return stays_current(after_mark(message->quiet)), Status{};
+        return hear_quiet(*message), Status{};
       if (message->kind != kMark) return fail("the primary has sent something unexpected");
       if (Status intact = !checked && round.empty() ? check_copies(message->last) : Status{};
           !intact)
@@ -225,6 +258,7 @@ class Receiver {
     if (Status durable = round.commit(message, taken, round_); !durable) return durable;
     if (!offer_.exact && !flaw().empty()) return fail(ErrorCode::kInvalid, flaw());
     round_ = message.round;
+    still_.reset();
     settle_at_ = std::min(settle_at_, read_now().mono + Database::kGatherFor);
     if (!message.behind) is_current(marked_);
     noted_at_ = marked_.mono;
@@ -253,12 +287,21 @@ class Receiver {
     });
   }
 
+  void hear_quiet(const Message& quiet) {
+    const Now at = after_mark(quiet.quiet);
+    quiet.streams.empty() ? stays_current(at)
+                          : host_.quiet_streams.stay_current(quiet.streams, set_, wire_.peer(), at);
+  }
+
   void stays_current(Now at) {
     is_current(at);
+    note_age_if_due(at.mono);
+  }
+
+  void note_age_if_due(Instant at) {
     const auto order = host_.links.receive_order(set_, wire_.peer());
-    if (!order || order->note_every == Duration{} || at.mono < noted_at_ + order->note_every)
-      return;
-    noted_at_ = at.mono;
+    if (!order || order->note_every == Duration{} || at < noted_at_ + order->note_every) return;
+    noted_at_ = at;
     note_age();
   }
 
@@ -298,6 +341,9 @@ class Receiver {
   WallTime current_;
   std::string disputed_;  ///< a flaw: the primary has changes of an item that is apart
   Instant check_at_ = read_now().mono + kCheckEvery;
+  uint32_t stream_ = 0;             ///< as in Message
+  std::optional<Stillness> still_;  ///< since the last check
+  Instant still_until_;
   Instant settle_at_ = kNever;
   Instant noted_at_ = Instant::min();
 };

@@ -36,7 +36,6 @@ Result<Duration> Scrubs::advance() {
 }
 
 Result<Duration> Scrubs::advance_scrub() {
-  constexpr Duration kIdle = std::chrono::seconds(5);
   const Now now = read_now();
   if (now.mono < next_step_) return std::min(kIdle, next_step_ - now.mono);
   for (size_t i = 0; i < trackers_.size(); ++i) {

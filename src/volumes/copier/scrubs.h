@@ -7,6 +7,9 @@ namespace kith::volumes {
 /// Runs the scrubbers and the audits of one end of a link, within the host's budgets.
 class Scrubs {
  public:
+  /// The wait after which something may be due, if nothing is now.
+  static constexpr Duration kIdle = std::chrono::seconds(5);
+
   /// All must outlive this. `trackers`: by item.
   Scrubs(CopyHost& host, const Items& items, const std::vector<TrackerHold>& trackers)
       : host_(host), items_(items), trackers_(trackers) {}

@@ -8,6 +8,7 @@
 #include <deque>
 #include <thread>
 
+#include "base/escape.h"
 #include "base/shell_word.h"
 #include "base/size_text.h"
 #include "io/loop.h"
@@ -35,6 +36,8 @@ constexpr Duration kLastRetry = 3s;
 constexpr int kRetryPerWork = 10;
 /// How often files are read again that were read right after a change.
 constexpr Duration kConfirmEvery = 30s;
+/// How often a part at rest gets a whole round, and not only a mark.
+constexpr Duration kRoundAtRestEvery = 5min;
 /// Up to this interval, an unchanged set sends kQuiet in place of most rounds.
 constexpr Duration kLongestQuietInterval = 2s;
 /// A removal from a stopped service's data is sent once it has not grown for this long.
@@ -207,6 +210,13 @@ class Sender final : public OpSink, public InstantImager::Owner {
            span_text(host_.max_freeze) +
            ". The copy waits until it rests or the service stops. To allow a longer freeze, raise "
            "volumes.max_freeze_ms on the primary";
+  }
+  std::string torn(const Source& source) override {
+    // The order may have changed while this round has waited for a commit.
+    const SendOrder latest = host_.links.send_order(set_, to_).value_or(SendOrder{});
+    std::string why = host_.file_mounts.torn(source, latest.idle || latest.hand_over != 0);
+    if (why.empty()) why = Owner::torn(source);
+    return why.empty() ? why : items_[source.how.item].text() + ": " + why;
   }
   void failed_at(uint8_t item) override { failed_item_ = item; }
   void paused(Duration time) override {
@@ -456,7 +466,9 @@ class Sender final : public OpSink, public InstantImager::Owner {
       if (!wait) return fail(wait.error());
       if (share_.kind == Share::Kind::kAdded) return share_.over = true, Status{};
       if (std::exchange(reopens_, false)) return {};
-      if (Status rested = rest(read_now().mono + *wait); !rested) return rested;
+      const Status rested = rest(read_now().mono + *wait);
+      still_.reset();
+      if (!rested) return rested;
     }
   }
 
@@ -476,6 +488,7 @@ class Sender final : public OpSink, public InstantImager::Owner {
                                      kGreeting);
     if (!greeting) return fail(greeting.error());
     peer_has_manifests_ = greeting->manifests;
+    stream_ = greeting->stream;
     update([&](CopyLink& link) {
       link.greeted = true;
       // The agent waits longer for a link that works.
@@ -570,16 +583,77 @@ class Sender final : public OpSink, public InstantImager::Owner {
   /// Scrubs until then, or until the order changes.
   Status rest(Instant until) {
     // A sleep within the round may have taken the wake-up of a new order.
-    while (current_order() == order_ && !replaced() && !share_.over) {
+    while (has_same_order() && !replaced()) {
       const auto wait = exact_ && !displaced_ ? scrubs_.advance() : Duration(1s);
       // The next round deals with an item that has just gone.
       if (!wait) return open_sources() && displaced_ ? Status{} : fail(wait.error());
+      if (*wait != Scrubs::kIdle) still_.reset(), whole_round_at_ = Instant::min();
+      if (const auto dozed = doze(); !dozed || *dozed)
+        return dozed ? Status{} : fail(dozed.error());
       const Duration left = until - read_now().mono;
       if (left <= Duration{}) break;
       if (Status slept = session_.sleep(std::min(*wait, left)); !slept) return slept;
       if (Status silent = wire_->check_silent(); !silent) return silent;
     }
     return {};
+  }
+
+  [[nodiscard]] bool has_same_order() const { return current_order() == order_ && !share_.over; }
+
+  /// Leaves the looks to the lookout, if the last one was quiet. True: a round is due now.
+  Result<bool> doze() {
+    for (bool dozed = false; still_; dozed = true) {
+      // Between two looks, so that it misses none.
+      const auto end = host_.lookout.doze({set_, items_, acknowledged_, *wire_, session_, stream_,
+                                           order_.interval, answered_at_, marked_, *still_},
+                                          confirm_at_ + order_.interval / 2,
+                                          [this] { return has_same_order(); });
+      if (!end) return still_.reset(), dozed;
+      marked_ = end->current_at;
+      if (Status silent = wire_->check_silent(); !silent) return fail(silent.error());
+      const auto goes_on = end->timed_out ? renew_mark() : false;
+      if (!goes_on) return fail(goes_on.error());
+      if (!*goes_on) return true;
+    }
+    return false;
+  }
+
+  /// Has the standby show that it still follows this host. False: that takes a whole round.
+  Result<bool> renew_mark() {
+    const Instant now = read_now().mono;
+    if (now >= whole_round_at_ || scrubs_.advance().value_or(Duration{}) != Scrubs::kIdle ||
+        std::ranges::any_of(trackers_,
+                            [](const TrackerHold& one) { return one->changes.has_unconfirmed(); }))
+      return false;
+    const std::string flaw = standby_flaw_;
+    Status asked = hear_flaw(wire_->ask({.kind = kMark}, kDone));
+    answered_at_ = read_now().mono;
+    // No look has followed that answer yet.
+    if (asked) asked = wire_->send({.kind = kCurrent, .behind = true});
+    if (!asked) return fail(asked.error());
+    if (standby_flaw_ != flaw) return false;
+    confirm_at_ = next_confirmation(now);
+    return true;
+  }
+
+  /// All sets together.
+  [[nodiscard]] static Instant next_confirmation(Instant now) {
+    return now + kConfirmEvery - now.time_since_epoch() % kConfirmEvery;
+  }
+
+  /// After a quiet look that began at `looked`.
+  void note_stillness(Sources sources, WallTime looked) {
+    if (stream_ == 0 || displaced_ ||
+        std::ranges::count(order_.parts, items_, &LinkPart::items) == 0)
+      return;
+    Stillness still(looked);
+    for (const Source& source : sources) {
+      const StorageItem& item = items_[source.how.item];
+      still.add_tree(source.changes, source.root,
+                     is_volume(item) ? image_[source.how.item].path : item.name);
+    }
+    for (const std::string& path : clearance_files(items_)) still.add_name(path);
+    if (still.possible()) still_ = std::move(still);
   }
 
   /// Of a move. Gives how long to wait.
@@ -608,6 +682,7 @@ class Sender final : public OpSink, public InstantImager::Owner {
   /// False: it takes a whole round. So it does after a stall, or if the standby may be gone, since
   /// only an answer shows that the standby still follows this host.
   Result<bool> send_quiet(Instant now) {
+    const WallTime looked = read_now().wall;
     if (first_round_ || quiet_under_ != order_ || now >= confirm_at_ ||
         now > marked_ + 2 * order_.interval || !wire_->delivered() || !still_cleared())
       return false;
@@ -622,6 +697,7 @@ class Sender final : public OpSink, public InstantImager::Owner {
       return fail(sent.error());
     marked_ = now;
     if (has_all()) update([&](CopyLink& link) { link.current_at = now; });
+    note_stillness(*sources, looked);
     return true;
   }
 
@@ -706,9 +782,13 @@ class Sender final : public OpSink, public InstantImager::Owner {
     } else if (const Instant now = read_now().mono;
                now >= confirm_at_ || order_.verify != verified_) {
       images_.confirm(*sources);
-      confirm_at_ =
-          now + kConfirmEvery - now.time_since_epoch() % kConfirmEvery;  // all sets together
+      confirm_at_ = next_confirmation(now);
+      whole_round_at_ = now + kRoundAtRestEvery;
     }
+    // The passes of a move may have sent all of half a transaction, so that no look finds it.
+    for (const Source& source : *sources)
+      if (const std::string why = last && !exact_ ? torn(source) : ""; !why.empty())
+        return fail(ErrorCode::kInvalid, why);
     if (Status imaged = images_.take(*sources, *this, overdue); !imaged) return imaged;
     for (const Source& source : *sources)
       if (Status sent = source.changes.manifest().send_pending(source.how.item, *this); !sent)
@@ -738,9 +818,7 @@ class Sender final : public OpSink, public InstantImager::Owner {
       }
       if (const std::string own = source.changes.manifest().flaw(); !own.empty())
         flaw = items_[source.how.item].text() + ": " + own;
-      if (const std::string& name = items_[source.how.item].name;
-          !source.root.only.empty() && is_sqlite_with_wal(name) &&
-          std::ranges::count(items_, name + "-wal", &StorageItem::name) == 0)
+      if (const std::string name = database_without_log(source); !name.empty())
         flaw = name +
                " is an SQLite database in WAL mode, so its latest commits are not copied. Mount a "
                "folder that holds it";
@@ -767,6 +845,16 @@ class Sender final : public OpSink, public InstantImager::Owner {
     });
     scrubs_.settle();
     return {};
+  }
+
+  [[nodiscard]] std::string database_without_log(const Source& source) const {
+    const std::string& name = items_[source.how.item].name;
+    if (const std::string path = host_.file_mounts.without_log(source); !path.empty())
+      return name + escape_controls("/" + path);
+    return !source.root.only.empty() && is_sqlite_with_wal(name) &&
+                   std::ranges::count(items_, name + "-wal", &StorageItem::name) == 0
+               ? name
+               : "";
   }
 
   Status commit(bool last) {
@@ -861,13 +949,16 @@ class Sender final : public OpSink, public InstantImager::Owner {
   std::vector<Hash128> round_digests_;
   std::vector<Copy> image_;
   std::vector<Copy> acknowledged_;
-  SetWriters writers_{host_.engine, order_, image_};
+  SetWriters writers_{host_.engine, host_.file_mounts, order_, image_};
   std::vector<std::string> unreadable_ =
       std::vector<std::string>(items_.size());  ///< a path, by item
   std::string standby_flaw_;
   int64_t round_bytes_ = 0;    ///< sent since the last commit
   int64_t refused_bytes_ = 0;  ///< of a round that the standby could not take
   Instant confirm_at_ = read_now().mono + kConfirmEvery;
+  Instant whole_round_at_ = read_now().mono + kRoundAtRestEvery;
+  uint32_t stream_ = 0;             ///< as in Message
+  std::optional<Stillness> still_;  ///< from a quiet look until the next round
   Pacing pacing_;
   LagCause lag_cause_;
   Instant round_begun_;

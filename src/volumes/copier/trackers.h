@@ -52,6 +52,7 @@ class Trackers {
   [[nodiscard]] TrackerHold borrow(const StorageItem& item, const Copy& copy);
   void remove(const StorageItem& item);
   [[nodiscard]] RangeSupport& ranges() { return ranges_; }
+  [[nodiscard]] Notifier& notifier() { return notifier_; }
   /// Frees the memory and the watches of those that were last used before then.
   void close_unused(Instant before);
 

@@ -18,7 +18,8 @@ namespace {
 
 constexpr uint8_t kMessageFrame = 1;
 constexpr uint8_t kOpsFrame = 2;
-constexpr uint8_t kQuietFrame = 3;  ///< with milliseconds in two bytes, the high one first
+/// With milliseconds in two bytes, and then each of Message::streams in four; the high byte first.
+constexpr uint8_t kQuietFrame = 3;
 constexpr size_t kBatch = 128 * 1024;
 static_assert(kBatch + kMaxOp < kMaxFrame);
 constexpr int kHandshakeSeconds = 5;
@@ -49,6 +50,17 @@ void tune(int fd) {
   set_option(fd, IPPROTO_TCP, TCP_KEEPINTVL, 2);
   set_option(fd, IPPROTO_TCP, TCP_USER_TIMEOUT, kSilenceMs);
   set_patience(fd, kHandshakeSeconds);
+}
+
+Message quiet_message(const Bytes& frame) {
+  Message out{.kind = Message::Kind::kQuiet,
+              .quiet = std::chrono::milliseconds(frame[1] << 8 | frame[2])};
+  out.streams.resize(frame.size() / 4);
+  for (size_t at = 3; at < frame.size(); ++at) {
+    uint32_t& stream = out.streams[(at - 3) / 4];
+    stream = stream << 8 | frame[at];
+  }
+  return out;
 }
 
 tl::unexpected<Error> broken() {
@@ -164,7 +176,10 @@ Status Wire::send(const Message& message) {
   if (message.kind == Message::Kind::kQuiet) {
     const auto ms =
         std::clamp<int64_t>(message.quiet / std::chrono::milliseconds(1), 0, UINT16_MAX);
-    return send_frame(Bytes{kQuietFrame, static_cast<uint8_t>(ms >> 8), static_cast<uint8_t>(ms)});
+    Bytes frame{kQuietFrame, static_cast<uint8_t>(ms >> 8), static_cast<uint8_t>(ms)};
+    for (const uint32_t stream : message.streams)
+      for (const int shift : {24, 16, 8, 0}) frame.push_back(static_cast<uint8_t>(stream >> shift));
+    return send_frame(frame);
   }
   return send_frame(as_bytes(static_cast<char>(kMessageFrame) + encode(message)));
 }
@@ -175,9 +190,7 @@ Result<Message> Wire::receive(OpSink* ops) {
       if (Status more = read_more(); !more) return fail(more.error());
     const Bytes frame = std::move(frames_.front());
     frames_.pop_front();
-    if (frame.size() == 3 && frame[0] == kQuietFrame)
-      return Message{.kind = Message::Kind::kQuiet,
-                     .quiet = std::chrono::milliseconds(frame[1] << 8 | frame[2])};
+    if (frame.size() % 4 == 3 && frame[0] == kQuietFrame) return quiet_message(frame);
     if (frame.empty() || (frame[0] != kMessageFrame && (frame[0] != kOpsFrame || ops == nullptr)))
       return fail("its copier has sent something unexpected");
     ByteView rest = ByteView(frame).subspan(1);

@@ -41,6 +41,8 @@ class Wire final : public OpSink {
   [[nodiscard]] Result<Message> receive(OpSink* ops = nullptr);
   /// Whether something arrives within that time, or the connection ends.
   [[nodiscard]] bool readable(Duration within) const;
+  /// To wait for several wires at once.
+  [[nodiscard]] int descriptor() const { return socket_.get(); }
   /// Whether the other host has acknowledged all that was sent.
   [[nodiscard]] bool delivered() const;
   /// Fails if the other end has refused, or is gone.

@@ -47,6 +47,7 @@ Result<std::vector<std::string>> SetWriters::freezers(const Engine& engine, bool
     if (freezer) out.push_back(known_[container.id] = *freezer);
     if (own) of_services.push_back(*freezer);
   }
+  mounts_.note(out);
   last_ = std::move(of_services);
   outdated_ = false;
   return out;

@@ -6,6 +6,7 @@
 
 #include "state/copier_io.h"
 #include "volumes/copier/engine.h"
+#include "volumes/copier/file_mounts.h"
 #include "volumes/tree/open_files.h"
 
 namespace kith::volumes {
@@ -14,8 +15,9 @@ namespace kith::volumes {
 class SetWriters {
  public:
   /// All must outlive this, and may change. `copies`: by item.
-  SetWriters(const Engine& engine, const SendOrder& order, const std::vector<Copy>& copies)
-      : engine_(engine), order_(order), copies_(copies) {}
+  SetWriters(const Engine& engine, FileMounts& mounts, const SendOrder& order,
+             const std::vector<Copy>& copies)
+      : engine_(engine), mounts_(mounts), order_(order), copies_(copies) {}
 
   /// For a move: fails if a container outside the services writes to the set. `stopped`: if any
   /// does.
@@ -39,6 +41,7 @@ class SetWriters {
   [[nodiscard]] Result<std::vector<std::string>> ask_briefly(bool outsiders);
 
   const Engine& engine_;
+  FileMounts& mounts_;  ///< hears of every writer
   const SendOrder& order_;
   const std::vector<Copy>& copies_;
   std::map<std::string, std::string> known_;  ///< freezers, by container

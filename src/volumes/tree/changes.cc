@@ -313,6 +313,24 @@ Result<Changes::Moved> Changes::look(const Root& root, bool brief) {
   return moved_ = look.moved;
 }
 
+std::optional<std::set<std::string>> Changes::polled(const Root& root) {
+  if (moved_.any || ranges_.in_use()) return std::nullopt;
+  // On ZFS, only the list of mappings tells of a store.
+  if (!at_rest_ && file_system_ != FileSystem::kTested &&
+      (!watch_ || !manifest_.note(kOpenNote).empty()))
+    return std::nullopt;
+  if (!root.only.empty()) return std::set<std::string>{kSingleName};
+  if (!watch_) return std::nullopt;
+  std::set<std::string> paths;
+  if (at_rest_) return paths;
+  if (!listed_ || lists_again_ || opened_lost_ || !opened_.empty()) return std::nullopt;
+  paths = stored_to_;
+  paths.insert(opened_before_.begin(), opened_before_.end());
+  for (const uint64_t inode : open_.writable)
+    for (Manifest::Row& row : manifest_.with_inode(inode)) paths.insert(std::move(row.path));
+  return paths;
+}
+
 Suspects Changes::take_suspects() {
   passed_ = passed_ || !suspects_.empty();
   return std::exchange(suspects_, {});

@@ -66,6 +66,14 @@ class Changes {
     return unwatched_.empty() ? unlisted_ : unwatched_;
   }
 
+  /// After a look that has found nothing: all paths that the next one would examine, as long as
+  /// this is `undisturbed`. Nothing if it has more to do.
+  [[nodiscard]] std::optional<std::set<std::string>> polled(const Root& root);
+  /// As of the last Notifier::catch_up.
+  [[nodiscard]] bool undisturbed() const {
+    return suspects_.empty() && (!watch_ || watch_->silent());
+  }
+
   /// Whether the next look needs a new list of the writers' open files.
   [[nodiscard]] bool wants_open_files(Now now);
   /// The list was begun at `now`, after the last `wants_open_files`.

@@ -6,8 +6,11 @@
 #include <ctime>
 #include <limits>
 
+#include "base/escape.h"
 #include "base/size_text.h"
 #include "io/loop.h"
+#include "volumes/sqlite_file.h"
+#include "volumes/tree/file_moves.h"
 #include "volumes/tree/file_reader.h"
 #include "volumes/tree/op_file.h"
 #include "volumes/tree/pass_plan.h"
@@ -20,6 +23,8 @@ constexpr Duration kSlowestFreeze = std::chrono::seconds(2);
 constexpr Duration kWaryFor = std::chrono::minutes(10);
 constexpr size_t kHeldInMemory = 8 << 20;
 constexpr int64_t kEnoughToMeasure = 8 << 20;
+/// Testing the locks of more files costs more than asking Docker for its containers.
+constexpr size_t kMaxLockTests = 64;
 
 tl::unexpected<Error> pause_too_long(InstantImager::Owner& owner) {
   return fail(ErrorCode::kRefused, owner.refuse_pause());
@@ -61,18 +66,10 @@ Result<Changes::Moved> look_at_all(InstantImager::Owner& owner, Sources sources,
   return sum;
 }
 
-/// A database that is mounted as a single file has its rollback journal in the container, so it is
-/// whole only between commits. SQLite changes the file under a write lock on these bytes.
-bool is_committing(const Source& source) {
-  constexpr off_t kPendingByte = 0x40000000;
-  if (source.root.only.empty()) return false;
-  const Fd file = open_file(source.root.fd.get(), source.root.only);
-  struct flock lock {};
-  lock.l_type = F_RDLCK;
-  lock.l_start = kPendingByte + 2;
-  lock.l_len = 1;
-  return file && fcntl(file.get(), F_OFD_GETLK, &lock) == 0 && lock.l_type == F_WRLCK &&
-         lock.l_start >= kPendingByte;
+std::string first_torn(InstantImager::Owner& owner, Sources sources) {
+  for (const Source& source : sources)
+    if (std::string why = owner.torn(source); !why.empty()) return why;
+  return {};
 }
 
 Status send_all(InstantImager::Owner& owner, Sources sources, OpSink& sink, bool frozen) {
@@ -142,6 +139,19 @@ std::string InstantImager::Owner::refuse_pause() {
          span_text(longest_pause()) + ". Stop the service first";
 }
 
+std::string stays_locked(const std::string& database) {
+  return database +
+         " is mounted as a single file and stays locked, and SQLite's journal is not copied. Mount "
+         "its folder instead";
+}
+
+std::string InstantImager::Owner::torn(const Source& source) {
+  const Root& root = source.root;
+  return !root.only.empty() && has_exclusive_lock(open_file(root.fd.get(), root.only).get())
+             ? stays_locked("the database " + escape_controls(root.only))
+             : "";
+}
+
 int64_t InstantImager::readable_in(Duration budget) const {
   const size_t readers =
       budget > kPauseBudget && read_now().mono >= wary_until_ ? frozen_readers() : 1;
@@ -174,6 +184,8 @@ Status InstantImager::pass(Sources sources, OpSink& sink) {
     explicit Counting(OpSink& inner) : next(inner) {}
     Status put(const Op& op) override {
       sent += static_cast<int64_t>(op.bytes.size());
+      if (op.has_entry() && op.entry.kind == Entry::Kind::kFile && files.size() <= kMaxLockTests)
+        files.emplace_back(op.item, op.path);
       const Instant called = read_now().mono;
       Status taken = next.put(op);
       waited += read_now().mono - called;
@@ -187,11 +199,18 @@ Status InstantImager::pass(Sources sources, OpSink& sink) {
     int64_t read = 0;
     int64_t sent = 0;
     Duration waited{};
+    std::vector<std::pair<uint8_t, std::string>> files;
   } counting(sink);
   const Instant begun = read_now().mono;
   const Duration before = thread_time();
   const Status done = send_all(owner_, sources, counting, false);
   sink_is_slow_ = counting.waited > std::max(kPauseBudget, (read_now().mono - begun) / 2);
+  met_lock_ = counting.files.size() > kMaxLockTests;
+  for (const Source& source : sources)
+    for (const auto& [item, path] : counting.files)
+      met_lock_ =
+          met_lock_ || (item == source.how.item && source.root.only.empty() &&
+                        has_exclusive_lock(open_file_beneath(source.root.fd.get(), path).get()));
   // What a pause reads was written a moment ago, so it is in the page cache.
   if (counting.read >= kEnoughToMeasure && counting.sent < counting.read / 4)
     bytes_per_second_ = static_cast<double>(counting.read) / seconds(thread_time() - before);
@@ -215,7 +234,7 @@ Result<bool> InstantImager::frozen_pass(Sources sources, HeldOps& held, Duration
       *writers, std::min(budget, kSlowestFreeze),
       [&]() -> Status {
         at = read_now().mono;
-        if (std::ranges::any_of(sources, is_committing))
+        if (!first_torn(owner_, sources).empty())
           return fail(ErrorCode::kUnavailable, "a commit is under way");
         owner_.frozen(*writers);
         const auto moved = look_at_all(owner_, sources, budget <= kPauseBudget);
@@ -249,8 +268,11 @@ Status InstantImager::take(Sources sources, OpSink& sink, Instant overdue) {
     if (Status begun = owner_.attempt(passes > 0); !begun) return begun;
     if (passes > 0)
       if (Status sent = pass(sources, plan.holds_ops() ? held : sink); !sent) return sent;
+    // The owner may not know yet of a container that has mounted that file alone.
+    if (std::exchange(met_lock_, false)) list_open_files(sources, true);
     const Instant at = read_now().mono;
-    const bool committing = passes > 0 && std::ranges::any_of(sources, is_committing);
+    const std::string torn = passes > 0 ? first_torn(owner_, sources) : "";
+    const bool committing = !torn.empty();
     const auto moved = look(sources);
     if (!moved) return fail(moved.error());
     using enum PassPlan::Pause;
@@ -270,10 +292,7 @@ Status InstantImager::take(Sources sources, OpSink& sink, Instant overdue) {
     if (Status sent = *taken || !plan.holds_ops() ? held.send() : Status{}; !sent || *taken)
       return sent;
     if (pause <= kShort) continue;
-    if (at >= hopeless && committing)
-      return fail(
-          "an SQLite database that is mounted as a single file stays locked, and its journal is "
-          "not copied. Mount its folder instead");
+    if (at >= hopeless && committing) return fail(torn);
     if (at >= hopeless)
       return fail(
           "its files keep changing, and freezing the service's containers does not stop that. Stop "

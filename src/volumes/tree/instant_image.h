@@ -19,6 +19,9 @@ struct Source {
 };
 using Sources = std::span<const Source>;
 
+/// For Owner::torn.
+[[nodiscard]] std::string stays_locked(const std::string& database);
+
 /// Takes images of trees that are being written to, each as of one instant. It freezes the writers
 /// only if passes without that keep finding changes, and only briefly while more passes promise a
 /// shorter pause.
@@ -52,6 +55,9 @@ class InstantImager {
     virtual void frozen(const std::vector<std::string>& /*writers*/) {}
     /// Something that cannot be frozen has written to that tree. True: the image is taken anyway.
     [[nodiscard]] virtual bool accepts_race(uint8_t /*item*/) { return false; }
+    /// Why a database in that tree is in the middle of a transaction whose journal no image has,
+    /// with the fix; empty if none is. This one knows only a tree that is a single file.
+    [[nodiscard]] virtual std::string torn(const Source& source);
     /// A look or a pass has failed at that tree, or at the sink.
     virtual void failed_at(uint8_t /*item*/) {}
   };
@@ -86,6 +92,7 @@ class InstantImager {
   std::string spill_folder_;
   Freezer::Lane lane_;
   bool sink_is_slow_ = false;
+  bool met_lock_ = false;                ///< the last pass may have read a database during a commit
   Instant wary_until_ = Instant::min();  ///< after an overrun, estimates count one thread
   double bytes_per_second_ = 200e6;  ///< of reading and hashing; a small computer's until measured
 };

@@ -50,6 +50,11 @@ size_t Notifier::usual_limit() {
   return std::min<size_t>(kMaxWatches, std::strtoul(all.c_str(), nullptr, 10) / 2);
 }
 
+void Notifier::catch_up() {
+  const std::lock_guard lock(mutex_);
+  drain();
+}
+
 void Notifier::lose_events() {
   const std::lock_guard lock(mutex_);
   drain();
@@ -152,6 +157,12 @@ bool Watch::renamed(std::string path) {
   notifier_.drain();
   while (!path.empty() && !notices_.renamed.contains(path)) path = split_path(path).first;
   return !path.empty();
+}
+
+bool Watch::silent() const {
+  const std::lock_guard lock(notifier_.mutex_);
+  return notices_.paths.empty() && notices_.opened.empty() && !notices_.lost &&
+         !notices_.opened_lost;
 }
 
 bool Watch::quiet() {

@@ -42,6 +42,8 @@ class Notifier {
 
   [[nodiscard]] static size_t usual_limit();
 
+  /// Gives the watches all events so far.
+  void catch_up();
   /// As when the kernel's queue overflows.
   void lose_events();
 
@@ -78,6 +80,8 @@ class Watch {
   [[nodiscard]] Notices take();
   /// Whether nothing has changed since then.
   [[nodiscard]] bool quiet();
+  /// Whether no file has been opened either, as of the last Notifier::catch_up.
+  [[nodiscard]] bool silent() const;
   /// Whether the path, or a folder above it, has been renamed since then.
   [[nodiscard]] bool renamed(std::string path);
 

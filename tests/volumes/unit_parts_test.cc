@@ -1,0 +1,171 @@
+// The parts of a unit: their checkpoint, and their rest.
+
+#include <doctest/doctest.h>
+
+#include "counter.h"
+#include "io/loop.h"
+#include "volumes/copier/jobs.h"
+
+namespace kith::volumes::unit_parts_test {
+namespace {
+
+using namespace std::chrono_literals;
+namespace fs = std::filesystem;
+using doctest::Contains;
+
+/// The projects `blog` with the volume `www`, and `shop` with the volume `db`.
+struct TwoProjects {
+  bool start() {
+    if (!run.mounted() || file_system_of(trees.source_fd.get()) != FileSystem::kTested)
+      return test::skipped("this needs root, and TMPDIR on ext4, XFS or Btrfs"), false;
+    fs::create_directories(files.fresh);
+    fs::create_symlink(trees.outside, kDefinitionsLink);
+    put_file(www + "/page", "first");
+    put_file(a.volume + "/rows", "0");
+    a.items.clear();
+    for (const LinkPart& part : parts) {
+      put_file(part.items.front().name + "/containers.json", "{}");
+      clear(part);
+      a.items.insert(a.items.end(), part.items.begin(), part.items.end());
+    }
+    std::ranges::sort(a.items);
+    b.items = a.items;
+    a.run({.kind = CopyJob::Kind::kClaim, .items = {}});
+    for (LinkPart& part : parts) std::ranges::sort(part.items);
+    return true;
+  }
+  void clear(const LinkPart& part) const {
+    const StorageItem& definition = *std::ranges::find_if(part.items, is_definition);
+    must(replace_file(
+        files.clearance(definition),
+        to_json(Clearance{
+            random_number(), {b.identity.id()}, {part.items.begin(), part.items.end()}})));
+  }
+  DataJobEnd checkpoint() {
+    DataJob job{.name = "host-a", .copying = Copying::kAll};
+    for (const StorageItem& item : a.items) job.trees.push_back({item});
+    for (const LinkPart& part : parts) job.parts.push_back(part.items);
+    a.copier->clearance_comes = 300ms;
+    return answer_data_job(*a.copier, job);
+  }
+  [[nodiscard]] static Instant current_at(const TestHost& host, const LinkPart& part) {
+    for (const CopyLink& link : host.copier->links.all())
+      if (link.part && link.items == part.items) return link.current_at;
+    return Instant::min();
+  }
+
+  TestDisk run{"/run", 0};
+  Trees trees;
+  Freezer freezer{trees.top};
+  TestHost a{trees.top + "/a", freezer};
+  TestHost b{trees.top + "/b", freezer};
+  const HostUnit unit{"host-a"};
+  const UnitFiles files{unit.name};
+  const std::string www = a.root + "/volumes/www/_data";
+  const StorageItem site{StorageItem::Kind::kVolume, "www"};
+  std::vector<LinkPart> parts = {{{unit.definition("blog"), site}},
+                                 {{unit.definition("shop"), a.item}}};
+};
+
+}  // namespace
+
+TEST_CASE_FIXTURE(TwoProjects, "parts: a checkpoint leaves out all of a project in trouble") {
+  if (!start()) return;
+  CHECK(checkpoint().checkpoint.gaps.empty());
+  std::string why;
+  SUBCASE("its volume has vanished") {
+    fs::remove_all(parent_of(www));
+    why = "volume www was removed";
+  }
+  SUBCASE("it has no clearance") {
+    fs::remove(files.clearance(unit.definition("blog")));
+    why = "the containers of blog are not recorded yet";
+  }
+  SUBCASE("it cannot be read") {
+    std::string deep = www;
+    for (size_t i = 0; i <= kMaxDepth; ++i) deep += "/d";
+    fs::create_directories(deep);
+    why = "volume www: /d/d";
+  }
+  const Checkpoint taken = checkpoint().checkpoint;
+  CHECK(std::ranges::equal(taken.trees, parts[1].items, {}, &DataTree::item));
+  REQUIRE(taken.gaps.size() == 1);
+  CHECK(taken.gaps[0].c_str() == Contains(("blog: " + why).c_str()));
+  CHECK(taken.left_out.contains(site));
+
+  fs::remove(files.clearance(unit.definition("shop")));
+  CHECK(checkpoint().error.message != "");
+}
+
+TEST_CASE_FIXTURE(TwoProjects, "parts: those at rest stay current without their threads") {
+  if (!start()) return;
+  TestLink link(a, b, 200ms, parts);
+  const auto all_rest = [&] {
+    link.wait_until([&] { return a.copier->lookout.dozing() == parts.size(); });
+  };
+  const auto stays_current = [&](const LinkPart& part) {
+    link.wait_until([&, begun = read_now().mono + 500ms] {
+      return current_at(a, part) > begun && current_at(b, part) > begun;
+    });
+  };
+  all_rest();
+  std::ranges::for_each(parts, stays_current);
+
+  put_file(a.volume + "/rows", "1");
+  link.wait_until([&, written = read_now().mono] { return current_at(b, parts[1]) > written; });
+  link.wait_until([&] { return read_file(b.path() + "/rows").value_or("") == "1"; });
+
+  // No inotify watch hears of this.
+  fs::remove(files.clearance(unit.definition("blog")));
+  const Instant withdrawn = read_now().mono;
+  stays_current(parts[1]);
+  CHECK(current_at(a, parts[0]) < withdrawn);
+  CHECK(current_at(b, parts[0]) < withdrawn);
+  clear(parts[0]);
+  all_rest();
+
+  put_file(b.path() + "/rows", "damaged");
+  link.wait_until([&] { return read_file(b.path() + "/rows").value_or("") == "1"; });
+}
+
+TEST_CASE_FIXTURE(Trees, "stillness: it ends with whatever a look would find") {
+  if (file_system_of(source_fd.get()) != FileSystem::kTested)
+    return test::skipped("this needs TMPDIR on ext4, XFS or Btrfs");
+  put_file(source + "/sub/mapped", std::string(Mapping::kSize, 'a'));
+  put_file(source + "/sub/page", "first");
+  const Mapping mapping(source + "/sub/mapped");
+  copy_directly();
+  CHECK_FALSE(moved());
+  // The first list may lack a file that was being opened.
+  for (int list = 0; list < 2; ++list)
+    changes.set_open_files(open_files_of({getpid()}), read_now());
+  REQUIRE_FALSE(moved());
+  Stillness recent(read_now().wall);
+  recent.add_tree(changes, source_root, source);
+  CHECK_FALSE(recent.possible());
+
+  Stillness still({read_now().wall.ms + 10'000});
+  still.add_tree(changes, source_root, source);
+  const auto holds = [&] {
+    return notifier.catch_up(), still.undisturbed() && still.same_stamps();
+  };
+  REQUIRE(holds());
+  SUBCASE("a write") {
+    put_file(source + "/sub/page", "second");
+  }
+  SUBCASE("a store") {
+    mapping.store('b');
+  }
+  SUBCASE("a file is opened") {
+    CHECK(read_file(source + "/sub/page"));
+  }
+  SUBCASE("lost events") {
+    notifier.lose_events();
+  }
+  SUBCASE("a rename") {
+    fs::rename(source, source + ".old");
+  }
+  CHECK_FALSE(holds());
+}
+
+}  // namespace kith::volumes::unit_parts_test
