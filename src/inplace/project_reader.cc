@@ -229,6 +229,10 @@ class ProjectReader {
                                "with --exclude " +
                                shell_word(item.name));
     }
+    // A twin may hold the journal of an old transaction, which SQLite would apply to the newer
+    // data.
+    if (kind == PathKind::kFile && writes && look(item.name, Detail::kDatabase).sqlite)
+      container.twins.clear();
     if (kind == PathKind::kFile && writes && look(item.name, Detail::kDatabase).sqlite_with_wal &&
         !container.mounts.contains(path_item(item.name + "-wal")))
       out_.obstacles.push_back(item.name +

@@ -56,6 +56,7 @@ struct PathFacts {
   std::vector<std::string> links = {};  ///< the paths of the symbolic links in a folder
   std::string text = {};
   bool sqlite_with_wal = false;
+  bool sqlite = false;
 };
 
 /// The files of UnitFiles.

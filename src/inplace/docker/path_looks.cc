@@ -32,8 +32,9 @@ PathFacts look_at(const PathQuestion& question) {
       if (std::error_code gone; at->is_symlink(gone)) out.links.push_back(at->path());
   if (out.kind == kFile && question.detail == PathQuestion::Detail::kText)
     out.text = volumes::read_file(path).value_or("");
-  out.sqlite_with_wal = out.kind == kFile && question.detail == PathQuestion::Detail::kDatabase &&
-                        volumes::is_sqlite_with_wal(path);
+  out.sqlite = out.kind == kFile && question.detail == PathQuestion::Detail::kDatabase &&
+               volumes::is_sqlite(path);
+  out.sqlite_with_wal = out.sqlite && volumes::is_sqlite_with_wal(path);
   return out;
 }
 
