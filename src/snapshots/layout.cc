@@ -8,6 +8,8 @@
 namespace kith {
 namespace {
 
+constexpr std::string_view kLacksTag = "lacks-";  ///< before a project's name
+
 /// With field names of its own, so that the copier's messages can change.
 struct StoredTree : DataTree {};
 KITH_JSON(StoredTree, item, file, live, files, bytes, labels, parents, excluded)
@@ -102,6 +104,9 @@ void gather(ResticSnapshot one, std::map<std::string, GatheredRun>& runs) {
   GatheredRun& known = runs[run_tags(run)];
   known.snapshot.run = run;
   if (one.tags.contains("gaps")) known.snapshot.gaps = true;
+  for (const auto& [tag, value] : one.tags)
+    if (tag.starts_with(kLacksTag))
+      known.snapshot.lacks.insert(unescaped_name(tag.substr(kLacksTag.size())));
   if (part != 0) {
     known.parts.try_emplace(part, SnapshotPart{part, one.id, one.tags["node"], one.bytes});
     return;
@@ -155,9 +160,13 @@ SnapshotKind snapshot_kind_from(std::string_view word) {
   return word == "deploy" ? SnapshotKind::kDeploy : SnapshotKind::kManual;
 }
 
-std::string part_tags(const SnapshotRun& run, uint32_t index, std::string_view node, bool gaps) {
-  return run_tags(run) + ",part=" + std::to_string(index) + ",node=" + escaped_name(node) +
-         (gaps ? ",gaps=1" : "");
+std::string part_tags(const SnapshotRun& run, uint32_t index, std::string_view node, bool gaps,
+                      const std::set<std::string>& lacks) {
+  std::string out = run_tags(run) + ",part=" + std::to_string(index) +
+                    ",node=" + escaped_name(node) + (gaps ? ",gaps=1" : "");
+  for (const std::string& project : lacks)
+    out += "," + std::string(kLacksTag) + escaped_name(project) + "=1";
+  return out;
 }
 
 std::string marker_tags(const SnapshotRun& run, uint32_t index) {

@@ -11,6 +11,7 @@
 //   /kith/PROJECT/files/PATH         in the first part: the project files
 
 #include <cstdint>
+#include <set>
 #include <string>
 #include <string_view>
 #include <vector>
@@ -64,7 +65,7 @@ struct SnapshotRun {
 /// For `restic backup --tag`. `index` counts from 1. A marker is a second, tiny restic snapshot,
 /// which is written only once restic has ended the part with status 0.
 [[nodiscard]] std::string part_tags(const SnapshotRun& run, uint32_t index, std::string_view node,
-                                    bool gaps = false);
+                                    bool gaps = false, const std::set<std::string>& lacks = {});
 [[nodiscard]] std::string marker_tags(const SnapshotRun& run, uint32_t index);
 
 struct SnapshotPart {
@@ -81,6 +82,7 @@ struct Snapshot {
   std::vector<SnapshotPart> parts = {};   ///< by index
   std::vector<std::string> markers = {};  ///< restic's IDs
   bool gaps = false;                      ///< it lacks something that was out of reach
+  std::set<std::string> lacks = {};  ///< of a protected host: the projects that it does not have
 };
 [[nodiscard]] std::string short_snapshot_id(std::string_view restic_id);
 /// From `restic snapshots --json`, oldest first. Leaves out what kith did not write in this format.

@@ -2,6 +2,7 @@
 
 #include <set>
 
+#include "base/listed.h"
 #include "base/path_pattern.h"
 #include "failover/storage_hosts.h"
 #include "snapshots/json.h"
@@ -258,11 +259,36 @@ class SnapshotPlanner {
   void add_unit(const ServiceDoc& doc, const HostUnit& unit) {
     const NodeId host = home_of(doc, 1, true);
     if (host.none()) return object("its protection has only just begun");
-    for (const StorageItem& item : unit.items())
-      if (const std::string& folder = view_.repository_folder; path_within(folder, item.name))
-        left_out_[item] = "it holds the repository";
-      else
-        wish(host, item, {SnapshotMode::kInstant, true, true});
+    const CopySet* set = view_.plan.copy_set_of({doc.name, 1, {}});
+    std::string lacks;
+    bool has_project = false;
+    for (const UnitPart& part : unit.parts()) {
+      if (is_anchor(part.items.front())) continue;
+      if (const std::string why = absence_of(set, part); !why.empty()) {
+        lacks = (part.projects.empty() ? part.items.front().text()
+                                       : listed({part.projects.begin(), part.projects.end()})) +
+                ": " + why;
+        add_gap(lacks);
+        continue;
+      }
+      has_project = has_project || !part.projects.empty();
+      for (const StorageItem& item : part.items)
+        if (path_within(view_.repository_folder, item.name))
+          left_out_[item] = "it holds the repository";
+        else
+          wish(host, item, {SnapshotMode::kInstant, true, true});
+    }
+    if (!has_project && !lacks.empty()) object(lacks);
+  }
+
+  /// Why the primary cannot give that part's data; empty if it can.
+  [[nodiscard]] std::string absence_of(const CopySet* set, const UnitPart& part) const {
+    const PartFate* fate = set == nullptr ? nullptr : set->fate_of(part.items.front());
+    if (fate == nullptr) return {};
+    if (fate->state == PartFate::State::kHeld)
+      return fate->why.empty() ? "its data cannot be used" : fate->why;
+    if (fate->state != PartFate::State::kLeft) return {};
+    return "its newest data is on " + (fate->host.none() ? "another host" : name(fate->host));
   }
 
   void add_anonymous(const ServiceDoc& doc) {

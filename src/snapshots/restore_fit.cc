@@ -3,6 +3,7 @@
 #include <algorithm>
 
 #include "base/json.h"
+#include "failover/storage_groups.h"
 #include "placement/constraint.h"
 #include "snapshots/definitions.h"
 #include "snapshots/restore_plan.h"
@@ -35,6 +36,19 @@ Status add_definition(const Backup::Entry& entry, ParsedDefinitions& out) {
     out.roster[doc->node] = *doc;
   }
   return {};
+}
+
+/// Without its projects, and without all that was true only of the hosts of that time. The primary
+/// gives it an anchor if all agents of this cluster know those.
+HostUnit choices_of(HostUnit unit) {
+  unit.anchored = false;
+  unit.projects = {};
+  unit.joining = unit.unchecked = unit.deleted = {};
+  unit.taking = {};
+  unit.unfit = {};
+  unit.behind_on = {};
+  unit.removed = {};
+  return unit;
 }
 
 class DefinitionFitter {
@@ -235,18 +249,44 @@ class DefinitionFitter {
     return dump(spec);
   }
 
+  /// Copies from before a project's removal must not count as claims on its restored data.
+  [[nodiscard]] uint64_t generation_of(const StorageItem& item) const {
+    uint64_t highest = 0;
+    for (const auto& [node, doc] : site_.copies)
+      if (const PublishedCopy* record = doc->find(item))
+        highest = std::max(highest, record->copy.rank.generation);
+    return highest;
+  }
+
   /// The owner's present choices stay, and so do the projects that are not restored.
   [[nodiscard]] std::string fit_unit(const ServiceDoc& old, const HostUnit& then) const {
-    HostUnit unit = then;
-    if (now_.services.contains(old.name))
-      unit = host_unit_in(now_.services.at(old.name).spec.labels).value_or(then);
+    const auto present = now_.services.contains(old.name)
+                             ? host_unit_in(now_.services.at(old.name).spec.labels)
+                             : std::nullopt;
+    HostUnit unit = present ? *present : choices_of(then);
+    const std::vector<StorageItem> before = unit.items();
+    std::vector<StorageItem> restored;
+    for (const DataTree& tree : source_.parts.front().trees) restored.push_back(tree.item);
     for (const auto& [name, project] : then.projects) {
-      if (record_.spared.contains(then.definition(name).name)) continue;
+      if (!source_.has_project(then, name)) continue;
       unit.projects[name] = project;
+      // The host adds those that it has.
+      std::erase_if(unit.projects[name].files, [&](const StorageItem& file) {
+        return !covers(before, file) && !covers(restored, file);
+      });
       unit.behind.erase(name);
+      unit.behind_on.erase(name);
+      unit.unfit.erase(name);
       unit.skipped.erase(name);
+      std::erase(unit.removed, name);
     }
-    if (const NodeView* host = site_.node(record_.parts.front().host)) unit.origin = host->id;
+    const NodeView* host = site_.node(record_.parts.front().host);
+    if (host != nullptr) unit.origin = host->id;
+    // An item that no host has or takes counts as left elsewhere.
+    for (const StorageItem& item : unit.items())
+      if (unit.anchored && host != nullptr && std::ranges::count(before, item) == 0)
+        unit.taking[item] = {host->id, generation_of(item), false};
+    std::erase_if(unit.deleted, [&](const StorageItem& item) { return covers(restored, item); });
     unit.restore = unit.task = record_.id;
     Json spec = Json::parse(old.spec_json, nullptr, false);
     spec["Labels"][kInPlaceLabel] = to_json(unit);

@@ -95,9 +95,7 @@ std::set<std::string> in_project_folders(const RestoreSource& source, const std:
   for (const auto& [service_name, service] : source.definitions.services)
     if (const auto unit = host_unit_in(service.spec.labels))
       for (const auto& [name, project] : unit->projects)
-        if (!project.folder.empty() &&
-            std::ranges::count(source.parts.front().trees, unit->definition(name),
-                               &DataTree::item) != 0)
+        if (!project.folder.empty() && source.has_project(*unit, name))
           out.insert(project.folder + "/" + typed);
   return out;
 }

@@ -69,6 +69,9 @@ class RestorePlanner {
       : out_{std::move(record)}, source_(source), site_(site), fitted_(std::move(fitted)) {}
 
   Result<RestorePlan> run() {
+    for (const CopySet& set : site_.sets)
+      for (const PartFate& fate : set.fates)
+        if (Status here = check_not_left(fate); !here) return fail(here.error());
     if (!out_.record.path.empty()) return place_path();
     for (const auto& [name, other] : site_.definitions.services)
       if (Status free = check_neighbour(other); !free) return fail(free.error());
@@ -88,6 +91,33 @@ class RestorePlanner {
   }
 
  private:
+  /// The data that a restore replaces, and keeps, must be the newest.
+  [[nodiscard]] Status check_not_left(const PartFate& fate) const {
+    const auto is_replaced = [&](const PartContents& part) {
+      return std::ranges::any_of(part.trees, [&](const DataTree& tree) {
+        return std::ranges::any_of(fate.items, [&](const StorageItem& item) {
+          return lies_in(item, tree.item) || lies_in(tree.item, item);
+        });
+      });
+    };
+    if (fate.state != PartFate::State::kLeft || std::ranges::none_of(source_.parts, is_replaced))
+      return {};
+    const NodeView* host = site_.node(fate.host.docker_id());
+    std::string ways;
+    if (host != nullptr)
+      ways = "`kith move --all " + host->name + "`" +
+             (takes_data(*host) ? "" : " once that host is up");
+    if (!fate.projects.empty())
+      ways += (ways.empty() ? "" : ", or ") +
+              ("`kith start --on-copy -p " + *fate.projects.begin() + "`");
+    return fail(ErrorCode::kConflict,
+                (fate.projects.empty() ? fate.items.front().text() : *fate.projects.begin()) +
+                    " was left on " + (host == nullptr ? "another host" : host->name) +
+                    ", which has its newest data. " +
+                    (ways.empty() ? "Restore" : "Run " + ways + " first, or restore") +
+                    " the other projects by their names");
+  }
+
   /// The definitions stay as they are, and so does all other data.
   Result<RestorePlan> place_path() {
     const std::string& path = out_.record.path;
@@ -294,8 +324,7 @@ class RestorePlanner {
   void describe(const HostUnit& unit) {
     in_place_ = true;
     for (const auto& [name, project] : unit.projects)
-      if (std::ranges::count(source_.parts.front().trees, unit.definition(name), &DataTree::item) !=
-          0)
+      if (source_.has_project(unit, name))
         out_.lines.push_back("~ the containers of " + name + ", with the images that they had");
     if (site_.definitions.services.contains(unit.service()))
       fitted_.notes.insert("all projects of " + unit.name + " restart");
@@ -352,10 +381,20 @@ RestoreSource RestoreSource::without_spared(const RestoreRecord& record) const {
   return out;
 }
 
+bool RestoreSource::has_project(const HostUnit& unit, const std::string& project) const {
+  return !parts.empty() &&
+         std::ranges::count(parts.front().trees, unit.definition(project), &DataTree::item) != 0;
+}
+
 std::vector<ImagePin> RestoreSource::pins() const {
   std::vector<ImagePin> out;
   for (const auto& [name, service] : definitions.services) {
-    std::vector<ImagePin> own = unit_pins(service.spec.labels);
+    std::vector<ImagePin> own;
+    const HostUnit unit = unit_or_empty(service.spec);
+    for (const auto& [member, project] : unit.projects)
+      for (const UnitImage& image : project.images)
+        if (has_project(unit, member) && std::ranges::count(own, image.key, &ImagePin::key) == 0)
+          own.push_back(image.lasting_pin());
     if (const auto pin = image_pin_of(service.spec_json); pin && !is_unit(service.spec))
       own.push_back(*pin);
     for (const ImagePin& pin : own)

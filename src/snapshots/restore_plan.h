@@ -14,6 +14,7 @@
 #include "snapshots/restore_record.h"
 #include "state/backup.h"
 #include "state/image_pin.h"
+#include "state/in_place.h"
 #include "state/network_doc.h"
 
 namespace kith {
@@ -37,7 +38,9 @@ struct RestoreSource {
 
   /// Without the data that the record spares.
   [[nodiscard]] RestoreSource without_spared(const RestoreRecord& record) const;
-  /// Of all services and containers, each once.
+  /// Whether it has the data of that project of a unit. One that was out of reach is only listed.
+  [[nodiscard]] bool has_project(const HostUnit& unit, const std::string& project) const;
+  /// Of all services, and of the containers of the projects that it has, each once.
   [[nodiscard]] std::vector<ImagePin> pins() const;
   /// Whether each mount of the item, and of anything in it, is read-only.
   [[nodiscard]] bool only_reads(const StorageItem& item) const;

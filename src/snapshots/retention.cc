@@ -1,6 +1,7 @@
 #include "snapshots/retention.h"
 
 #include <array>
+#include <optional>
 #include <set>
 
 namespace kith {
@@ -42,6 +43,21 @@ class RetentionWalk {
   std::array<std::set<int64_t>, kRules> periods_;
 };
 
+/// Judges the snapshots of one protected host, the newest first.
+class LackingWalk {
+ public:
+  /// Whether it has a project that all newer ones lack.
+  bool is_last_with_one(const Snapshot& snapshot, WallTime now) {
+    if (!snapshot.good || snapshot.run.at > now) return false;
+    if (!lacking_) return lacking_ = snapshot.lacks, false;
+    return std::erase_if(*lacking_,
+                         [&](const auto& one) { return !snapshot.lacks.contains(one); }) != 0;
+  }
+
+ private:
+  std::optional<std::set<std::string>> lacking_;
+};
+
 }  // namespace
 
 std::vector<std::string> expired_snapshots(const std::vector<Snapshot>& snapshots,
@@ -50,6 +66,7 @@ std::vector<std::string> expired_snapshots(const std::vector<Snapshot>& snapshot
   std::vector<std::string> out;
   std::map<std::string, RetentionWalk> projects;
   std::map<std::string, RetentionWalk> without_gaps;
+  std::map<std::string, LackingWalk> lacking;
   std::map<std::string, const Snapshot*> first;
   for (const Snapshot& one : snapshots)
     if (one.good && one.run.series == series) first.try_emplace(one.run.project, &one);
@@ -59,7 +76,8 @@ std::vector<std::string> expired_snapshots(const std::vector<Snapshot>& snapshot
     const bool oldest = first[project] == &*one;
     const bool whole =
         one->good && !one->gaps && without_gaps[project].keeps(*one, keep, now, oldest);
-    if (projects[project].keeps(*one, keep, now, oldest) || whole) continue;
+    const bool last = lacking[project].is_last_with_one(*one, now);
+    if (projects[project].keeps(*one, keep, now, oldest) || whole || last) continue;
     out.insert(out.end(), one->markers.begin(), one->markers.end());
     for (const SnapshotPart& part : one->parts) out.push_back(part.restic_id);
   }

@@ -5,6 +5,7 @@
 #include <deque>
 
 #include "snapshots/label.h"
+#include "state/in_place.h"
 
 namespace kith::plan_test {
 namespace {
@@ -111,6 +112,31 @@ TEST_CASE_FIXTURE(Project, "plan: only an undisputed primary is read") {
   }
   CHECK(parts().empty());
   CHECK_FALSE(plan_snapshot(view).obstacle.empty());
+}
+
+TEST_CASE_FIXTURE(Project, "plan: a project that is left or held is a gap in its host's snapshot") {
+  HostUnit unit{.name = "host-h1", .anchored = true};
+  for (const std::string name : {"blog", "shop"})
+    unit.projects[name].items = {{StorageItem::Kind::kPath, "/" + name}};
+  add(unit.service(), {}).spec.labels[kInPlaceLabel] = to_json(unit);
+  CopySet& set =
+      places.copy_sets.emplace_back(CopySet{CopySet::Phase::kServing, {{unit.service(), 1, {}}}});
+  set.primary = nodes[0].id;
+  for (const UnitPart& part : unit.parts())
+    if (!part.projects.empty()) set.fates.push_back({part.items, part.projects});
+  const std::string shop = unit.definition("shop").name + " /shop";
+  CHECK(parts() == "h1: /blog " + unit.definition("blog").name + " " + shop);
+  CHECK_FALSE(plan_snapshot(view).gaps);
+
+  set.fates.at(0).state = PartFate::State::kLeft;
+  set.fates.at(0).host = nodes[1].id;
+  CHECK(parts() == "h1: " + shop);
+  CHECK(plan_snapshot(view).gaps);
+  CHECK(plan_snapshot(view).left_out == std::vector<std::string>{"blog: its newest data is on h2"});
+
+  set.fates.at(1).state = PartFate::State::kHeld;
+  set.fates.at(1).why = "its disk is missing";
+  CHECK(plan_snapshot(view).obstacle == "shop: its disk is missing");
 }
 
 TEST_CASE_FIXTURE(Project, "plan: a stopped slot has the anonymous volume of its last host") {

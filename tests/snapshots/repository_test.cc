@@ -130,6 +130,21 @@ TEST_CASE(
   CHECK(expired(all, "last=1").empty());
 }
 
+TEST_CASE("retention: the last snapshot that has a project of a protected host stays") {
+  std::vector<Snapshot> all;
+  for (const std::set<std::string>& lacks : std::vector<std::set<std::string>>{
+           {}, {}, {"blog"}, {"blog"}, {"blog", "new"}, {"blog", "new"}}) {
+    const std::string id = "0" + std::to_string(all.size());
+    const SnapshotRun run = taken(id, kDay - std::ssize(all) * kHour).run;
+    const json listed = {restic_entry(id, part_tags(run, 1, "h1", !lacks.empty(), lacks)),
+                         restic_entry("ff", marker_tags(run, 1))};
+    all.push_back(read_snapshots(listed.dump()).value().at(0));
+    all.back().markers.clear();
+    CHECK(all.back().lacks == lacks);
+  }
+  CHECK(expired(all, "last=1") == Ids{"04", "02", "00"});
+}
+
 TEST_CASE("retention: old manual and superseded partial snapshots expire with their markers") {
   std::vector all = {taken("manual", 31 * kDay, SnapshotKind::kManual), taken("partial", kDay),
                      taken("new", 0)};

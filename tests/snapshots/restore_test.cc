@@ -85,7 +85,87 @@ struct Scene {
   ServiceDoc fitted() const { return fit_definitions(record, source, site).value().services.at(0); }
 };
 
+/// A snapshot of a protected host that has blog and shop, and lists wiki too.
+struct HostScene : Scene {
+  HostUnit then{.name = "host-old"};
+
+  HostScene() {
+    record.project = then.name;
+    source.parts = {{}};
+    for (const std::string name : {"blog", "shop", "wiki"}) {
+      then.projects[name] = {.items = {data_of(name)}, .images = {{name, name}}};
+      if (name != "wiki")
+        for (const StorageItem& item : {then.definition(name), data_of(name)})
+          source.parts[0].trees.push_back({item});
+    }
+    source.definitions.services = {{service_of(then).name, service_of(then)}};
+  }
+  static StorageItem data_of(const std::string& name) { return {StorageItem::Kind::kVolume, name}; }
+  static ServiceDoc service_of(const HostUnit& unit) {
+    return service(unit.name, {{"Labels", {{kInPlaceLabel, to_json(unit)}}}});
+  }
+  CopySet& served_by_nuc(const HostUnit& unit) {
+    site.definitions.services = {{service_of(unit).name, service_of(unit)}};
+    CopySet& set = copied_from_nuc();
+    set.items = unit.items();
+    return set;
+  }
+  HostUnit restored() const {
+    const auto all = fit_definitions(record, source.without_spared(record), site);
+    return host_unit_in(all.value().services.at(0).spec.labels).value();
+  }
+};
+
 }  // namespace
+
+TEST_CASE_FIXTURE(HostScene,
+                  "restore: a new cluster gets a unit without the troubles of its time") {
+  then.anchored = true;
+  then.joining = then.unchecked = then.deleted = {data_of("blog")};
+  then.taking[data_of("blog")] = {host('9')};
+  then.behind_on["old"] = host('9');
+  then.removed = {"gone"};
+  source.definitions.services.begin()->second = service_of(then);
+  CHECK(plan() == "nas");
+  HostUnit expected{.name = then.name, .origin = host('1'), .projects = then.projects};
+  expected.projects.erase("wiki");
+  CHECK(to_json(restored()) == to_json(expected));
+  CHECK(source.pins().size() == 2);
+}
+
+TEST_CASE_FIXTURE(HostScene, "restore: an anchored unit takes the items that come back") {
+  HostUnit now = then;
+  now.anchored = true;
+  now.projects.erase("blog");
+  now.removed = {"blog", "gone"};
+  now.deleted = {data_of("blog"), data_of("gone")};
+  now.unfit = {{"shop", "a mount"}, {"wiki", "a mount"}};
+  now.projects["wiki"].runs = true;
+  served_by_nuc(now);
+  CopiesDoc old_copies{host('1'), "nas"};
+  old_copies.copies[data_of("blog")].copy.rank.generation = 3;
+  site.copies[host('1')] = std::make_shared<CopiesDoc>(old_copies);
+  CHECK(plan() == "nuc");
+  const HostUnit unit = restored();
+  CHECK(unit.anchored);
+  CHECK(unit.taking == std::map<StorageItem, Taking>{{data_of("blog"), {host('2'), 3}},
+                                                     {unit.definition("blog"), {host('2')}}});
+  CHECK(unit.removed == std::vector<std::string>{"gone"});
+  CHECK(unit.deleted == std::set{data_of("gone")});
+  CHECK(unit.unfit.size() == 1);
+  CHECK(unit.projects.at("wiki") == now.projects.at("wiki"));
+}
+
+TEST_CASE_FIXTURE(HostScene, "restore: a project that was left on another host is refused alone") {
+  then.anchored = true;
+  served_by_nuc(then).fates = {
+      {{data_of("blog"), then.definition("blog")}, {"blog"}, PartFate::State::kLeft, host('1')}};
+  CHECK(plan() ==
+        "blog was left on nas, which has its newest data. Run `kith move --all nas`, or `kith "
+        "start --on-copy -p blog` first, or restore the other projects by their names");
+  record.spared = {"blog", then.definition("blog").name};
+  CHECK(plan() == "nuc");
+}
 
 TEST_CASE("restore: a project's definitions have what it uses, and the cluster's have the rest") {
   BackupSnapshot all;

@@ -59,8 +59,9 @@ Result<Json> SnapshotCatalog::choose(const std::string& project, std::string id,
   }
   if (id.empty() && !with_gaps && field(chosen, {"gaps"}) == true)
     return fail("the latest snapshot of " + project +
-                " lacks something that was out of reach. `kith snapshot restore " + project + " " +
-                text_at(chosen, "id") + "` shows what, and `kith snapshot ls` lists older ones");
+                " lacks something that was out of reach. `kith snapshot restore " +
+                (client.member.empty() ? project : client.member) + " " + text_at(chosen, "id") +
+                "` shows what, and `kith snapshot ls` lists older ones");
   if (field(chosen, {"good"}) == true) return chosen;
   return fail((!chosen.is_null() ? "snapshot " + id + " is incomplete"
                : id.empty()      ? "the repository has no good snapshot of " + project
@@ -75,8 +76,9 @@ Result<std::set<std::string>> SnapshotCatalog::neighbours_in(const Json& read,
   if (member.empty()) return out;
   const std::vector<std::string> own = strings_in(field(read, {"members", member.c_str()}));
   if (own.empty())
-    return fail("snapshot " + snapshot + " is from before " + member +
-                " was protected. `kith snapshot ls` lists the others");
+    return fail(
+        "snapshot " + snapshot + " lacks " + member +
+        ", which was out of reach or not protected yet. `kith snapshot ls` lists the others");
   for (const Json& item : field(read, {"items"}))
     if (const std::string name = text_at(item, "name"); std::ranges::count(own, name) == 0)
       out.insert(name);

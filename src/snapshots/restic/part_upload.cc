@@ -13,6 +13,7 @@
 #include "cluster/cluster_storage.h"
 #include "snapshots/exclusions.h"
 #include "snapshots/restic/snapshot_state.h"
+#include "state/in_place.h"
 
 namespace kith {
 namespace {
@@ -106,6 +107,7 @@ PartUpload::PartUpload(Loop& loop, Cluster& cluster, const SnapshotSetting& sett
       cluster_(cluster),
       repository_(setting.repository),
       order_(std::move(order)),
+      planned_(order_.part.items),
       memory_(std::move(memory)),
       keys_(std::move(keys)),
       sink_(std::move(sink)),
@@ -238,9 +240,17 @@ void PartUpload::describe(const Checkpoint& checkpoint) {
   if (memory_->held) memory_->held->second = checkpoint.trees;
   detached_ = checkpoint.detached;
   // A first checkpoint can take hours, in which the project may have been restored or removed.
-  if (const SnapshotPlan plan = snapshot_plan(cluster_, order_.run.project, repository_);
-      !plan.obstacle.empty())
-    return give_up(plan.obstacle);
+  const SnapshotPlan plan = snapshot_plan(cluster_, order_.run.project, repository_);
+  if (!plan.obstacle.empty()) return give_up(plan.obstacle);
+  for (const ServiceEntry& service : snapshot_services(cluster_, order_.run.project))
+    if (const auto unit = host_unit_in(service.doc.spec.labels))
+      for (const auto& [name, project] : unit->projects)
+        if (std::ranges::count(checkpoint.trees, unit->definition(name), &DataTree::item) == 0)
+          lacks_.insert(name);
+  // After `docker compose down -v` and `up`, the order names volumes that are gone.
+  if (!lacks_.empty() && !checkpoint.gaps.empty() && !plan.parts.empty() &&
+      plan.parts.front().items != planned_)
+    return try_again(checkpoint_.copying, "the mounts of a project have changed meanwhile");
   contents_.trees = checkpoint.trees;
   for (const DataTree& tree : checkpoint.trees)
     if (covers(order_.part.read_only, tree.item)) contents_.read_only.push_back(tree.item);
@@ -250,8 +260,9 @@ void PartUpload::describe(const Checkpoint& checkpoint) {
       contents_.left_out.push_back(item.text() +
                                    ": it does not exist yet, or is a socket or device");
   for (const auto& [item, why] : checkpoint.left_out)
-    contents_.left_out.push_back(item.text() + ": " + why);
-  contents_.left_out.insert(contents_.left_out.end(), checkpoint.gaps.begin(),
+    if (!is_definition(item)) contents_.left_out.push_back(item.text() + ": " + why);
+  // First, because a record has only the beginning of this list.
+  contents_.left_out.insert(contents_.left_out.begin(), checkpoint.gaps.begin(),
                             checkpoint.gaps.end());
   order_.gaps = order_.gaps || !checkpoint.gaps.empty();
   if (order_.index == 1) {
@@ -295,7 +306,7 @@ std::string PartUpload::script(bool after_lock) const {
       {"host", order_.index == 1 ? "kith" : "kith-" + std::to_string(order_.index)},
       {"time", restic_time(run.at)},
       {"before", restic_time({run.at.ms - 1000})},
-      {"tags", part_tags(run, order_.index, order_.part.host_name, order_.gaps)},
+      {"tags", part_tags(run, order_.index, order_.part.host_name, order_.gaps, lacks_)},
       {"marker_tags", marker_tags(run, order_.index)},
       {"patience", after_lock ? "10m" : "0s"},
       {"overlap", !after_lock && bytes <= kMaxOverlappedBytes ? "true" : "false"}};

@@ -87,6 +87,8 @@ class PartUpload {
   Cluster& cluster_;
   Repository repository_;
   PartOrder order_;
+  std::vector<StorageItem> planned_;  ///< its items, before any was excluded
+  std::set<std::string> lacks_;       ///< as in Snapshot
   std::shared_ptr<UploadMemory> memory_;
   std::shared_ptr<RepositoryKeys> keys_;
   SnapshotSink sink_;

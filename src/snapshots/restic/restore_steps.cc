@@ -190,7 +190,11 @@ class RestoreSteps::Impl {
     Json members = Json::object();
     for (const auto& [name, service] : call.source->definitions.services) {
       services.push_back(name);
-      members.update(members_json(unit_or_empty(service.spec)));
+      const HostUnit unit = unit_or_empty(service.spec);
+      members.update(members_json(unit));
+      for (const auto& [member, project] : unit.projects)
+        if (call.record.undoes.empty() && !call.source->has_project(unit, member))
+          members.erase(member);
       if (!is_stopped(service.spec)) running.push_back(name);
     }
     Json items = Json::array();
