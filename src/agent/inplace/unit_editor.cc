@@ -2,8 +2,6 @@
 
 #include <sys/stat.h>
 
-#include <algorithm>
-
 #include "agent/log.h"
 #include "api/validate/service_validate.h"
 #include "cluster/cluster_view.h"
@@ -14,9 +12,6 @@
 namespace kith {
 namespace {
 
-constexpr Duration kMisfitRests = std::chrono::minutes(10);
-/// For a project that is protected otherwise.
-constexpr Duration kUnfitRests = std::chrono::seconds(20);
 constexpr Duration kFollowAgain = std::chrono::seconds(1);
 
 }  // namespace
@@ -59,14 +54,12 @@ Status UnitEditor::make_folders(const HostUnit& before, const HostUnit& next) co
 void UnitEditor::update(const HostUnit& before, HostUnit next, const Protection* setting,
                         const Cluster::Done& done) {
   const ClusterView view = cluster_view(cluster_);
-  const Project project = project_named(view, next.name);
-  if (project.unit ? *project.unit != before : !before.projects.empty())
-    return done(fail(ErrorCode::kConflict, "its containers have changed meanwhile. Try again"));
-  next =
-      settled_unit(before, std::move(next), project, view, cluster_.may_use(kProjectFatesFeature));
+  auto edited = edited_unit(before, std::move(next), view, cluster_.may_use(kProjectFatesFeature));
+  if (!edited) return done(fail(edited.error()));
+  next = std::move(*edited);
   if (next == before && setting == nullptr) return done({});
   if (Status made = make_folders(before, next); !made) return done(made);
-  const ServiceEntry* service = project.service(next.service());
+  const ServiceEntry* service = project_named(view, next.name).service(next.service());
   const auto first = check_new_service(unit_spec({next.name}), {});
   if (!first) return done(fail(first.error().message));
   Result<std::string> spec =
@@ -120,23 +113,10 @@ void UnitEditor::protect(const UnitRequest& request, const Cluster::Created& don
 
 void UnitEditor::follow(const HostUnit& unit, const UnitCandidates& found, const std::string& task,
                         WallTime since) {
-  const ClusterView view = cluster_view(cluster_);
-  const Project project = project_named(view, unit.name);
   // One at a time, or two units on this host could both take a new project.
-  if (!busy_.empty() || !may_follow_changes(project, view)) return again_.start(kFollowAgain);
-  UnitChanges changes = changes_of(unit, found, project, view, since);
-  changes.next.task = task;
-  std::vector<NodeId> standbys;
-  for (const auto& [node, state] : project.set->record.standbys) standbys.push_back(node);
-  const bool reached =
-      std::ranges::any_of(standbys, [&](auto& node) { return view.reaches(node); });
-  std::erase_if(misfits_, [&](const auto& one) {
-    return view.now.mono >= one.second.until || one.second.reached != reached;
-  });
-  std::erase_if(changes.added, [&](const auto& one) {
-    return (unit.behind.contains(one.first) || unit.unfit.contains(one.first)) &&
-           misfits_.contains(one.first) && misfits_.at(one.first).items == one.second.summary.items;
-  });
+  if (!busy_.empty()) return again_.start(kFollowAgain);
+  const auto inquiry = follower_.begin(unit, found, task, since, cluster_view(cluster_));
+  if (!inquiry) return again_.start(kFollowAgain);
   busy_.insert(unit.name);
   const Cluster::Done ended = guarded_([this, unit](const Status& stored) {
     busy_.erase(unit.name);
@@ -144,24 +124,10 @@ void UnitEditor::follow(const HostUnit& unit, const UnitCandidates& found, const
       log_line(LogLevel::kError, unit.name + ": " + stored.error().message);
     if (!stored || is_settling(unit)) again_.start(kFollowAgain);
   });
-  if (changes.added.empty()) return update(unit, changes.next, nullptr, ended);
-  survey(unit_question(changes.next, changes.added), [this, unit, changes, standbys, reached,
-                                                      ended](const SurveyOutcome& outcome) {
-    const ClusterView now = cluster_view(cluster_);
-    if (!outcome.answers.contains(now.self) ||
-        !may_follow_changes(project_named(now, unit.name), now))
-      return ended(fail(ErrorCode::kConflict, "it is changing hosts"));
-    const HostUnit next = plan_unit(changes.next, changes.added, standbys, now, outcome).unit;
-    // A standby that has just come back may not have answered yet.
-    const bool answered =
-        std::ranges::any_of(standbys, [&](auto& node) { return outcome.answers.contains(node); });
-    for (const auto& [name, candidate] : changes.added)
-      if ((next.behind.contains(name) || next.unfit.contains(name)) && (answered || !reached))
-        misfits_[name] = {
-            candidate.summary.items,
-            now.now.mono + (next.unfit.contains(name) && reached ? kUnfitRests : kMisfitRests),
-            reached};
-    update(unit, next, nullptr, ended);
+  if (inquiry->changes.added.empty()) return update(unit, inquiry->changes.next, nullptr, ended);
+  survey(inquiry->question(), [this, unit, asked = *inquiry, ended](const SurveyOutcome& outcome) {
+    auto next = follower_.decide(asked, outcome, cluster_view(cluster_));
+    next ? update(unit, std::move(*next), nullptr, ended) : ended(fail(next.error()));
   });
 }
 

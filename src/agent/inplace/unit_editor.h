@@ -5,7 +5,7 @@
 
 #include "cluster/host_calls.h"
 #include "cluster/survey.h"
-#include "projects/unit_request.h"
+#include "projects/unit_follower.h"
 
 namespace kith {
 
@@ -26,13 +26,6 @@ class UnitEditor {
               WallTime since);
 
  private:
-  /// A project that did not fit, and is not asked about again while it stays the same.
-  struct Misfit {
-    std::set<StorageItem> items;
-    Instant until;
-    bool reached;  ///< a standby was up
-  };
-
   void survey(const StorageQuestion& question, std::function<void(const SurveyOutcome&)> then);
   [[nodiscard]] Status make_folders(const HostUnit& before, const HostUnit& next) const;
   void store(const HostUnit& before, const UnitDecision& decision, const Cluster::Done& done);
@@ -46,7 +39,7 @@ class UnitEditor {
   Timer again_;
   std::list<std::unique_ptr<Survey>> surveys_;
   std::set<std::string> busy_;  ///< units
-  std::map<std::string, Misfit> misfits_;
+  UnitFollower follower_;
   CallbackGuard guarded_;
 };
 

@@ -1,0 +1,43 @@
+#pragma once
+
+#include "projects/unit_request.h"
+
+namespace kith {
+
+/// Turns what the keeper of the serving host has found into the next version of the unit.
+class UnitFollower {
+ public:
+  struct Inquiry {
+    UnitChanges changes;  ///< if it has no `added`, `next` is the result and no host is asked
+    std::vector<NodeId> standbys = {};
+    bool reached = false;  ///< one of them is up
+
+    [[nodiscard]] StorageQuestion question() const {
+      return unit_question(changes.next, changes.added);
+    }
+  };
+
+  /// This host has served the unit under `task` since that time. Nothing: it may not edit it now.
+  [[nodiscard]] std::optional<Inquiry> begin(const HostUnit& unit, const UnitCandidates& found,
+                                             const std::string& task, WallTime since,
+                                             const ClusterView& view);
+  /// With the hosts' answers to the question.
+  [[nodiscard]] Result<HostUnit> decide(const Inquiry& inquiry, const SurveyOutcome& outcome,
+                                        const ClusterView& view);
+
+ private:
+  /// A project that did not fit, and is not asked about again while it stays the same.
+  struct Misfit {
+    std::set<StorageItem> items;
+    Instant until;
+    bool reached;
+  };
+
+  std::map<std::string, Misfit> misfits_;
+};
+
+/// The `settled_unit` to store. kConflict: the stored one is no longer `before`.
+[[nodiscard]] Result<HostUnit> edited_unit(const HostUnit& before, HostUnit next,
+                                           const ClusterView& view, bool fates);
+
+}  // namespace kith
