@@ -278,7 +278,14 @@ std::string UnitProposal::json_of(const UnitDecision& decision, const ClusterVie
 
 bool may_follow_changes(const Project& host, const ClusterView& view) {
   const CopySet* set = host.set;
-  if (!host.unit || set->unfit.contains(view.self)) return false;
+  if (!host.unit) return false;
+  // The missing disk of one part must not keep the others' changes from the standby.
+  const auto is_the_cause = [&](const PartFate& part) {
+    return part.state == PartFate::State::kHeld &&
+           part.why.starts_with(set->unfit.at(view.self).cause);
+  };
+  if (set->unfit.contains(view.self) && std::ranges::none_of(set->fates, is_the_cause))
+    return false;
   return set->phase == CopySet::Phase::kUnclaimed ||
          (set->primary == view.self &&
           (set->phase == CopySet::Phase::kServing || set->phase == CopySet::Phase::kCopying));
