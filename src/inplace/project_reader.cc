@@ -96,6 +96,11 @@ class ProjectReader {
     return found;
   }
 
+  /// A path that is missing with its disk may come back.
+  bool is_deleted(const std::string& path) {
+    return look(path).kind == PathKind::kMissing && !look(path).unmounted && !held_;
+  }
+
   [[nodiscard]] MountRole role_of(const StorageItem& item, bool writes) const {
     return role_here(step_, around_, item, writes);
   }
@@ -212,8 +217,8 @@ class ProjectReader {
     // The copier reports the loss of a running container's folder.
     const StorageItem known =
         before_.links.contains(item.name) ? path_item(before_.links.at(item.name)) : item;
-    const bool lost =
-        kind == PathKind::kMissing && (container.wanted || held_) && covers(placed_, known);
+    const bool lost = kind == PathKind::kMissing && (container.wanted || !is_deleted(item.name)) &&
+                      covers(placed_, known);
     for (const StorageItem& outer : before_.items)
       if (lost && lies_in(known, outer)) copy(outer);  // the owner may have renamed that
     if (lost && known != item) now_.links[item.name] = known.name;
@@ -291,11 +296,11 @@ class ProjectReader {
       const auto inside = [&](const std::string& name) { return path_within(name, item.name); };
       if (may_copy(item) && covers(placed_, item) && std::ranges::none_of(unit_.excluded, inside) &&
           (item.kind == StorageItem::Kind::kVolume ? volume_remains(item.name)
-                                                   : look(item.name).kind != PathKind::kMissing))
+                                                   : !is_deleted(item.name)))
         copy(named(item));
     }
-    for (const StorageItem& item : listed_.items)
-      if (held_ && now_.containers.empty()) copy(item);
+    for (const StorageItem& item : before_.items)
+      if (held_ && now_.containers.empty() && covers(placed_, item)) copy(item);
     for (const StorageItem& file : before_.files) add_file(file.name);
     if (absent_) return;
     std::erase_if(now_.volumes, [&](const auto& one) { return !volume_remains(one.first); });

@@ -57,6 +57,7 @@ struct PathFacts {
   std::string text = {};
   bool sqlite_with_wal = false;
   bool sqlite = false;
+  bool unmounted = false;  ///< it is missing, and so is the disk that it would be on
 };
 
 /// The files of UnitFiles.

@@ -218,7 +218,9 @@ UnitKeeper::Reading UnitKeeper::read(Turn& turn, const Surroundings& around,
     out.by_owner = false;
     next.containers = follow(before.containers, containers, owner_decides);
   }
-  out.candidate = read_project(turn.step, around, name, phase == ProjectPhase::kHeld, next);
+  out.candidate =
+      read_project(turn.step, around, name,
+                   phase == ProjectPhase::kHeld || turn.order.held.contains(name), next);
   if (!projects_.contains(name) || out.candidate.unseen) return out;
   for (Container& one : next.containers)
     if (const Observed* seen = turn.docker.find(one.id);
@@ -258,7 +260,9 @@ void UnitKeeper::keep(Turn& turn, const std::string& name, Reading reading, Stop
   summary.trouble.resize(std::min(summary.trouble.size(), kMaxProjectTrouble));
   if (!reading.by_owner) reading.candidate.deleted.clear();
   reading.candidate.removed = !exists;
-  if (exists || reading.by_owner) found = std::move(reading.candidate);
+  // The host may have stopped between the record of a removal and the edit of the unit.
+  const bool was_removed = known != nullptr && known->containers.empty() && known->items.empty();
+  if (exists || reading.by_owner || was_removed) found = std::move(reading.candidate);
   if (known == nullptr && (!exists || !reading.by_owner)) return;
   turn.step.store(turn.item_of(name), std::move(next));
   clear(turn, name);

@@ -10,11 +10,22 @@
 #include <thread>
 
 #include "state/host_paths.h"
+#include "volumes/parents.h"
 #include "volumes/sqlite_file.h"
 #include "volumes/tree/files.h"
 
 namespace kith::inplace {
 namespace {
+
+/// By /etc/fstab, or by an empty folder where disks are usually mounted.
+bool lacks_disk(const std::string& path) {
+  std::string above = volumes::parent_of(path);
+  for (std::error_code gone; above.size() > 1 && !std::filesystem::exists(above, gone);)
+    above = volumes::parent_of(above);
+  return !volumes::check_fstab(path) ||
+         ((path_within(above, "/mnt") || path_within(above, "/media")) &&
+          volumes::mount_above(above + "/").empty() && volumes::is_bare(above));
+}
 
 PathFacts look_at(const PathQuestion& question) {
   using enum PathFacts::Kind;
@@ -22,7 +33,7 @@ PathFacts look_at(const PathQuestion& question) {
   struct stat info {};
   std::error_code ended;
   PathFacts out;
-  if (stat(path.c_str(), &info) != 0) return out;
+  if (stat(path.c_str(), &info) != 0) return {.unmounted = lacks_disk(path)};
   out.real = std::filesystem::canonical(path, ended).string();
   if (ended) return out;
   out.kind = S_ISDIR(info.st_mode) ? kFolder : S_ISREG(info.st_mode) ? kFile : kOther;
