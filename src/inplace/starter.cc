@@ -48,6 +48,8 @@ void Starter::advance(Step& step, const std::set<std::string>& due,
     watch.error = error == step.sight.start_errors.end() ? "" : error->second;
     if (!watch.error.empty()) continue;
     watch.state = kStarted;
+    // Or a start that the gate has refused before would be owed again, and undo a stop.
+    step.mark(unit_, UnitMarks::Kind::kRefused, id, false);
     step.mark(unit_, UnitMarks::Kind::kOwed, id, false);
   }
   std::erase_if(watched_, [&](const auto& entry) {
