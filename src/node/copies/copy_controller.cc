@@ -669,8 +669,10 @@ void CopyController::forget_deleted() {
   for (const auto& [item, record] : record_.written()->copies) {
     const StorageDoc::Kept* kept = storage->second->find(item);
     const auto leads = [&, &name = item](const CopySet& set) {
-      return std::ranges::binary_search(set.all_items(), name) &&
-             (set.primary == ctx_.self() || set.heir == ctx_.self());
+      // Without this host's claim, a part that is left here could start on no host.
+      return std::ranges::binary_search(set.elsewhere, name) ||
+             (std::ranges::binary_search(set.all_items(), name) &&
+              (set.primary == ctx_.self() || set.heir == ctx_.self()));
     };
     if (record.copy.role != CopyRole::kStandby && item.kind == StorageItem::Kind::kVolume &&
         (kept == nullptr || kept->presence == Presence::kMissing) &&
