@@ -18,7 +18,9 @@ struct GateBench {
                         {"blog"},
                         {"loose"},
                         {{StorageItem::Kind::kPath, "/srv/it's $(a) & \"b\""}},
-                        "it runs on \"nuc\", see `kith status`"};
+                        "it runs on \"nuc\", see `kith status`",
+                        {{"blog", {{StorageItem::Kind::kVolume, "blog_db"}}},
+                         {"wiki", {{StorageItem::Kind::kPath, "/srv/wiki"}}}}};
     put("gate/runc", gate_script({rule}, top + "/docker", top + "/run"));
     put("real/runc", "#!/bin/sh\necho \"$@\"\n");
   }
@@ -69,16 +71,44 @@ TEST_CASE_FIXTURE(GateBench, "gate: without a permit it refuses just the unit's 
 }
 
 TEST_CASE_FIXTURE(GateBench, "gate: what passes is registered, and cannot start once it is shut") {
-  for (const char* name : {"permit", "live/other", "fresh/other", "../exec-waits"})
+  for (const char* name : {"permit", "open/blog", "live/other", "fresh/other", "../exec-waits"})
     put(std::string("run/host-nas/") + name);
   REQUIRE(creates(kOfBlog));
   CHECK(has("live/c1"));
-  CHECK(has("fresh/c1"));
+  CHECK(has("fresh/c1.blog"));
   CHECK_FALSE(call("start").empty());
   CHECK(call("exec") == "--log log exec --ignore-paused --bundle b c1\n");
   std::filesystem::remove(top + "/run/host-nas/permit");
   CHECK(call("start").empty());
   CHECK(call("exec") == "--log log exec --bundle b c1\n");
+}
+
+TEST_CASE_FIXTURE(GateBench,
+                  "gate: a container needs the permit of each project whose data it uses") {
+  for (const char* name : {"permit", "open/blog", "live/other", "fresh/other"})
+    put(std::string("run/host-nas/") + name);
+  const std::string of_wiki = R"({"source":"/srv/wiki/pages"})";
+  CHECK_FALSE(creates(kOfBlog, of_wiki));
+  CHECK(volumes::read_file(top + "/log").value_or("").find("project wiki waits") !=
+        std::string::npos);
+  CHECK(has("refused/c1"));
+  CHECK_FALSE(has("live/c1"));
+  put("run/host-nas/open/wiki");
+  REQUIRE(creates("{}", of_wiki));
+  CHECK(has("fresh/c1.wiki"));
+  CHECK_FALSE(has("fresh/c1.blog"));
+  std::filesystem::remove(top + "/run/host-nas/live/c1");
+  REQUIRE(creates("{}", R"({"source":"/var/lib/docker/volumes/blog_db/_data"})"));
+  CHECK(has("fresh/c1.blog"));
+}
+
+TEST_CASE_FIXTURE(GateBench, "gate: no permit covers a mount of a standby copy") {
+  for (const char* name : {"permit", "open/blog", "live/other", "fresh/other"})
+    put(std::string("run/host-nas/") + name);
+  CHECK_FALSE(
+      creates(kOfBlog, R"({"source":"/srv/.kith-standby-it's $(a) \u0026 \"b\"/copy/db"})"));
+  CHECK(volumes::read_file(top + "/log").value_or("").find("standby copy") != std::string::npos);
+  CHECK_FALSE(has("refused/c1"));
 }
 
 }  // namespace

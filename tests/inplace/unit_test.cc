@@ -31,7 +31,9 @@ TEST_CASE("unit: projects share their rounds only if they share data") {
       {unit.definition("films"), unit.definition("torrent"), folder("/srv/media"),
        folder("/srv/torrent")},
       {unit.definition("vault"), folder("/srv/media-keys")}};
-  CHECK(unit.parts() == expected);
+  std::vector<std::vector<StorageItem>> found;
+  for (const UnitPart& part : unit.parts()) found.push_back(part.items);
+  CHECK(found == expected);
 }
 
 TEST_CASE("unit: a name that could leave its folder is not read") {

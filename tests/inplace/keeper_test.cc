@@ -1,0 +1,371 @@
+#include <doctest/doctest.h>
+
+#include "../sim/keeper_driver.h"
+
+namespace kith::inplace::keeper_test {
+
+using namespace std::chrono_literals;
+using Goal = UnitOrder::Goal;
+using Names = std::set<std::string>;
+
+StorageItem folder(const std::string& path) {
+  return {StorageItem::Kind::kPath, path};
+}
+
+struct MemoryDisk final : sim::FakePlaces {
+  [[nodiscard]] PathFacts look(const std::string& path) const override {
+    return paths.contains(path) ? paths.at(path) : PathFacts{};
+  }
+  [[nodiscard]] std::map<std::string, DockerView::Volume> volumes() const override { return {}; }
+  Status provide(const StorageItem& item) override {
+    paths.try_emplace(item.name, PathFacts{PathFacts::Kind::kFolder, item.name, item.name});
+    return {};
+  }
+  [[nodiscard]] Result<Definition> definition(const StorageItem& item) const override {
+    if (!files.contains(item)) return fail(ErrorCode::kNotFound, "no such file");
+    return files.at(item);
+  }
+  Status store(const StorageItem& item, const std::optional<Definition>& next) override {
+    next ? (void)(files[item] = *next) : (void)files.erase(item);
+    return {};
+  }
+
+  std::map<std::string, PathFacts> paths;
+  std::map<StorageItem, Definition> files;
+};
+
+/// A host that serves the projects `blog` and `wiki`.
+struct Home {
+  Home() {
+    boot_agent();
+    up("blog");
+    up("wiki");
+    for (const auto& [name, found] : driver->look(unit, now)) unit.projects[name] = found.summary;
+    order.first = true;
+    serve();
+    order.first = false;
+    wait(1s);
+    REQUIRE(docker.memory.at(unit.name).served.projects == Names{"blog", "wiki"});
+  }
+
+  void boot_agent() {
+    driver.emplace(docker, Site{"home", "10.0.0.1", "/data/kith"});
+    driver->removing = [](const Observed&, bool) {};
+    driver->spins = [] { FAIL_CHECK("the pass does not end"); };
+  }
+  void up(const std::string& project, std::map<StorageItem, bool> mounts = {}) {
+    mounts[folder("/srv/" + project)] = true;
+    REQUIRE(docker.compose_up({project, "/srv/" + project, 1, mounts}));
+  }
+  void pass(Goal goal) {
+    order.goal = goal;
+    order.unit = goal >= Goal::kRelease ? nullptr : std::make_shared<const HostUnit>(unit);
+    order.placed = unit.items();
+    driver->begin_pass({"nas", "/data/docker", 1, {{unit.name, order}}});
+    std::optional<HostReport> ended;
+    while (!(ended = driver->advance(now))) {
+    }
+    report = *ended;
+    REQUIRE(report.units.at(unit.name));
+  }
+  void wait(Duration time) {
+    pass(Goal::kServe);
+    now.mono += time;
+    pass(Goal::kServe);
+  }
+  /// A new task.
+  void serve() {
+    order.task += "t";
+    pass(Goal::kPrepare);
+    docker.give_permit();
+    wait(1s);
+  }
+  void reboot() {
+    docker.lose_power();
+    docker.start_daemon();
+    boot_agent();
+  }
+  /// It has served the project since, with that version of its image.
+  void other_host_updates(const std::string& project) {
+    Definition& definition = disk.files.at(unit.definition(project));
+    definition.author = "standby";
+    definition.containers.at(0).id = "theirs";
+    definition.containers.at(0).image = sim::ComposeFile{project, {}, 2}.image();
+    docker.images.insert(definition.containers.at(0).image.key);
+    order.outdated.insert(project);
+  }
+
+  [[nodiscard]] std::string id(const std::string& project) const {
+    const std::vector<std::string> ids = docker.ids_of(project);
+    return ids.empty() ? "" : ids.front();
+  }
+  [[nodiscard]] bool runs(const std::string& project) const {
+    return !id(project).empty() && docker.containers().at(id(project)).active();
+  }
+  [[nodiscard]] bool wanted(const std::string& project) const {
+    return disk.files.at(unit.definition(project)).summary().runs;
+  }
+  [[nodiscard]] const UnitCandidate& found(const std::string& project) const {
+    return report.units.at(unit.name)->at(project);
+  }
+  [[nodiscard]] ProjectPhase phase(const std::string& project) const {
+    return driver->keeper().phase_of(unit.name, project);
+  }
+
+  MemoryDisk disk;
+  sim::FakeDocker docker{"nas", disk};
+  std::optional<sim::KeeperDriver> driver;
+  HostUnit unit{.name = "host-nas", .anchored = true, .all = true};
+  UnitOrder order;
+  HostReport report;
+  Now now{Instant(1h), {}};
+};
+
+// --- Only the owner removes a container ----------------------------------------------------------
+
+TEST_CASE_FIXTURE(Home, "keeper: containers are removed only for the owner's deletion") {
+  reboot();
+  order.outdated = {"blog", "wiki"};
+  unit.projects.erase("blog");
+  pass(Goal::kStandBy);
+  REQUIRE_FALSE(id("blog").empty());
+  CHECK_FALSE(docker.start(id("blog")));
+  unit.removed = {"blog"};
+  pass(Goal::kStandBy);
+  CHECK(id("blog").empty());
+  CHECK_FALSE(id("wiki").empty());
+}
+
+TEST_CASE_FIXTURE(Home, "keeper: a container that runs is never removed or replaced") {
+  const std::string before = id("blog");
+  docker.remove_permit();
+  other_host_updates("blog");
+  SUBCASE("for a deletion") {
+    unit.projects.erase("blog");
+    unit.removed = {"blog"};
+    pass(Goal::kStandBy);
+  }
+  SUBCASE("for its successor") {
+    serve();
+    CHECK(phase("blog") == ProjectPhase::kArriving);
+    CHECK(found("blog").summary.trouble.find("Stop it") != std::string::npos);
+    CHECK(phase("wiki") == ProjectPhase::kOpen);
+  }
+  CHECK(id("blog") == before);
+  CHECK(runs("blog"));
+}
+
+TEST_CASE_FIXTURE(Home, "keeper: an old container stays until its successor can be created") {
+  const std::string before = id("blog");
+  reboot();
+  other_host_updates("blog");
+  docker.images.erase("blog@2");
+  serve();
+  CHECK(id("blog") == before);
+  CHECK_FALSE(docker.start(before));
+  CHECK(runs("wiki"));
+  docker.images.insert("blog@2");
+  wait(Starter::kRetry);
+  wait(1s);
+  REQUIRE(runs("blog"));
+  CHECK(sim::version_of(docker.containers().at(id("blog"))) == 2);
+}
+
+TEST_CASE("keeper: a clone from docker commit is no container of the project") {
+  const std::map<std::string, std::string> labels = {{"com.docker.compose.config-hash", "abc"},
+                                                     {"com.docker.compose.image", "sha256:1"}};
+  const auto read = [&](const std::string& name, const std::string& hash) {
+    const auto seen = read_container(
+        R"({"Id":"c1","Name":"/)" + name + R"(","Image":"sha256:2","HostConfig":{},"Config":)" +
+            R"({"Image":"copy","Labels":{"com.docker.compose.project":"blog",)" +
+            R"("com.docker.compose.service":"db","com.docker.compose.container-number":"1",)" +
+            R"("com.docker.compose.image":"sha256:1","com.docker.compose.config-hash":")" + hash +
+            R"("}}})",
+        {}, [&](const std::string&) { return labels; });
+    REQUIRE(seen);
+    return seen->project;
+  };
+  CHECK(read("trial", "abc") == "trial");
+  CHECK(read("blog-db-1", "abc") == "blog");
+  CHECK(read("own-name", "def") == "blog");
+}
+
+TEST_CASE_FIXTURE(Home, "keeper: what a prune takes from a waiting host comes back") {
+  reboot();
+  SUBCASE("containers") {
+    docker.prune_containers();
+    REQUIRE(id("blog").empty());
+  }
+  SUBCASE("only networks") {}
+  docker.prune_networks();
+  pass(Goal::kHold);
+  CHECK(wanted("blog"));
+  serve();
+  wait(1s);
+  CHECK(runs("blog"));
+  CHECK(runs("wiki"));
+  CHECK_FALSE(found("blog").removed);
+}
+
+TEST_CASE_FIXTURE(Home, "keeper: an uninstall removes only stopped containers without their data") {
+  const bool serves = [&] {
+    SUBCASE("with the permit") return true;
+    SUBCASE("without") reboot();
+    return false;
+  }();
+  disk.files.erase(unit.definition("blog"));
+  pass(Goal::kAbandon);
+  CHECK(docker.gate.empty());
+  CHECK(docker.memory.empty());
+  CHECK(id("blog").empty() == !serves);
+  CHECK_FALSE(id("wiki").empty());
+  CHECK(runs("wiki") == serves);
+}
+
+// --- The owner's intent --------------------------------------------------------------------------
+
+TEST_CASE_FIXTURE(Home, "keeper: a stop during a shutdown is not the owner's") {
+  docker.compose_stop("wiki");
+  wait(kStopCountsAfter);
+  docker.shutting_down = true;
+  docker.compose_down("blog");
+  wait(kStopCountsAfter);
+  pass(Goal::kStop);
+  CHECK(wanted("blog"));
+  reboot();
+  serve();
+  wait(1s);
+  CHECK(runs("blog"));
+  CHECK_FALSE(runs("wiki"));
+}
+
+TEST_CASE_FIXTURE(Home, "keeper: a start that the gate has refused is owed") {
+  docker.compose_down("blog");
+  wait(kStopCountsAfter);
+  REQUIRE_FALSE(wanted("blog"));
+  reboot();
+  REQUIRE_FALSE(docker.compose_up({"blog", "/srv/blog", 1, {{folder("/srv/blog"), true}}}));
+  serve();
+  wait(1s);
+  CHECK(runs("blog"));
+  CHECK(wanted("blog"));
+}
+
+TEST_CASE_FIXTURE(Home, "keeper: a stop just after a start counts, also with exit status 1") {
+  reboot();
+  serve();
+  REQUIRE(runs("blog"));
+  docker.stop(id("blog"), 1);
+  wait(kStopCountsAfter);
+  CHECK_FALSE(wanted("blog"));
+  CHECK(found("blog").summary.trouble == "");
+  wait(Starter::kRetry);
+  CHECK_FALSE(runs("blog"));
+}
+
+// --- Trouble stays in its project ----------------------------------------------------------------
+
+TEST_CASE_FIXTURE(Home, "keeper: a project that is left or held stays shut and listed") {
+  reboot();
+  SUBCASE("left") order.left["blog"] = true;
+  SUBCASE("held") order.held = {"blog"};
+  disk.paths.erase("/srv/blog");
+  serve();
+  CHECK(phase("blog") == (order.held.empty() ? ProjectPhase::kLeft : ProjectPhase::kHeld));
+  CHECK_FALSE(docker.start(id("blog")));
+  CHECK_FALSE(found("blog").removed);
+  CHECK(found("blog").summary.items == std::set{folder("/srv/blog")});
+  CHECK(runs("wiki"));
+  REQUIRE(disk.provide(folder("/srv/blog")));
+  order.left.clear();
+  order.held.clear();
+  wait(1s);
+  wait(1s);
+  CHECK(runs("blog"));
+}
+
+TEST_CASE_FIXTURE(Home,
+                  "keeper: a path that does not answer stops the rounds of its project only") {
+  disk.paths.at("/srv/blog").kind = PathFacts::Kind::kSilent;
+  up("wiki", {{folder("/srv/wiki/new"), true}});
+  wait(1s);
+  CHECK(found("blog").unseen);
+  CHECK(found("blog").summary.trouble.starts_with("/srv/blog does not answer"));
+  CHECK_FALSE(docker.clearances.contains(unit.definition("blog")));
+  CHECK(docker.clearances.contains(unit.definition("wiki")));
+  CHECK(docker.marks[UnitMarks::Kind::kFresh].empty());
+}
+
+TEST_CASE_FIXTURE(Home, "keeper: a project that is down outlasts its missing disk") {
+  docker.compose_down("blog");
+  wait(kStopCountsAfter);
+  disk.paths.at("/srv/blog") = {.unmounted = true};
+  wait(1s);
+  CHECK_FALSE(found("blog").removed);
+  CHECK(found("blog").summary.items == std::set{folder("/srv/blog")});
+  disk.paths.erase("/srv/blog");
+  wait(1s);
+  CHECK(found("blog").removed);
+}
+
+TEST_CASE_FIXTURE(Home,
+                  "keeper: a recorded removal counts after a reboot, which holds the project") {
+  docker.compose_down("blog");
+  disk.paths.erase("/srv/blog");
+  wait(kStopCountsAfter);
+  reboot();
+  order.held = {"blog"};
+  serve();
+  CHECK(found("blog").removed);
+}
+
+// --- Paths ---------------------------------------------------------------------------------------
+
+TEST_CASE_FIXTURE(Home, "keeper: two spellings of one folder are one item") {
+  disk.paths["/opt/link"] = disk.paths.at("/srv/blog");
+  up("wiki", {{folder("/opt/link"), true}});
+  wait(1s);
+  CHECK(found("wiki").summary.items == std::set{folder("/srv/blog"), folder("/srv/wiki")});
+  CHECK(found("wiki").summary.links == decltype(UnitProject::links){{"/opt/link", "/srv/blog"}});
+}
+
+TEST_CASE_FIXTURE(Home, "keeper: the folders of Docker and of kith are never items") {
+  disk.paths["/opt/logs"] = {PathFacts::Kind::kFolder, "/data/docker/containers", "logs"};
+  up("wiki", {{folder("/data/docker"), false},
+              {folder("/data/kith/x"), true},
+              {folder("/opt/logs"), true},
+              {folder("/data"), true}});
+  wait(1s);
+  CHECK(found("wiki").summary.items == std::set{folder("/srv/wiki")});
+  CHECK(std::ranges::count(found("wiki").mounts, MountRole::kTooBroad, &ProjectMount::role) == 1);
+}
+
+TEST_CASE_FIXTURE(Home, "keeper: a folder counts as read-only while no container writes in it") {
+  up("wiki", {{folder("/srv/certs"), false}, {folder("/srv/keys"), false}});
+  up("blog", {{folder("/srv/keys/new"), true}});
+  wait(1s);
+  for (const char* name : {"blog", "wiki"}) unit.projects[name] = found(name).summary;
+  CHECK(unit.read_only() == std::vector{folder("/srv/certs")});
+}
+
+TEST_CASE_FIXTURE(Home, "keeper: a standby's gate spares unchecked items and its own project") {
+  reboot();
+  for (const char* name : {"own", "new"}) up(name);
+  docker.compose_down("new");
+  unit.projects["own"] = {.folder = "/opt/own", .items = {folder("/opt/own")}};
+  unit.projects["blog"].items.insert(folder("/srv/new"));
+  unit.unchecked = {folder("/srv/new")};
+  order.runs_on = "nuc";
+  pass(Goal::kStandBy);
+  CHECK(report.unfit.contains(unit.definition("own")));
+  docker.compose_stop("own");
+  CHECK(docker.start(id("own")));
+  up("new");
+  CHECK_FALSE(docker.compose_up({"guest", "/srv/guest", 1, {{folder("/opt/own"), true}}}));
+  unit.unchecked.clear();
+  pass(Goal::kStandBy);
+  docker.compose_stop("new");
+  CHECK_FALSE(docker.start(id("new")));
+}
+
+}  // namespace kith::inplace::keeper_test
