@@ -42,7 +42,7 @@ class Player {
   void play(FaultKind kind) {
     switch (kind) {
       case FaultKind::kEdit:
-        if (unit_ != nullptr) return unit_->owner_acts(at_, rng_);
+        if (unit_ != nullptr) return unit_->act(rng_);
         return (copiers_ != nullptr ? people::edit_copied_service : people::edit_service)(
             world_, at_, rng_);
       case FaultKind::kCopier:
@@ -50,6 +50,7 @@ class Player {
         return copiers_->kill(at_);
       case FaultKind::kOperation:
       case FaultKind::kPast:
+      case FaultKind::kLife:
         return;
       case FaultKind::kBlackout:
         return blackout();
@@ -319,8 +320,10 @@ std::string minutes(Duration time) {
 
 std::vector<Fault> schedule_of(const RunShape& shape) {
   std::vector<Fault> faults =
-      draw_schedule({shape.seed, shape.drawn_for != 0 ? shape.drawn_for : shape.hosts, shape.length,
-                     shape.kinds, shape.lull});
+      shape.is_life()
+          ? draw_steps(shape.seed, shape.steps)
+          : draw_schedule({shape.seed, shape.drawn_for != 0 ? shape.drawn_for : shape.hosts,
+                           shape.length, shape.kinds, shape.lull});
   if (shape.only)
     std::erase_if(faults, [&](const Fault& fault) {
       return !std::binary_search(shape.only->begin(), shape.only->end(), fault.number);
@@ -330,7 +333,9 @@ std::vector<Fault> schedule_of(const RunShape& shape) {
 
 std::string command_line(const RunShape& shape) {
   std::string line = "./run sim --seed " + std::to_string(shape.seed) + " --nodes " +
-                     std::to_string(shape.hosts) + " --minutes " + minutes(shape.length);
+                     std::to_string(shape.hosts) +
+                     (shape.is_life() ? " --steps " + std::to_string(shape.steps)
+                                      : " --minutes " + minutes(shape.length));
   if (shape.drawn_for != 0 && shape.drawn_for != shape.hosts)
     line += " --drawn-for " + std::to_string(shape.drawn_for);
   if (shape.calm != RunShape{}.calm) line += " --calm " + minutes(shape.calm);
@@ -359,9 +364,8 @@ Duration play(World& world, const RunShape& shape, bool stop_at_violation) {
     world.watch(std::move(checker));
     copiers = &add_copiers(world);
   }
-  auto owned = in_place ? std::make_unique<FakeUnit>(world, *copiers) : nullptr;
-  FakeUnit* unit = owned.get();
-  if (in_place) world.watch(std::move(owned));
+  FakeUnit* unit = in_place ? &FakeUnit::add_to(world, *copiers) : nullptr;
+  if (in_place) unit->checker().knows_faults = false;
   world.start_all();
   if (!world.run_until([&] { return world.converged(); }, kMeet))
     world.violated("start", "the hosts do not find each other within 30 s");

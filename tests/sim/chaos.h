@@ -19,9 +19,12 @@ struct RunShape {
   Duration length = std::chrono::minutes(3);
   Duration calm = std::chrono::minutes(2);
   std::vector<FaultKind> kinds = usual_faults();
+  size_t steps = 200;                       ///< of a life
   Duration lull{};                          ///< see ScheduleShape
   Defect defect = Defect::kNone;            ///< planted in the product
   std::optional<std::vector<size_t>> only;  ///< of the schedule, by number; none: all of it
+
+  [[nodiscard]] bool is_life() const { return kinds == std::vector{FaultKind::kLife}; }
 };
 
 /// The part of the schedule that is played.

@@ -22,6 +22,9 @@ class LineageChecker final : public Checker {
                       std::bind_front(&LineageChecker::promoted, this),
                       [this](const StorageItem& item, const Folder& folder) {
                         handed_over_[item].push_back(folder);
+                      },
+                      [this](const StorageItem& item, const Folder& folder) {
+                        strike(writes_[item], {&folder});
                       }};
   }
 
@@ -102,7 +105,7 @@ class LineageChecker final : public Checker {
     writes_[item].insert(write);
     expect(world_, "writes", !copiers_.disk(host).volumes.at(item).torn,
            [&] { return world_.host(host).name() + " runs on a partial copy of " + item.text(); });
-    if (item.name != "quorum-log" && item.name != "shop-1") return;
+    if (item.name != "quorum-log" && item.name != "/srv/base") return;
     runs_alone_[host] ? count("leased writes of a start alone") : check_not_superseded(host, item);
   }
 

@@ -81,9 +81,9 @@ class SuccessionChecker final : public Checker {
            std::ranges::any_of(at.engine().containers(), runs);
   }
 
-  /// A unit can start without the items that have yet to reach a standby.
+  /// A unit can start without the items that have yet to reach a standby, and any part may stay.
   [[nodiscard]] static std::vector<StorageItem> needed(const CopySet& set) {
-    std::vector<StorageItem> items = set.items;
+    std::vector<StorageItem> items = set.lead();
     if (set.policy.unit)
       std::erase_if(items,
                     [&](const auto& item) { return set.policy.unit->joining.contains(item); });

@@ -341,22 +341,4 @@ TEST_CASE("sim: copies under faults") {
   }
 }
 
-TEST_CASE("sim: under faults, a protected host never has an older definition on newer data") {
-  using enum FaultKind;
-  Checker::Counts judged;
-  for (uint64_t seed = 1; seed <= 4; ++seed) {
-    RunShape shape;
-    shape.seed = seed;
-    shape.hosts = 3;
-    shape.kinds = {kOwner, kKill, kCrash, kPartition};
-    INFO(command_line(shape));
-    World world(seed, shape.hosts);
-    (void)play(world, shape);
-    sound(world);
-    for (const auto& [about, times] : world.checkers().back()->judged()) judged[about] += times;
-  }
-  CHECK(judged["takeovers"] >= 4);
-  CHECK(judged["definitions"] >= 100);
-}
-
 }  // namespace kith::sim

@@ -34,6 +34,10 @@ RunShape brief(RunShape shape) {
   return shape;
 }
 
+RunShape life() {
+  return chaos({kLife}, 3);
+}
+
 /// Among faults of copiers, so that a standby is ready and takes over before the next one comes.
 std::vector<FaultKind> seldom(FaultKind kind) {
   std::vector<FaultKind> kinds(11, kCopier);
@@ -93,6 +97,11 @@ std::vector<DefectCase> all() {
       {Defect::kStopsBeforePromotion, "stops-before-promotion", "succession", chaos({kCopier}, 3)},
       {Defect::kStartUnleased, "gate-unleased", "unit",
        chaos({kOwner, kKill, kPartition, kOneWay}, 3)},
+      {Defect::kGateOpenForAll, "gate-open-for-all", "unit", life()},
+      {Defect::kLastRoundAssumed, "last-round-assumed", "unit", life(), 40},
+      {Defect::kUnseenProjectDropped, "unseen-project-dropped", "unit", life()},
+      {Defect::kAbsentProjectRemoved, "absent-project-removed", "unit", life()},
+      {Defect::kOneHoldsAll, "one-holds-all", "unit", life()},
   };
 }
 

@@ -16,7 +16,35 @@ tl::unexpected<Error> folder_gone(const StorageItem& item) {
   return fail(ErrorCode::kInvalid, item.text() + " was removed or replaced there");
 }
 
+tl::unexpected<Error> disk_gone(const StorageItem& item) {
+  return fail(ErrorCode::kInvalid, item.text() + " is not there, because its disk is not mounted");
+}
+
+/// The connections of a unit wake together.
+Instant next_beat(Instant now, Duration every) {
+  return every == Duration{} ? now : now + every - now.time_since_epoch() % every;
+}
+
+/// As in volumes/copier/sender.cc. True: it is the only one.
+std::set<std::pair<std::vector<StorageItem>, bool>> connections_of(const SendOrder& order) {
+  if (order.parts.empty()) return {{order.items, true}};
+  std::set<std::pair<std::vector<StorageItem>, bool>> out;
+  std::vector<StorageItem> going;
+  for (const LinkPart& part : order.parts) {
+    out.emplace(part.items, false);
+    if (!part.stays) going.insert(going.end(), part.items.begin(), part.items.end());
+  }
+  std::ranges::sort(going);
+  if (order.hand_over != 0 || order.interval == Duration{}) return {{going, true}};
+  return out;
+}
+
 }  // namespace
+
+const Folder* FakeCopiers::Disk::in_place(const StorageItem& item) const {
+  const auto at = volumes.find(item);
+  return at == volumes.end() || lacks_disk_of(item) ? nullptr : &at->second;
+}
 
 Hash128 Folder::digest(uint64_t seed) const {
   return {hash_combine(seed, writes.size()), torn ? 1 : writes.empty() ? 0 : writes.back() << 1};
@@ -74,19 +102,78 @@ void FakeCopiers::command(size_t host, const CopierCommand& command) {
     if (job->kind == CopyJob::Kind::kPromote) process.promotes_at = world_.now() + promotion_time;
     return;
   }
-  process.orders = std::get<CopyOrders>(command);
+  set_orders(process, std::get<CopyOrders>(command));
+}
+
+void FakeCopiers::Link::add_up() {
+  whole = {std::move(whole.items), whole.peer, whole.sends, false, kNever, true};
+  const bool all_join = std::ranges::all_of(parts, [](const auto& one) { return one.second; });
+  for (const auto& [part, joining] : parts) {
+    whole.greeted = whole.greeted || part.greeted;
+    if (!joining || all_join) whole.current_at = std::min(whole.current_at, part.current_at);
+    whole.caught_up = whole.caught_up && part.caught_up;
+    if (whole.error.empty()) whole.error = part.error, whole.lasting = part.lasting;
+  }
+}
+
+void FakeCopiers::Link::update(const Items& connection,
+                               const std::function<void(CopyLink&)>& change) {
+  const auto own =
+      std::ranges::find_if(parts, [&](const auto& one) { return one.first.items == connection; });
+  if (own != parts.end()) {
+    change(own->first);
+    add_up();
+  } else if (!parts.empty() && is_anchor(parts.front().first.items.front()) &&
+             std::ranges::any_of(connection, is_anchor)) {
+    change(parts.front().first);
+    Items items = std::exchange(whole, parts.front().first).items;
+    whole.items = std::move(items);
+    whole.part = false;
+  } else if (parts.empty() || connection == whole.items) {
+    change(whole);
+  }
+}
+
+void FakeCopiers::set_orders(Process& process, const CopyOrders& orders) {
+  process.orders = orders;
+  process.news = true;
   auto before = std::exchange(process.links, {});
-  const auto link = [&](const Items& items, const NodeId& peer, bool sends) {
-    const auto known = before.find({items, peer});
-    process.links[{items, peer}] = known != before.end() && known->second.sends == sends
-                                       ? known->second
-                                       : CopyLink{items, peer, sends};
+  const auto earlier = [&](CopyLink part) {
+    std::optional<Instant> oldest;
+    for (const auto& [key, link] : before)
+      for (const auto& [old, joining] : link.parts) {
+        if (old.peer != part.peer || old.sends != part.sends) continue;
+        if (old.items == part.items) return old;
+        if (std::ranges::find_first_of(old.items, part.items) != old.items.end())
+          oldest = std::min(oldest.value_or(kNever), old.current_at);
+      }
+    part.current_at = oldest.value_or(part.current_at);
+    part.part = true;
+    return part;
   };
-  for (const SendOrder& order : process.orders.sends) link(order.items, order.to, true);
-  for (const ReceiveOrder& order : process.orders.receives) link(order.items, order.from, false);
-  std::erase_if(process.streams, [&](const auto& one) {
-    return !process.links.contains(one.first) || !process.links.at(one.first).sends;
-  });
+  const auto keep_link = [&](const auto& order, const NodeId& peer, bool sends) -> Link& {
+    const auto known = before.find({order.items, peer});
+    const bool stays = known != before.end() && known->second.whole.sends == sends;
+    Link& link = process.links[{order.items, peer}] =
+        stays ? Link{known->second.whole, {}, known->second.streams}
+              : Link{{order.items, peer, sends}};
+    for (const LinkPart& part : order.parts)
+      link.parts.emplace_back(earlier({part.items, peer, sends}), part.joining);
+    const auto same = [](const auto& a, const auto& b) {
+      return a.second == b.second && a.first.items == b.first.items;
+    };
+    if (!link.parts.empty() &&
+        (!stays || !std::ranges::equal(link.parts, known->second.parts, same)))
+      link.add_up();
+    return link;
+  };
+  for (const SendOrder& order : orders.sends) {
+    auto& streams = keep_link(order, order.to, true).streams;
+    const auto wanted = connections_of(order);
+    std::erase_if(streams, [&](const auto& one) { return !wanted.contains(one.first); });
+    for (const auto& key : wanted) streams.try_emplace(key);
+  }
+  for (const ReceiveOrder& order : orders.receives) keep_link(order, order.from, false);
 }
 
 void FakeCopiers::now_and_then(World& world) {
@@ -103,6 +190,7 @@ void FakeCopiers::now_and_then(World& world) {
 /// Containers create volumes and write to them, in bursts. Users delete volumes.
 void FakeCopiers::follow_docker(size_t host) {
   const FakeEngine& engine = world_.host(host).engine();
+  if (unit && !engine.storage().lost_data()) return;
   Disk& disk = disks_[host];
   std::erase_if(disk.volumes,
                 [&](const auto& one) { return !engine.storage().items().contains(one.first); });
@@ -129,37 +217,52 @@ void FakeCopiers::step(size_t host) {
   if (!process.wanted || hung.contains(host) || !world_.host(host).agent_up() ||
       world_.now() < process.starts_at)
     return;
-  process.up = true;
+  if (!std::exchange(process.up, true)) process.news = true;
   for (const CopyJob& job : std::exchange(process.jobs, {})) {
     if (job.kind == CopyJob::Kind::kPromote && world_.now() < process.promotes_at) {
       process.jobs.push_back(job);
       continue;
     }
-    const Status done = run(host, job);
+    Failed failed;
+    const Status done = run_parts(host, job, failed);
+    process.news = true;
+    process.probes_only =
+        process.probes_only && job.kind == CopyJob::Kind::kProbe && done && failed.empty();
     process.done.push_back({job.id, done ? "" : done.error().message,
                             !done && done.error().code == ErrorCode::kInvalid,
-                            job.kind == CopyJob::Kind::kCompare && has_own_writes(host, job)});
+                            job.kind == CopyJob::Kind::kCompare && has_own_writes(host, job),
+                            std::move(failed)});
   }
   for (const SendOrder& order : process.orders.sends) {
-    Stream& stream = process.streams[{order.items, order.to}];
-    CopyLink& link = process.links.at({order.items, order.to});
-    const bool woken =
-        (order.hand_over != 0 || order.idle != stream.idle) && stream.step == Stream::Step::kRounds;
-    const auto peer = world_.index_of(order.to);
-    const bool broken =
-        stream.step == Stream::Step::kCopy && (!peer || processes_[*peer].life != stream.peer_life);
-    if (world_.now() < stream.not_before && !woken && !broken) continue;
-    const Status done = send(host, order, stream, link);
-    if (done) continue;
-    stream = {.not_before = world_.now() + std::chrono::milliseconds(500)};
-    link.error = done.error().message;
-    link.lasting = done.error().code == ErrorCode::kInvalid;
-    link.caught_up = false;
+    Link& link = process.links.at({order.items, order.to});
+    for (auto& [key, stream] : link.streams) step_stream(host, order, key.first, stream, link);
   }
+}
+
+void FakeCopiers::step_stream(size_t host, const SendOrder& order, const Items& items,
+                              Stream& stream, Link& link) {
+  const bool woken =
+      (order.hand_over != 0 || order.idle != stream.idle) && stream.step == Stream::Step::kRounds;
+  const auto peer = world_.index_of(order.to);
+  const bool broken =
+      stream.step == Stream::Step::kCopy && (!peer || processes_[*peer].life != stream.peer_life);
+  if (world_.now() < stream.not_before && !woken && !broken) return;
+  processes_[host].news = true;
+  if (peer) processes_[*peer].news = true;
+  const Status done = send(host, order, items, stream, link);
+  if (done) return;
+  const Duration retry = std::chrono::milliseconds(500);
+  stream = {.not_before = unit ? next_beat(world_.now(), 2 * retry) : world_.now() + retry};
+  link.update(items, [&](CopyLink& one) {
+    one.error = done.error().message;
+    one.lasting = done.error().code == ErrorCode::kInvalid;
+    one.caught_up = false;
+  });
 }
 
 void FakeCopiers::report(size_t host) {
   Process& process = processes_[host];
+  if (!std::exchange(process.news, false) && unit) return;
   CopierFacts facts;
   if (process.up)
     facts = {true,
@@ -169,13 +272,23 @@ void FakeCopiers::report(size_t host) {
              disks_[host].kept,
              {},
              std::exchange(process.done, {})};
-  if (process.up)
-    for (const auto& [key, link] : process.links) facts.links.push_back(link);
-  const CopierFacts& told = process.told;
-  if (facts.done.empty() && std::tie(facts.up, facts.copies, facts.kept, facts.links) ==
-                                std::tie(told.up, told.copies, told.kept, told.links))
-    return;
-  process.told = facts;
+  for (const auto& [key, link] : process.links) {
+    if (!process.up) break;
+    facts.links.push_back(link.whole);
+    for (const auto& [part, joining] : link.parts) facts.links.push_back(part);
+  }
+  CopierFacts& told = process.told;
+  const bool probes_only = std::exchange(process.probes_only, true);
+  const bool same =
+      std::tie(facts.up, facts.copies, facts.kept) == std::tie(told.up, told.copies, told.kept);
+  if (facts.done.empty() && same && facts.links == told.links) return;
+  const auto stays_current = [](const CopyLink& link, CopyLink& known) {
+    if (known.current_at != Instant::min()) known.current_at = link.current_at;
+    return link == known;
+  };
+  facts.routine =
+      unit && same && probes_only && std::ranges::equal(facts.links, told.links, stays_current);
+  told = facts;
   world_.host(host).take(
       [facts](Node& node, Now now, NodeEffects& out) { node.copier(facts, now, out); });
 }
@@ -183,7 +296,7 @@ void FakeCopiers::report(size_t host) {
 // --- Places ------------------------------------------------------------------------------------
 
 bool FakeCopiers::in_use(size_t host, const StorageItem& item) const {
-  if (unit_runs) return unit_runs(host);
+  if (unit) return unit->in_use(host, item);
   return std::ranges::any_of(world_.host(host).engine().containers(), [&](const auto& one) {
     return one.second.info.status == ContainerStatus::kRunning &&
            std::ranges::count(one.second.writes, item) != 0;
@@ -203,8 +316,16 @@ uint64_t FakeCopiers::write(size_t host, const StorageItem& item) {
   return folder.writes.emplace_back(last_write_);
 }
 
+void FakeCopiers::remove(size_t host, const StorageItem& item) {
+  const auto gone = disks_[host].volumes.extract(item);
+  if (!gone) return;
+  events.deleted(item, gone.mapped());
+  storage_changed(host);
+}
+
 Folder* FakeCopiers::locate(size_t host, const StorageItem& item) {
   Disk& disk = disks_[host];
+  if (disk.lacks_disk_of(item)) return nullptr;
   for (auto* place : {&disk.volumes, &disk.standbys})
     if (const auto at = place->find(item); at != place->end() && disk.ledger.contains(item) &&
                                            at->second.root == disk.ledger.at(item).root)
@@ -212,7 +333,21 @@ Folder* FakeCopiers::locate(size_t host, const StorageItem& item) {
   return nullptr;
 }
 
+/// What the owner of a unit has put in the place of a primary copy becomes that copy.
+Status FakeCopiers::open_content(size_t host, const StorageItem& item) {
+  Disk& disk = disks_[host];
+  if (disk.lacks_disk_of(item)) return disk_gone(item);
+  if (locate(host, item) != nullptr) return {};
+  Copy& copy = disk.ledger.at(item);
+  if (!unit || copy.role != CopyRole::kPrimary || !disk.volumes.contains(item))
+    return folder_gone(item);
+  copy.root = disk.volumes.at(item).root;
+  copy.content = ++last_write_;
+  return {};
+}
+
 void FakeCopiers::storage_changed(size_t host) {
+  processes_[host].news = true;
   FakeStorage& storage = world_.host(host).engine().storage();
   for (const auto& [item, presence] : std::map(storage.items()))
     if ((item.kind == StorageItem::Kind::kVolume || is_definition(item)) &&
@@ -248,14 +383,15 @@ void FakeCopiers::set_aside(size_t host, const StorageItem& item) {
 
 // --- Links -------------------------------------------------------------------------------------
 
-Status FakeCopiers::send(size_t host, const SendOrder& order, Stream& stream, CopyLink& link) {
+Status FakeCopiers::send(size_t host, const SendOrder& order, const Items& items, Stream& stream,
+                         Link& link) {
   using Step = Stream::Step;
   if (stream.step == Step::kOver) return {};
   Copies& ledger = disks_[host].ledger;
-  for (const StorageItem& item : order.items) {
+  for (const StorageItem& item : items) {
     if (!ledger.contains(item) || ledger.at(item).role != CopyRole::kPrimary)
       return fail("this host is not the primary");
-    if (locate(host, item) == nullptr) return folder_gone(item);
+    if (Status there = open_content(host, item); !there) return there;
     if (order.hand_over != 0 && in_use(host, item))
       return fail(ErrorCode::kInvalid, "a container writes to " + item.text());
   }
@@ -263,9 +399,9 @@ Status FakeCopiers::send(size_t host, const SendOrder& order, Stream& stream, Co
     const auto unchanged = [&](const StorageItem& item) {
       return locate(host, item)->digest(ledger.at(item).lineage.seed) == ledger.at(item).digest;
     };
-    if (order.hand_over == 0 || !std::ranges::all_of(order.items, unchanged))
+    if (order.hand_over == 0 || !std::ranges::all_of(items, unchanged))
       return stream = {}, Status{};
-    for (const StorageItem& item : order.items) {
+    for (const StorageItem& item : items) {
       hand_over_to(ledger.at(item), order.to, order.hand_over, stream.round);
       ledger.at(item).taken = world_.host(host).now().wall;
       events.handed_over(item, *locate(host, item));
@@ -277,67 +413,56 @@ Status FakeCopiers::send(size_t host, const SendOrder& order, Stream& stream, Co
   if (!peer || !world_.connected(host, *peer) || !processes_[*peer].up || blocked)
     return fail("cannot reach its copier");
   const auto theirs = processes_[*peer].links.find({order.items, world_.host(host).id()});
-  if (theirs == processes_[*peer].links.end() || theirs->second.sends)
+  if (theirs == processes_[*peer].links.end() || theirs->second.whole.sends)
     return fail("its copier does not expect this copy yet");
   const bool exact = order.interval != Duration{};
   if (stream.step == Step::kOffer || stream.peer_life != processes_[*peer].life ||
       stream.exact != exact) {
-    if (Status taken = offer(host, *peer, order.items, exact); !taken) return taken;
-    const bool whole = std::ranges::all_of(order.items, [&](const StorageItem& item) {
-      return disks_[*peer].ledger.at(item).whole();
-    });
+    if (Status taken = offer(host, *peer, items, exact); !taken) return taken;
+    const bool whole = std::ranges::all_of(
+        items, [&](const StorageItem& item) { return disks_[*peer].ledger.at(item).whole(); });
     stream = {Step::kCopy,
               world_.now() + scan_time +
                   kCopierStep * static_cast<int64_t>(rng_.below(whole ? 3 : copy_steps)),
               processes_[*peer].life, 0, exact};
-    link.greeted = theirs->second.greeted = true;
-    link.error.clear();
+    link.update(items, [](CopyLink& one) { one.greeted = true, one.error.clear(); });
+    theirs->second.update(items, [](CopyLink& one) { one.greeted = true; });
     return {};
   }
   if (disks_[*peer].read_only || (disks_[host].read_only && !order.idle))
     return fail("a disk is read-only");
+  const auto slow = [&](const StorageItem& item) {
+    return slow_until.contains(item) && world_.now() < slow_until.at(item);
+  };
   stream.step = Step::kRounds;
-  if (std::exchange(stream.idle, order.idle) != order.idle) stream.sent.clear();
-  stream.not_before = world_.now() + order.interval;
-  link.caught_up = true;
-  if (!exact && order.hand_over == 0) return {};
-  const auto sent = send_parts(host, *peer, order, stream);
-  if (!sent) return fail(sent.error());
-  link.caught_up = *sent;
-  stream.waits_since = *sent ? kNever : std::min(stream.waits_since, world_.now());
+  stream.idle = order.idle;
+  stream.not_before =
+      unit ? next_beat(world_.now(), order.interval) : world_.now() + order.interval;
+  if (std::ranges::any_of(items, slow)) return {};
+  const bool images = exact || order.hand_over != 0;
+  const bool cleared = !images || !unit || unit->cleared(host, *peer, items);
+  link.update(items, [&](CopyLink& one) { one.caught_up = cleared; });
+  if (!images) return {};
+  stream.waits_since = cleared ? kNever : std::min(stream.waits_since, world_.now());
   if (stream.waits_since <= world_.now() - kClearanceTimeout) return fail("it has no clearance");
-  if (!*sent) return stream.not_before = world_.now(), Status{};
-  theirs->second.current_at = world_.host(*peer).now().mono;
+  if (!cleared) return stream.not_before = world_.now(), Status{};
+  if (Status sent = send_image(host, *peer, items, stream); !sent) return sent;
+  theirs->second.update(items,
+                        [&](CopyLink& one) { one.current_at = world_.host(*peer).now().mono; });
   if (rng_.chance(1, 200)) return fail("the acknowledgement was lost");
-  link.current_at = world_.host(host).now().mono;
+  link.update(items, [&](CopyLink& one) { one.current_at = world_.host(host).now().mono; });
   if (order.hand_over != 0) stream.step = Step::kClose, stream.not_before = Instant::min();
   return {};
-}
-
-Result<bool> FakeCopiers::send_parts(size_t host, size_t peer, const SendOrder& order,
-                                     Stream& stream) {
-  const bool at_once = order.parts.empty() || order.hand_over != 0;
-  if (at_once) stream.sent.clear();
-  bool all = true;
-  for (const LinkPart& part : at_once ? std::vector<LinkPart>{{order.items}} : order.parts) {
-    if ((at_once || rng_.chance(1, 2)) && (!cleared || cleared(host, peer, part.items))) {
-      if (Status sent = send_image(host, peer, part.items, stream); !sent)
-        return fail(sent.error());
-      stream.sent.insert(part.items);
-    }
-    all = all && (part.joining || stream.sent.contains(part.items));
-  }
-  if (all) stream.sent.clear();
-  return all;
 }
 
 Status FakeCopiers::offer(size_t host, size_t peer, const Items& items, bool exact) {
   Disk& disk = disks_[peer];
   for (const StorageItem& item : items) {
+    if (disk.lacks_disk_of(item)) return disk_gone(item);
     if (disk.ledger.contains(item) &&
         !may_follow(disk.ledger.at(item), disks_[host].ledger.at(item).rank))
       return fail("it has a copy from a later primary");
-    if (in_use(peer, item) && (!exact || locate(peer, item) == &disk.volumes.at(item)))
+    if (in_use(peer, item) && (!exact || locate(peer, item) == disk.in_place(item)))
       return fail(ErrorCode::kUnavailable, "a container uses it there");
   }
   for (const StorageItem& item : items) {
@@ -351,7 +476,8 @@ Status FakeCopiers::offer(size_t host, size_t peer, const Items& items, bool exa
       disk.ledger[item].root = (disk.standbys[item] = {std::to_string(rng_.next()), {}, true}).root;
       continue;
     }
-    if (!found->torn) events.replaced(peer, item, *found, locate(host, item));
+    if (!found->torn && !(unit && own.content != disks_[host].ledger.at(item).content))
+      events.replaced(peer, item, *found, locate(host, item));
     own.role = CopyRole::kStandby;
     own.successor = {};
     if (!exact) own.round = 0, found->torn = true;
@@ -361,10 +487,13 @@ Status FakeCopiers::offer(size_t host, size_t peer, const Items& items, bool exa
     disk.standbys.insert(disk.volumes.extract(item));
     storage_changed(peer);
   }
+  for (const StorageItem& item : items)
+    if (unit && !disk.volumes.contains(item)) disk.markers.insert(item);
   return {};
 }
 
 Status FakeCopiers::send_image(size_t host, size_t peer, const Items& items, Stream& stream) {
+  const Copies& ledger = disks_[host].ledger;
   for (const StorageItem& item : items) {
     Copy& source = disks_[host].ledger.at(item);
     note_image(source, locate(host, item)->digest(source.lineage.seed));
@@ -375,11 +504,23 @@ Status FakeCopiers::send_image(size_t host, size_t peer, const Items& items, Str
     if (own->second.whole() && !own->second.lineage.ancestor_of(source.lineage))
       return fail("the copy there is not an ancestor of this one");
   }
+  const auto unchanged = [&](const StorageItem& item) {
+    const Copy& own = disks_[peer].ledger.at(item);
+    const Copy& source = ledger.at(item);
+    return own.round == stream.round && own.round != 0 &&
+           std::tie(own.lineage, own.rank, own.content) ==
+               std::tie(source.lineage, source.rank, source.content);
+  };
+  if (unit && std::ranges::all_of(items, unchanged)) return {};
   stream.round = rng_.next() | 1U;
   for (const StorageItem& item : items) {
     const Copy& source = disks_[host].ledger.at(item);
     Folder& folder = *locate(peer, item);
-    if (!folder.torn) events.replaced(peer, item, folder, locate(host, item));
+    // The real one keeps the content that the owner has replaced for a while.
+    if (unit && disks_[peer].ledger.at(item).content != source.content)
+      events.deleted(item, folder);
+    else if (!folder.torn)
+      events.replaced(peer, item, folder, locate(host, item));
     folder = {folder.root, locate(host, item)->writes, false};
     disks_[peer].ledger.at(item) = {.role = CopyRole::kStandby,
                                     .lineage = source.lineage,
@@ -390,6 +531,7 @@ Status FakeCopiers::send_image(size_t host, size_t peer, const Items& items, Str
                                     .root = folder.root,
                                     .content = source.content};
   }
+  if (unit) unit->imaged(peer, items);
   return {};
 }
 
@@ -406,7 +548,7 @@ Status FakeCopiers::promote(size_t host, const CopyJob& job) {
     if (job.round != 0 && copy.round != job.round)
       return fail(ErrorCode::kInvalid, "it is not the copy that was handed over");
     const bool raises = job.kind == CopyJob::Kind::kResume && job.rank != CopyRank{};
-    if (!raises && locate(host, item) == nullptr) return folder_gone(item);
+    if (Status there = raises ? Status{} : open_content(host, item); !there) return there;
     if (copy.role == CopyRole::kStandby && in_use(host, item))
       return fail(ErrorCode::kUnavailable, "a container uses it there");
   }
@@ -416,6 +558,7 @@ Status FakeCopiers::promote(size_t host, const CopyJob& job) {
     if (!disk.standbys.contains(item) || disk.standbys.at(item).root != copy.root) continue;
     keep(host, item, disk.volumes);
     disk.volumes.insert(disk.standbys.extract(item));
+    disk.markers.erase(item);
     storage_changed(host);
   }
   events.promoted(host, job);
@@ -424,10 +567,14 @@ Status FakeCopiers::promote(size_t host, const CopyJob& job) {
 
 Status FakeCopiers::claim(size_t host, const CopyJob& job) {
   Disk& disk = disks_[host];
-  for (const StorageItem& item : job.items)
-    if (!disk.volumes.contains(item) && job.kind == CopyJob::Kind::kClaim)
-      return fail(ErrorCode::kInvalid, "no such volume");
   for (const StorageItem& item : job.items) {
+    if (disk.lacks_disk_of(item)) return disk_gone(item);
+    if (!disk.volumes.contains(item) && job.kind == CopyJob::Kind::kClaim && !is_anchor(item))
+      return fail(ErrorCode::kInvalid, "no such volume");
+  }
+  for (const StorageItem& item : job.items) {
+    disk.markers.erase(item);
+    if (unit && disk.ledger.contains(item)) (void)open_content(host, item);
     const std::string root =
         disk.volumes.try_emplace(item, Folder{std::to_string(rng_.next())}).first->second.root;
     if (const auto known = disk.ledger.find(item);
@@ -446,9 +593,11 @@ Status FakeCopiers::claim(size_t host, const CopyJob& job) {
 Status FakeCopiers::probe(size_t host, const Items& items) {
   const Copies& ledger = disks_[host].ledger;
   for (const StorageItem& item : items)
-    if (ledger.contains(item) && ledger.at(item).role == CopyRole::kPrimary &&
-        locate(host, item) == nullptr)
-      return folder_gone(item);
+    if (ledger.contains(item) && ledger.at(item).role == CopyRole::kPrimary) {
+      if (disks_[host].lacks_disk_of(item)) return disk_gone(item);
+      // The owner of a unit may delete its volumes.
+      if (!unit && locate(host, item) == nullptr) return folder_gone(item);
+    }
   return {};
 }
 
@@ -461,6 +610,61 @@ bool FakeCopiers::has_own_writes(size_t host, const CopyJob& job) {
   return false;
 }
 
+Status FakeCopiers::take(size_t host, const CopyJob& job) {
+  const Disk& disk = disks_[host];
+  for (const StorageItem& item : job.items) {
+    if (disk.lacks_disk_of(item)) return disk_gone(item);
+    if (in_use(host, item) && disk.standbys.contains(item) && promotable(disk.ledger, {&item, 1}))
+      return fail(ErrorCode::kUnavailable, "a container uses it there");
+  }
+  for (const StorageItem& item : job.items) {
+    CopyJob one = job;
+    one.items = {item};
+    if (Status done = promote(host, one) ? Status{} : claim(host, one); !done) return done;
+  }
+  return {};
+}
+
+void FakeCopiers::unmark_dropped(size_t host, const CopyJob& job) {
+  Disk& disk = disks_[host];
+  std::erase_if(disk.markers, [&](const StorageItem& item) {
+    const auto receives = [&](const ReceiveOrder& order) {
+      return std::ranges::count(order.items, item) != 0;
+    };
+    return disk.ledger.contains(item) && disk.ledger.at(item).whole() &&
+           std::ranges::none_of(processes_[host].orders.receives, receives) &&
+           std::ranges::count(job.elsewhere, item) + std::ranges::count(job.items, item) == 0;
+  });
+}
+
+/// First the items that are in no part. Only their error is that of the job.
+Status FakeCopiers::run_parts(size_t host, const CopyJob& job, Failed& failed) {
+  using enum CopyJob::Kind;
+  const auto run_with = [&](const auto& belongs) {
+    CopyJob one = job;
+    one.items.clear();
+    one.winner.clear();
+    for (size_t i = 0; i < job.items.size(); ++i) {
+      if (!belongs(job.items[i])) continue;
+      one.items.push_back(job.items[i]);
+      if (i < job.winner.size()) one.winner.push_back(job.winner[i]);
+    }
+    return one.items.empty() && !job.parts.empty() ? Status{} : run(host, one);
+  };
+  const auto has = [](const Items& part, const StorageItem& item) {
+    return std::ranges::binary_search(part, item);
+  };
+  const auto in_no_part = [&](const StorageItem& item) {
+    return std::ranges::none_of(job.parts, [&](const Items& part) { return has(part, item); });
+  };
+  if (Status done = run_with(in_no_part); !done) return done;
+  for (const Items& part : job.parts)
+    if (const Status done = run_with([&](const auto& item) { return has(part, item); }); !done)
+      for (const StorageItem& item : part) failed[item] = done.error().message;
+  if (job.kind == kResume || job.kind == kPromote || job.kind == kTake) unmark_dropped(host, job);
+  return {};
+}
+
 Status FakeCopiers::run(size_t host, const CopyJob& job) {
   using enum CopyJob::Kind;
   if (disks_[host].read_only)
@@ -469,32 +673,28 @@ Status FakeCopiers::run(size_t host, const CopyJob& job) {
   if (job.kind == kProbe || job.kind == kCompare) return probe(host, job.items);
   if (job.kind == kClaim) return claim(host, job);
   if (job.kind == kResume || job.kind == kPromote) return promote(host, job);
-  if (job.kind == kTake) {
-    for (const StorageItem& item : job.items)
-      if (in_use(host, item) && disks_[host].standbys.contains(item) &&
-          promotable(disks_[host].ledger, {&item, 1}))
-        return fail(ErrorCode::kUnavailable, "a container uses it there");
-    for (const StorageItem& item : job.items) {
-      CopyJob one = job;
-      one.items = {item};
-      if (Status done = promote(host, one) ? Status{} : claim(host, one); !done) return done;
-    }
-    return {};
-  }
+  if (job.kind == kTake) return take(host, job);
   Disk& disk = disks_[host];
   for (size_t i = 0; i < job.items.size(); ++i) {
     const StorageItem& item = job.items[i];
+    if (job.kind == kRetire && disk.ledger.contains(item)) (void)open_content(host, item);
     const Folder* folder = locate(host, item);
     if (folder == nullptr) {
       disk.ledger.erase(item);
+    } else if (job.kind == kSetAside) {
+      unit->sets_aside(host, item);
+      set_aside(host, item);
     } else if (Copy& copy = disk.ledger.at(item);
                job.kind == kDiscard && copy.role == CopyRole::kStandby) {
       if (!folder->torn) events.replaced(host, item, *folder, nullptr);
       disk.standbys.erase(item);
+      disk.markers.erase(item);
       disk.ledger.erase(item);
     } else if (job.kind == kRetire && copy.role == CopyRole::kPrimary) {
       if (in_use(host, item)) return fail(ErrorCode::kUnavailable, "a container uses it there");
-      if (!rewind_to(copy, folder->digest(copy.lineage.seed), job.winner[i])) set_aside(host, item);
+      if (rewind_to(copy, folder->digest(copy.lineage.seed), job.winner[i])) continue;
+      set_aside(host, item);
+      if (unit && item.kind == StorageItem::Kind::kPath) disk.markers.insert(item);
     }
   }
   return {};

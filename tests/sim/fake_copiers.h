@@ -12,6 +12,8 @@
 
 namespace kith::sim {
 
+constexpr std::string_view kUsbDisk = "/mnt/usb/";
+
 /// The files of one volume on one host, as the writes that made them.
 struct Folder {
   std::string root;
@@ -34,6 +36,15 @@ class FakeCopiers final : public Checker {
     std::map<StorageItem, Folder> standbys;
     std::map<std::string, Folder> aside;  ///< by KeptCopy::id
     bool read_only = false;
+    // Only with a unit.
+    std::set<StorageItem> markers;  ///< in the places of standby copies
+    bool usb_missing = false;       ///< the disk of the folders below kUsbDisk
+
+    [[nodiscard]] bool lacks_disk_of(const StorageItem& item) const {
+      return usb_missing && item.name.starts_with(kUsbDisk);
+    }
+    /// What a container would mount; null if nothing is there.
+    [[nodiscard]] const Folder* in_place(const StorageItem& item) const;
   };
   /// What a checker is told.
   struct Events {
@@ -43,7 +54,20 @@ class FakeCopiers final : public Checker {
         replaced;
     std::function<void(size_t host, const CopyJob&)> promoted;
     std::function<void(const StorageItem&, const Folder&)> handed_over;
+    /// By its owner.
+    std::function<void(const StorageItem&, const Folder&)> deleted;
   } events;
+  /// What the copiers ask of the hosts of a unit, and tell its checker.
+  struct Unit {
+    /// Whether a round may carry these items to the peer.
+    std::function<bool(size_t host, size_t peer, const std::vector<StorageItem>&)> cleared;
+    std::function<bool(size_t host, const StorageItem&)> in_use;
+    /// The standby has got a round.
+    std::function<void(size_t host, const std::vector<StorageItem>&)> imaged;
+    /// By CopyJob::Kind::kSetAside.
+    std::function<void(size_t host, const StorageItem&)> sets_aside;
+  };
+  std::optional<Unit> unit;
 
   explicit FakeCopiers(World& world);
 
@@ -67,9 +91,12 @@ class FakeCopiers final : public Checker {
   Folder& create(size_t host, const StorageItem& item);
   /// By something that is no task. Gives the write.
   uint64_t write(size_t host, const StorageItem& item);
-  /// Of a unit: whether a round may carry these items to the peer, and whether its containers run.
-  std::function<bool(size_t host, size_t peer, const std::vector<StorageItem>&)> cleared;
-  std::function<bool(size_t host)> unit_runs;
+  /// By its owner.
+  void remove(size_t host, const StorageItem& item);
+  void remove_marker(size_t host, const StorageItem& item) { disks_[host].markers.erase(item); }
+  void set_usb_missing(size_t host, bool missing) { disks_[host].usb_missing = missing; }
+  /// No round with one of these items ends before that time.
+  std::map<StorageItem, Instant> slow_until;
   /// Hosts whose containers write nothing.
   std::set<size_t> idle;
   /// Hosts whose copiers answer nothing.
@@ -91,9 +118,19 @@ class FakeCopiers final : public Checker {
     uint64_t round = 0;
     bool exact = false;
     bool idle = false;
-    std::set<Items> sent = {};     ///< parts of a unit
-    Instant waits_since = kNever;  ///< for their clearance
+    Instant waits_since = kNever;  ///< for a clearance
   };
+  /// As in volumes::Links.
+  struct Link {
+    CopyLink whole;
+    std::vector<std::pair<CopyLink, bool>> parts = {};  ///< true: it joins
+    /// By their items, and whether each is the only one.
+    std::map<std::pair<Items, bool>, Stream> streams = {};
+
+    void add_up();
+    void update(const Items& connection, const std::function<void(CopyLink&)>& change);
+  };
+  using Failed = std::map<StorageItem, std::string>;
   struct Process {
     uint64_t agent_life = 0;
     uint64_t life = 0;
@@ -104,28 +141,34 @@ class FakeCopiers final : public Checker {
     std::vector<CopyJob> jobs;
     Instant promotes_at = Instant::min();
     std::vector<CopyJobEnd> done;
-    std::map<std::pair<Items, NodeId>, CopyLink> links;
-    std::map<std::pair<Items, NodeId>, Stream> streams;
+    std::map<std::pair<Items, NodeId>, Link> links;
+    bool news = true;         ///< its facts may have changed
+    bool probes_only = true;  ///< of `done`
     CopierFacts told;
   };
 
   void command(size_t host, const CopierCommand& command);
+  void set_orders(Process& process, const CopyOrders& orders);
   void follow_docker(size_t host);
   void step(size_t host);
   void report(size_t host);
   [[nodiscard]] Folder* locate(size_t host, const StorageItem& item);
+  [[nodiscard]] Status open_content(size_t host, const StorageItem& item);
   void storage_changed(size_t host);
   void keep(size_t host, const StorageItem& item, std::map<StorageItem, Folder>& from);
   void set_aside(size_t host, const StorageItem& item);
 
-  [[nodiscard]] Status send(size_t host, const SendOrder& order, Stream& stream, CopyLink& link);
+  void step_stream(size_t host, const SendOrder& order, const Items& items, Stream& stream,
+                   Link& link);
+  [[nodiscard]] Status send(size_t host, const SendOrder& order, const Items& items, Stream& stream,
+                            Link& link);
   [[nodiscard]] Status offer(size_t host, size_t peer, const Items& items, bool exact);
-  /// Whether each part that counts for the lag has had a round since the last time that all had.
-  [[nodiscard]] Result<bool> send_parts(size_t host, size_t peer, const SendOrder& order,
-                                        Stream& stream);
   [[nodiscard]] Status send_image(size_t host, size_t peer, const Items& items, Stream& stream);
 
+  [[nodiscard]] Status run_parts(size_t host, const CopyJob& job, Failed& failed);
   [[nodiscard]] Status run(size_t host, const CopyJob& job);
+  [[nodiscard]] Status take(size_t host, const CopyJob& job);
+  void unmark_dropped(size_t host, const CopyJob& job);
   [[nodiscard]] Status probe(size_t host, const Items& items);
   [[nodiscard]] bool has_own_writes(size_t host, const CopyJob& job);
   [[nodiscard]] Status promote(size_t host, const CopyJob& job);

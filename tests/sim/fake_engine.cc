@@ -72,6 +72,7 @@ void FakeEngine::detach() {
   ++attachment_;
   for (auto at = containers_.begin(); at != containers_.end();) {
     Container& container = at->second;
+    if (container.info.slot.service == unit_service) container.stopping = false;
     if (container.info.status == ContainerStatus::kCreated && !container.stopping) {
       if (frozen_ && container.created) {  // it was asked to start it, and will
         ++at;
@@ -161,6 +162,36 @@ void FakeEngine::run(const HostCommand& command) {
   });
 }
 
+// --- The task of a unit ------------------------------------------------------------------------
+
+const FakeEngine::Container* FakeEngine::unit_task() const {
+  for (const auto& [id, container] : containers_)
+    if (container.info.slot.service == unit_service) return &container;
+  return nullptr;
+}
+
+void FakeEngine::open(const std::string& task_id) {
+  Container& task = containers_.at(task_id);
+  task.created = true;
+  run_now(task);
+}
+
+void FakeEngine::announce(const std::string& task_id) {
+  tell(TaskProgress{task_id, TaskState::kRunning, "started", {}, 0, {}, {}});
+}
+
+void FakeEngine::end(const std::string& task_id, const std::string& error) {
+  tell(error.empty() ? HostEvent(TaskGone{task_id, 0})
+                     : HostEvent(TaskFailed{task_id, TaskState::kStarting, error}));
+  drop_unit_task();
+  changed();
+}
+
+void FakeEngine::drop_unit_task() {
+  std::erase_if(containers_,
+                [&](const auto& one) { return one.second.info.slot.service == unit_service; });
+}
+
 // --- Hanging -----------------------------------------------------------------------------------
 
 void FakeEngine::awake(std::function<void()> action) {
@@ -229,6 +260,9 @@ void FakeEngine::run_now(Container& container) {
 
 void FakeEngine::start(const StartTask& command) {
   if (containers_.contains(command.task_id)) return;
+  if (command.slot.service == unit_service && unit_task() != nullptr)
+    return tell(
+        TaskFailed{command.task_id, TaskState::kStarting, "its containers are still stopping"});
   const auto spec = parse_service_spec(command.spec_json);
   GenericStock stock{generic_, {}};
   for (const auto& [id, other] : containers_)
@@ -269,6 +303,7 @@ void FakeEngine::start(const StartTask& command) {
     made.info.attachments.push_back(network.attachment);
     made.info.attachments.back().network = network.engine_name;
   }
+  if (command.slot.service == unit_service) return changed();
   const Duration takes = between(pace_.start_least, pace_.start_spread);
   if (image.starts_with("missing")) {
     later(command.task_id, takes, [this, id = command.task_id, image](Container&) {
@@ -335,6 +370,7 @@ void FakeEngine::stop(const StopTask& command) {
   container.stopping = true;
   const bool runs = container.info.status == ContainerStatus::kRunning;
   if (runs) stopping_(container.info);
+  if (container.info.slot.service == unit_service) return changed();
   const Duration takes =
       runs ? std::min(between(pace_.stop_least, pace_.stop_spread), command.grace) : pace_.answer;
   later(command.task_id, takes,
@@ -374,6 +410,7 @@ void FakeEngine::crash() {
   ++attachment_;
   up_ = true;  // it is started with the host
   lose_guard();
+  drop_unit_task();
   for (auto at = containers_.begin(); at != containers_.end();) {
     Container& container = at->second;
     container.step = kNoStep;
@@ -409,6 +446,7 @@ void FakeEngine::stop_engine() {
   if (!up_) return;
   tell(EngineDown{"connection refused", {}});
   up_ = false;
+  drop_unit_task();
   for (auto& [id, container] : containers_) {
     container.step = kNoStep;
     container.stopping = false;
@@ -430,6 +468,7 @@ void FakeEngine::start_engine() {
 void FakeEngine::exit(const std::string& task_id, int32_t code) {
   const auto at = containers_.find(task_id);
   if (at == containers_.end() || at->second.info.status != ContainerStatus::kRunning) return;
+  if (at->second.info.slot.service == unit_service) return end(task_id);
   at->second.info.status = ContainerStatus::kExited;
   at->second.info.exit_code = code;
   if (!at->second.stopping) tell(TaskExited{task_id, code, false, {}});

@@ -63,6 +63,17 @@ class FakeEngine {
   void set_old_guard(bool old) { old_guard_ = old; }
   [[nodiscard]] uint64_t fences() const { return fences_; }
 
+  // --- The task of a unit, which has no container ----------------------------------------------
+  /// Its tasks wait for `open` when they start, and for `end` when they stop.
+  std::string unit_service;
+  /// Null if there is none.
+  [[nodiscard]] const Container* unit_task() const;
+  void open(const std::string& task_id);
+  /// Tells the node that it runs.
+  void announce(const std::string& task_id);
+  /// `error`: it has failed to start.
+  void end(const std::string& task_id, const std::string& error = {});
+
   // --- Faults ----------------------------------------------------------------------------------
   /// The host's power goes: all that runs ends. What existed is still there, exited.
   void crash();
@@ -92,6 +103,7 @@ class FakeEngine {
   [[nodiscard]] const std::map<std::string, Container>& containers() const { return containers_; }
   /// Task ids of what runs now, of one slot.
   [[nodiscard]] std::vector<const ContainerInfo*> running() const;
+  [[nodiscard]] bool up() const { return up_; }
   [[nodiscard]] uint64_t starts() const { return starts_; }
   /// Grows whenever what runs may have changed.
   [[nodiscard]] uint64_t changes() const { return changes_; }
@@ -116,6 +128,7 @@ class FakeEngine {
   void changed();
   void tell(HostEvent event);
   void announce();
+  void drop_unit_task();
   void start(const StartTask& command);
   void prepare(const PrepareImage& command);
   void stop(const StopTask& command);

@@ -2,219 +2,471 @@
 
 #include <algorithm>
 
-#include "projects/unit_request.h"
+#include "projects/unit_on_copy.h"
 
 namespace kith::sim {
+namespace {
 
-FakeUnit::FakeUnit(World& world, FakeCopiers& copiers)
-    : Checker("unit"),
-      world_(world),
-      copiers_(copiers),
-      rng_(world.rng().split()),
-      hosts_(world.size()) {
-  copiers.cleared = std::bind_front(&FakeUnit::cleared, this);
-  copiers.unit_runs = [this](size_t host) { return task_on(host) != nullptr; };
+using namespace std::chrono_literals;
+using WishState = Wish::State;
+
+constexpr size_t kMostProjects = 6;
+/// As in kith.service.
+constexpr Duration kStopTimeout = 75s;
+constexpr const char* kFirstProject = "base";  ///< it is never removed
+
+StorageItem folder_of(const ComposeFile& file) {
+  return {StorageItem::Kind::kPath, file.folder};
 }
 
-const FakeEngine::Container* FakeUnit::task_on(size_t host) const {
-  for (const auto& [id, container] : world_.host(host).engine().containers())
-    if (container.info.status == ContainerStatus::kRunning &&
-        container.info.slot.service == names_.service())
-      return &container;
-  return nullptr;
+StorageItem volume_of(const std::string& project, const std::string& key) {
+  return {StorageItem::Kind::kVolume, project + "_" + key};
 }
 
-bool FakeUnit::gate_open(size_t host) const {
-  const FakeEngine::Container* task = task_on(host);
-  return task != nullptr && !task->fenced && task->info.task_id == hosts_[host].task;
-}
+}  // namespace
 
-const CopySet* FakeUnit::set_on(size_t host) const {
-  if (!world_.host(host).agent_up()) return nullptr;
-  return world_.host(host).node().work().storage().copy_set_of({names_.service(), 1, {}});
-}
-
-const FakeUnit::Containers* FakeUnit::definition(size_t host, const std::string& project) const {
-  const auto& volumes = copiers_.disk(host).volumes;
-  const auto at = volumes.find(names_.definition(project));
-  if (at == volumes.end() || at->second.writes.empty()) return nullptr;
-  return &definitions_.at(at->second.writes.back());
-}
-
-bool FakeUnit::cleared(size_t host, size_t peer, const std::vector<StorageItem>& items) {
-  Host& own = hosts_[host];
-  return std::ranges::all_of(items, [&](const StorageItem& item) {
-    return !is_definition(item) ||
-           own.cleared[item].allows(world_.host(peer).id(), items, own.fresh);
-  });
-}
-
-// --- The owner -----------------------------------------------------------------------------------
-
-void FakeUnit::write(size_t host, const Containers& containers) {
-  for (const StorageItem& item : containers.items) {
-    const std::vector<uint64_t>& writes = copiers_.create(host, item).writes;
-    expect(world_, "writes", writes.empty() || versions_[writes.back()] <= containers.version,
-           [&] { return world_.host(host).name() + " runs an old image on " + item.text(); });
-    versions_[copiers_.write(host, item)] = containers.version;
-  }
-}
-
-void FakeUnit::compose_up(size_t host, const std::string& project, bool adds_volume) {
-  Containers& containers = hosts_[host].docker[project];
-  containers.author = host;
-  containers.version = ++last_version_;
-  if (adds_volume)
-    containers.items.insert(
-        {StorageItem::Kind::kVolume, project + "-" + std::to_string(containers.version)});
-  hosts_[host].images.insert(containers.version);
-  hosts_[host].fresh = true;
-  world_.tell(world_.host(host).name() + ": " + project + " gets version " +
-              std::to_string(containers.version) + (adds_volume ? " and a volume" : ""));
-  write(host, containers);
-}
-
-void FakeUnit::owner_acts(size_t host, Rng& rng) {
-  if (!origin_ && world_.host(host).agent_up()) {
-    origin_ = host;
-    for (const char* project : {"shop", "wiki"}) compose_up(host, project, true);
-    Protection setting;
-    setting.failover = "majority";
-    const HostUnit unit = described(host, {names_.name, world_.host(host).id()});
-    (void)world_.edit(host, CreateService{*with_protection(unit_spec(unit), &setting, true)});
-    return;
-  }
-  const uint64_t what = rng.below(10);
-  if (what < 2 && set_on(host) != nullptr) {
-    const SimHost& to = world_.host(rng.below(world_.size()));
-    world_.tell(world_.host(host).name() + ": the unit is moved to " + to.name());
-    (void)world_.edit(host, MoveSlot{{names_.service(), 1, {}}, to.id()});
-    return;
-  }
-  for (size_t at = 0; at < hosts_.size(); ++at)
-    if (gate_open(at))
-      compose_up(at,
-                 what == 2       ? "new" + std::to_string(last_version_)
-                 : what % 2 == 0 ? "shop"
-                                 : "wiki",
-                 what < 5);
-}
-
-// --- The agent -----------------------------------------------------------------------------------
-
-void FakeUnit::take_over(size_t host, const HostUnit& unit) {
-  Host& own = hosts_[host];
-  const FakeCopiers::Disk& disk = copiers_.disk(host);
-  for (const auto& entry : unit.projects) {
-    const std::string& project = entry.first;
-    const Containers* stored = definition(host, project);
-    if (stored == nullptr) continue;
-    if (stored->author != host) own.docker[project] = {stored->version, stored->items, host};
-    const Containers& made = own.docker.at(project);
-    const std::string start = world_.host(host).name() + " starts version " +
-                              std::to_string(made.version) + " of " + project;
-    expect(world_, stored->author == host ? "restarts" : "takeovers",
-           own.images.contains(made.version), [&] { return start + " without its image"; });
-    for (const StorageItem& item : made.items)
-      expect(world_, "volumes",
-             disk.volumes.contains(item) && !disk.volumes.at(item).writes.empty(),
-             [&] { return start + " without " + item.text(); });
-  }
-}
-
-void FakeUnit::record(size_t host, const HostUnit& unit) {
-  Host& own = hosts_[host];
-  for (const auto& [project, summary] : unit.projects) {
-    const Containers* stored = definition(host, project);
-    if (own.docker.contains(project) &&
-        (gate_open(host) || (stored != nullptr && stored->author == host)) &&
-        (stored == nullptr || *stored != own.docker.at(project)))
-      stored =
-          &(definitions_[copiers_.write(host, unit.definition(project))] = own.docker.at(project));
-    if (stored == nullptr) continue;
-    Clearance& clearance = own.cleared[unit.definition(project)] = {0, {}, stored->items};
-    for (size_t peer = 0; peer < hosts_.size(); ++peer) {
-      if (world_.connected(host, peer) && rng_.chance(1, 2))
-        hosts_[peer].images.insert(stored->version);
-      if (hosts_[peer].images.contains(stored->version))
-        clearance.peers.insert(world_.host(peer).id());
-    }
-  }
-  own.fresh = false;
-}
-
-HostUnit FakeUnit::described(size_t host, HostUnit unit) {
-  unit.projects.clear();
-  for (const auto& [project, containers] : hosts_[host].docker) {
-    unit.projects[project] = {.items = containers.items, .runs = true};
-    copiers_.create(host, unit.definition(project));
-  }
+FakeUnit& FakeUnit::add_to(World& world, FakeCopiers& copiers, const std::string& max_lag) {
+  auto made = std::make_unique<FakeUnit>(world, copiers, max_lag);
+  FakeUnit& unit = *made;
+  auto checker = std::make_unique<UnitChecker>(world, copiers, unit.fleet_, unit.wishes_);
+  unit.checker_ = checker.get();
+  world.watch(std::move(made));
+  world.watch(std::move(checker));
   return unit;
 }
 
-void FakeUnit::follow(size_t host, const HostUnit& unit) {
-  const ClusterView view = world_.host(host).node().view(world_.host(host).now());
-  const Project project = project_named(view, unit.name);
-  if (!may_follow_changes(project, view) || *project.unit != unit) return;
-  HostUnit next = described(host, unit);
-  next.joining = joining_items(unit, next, items_on_standbys(project, view));
-  const ServiceEntry* service = project.service(unit.service());
-  if (next != unit)
-    (void)world_.edit(host, UpdateService{service->doc.id, service->version_index,
-                                          with_unit(service->doc.spec_json, next)});
+FakeUnit::FakeUnit(World& world, FakeCopiers& copiers, const std::string& max_lag)
+    : Checker("owner"),
+      world_(world),
+      copiers_(copiers),
+      rng_(world.rng().split()),
+      fleet_{{unit_name_of(world.host(0).name())}, max_lag},
+      boots_(world.size()) {
+  for (size_t at = 0; at < world.size(); ++at)
+    fleet_.hosts.push_back(std::make_unique<UnitHost>(world, copiers, fleet_, at));
 }
 
-/// A host whose gate has opened later ends the turn of every other, until that gets a new task.
-void FakeUnit::check_one_writer(size_t host) {
-  const std::string& task = hosts_[host].task;
-  if (turns_.insert(task).second) latest_turn_ = task;
-  expect(world_, "writers", task == latest_turn_, [&] {
-    return world_.host(host).name() + " writes after another host has opened its gate";
-  });
+void FakeUnit::stepped(World&, size_t host) {
+  fleet_.hosts[host]->follow_host();
 }
 
 void FakeUnit::now_and_then(World& world) {
-  if (world.now() < next_step_) return;
-  next_step_ = world.now() + std::chrono::milliseconds(100);
-  for (size_t host = 0; host < hosts_.size(); ++host) {
-    Host& own = hosts_[host];
-    const CopySet* set = set_on(host);
-    const std::shared_ptr<const HostUnit> unit = set != nullptr ? set->policy.unit : nullptr;
-    if (const auto* task = task_on(host); task && unit && own.task != task->info.task_id) {
-      own.task = task->info.task_id;
-      take_over(host, *unit);
-      record(host, *unit);
+  for (const auto& one : fleet_.hosts) one->tick();
+  if (world.now() < next_repeat_) return;
+  next_repeat_ = world.now() + 3s;
+  if (!checker_->knows_faults) return;
+  replace_missing_data();
+  // Removals first, since a renamed project takes the place of the old one.
+  for (const bool removed : {true, false})
+    for (auto& [project, wish] : wishes_)
+      if (wish.doubtful && (wish.state == WishState::kRemoved) == removed)
+        command(project, "the last command is repeated", [](Wish&, size_t) {});
+}
+
+/// A deletion that no host has recorded holds its project. The error says to create the item again.
+void FakeUnit::replace_missing_data() {
+  const auto at = checker_->server();
+  if (!at || host(*at).set() == nullptr) return;
+  for (const PartFate& part : host(*at).set()->fates)
+    for (const StorageItem& item : part.items) {
+      const auto has_deleted = [&](const std::string& project) {
+        return wishes_.at(project).doubtful && wishes_.at(project).deleted.contains(item);
+      };
+      if (part.state == PartFate::State::kHeld && std::ranges::any_of(part.projects, has_deleted) &&
+          !copiers_.disk(*at).lacks_disk_of(item))
+        copiers_.create(*at, item);
     }
-    if (gate_open(host) && world.host(host).up()) check_one_writer(host);
-    if (gate_open(host) && rng_.chance(1, 4))
-      for (const auto& [project, containers] : own.docker) write(host, containers);
-    check_standby(host);
-    const bool holds = unit && (task_on(host) || set->primary == world.host(host).id());
-    if (!world.host(host).up() || (unit && !holds)) own.cleared.clear();
-    // Docker's events reach the agent late.
-    if (!holds || !rng_.chance(1, 5)) continue;
-    record(host, *unit);
-    if (gate_open(host)) follow(host, *unit);
+}
+
+std::string FakeUnit::any_project(Rng& rng) const {
+  std::vector<std::string> names;
+  for (const auto& [project, wish] : wishes_)
+    if (wish.state != WishState::kRemoved) names.push_back(project);
+  return names.empty() ? "" : names[rng.below(names.size())];
+}
+
+// --- Docker's commands ---------------------------------------------------------------------------
+
+std::optional<size_t> FakeUnit::place_of(const Wish& wish) {
+  const auto at = checker_->server();
+  if (!at || host(*at).docker.shutting_down || host(*at).set() == nullptr) return std::nullopt;
+  FakeDocker& docker = host(*at).docker;
+  const std::string& project = wish.file.project;
+  const HostUnit& unit = *host(*at).set()->policy.unit;
+  for (const std::string& member : checker_->part_of(project)) {
+    const Wish& one = wishes_.at(member);
+    if (copiers_.disk(*at).lacks_disk_of(folder_of(one.file)) ||
+        (unit.projects.contains(member) && !host(*at).is_open(member)))
+      return std::nullopt;
+  }
+  const auto is_owed = [&](const std::string& id) {
+    return docker.marks[inplace::UnitMarks::Kind::kOwed].contains(id);
+  };
+  if (std::ranges::any_of(docker.ids_of(project), is_owed) ||
+      docker.taken_ports.contains(wish.file.port))
+    return std::nullopt;
+  return unit.projects.contains(project) || wish.host == *at ? at : std::nullopt;
+}
+
+void FakeUnit::delete_data(size_t at, const StorageItem& item) {
+  checker_->deletes(at, item);
+  copiers_.remove(at, item);
+  if (item.kind == StorageItem::Kind::kVolume) copiers_.remove_marker(at, item);
+  host(at).docker.events.changed();
+}
+
+void FakeUnit::apply(Wish& wish, size_t at) {
+  FakeDocker& docker = host(at).docker;
+  const std::string& project = wish.file.project;
+  wish.host = at;
+  wish.changed_at = world_.now();
+  wish.settled = wish.doubtful = false;
+  if (wish.state == WishState::kUp) {
+    if (const Status done = docker.compose_up(wish.file); !done) {
+      world_.tell(world_.host(at).name() + ": " + project + " fails: " + done.error().message);
+      wish.doubtful = true;
+      count("commands that fail");
+    }
+  } else if (wish.state == WishState::kStopped) {
+    docker.compose_stop(project);
+  } else {
+    docker.compose_down(project);
+    wish.was_down = true;
+  }
+  for (const StorageItem& item : wish.deleted)
+    if (!docker.mounts(item)) delete_data(at, item);
+}
+
+bool FakeUnit::command(const std::string& project, const std::string& text,
+                       const std::function<void(Wish&, size_t)>& change) {
+  const auto known = wishes_.find(project);
+  const auto at = known == wishes_.end() ? std::nullopt : place_of(known->second);
+  if (!at) return false;
+  world_.tell(world_.host(*at).name() + ": " + project + ": " + text);
+  count(*at == 0 ? "commands at home" : "commands on the standby");
+  change(known->second, *at);
+  apply(known->second, *at);
+  return true;
+}
+
+bool FakeUnit::add(const NewProject& project) {
+  const bool is_protected = host(0).set() != nullptr || checker_->server();
+  const auto at = project.shares.empty() ? (is_protected ? checker_->server() : size_t{0})
+                  : is_protected         ? place_of(wishes_.at(project.shares))
+                                         : size_t{0};
+  const auto alive = std::ranges::count_if(
+      wishes_, [](const auto& one) { return one.second.state != WishState::kRemoved; });
+  if (!at || !host(*at).docker.up() || host(*at).docker.shutting_down ||
+      std::cmp_greater_equal(alive, kMostProjects) ||
+      (project.on_usb && copiers_.disk(*at).usb_missing) ||
+      (!project.shares.empty() && wishes_.at(project.shares).skipped))
+    return false;
+  const uint64_t number = ++last_number_;
+  const std::string name = project.name.empty() ? "p" + std::to_string(number) : project.name;
+  ComposeFile file{name, std::string(project.on_usb ? kUsbDisk : "/srv/") + name, number};
+  file.mounts = {{folder_of(file), true}, {volume_of(name, "db"), true}};
+  if (!project.shares.empty()) file.mounts[folder_of(wishes_.at(project.shares).file)] = true;
+  if (project.has_port) file.port = static_cast<uint16_t>(8000 + number);
+  Wish& wish = wishes_[name] = {.file = file, .app = name, .systemd = project.systemd};
+  world_.tell(world_.host(*at).name() + ": " + name + " is added in " + file.folder +
+              (project.shares.empty() ? "" : ", with the data of " + project.shares) +
+              (project.systemd ? ", with a systemd unit" : ""));
+  if (project.first_copy != Duration{}) slow_down(name, project.first_copy);
+  apply(wish, *at);
+  return true;
+}
+
+bool FakeUnit::update(const std::string& project) {
+  return command(project, "version " + std::to_string(last_number_ + 1), [&](Wish& wish, size_t) {
+    wish.file.version = ++last_number_;
+    wish.state = WishState::kUp;
+  });
+}
+
+bool FakeUnit::toggle_volume(const std::string& project, const std::string& key) {
+  const StorageItem item = volume_of(project, key);
+  const bool has = wishes_.contains(project) && wishes_.at(project).file.mounts.contains(item);
+  return command(project, item.text() + (has ? " is deleted" : " is added"),
+                 [&](Wish& wish, size_t) {
+                   has ? (void)wish.file.mounts.erase(item) : (void)(wish.file.mounts[item] = true);
+                   has ? (void)wish.deleted.insert(item) : (void)wish.deleted.erase(item);
+                   wish.state = WishState::kUp;
+                 });
+}
+
+bool FakeUnit::empty_volumes(const std::string& project) {
+  return command(project, "down -v, and up", [&](Wish& wish, size_t at) {
+    host(at).docker.compose_down(project);
+    for (const auto& [item, writes] : wish.file.mounts)
+      if (item.kind == StorageItem::Kind::kVolume) delete_data(at, item);
+    wish.state = WishState::kUp;
+  });
+}
+
+bool FakeUnit::set_state(const std::string& project, WishState state) {
+  constexpr std::array<const char*, 4> kTexts = {"up", "stop", "down", "it is removed"};
+  if (!wishes_.contains(project)) return false;
+  const Wish& before = wishes_.at(project);
+  if ((state == WishState::kRemoved ? project == kFirstProject || before.skipped
+                                    : before.systemd && state != WishState::kUp) ||
+      (state != WishState::kUp && state < before.state) ||
+      // Stopped containers that no host has recorded are not what the owner wants to keep.
+      (state != WishState::kUp && state != WishState::kRemoved && !before.settled))
+    return false;
+  return command(project, kTexts.at(static_cast<size_t>(state)), [&](Wish& wish, size_t) {
+    wish.state = state;
+    if (state != WishState::kRemoved) return;
+    for (const auto& mount : wish.file.mounts)
+      if (std::ranges::none_of(wishes_, [&](const auto& one) {
+            return one.second.state != WishState::kRemoved &&
+                   one.second.file.mounts.contains(mount.first);
+          }))
+        wish.deleted.insert(mount.first);
+  });
+}
+
+bool FakeUnit::rename(const std::string& project, bool moves_folder) {
+  if (!wishes_.contains(project) || project == kFirstProject) return false;
+  const Wish old = wishes_.at(project);
+  const auto at = place_of(old);
+  if (!at || old.skipped) return false;
+  const uint64_t number = ++last_number_;
+  const std::string name = "r" + std::to_string(number);
+  ComposeFile file{name, old.file.folder, number};
+  if (moves_folder) file.folder = file.folder.substr(0, file.folder.rfind('/') + 1) + name;
+  file.mounts = {{folder_of(file), true}, {volume_of(name, "db"), true}};
+  world_.tell(world_.host(*at).name() + ": " + project + " becomes " + name + " in " + file.folder);
+  Wish& wish = wishes_[name] = {.file = file, .app = old.app, .host = *at};
+  set_state(project, WishState::kRemoved);
+  apply(wish, *at);
+  return true;
+}
+
+void FakeUnit::prune(size_t at, bool images) {
+  FakeDocker& docker = host(at).docker;
+  if (!docker.up() || docker.shutting_down) return;
+  world_.tell(world_.host(at).name() + ": docker system prune" + (images ? " -a" : ""));
+  for (const auto& [id, one] : docker.containers()) {
+    Wish& wish = wishes_.at(one.project);
+    if (one.active()) continue;
+    // kith brings back only what it has recorded as running.
+    if (wish.host == at && !wish.settled) wish.doubtful = true;
+    if (wish.state == WishState::kStopped) wish.was_down = true;
+  }
+  docker.prune_containers();
+  docker.prune_networks();
+  if (!images) return;
+  checker_->prunes_images(at);
+  host(at).prune_images();
+}
+
+void FakeUnit::try_to_start(const std::string& project, size_t at) {
+  FakeDocker& docker = host(at).docker;
+  const CopySet* set = host(at).set();
+  if (!wishes_.contains(project) || !docker.up() || set == nullptr) return;
+  const Wish& wish = wishes_.at(project);
+  const PartFate* fate = set->fate_of(names().definition(project));
+  const bool elsewhere = docker.has_permit()
+                             ? fate != nullptr && fate->state == PartFate::State::kLeft
+                             : checker_->server().has_value();
+  if (!elsewhere || !wish.has_joined || wish.state != WishState::kUp) return;
+  world_.tell(world_.host(at).name() + ": " + project + " is started where it is not");
+  count("starts on the wrong host");
+  for (const std::string& id : docker.ids_of(project)) (void)docker.start(id);
+  inplace::Observed shell;
+  shell.kind = inplace::Observed::Kind::kPassing;
+  shell.name = "shell";
+  shell.project = project;
+  shell.image = wish.file.image();
+  shell.mounts = {{folder_of(wish.file), true}};
+  if (const auto id = docker.create(shell)) {
+    (void)docker.start(*id);
+    docker.stop(*id);
+    (void)docker.remove(*id);
   }
 }
 
-/// It could be promoted at any moment.
-void FakeUnit::check_standby(size_t host) {
-  const auto& copies = copiers_.disk(host).standbys;
-  const auto last_write = [&](const StorageItem& item) -> uint64_t {
-    const auto at = copies.find(item);
-    return at == copies.end() || at->second.torn || at->second.writes.empty()
-               ? 0
-               : at->second.writes.back();
-  };
-  for (const auto& copy : copies) {
-    const auto stored = definitions_.find(last_write(copy.first));
-    if (stored == definitions_.end() || stored->second.author == host) continue;
-    for (const StorageItem& item : stored->second.items)
-      expect(world_, "definitions", versions_[last_write(item)] <= stored->second.version, [&] {
-        return world_.host(host).name() + " has " + item.text() + " with an older definition";
-      });
+// --- kith's commands -----------------------------------------------------------------------------
+
+void FakeUnit::protect(UnitRequest request) {
+  request.all = true;
+  host(0).protect(request);
+}
+
+void FakeUnit::toggle_skip(const std::string& project) {
+  if (!wishes_.contains(project) || project == kFirstProject) return;
+  Wish& wish = wishes_.at(project);
+  if (place_of(wish) != size_t{0} || !checker_->all_well()) return;
+  const bool skipped = host(0).set()->policy.unit->skipped.contains(project);
+  if (!skipped && !wish.skipped &&
+      (!wish.settled || wish.systemd || checker_->part_of(project).size() != 1))
+    return;
+  world_.tell("n1: " + project + (wish.skipped ? " is included" : " is skipped"));
+  if (wish.skipped) {
+    // It counts as skipped until the unit shows that it is not.
+    wish.skipped = skipped;
+    if (skipped) protect({.include = {project}});
+    return;
   }
+  wish.skipped = true;
+  wish.settled = wish.has_joined = false;
+  protect({.skip = {project}});
+}
+
+void FakeUnit::move_to(size_t to) {
+  const auto from = checker_->server();
+  if (!from || from == to) return;
+  world_.tell(world_.host(*from).name() + ": the unit is moved to " + world_.host(to).name());
+  const auto answer =
+      world_.edit(*from, MoveSlot{{names().service(), 1, {}}, world_.host(to).id()});
+  world_.at(200ms, [this, answer] {
+    if (answer->error) world_.tell(answer->error->message);
+  });
+}
+
+bool FakeUnit::start_on_copy(const std::string& project) {
+  const auto at = checker_->server();
+  const CopySet* set = at ? host(*at).set() : nullptr;
+  const PartFate* fate = set == nullptr ? nullptr : set->fate_of(names().definition(project));
+  if (fate == nullptr || fate->state != PartFate::State::kLeft ||
+      set->phase != CopySet::Phase::kServing || set->primary != world_.host(*at).id())
+    return false;
+  const FakeCopiers::Disk& disk = copiers_.disk(*at);
+  for (const StorageItem& item : fate->items)
+    if (!disk.ledger.contains(item) || !disk.ledger.at(item).whole() ||
+        disk.ledger.at(item).round != disk.ledger.at(fate->items.front()).round)
+      return false;
+  world_.tell(world_.host(*at).name() + ": " + project + " is started on its copy");
+  count("starts on the copy");
+  checker_->accepts_loss(project);
+  const ClusterView view = world_.host(*at).node().view(world_.host(*at).now());
+  const auto start = plan_on_copy(project, view);
+  if (!start) return world_.tell(start.error().message), false;
+  (void)world_.edit(*at, UpdateService{start->service->doc.id, start->service->version_index,
+                                       with_unit(start->service->doc.spec_json, start->next)});
+  return true;
+}
+
+void FakeUnit::follow_advice() {
+  const auto at = checker_->server();
+  if (!at || host(*at).set() == nullptr) return;
+  const HostUnit unit = *host(*at).set()->policy.unit;
+  const size_t other = 1 - *at;
+  for (auto& [project, wish] : wishes_) {
+    for (const auto* reasons : {&unit.unfit, &unit.behind})
+      for (const auto& [item, writes] : wish.file.mounts)
+        if (reasons->contains(project) &&
+            reasons->at(project).find("other data in " + item.text()) != std::string::npos &&
+            !host(other).docker.mounts(item))
+          copiers_.remove(other, item);
+    // What was made on the standby just before the projects left it is that host's own.
+    if (*at == 0 && wish.host == 1 && !unit.projects.contains(project) && !wish.has_joined &&
+        !wish.settled) {
+      world_.tell("n2: its own project " + project + " is removed");
+      host(1).docker.compose_down(project);
+      wish.state = WishState::kRemoved;
+      wish.was_down = wish.settled = true;
+      wish.doubtful = false;
+    }
+    if (wish.skipped) toggle_skip(project);
+  }
+  if (*at == 0 && !unit.behind.empty()) protect();
+}
+
+// --- Hosts ---------------------------------------------------------------------------------------
+
+void FakeUnit::slow_down(const std::string& project, Duration time) {
+  if (!wishes_.contains(project)) return;
+  world_.tell("the rounds of " + project + " take " + std::to_string(time / 1s) + " s");
+  for (const auto& [item, writes] : wishes_.at(project).file.mounts)
+    copiers_.slow_until[item] = world_.now() + time;
+}
+
+void FakeUnit::cut_power(size_t at) {
+  if (!world_.host(at).up()) return;
+  world_.tell(world_.host(at).name() + " loses its power");
+  checker_->power_fails(at);
+  world_.host(at).crash();
+}
+
+void FakeUnit::run_systemd_units(bool up) {
+  FakeDocker& docker = host(0).docker;
+  for (const auto& [project, wish] : wishes_) {
+    if (!wish.systemd || wish.state == WishState::kRemoved ||
+        copiers_.disk(0).in_place(folder_of(wish.file)) == nullptr)
+      continue;
+    const std::vector<std::string> ids = docker.ids_of(project);
+    if (!up && !ids.empty()) {
+      ComposeFile& file = taken_down_[project] = wish.file;
+      for (const std::string& id : ids)
+        if (const inplace::Observed& one = docker.containers().at(id); one.service == "db")
+          file.version = version_of(one), file.mounts = one.mounts;
+      docker.compose_down(project);
+    } else if (up && ids.empty() && taken_down_.contains(project)) {
+      (void)docker.compose_up(taken_down_.at(project));
+    } else if (up) {
+      for (const std::string& id : ids) (void)docker.start(id);
+    }
+  }
+  if (up) taken_down_.clear();
+}
+
+void FakeUnit::shut_down(size_t at) {
+  SimHost& machine = world_.host(at);
+  if (!machine.agent_up() || std::exchange(host(at).docker.shutting_down, true)) return;
+  world_.tell(machine.name() + " shuts down");
+  checker_->shuts_down(at);
+  if (at == 0)
+    world_.at(std::chrono::milliseconds(rng_.below(500)), [this] {
+      if (host(0).docker.shutting_down) run_systemd_units(false);
+    });
+  world_.at(std::chrono::milliseconds(rng_.below(500)), [this, at] {
+    if (host(at).docker.shutting_down) world_.host(at).leave(Leave::kShutdown);
+  });
+  power_off_when_stopped(at, boots_[at], world_.now() + kStopTimeout);
+}
+
+void FakeUnit::power_off_when_stopped(size_t at, uint64_t boot, Instant at_the_latest) {
+  world_.at(600ms, [=, this] {
+    SimHost& machine = world_.host(at);
+    if (!machine.up() || boots_[at] != boot) return;
+    if (machine.agent_up() && world_.now() < at_the_latest)
+      return power_off_when_stopped(at, boot, at_the_latest);
+    machine.kill_agent();
+    host(at).docker.stop_daemon(true);
+    machine.crash();
+    world_.tell(machine.name() + " is off");
+  });
+}
+
+void FakeUnit::boot(size_t at) {
+  if (world_.host(at).up()) return;
+  world_.tell(world_.host(at).name() + " boots");
+  const uint64_t boot = ++boots_[at];
+  world_.host(at).boot();
+  host(at).follow_host();
+  if (at == 0) run_systemd_units(true);
+  world_.at(std::chrono::milliseconds(rng_.below(300)), [=, this] {
+    if (boots_[at] == boot) world_.start(at);
+  });
+}
+
+void FakeUnit::act(Rng& rng) {
+  if (wishes_.empty()) {
+    add({.name = kFirstProject});
+    add({.has_port = true});
+    return protect({.failover = "majority"});
+  }
+  const std::string project = any_project(rng);
+  const uint64_t what = rng.below(10);
+  if (what < 2)
+    move_to(rng.below(world_.size()));
+  else if (what < 3)
+    add({.shares = rng.chance(1, 3) ? project : ""});
+  else if (what < 5)
+    toggle_volume(project, "log" + std::to_string(++last_number_));
+  else
+    update(project);
 }
 
 }  // namespace kith::sim

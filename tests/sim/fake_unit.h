@@ -1,64 +1,94 @@
 #pragma once
 
-#include "fake_copiers.h"
-#include "state/in_place.h"
+#include "check_unit.h"
 
 namespace kith::sim {
 
-/// A host that is protected in place: its owner, each host's containers and gate, and the steps in
-/// which an agent records them. The gate is open while the unit's task runs and is not fenced.
-/// It checks that one host writes at a time, and that no container starts on data of a later
-/// version, or without its image or volumes.
+/// The owner of the first host, which is protected in place. A command on a project does nothing,
+/// and gives false, unless a host could run that project now.
 class FakeUnit final : public Checker {
  public:
-  FakeUnit(World& world, FakeCopiers& copiers);
+  struct NewProject {
+    std::string name = {};
+    bool on_usb = false;  ///< its folder
+    bool has_port = false;
+    bool systemd = false;
+    std::string shares = {};  ///< the project whose folder it mounts too
+    Duration first_copy{};    ///< no round of it ends sooner
+  };
 
-  /// Protects the host at first. Later it updates a project, adds a volume or a project, or moves.
-  void owner_acts(size_t host, Rng& rng);
+  /// It adds itself and its checker to the world. `max_lag`: as in UnitHost::Fleet.
+  static FakeUnit& add_to(World& world, FakeCopiers& copiers, const std::string& max_lag = {});
+  FakeUnit(World& world, FakeCopiers& copiers, const std::string& max_lag);
+
+  [[nodiscard]] UnitChecker& checker() { return *checker_; }
+  [[nodiscard]] UnitHost& host(size_t index) { return *fleet_.hosts[index]; }
+  [[nodiscard]] const Wishes& wishes() const { return wishes_; }
+  [[nodiscard]] const HostUnit& names() const { return fleet_.names; }
+  /// Of those that are not removed. Empty if there is none.
+  [[nodiscard]] std::string any_project(Rng& rng) const;
+
+  // --- Docker's commands -----------------------------------------------------------------------
+  /// Before the protection it runs at home, and later on the host that serves.
+  bool add(const NewProject& project);
+  bool update(const std::string& project);
+  /// Adds the volume if the project lacks it, and deletes it otherwise.
+  bool toggle_volume(const std::string& project, const std::string& key);
+  /// `compose down -v`, and `compose up`.
+  bool empty_volumes(const std::string& project);
+  bool set_state(const std::string& project, Wish::State state);
+  /// `compose down`, and `compose -p NEW up` in the same folder or in the renamed one.
+  bool rename(const std::string& project, bool moves_folder);
+  void prune(size_t at, bool images);
+  /// `docker start` and `docker run` where the project has no permit.
+  void try_to_start(const std::string& project, size_t at);
+
+  // --- kith's commands -------------------------------------------------------------------------
+  void protect(UnitRequest request = {});
+  /// `kith protect --all` with `--skip`, or with `--include` for a skipped one.
+  void toggle_skip(const std::string& project);
+  /// From the host that serves.
+  void move_to(size_t to);
+  bool start_on_copy(const std::string& project);
+  /// Does what status advises for a project that cannot follow.
+  void follow_advice();
+
+  // --- Hosts -----------------------------------------------------------------------------------
+  void cut_power(size_t at);
+  /// Returns at once. The host is off when its agent has ended.
+  void shut_down(size_t at);
+  void boot(size_t at);
+  /// No round of the project ends for that long.
+  void slow_down(const std::string& project, Duration time);
+
+  /// A random command, for a run with other faults. The first protects the host.
+  void act(Rng& rng);
+
+  void stepped(World& world, size_t host) override;
   void now_and_then(World& world) override;
 
  private:
-  /// Of one project.
-  struct Containers {
-    uint64_t version = 0;  ///< of the image, which migrates the data at its start
-    std::set<StorageItem> items = {};
-    size_t author = 0;
-    bool operator==(const Containers&) const = default;
-  };
-  struct Host {
-    std::map<std::string, Containers> docker;
-    std::set<uint64_t> images;
-    std::string task;  ///< for which the containers were made
-    bool fresh = false;
-    std::map<StorageItem, Clearance> cleared;
-  };
-
-  [[nodiscard]] const FakeEngine::Container* task_on(size_t host) const;
-  [[nodiscard]] bool gate_open(size_t host) const;
-  [[nodiscard]] const CopySet* set_on(size_t host) const;
-  [[nodiscard]] const Containers* definition(size_t host, const std::string& project) const;
-  [[nodiscard]] bool cleared(size_t host, size_t peer, const std::vector<StorageItem>& items);
-  void compose_up(size_t host, const std::string& project, bool adds_volume);
-  void write(size_t host, const Containers& containers);
-  void take_over(size_t host, const HostUnit& unit);
-  void record(size_t host, const HostUnit& unit);
-  [[nodiscard]] HostUnit described(size_t host, HostUnit unit);
-  void follow(size_t host, const HostUnit& unit);
-  void check_standby(size_t host);
-  void check_one_writer(size_t host);
+  /// The host that takes a command on it now.
+  [[nodiscard]] std::optional<size_t> place_of(const Wish& wish);
+  /// Changes the wish, and brings Docker into that state.
+  bool command(const std::string& project, const std::string& text,
+               const std::function<void(Wish&, size_t at)>& change);
+  void apply(Wish& wish, size_t at);
+  void delete_data(size_t at, const StorageItem& item);
+  void replace_missing_data();
+  void run_systemd_units(bool up);
+  void power_off_when_stopped(size_t at, uint64_t boot, Instant at_the_latest);
 
   World& world_;
   FakeCopiers& copiers_;
   Rng rng_;
-  const HostUnit names_{"host-sim"};
-  std::optional<size_t> origin_;
-  std::vector<Host> hosts_;
-  std::map<uint64_t, Containers> definitions_;  ///< by the write that stored each
-  std::map<uint64_t, uint64_t> versions_;       ///< of each write to a volume
-  std::set<std::string> turns_;                 ///< the tasks whose gates have been open
-  std::string latest_turn_;
-  uint64_t last_version_ = 0;
-  Instant next_step_ = Instant::min();
+  UnitHost::Fleet fleet_;
+  Wishes wishes_;
+  UnitChecker* checker_ = nullptr;
+  std::map<std::string, ComposeFile> taken_down_;  ///< by systemd, as the home has their files
+  std::vector<uint64_t> boots_;                    ///< by host
+  uint64_t last_number_ = 0;                       ///< of versions, names and ports
+  Instant next_repeat_ = Instant::min();
 };
 
 }  // namespace kith::sim

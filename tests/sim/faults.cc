@@ -14,7 +14,7 @@ constexpr std::array<std::string_view, kFaultKinds> kNames = {
     "loss",     "reorder", "link",      "clock",  "full",     "losedisk",  "clone",
     "exit",     "vanish",  "unhealthy", "engine", "slowpull", "badstart",  "flood",
     "drain",    "leave",   "noderm",    "rotate", "storage",  "wipe",      "copier",
-    "blackout", "worn",    "operation", "owner",  "past"};
+    "blackout", "worn",    "operation", "owner",  "past",     "life"};
 
 constexpr size_t kHostsOfOnePace = 10;  ///< more hosts, more faults at a time
 constexpr size_t kMaxPace = 4;
@@ -53,6 +53,14 @@ std::vector<FaultKind> usual_faults() {
       kinds.push_back(kind);
   }
   return kinds;
+}
+
+std::vector<Fault> draw_steps(uint64_t seed, size_t count) {
+  Rng rng(seed ^ kScheduleSalt);
+  std::vector<Fault> all;
+  while (all.size() < count)
+    all.push_back({.number = all.size(), .kind = FaultKind::kLife, .draw = rng.next()});
+  return all;
 }
 
 std::vector<Fault> draw_schedule(const ScheduleShape& shape) {

@@ -45,8 +45,9 @@ enum class FaultKind : uint8_t {
   kOperation,  ///< in the place of all others: project_stories.h
   kOwner,      ///< as kCopier, but all edits are by the owner of a host that is protected in place
   kPast,       ///< in the place of all others: past.h
+  kLife,       ///< in the place of all others: life.h
 };
-constexpr size_t kFaultKinds = 33;
+constexpr size_t kFaultKinds = 34;
 
 [[nodiscard]] std::string_view name_of(FaultKind kind);
 [[nodiscard]] std::optional<FaultKind> fault_kind(std::string_view name);
@@ -79,5 +80,7 @@ struct ScheduleShape {
 /// In the order of their times; a third are edits. A shorter length gives the beginning of the
 /// longer one.
 [[nodiscard]] std::vector<Fault> draw_schedule(const ScheduleShape& shape);
+/// Of a life. They have only numbers and draws.
+[[nodiscard]] std::vector<Fault> draw_steps(uint64_t seed, size_t count);
 
 }  // namespace kith::sim

@@ -67,7 +67,7 @@ void History::told(World& world, const std::string& line) {
                       line.find(": partition") != std::string::npos ||
                       line.find(": loss") != std::string::npos ||
                       line.find(": reorder") != std::string::npos;
-  if (of_all || about(line)) add(world, line);
+  if (of_all || subject_ == "all" || about(line)) add(world, line);
 }
 
 void History::changed(World& world, const std::string& name, const std::string& now) {

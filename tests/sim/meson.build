@@ -1,11 +1,15 @@
 # Whole Nodes in virtual time: tests/sim/README.md.
 sim_lib = static_library('sim',
-  files('adversary.cc', 'chaos.cc', 'copied_hosts.cc', 'check_addresses.cc', 'check_documents.cc', 'check_growth.cc', 'check_jobs.cc', 'check_leases.cc', 'check_limits.cc', 'check_lineage.cc', 'check_membership.cc',
+  files('adversary.cc', 'copied_hosts.cc', 'check_addresses.cc', 'check_documents.cc', 'check_growth.cc', 'check_jobs.cc', 'check_leases.cc', 'check_limits.cc', 'check_lineage.cc', 'check_membership.cc',
         'check_placement.cc', 'check_rollouts.cc', 'check_slots.cc', 'check_starts.cc', 'check_stops.cc', 'check_storage.cc', 'check_takeovers.cc', 'checker.cc', 'defects.cc', 'effects_digest.cc', 'event_queue.cc',
         'fake_copiers.cc', 'fake_disk.cc', 'fake_engine.cc', 'fake_storage.cc', 'faults.cc', 'history.cc', 'made_signatures.cc', 'check_objects.cc', 'past.cc', 'network.cc', 'people.cc', 'people_copies.cc',
-        'rollout_bound.cc', 'scale.cc', 'sim_host.cc', 'world.cc', 'world_look.cc', 'check_forecast.cc', 'check_schedules.cc', 'fake_execs.cc', 'fake_unit.cc', 'check_succession.cc'),
+        'rollout_bound.cc', 'scale.cc', 'sim_host.cc', 'world.cc', 'world_look.cc', 'check_forecast.cc', 'check_schedules.cc', 'fake_execs.cc', 'check_succession.cc'),
   dependencies: [node, sodium, unfuzzed])
-sim = declare_dependency(link_with: sim_lib, dependencies: [node])
+# A host that is protected in place, and the runs that can have one.
+sim_unit = static_library('sim_unit',
+  files('chaos.cc', 'check_unit.cc', 'fake_docker.cc', 'fake_unit.cc', 'keeper_driver.cc', 'life.cc', 'unit_host.cc'),
+  dependencies: [node, unfuzzed], override_options: get_option('defects') ? [] : computing)
+sim = declare_dependency(link_with: [sim_unit, sim_lib], dependencies: [node])
 
 # A protected project and its operations.
 sim_projects = static_library('sim_projects',
@@ -39,5 +43,9 @@ test('sim', test_sim, args: '--source-file-exclude=*/chaos_test.cc', suite: 'sim
 test('sim_chaos', test_sim, args: '--source-file=*/chaos_test.cc', suite: 'sim', timeout: 600, priority: 1)
 
 test('sim_operations', executable('test_operations', files('fake_crypto.cc', 'operations_test.cc'), link_with: sim_projects,
+  dependencies: [sim, sodium, test_deps], link_args: exe_link_args + wrapped, override_options: computing),
+  suite: 'sim', timeout: 600, priority: 1)
+
+test('sim_fates', executable('test_fates', files('fake_crypto.cc', 'fates_test.cc'),
   dependencies: [sim, sodium, test_deps], link_args: exe_link_args + wrapped, override_options: computing),
   suite: 'sim', timeout: 600, priority: 1)

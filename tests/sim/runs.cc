@@ -14,6 +14,7 @@
 
 #include "defects.h"
 #include "history.h"
+#include "life.h"
 #include "past.h"
 #include "project_stories.h"
 
@@ -24,7 +25,7 @@ namespace {
 std::string encoded(const Outcome& outcome) {
   std::ostringstream out;
   out << "run\t" << outcome.steps << '\t' << outcome.digest << '\t' << outcome.took_s << '\t'
-      << outcome.chaos_at.count() << '\n';
+      << outcome.chaos_at.count() << '\t' << outcome.lasted.count() << '\n';
   for (const World::Violation& violation : outcome.violations)
     out << "violation\t" << violation.checker << '\t' << violation.at.time_since_epoch().count()
         << '\t' << violation.what << '\n';
@@ -44,6 +45,8 @@ void decode(const std::string& text, Outcome& outcome) {
     if (kind == "run") {
       fields >> outcome.steps >> outcome.digest >> outcome.took_s >> ns;
       outcome.chaos_at = Duration(ns);
+      fields >> ns;
+      outcome.lasted = Duration(ns);
     } else if (kind == "violation") {
       World::Violation violation;
       std::getline(fields, violation.checker, '\t');
@@ -125,9 +128,10 @@ Outcome run(const RunShape& shape, bool stop_at_violation, const std::string& hi
     world.watch(std::move(watcher));
   }
   outcome.chaos_at = shape.kinds == std::vector{FaultKind::kOperation} ? play_project_story(world)
-                     : shape.kinds == std::vector{FaultKind::kPast}
-                         ? play_past(world, shape.length)
-                         : play(world, shape, stop_at_violation);
+                     : shape.kinds == std::vector{FaultKind::kPast} ? play_past(world, shape.length)
+                     : shape.is_life()                              ? play_life(world, shape)
+                                       : play(world, shape, stop_at_violation);
+  outcome.lasted = world.now().time_since_epoch() - outcome.chaos_at;
   outcome.violations = world.violations();
   for (const auto& checker : world.checkers())
     for (const auto& [about, times] : checker->judged())

@@ -20,6 +20,7 @@ struct Outcome {
   uint64_t digest = 0;
   double took_s = 0;
   Duration chaos_at{};  ///< when the chaos began, in the world's time
+  Duration lasted{};    ///< from then on
   [[nodiscard]] bool failed() const { return !violations.empty(); }
 };
 

@@ -27,9 +27,9 @@ class Shrinker {
     bool smaller = true;
     while (smaller && !spent()) {
       const size_t before = size();
-      less_time();
+      if (!best_.shape.is_life()) less_time();
       fewer_faults();
-      fewer_hosts();
+      if (!best_.shape.is_life()) fewer_hosts();
       smaller = size() < before;
     }
     return best_;

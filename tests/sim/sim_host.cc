@@ -66,6 +66,7 @@ void SimHost::start_agent(const ClusterKey& key) {
                   true,  {},        swim,         epoch_, rng_.next(), disk_.load()};
   for (const Endpoint& seed : seeds)
     if (seed != setup.address) setup.seeds.push_back(seed);
+  setup.has_engine = !witness;
   setup.discovery = discovery;
   if (discovery) network_->hear_broadcasts(index_);
   setup.verified = verified;
@@ -81,11 +82,12 @@ void SimHost::start_agent(const ClusterKey& key) {
   NodeEffects effects;
   node_ = std::make_unique<Node>(std::move(setup), rng_.split(), now(), effects);
   carry_out(std::move(effects));
-  engine_.attach([this](HostEvent event) {
-    take([event = std::move(event)](Node& node, Now now, NodeEffects& out) {
-      node.host(event, now, out);
+  if (!witness)
+    engine_.attach([this](HostEvent event) {
+      take([event = std::move(event)](Node& node, Now now, NodeEffects& out) {
+        node.host(event, now, out);
+      });
     });
-  });
   networks_up_.clear();
   queue_->after(kOverlayTakes, [this, life = life_] {
     if (life == life_) tell_overlay(HostContainers{});

@@ -90,6 +90,7 @@ class SimHost final : private NodeWatcher {
   /// By the agent's configuration.
   std::vector<Endpoint> seeds;
   bool discovery = false;
+  bool witness = false;  ///< it has no Docker
   /// What it says its address is; none: the one it has.
   std::optional<Endpoint> address;
   SwimConfig swim = SwimConfig::lan();

@@ -14,6 +14,7 @@
 #include "defects.h"
 #include "fake_crypto.h"
 #include "huge_pages.h"
+#include "life.h"
 #include "runs.h"
 #include "scale.h"
 #include "shrink.h"
@@ -37,6 +38,8 @@ constexpr char kHelp[] =
                    standby copies and moves with data, and the checker `lineage` judges.
                    `operation`, alone and with --nodes 3: one operation on a project, and one crash.
                    `past`, alone and with 3 nodes or more: months in the life of a cluster.
+                   `life`, alone and with --nodes 3: months in the life of a protected host.
+  --steps N        of a life [200]
   --only LIST      of the faults drawn, these by number (what a shrunk run replays)
   --drawn-for N    hosts the faults are drawn for [--nodes]; a host beyond --nodes wraps round
   --seeds COUNT    so many seeds from --seed on, a process each, one a core at a time
@@ -44,7 +47,8 @@ constexpr char kHelp[] =
   --defect NAME    a mistake planted in the product (a build with -Ddefects=true)
   --defects        the table of all defects: which checker finds each, within how many seeds
   --scale          in the place of faults, the life of a large cluster, and what it costs to simulate
-  --history WHAT   of one seed: what happened to a node (n3), a slot (s1.2) or a service's copies (kept)
+  --history WHAT   of one seed: what happened to a node (n3), a slot (s1.2) or a service's copies (kept);
+                   `all`: every event
   --digest HEX     what the run came to before: it says so if this version of kith takes another course
   --against REV    of ./run sim: compares every effect with that revision's, by default on 50 small seeds
   --schedule       print the faults drawn, and do no more
@@ -161,6 +165,8 @@ Options parse(int argc, char** argv) {
       shape.hosts = number<size_t>(option, value);
     else if (option == "--minutes")
       shape.length = minutes(option, value);
+    else if (option == "--steps")
+      shape.steps = number<size_t>(option, value);
     else if (option == "--calm")
       shape.calm = minutes(option, value);
     else if (option == "--lull")
@@ -191,6 +197,9 @@ Options parse(int argc, char** argv) {
   if (std::ranges::count(shape.kinds, FaultKind::kPast) != 0 &&
       (shape.kinds.size() != 1 || shape.hosts < 3))
     refuse("--faults past takes no other kind, and needs 3 nodes or more");
+  if (std::ranges::count(shape.kinds, FaultKind::kLife) != 0 &&
+      (!shape.is_life() || shape.hosts != kHostsOfALife))
+    refuse("--faults life takes no other kind, and needs --nodes 3");
   if (options.seeds == 0) refuse("--seeds: at least 1");
   if (options.seeds > 1 &&
       (!options.history.empty() || !options.digest.empty() || options.schedule))
@@ -226,8 +235,7 @@ std::string replay_of(const Outcome& outcome) {
 }
 
 void print(const Outcome& outcome, const Options& options) {
-  const double virtual_s =
-      std::chrono::duration<double>(outcome.shape.length + outcome.shape.calm).count();
+  const double virtual_s = std::chrono::duration<double>(outcome.lasted).count();
   std::printf("seed %-10llu %s  %9llu steps  %6.1f s (%.0f virtual)  digest %s\n",
               static_cast<unsigned long long>(outcome.shape.seed),
               outcome.failed() ? "FAILED" : "ok    ",
@@ -277,7 +285,7 @@ void make_smaller(const Outcome& failed, const Options& options) {
   });
   print_schedule(small.shape);
   print(small.violations);
-  const std::string subject = subject_of(small.violations.front());
+  const std::string subject = small.shape.is_life() ? "all" : subject_of(small.violations.front());
   if (small.violations.front().checker != "crash") print_history(small.shape, subject);
   std::printf("replay: %s --history %s\n", replay_of(small).c_str(), subject.c_str());
 }

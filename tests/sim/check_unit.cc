@@ -1,0 +1,477 @@
+#include "check_unit.h"
+
+#include <algorithm>
+
+namespace kith::sim {
+namespace {
+
+using namespace std::chrono_literals;
+using inplace::Observed;
+
+constexpr Duration kUnitLook = 500ms;
+/// For a project whose host has the permit and its data.
+constexpr Duration kProjectStarts = 20s;
+/// For any other. A host gives up after 30 s, and waits 45 s for the last writes.
+constexpr Duration kUnitStarts = 120s;
+/// A project without trouble of its own has a current standby after this.
+constexpr Duration kToBeHealthy = 15s;
+/// The primary needs this long to tell the others that a standby is too old.
+constexpr Duration kLagSlack = 15s;
+/// An earlier stop has been recorded before a shutdown begins.
+constexpr Duration kStopIsRecorded = 5s;
+
+bool describes(const inplace::Definition& definition, const Wish& wish) {
+  const auto as_asked = [&](const inplace::Container& one) {
+    return one.wanted == (wish.state == Wish::State::kUp) &&
+           (!one.wanted || (version_of(one) == wish.file.version &&
+                            (one.service != "db" || one.mounts == wish.file.mounts)));
+  };
+  const size_t count = definition.containers.size();
+  return std::ranges::all_of(definition.containers, as_asked) &&
+         (wish.state == Wish::State::kUp ? count == (wish.file.port == 0 ? 1U : 2U)
+                                         : wish.state == Wish::State::kStopped || count == 0) &&
+         std::ranges::find_first_of(definition.items, wish.deleted) == definition.items.end();
+}
+
+}  // namespace
+
+UnitChecker::UnitChecker(World& world, FakeCopiers& copiers, UnitHost::Fleet& fleet, Wishes& wishes)
+    : Checker("unit"),
+      world_(world),
+      copiers_(copiers),
+      fleet_(fleet),
+      wishes_(wishes),
+      rng_(world.rng().split()),
+      disorder_at_(world.size(), Instant::min()),
+      usb_seen_at_(disorder_at_),
+      idle_at_(disorder_at_) {
+  for (size_t host = 0; host < world.size(); ++host) {
+    UnitHost& at = *fleet.hosts[host];
+    at.docker.events.passed = std::bind_front(&UnitChecker::passed, this, host);
+    at.docker.events.started = std::bind_front(&UnitChecker::started, this, host);
+    at.docker.events.stopping = std::bind_front(&UnitChecker::write, this, host);
+    at.removing = std::bind_front(&UnitChecker::check_removal, this, host);
+    at.editing = std::bind_front(&UnitChecker::check_edit, this, host);
+  }
+  copiers.unit = {
+      [this](size_t host, size_t peer, const std::vector<StorageItem>& items) {
+        return fleet_.hosts[host]->cleared(world_.host(peer).id(), items);
+      },
+      [this](size_t host, const StorageItem& item) { return docker(host).mounts(item); },
+      std::bind_front(&UnitChecker::check_standby, this),
+      [this](size_t host, const StorageItem& item) {
+        expect(world_, "deletions", deleted_.contains(item), [&] {
+          return name(host) + " sets " + item.text() + " aside, which its owner has not deleted";
+        });
+      }};
+}
+
+// --- The state of things -------------------------------------------------------------------------
+
+std::optional<size_t> UnitChecker::server() const {
+  for (size_t host = 0; host < world_.size(); ++host)
+    if (docker(host).gate_open()) return host;
+  return std::nullopt;
+}
+
+bool UnitChecker::is_well(size_t host) const {
+  return world_.host(host).agent_up() && !docker(host).shutting_down;
+}
+
+bool UnitChecker::has_majority(size_t host) const {
+  size_t reached = 0;
+  for (size_t other = 0; other < world_.size(); ++other)
+    reached += is_well(other) && world_.connected(host, other) ? 1 : 0;
+  return is_well(host) && 2 * reached > world_.size();
+}
+
+bool UnitChecker::all_well() const {
+  for (size_t host = 0; host < world_.size(); ++host)
+    for (size_t other = 0; other <= host; ++other)
+      if (!is_well(host) || !world_.connected(host, other)) return false;
+  return true;
+}
+
+bool UnitChecker::awaits_start() const {
+  return std::ranges::any_of(progress_, [](auto& one) { return one.second.due_since != kNever; });
+}
+
+std::set<std::string> UnitChecker::part_of(const std::string& project) const {
+  std::set<std::string> out = {project};
+  for (std::vector<const Wish*> open = {&wishes_.at(project)}; !open.empty();) {
+    const auto& mounts = open.back()->file.mounts;
+    open.pop_back();
+    for (const auto& [other, wish] : wishes_)
+      for (const auto& [item, writes] : wish.file.mounts)
+        if (mounts.contains(item) && out.insert(other).second) open.push_back(&wish);
+  }
+  return out;
+}
+
+bool UnitChecker::runs(const Wish& wish, size_t host) const {
+  const auto working = std::ranges::count_if(docker(host).containers(), [&](const auto& one) {
+    return one.second.project == wish.file.project && docker(host).works(one.second) &&
+           version_of(one.second) == wish.file.version;
+  });
+  return working == (wish.file.port == 0 ? 1 : 2);
+}
+
+bool UnitChecker::has_newest(const Wish& wish, size_t host) const {
+  const StorageItem item = fleet_.names.definition(wish.file.project);
+  const auto own = copiers_.disk(host).ledger.find(item);
+  if (own == copiers_.disk(host).ledger.end() || own->second.role != CopyRole::kPrimary)
+    return false;
+  for (size_t other = 0; other < world_.size(); ++other)
+    if (const Copies& theirs = copiers_.disk(other).ledger;
+        other != host && theirs.contains(item) && theirs.at(item).role != CopyRole::kStandby &&
+        !theirs.at(item).rank.below(own->second.rank))
+      return false;
+  return true;
+}
+
+bool UnitChecker::can_start(const Wish& wish, size_t host) const {
+  const std::string image = wish.file.image().key;
+  if (docker(host).taken_ports.contains(wish.file.port) ||
+      (!docker(host).images.contains(image) && pruned_.contains(image)))
+    return false;
+  if (!copiers_.disk(host).usb_missing) return true;
+  return std::ranges::none_of(part_of(wish.file.project), [&](const std::string& project) {
+    return wishes_.at(project).file.folder.starts_with(kUsbDisk);
+  });
+}
+
+bool UnitChecker::in_trouble(const Wish& wish) const {
+  return std::ranges::any_of(part_of(wish.file.project), [&](const std::string& project) {
+    const Wish& one = wishes_.at(project);
+    const auto is_slow = [&](const auto& mount) {
+      const auto at = copiers_.slow_until.find(mount.first);
+      return at != copiers_.slow_until.end() && world_.now() < at->second;
+    };
+    for (size_t host = 0; host < world_.size(); ++host)
+      if (docker(host).taken_ports.contains(one.file.port) ||
+          copiers_.disk(host).lacks_disk_of({StorageItem::Kind::kPath, one.file.folder}))
+        return true;
+    return !one.settled || std::ranges::any_of(one.file.mounts, is_slow);
+  });
+}
+
+bool UnitChecker::has_settled(const Wish& wish, size_t serving) const {
+  const CopySet* set = fleet_.hosts[serving]->set();
+  if (set == nullptr || wish.doubtful || wish.skipped || !all_well()) return false;
+  const std::string& project = wish.file.project;
+  for (const auto& other : fleet_.hosts)
+    if (other->set() == nullptr || *other->set()->policy.unit != *set->policy.unit) return false;
+  if (!set->policy.unit->projects.contains(project))
+    return wish.state == Wish::State::kRemoved && wish.host == serving;
+  const StorageItem item = fleet_.names.definition(project);
+  const PartFate* fate = set->fate_of(item);
+  if (set->has_fates() ? fate == nullptr || fate->state != PartFate::State::kProtected
+                       : !set->policy.unit->joining.empty())
+    return false;
+  return std::ranges::any_of(set->record.standbys, [&](const auto& standby) {
+    const auto host = world_.index_of(standby.first);
+    if (!host || !copiers_.disk(*host).standbys.contains(item)) return false;
+    const auto* copy = fleet_.definition_in(&copiers_.disk(*host).standbys.at(item));
+    return copy != nullptr && describes(*copy, wish) &&
+           (wish.state != Wish::State::kUp || docker(*host).images.contains(wish.file.image().key));
+  });
+}
+
+std::string UnitChecker::unfinished() const {
+  const CopySet* set = fleet_.hosts[0]->set();
+  if (server() != size_t{0} || set == nullptr || set->phase != CopySet::Phase::kServing)
+    return "the projects are not at home";
+  const HostUnit& unit = *set->policy.unit;
+  for (const auto& [project, wish] : wishes_) {
+    const PartFate* fate = set->fate_of(unit.definition(project));
+    const auto remains = [&](const auto& mount) {
+      return contents_.contains(mount.first) && !contents_.at(mount.first).writes.empty();
+    };
+    if (wish.state == Wish::State::kRemoved) {
+      if (!docker(0).ids_of(project).empty()) return project + " was removed, and has containers";
+      if (fate != nullptr && std::ranges::none_of(wish.file.mounts, remains))
+        return project + " was removed, and is listed";
+      continue;
+    }
+    if (fate == nullptr)
+      return project + " is not listed" +
+             (unit.behind.contains(project) ? ": " + unit.behind.at(project) : "");
+    if (fate->state != PartFate::State::kProtected || !wish.settled)
+      return project + " is not protected as its owner has left it. " + fate->why;
+    if (wish.state == Wish::State::kUp && !runs(wish, 0)) return project + " does not run";
+    for (const auto& [item, writes] : wish.file.mounts)
+      if (copiers_.disk(0).in_place(item) == nullptr) return project + " lacks " + item.text();
+  }
+  return {};
+}
+
+// --- What the owner does -------------------------------------------------------------------------
+
+void UnitChecker::note_disorder(size_t host) {
+  disorder_at_[host] = world_.now();
+  for (auto& [project, wish] : wishes_)
+    if (wish.host == host && !wish.settled) wish.doubtful = true;
+}
+
+void UnitChecker::power_fails(size_t host) {
+  note_disorder(host);
+}
+
+void UnitChecker::shuts_down(size_t host) {
+  for (auto& [project, wish] : wishes_)
+    if (wish.host == host && !wish.settled && wish.state != Wish::State::kUp &&
+        wish.changed_at > world_.now() - kStopIsRecorded)
+      wish.doubtful = true;
+}
+
+void UnitChecker::deletes(size_t host, const StorageItem& item) {
+  deleted_.insert(item);
+  contents_[item] = {{}, host, world_.now()};
+}
+
+void UnitChecker::accepts_loss(const std::string& project) {
+  for (const std::string& member : part_of(project)) {
+    Wish& wish = wishes_.at(member);
+    wish.doubtful = wish.doubtful || !wish.settled;
+    for (const auto& [item, writes] : wish.file.mounts) contents_[item].given_up_at = world_.now();
+  }
+}
+
+void UnitChecker::prunes_images(size_t host) {
+  pruned_.insert(docker(host).images.begin(), docker(host).images.end());
+  for (auto& [project, one] : progress_) one.must_follow = false, one.healthy_since = kNever;
+}
+
+// --- Data ----------------------------------------------------------------------------------------
+
+uint64_t UnitChecker::version_in(const Folder& folder, const std::string& app) const {
+  for (auto at = folder.writes.rbegin(); at != folder.writes.rend(); ++at)
+    if (const Write& one = writes_.at(*at); one.app == app) return one.version;
+  return 0;
+}
+
+void UnitChecker::passed(size_t host, const Observed& container) {
+  const FakeCopiers::Disk& disk = copiers_.disk(host);
+  for (const auto& [item, writes] : container.mounts)
+    expect(world_, "starts", !disk.markers.contains(item), [&, &source = item] {
+      return "the gate of " + name(host) + " passes " + container.name + ", and " + source.text() +
+             " is on another host";
+    });
+}
+
+void UnitChecker::started(size_t host, const Observed& container) {
+  const FakeCopiers::Disk& disk = copiers_.disk(host);
+  const Wish& wish = wishes_.at(container.project);
+  for (const auto& [item, writes] : container.mounts) {
+    const Folder* folder = disk.in_place(item);
+    const std::string start = name(host) + " starts " + container.name + " of version " +
+                              std::to_string(version_of(container)) + " on " + item.text();
+    // A disk that goes after the last check, or under a project that kith does not cover, is
+    // Docker's matter.
+    if (folder == nullptr)
+      expect(world_, "disks",
+             usb_seen_at_[host] >= idle_at_[host] - 5s ||
+                 !fleet_.hosts[host]->is_open(container.project),
+             [&] { return start + " without its disk"; });
+    else
+      expect(world_, "versions", version_in(*folder, wish.app) <= version_of(container),
+             [&] { return start + ", which a later version has migrated"; });
+  }
+  write(host, container);
+}
+
+void UnitChecker::write(size_t host, const Observed& container) {
+  const auto is_there = [&](const auto& mount) {
+    return copiers_.disk(host).in_place(mount.first) != nullptr;
+  };
+  if (!std::ranges::all_of(container.mounts, is_there)) return;
+  for (const auto& mount : container.mounts) {
+    const StorageItem& item = mount.first;
+    for (size_t other = 0; other < world_.size(); ++other) {
+      const auto writes_too = [&](const auto& one) {
+        return docker(other).works(one.second) && one.second.mounts.contains(item);
+      };
+      if (other != host)
+        expect(
+            world_, "writers", std::ranges::none_of(docker(other).containers(), writes_too),
+            [&] { return name(host) + " and " + name(other) + " both write to " + item.text(); });
+    }
+    check_content(host, item);
+    const uint64_t id = copiers_.write(host, item);
+    writes_[id] = {world_.now(), wishes_.at(container.project).app, version_of(container)};
+    Content& content = contents_[item];
+    content.writes.push_back(id);
+    content.changed_at = world_.now();
+  }
+}
+
+/// A project is about to use the item there.
+void UnitChecker::check_content(size_t host, const StorageItem& item) {
+  const Folder* folder = copiers_.disk(host).in_place(item);
+  if (folder == nullptr) return;
+  Content& content = contents_[item];
+  const size_t from = std::exchange(content.host, host);
+  const bool left = std::exchange(content.left, false);
+  const std::vector<uint64_t>& found = folder->writes;
+  if (found.size() == content.writes.size() &&
+      (found.empty() || found.back() == content.writes.back())) {
+    if (from != host) count(left ? "switches after a wait" : "switches without a loss");
+    return;
+  }
+  const auto missing = std::ranges::mismatch(content.writes, found).in1;
+  const Duration lost =
+      missing == content.writes.end() ? Duration{} : content.changed_at - writes_.at(*missing).at;
+  const std::string loss =
+      name(host) + " uses " + item.text() + " without " +
+      std::to_string(content.writes.end() - missing) + " writes of " + name(from) + ", and with " +
+      std::to_string(found.size() - size_t(missing - content.writes.begin())) + " others";
+  content.writes = found;
+  if (content.given_up_at >= content.changed_at || (!knows_faults && world_.was_disturbed()))
+    return count("accepted losses");
+  expect(world_, "losses", disorder_at_[from] >= content.changed_at - kUnitLook,
+         [&] { return loss + ", after an orderly switch"; });
+  expect(world_, "losses", !left, [&] { return loss + ", although it was left there"; });
+  expect(world_, "losses", lost <= max_lag_ + kLagSlack,
+         [&] { return loss + ", beyond the lag limit"; });
+}
+
+/// It could be promoted at any moment.
+void UnitChecker::check_standby(size_t host, const std::vector<StorageItem>& items) {
+  const auto& copies = copiers_.disk(host).standbys;
+  for (const StorageItem& item : items) {
+    const auto* definition = is_definition(item) ? fleet_.definition_in(&copies.at(item)) : nullptr;
+    if (definition == nullptr) continue;
+    const std::string& app = wishes_.at(item.name.substr(item.name.find('.') + 1)).app;
+    for (const inplace::Container& container : definition->containers)
+      for (const StorageItem& data : container.copied)
+        if (std::ranges::binary_search(items, data))
+          expect(world_, "definitions", version_in(copies.at(data), app) <= version_of(container),
+                 [&] { return name(host) + " has " + data.text() + " with an older definition"; });
+  }
+}
+
+// --- Containers and the list ---------------------------------------------------------------------
+
+void UnitChecker::check_removal(size_t host, const Observed& container, bool replaced) {
+  const Wish& wish = wishes_.at(container.project);
+  expect(world_, "removals", replaced || wish.was_down, [&] {
+    return name(host) + " removes " + container.name + ", which its owner has not removed";
+  });
+}
+
+void UnitChecker::check_edit(size_t host, const HostUnit& before, const HostUnit& next) {
+  for (const auto& [project, summary] : before.projects) {
+    const Wish& wish = wishes_.at(project);
+    const bool refused = !wish.has_joined && next.behind.contains(project);
+    expect(world_, "listings",
+           next.projects.contains(project) || wish.state == Wish::State::kRemoved || wish.skipped ||
+               refused,
+           [&, &lost = project] { return name(host) + " takes " + lost + " off the list"; });
+  }
+}
+
+// --- Progress ------------------------------------------------------------------------------------
+
+void UnitChecker::follow(Wish& wish, size_t serving) {
+  const std::string& project = wish.file.project;
+  UnitHost& at = *fleet_.hosts[serving];
+  if (at.is_open(project)) {
+    wish.host = serving;
+    if (wish.state != Wish::State::kRemoved)
+      for (const auto& [item, writes] : wish.file.mounts) check_content(serving, item);
+  }
+  if (!wish.settled) wish.settled = has_settled(wish, serving);
+  wish.has_joined = wish.has_joined || wish.settled;
+  const CopySet* set = at.set();
+  if (set == nullptr || wish.state == Wish::State::kRemoved || !wish.has_joined) return;
+  expect(world_, "listings", set->policy.unit->projects.contains(project),
+         [&] { return "the list of " + name(serving) + " lacks " + project; });
+  const PartFate* fate = set->fate_of(fleet_.names.definition(project));
+  if (fate == nullptr || fate->state != PartFate::State::kLeft ||
+      set->primary != world_.host(serving).id())
+    return;
+  count("projects that are left");
+  for (const auto& [item, writes] : wish.file.mounts)
+    if (contents_[item].host != serving) contents_[item].left = true;
+}
+
+void UnitChecker::check_progress(const Wish& wish, std::optional<size_t> serving) {
+  const std::string& project = wish.file.project;
+  const Instant now = world_.now();
+  Progress& progress = progress_[project];
+  if (wish.state != Wish::State::kUp || wish.doubtful || !wish.has_joined) {
+    progress = {};
+    if (wish.state == Wish::State::kUp || wish.doubtful) return;
+    for (size_t host = 0; host < world_.size(); ++host)
+      for (const auto& [id, one] : docker(host).containers())
+        if (one.project == project)
+          expect(world_, "stops", !docker(host).works(one),
+                 [&] { return project + " runs on " + name(host) + " against its owner's wish"; });
+    return;
+  }
+  const size_t other = 1 - wish.host;
+  if (serving && runs(wish, *serving)) {
+    const CopySet* set = fleet_.hosts[*serving]->set();
+    const bool healthy = set != nullptr && set->has_fates() && is_well(other) &&
+                         world_.connected(0, 1) && !in_trouble(wish);
+    progress.healthy_since = healthy ? std::min(progress.healthy_since, now) : kNever;
+    if (progress.due_since != kNever && progress.must_follow) count("healthy projects that follow");
+    progress = {progress.healthy_since, progress.healthy_since <= now - kToBeHealthy};
+    return;
+  }
+  progress.healthy_since = kNever;
+  progress.must_follow = progress.must_follow && is_well(other) && !in_trouble(wish);
+  const bool servable = serving && has_majority(*serving) && can_start(wish, *serving) &&
+                        (progress.must_follow || has_newest(wish, *serving));
+  const bool due = serving ? servable
+                           : (progress.must_follow && has_majority(other)) ||
+                                 (all_well() && can_start(wish, 0) && can_start(wish, 1));
+  progress.due_since = due ? std::min(progress.due_since, now) : kNever;
+  progress.servable_since = servable ? std::min(progress.servable_since, now) : kNever;
+  expect(world_, "waits", progress.servable_since > now - kProjectStarts,
+         [&] { return name(*serving) + " serves, and does not run " + project; });
+  expect(world_, "waits", progress.due_since > now - kUnitStarts,
+         [&] { return "no host runs " + project; });
+}
+
+void UnitChecker::now_and_then(World& world) {
+  const Instant now = world.now();
+  for (size_t host = 0; host < world.size(); ++host) {
+    const SimHost& at = world.host(host);
+    if (!at.up()) continue;
+    if (!copiers_.disk(host).usb_missing) usb_seen_at_[host] = now;
+    if (at.engine().unit_task() == nullptr) idle_at_[host] = now;
+    size_t agents = 0;
+    bool cut = false;
+    for (size_t other = 0; other < world.size(); ++other) {
+      agents += world.host(other).agent_up() ? 1 : 0;
+      cut = cut || !world.connected(host, other);
+    }
+    const bool stopped = !at.agent_up() && !docker(host).shutting_down;
+    if (cut || stopped || (!knows_faults && world.was_disturbed()) ||
+        (docker(host).has_permit() && 2 * agents <= world.size()))
+      note_disorder(host);
+  }
+  if (now < next_step_) return;
+  next_step_ = now + kUnitLook;
+  const auto serving = server();
+  for (size_t host = 0; host < world.size(); ++host) {
+    for (const auto& [id, one] : docker(host).containers())
+      if (docker(host).works(one) && rng_.chance(1, 4)) write(host, one);
+    if (host == serving || docker(host).gate_open())
+      expect(world_, "permits", host == serving,
+             [&] { return name(*serving) + " and " + name(host) + " both have the permit"; });
+    if (world.host(host).engine().unit_task() != nullptr)
+      for (auto& [item, content] : contents_) content.left = content.left && content.host != host;
+    if (const CopySet* set = fleet_.hosts[host]->set()) max_lag_ = set->policy.max_lag;
+  }
+  for (auto& [project, wish] : wishes_) {
+    if (wish.state == Wish::State::kRemoved && wish.settled) continue;
+    if (serving) follow(wish, *serving);
+    if (copiers_.disk(wish.host).lacks_disk_of({StorageItem::Kind::kPath, wish.file.folder}))
+      accepts_loss(project);
+    if (knows_faults) check_progress(wish, serving);
+  }
+}
+
+}  // namespace kith::sim

@@ -1,0 +1,117 @@
+#pragma once
+
+#include "unit_host.h"
+
+namespace kith::sim {
+
+/// What the owner has last asked of one project.
+struct Wish {
+  enum class State : uint8_t { kUp, kStopped, kDown, kRemoved };
+
+  ComposeFile file;
+  std::string app;  ///< its first name. The versions of one app migrate its data.
+  State state = State::kUp;
+  bool systemd = false;  ///< at home, a unit takes it down at a shutdown and up at a boot
+  bool skipped = false;
+  std::set<StorageItem> deleted = {};
+
+  size_t host = 0;  ///< where it was made, or has last had its permit
+  Instant changed_at = Instant::min();
+  bool settled = false;     ///< the standby has the last command's result
+  bool doubtful = false;    ///< a fault may have undone that command, so the owner repeats it
+  bool has_joined = false;  ///< it has been settled since it last joined the unit
+  bool was_down = false;    ///< the owner has removed its containers at some time
+};
+using Wishes = std::map<std::string, Wish>;
+
+/// The checker `unit`: README.md. It also makes the containers' writes.
+class UnitChecker final : public Checker {
+ public:
+  UnitChecker(World& world, FakeCopiers& copiers, UnitHost::Fleet& fleet, Wishes& wishes);
+
+  /// The host whose gate is open.
+  [[nodiscard]] std::optional<size_t> server() const;
+  /// Every host is up, and reaches the others.
+  [[nodiscard]] bool all_well() const;
+  /// A project should run, and does not yet.
+  [[nodiscard]] bool awaits_start() const;
+  /// The projects that share data with it, and itself.
+  [[nodiscard]] std::set<std::string> part_of(const std::string& project) const;
+  [[nodiscard]] bool runs(const Wish& wish, size_t host) const;
+  /// Why the unit is not at home, protected, and as its owner wants it. Empty if it is.
+  [[nodiscard]] std::string unfinished() const;
+
+  // What the owner does.
+  void power_fails(size_t host);
+  void shuts_down(size_t host);
+  void deletes(size_t host, const StorageItem& item);
+  /// It accepts the loss of what the standby lacks of that project's part.
+  void accepts_loss(const std::string& project);
+  /// Before it prunes the images there.
+  void prunes_images(size_t host);
+
+  void now_and_then(World& world) override;
+
+  /// False: faults come that it is not told of. Any of them then excuses a loss or a wait.
+  bool knows_faults = true;
+
+ private:
+  struct Write {
+    Instant at;
+    std::string app;
+    uint64_t version;
+  };
+  /// What a user has seen of an item.
+  struct Content {
+    std::vector<uint64_t> writes = {};
+    size_t host = 0;  ///< of the last change
+    Instant changed_at = Instant::min();
+    Instant given_up_at = Instant::min();  ///< by its owner, or with its disk
+    bool left = false;                     ///< a failover has done without it
+  };
+  struct Progress {
+    Instant healthy_since = kNever;
+    bool must_follow = false;  ///< it was healthy when its host stopped serving
+    Instant due_since = kNever;
+    Instant servable_since = kNever;  ///< on a host that has the permit
+  };
+
+  void passed(size_t host, const inplace::Observed& container);
+  void started(size_t host, const inplace::Observed& container);
+  void write(size_t host, const inplace::Observed& container);
+  void check_content(size_t host, const StorageItem& item);
+  void check_standby(size_t host, const std::vector<StorageItem>& items);
+  void check_removal(size_t host, const inplace::Observed& container, bool replaced);
+  void check_edit(size_t host, const HostUnit& before, const HostUnit& next);
+  void check_progress(const Wish& wish, std::optional<size_t> serving);
+  void note_disorder(size_t host);
+  void follow(Wish& wish, size_t serving);
+
+  [[nodiscard]] uint64_t version_in(const Folder& folder, const std::string& app) const;
+  [[nodiscard]] bool is_well(size_t host) const;
+  [[nodiscard]] bool has_majority(size_t host) const;
+  [[nodiscard]] bool has_newest(const Wish& wish, size_t host) const;
+  [[nodiscard]] bool can_start(const Wish& wish, size_t host) const;
+  [[nodiscard]] bool in_trouble(const Wish& wish) const;
+  [[nodiscard]] bool has_settled(const Wish& wish, size_t serving) const;
+  [[nodiscard]] const std::string& name(size_t host) const { return world_.host(host).name(); }
+  [[nodiscard]] FakeDocker& docker(size_t host) const { return fleet_.hosts[host]->docker; }
+
+  World& world_;
+  FakeCopiers& copiers_;
+  UnitHost::Fleet& fleet_;
+  Wishes& wishes_;
+  Rng rng_;
+  std::map<uint64_t, Write> writes_;
+  std::map<StorageItem, Content> contents_;
+  std::map<std::string, Progress> progress_;
+  std::set<StorageItem> deleted_;     ///< by the owner, at some time
+  std::set<std::string> pruned_;      ///< images
+  std::vector<Instant> disorder_at_;  ///< by host: its last power cut, or moment without contact
+  std::vector<Instant> usb_seen_at_;  ///< by host: the last time that it ran with that disk
+  std::vector<Instant> idle_at_;      ///< by host: the last time that it had no task
+  Duration max_lag_{};
+  Instant next_step_ = Instant::min();
+};
+
+}  // namespace kith::sim

@@ -1,0 +1,111 @@
+// A host that is protected in place, with the real keeper.
+
+#include "fake_crypto.h"
+#include "fake_unit.h"
+#include "life.h"
+#include "scenario.h"
+
+namespace kith::sim {
+namespace {
+
+/// Of its projects, `base` and `mate` are healthy. `slow` lags, `port` is unfit on the standby, and
+/// the standby lacks the disk of `films`.
+struct TroubledHost {
+  TroubledHost() {
+    use_fake_crypto();
+    world.host(2).witness = true;
+    world.start_all();
+    within(world, 30s, "the hosts meet", [&] { return world.converged(); });
+    unit.add({.name = "base"});
+    unit.add({.name = "mate", .systemd = true, .shares = "base"});
+    unit.add({.name = "slow"});
+    unit.add({.name = "port", .has_port = true});
+    unit.add({.name = "films", .on_usb = true});
+    world.run_for(3s);
+    unit.protect({.stay = true});
+    within(world, 60s, "it is protected", [&] { return unit.checker().unfinished().empty(); });
+    unit.slow_down("slow", 1h);
+    unit.host(1).docker.taken_ports = {unit.wishes().at("port").file.port};
+    copiers.set_usb_missing(1, true);
+    world.run_for(25s);
+  }
+
+  [[nodiscard]] std::string running_on(size_t host) {
+    std::string out;
+    for (const auto& [name, wish] : unit.wishes())
+      if (unit.checker().runs(wish, host)) out += name + " ";
+    return out;
+  }
+
+  /// The others must get back every write that the home has.
+  void check_way_out_and_home() {
+    within(world, 80s, "the healthy ones move", [&] { return running_on(1) == "base mate "; });
+    within(world, 80s, "the home is off", [&] { return !world.host(0).up(); });
+    const auto left = copiers.disk(0).volumes;
+    world.run_for(3s);
+    CHECK(running_on(1) == "base mate ");
+    unit.boot(0);
+    world.run_for(10s);
+    CHECK(running_on(0) == "");
+    unit.move_to(0);
+    within(world, 30s, "all run at home",
+           [&] { return running_on(0) == "base films mate port slow "; });
+    for (const char* name : {"slow", "port", "films"})
+      for (const auto& [item, writes] : unit.wishes().at(name).file.mounts)
+        CHECK(left.at(item).within(copiers.disk(0).volumes.at(item)));
+    sound(world);
+  }
+
+  World world{1, kHostsOfALife};
+  FakeCopiers& copiers = add_copiers(world);
+  FakeUnit& unit = FakeUnit::add_to(world, copiers, "20s");
+};
+
+TEST_CASE_FIXTURE(TroubledHost, "fates: a power cut moves all projects but those in trouble") {
+  unit.cut_power(0);
+  check_way_out_and_home();
+}
+
+TEST_CASE_FIXTURE(TroubledHost, "fates: a shutdown moves all projects but those in trouble") {
+  unit.shut_down(0);
+  check_way_out_and_home();
+  CHECK_FALSE(unit.checker().judged().contains("losses"));
+}
+
+Checker::Counts judged_in(RunShape shape, uint64_t seeds) {
+  use_fake_crypto();
+  Checker::Counts judged;
+  for (shape.seed = 1; shape.seed <= seeds; ++shape.seed) {
+    INFO(command_line(shape));
+    World world(shape.seed, shape.hosts);
+    (void)(shape.is_life() ? play_life(world, shape) : play(world, shape));
+    sound(world);
+    for (const auto& [about, times] : world.checkers().back()->judged()) judged[about] += times;
+  }
+  return judged;
+}
+
+TEST_CASE("fates: under faults, a protected host never has an older definition on newer data") {
+  using enum FaultKind;
+  RunShape shape;
+  shape.hosts = 3;
+  shape.kinds = {kOwner, kKill, kCrash, kPartition};
+  Checker::Counts judged = judged_in(shape, 3);
+  CHECK(judged["switches without a loss"] + judged["accepted losses"] >= 4);
+  CHECK(judged["definitions"] >= 100);
+}
+
+TEST_CASE("fates: short lives end at home, with all that their owners have asked for") {
+  RunShape shape;
+  shape.hosts = kHostsOfALife;
+  shape.kinds = {FaultKind::kLife};
+  shape.steps = 25;
+  Checker::Counts judged = judged_in(shape, 4);
+  for (const char* about : {"switches without a loss", "listings", "removals", "versions"}) {
+    INFO(std::string(about));
+    CHECK(judged[about] >= 1);
+  }
+}
+
+}  // namespace
+}  // namespace kith::sim

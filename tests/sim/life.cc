@@ -1,0 +1,321 @@
+#include "life.h"
+
+#include <algorithm>
+
+#include "fake_unit.h"
+
+namespace kith::sim {
+namespace {
+
+using namespace std::chrono_literals;
+
+constexpr size_t kWitnessHost = 2;
+/// From the end of the last trouble until all is home and protected.
+constexpr Duration kToComeHome = 2min;
+
+class Life {
+ public:
+  explicit Life(World& world)
+      : world_(world),
+        rng_(world.rng().split()),
+        copiers_(add_copiers(world)),
+        unit_(FakeUnit::add_to(world, copiers_, rng_.chance(1, 2) ? "20s" : "")),
+        checker_(unit_.checker()),
+        old_rules_(rng_.chance(1, 4)) {}
+
+  void begin() {
+    // They judge what other runs cover, and take most of the time.
+    for (const char* name :
+         {"placement", "growth", "membership", "documents", "slots", "limits", "jobs", "addresses"})
+      world_.stop_watching(name);
+    world_.disturb();
+    copiers_.copy_steps = 15;
+    world_.host(kWitnessHost).witness = true;
+    if (old_rules_)
+      std::erase(world_.host(kWitnessHost).capabilities.features, kProjectFatesFeature);
+    world_.start_all();
+    if (!wait_for(30s, [&] { return world_.converged(); }))
+      return world_.violated("start", "the hosts do not find each other within 30 s");
+    world_.run_for(3s);
+    unit_.add({.name = "base"});
+    unit_.add({.on_usb = true, .has_port = true});
+    unit_.add({.has_port = true, .systemd = true});
+    unit_.protect({.stay = rng_.chance(1, 3), .return_after = old_rules_ ? "" : "30s"});
+    if (!wait_for(90s, [&] { return all_settled(); }))
+      world_.violated("unit", "the host is not protected within 90 s");
+  }
+
+  void take(const Fault& step) {
+    rng_ = Rng(step.draw);
+    world_.tell("step " + std::to_string(step.number));
+    if (old_rules_) return under_old_rules();
+    if (!checker_.server() && rng_.chance(3, 4))
+      wait_for(60s, [&] { return checker_.server().has_value(); });
+    if (rng_.chance(3, 5)) {
+      as_owner();
+      return rng_.chance(1, 3) ? pause(0ms, 300ms) : pause(500ms, 4s);
+    }
+    if (rng_.chance(1, 3)) return cause_trouble(), pause(0ms, 6s);
+    // A project must follow only if it has been healthy for a while.
+    if (rng_.chance(1, 3)) pause(16s, 20s);
+    strike_host();
+    pause(0ms, 3s);
+    if (rng_.chance(1, 2)) wait_for(3min, [&] { return !checker_.awaits_start(); });
+  }
+
+  void end() {
+    world_.tell("calm");
+    if (old_rules_) upgrade();
+    copiers_.slow_until.clear();
+    wait_for(3min, [&] { return lasting_ == 0; });
+    for (const Instant until = world_.now() + kToComeHome; world_.violations().empty();) {
+      const std::string why = checker_.unfinished();
+      if (why.empty()) return;
+      if (world_.now() >= until) return world_.violated("unit", "in the end, " + why);
+      go_home();
+      wait_for(10s, [&] { return checker_.unfinished().empty(); });
+    }
+  }
+
+ private:
+  /// It ends at a violation too.
+  bool wait_for(Duration limit, const std::function<bool()>& condition) {
+    for (const Instant until = world_.now() + limit; world_.violations().empty();) {
+      if (condition()) return true;
+      if (world_.now() >= until) break;
+      world_.run_for(250ms);
+    }
+    return false;
+  }
+
+  Duration between(Duration least, Duration most) {
+    return least + Duration(static_cast<int64_t>(rng_.below(uint64_t((most - least).count()))));
+  }
+  void pause(Duration least, Duration most) { world_.run_for(between(least, most)); }
+
+  /// The end of a trouble.
+  void after(Duration time, std::function<void()> action) {
+    ++lasting_;
+    world_.at(time, [this, ending = std::move(action)] { --lasting_, ending(); });
+  }
+
+  [[nodiscard]] bool all_settled() const {
+    return std::ranges::all_of(unit_.wishes(), [](const auto& one) { return one.second.settled; });
+  }
+
+  /// Mostly the one that serves.
+  size_t any_host() {
+    const auto serving = checker_.server();
+    return serving && rng_.chance(2, 3) ? *serving : rng_.below(kHostsOfALife);
+  }
+
+  /// A project that is left comes before the others.
+  std::string left_project() {
+    const auto serving = checker_.server();
+    if (const CopySet* set = serving ? unit_.host(*serving).set() : nullptr)
+      for (const PartFate& part : set->fates)
+        if (part.state == PartFate::State::kLeft && !part.projects.empty())
+          return *part.projects.begin();
+    return {};
+  }
+
+  // --- Steps -----------------------------------------------------------------------------------
+
+  void as_owner() {
+    using enum Wish::State;
+    const std::string project = unit_.any_project(rng_);
+    const std::string left = left_project();
+    if (!left.empty() && rng_.chance(1, 3))
+      return rng_.chance(1, 3) ? (void)unit_.start_on_copy(left)
+                               : unit_.try_to_start(left, *checker_.server());
+    const uint64_t what = rng_.below(50);
+    if (what < 9) return add_project(project);
+    if (what < 18) return (void)unit_.update(project);
+    if (what < 24) return (void)unit_.toggle_volume(project, rng_.chance(1, 2) ? "log" : "cache");
+    if (what < 26) return (void)unit_.empty_volumes(project);
+    if (what < 29) return (void)unit_.set_state(project, kStopped);
+    if (what < 31) return (void)unit_.set_state(project, kDown);
+    if (what < 34) return (void)unit_.set_state(project, kUp);
+    if (what < 38) return (void)unit_.set_state(project, kRemoved);
+    if (what < 41) return (void)unit_.rename(project, rng_.chance(1, 2));
+    if (what < 45) return unit_.prune(rng_.below(2), rng_.chance(1, 3));
+    if (what < 48) return unit_.toggle_skip(project);
+    unit_.try_to_start(project, rng_.below(2));
+  }
+
+  void add_project(const std::string& partner) {
+    FakeUnit::NewProject project{.on_usb = rng_.chance(1, 4), .has_port = rng_.chance(1, 2)};
+    if (rng_.chance(1, 4)) project.shares = partner;
+    project.systemd = checker_.server() == size_t{0} && rng_.chance(1, 4);
+    if (rng_.chance(1, 3)) project.first_copy = between(10s, 90s);
+    unit_.add(project);
+  }
+
+  void cause_trouble() {
+    const std::string project = unit_.any_project(rng_);
+    const Duration lasts = between(10s, 100s);
+    const uint64_t what = rng_.below(3);
+    const size_t at = rng_.below(2);
+    if (what == 0) return unit_.slow_down(project, lasts);
+    if (what == 1) return unplug(at, lasts);
+    const uint16_t port = unit_.wishes().at(project).file.port;
+    const size_t standby = checker_.server() ? 1 - *checker_.server() : at;
+    if (port == 0 || unit_.wishes().at(project).host == standby) return;
+    world_.tell(world_.host(standby).name() + ": a program takes the port of " + project);
+    unit_.host(standby).docker.taken_ports.insert(port);
+    after(lasts, [=, this] { unit_.host(standby).docker.taken_ports.erase(port); });
+  }
+
+  void unplug(size_t at, Duration lasts) {
+    if (copiers_.disk(at).usb_missing) return;
+    world_.tell(world_.host(at).name() + " loses its USB disk");
+    copiers_.set_usb_missing(at, true);
+    after(lasts, [=, this] {
+      world_.tell(world_.host(at).name() + " has its USB disk again");
+      copiers_.set_usb_missing(at, false);
+    });
+  }
+
+  void boot_later(size_t at, Duration off) {
+    after(1s, [=, this] {
+      if (unit_.host(at).docker.shutting_down) return boot_later(at, off);
+      after(off, [=, this] { unit_.boot(at); });
+    });
+  }
+
+  /// At once, or between two actions of that host's keeper after a command.
+  void at_some_moment(size_t at, const std::function<void()>& action) {
+    if (at == kWitnessHost || rng_.chance(2, 3)) return action();
+    UnitHost& host = unit_.host(at);
+    host.actions_before_interruption = rng_.below(25);
+    host.interruption = action;
+    rng_.chance(1, 3) && checker_.server() ? unit_.move_to(1 - *checker_.server()) : as_owner();
+    if (!wait_for(6s, [&] { return !host.interruption; }) && host.interruption)
+      std::exchange(host.interruption, {})();
+  }
+
+  void strike_host() {
+    const size_t at = any_host();
+    const Duration lasts = rng_.chance(1, 3) ? between(100ms, 4s) : between(10s, 45s);
+    const uint64_t what = rng_.below(30);
+    if (what < 8) {
+      at_some_moment(at, [=, this] { unit_.shut_down(at); });
+      boot_later(at, lasts);
+    } else if (what < 14) {
+      at_some_moment(at, [=, this] { unit_.cut_power(at); });
+      boot_later(at, lasts);
+    } else if (what < 18) {
+      all_go_off(at, what < 16, lasts);
+    } else if (what < 21) {
+      at_some_moment(at, [=, this] { restart_agent(at, lasts / 8); });
+    } else if (what < 24) {
+      at_some_moment(at, [=, this] { cut_off(at, lasts); });
+    } else if (checker_.server()) {
+      unit_.move_to(1 - *checker_.server());
+    }
+  }
+
+  /// `last` boots that much later than the others, and perhaps without its disk.
+  void all_go_off(size_t last, bool orderly, Duration delay) {
+    if (orderly && rng_.chance(1, 2)) {
+      unit_.slow_down(unit_.any_project(rng_), between(30s, 100s));
+      pause(1s, 8s);
+    }
+    for (size_t at = 0; at < kHostsOfALife; ++at)
+      orderly ? unit_.shut_down(at) : unit_.cut_power(at);
+    wait_for(80s, [&] { return world_.live().empty(); });
+    pause(1s, 2s);
+    const bool without_disk = last != kWitnessHost && rng_.chance(1, 3);
+    if (without_disk) unplug(last, between(40s, 100s));
+    for (size_t at = 0; at < kHostsOfALife; ++at)
+      boot_later(at, at == last && !without_disk ? delay : Duration{});
+  }
+
+  void restart_agent(size_t at, Duration away) {
+    if (!world_.host(at).agent_up() || unit_.host(at).docker.shutting_down) return;
+    world_.tell("the agent of " + world_.host(at).name() + " is killed");
+    checker_.power_fails(at);
+    world_.host(at).kill_agent();
+    after(away, [=, this] { world_.start(at); });
+  }
+
+  void cut_off(size_t at, Duration lasts) {
+    world_.tell(world_.host(at).name() + " is cut off");
+    world_.net().partition({at}, kHostsOfALife);
+    after(lasts, [=, this] {
+      world_.tell(world_.host(at).name() + " is connected again");
+      world_.net().rejoin({at}, kHostsOfALife);
+    });
+  }
+
+  /// The old rules roll a project back at a switch before its standby has it, so each step settles.
+  void under_old_rules() {
+    const size_t at = checker_.server().value_or(0);
+    const uint64_t what = rng_.below(8);
+    if (what == 0) return upgrade(), pause(0ms, 5s);
+    if (what == 1) unit_.move_to(1 - at);
+    if (what == 2) unit_.shut_down(at);
+    if (what == 3) unit_.cut_power(at);
+    if (what == 2 || what == 3) boot_later(at, between(1s, 30s));
+    if (what == 4) unit_.add({});
+    if (what == 5) unit_.toggle_volume(unit_.any_project(rng_), "log");
+    if (what > 5) unit_.update(unit_.any_project(rng_));
+    pause(2s, 4s);
+    if (!wait_for(3min,
+                  [&] {
+                    return lasting_ == 0 && checker_.server() && all_settled() &&
+                           !checker_.awaits_start();
+                  }) &&
+        world_.violations().empty())
+      world_.violated("unit", "under the old rules, the host is not protected again");
+  }
+
+  void upgrade() {
+    world_.tell("the last host is upgraded");
+    old_rules_ = false;
+    world_.host(kWitnessHost).kill_agent();
+    world_.host(kWitnessHost).capabilities = own_capabilities();
+    world_.start(kWitnessHost);
+    const auto has_fates = [&] {
+      const CopySet* set = unit_.host(0).set();
+      return set != nullptr && set->has_fates();
+    };
+    if (!wait_for(60s, has_fates) && world_.violations().empty())
+      world_.violated("unit", "the projects do not get their own fates");
+  }
+
+  /// A project that is left on the standby is fetched from there.
+  void go_home() {
+    const auto serving = checker_.server();
+    if (!serving || !checker_.all_well()) return;
+    unit_.follow_advice();
+    const auto awaits_repeat = [&](const auto& one) {
+      return one.second.doubtful && one.second.host == 1 && !one.second.settled;
+    };
+    const bool fetches =
+        !left_project().empty() || std::ranges::any_of(unit_.wishes(), awaits_repeat);
+    if (*serving == 1 || fetches) unit_.move_to(1 - *serving);
+  }
+
+  World& world_;
+  Rng rng_;
+  FakeCopiers& copiers_;
+  FakeUnit& unit_;
+  UnitChecker& checker_;
+  bool old_rules_;  ///< one agent lacks kProjectFatesFeature
+  size_t lasting_ = 0;
+};
+
+}  // namespace
+
+Duration play_life(World& world, const RunShape& shape) {
+  Life life(world);
+  life.begin();
+  const Instant begun = world.now();
+  for (const Fault& step : schedule_of(shape))
+    if (world.violations().empty()) life.take(step);
+  if (world.violations().empty()) life.end();
+  return begun.time_since_epoch();
+}
+
+}  // namespace kith::sim

@@ -1,0 +1,421 @@
+#include "unit_host.h"
+
+#include <algorithm>
+
+#include "base/hash.h"
+
+namespace kith::sim {
+namespace {
+
+using namespace std::chrono_literals;
+using OrderGoal = inplace::UnitOrder::Goal;
+using UnitMark = inplace::UnitMarks::Kind;
+
+// As in agent/inplace.
+constexpr Duration kEventsSettle = 100ms;
+constexpr Duration kUnitRecheck = 20s;
+constexpr Duration kFollowAgain = 1s;
+constexpr Duration kMarksWatched = 500ms;
+
+constexpr std::array<const char*, 8> kGoalNames = {"apart", "stand by", "hold",    "prepare",
+                                                   "serve", "stop",     "release", "abandon"};
+constexpr std::array<const char*, 6> kFateNames = {"protected", "first copy", "too old",
+                                                   "unfit",     "held",       "left"};
+
+}  // namespace
+
+const inplace::Definition* UnitHost::Fleet::definition_in(const Folder* folder) const {
+  if (folder == nullptr || folder->torn || folder->writes.empty()) return nullptr;
+  const auto at = definitions.find(folder->writes.back());
+  return at == definitions.end() ? nullptr : at->second.get();
+}
+
+UnitHost::UnitHost(World& world, FakeCopiers& copiers, Fleet& fleet, size_t index)
+    : docker(world.host(index).name(), *this),
+      world_(world),
+      copiers_(copiers),
+      fleet_(fleet),
+      index_(index),
+      host_(world.host(index)),
+      rng_(world.rng().split()) {
+  host_.engine().unit_service = fleet.names.service();
+  host_.images = std::bind_front(&UnitHost::fetch, this);
+  docker.clock = [this] { return host_.now().wall; };
+  docker.events.changed = [this] { pass_by(kEventsSettle); };
+}
+
+const CopySet* UnitHost::set() const {
+  if (!host_.agent_up()) return nullptr;
+  return host_.node().work().storage().copy_set_of({host_.engine().unit_service, 1, {}});
+}
+
+bool UnitHost::is_open(const std::string& project) {
+  return docker.gate_open() && docker.marks[UnitMark::kOpen].contains(project);
+}
+
+bool UnitHost::cleared(const NodeId& peer, const std::vector<StorageItem>& items) {
+  return std::ranges::all_of(items, [&](const StorageItem& item) {
+    if (!is_definition(item) || is_anchor(item)) return true;
+    const std::string of_project = item.name.substr(item.name.find('.'));
+    const bool fresh = std::ranges::any_of(docker.marks[UnitMark::kFresh], [&](const auto& name) {
+      return name.ends_with(of_project);
+    });
+    const auto at = docker.clearances.find(item);
+    return at != docker.clearances.end() && at->second.allows(peer, items, fresh);
+  });
+}
+
+// --- The disk ------------------------------------------------------------------------------------
+
+inplace::PathFacts UnitHost::look(const std::string& path) const {
+  const StorageItem item{StorageItem::Kind::kPath, path};
+  const Folder* folder = copiers_.disk(index_).in_place(item);
+  if (folder == nullptr) return {.unmounted = copiers_.disk(index_).lacks_disk_of(item)};
+  return {inplace::PathFacts::Kind::kFolder, path, folder->root};
+}
+
+std::map<std::string, inplace::DockerView::Volume> UnitHost::volumes() const {
+  std::map<std::string, inplace::DockerView::Volume> out;
+  for (const StorageItem& item : copiers_.disk(index_).markers)
+    if (item.kind == StorageItem::Kind::kVolume) out[item.name] = {.request = "{}", .plain = true};
+  for (const auto& [item, folder] : copiers_.disk(index_).volumes)
+    if (item.kind == StorageItem::Kind::kVolume)
+      out[item.name] = {"{}", {}, item.name.substr(0, item.name.find('_')), true};
+  return out;
+}
+
+Status UnitHost::provide(const StorageItem& item) {
+  const FakeCopiers::Disk& disk = copiers_.disk(index_);
+  // Docker makes a folder below the bare mount point, which the disk hides again.
+  if (disk.lacks_disk_of(item)) return {};
+  if (disk.markers.contains(item)) return fail(item.text() + " is a standby's marker");
+  copiers_.create(index_, item);
+  return {};
+}
+
+Result<inplace::Definition> UnitHost::definition(const StorageItem& item) const {
+  const auto* stored = fleet_.definition_in(copiers_.disk(index_).in_place(item));
+  if (stored == nullptr) return fail(ErrorCode::kNotFound, "no such file");
+  return *stored;
+}
+
+Status UnitHost::store(const StorageItem& item,
+                       const std::optional<inplace::Definition>& definition) {
+  if (copiers_.disk(index_).in_place(item) == nullptr)
+    return definition ? fail(item.name + " does not exist") : Status{};
+  fleet_.definitions[copiers_.write(index_, item)] =
+      definition ? std::make_shared<const inplace::Definition>(*definition) : nullptr;
+  return {};
+}
+
+// --- The host and the task -----------------------------------------------------------------------
+
+void UnitHost::follow_host() {
+  if (agent_ && host_.lives() != life_) agent_.reset();
+  if (std::exchange(powered_, host_.up()) && !powered_) {
+    docker.lose_power();
+    permitted_.clear();
+  }
+  if (!powered_) return;
+  const FakeEngine::Container* task = host_.engine().unit_task();
+  if (task != nullptr && task_ != task->info.task_id) {
+    task_ = task->info.task_id;
+    task_since_ = host_.now().wall;
+  }
+  if (docker.up() && !host_.engine().up()) docker.stop_daemon(true);
+  if (!permitted_.empty() && (task == nullptr || task->info.task_id != permitted_)) {
+    permitted_.clear();
+    docker.end_group();
+  }
+  docker.set_frozen(task != nullptr && task->fenced);
+  if (!docker.up() && host_.engine().up()) {
+    docker.start_daemon();
+    pass_by({});
+  }
+}
+
+void UnitHost::later(Duration wait, std::function<void()> action) {
+  world_.at(wait, [this, life = host_.lives(), action = std::move(action)] {
+    if (host_.lives() != life) return;
+    if (host_.frozen()) return later(100ms, action);
+    follow_host();
+    action();
+  });
+}
+
+void UnitHost::tick() {
+  follow_host();
+  if (!host_.agent_up() || host_.frozen() || host_.witness) return;
+  if (!agent_) {
+    life_ = host_.lives();
+    agent_.emplace(docker, inplace::Site{host_.id().hex(), host_.name(), "/var/lib/kith"});
+    agent_->driver.removing = removing;
+    agent_->driver.spins = [this] {
+      world_.violated("unit", "the keeper of " + host_.name() + " does not come to an end");
+    };
+    agent_->report.served = agent_->driver.served();
+    agent_->announced = permitted_;
+  }
+  const FakeEngine::Container* task = host_.engine().unit_task();
+  if (task != nullptr && !permitted_.empty() && !task->stopping && !docker.has_permit())
+    return host_.engine().end(task->info.task_id);
+  if (docker.gate_open() &&
+      (!docker.marks[UnitMark::kFresh].empty() || !docker.marks[UnitMark::kRefused].empty()))
+    pass_by(kMarksWatched);
+  const Node& node = host_.node();
+  uint64_t inputs = hash_combine(node.work().changes(), node.catalog().layout_changes());
+  inputs = hash_combine(inputs, task == nullptr ? 0 : task->stopping ? 1 : 2 + permitted_.size());
+  for (const auto& [id, entry] : node.catalog().roster())
+    if (const NodeInfo* info = node.catalog().info(id))
+      for (const uint64_t mark : info->images) inputs = hash_combine(inputs, mark);
+  if (std::exchange(agent_->inputs, inputs) != inputs) refresh();
+  if (!agent_->passing && world_.now() >= agent_->due) pass();
+}
+
+std::map<std::string, UnitTask> UnitHost::tasks() const {
+  const FakeEngine::Container* task = host_.engine().unit_task();
+  if (task == nullptr) return {};
+  using enum UnitTask::Phase;
+  const auto phase = task->stopping ? kStopping : permitted_.empty() ? kPreparing : kServing;
+  return {{fleet_.names.name, {task->info.task_id, phase}}};
+}
+
+/// As UnitTasks::carried_out.
+void UnitHost::carried_out(const inplace::UnitOrder& order, const Status& done) {
+  FakeEngine& engine = host_.engine();
+  const FakeEngine::Container* task = engine.unit_task();
+  if (task == nullptr || task->info.task_id != order.task) return;
+  if (order.goal == OrderGoal::kStop) return engine.end(order.task);
+  if (task->stopping) return;
+  const bool prepared = order.goal == OrderGoal::kPrepare && permitted_.empty();
+  if (prepared && !done) return engine.end(order.task, done.error().message);
+  if (prepared) {
+    permitted_ = order.task;
+    docker.give_permit();
+    engine.open(order.task);
+  }
+  const bool runs = prepared ? !order.first : order.goal == OrderGoal::kServe && done;
+  if (runs && std::exchange(agent_->announced, order.task) != order.task)
+    engine.announce(order.task);
+}
+
+// --- Passes --------------------------------------------------------------------------------------
+
+void UnitHost::pass_by(Duration wait) {
+  if (agent_) agent_->due = std::min(agent_->due, world_.now() + wait);
+}
+
+void UnitHost::refresh() {
+  const Node& node = host_.node();
+  auto units = unit_orders({node.self(), node.catalog(), node.work().storage(), node.synced(),
+                            tasks(), agent_->report.served, agent_->orders.units});
+  if (units != agent_->orders.units) {
+    agent_->orders = {host_.name(), "/var/lib/docker", 1, std::move(units)};
+    pass_by({});
+  }
+  tell_plan();
+}
+
+void UnitHost::tell_plan() {
+  const CopySet* plan = set();
+  if (plan == nullptr) return;
+  const Catalog& catalog = host_.node().catalog();
+  const auto order = agent_->orders.units.find(fleet_.names.name);
+  std::string text =
+      order == agent_->orders.units.end() ? "" : kGoalNames.at(size_t(order->second.goal));
+  text += ", " + std::string(kPhaseNames.at(static_cast<size_t>(plan->phase))) + " on " +
+          catalog.name_of(plan->primary);
+  for (const PartFate& part : plan->fates) {
+    if (part.state == PartFate::State::kProtected) continue;
+    text += ";";
+    for (const std::string& project : part.projects) text += " " + project;
+    text += std::string(" ") + kFateNames.at(static_cast<size_t>(part.state));
+    if (!part.why.empty()) text += " (" + part.why + ")";
+  }
+  if (std::exchange(plan_, text) != text) world_.tell(host_.name() + " plans: " + text);
+}
+
+void UnitHost::pass() {
+  refresh();
+  agent_->due = kNever;
+  if (!docker.up()) return;
+  agent_->passing = true;
+  agent_->driver.begin_pass(agent_->orders);
+  act(std::make_shared<const inplace::HostOrders>(agent_->orders));
+}
+
+void UnitHost::act(const std::shared_ptr<const inplace::HostOrders>& orders) {
+  // A busy host keeps the thread waiting now and then.
+  const Duration stall = rng_.chance(1, 100) ? std::chrono::milliseconds(rng_.below(600)) : 0ms;
+  later(agent_->driver.next_takes() + stall, [this, orders] {
+    if (auto report = agent_->driver.advance(host_.now()))
+      return passed(*orders, std::move(*report));
+    act(orders);
+    if (interruption && actions_before_interruption-- == 0) std::exchange(interruption, {})();
+  });
+}
+
+void UnitHost::passed(const inplace::HostOrders& orders, inplace::HostReport report) {
+  agent_->passing = false;
+  agent_->report = std::move(report);
+  const inplace::HostReport& now = agent_->report;
+  for (const auto& [unit, order] : orders.units) {
+    const Result<UnitCandidates>& found = now.units.at(unit);
+    if (!found) world_.tell(host_.name() + ": its keeper fails: " + found.error().message);
+    carried_out(order, found ? Status{} : fail(found.error()));
+    const auto task = tasks();
+    if (found && order.goal == OrderGoal::kServe && docker.gate_open() && !task.empty() &&
+        task.begin()->second.phase == UnitTask::Phase::kServing)
+      follow(*order.unit, *found, order.task);
+  }
+  if (std::exchange(agent_->unfit, now.unfit) != now.unfit)
+    host_.take([unfit = now.unfit](Node& node, Now at, NodeEffects&) {
+      node.projects_checked(unfit, at);
+    });
+  refresh();
+  const Instant mono = host_.now().mono;
+  if (!agent_->orders.units.empty()) pass_by(std::min(now.again, mono + kUnitRecheck) - mono);
+}
+
+// --- Edits, as by UnitEditor ---------------------------------------------------------------------
+
+StorageAnswer UnitHost::answer(const StorageQuestion& question) const {
+  StorageAnswer out{.host = std::make_shared<HostFacts>()};
+  for (const StorageItem& item : question.items) {
+    const Folder* folder = copiers_.disk(index_).in_place(item);
+    out.items[item].presence = folder == nullptr        ? Presence::kMissing
+                               : folder->writes.empty() ? Presence::kEmpty
+                                                        : Presence::kData;
+  }
+  for (const uint16_t port : docker.taken_ports) out.host->listeners.push_back({"tcp", port});
+  for (const auto& [unit, memory] : docker.memory)
+    out.host->served.insert(memory.served.projects.begin(), memory.served.projects.end());
+  for (const auto& [id, one] : docker.containers()) {
+    const bool created = one.state == inplace::Observed::State::kCreated;
+    out.users.push_back({id, one.name, created ? "created" : "exited", one.project, {}, {}, {}});
+  }
+  return out;
+}
+
+void UnitHost::survey(const StorageQuestion& question,
+                      std::function<void(const SurveyOutcome&)> then) {
+  SurveyOutcome outcome;
+  for (const auto& other : fleet_.hosts)
+    if (const SimHost& at = other->host_;
+        at.agent_up() && !at.witness && other->docker.up() && world_.connected(index_, at.index()))
+      outcome.answers[at.id()] = other->answer(question);
+  later(std::chrono::milliseconds(5 + rng_.below(200)),
+        [outcome, next = std::move(then)] { next(outcome); });
+}
+
+void UnitHost::await(std::shared_ptr<Answer> reply, const Done& done) {
+  if (reply->done) return done(reply->error ? fail(*reply->error) : Status{});
+  later(20ms, [this, reply, done] { await(reply, done); });
+}
+
+void UnitHost::update(const HostUnit& before, const HostUnit& wanted, const Protection* setting,
+                      const Done& done) {
+  const ClusterView now = view();
+  const auto next = edited_unit(before, wanted, now, host_.node().may_use(kProjectFatesFeature));
+  if (!next) return done(fail(next.error()));
+  if (*next == before && setting == nullptr) return done({});
+  editing(before, *next);
+  for (const auto& [name, project] : next->projects) {
+    if (before.projects.contains(name)) continue;
+    const StorageItem folder = next->definition(name);
+    copiers_.remove_marker(index_, folder);
+    if (!copiers_.create(index_, folder).writes.empty()) (void)store(folder, std::nullopt);
+  }
+  const ServiceEntry* service = project_named(now, next->name).service(next->service());
+  std::string spec =
+      service != nullptr ? with_unit(service->doc.spec_json, *next) : unit_spec(*next);
+  if (service == nullptr && !fleet_.max_lag.empty())
+    spec.insert(spec.find(R"("Labels":{)") + 10,
+                R"("io.kith.volume-max-lag":")" + fleet_.max_lag + R"(",)");
+  if (setting != nullptr)
+    spec = *with_protection(spec, setting, is_witnessed(next->name, now.nodes, now.services));
+  await(world_.edit(index_, service != nullptr
+                                ? Edit(UpdateService{service->doc.id, service->version_index, spec})
+                                : CreateService{spec}),
+        done);
+}
+
+void UnitHost::follow(const HostUnit& unit, const UnitCandidates& found, const std::string& task) {
+  if (agent_->editing) return pass_by(kFollowAgain);
+  const auto inquiry = agent_->follower.begin(unit, found, task, task_since_, view());
+  if (!inquiry) return pass_by(kFollowAgain);
+  agent_->editing = true;
+  const Done ended = [this, settles = is_settling(unit)](const Status& stored) {
+    agent_->editing = false;
+    if (!stored && stored.error().code != ErrorCode::kConflict)
+      world_.tell(host_.name() + " cannot edit the unit: " + stored.error().message);
+    if (!stored || settles) pass_by(kFollowAgain);
+  };
+  if (inquiry->changes.added.empty()) return update(unit, inquiry->changes.next, nullptr, ended);
+  survey(inquiry->question(), [this, unit, asked = *inquiry, ended](const SurveyOutcome& outcome) {
+    const auto next = agent_->follower.decide(asked, outcome, view());
+    next ? update(unit, *next, nullptr, ended) : ended(fail(next.error()));
+  });
+}
+
+void UnitHost::protect(const UnitRequest& request) {
+  tick();
+  if (!agent_ || host_.frozen() || !docker.up()) return;
+  const auto refused = [this](const std::string& why) {
+    world_.tell(host_.name() + ": kith protect fails: " + why);
+  };
+  auto asked = UnitProposal::begin(request, view(), host_.node().may_use(kProjectFatesFeature));
+  if (!asked) return refused(asked.error().message);
+  const StorageQuestion question =
+      asked->take(agent_->driver.look(asked->unit(), host_.now()), view());
+  survey(question, [this, refused, proposal = *asked](const SurveyOutcome& outcome) {
+    const UnitDecision decision = proposal.decide(view(), outcome);
+    if (!decision.refusals.empty()) return refused(decision.refusals.front());
+    const std::string& unit = fleet_.names.name;
+    const CreateData config{
+        DataKind::kConfig,
+        protection_config_name(unit),
+        {{kProtectedStackLabel, unit}, {kProtectionLabel, to_json(decision.setting)}},
+        to_base64(as_bytes(unit))};
+    update(proposal.before(), decision.plan.unit, &decision.setting,
+           [this, refused, config](const Status& stored) {
+             if (!stored) return refused(stored.error().message);
+             if (host_.node().data(DataKind::kConfig).empty()) (void)world_.edit(index_, config);
+           });
+  });
+}
+
+// --- Images --------------------------------------------------------------------------------------
+
+void UnitHost::fetch(const ImageCommand& command) {
+  const auto tell = [this](const ImageEvent& event) {
+    host_.take([event](Node& node, Now now, NodeEffects& out) { node.images(event, now, out); });
+  };
+  const uint64_t number = ++fetches_;
+  if (std::holds_alternative<ListImages>(command))
+    return later(3ms, [tell] { tell(ImageList{std::vector<FetchedImage>()}); });
+  const auto* asked = std::get_if<FetchImage>(&command);
+  if (asked == nullptr) return;
+  const std::string key = asked->request.pin.key;
+  const bool present = docker.images.contains(key);
+  later(std::chrono::milliseconds(present ? 3 : 100 + rng_.below(1500)), [=, this] {
+    using enum ImageFetched::Outcome;
+    if (number != fetches_) return;
+    if (docker.images.contains(key)) return tell(ImageFetched{kPresent});
+    const auto offers = [&](const auto& other) {
+      return other->host_.agent_up() && world_.connected(index_, other->index_) &&
+             other->docker.images.contains(key);
+    };
+    if (std::ranges::none_of(fleet_.hosts, offers))
+      return tell(ImageFetched{kFailed, 0, "no host has it"});
+    docker.images.insert(key);
+    tell(ImageFetched{kFetched});
+  });
+}
+
+void UnitHost::prune_images() {
+  if (!docker.prune_images()) return;
+  host_.take([](Node& node, Now now, NodeEffects& out) { node.images(ImagesChanged{}, now, out); });
+}
+
+}  // namespace kith::sim
