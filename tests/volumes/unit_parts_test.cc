@@ -133,12 +133,14 @@ TEST_CASE_FIXTURE(Trees, "stillness: it ends with whatever a look would find") {
     return test::skipped("this needs TMPDIR on ext4, XFS or Btrfs");
   put_file(source + "/sub/mapped", std::string(Mapping::kSize, 'a'));
   put_file(source + "/sub/page", "first");
+  put_file(source + "/compose.yaml", std::string(Mapping::kSize, 'a'));
   const Mapping mapping(source + "/sub/mapped");
   copy_directly();
   CHECK_FALSE(moved());
   // The first list may lack a file that was being opened.
   for (int list = 0; list < 2; ++list)
     changes.set_open_files(open_files_of({getpid()}), read_now());
+  CHECK(read_file(source + "/compose.yaml"));
   REQUIRE_FALSE(moved());
   Stillness recent(read_now().wall);
   recent.add_tree(changes, source_root, source);
@@ -149,7 +151,11 @@ TEST_CASE_FIXTURE(Trees, "stillness: it ends with whatever a look would find") {
   const auto holds = [&] {
     return notifier.catch_up(), still.undisturbed() && still.same_stamps();
   };
+  const Mapping opened_again(source + "/compose.yaml");
   REQUIRE(holds());
+  SUBCASE("a store to a file that was opened again") {
+    opened_again.store('b');
+  }
   SUBCASE("a write") {
     put_file(source + "/sub/page", "second");
   }

@@ -270,6 +270,7 @@ void Changes::set_open_files(const Result<OpenFiles>& files, Now now) {
   open_ = *files;
   lists_again_ = opened_lost_ || !opened_.empty();
   opened_before_ = std::exchange(opened_, {});
+  opened_before_lost_ = opened_lost_ || opened_before_.size() > kFewOpened;
   if (opened_before_.size() > kFewOpened) opened_before_.clear();
   opened_lost_ = false;
 }
@@ -323,12 +324,21 @@ std::optional<std::set<std::string>> Changes::polled(const Root& root) {
   if (!watch_) return std::nullopt;
   std::set<std::string> paths;
   if (at_rest_) return paths;
-  if (!listed_ || lists_again_ || opened_lost_ || !opened_.empty()) return std::nullopt;
-  paths = stored_to_;
-  paths.insert(opened_before_.begin(), opened_before_.end());
+  if (!listed_ || opened_lost_ || opened_before_lost_ || opened_.size() > kFewOpened)
+    return std::nullopt;
+  for (const auto* some : {&stored_to_, &opened_, &opened_before_})
+    paths.insert(some->begin(), some->end());
   for (const uint64_t inode : open_.writable)
     for (Manifest::Row& row : manifest_.with_inode(inode)) paths.insert(std::move(row.path));
   return paths;
+}
+
+bool Changes::undisturbed() const {
+  // The agent reads each Compose file again and again, and so may a health check.
+  const auto is_polled = [this](const std::string& path) {
+    return at_rest_ || opened_.contains(path) || opened_before_.contains(path);
+  };
+  return suspects_.empty() && (!watch_ || watch_->silent(is_polled));
 }
 
 Suspects Changes::take_suspects() {

@@ -70,9 +70,7 @@ class Changes {
   /// this is `undisturbed`. Nothing if it has more to do.
   [[nodiscard]] std::optional<std::set<std::string>> polled(const Root& root);
   /// As of the last Notifier::catch_up.
-  [[nodiscard]] bool undisturbed() const {
-    return suspects_.empty() && (!watch_ || watch_->silent());
-  }
+  [[nodiscard]] bool undisturbed() const;
 
   /// Whether the next look needs a new list of the writers' open files.
   [[nodiscard]] bool wants_open_files(Now now);
@@ -141,6 +139,7 @@ class Changes {
   std::set<std::string> stored_to_;  ///< changed without an event, by a process that is not listed
   bool opened_lost_ = true;
   bool lists_again_ = false;
+  bool opened_before_lost_ = true;
 };
 
 }  // namespace kith::volumes

@@ -159,10 +159,10 @@ bool Watch::renamed(std::string path) {
   return !path.empty();
 }
 
-bool Watch::silent() const {
+bool Watch::silent(const std::function<bool(const std::string&)>& expected) const {
   const std::lock_guard lock(notifier_.mutex_);
-  return notices_.paths.empty() && notices_.opened.empty() && !notices_.lost &&
-         !notices_.opened_lost;
+  return notices_.paths.empty() && std::ranges::all_of(notices_.opened, expected) &&
+         !notices_.lost && !notices_.opened_lost;
 }
 
 bool Watch::quiet() {

@@ -80,8 +80,8 @@ class Watch {
   [[nodiscard]] Notices take();
   /// Whether nothing has changed since then.
   [[nodiscard]] bool quiet();
-  /// Whether no file has been opened either, as of the last Notifier::catch_up.
-  [[nodiscard]] bool silent() const;
+  /// The same as of the last Notifier::catch_up, and whether each opened file is `expected`.
+  [[nodiscard]] bool silent(const std::function<bool(const std::string&)>& expected) const;
   /// Whether the path, or a folder above it, has been renamed since then.
   [[nodiscard]] bool renamed(std::string path);
 
