@@ -10,6 +10,7 @@ import versions
 from cases import case, down
 from folders import mount_own_folder
 from homelab import GATE, UNIT, Homelab, inspect_all, running, service, site, starts
+from lab import image_tar
 from owner import DISK_MB, wait_protected
 from polling import wait_for
 
@@ -430,6 +431,7 @@ def dockers_own_folder_stays_and_an_uninstall_keeps_the_containers(lab):
     nas.stop_docker()
     nas.docker_root = "/var/data/docker"
     nas.start_docker()
+    nas.import_image(image_tar())
     home = Homelab(lab)
     home.up("wiki", {"app": site(8001, volumes=["rows:/data"])}, volumes={"rows": {}})
     home.up("agent", {"app": service(volumes=["/var/run/docker.sock:/var/run/docker.sock", f"{nas.docker_root}/volumes:/volumes"])})
