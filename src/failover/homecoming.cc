@@ -10,28 +10,13 @@
 namespace kith {
 namespace {
 
-/// Its data has never been on another host than its primary.
-bool began_on(const CopiesDoc& primary, const PartFate& part) {
-  return std::ranges::any_of(part.items, [&](const StorageItem& item) {
-    const PublishedCopy* record = primary.find(item);
-    return record == nullptr || record->copy.lineage.branches.size() < 2;
-  });
-}
-
-std::string obstacle_of(const CopySet& set, const PartFate& part, const CopiesDoc& primary,
-                        const NodeView& home, const CopiesDoc& theirs) {
+std::string obstacle_of(const CopySet& set, const PartFate& part, const NodeView& home,
+                        const CopiesDoc& theirs) {
   const std::string name = part_name(part);
   if (const std::string why = unfit_on(*set.policy.unit, part, &theirs); !why.empty())
     return name + " cannot follow. " + why;
   if (const auto paths = displaced_paths(part, theirs); !paths.empty())
     return home.name + " has files of its own in " + listed(paths) + ". Move them away there";
-  // Only a standby checks new mounts. A host that was down for long has been replaced as one.
-  if (!set.record.standbys.contains(home.id))
-    return began_on(primary, part)
-               ? name + " has new data, and " + home.name +
-                     " is not the standby, so kith has not checked whether that would displace "
-                     "files there"
-               : "";
   if (part.follows_to.contains(home.id)) return {};
   return "the copy of " + name + " on " + home.name +
          (part.state == PartFate::State::kTooOld ? " is too old" : " is not complete");
@@ -93,19 +78,18 @@ bool moved_on_purpose(const CopySet& set, const TransferDoc* last_move) {
          commands_in(last_move->decisions) == commands_in(set.record.copy.rank.decisions);
 }
 
-std::string way_home_obstacle(const CopySet& set, const CopiesDoc& primary, const NodeView& home,
-                              const CopiesDoc& theirs) {
+std::string way_home_obstacle(const CopySet& set, const NodeView& home, const CopiesDoc& theirs) {
   if (!set.has_fates()) return {};
   const StorageItem anchor = set.policy.unit->anchor();
   // Until then, its document may be from before it went down.
   if (const PublishedCopy* record = theirs.find(anchor);
-      set.record.standbys.contains(home.id) &&
-      (record == nullptr || record->copy.role != CopyRole::kStandby || !record->copy.whole()))
+      !set.record.standbys.contains(home.id) || record == nullptr ||
+      record->copy.role != CopyRole::kStandby || !record->copy.whole())
     return home.name + " has not answered yet";
   if (theirs.unfit.contains(anchor)) return "on " + home.name + ", " + theirs.unfit.at(anchor);
   for (const PartFate& part : set.fates)
     if (runs_on_primary(part))
-      if (std::string why = obstacle_of(set, part, primary, home, theirs); !why.empty()) return why;
+      if (std::string why = obstacle_of(set, part, home, theirs); !why.empty()) return why;
   return {};
 }
 

@@ -42,7 +42,7 @@ class Homecoming {
 
 /// Why a unit with fates does not go to its home by itself now, as a clause; empty if it may. The
 /// documents are those of its primary and of the home.
-[[nodiscard]] std::string way_home_obstacle(const CopySet& set, const CopiesDoc& primary,
-                                            const NodeView& home, const CopiesDoc& theirs);
+[[nodiscard]] std::string way_home_obstacle(const CopySet& set, const NodeView& home,
+                                            const CopiesDoc& theirs);
 
 }  // namespace kith

@@ -210,6 +210,11 @@ std::vector<StorageItem> inherited_items(const StorageHosts& hosts, uint32_t hei
   return out;
 }
 
+bool is_home_of(const CopySet& set, const NodeId& node, const std::string& name) {
+  return set.has_fates() &&
+         (set.policy.unit->origin == node || set.policy.unit->name == unit_name_of(name));
+}
+
 const PartFate* CopySet::fate_of(const StorageItem& item) const {
   const auto at = std::ranges::find_if(
       fates, [&](const PartFate& part) { return std::ranges::binary_search(part.items, item); });

@@ -29,4 +29,7 @@ void find_fates(const StorageHosts& hosts, std::optional<uint32_t> primary, cons
 /// The same for the first part that a user's move to that host would stop for good.
 [[nodiscard]] std::string unfit_part(const CopySet& set, const CopiesDoc* theirs);
 
+/// Whether the set has fates, and they are the projects of that host. A reinstall changes its ID.
+[[nodiscard]] bool is_home_of(const CopySet& set, const NodeId& node, const std::string& name);
+
 }  // namespace kith

@@ -267,7 +267,7 @@ std::string unit_away(const Project& host, const NodeView& home, const ClusterVi
                     ", so scripts on " + home.name + " do not find their data";
   if (const std::string refusal = unfit_part(set, &theirs); !refusal.empty())
     return out + ". They cannot return, because " + refusal;
-  if (const std::string why = way_home_obstacle(set, copies_on(view, set.primary), home, theirs);
+  if (const std::string why = way_home_obstacle(set, home, theirs);
       !why.empty() && !host.unit->stay && !moved_on_purpose(set, view.last_move(set.slot())))
     out += ". Their return waits, because " + why;
   return out + ". To bring them back now, run `kith move --all -p " + host.name + " " + home.name +

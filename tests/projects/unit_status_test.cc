@@ -142,7 +142,7 @@ struct Home {
     return all.members.at(0);
   }
   [[nodiscard]] std::string obstacle() const {
-    return way_home_obstacle(set, docs.at(kNuc), nodes.front().view, docs.at(kNas));
+    return way_home_obstacle(set, nodes.front().view, docs.at(kNas));
   }
 };
 
@@ -339,13 +339,10 @@ TEST_CASE_FIXTURE(Home, "homecoming: what does not run here, or stays in place, 
   CHECK(obstacle() == "");
 }
 
-TEST_CASE_FIXTURE(Home, "homecoming: a home that is no standby takes only data that it has had") {
+TEST_CASE_FIXTURE(Home, "homecoming: it waits until the home is a standby again") {
   serve_on(kNuc, kNas);
   set.record.standbys.clear();
-  docs[kNas].copies.clear();
-  CHECK(obstacle() == "");
-  docs[kNuc].copies[data_of("mail")].copy.lineage.branches.resize(1);
-  CHECK(obstacle() == Contains("mail has new data, and nas is not the standby"));
+  CHECK(obstacle() == "nas has not answered yet");
 }
 
 TEST_CASE_FIXTURE(Home, "homecoming: it is at once if all projects wait at home, but only once") {

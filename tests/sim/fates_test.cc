@@ -72,6 +72,28 @@ TEST_CASE_FIXTURE(TroubledHost, "fates: a shutdown moves all projects but those 
   CHECK_FALSE(unit.checker().judged().contains("losses"));
 }
 
+TEST_CASE("fates: a home that a third host has replaced is the standby again before the way home") {
+  use_fake_crypto();
+  World world{1, kHostsOfALife};
+  FakeUnit& unit = FakeUnit::add_to(world, add_copiers(world));
+  world.start_all();
+  within(world, 30s, "the hosts meet", [&] { return world.converged(); });
+  unit.add({.name = "base"});
+  world.run_for(3s);
+  unit.protect({.standby = world.host(1).name(), .stay = true});
+  within(world, 60s, "it is protected", [&] { return unit.checker().unfinished().empty(); });
+  const auto is_only_standby = [&](size_t host) {
+    const CopySet& set = world.host(1).node().work().storage().copy_sets.front();
+    return set.primary == world.host(1).id() && set.record.standbys.size() == 1 &&
+           set.fates.front().follows_to == std::set{world.host(host).id()};
+  };
+  unit.cut_power(0);
+  within(world, 240s, "the third host stands by", [&] { return is_only_standby(2); });
+  unit.boot(0);
+  within(world, 90s, "the home stands by", [&] { return is_only_standby(0); });
+  sound(world);
+}
+
 Checker::Counts judged_in(RunShape shape, uint64_t seeds) {
   use_fake_crypto();
   Checker::Counts judged;

@@ -538,9 +538,8 @@ void CopyController::send(CopyJob job, JobDone done) {
 
 /// The home's own programs go on using what containers only read.
 std::vector<StorageItem> CopyController::in_place(const CopySet& set) const {
-  const bool at_home = set.has_fates() && (set.policy.unit->origin == ctx_.self() ||
-                                           set.policy.unit->name == unit_name_of(ctx_.setup.name));
-  return at_home ? set.policy.unit->read_only() : std::vector<StorageItem>{};
+  return is_home_of(set, ctx_.self(), ctx_.setup.name) ? set.policy.unit->read_only()
+                                                       : std::vector<StorageItem>{};
 }
 
 CopyJob CopyController::job_for(const CopySet& set, CopyJob job) const {

@@ -262,15 +262,27 @@ void PrimaryRole::choose_standbys(const CopySet& set, const CopierFacts& facts) 
   }
   if (!lost.none() && !other.none()) {
     standbys_.erase(lost);
-    replaced_[lost] = now;
+    if (runs_tasks(lost, false) || !is_home_of(set, lost, ctx_.catalog.name_of(lost)))
+      replaced_[lost] = now;
   }
   const size_t wanted = set.items.empty() ? 0 : set.policy.count - 1;
   for (NodeId next; standbys_.size() < wanted && !(next = spare(set)).none();)
     standbys_[next] = new_standby(set, next, StandbyState::kCopying);
   source_ = {};
-  while (standbys_.size() > wanted)
-    standbys_.erase(std::ranges::min_element(standbys_, {}, [](const auto& one) {
-      return one.second.lead.state == StandbyState::kCurrent;
+  // Only a standby says whether it could run each project, so the way home begins with that.
+  const auto home = std::ranges::find_if(set.candidates, [&](const NodeId& node) {
+    return is_home_of(set, node, ctx_.catalog.name_of(node)) && could_run(node);
+  });
+  const NodeId favourite = home == set.candidates.end() ? NodeId{} : *home;
+  if (!favourite.none() && !standbys_.contains(favourite) && !replaced_.contains(favourite))
+    standbys_[favourite] = new_standby(set, favourite, StandbyState::kCopying);
+  const bool catches_up =
+      standbys_.contains(favourite) && std::ranges::any_of(set.fates, [&](const PartFate& part) {
+        return !part.follows_to.empty() && !part.follows_to.contains(favourite);
+      });
+  while (standbys_.size() > wanted + (catches_up ? 1 : 0))
+    standbys_.erase(std::ranges::min_element(standbys_, {}, [&](const auto& one) {
+      return std::pair(one.first == favourite, one.second.lead.state == StandbyState::kCurrent);
     }));
 }
 

@@ -18,9 +18,7 @@ NodeId HomecomingController::home_of(const CopySet& set) const {
   for (const NodeView& node : ctx_.work.nodes())
     if (node.name == home && node.liveness == Liveness::kAlive && node.runs_tasks &&
         node.availability == Availability::kActive)
-      return way_home_obstacle(set, copies_of(ctx_.self()), node, copies_of(node.id)).empty()
-                 ? node.id
-                 : NodeId{};
+      return way_home_obstacle(set, node, copies_of(node.id)).empty() ? node.id : NodeId{};
   return {};
 }
 
