@@ -40,8 +40,8 @@ class Homecoming {
 /// The owner has moved the set to its primary, so it does not go home by itself.
 [[nodiscard]] bool moved_on_purpose(const CopySet& set, const TransferDoc* last_move);
 
-/// Why a unit with fates does not go to its home by itself now, as a clause; empty if it may. The
-/// documents are those of its primary and of the home.
+/// Why a unit with fates does not go to its home by itself now, as a clause; empty if it may.
+/// `theirs`: the home's.
 [[nodiscard]] std::string way_home_obstacle(const CopySet& set, const NodeView& home,
                                             const CopiesDoc& theirs);
 
