@@ -75,7 +75,11 @@ void plan_repair(const DockerView& docker, const UnitOrder& order, const std::st
         (seen == nullptr ? std::ranges::any_of(docker.containers, takes_its_place)
                          : seen->active() || docker.has_networks_of(*seen)))
       continue;
-    out.jobs.push_back(job_for(order, project, one));
+    Creation& job = out.jobs.emplace_back(job_for(order, project, one));
+    // Docker would make an empty one.
+    for (const StorageItem& item : one.copied)
+      if (item.kind == StorageItem::Kind::kVolume && !docker.volumes.contains(item.name))
+        job.error = item.text() + " was removed. Put it back, or create a new one";
     out.definitions[project] = definition;
     if (seen != nullptr) out.replaced[project].insert(one.id);
   }

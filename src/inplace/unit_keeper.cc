@@ -234,7 +234,14 @@ void UnitKeeper::keep(Turn& turn, const std::string& name, Reading reading, Stop
   const Definition* known = turn.definition(name);
   Definition& next = reading.definition;
   const bool exists = !next.containers.empty() || !next.items.empty();
-  const bool stopping = stops == Stops::kOwnersIfLasting && known != nullptr &&
+  // After a power cut it must not come back on data that a renamed project has taken over.
+  const auto succeeds_it = [&](const std::string& file) {
+    const Observed* seen = turn.docker.find(file.substr(0, file.find('.')));
+    return seen != nullptr && seen->recordable() && file == seen->id + "." + name;
+  };
+  const bool replaced =
+      next.containers.empty() && std::ranges::any_of(turn.marks[Mark::kFresh], succeeds_it);
+  const bool stopping = stops == Stops::kOwnersIfLasting && known != nullptr && !replaced &&
                         stops_one(known->containers, next.containers);
   project.stopping_since = stopping ? std::min(project.stopping_since, turn.step.now.mono) : kNever;
   UnitCandidate& found = found_[name] = {.summary = turn.unit().projects.at(name), .unseen = true};

@@ -16,8 +16,9 @@ struct MemoryDisk final : sim::FakePlaces {
   [[nodiscard]] PathFacts look(const std::string& path) const override {
     return paths.contains(path) ? paths.at(path) : PathFacts{};
   }
-  [[nodiscard]] std::map<std::string, DockerView::Volume> volumes() const override { return {}; }
+  [[nodiscard]] std::map<std::string, DockerView::Volume> volumes() const override { return named; }
   Status provide(const StorageItem& item) override {
+    if (item.kind == StorageItem::Kind::kVolume) named[item.name].plain = true;
     paths.try_emplace(item.name, PathFacts{PathFacts::Kind::kFolder, item.name, item.name});
     return {};
   }
@@ -31,6 +32,7 @@ struct MemoryDisk final : sim::FakePlaces {
   }
 
   std::map<std::string, PathFacts> paths;
+  std::map<std::string, DockerView::Volume> named;
   std::map<StorageItem, Definition> files;
 };
 
@@ -207,6 +209,19 @@ TEST_CASE_FIXTURE(Home, "keeper: what a prune takes from a waiting host comes ba
   CHECK_FALSE(found("blog").removed);
 }
 
+TEST_CASE_FIXTURE(Home, "keeper: a pruned container does not come back without its volume") {
+  up("blog", {{{StorageItem::Kind::kVolume, "db"}, true}});
+  wait(1s);
+  unit.projects["blog"] = found("blog").summary;
+  reboot();
+  docker.prune_containers();
+  disk.named.clear();
+  serve();
+  CHECK(id("blog").empty());
+  CHECK(found("blog").summary.trouble.find("volume db was removed") != std::string::npos);
+  CHECK(runs("wiki"));
+}
+
 TEST_CASE_FIXTURE(Home, "keeper: an uninstall removes only stopped containers without their data") {
   const bool serves = [&] {
     SUBCASE("with the permit") return true;
@@ -261,6 +276,15 @@ TEST_CASE_FIXTURE(Home, "keeper: a stop just after a start counts, also with exi
   CHECK(found("blog").summary.trouble == "");
   wait(Starter::kRetry);
   CHECK_FALSE(runs("blog"));
+}
+
+TEST_CASE_FIXTURE(Home, "keeper: a project whose data has a successor is down at once") {
+  docker.compose_down("blog");
+  wait(100ms);
+  REQUIRE(wanted("blog"));
+  REQUIRE(docker.compose_up({"news", "/srv/blog", 2, {{folder("/srv/blog"), true}}}));
+  wait(100ms);
+  CHECK_FALSE(wanted("blog"));
 }
 
 // --- Trouble stays in its project ----------------------------------------------------------------
