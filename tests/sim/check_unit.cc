@@ -19,6 +19,7 @@ constexpr Duration kToBeHealthy = 15s;
 constexpr Duration kLagSlack = 15s;
 /// An earlier stop has been recorded before a shutdown begins.
 constexpr Duration kStopIsRecorded = 5s;
+constexpr Duration kRemovalIsRecorded = 1500ms;
 
 bool describes(const inplace::Definition& definition, const Wish& wish) {
   const auto as_asked = [&](const inplace::Container& one) {
@@ -31,6 +32,14 @@ bool describes(const inplace::Definition& definition, const Wish& wish) {
          (wish.state == Wish::State::kUp ? count == (wish.file.port == 0 ? 1U : 2U)
                                          : wish.state == Wish::State::kStopped || count == 0) &&
          std::ranges::find_first_of(definition.items, wish.deleted) == definition.items.end();
+}
+
+/// kith cannot tell a removal that it has had no time to record from a prune. It brings the project
+/// back, also on data that a successor has migrated.
+void doubt(Wish& wish, Instant now) {
+  wish.doubtful = true;
+  if (wish.state == Wish::State::kRemoved && wish.changed_at > now - kRemovalIsRecorded)
+    wish.app = wish.file.project + " again";
 }
 
 }  // namespace
@@ -210,7 +219,7 @@ std::string UnitChecker::unfinished() const {
 void UnitChecker::note_disorder(size_t host) {
   disorder_at_[host] = world_.now();
   for (auto& [project, wish] : wishes_)
-    if (wish.host == host && !wish.settled) wish.doubtful = true;
+    if (wish.host == host && !wish.settled) doubt(wish, world_.now());
 }
 
 void UnitChecker::power_fails(size_t host) {
@@ -221,7 +230,7 @@ void UnitChecker::shuts_down(size_t host) {
   for (auto& [project, wish] : wishes_)
     if (wish.host == host && !wish.settled && wish.state != Wish::State::kUp &&
         wish.changed_at > world_.now() - kStopIsRecorded)
-      wish.doubtful = true;
+      doubt(wish, world_.now());
 }
 
 void UnitChecker::deletes(size_t host, const StorageItem& item) {

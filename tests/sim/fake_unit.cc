@@ -23,6 +23,12 @@ StorageItem volume_of(const std::string& project, const std::string& key) {
   return {StorageItem::Kind::kVolume, project + "_" + key};
 }
 
+/// kith has yet to bring back a container that was pruned, so there is nothing to stop or remove.
+bool awaits_creation(FakeDocker& docker) {
+  return std::ranges::any_of(docker.marks[inplace::UnitMarks::Kind::kOwed],
+                             [&](const auto& id) { return !docker.containers().contains(id); });
+}
+
 }  // namespace
 
 FakeUnit& FakeUnit::add_to(World& world, FakeCopiers& copiers, const std::string& max_lag) {
@@ -59,7 +65,8 @@ void FakeUnit::now_and_then(World& world) {
   // Removals first, since a renamed project takes the place of the old one.
   for (const bool removed : {true, false})
     for (auto& [project, wish] : wishes_)
-      if (wish.doubtful && (wish.state == WishState::kRemoved) == removed)
+      if (wish.doubtful && (wish.state == WishState::kRemoved) == removed &&
+          (wish.state == WishState::kUp || !awaits_creation(host(wish.host).docker)))
         command(project, "the last command is repeated", [](Wish&, size_t) {});
 }
 
@@ -207,6 +214,7 @@ bool FakeUnit::set_state(const std::string& project, WishState state) {
   constexpr std::array<const char*, 4> kTexts = {"up", "stop", "down", "it is removed"};
   if (!wishes_.contains(project)) return false;
   const Wish& before = wishes_.at(project);
+  if (state != WishState::kUp && awaits_creation(host(before.host).docker)) return false;
   if ((state == WishState::kRemoved ? project == kFirstProject || before.skipped
                                     : before.systemd && state != WishState::kUp) ||
       (state != WishState::kUp && state < before.state) ||
@@ -229,7 +237,7 @@ bool FakeUnit::rename(const std::string& project, bool moves_folder) {
   if (!wishes_.contains(project) || project == kFirstProject) return false;
   const Wish old = wishes_.at(project);
   const auto at = place_of(old);
-  if (!at || old.skipped) return false;
+  if (!at || old.skipped || awaits_creation(host(*at).docker)) return false;
   const uint64_t number = ++last_number_;
   const std::string name = "r" + std::to_string(number);
   ComposeFile file{name, old.file.folder, number};
@@ -369,6 +377,10 @@ void FakeUnit::follow_advice() {
       wish.doubtful = false;
     }
     if (wish.skipped) toggle_skip(project);
+    const std::string image = wish.file.image().key;
+    if (wish.state == WishState::kUp && !host(0).docker.images.contains(image) &&
+        !host(1).docker.images.contains(image))
+      set_state(project, WishState::kUp);
   }
   if (*at == 0 && !unit.behind.empty()) protect();
 }
