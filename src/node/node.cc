@@ -403,7 +403,10 @@ void Node::go_on_leaving(Now now) {
                           : unlisted || std::ranges::any_of(reconciler().tasks(), stays) ||
                                 std::ranges::any_of(core_.controllers, &Controller::hands_over);
     const bool alone = core_.life.booted && core_.swim.peers().empty();
-    if (now.mono < core_.life.handover->until && !alone && busy) return;
+    // It may just have heard that its standby copy lacks the primary's last writes.
+    const bool saving =
+        core_.life.ends_by(Leave::kShutdown) && !core_.disk.flushed() && core_.disk.fault().empty();
+    if (now.mono < core_.life.handover->until && ((!alone && busy) || saving)) return;
     if (agent_only || core_.life.ends_by(Leave::kShutdown)) {
       // No goodbye: it is expected back, and keeps its standby copies.
       if (!agent_only || leases_->ready_to_stop(now)) core_.out.stop = "";
