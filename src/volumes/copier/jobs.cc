@@ -109,7 +109,7 @@ Result<bool> needs_installing(CopyHost& host, const StorageItem& item, const Cop
 void unmark_dropped(CopyHost& host, const CopyJob& job) {
   if (std::ranges::none_of(job.items, is_definition)) return;
   for (const auto& [item, copy] : host.ledger.state().copies)
-    if (copy.role == CopyRole::kStandby && copy.whole() && host.links.source_of(item).from.none() &&
+    if (copy.role == CopyRole::kStandby && host.links.source_of(item).from.none() &&
         std::ranges::count(job.elsewhere, item) + std::ranges::count(job.items, item) == 0)
       host.places.remove_marker(item);
 }
