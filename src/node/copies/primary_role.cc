@@ -166,7 +166,12 @@ void PrimaryRole::follow_standby(const CopySet& set, const NodeId& node, const C
   for (const PartFate& part : set.fates)
     for (const StorageItem& item : part.items) {
       if (part.state == PartFate::State::kLeft) break;
-      const Progress added{StandbyState::kCopying, ctx_.now.mono};
+      // A part that was left here has its standby's copy from before.
+      const PublishedCopy* own = published_by(ctx_, ctx_.self(), item);
+      const PublishedCopy* theirs = published_by(ctx_, node, item);
+      const bool rejoins = own != nullptr && theirs != nullptr && theirs->copy.whole() &&
+                           own->copy.rank.generation < set.record.copy.rank.generation;
+      const Progress added{rejoins ? StandbyState::kStale : StandbyState::kCopying, ctx_.now.mono};
       // When a unit gets its anchor, each item is as current as the whole set was.
       const bool known = had_fates_ || set.policy.unit->joining.contains(item);
       follow_link(set, node, facts, &item,
