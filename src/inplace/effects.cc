@@ -16,6 +16,12 @@ UnitImage Step::tag(const std::string& name) {
   return {name};
 }
 
+bool Step::has_image(const UnitImage& image) {
+  if (const auto at = sight.images.find(image.key); at != sight.images.end()) return at->second;
+  look_.images.insert(image);
+  return false;
+}
+
 const Result<Definition>* Step::definition(const StorageItem& item) {
   if (const auto at = sight.definitions.find(item); at != sight.definitions.end())
     return &at->second;

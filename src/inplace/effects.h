@@ -12,6 +12,7 @@ namespace kith::inplace {
 struct Look {
   std::set<PathQuestion> paths = {};
   std::set<std::string> tags = {};
+  std::set<UnitImage> images = {};
   std::set<StorageItem> definitions = {};
   std::set<std::string> injected = {};
   bool listeners = false;
@@ -92,6 +93,7 @@ class Step {
   [[nodiscard]] const PathFacts& path(const std::string& path,
                                       PathQuestion::Detail detail = PathQuestion::Detail::kNone);
   [[nodiscard]] UnitImage tag(const std::string& name);
+  [[nodiscard]] bool has_image(const UnitImage& image);
   /// Null while it is not answered.
   [[nodiscard]] const Result<Definition>* definition(const StorageItem& item);
   [[nodiscard]] std::vector<std::string> injected(const std::string& container);

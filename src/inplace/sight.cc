@@ -25,6 +25,7 @@ bool DockerView::has_networks_of(const Observed& container) const {
 void Sight::forget_answers() {
   paths.clear();
   tags.clear();
+  images.clear();
   definitions.clear();
   injected.clear();
   listeners.reset();

@@ -102,6 +102,7 @@ struct Sight {
   // The answers to a Look. They count for one pass, and those on paths until Docker is read again.
   std::map<PathQuestion, PathFacts> paths = {};
   std::map<std::string, UnitImage> tags = {};  ///< the key is empty if Docker has no such image
+  std::map<std::string, bool> images = {};     ///< whether Docker has it, by key
   std::map<StorageItem, Result<Definition>> definitions = {};     ///< kNotFound: there is no file
   std::map<std::string, std::vector<std::string>> injected = {};  ///< by container
   std::optional<std::vector<HostFacts::Listener>> listeners = {};

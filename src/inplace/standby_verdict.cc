@@ -29,4 +29,20 @@ UnfitProjects standby_verdict(Step& step, const HostUnit& unit, const std::strin
   return out;
 }
 
+StorageItem standby_copy_of(const StorageItem& definition) {
+  const size_t slash = definition.name.rfind('/');
+  return {definition.kind, definition.name.substr(0, slash) + kStandbyCopyPrefix +
+                               definition.name.substr(slash + 1) + "/copy"};
+}
+
+std::string copy_obstacle(Step& step, const StorageItem& definition) {
+  const Result<Definition>* copy = step.definition(standby_copy_of(definition));
+  std::string out;
+  if (copy != nullptr && *copy)
+    for (const Container& one : (*copy)->containers)
+      if (one.wanted && !step.has_image(one.image))
+        out = "it lacks the image that container " + one.name + " ran, " + one.image.name;
+  return out;
+}
+
 }  // namespace kith::inplace

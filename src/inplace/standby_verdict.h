@@ -9,4 +9,9 @@ namespace kith::inplace {
 [[nodiscard]] UnfitProjects standby_verdict(Step& step, const HostUnit& unit,
                                             const std::string& host);
 
+/// The folder of this host's standby copy of a definition.
+[[nodiscard]] StorageItem standby_copy_of(const StorageItem& definition);
+/// Why the project could not start on that copy. Empty if it could, or if there is none.
+[[nodiscard]] std::string copy_obstacle(Step& step, const StorageItem& definition);
+
 }  // namespace kith::inplace

@@ -172,7 +172,7 @@ void UnitKeeper::classify(Turn& turn) {
                                      : served && !open && order.outdated.contains(name)) {
       project.become(kArriving);
     } else {
-      if (project.phase == kHeld) project.trouble.clear();
+      if (project.phase <= kHeld) project.trouble.clear();
       project.become(kReady);
       if (open) project.become(kOpen);
     }
@@ -294,6 +294,9 @@ void UnitKeeper::record(Turn& turn, Stops stops) {
                                        !(turn.memory.served.projects.contains(name) &&
                                          turn.order.outdated.contains(name)))
       readings.emplace(name, read(turn, around, name, containers, stops));
+  for (auto& [name, project] : projects_)
+    if (project.phase == ProjectPhase::kLeft)
+      project.trouble = copy_obstacle(turn.step, turn.item_of(name));
   if (turn.step.asks()) return;
 
   ailments_.update(turn.docker.containers, turn.step.now.mono);

@@ -4,6 +4,7 @@
 #include <array>
 
 #include "base/size_text.h"
+#include "failover/copy_sets.h"
 #include "failover/part_fates.h"
 #include "state/listed_images.h"
 
@@ -73,11 +74,18 @@ Objection PartVerdict::left() const {
               skip_command() + "` on " + primary_;
     return {kProjectLeft, text};
   }
+  for (const std::string& project : part_.projects)
+    if (const std::string& why = host_.unit->projects.at(project).trouble; !why.empty())
+      return {kProjectLeft,
+              text + ". It cannot start on the copy on " + primary_ + ", because " + why};
+  const bool whole = whole_standbys({.id = set_.primary, .copies = &copies_on(view_, set_.primary)},
+                                    part_.items) == part_.items;
   const std::optional<Duration> age = lag();
-  return {kProjectLeft,
-          text + ". To start it on the copy on " + primary_ +
-              (age ? ", which is " + span_text(*age) + " old" : ", without the later writes") +
-              ", run `kith start --on-copy -p " + name_ + "`"};
+  return {kProjectLeft, text + ". To start it on the copy on " + primary_ +
+                            (!whole ? ", which is incomplete"
+                             : age  ? ", which is " + span_text(*age) + " old"
+                                    : ", without the later writes") +
+                            ", run `kith start --on-copy -p " + name_ + "`"};
 }
 
 Objection PartVerdict::held() const {

@@ -1,6 +1,7 @@
 #include <doctest/doctest.h>
 
 #include "../sim/keeper_driver.h"
+#include "inplace/standby_verdict.h"
 
 namespace kith::inplace::keeper_test {
 
@@ -390,6 +391,17 @@ TEST_CASE_FIXTURE(Home, "keeper: a standby's gate spares unchecked items and its
   pass(Goal::kStandBy);
   docker.compose_stop("new");
   CHECK_FALSE(docker.start(id("new")));
+}
+
+TEST_CASE_FIXTURE(Home, "keeper: a project that is left says whether its copy could start") {
+  const StorageItem item = unit.definition("blog");
+  Definition& copy = disk.files[standby_copy_of(item)] = disk.files.at(item);
+  order.left["blog"] = true;
+  wait(1s);
+  CHECK(found("blog").summary.trouble == "");
+  copy.containers.at(0).image.key = "pruned";
+  wait(1s);
+  CHECK(found("blog").summary.trouble.starts_with("it lacks the image"));
 }
 
 }  // namespace kith::inplace::keeper_test

@@ -104,6 +104,8 @@ void KeeperDriver::answer(const inplace::Look& look, inplace::Sight& sight) cons
     sight.paths[one] = docker_.places.look(one.path);
   for (const std::string& name : look.tags)
     sight.tags[name] = docker_.tags.contains(name) ? docker_.tags.at(name) : UnitImage{name};
+  for (const UnitImage& image : look.images)
+    sight.images[image.key] = docker_.images.contains(image.key);
   for (const StorageItem& item : look.definitions)
     sight.definitions.insert_or_assign(item, docker_.places.definition(item));
   for (const std::string& id : look.injected) sight.injected[id] = {};

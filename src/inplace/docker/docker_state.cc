@@ -138,6 +138,28 @@ Result<UnitImage> DockerState::image(const std::string& reference, const std::st
                    known.built ? "" : known.digest};
 }
 
+Result<std::string> DockerState::local_id(const UnitImage& wanted) {
+  for (const std::string& reference : {wanted.id, wanted.name}) {
+    const auto found = image(reference, wanted.name);
+    if (!found) return fail(found.error());
+    if (!found->key.empty() && (found->key == wanted.key || reference == wanted.id))
+      return found->id;
+  }
+  // An image is fetched once, under whichever of its names was needed first.
+  const auto list = docker_json(engine, "/images/json");
+  if (!list) return fail(list.error());
+  for (const Json& one : *list)
+    for (const Json& tag : field(one, {"RepoTags"}))
+      if (!wanted.key.empty() && key_of_fetched_tag(text_of(&tag)) == wanted.key)
+        return text_at(one, "Id");
+  for (const Json& one : *list) {
+    const auto found = image(text_at(one, "Id"), wanted.name);
+    if (!found) return fail(found.error());
+    if (!found->key.empty() && found->key == wanted.key) return found->id;
+  }
+  return std::string();
+}
+
 std::map<std::string, int64_t> DockerState::layer_sizes() const {
   std::map<std::string, int64_t> out;
   for (const Json& one :

@@ -26,6 +26,8 @@ class DockerState {
 
   /// `reference`: an ID or a tag. Its key is empty if Docker has no such image.
   [[nodiscard]] Result<UnitImage> image(const std::string& reference, const std::string& name);
+  /// The ID of an image with that content, under any name. Empty if Docker has none.
+  [[nodiscard]] Result<std::string> local_id(const UnitImage& wanted);
   /// Of each container's writable layer, by ID. Empty if Docker takes too long to count.
   [[nodiscard]] std::map<std::string, int64_t> layer_sizes() const;
   /// It keeps the container's volumes, and fails if it runs.

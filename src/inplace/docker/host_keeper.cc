@@ -110,6 +110,11 @@ Status HostKeeper::perform(const Look& look) {
     if (!image) return fail(image.error());
     sight_.tags[name] = std::move(*image);
   }
+  for (const UnitImage& image : look.images) {
+    const auto id = docker_.local_id(image);
+    if (!id) return fail(id.error());
+    sight_.images[image.key] = !id->empty();
+  }
   for (const StorageItem& item : look.definitions) {
     const auto text = volumes::read_file(definition_file(item));
     sight_.definitions.insert_or_assign(item,

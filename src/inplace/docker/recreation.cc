@@ -131,31 +131,6 @@ class Recreation {
       }
   }
 
-  /// An image is fetched once, under whichever of its names was needed first.
-  Status list_fetched() {
-    const auto list = docker_.engine.ask("GET", "/images/json");
-    if (!list) return fail(list.error());
-    for (const Json& one : Json::parse(*list, nullptr, false))
-      for (const Json& tag : field(one, {"RepoTags"}))
-        if (const std::string key = key_of_fetched_tag(text_of(&tag)); !key.empty())
-          fetched_[key] = text_at(one, "Id");
-    return {};
-  }
-
-  /// Empty if this host lacks it.
-  Result<std::string> local_id(const UnitImage& image) {
-    std::vector<std::string> references = {image.id, image.name};
-    if (fetched_.contains(image.key))
-      references.insert(references.begin() + 1, fetched_.at(image.key));
-    for (const std::string& reference : references) {
-      const auto found = docker_.image(reference, image.name);
-      if (!found) return fail(found.error());
-      if (!found->key.empty() && (found->key == image.key || reference != image.name))
-        return found->id;
-    }
-    return std::string();
-  }
-
   [[nodiscard]] Result<std::string> set_tag(const std::string& tag, const std::string& id) const {
     const ImageName name = ImageName::parse(tag);
     return docker_.engine.ask("POST", "/images/" + id +
@@ -165,9 +140,8 @@ class Recreation {
 
   /// The owner's next `compose up` must not go back to an older image that a tag means here.
   Status find_images() {
-    if (Status listed = list_fetched(); !listed) return listed;
     for (Job& job : jobs_) {
-      const auto id = local_id(job.recorded->image);
+      const auto id = docker_.local_id(job.recorded->image);
       if (!id) return fail(id.error());
       job.image_id = *id;
       if (job.open() && id->empty())
@@ -176,7 +150,7 @@ class Recreation {
     }
     for (const auto& [project, definition] : definitions_)
       for (const auto& [tag, image] : definition.tags) {
-        const auto id = local_id(image);
+        const auto id = docker_.local_id(image);
         if (!id) return fail(id.error());
         if (!id->empty() || !tags_.contains(tag)) tags_[tag] = *id;
       }
@@ -252,8 +226,7 @@ class Recreation {
   const std::map<std::string, Definition>& definitions_;
   const std::string& address_;
   std::vector<Job> jobs_;
-  std::map<std::string, std::string> tags_;     ///< the ID that each is to mean
-  std::map<std::string, std::string> fetched_;  ///< IDs, by key
+  std::map<std::string, std::string> tags_;  ///< the ID that each is to mean
   std::shared_mutex tagging_;
 };
 
