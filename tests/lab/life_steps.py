@@ -59,6 +59,8 @@ def up(world: World, project: Project, pull: bool = False) -> None:
         if pull or not has_image(host, project.image):
             project.pull(world, host)
 
+    if project.name in world.occupied and world.serving is world.standby:  # it has followed while it was stopped
+        free_ports(world)
     world.on_both(prepare)
     world.type(f"cd {project.name}; docker compose up -d")
     project.runs = True
