@@ -323,6 +323,7 @@ def lose_host(world: World, orderly: bool) -> bool:
         for project in world.here():
             if project.runs:
                 world.store(project, host.address)
+    world.sent_away = False
     before = world.listed()
     promised = {name for name, one in before.items() if one["protection"] == "protected"}
     switch_off(world, host, orderly)
@@ -355,11 +356,11 @@ def move(world: World, host: Host, suggested: bool) -> None:
         else:
             world.run(world.serving, f"kith move --all {host.name}")
         world.wait_serving(host)
-    world.left = set()
+    world.left, world.sent_away = set(), host is world.standby
 
 
 def come_home(world: World) -> None:
-    if not world.returns:
+    if not world.returns or world.sent_away:
         return move(world, world.primary, suggested=True)
     world.say("    the projects return by themselves")
     with world.visitors():

@@ -23,7 +23,7 @@ from outside import RestServer
 from polling import wait_for
 
 PATIENCE_S = int(os.environ.get("KITH_LIFE_PATIENCE", 240))  # several runs may share two cores
-RETURN_AFTER_S, LONGEST_RETURN_S = 10, 96  # returns in quick succession double the wait
+RETURN_AFTER_S, LONGEST_RETURN_S = 5, 24  # returns in quick succession double the wait
 NOTICE_S = 3  # a round this long after a command has that command's result
 NO_ANSWER = (OSError, http.client.HTTPException, ApiError)
 READS = re.compile(r"kith (status|doctor|conflicts|events|explain|volume ls|node ls|service ps|snapshot ls)|docker (logs|ps)")
@@ -45,6 +45,7 @@ class World(Homelab):
         self.snapshot: dict[int, tuple[Project, State]] = {}
         self.changed_at = time.monotonic()
         self.slow = False
+        self.sent_away = False  # by `kith move`, so they do not return by themselves
         self.returns = False  # by themselves; with 0.4.0, that would take five minutes
         self.numbers, self.rows = itertools.count(1), itertools.count(1)
         self.acknowledged: list[tuple[float, str, str]] = []  # when, project, row
