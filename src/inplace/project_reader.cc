@@ -286,6 +286,14 @@ class ProjectReader {
     }
   }
 
+  /// This project has no container left, and another has the item, as after a rename.
+  [[nodiscard]] bool has_passed_on(const StorageItem& item) const {
+    return now_.containers.empty() && std::ranges::any_of(unit_.projects, [&](const auto& other) {
+             return other.first != project_ && !other.second.containers.empty() &&
+                    other.second.items.contains(item);
+           });
+  }
+
   /// Nothing is taken for deleted because no container uses it.
   void keep_what_remains() {
     const auto volume_remains = [&](const std::string& name) {
@@ -294,7 +302,8 @@ class ProjectReader {
     };
     for (const StorageItem& item : before_.items) {
       const auto inside = [&](const std::string& name) { return path_within(name, item.name); };
-      if (may_copy(item) && covers(placed_, item) && std::ranges::none_of(unit_.excluded, inside) &&
+      if (may_copy(item) && covers(placed_, item) && !has_passed_on(item) &&
+          std::ranges::none_of(unit_.excluded, inside) &&
           (item.kind == StorageItem::Kind::kVolume ? volume_remains(item.name)
                                                    : !is_deleted(item.name)))
         copy(named(item));

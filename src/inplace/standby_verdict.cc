@@ -19,6 +19,8 @@ UnfitProjects standby_verdict(Step& step, const HostUnit& unit, const std::strin
   for (const auto& [name, project] : unit.projects) {
     for (const Objection& one : check_unit_project(name, project, {host, answer}))
       out.emplace(unit.definition(name), one.text);
+    if (const std::string why = copy_obstacle(step, unit.definition(name)); !why.empty())
+      out.emplace(unit.definition(name), "On " + host + ", " + why + ". kith fetches it again");
     for (const auto& [link, place] : project.links)
       if (const PathFacts& found = step.path(link);
           found.kind != PathFacts::Kind::kMissing && found.identity != step.path(place).identity)
@@ -41,7 +43,7 @@ std::string copy_obstacle(Step& step, const StorageItem& definition) {
   if (copy != nullptr && *copy)
     for (const Container& one : (*copy)->containers)
       if (one.wanted && !step.has_image(one.image))
-        out = "it lacks the image that container " + one.name + " ran, " + one.image.name;
+        out = "Docker lacks the image that container " + one.name + " ran, " + one.image.name;
   return out;
 }
 

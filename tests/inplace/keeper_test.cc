@@ -401,7 +401,18 @@ TEST_CASE_FIXTURE(Home, "keeper: a project that is left says whether its copy co
   CHECK(found("blog").summary.trouble == "");
   copy.containers.at(0).image.key = "pruned";
   wait(1s);
-  CHECK(found("blog").summary.trouble.starts_with("it lacks the image"));
+  CHECK(found("blog").summary.trouble.starts_with("Docker lacks the image"));
+  order.runs_on = "nuc";
+  pass(Goal::kStandBy);
+  CHECK(report.unfit.contains(item));
+  CHECK_FALSE(report.unfit.contains(unit.definition("wiki")));
+}
+
+TEST_CASE_FIXTURE(Home, "keeper: a project without containers gives up what another one has") {
+  docker.compose_down("blog");
+  unit.projects.at("wiki").items.insert(folder("/srv/blog"));
+  wait(5s);
+  CHECK(found("blog").removed);
 }
 
 }  // namespace kith::inplace::keeper_test
