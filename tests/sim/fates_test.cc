@@ -94,6 +94,33 @@ TEST_CASE("fates: a home that a third host has replaced is the standby again bef
   sound(world);
 }
 
+TEST_CASE("fates: a failover to the target of an earlier move does not count as that move") {
+  use_fake_crypto();
+  World world{1, kHostsOfALife};
+  FakeUnit& unit = FakeUnit::add_to(world, add_copiers(world));
+  world.host(2).witness = true;
+  world.start_all();
+  within(world, 30s, "the hosts meet", [&] { return world.converged(); });
+  unit.add({.name = "base"});
+  world.run_for(3s);
+  unit.protect({.return_after = 5s});
+  within(world, 60s, "it is protected", [&] { return unit.checker().unfinished().empty(); });
+  const auto comes_to = [&](size_t host) {
+    within(world, 90s, "it runs there",
+           [&] { return unit.checker().runs(unit.wishes().at("base"), host); });
+  };
+  unit.move_to(1);
+  comes_to(1);
+  for (const size_t lost : {1, 0}) {
+    world.run_for(30s);
+    unit.cut_power(lost);
+    comes_to(1 - lost);
+    unit.boot(lost);
+  }
+  comes_to(0);
+  sound(world);
+}
+
 Checker::Counts judged_in(RunShape shape, uint64_t seeds) {
   use_fake_crypto();
   Checker::Counts judged;

@@ -2,6 +2,7 @@
 
 #include <algorithm>
 
+#include "failover/part_fates.h"
 #include "node/edits/edit_queue.h"
 #include "node/store/work.h"
 #include "state/in_place.h"
@@ -36,6 +37,15 @@ void HomecomingController::reconcile(Now now) {
     Guest& guest = guests_[set.slot()];
     guest.home = home_of(set);
     const auto move = ctx_.catalog.transfers().find(transfer_key(set.slot()));
+    // Otherwise the next failover to that host would count as the owner's move.
+    if (move != ctx_.catalog.transfers().end() && move->second->refused.empty() &&
+        move->second->to != ctx_.self() && set.primary == ctx_.self() && ctx_.life.synced &&
+        set.phase == CopySet::Phase::kServing && now.mono >= guest.ends_move_at &&
+        is_home_of(set, ctx_.self(), ctx_.setup.name)) {
+      guest.ends_move_at = now.mono + std::chrono::seconds(3);
+      (void)ctx_.edits.submit(EndTransfer{move->second->slot, move->second->decisions,
+                                          "the projects have failed over to their home since"});
+    }
     guest.timing.update(set, move == ctx_.catalog.transfers().end() ? nullptr : move->second.get(),
                         guest.home, now.mono);
   }

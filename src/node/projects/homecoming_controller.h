@@ -20,6 +20,7 @@ class HomecomingController final : public Controller {
   struct Guest {
     NodeId home;
     Homecoming timing;
+    Instant ends_move_at = Instant::min();
   };
 
   /// None unless it is up, could take the set, and this host is to send the set there.
