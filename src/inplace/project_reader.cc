@@ -77,8 +77,10 @@ class ProjectReader {
     for (const StorageItem& item : outer)
       if (only_read(item)) out_.summary.read_only.insert(item);
     for (const StorageItem& item : listed_.items)
-      if (item.kind == StorageItem::Kind::kVolume && !docker_.volumes.contains(item.name) &&
-          !now_.items.contains(item))
+      // The home's own programs may use what containers have only read.
+      if (!now_.items.contains(item) && !listed_.read_only.contains(item) &&
+          (item.kind == StorageItem::Kind::kVolume ? !docker_.volumes.contains(item.name)
+                                                   : is_deleted(item.name)))
         out_.deleted.insert(item);
     if (!silent_.empty()) {
       out_.unseen = true;

@@ -377,7 +377,10 @@ HostUnit settled_unit(const HostUnit& before, HostUnit next, const Project& host
       next.taking[item] = {view.self, generation(item)};
   std::erase_if(next.unchecked, std::not_fn(is_item));
   std::erase_if(next.deleted, [&](const StorageItem& item) {
-    return is_item(item) || !has_in_place(item, false);
+    const auto overlaps = [&](const StorageItem& one) {
+      return lies_in(one, item) || lies_in(item, one);
+    };
+    return std::ranges::any_of(items, overlaps) || !has_in_place(item, false);
   });
   std::erase_if(next.unfit, [&](const auto& one) { return !next.projects.contains(one.first); });
   std::erase_if(next.behind_on, [&](const auto& one) { return !next.behind.contains(one.first); });
