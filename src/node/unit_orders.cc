@@ -2,6 +2,7 @@
 
 #include <algorithm>
 
+#include "failover/terms.h"
 #include "projects/unit_request.h"
 #include "state/listed_images.h"
 
@@ -23,7 +24,8 @@ void follow_task(const UnitOrderInput& in, const std::string& unit, UnitOrder& o
 }
 
 /// The projects that this host has served, and whose definitions it has given up or lost since.
-std::set<std::string> outdated_here(const UnitOrderInput& in, const std::string& unit) {
+std::set<std::string> outdated_here(const UnitOrderInput& in, const std::string& unit,
+                                    const std::vector<std::string>& removed = {}) {
   std::set<std::string> out;
   if (!in.served.contains(unit)) return out;
   for (const std::string& project : in.served.at(unit)) {
@@ -38,6 +40,14 @@ std::set<std::string> outdated_here(const UnitOrderInput& in, const std::string&
                (!others || others->below(record->copy.rank)))
         others = record->copy.rank;
     }
+    // A project that is gone gets no higher rank when its remover wins over this host.
+    const auto succeeds = [&](const auto& doc) {
+      const PublishedCopy* theirs = doc.second->find(HostUnit{unit}.definition(project));
+      return theirs != nullptr && took_over_from(theirs->copy, *own);
+    };
+    if (own != nullptr && std::ranges::count(removed, project) != 0 &&
+        std::ranges::any_of(in.catalog.copies(), succeeds))
+      out.insert(project);
     if (own == nullptr ? others.has_value()
                        : own->role == CopyRole::kStandby || (others && own->rank.below(*others)))
       out.insert(project);
@@ -99,7 +109,7 @@ UnitOrder order_for(const UnitOrderInput& in, const CopySet& set) {
       catalog.services().at(order.unit->service())->spec.replicas != 0)
     order.goal = UnitGoal::kHold;
   if (!set.primary.none() && set.owner() != self) order.runs_on = catalog.name_of(set.owner());
-  order.outdated = outdated_here(in, order.unit->name);
+  order.outdated = outdated_here(in, order.unit->name, order.unit->removed);
   follow_task(in, order.unit->name, order);
   if (order.goal < UnitGoal::kHold) return order;
   // A restore has brought them to a new cluster.

@@ -671,7 +671,8 @@ void CopyController::forget_deleted() {
       // Without this host's claim, a part that is left here could start on no host.
       return std::ranges::binary_search(set.elsewhere, name) ||
              (std::ranges::binary_search(set.all_items(), name) &&
-              (set.primary == ctx_.self() || set.heir == ctx_.self()));
+              (set.primary == ctx_.self() || set.contender == ctx_.self() ||
+               set.heir == ctx_.self()));
     };
     if (record.copy.role != CopyRole::kStandby && item.kind == StorageItem::Kind::kVolume &&
         (kept == nullptr || kept->presence == Presence::kMissing) &&
