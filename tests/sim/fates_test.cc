@@ -103,7 +103,7 @@ TEST_CASE("fates: a failover to the target of an earlier move does not count as 
   within(world, 30s, "the hosts meet", [&] { return world.converged(); });
   unit.add({.name = "base"});
   world.run_for(3s);
-  unit.protect({.return_after = 5s});
+  unit.protect({.return_after = "5s"});
   within(world, 60s, "it is protected", [&] { return unit.checker().unfinished().empty(); });
   const auto comes_to = [&](size_t host) {
     within(world, 90s, "it runs there",
