@@ -317,7 +317,11 @@ void CopyController::watch_fitness(const CopySet& set, Part& part) {
            [this, held, name = set.name()](const CopyJobEnd& end) {
              parts_[name].checks.resumed(held, end);
            });
-    send(job_for(set, {.kind = CopyJob::Kind::kProbe, .items = set.items}),
+    // Until its claim, the copier knows such an item as a standby copy from an earlier time.
+    std::vector<StorageItem> items = set.items;
+    if (part.role)
+      std::erase_if(items, [&](const auto& item) { return set.pending.contains(item); });
+    send(job_for(set, {.kind = CopyJob::Kind::kProbe, .items = std::move(items)}),
          [this, name = set.name()](const CopyJobEnd& end) {
            if (parts_[name].checks.probed(end)) ctx_.pass.request();
            parts_[name].fitness.probe_ended(facts_.up ? &end : nullptr, ctx_.now.mono);
@@ -629,6 +633,7 @@ void CopyController::promote(const CopySet& set, Part& part, CopyJob job) {
         if (reported && done.failover) done.failover->promoted(ctx_.now.mono);
         done.source = source;
         done.absent = false;
+        (void)done.checks.probed({});  // those were of its standby copies
         done.role.reset();
         for (const StorageItem& item : items) record_.mark(item, since);
         ctx_.events.note("cluster", "promoted", {}, name, text, ctx_.now, about);
