@@ -44,7 +44,7 @@ Container follow_one(const Container* before, const Observed& now, bool owner_de
 KITH_JSON(Container, id, name, service, replica, body, image, tag, mounts, copied, networks, ports,
           sites, partners, depends_on, restarts, wanted, sound, twins, injected)
 KITH_JSON(Definition, format, author, address, folder, containers, networks, volumes, tags, items,
-          files, writes_share, links)
+          files, writes_share, links, hosts_own)
 
 UnitProject Definition::summary() const {
   UnitProject out{.folder = folder,

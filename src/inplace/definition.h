@@ -29,6 +29,8 @@ struct Definition {
   std::set<StorageItem> files = {};
   bool writes_share = false;
   std::map<std::string, std::string> links = {};  ///< as in UnitProject
+  /// Mounted paths that are Docker's or kith's own on some host, and so are data on none.
+  std::set<std::string> hosts_own = {};
   bool operator==(const Definition&) const = default;
 
   [[nodiscard]] UnitProject summary() const;

@@ -59,6 +59,7 @@ class ProjectReader {
     absent_ = std::ranges::any_of(
         now_.containers, [&](const Container& one) { return docker_.find(one.id) == nullptr; });
     if (!absent_) now_.links.clear();
+    if (!absent_) now_.hosts_own.clear();
     for (Container& container : now_.containers)
       if (const Observed* seen = docker_.find(container.id))
         add_container(container, *seen);
@@ -213,8 +214,11 @@ class ProjectReader {
       if (docker_.volumes.contains(name) && path_within(item.name, volumes + name + "/_data"))
         return add_volume(container, seen, {StorageItem::Kind::kVolume, name}, writes);
     }
-    if (const MountRole role = role_of(item, writes); role != MountRole::kData)
-      return note(item, role, seen.name);
+    const MountRole role =
+        before_.hosts_own.contains(item.name) ? MountRole::kHosts : role_of(item, writes);
+    if (role == MountRole::kHosts && Coverage{}.role_of(item.name, writes) == MountRole::kData)
+      now_.hosts_own.insert(item.name);
+    if (role != MountRole::kData) return note(item, role, seen.name);
     const PathKind kind = look(item.name).kind;
     // The copier reports the loss of a running container's folder.
     const StorageItem known =

@@ -259,7 +259,6 @@ void UnitKeeper::keep(Turn& turn, const std::string& name, Reading reading, Stop
     summary.starting = summary.starting || (project.phase >= ProjectPhase::kReady && one.wanted &&
                                             turn.marks[Mark::kOwed].contains(one.id));
     if (seen == nullptr) continue;
-    if (seen->pid != 0) examined_.insert(one.id);
     starter_.describe(*seen, summary);
     if (const auto ailment = ailments_.of(*seen)) summary.not_up[one.name] = *ailment;
   }
@@ -271,6 +270,9 @@ void UnitKeeper::keep(Turn& turn, const std::string& name, Reading reading, Stop
   const bool was_removed = known != nullptr && known->containers.empty() && known->items.empty();
   if (exists || reading.by_owner || was_removed) found = std::move(reading.candidate);
   if (known == nullptr && (!exists || !reading.by_owner)) return;
+  for (const Container& one : next.containers)
+    if (const Observed* seen = turn.docker.find(one.id); seen != nullptr && seen->pid != 0)
+      examined_.insert(one.id);
   turn.step.store(turn.item_of(name), std::move(next));
   clear(turn, name);
 }
