@@ -271,7 +271,7 @@ class ProjectReader {
   /// The whole folder. Of a home folder, or one with something excluded, only what Compose reads.
   void add_folder() {
     const StorageItem folder = path_item(now_.folder);
-    if (now_.folder.empty() || is_left_out(unit_, folder)) return;
+    if (now_.folder.empty() || is_left_out(unit_, folder) || has_passed_on(folder)) return;
     const auto inside = [&](const std::string& name) { return path_within(name, now_.folder); };
     if (may_copy(folder) && std::ranges::none_of(unit_.excluded, inside) &&
         look(now_.folder, Detail::kLinks).kind == PathKind::kFolder) {
