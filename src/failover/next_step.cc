@@ -81,8 +81,21 @@ Step take_on_pending(const CopySet& set, const LocalFacts& facts) {
   return {Step::Kind::kClaim, std::move(job)};
 }
 
+/// A part that was left here and runs again gets the anchor's rank. Otherwise a start on its copy,
+/// which another host has never published, would win over what it writes from now on.
+Step join_turn(const CopySet& set, const LocalFacts& facts) {
+  CopyJob job{.kind = CopyJob::Kind::kResume, .items = {}, .rank = set.record.copy.rank};
+  if (facts.task_runs && set.phase == Phase::kServing)
+    for (const StorageItem& item : set.items)
+      if (const Copy* copy = facts.own(item);
+          copy != nullptr && copy->role == CopyRole::kPrimary && copy->rank.below(job.rank))
+        job.items.push_back(item);
+  return job.items.empty() ? Step{} : Step{Step::Kind::kRunJob, std::move(job)};
+}
+
 Step claim_data(const CopySet& set, const LocalFacts& facts) {
-  if (set.has_fates() && !set.primary.none()) return take_on_pending(set, facts);
+  if (set.has_fates() && !set.primary.none())
+    return set.pending.empty() ? join_turn(set, facts) : take_on_pending(set, facts);
   const bool moves = moves_from(set, facts.self);
   if (!set.heir.none() || set.phase == Phase::kSplit ||
       (moves ? facts.claimed_for == set.transfer->decisions : set.transfer || !facts.task_runs))
