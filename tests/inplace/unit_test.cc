@@ -36,6 +36,16 @@ TEST_CASE("unit: projects share their rounds only if they share data") {
   CHECK(found == expected);
 }
 
+TEST_CASE("unit: a former primary's copy that no round has dated has no lag") {
+  const StorageItem item = folder("/srv/blog");
+  const Now now{Instant{}, WallTime{5000}};
+  CopierFacts facts;
+  facts.copies[item].role = CopyRole::kClosed;
+  CHECK_FALSE(own_copy_lag(facts, item, now).has_value());
+  facts.copies[item].taken = {3000};
+  CHECK(own_copy_lag(facts, item, now) == Duration(std::chrono::seconds(2)));
+}
+
 TEST_CASE("unit: a name that could leave its folder is not read") {
   HostUnit unit = three_projects();
   CHECK(host_unit_in({{kInPlaceLabel, to_json(unit)}}) == unit);
