@@ -4,6 +4,7 @@
 
 #include "failover/storage_groups.h"
 #include "inplace/project_reader.h"
+#include "inplace/translation.h"
 
 namespace kith::inplace {
 namespace {
@@ -12,7 +13,8 @@ namespace {
 std::string twin_of(const DockerView& docker, const Container& recorded) {
   for (const auto& [id, seen] : docker.containers)
     if ((id == recorded.id || recorded.twins.contains(id)) && seen.name == recorded.name &&
-        !seen.active() && seen.restarts == recorded.restarts && docker.has_networks_of(seen))
+        !seen.active() && seen.restarts == recorded.restarts && docker.has_networks_of(seen) &&
+        is_translation(seen, recorded, docker.host))
       return id;
   return {};
 }
@@ -38,6 +40,21 @@ void replace_dependent_twins(Create& out) {
     }
 }
 
+/// A twin goes with a network or a volume that is replaced.
+void fit_job(Creation& job, Create& out) {
+  bool outdated = false;
+  for (const std::string& name : job.recorded.networks) {
+    const auto network = out.networks.find(name);
+    if (network == out.networks.end()) continue;
+    if (job.error.empty()) job.error = network->second.obstacle;
+    outdated = outdated || network->second.action != Provision::Action::kKeep;
+  }
+  for (const auto& [name, volume] : out.volumes)
+    outdated = outdated || (volume.removes() &&
+                            job.recorded.mounts.contains({StorageItem::Kind::kVolume, name}));
+  if (outdated && !job.id.empty()) out.replaced[job.project].insert(std::exchange(job.id, {}));
+}
+
 }  // namespace
 
 std::string plan_arrival(const DockerView& docker, const UnitOrder& order,
@@ -59,8 +76,38 @@ std::string plan_arrival(const DockerView& docker, const UnitOrder& order,
   // None of them may be left when the gate opens: it could be an old image.
   if (!earlier.empty()) out.replaced[project] = std::move(earlier);
   out.definitions[project] = definition;
-  replace_dependent_twins(out);
   return {};
+}
+
+std::map<std::string, std::string> provide(const DockerView& docker, const UnitOrder& order,
+                                           const std::set<std::string>& arriving,
+                                           const std::set<std::string>& served, Create& out) {
+  Destination to{docker, arriving};
+  std::set<std::string> projects = served;
+  for (const auto& [name, summary] : order.unit->projects) projects.insert(name);
+  // What a removed or renamed project has left here gives way too.
+  for (const std::string& name : order.unit->removed)
+    if (!arriving.empty() && !order.unit->projects.contains(name) &&
+        std::ranges::none_of(docker.containers,
+                             [&](const auto& one) { return one.second.project == name; }))
+      to.arriving.insert(name);
+  std::map<std::string, std::string> stuck;
+  for (const auto& [project, definition] : out.definitions) {
+    Provisions volumes = plan_volumes(to, definition, order.unit->excluded);
+    for (const auto& [name, volume] : volumes)
+      if (volume.action == Provision::Action::kRefuse) stuck.emplace(project, volume.obstacle);
+    if (!stuck.contains(project)) out.volumes.merge(volumes);
+  }
+  for (const auto& [project, why] : stuck) {
+    out.definitions.erase(project);
+    out.replaced.erase(project);
+  }
+  std::erase_if(out.jobs, [&](const Creation& job) { return stuck.contains(job.project); });
+  out.networks = plan_networks(to, out.definitions);
+  out.hosts_tags = hosts_tags(docker, projects, order.at_home);
+  for (Creation& job : out.jobs) fit_job(job, out);
+  replace_dependent_twins(out);
+  return stuck;
 }
 
 void plan_repair(const DockerView& docker, const UnitOrder& order, const std::string& project,
@@ -100,9 +147,29 @@ std::string adopt_created(const Sight& sight, const std::string& project, Defini
     recorded->twins.insert(std::exchange(recorded->id, job.id));
     recorded->twins.erase(job.id);
     recorded->body = seen->body;
+    recorded->of_host = seen->of_host;
     if (!seen->image.key.empty()) recorded->image = seen->image;
   }
   return trouble;
+}
+
+void adopt_provisions(const DockerView& docker, const Create& done, bool arrives,
+                      Definition& definition) {
+  std::set<std::string> networks;
+  // In a repair, a network that was there already may be the owner's new one.
+  for (const auto& [name, network] : done.networks)
+    if (network.creates() || (arrives && network.action == Provision::Action::kKeep))
+      networks.insert(name);
+  adopt_networks(docker, networks, definition);
+  if (arrives) definition.hosts_tags.clear();
+  for (const auto& [tag, image] : definition.tags)
+    if (done.hosts_tags.contains(tag)) definition.hosts_tags.insert(tag);
+}
+
+bool has_recorded_volumes(const DockerView& docker, const HostUnit& unit,
+                          const Definition& definition) {
+  return std::ranges::all_of(plan_volumes({docker}, definition, unit.excluded),
+                             [](const auto& one) { return one.second.obstacle.empty(); });
 }
 
 bool has_only_recorded(const DockerView& docker, const std::string& project,

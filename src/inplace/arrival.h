@@ -27,4 +27,20 @@ void plan_repair(const DockerView& docker, const UnitOrder& order, const std::st
 [[nodiscard]] bool has_only_recorded(const DockerView& docker, const std::string& project,
                                      const Definition& definition);
 
+/// Completes `out` with its networks, volumes and tags. A project for which this host has the wrong
+/// volume is taken out of it, and returned with the reason. `served`: by this host before.
+[[nodiscard]] std::map<std::string, std::string> provide(const DockerView& docker,
+                                                         const UnitOrder& order,
+                                                         const std::set<std::string>& arriving,
+                                                         const std::set<std::string>& served,
+                                                         Create& out);
+
+/// Notes what `done` has translated, so that the owner's networks and tags stay in the definition.
+void adopt_provisions(const DockerView& docker, const Create& done, bool arrives,
+                      Definition& definition);
+
+/// False while a volume of an earlier turn leads to other data than the recorded one.
+[[nodiscard]] bool has_recorded_volumes(const DockerView& docker, const HostUnit& unit,
+                                        const Definition& definition);
+
 }  // namespace kith::inplace

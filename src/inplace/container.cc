@@ -26,19 +26,6 @@ std::vector<std::string> split_at(std::string_view list, char separator) {
   return out;
 }
 
-/// Replaces each name or ID of another container in a HostConfig.
-template <class Change>
-void change_partners(Json& host, Change change) {
-  for (const char* key : kSharedNamespaces)
-    if (const std::string mode = text_at(host, key); mode.starts_with(kOfContainer))
-      host[key] = std::string(kOfContainer) + change(mode.substr(kOfContainer.size()));
-  for (Json& entry : host["VolumesFrom"]) {
-    const std::string from = text_of(&entry);
-    const size_t end = std::min(from.find(':'), from.size());
-    entry = change(from.substr(0, end)) + from.substr(end);
-  }
-}
-
 class InspectionReader {
  public:
   InspectionReader(const Json& json, const Names& names, const ImageLabels& image_labels)
@@ -202,8 +189,7 @@ class InspectionReader {
   void read_devices() {
     for (const Json& device : field(host_, {"Devices"}))
       out_.devices.insert(clean_path(text_at(device, "PathOnHost")));
-    if (out_.runtime == "nvidia" || !field(host_, {"DeviceRequests"}).empty())
-      out_.devices.insert("/dev/nvidiactl");
+    if (!field(host_, {"DeviceRequests"}).empty()) out_.devices.insert("/dev/nvidiactl");
   }
 
   void read_ports() {
@@ -294,36 +280,15 @@ Result<Observed> read_container(std::string_view inspection, const Names& names,
   return InspectionReader(json, names, image_labels).read();
 }
 
-CreateRequest create_request(const Container& container, const Translation& here) {
-  Json body = Json::parse(container.body, nullptr, false);
-  if (!field(body, {"HostConfig"}).is_object()) return {};
-  const Json endpoints = field(body, {"Endpoints"});
-  body.erase("Endpoints");
-  if (container.tag.empty()) body["Image"] = here.image_id;
-  // Compose recreates a container whose label is not its image's ID, and image stores differ in it.
-  if (field(body, {"Labels", "com.docker.compose.image"}) == container.image.id)
-    body["Labels"]["com.docker.compose.image"] = here.image_id;
-  Json& host = body["HostConfig"];
-  change_partners(host, [&](const std::string& name) {
-    return here.ids.contains(name) ? here.ids.at(name) : name;
-  });
-  for (Json& bindings : host["PortBindings"])
-    for (Json& binding : bindings)
-      if (field(binding, {"HostIp"}) == here.old_address) binding["HostIp"] = here.new_address;
-  const std::string mode = text_at(host, "NetworkMode");
-  std::string first = mode == "default" ? "bridge" : mode;
-  // Its owner has disconnected it from the network that it was created on.
-  if (!endpoints.empty() && !endpoints.contains(first))
-    host["NetworkMode"] = first = endpoints.begin().key();
-  CreateRequest out;
-  for (const auto& entry : endpoints.items())
-    if (entry.key() == first)
-      body["NetworkingConfig"]["EndpointsConfig"][first] = entry.value();
-    else
-      out.connects[entry.key()] =
-          dump({{"Container", container.name}, {"EndpointConfig", entry.value()}});
-  out.body = dump(body);
-  return out;
+void change_partners(Json& host, const std::function<std::string(const std::string&)>& change) {
+  for (const char* key : kSharedNamespaces)
+    if (const std::string mode = text_at(host, key); mode.starts_with(kOfContainer))
+      host[key] = std::string(kOfContainer) + change(mode.substr(kOfContainer.size()));
+  for (Json& entry : host["VolumesFrom"]) {
+    const std::string from = text_of(&entry);
+    const size_t end = std::min(from.find(':'), from.size());
+    entry = change(from.substr(0, end)) + from.substr(end);
+  }
 }
 
 }  // namespace kith::inplace

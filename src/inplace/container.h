@@ -10,6 +10,7 @@
 #include <string>
 #include <vector>
 
+#include "base/json_fwd.h"
 #include "state/in_place.h"
 #include "state/records.h"
 
@@ -26,6 +27,8 @@ struct Container {
   std::string replica = {};  ///< equal in a container and in the one that replaces it
   /// The JSON of a request that creates it, with all its endpoints. Other containers go by name.
   std::string body = {};
+  /// JSON: the values of `body` that are its host's. Empty in a record of 0.4.0.
+  std::string of_host = {};
   UnitImage image = {};
   std::string tag = {};  ///< by which it names its image; empty for an ID or a digest
   std::map<StorageItem, bool> mounts = {};  ///< true: writable
@@ -84,18 +87,7 @@ using ImageLabels = std::function<std::map<std::string, std::string>(const std::
                                               const std::map<std::string, std::string>& names,
                                               const ImageLabels& image_labels = {});
 
-/// What differs on the host that creates a recorded container.
-struct Translation {
-  std::map<std::string, std::string> ids;  ///< of its partners, by name
-  std::string image_id;
-  std::string old_address;
-  std::string new_address;
-};
-struct CreateRequest {
-  std::string body;
-  /// By network. Engines before 25 take only one at the creation.
-  std::map<std::string, std::string> connects;
-};
-[[nodiscard]] CreateRequest create_request(const Container& container, const Translation& here);
+/// Replaces each name or ID of another container in a HostConfig.
+void change_partners(Json& host, const std::function<std::string(const std::string&)>& change);
 
 }  // namespace kith::inplace

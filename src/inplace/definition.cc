@@ -41,10 +41,11 @@ Container follow_one(const Container* before, const Observed& now, bool owner_de
 
 }  // namespace
 
-KITH_JSON(Container, id, name, service, replica, body, image, tag, mounts, copied, networks, ports,
-          sites, partners, depends_on, restarts, wanted, sound, twins, injected)
+KITH_JSON(Container, id, name, service, replica, body, of_host, image, tag, mounts, copied,
+          networks, ports, sites, partners, depends_on, restarts, wanted, sound, twins, injected)
+KITH_JSON(NetworkOrigin, address, lan, vlan, trunk, trunk_lan, stand_in)
 KITH_JSON(Definition, format, author, address, folder, containers, networks, volumes, tags, items,
-          files, writes_share, links, hosts_own)
+          files, writes_share, links, hosts_own, origins, hosts_tags)
 
 UnitProject Definition::summary() const {
   UnitProject out{.folder = folder,

@@ -12,6 +12,18 @@ namespace kith::inplace {
 /// In the folder of HostUnit::definition.
 constexpr const char* kDefinitionFile = "containers.json";
 
+/// What a network's request meant on the host where its owner made it.
+struct NetworkOrigin {
+  std::string address = {};        ///< of that host
+  std::set<std::string> lan = {};  ///< the subnets of its parent card, or routes that it overlaps
+  int vlan = 0;                    ///< the parent's ID on the card `trunk`
+  std::string trunk = {};
+  std::set<std::string> trunk_lan = {};
+  /// The ID of the author's network, if that is a translation. The record then stays the owner's.
+  std::string stand_in = {};
+  bool operator==(const NetworkOrigin&) const = default;
+};
+
 struct Definition {
   static constexpr int kFormat = 1;
 
@@ -31,6 +43,9 @@ struct Definition {
   std::map<std::string, std::string> links = {};  ///< as in UnitProject
   /// Mounted paths that are Docker's or kith's own on some host, and so are data on none.
   std::set<std::string> hosts_own = {};
+  std::map<std::string, NetworkOrigin> origins = {};  ///< by network
+  /// Of `tags`: the author's own projects use them too, so they have kept their meaning there.
+  std::set<std::string> hosts_tags = {};
   bool operator==(const Definition&) const = default;
 
   [[nodiscard]] UnitProject summary() const;

@@ -4,7 +4,7 @@
 
 #include <variant>
 
-#include "inplace/sight.h"
+#include "inplace/provisions.h"
 
 namespace kith::inplace {
 
@@ -68,6 +68,9 @@ struct Create {
   /// By project: removed as by Remove, just before its containers are created. If one of them
   /// stays, or it is known by then that a job fails, nothing of that project is changed.
   std::map<std::string, std::set<std::string>> replaced = {};
+  Provisions networks = {};
+  Provisions volumes = {};
+  std::set<std::string> hosts_tags = {};  ///< these are not moved
 };
 
 /// Side by side. Sight::start_errors gets the failures.

@@ -32,6 +32,7 @@ struct UnitOrder {
   std::map<std::string, bool> left = {};
   std::set<std::string> held = {};      ///< projects whose data here cannot be used
   std::set<std::string> outdated = {};  ///< of those that it has served: another host has since
+  bool at_home = false;                 ///< the protection began on this host
 
   bool operator==(const UnitOrder&) const = default;
 };

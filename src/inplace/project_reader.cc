@@ -150,7 +150,7 @@ class ProjectReader {
     for (const std::string& name : seen.networks) {
       const auto network = docker_.networks.find(name);
       if (network == docker_.networks.end()) continue;
-      now_.networks[name] = network->second.request;
+      record_network(docker_, name, now_);
       out_.networks.insert(name);
       if (network->second.spans_hosts)
         out_.obstacles.push_back(seen.name + " is on " + name +
@@ -325,6 +325,8 @@ class ProjectReader {
                return container.wanted && container.networks.contains(one.first);
              });
     });
+    std::erase_if(now_.origins,
+                  [&](const auto& one) { return !now_.networks.contains(one.first); });
   }
 
   /// The copy of a folder has its links, and not what they lead to.
@@ -365,10 +367,18 @@ class ProjectReader {
     for (const auto& [name, image] : std::exchange(now_.tags, {}))
       if (!updated.contains(ImageName::parse(name).repository)) names.insert(name);
     for (const std::string& name : names)
-      if (UnitImage image = step_.tag(name); !image.key.empty())
+      if (UnitImage image = step_.tag(name); !image.key.empty() && !is_hosts(name, image))
         now_.tags[name] = std::move(image);
-      else if (absent_ && before_.tags.contains(name))
+      else if ((absent_ || now_.hosts_tags.contains(name)) && before_.tags.contains(name))
         now_.tags[name] = before_.tags.at(name);
+  }
+
+  /// The tag means the image of this host's own project, and this one was not updated to that.
+  [[nodiscard]] bool is_hosts(const std::string& tag, const UnitImage& image) const {
+    return now_.hosts_tags.contains(tag) &&
+           std::ranges::none_of(now_.containers, [&](const Container& one) {
+             return one.tag == tag && one.image.key == image.key;
+           });
   }
 
   Step& step_;

@@ -7,6 +7,7 @@
 
 #include "inplace/definition.h"
 #include "inplace/gate_script.h"
+#include "inplace/host_traits.h"
 #include "state/host_facts.h"
 
 namespace kith::inplace {
@@ -25,12 +26,14 @@ struct DockerView {
     bool plain = false;        ///< Docker holds its files
     bool remote = false;
     bool anonymous = false;
+    bool vacant = false;  ///< it is plain, and has no files
   };
 
   std::map<std::string, Observed> containers = {};  ///< by ID
   std::map<std::string, Network> networks = {};     ///< by name
   std::map<std::string, Volume> volumes = {};       ///< by name
   std::set<std::string> stopped = {};  ///< containers whose last run has ended by `docker stop`
+  HostTraits host = {};
 
   /// Null if there is none.
   [[nodiscard]] const Observed* find(const std::string& id) const;

@@ -361,6 +361,14 @@ void UnitKeeper::create(Turn& turn) {
     else
       plan_repair(turn.docker, turn.order, name, *definition, owed, plan);
   }
+  if (plan.definitions.empty()) return;
+  std::set<std::string> arriving;
+  for (const auto& [name, definition] : plan.definitions)
+    if (phase_of(name) == ProjectPhase::kArriving) arriving.insert(name);
+  for (auto& [name, why] :
+       provide(turn.docker, turn.order, arriving, turn.memory.served.projects, plan))
+    projects_.at(name).trouble = std::move(why);
+  provided_ = {.networks = plan.networks, .hosts_tags = plan.hosts_tags};
   for (const auto& [name, definition] : plan.definitions) creating_.insert(name);
   if (!creating_.empty()) turn.step.add(std::move(plan));
 }
@@ -376,8 +384,10 @@ void UnitKeeper::adopt(Turn& turn) {
     project.create_at =
         project.trouble.empty() ? Instant::min() : turn.step.now.mono + Starter::kRetry;
     const bool arrives = project.phase == ProjectPhase::kArriving;
-    if (arrives && !has_only_recorded(turn.docker, name, next)) {
-      if (project.trouble.empty()) project.trouble = "its earlier containers cannot be removed";
+    if (arrives && !(has_only_recorded(turn.docker, name, next) &&
+                     has_recorded_volumes(turn.docker, turn.unit(), next))) {
+      if (project.trouble.empty())
+        project.trouble = "its earlier containers or volumes cannot be removed";
       project.create_at = turn.step.now.mono + Starter::kRetry;
       continue;
     }
@@ -390,6 +400,7 @@ void UnitKeeper::adopt(Turn& turn) {
       if (!exists && project.trouble.empty())
         project.create_at = turn.step.now.mono + Starter::kRetry;
     }
+    adopt_provisions(turn.docker, provided_, arrives, next);
     next.author = turn.author;
     next.address = site_.address;
     turn.step.store(turn.item_of(name), std::move(next));

@@ -77,6 +77,7 @@ class UnitKeeper {
   std::string stopped_task_;        ///< whose last state is recorded
   std::set<std::string> examined_;  ///< containers, for injected files
   std::set<std::string> creating_;  ///< the projects of the last step's Create
+  Create provided_;                 ///< the networks and tags of that
   UnitCandidates found_;
   UnfitProjects unfit_;
   bool awaits_permit_ = false;  ///< to start containers; the watchdog gives it without a word

@@ -4,6 +4,7 @@
 
 #include "base/json_path.h"
 #include "inplace/ailments.h"
+#include "inplace/translation.h"
 
 namespace kith::inplace {
 namespace {
@@ -105,10 +106,9 @@ TEST_CASE("in place: a container is created again with the other host's IDs and 
   CHECK(one->partners == std::set<std::string>{"db", "vpn"});
   const auto stored = definition_from_json(to_json(Definition{.containers = after({}, {*one})}));
   REQUIRE(stored);
-  const Json body =
-      Json::parse(create_request(stored->containers.at(0),
-                                 {{{"vpn", "77"}}, "sha256:bb", "10.0.0.1", "10.0.0.2"})
-                      .body);
+  const Json body = Json::parse(create_request(stored->containers.at(0), {.address = "10.0.0.2"},
+                                               {{{"vpn", "77"}}, "sha256:bb", "10.0.0.1"})
+                                    .body);
   CHECK(text_at(body, "Image") == "shop");
   CHECK_FALSE(body.contains("Hostname"));
   CHECK(text_at(body["Labels"], "com.docker.compose.image") == "sha256:bb");

@@ -1,7 +1,11 @@
 #include "inplace/docker/docker_state.h"
 
 #include "base/json_path.h"
+#include "inplace/docker/traits_reader.h"
+#include "inplace/provisions.h"
+#include "inplace/translation.h"
 #include "io/http.h"
+#include "io/loop.h"
 #include "io/standby_marker.h"
 #include "state/host_paths.h"
 
@@ -9,6 +13,7 @@ namespace kith::inplace {
 namespace {
 
 constexpr size_t kAnonymousName = 64;
+constexpr Duration kTraitsLast = std::chrono::seconds(5);
 
 Result<Json> docker_json(const volumes::Engine& engine, const std::string& target) {
   const auto body = engine.ask("GET", target);
@@ -28,8 +33,20 @@ void DockerState::note(Outdated outdated) {
   if (outdated.all || outdated.images) images_.clear();
 }
 
+Status DockerState::read_traits() {
+  read_kernel_traits(socket_, view.host);
+  traits_until_ = read_now().mono + kTraitsLast;
+  return read_engine_traits(engine, view.host);
+}
+
 // Containers first, so that all that they use is listed.
 Status DockerState::refresh() {
+  if (outdated_.all || view.host.version.empty()) {
+    if (Status read = read_traits(); !read) return read;
+  } else if (read_now().mono >= traits_until_) {
+    read_kernel_traits(socket_, view.host);
+    traits_until_ = read_now().mono + kTraitsLast;
+  }
   if (Status read = read_containers(); !read) return read;
   if (Status read = read_networks(); !read) return read;
   return read_volumes();
@@ -55,13 +72,18 @@ Status DockerState::read_containers() {
     return inspect_image(id) ? images_.at(id).labels : std::map<std::string, std::string>{};
   };
   std::erase_if(containers, [&](const auto& one) { return !states.contains(one.first); });
+  bool asked = outdated_.all;
   for (const auto& [id, state] : states) {
     if (!outdated_.all && !outdated_.containers.contains(id) && states_[id] == state) continue;
     const auto body = engine.ask("GET", "/containers/" + id + "/json");
-    auto one = body ? read_container(*body, names, labels_of) : fail(body.error());
+    auto one = body ? read_container(with_image_name(*body), names, labels_of) : fail(body.error());
     if (!one && one.error().code == ErrorCode::kFailed) return fail(one.error());
-    containers.erase(id);
+    const bool known = containers.erase(id) != 0;
     if (!one) continue;
+    // A reload of Docker's settings can change its default runtime.
+    if (!known && one->runtime != view.host.runtime && !std::exchange(asked, true))
+      (void)read_traits();
+    if (one->recordable()) note_host(*one, view.host);
     const auto its = one->recordable() ? image(one->image.id, one->image.name) : one->image;
     if (!its) return fail(its.error());
     if (!its->key.empty()) one->image = *its;
@@ -77,12 +99,8 @@ Status DockerState::read_networks() {
   if (!list) return fail(list.error());
   view.networks.clear();
   for (const Json& one : *list) {
-    Json request = {{"CheckDuplicate", true}};
-    for (const char* key : {"Name", "Driver", "IPAM", "Internal", "Attachable", "EnableIPv4",
-                            "EnableIPv6", "Options", "Labels"})
-      if (const Json& value = field(one, {key}); !value.is_null()) request[key] = value;
     DockerView::Network& network =
-        view.networks[text_at(one, "Name")] = {text_at(one, "Id"), dump(request)};
+        view.networks[text_at(one, "Name")] = {text_at(one, "Id"), network_request(one)};
     network.spans_hosts =
         text_at(one, "Scope") == "swarm" || !field(one, {"Labels", "io.kith.network"}).is_null();
     for (const Json& range : field(one, {"IPAM", "Config"}))
@@ -101,14 +119,14 @@ Status DockerState::read_volumes() {
     std::map<std::string, std::string> options;
     for (const auto& option : field(one, {"Options"}).items())
       options[option.key()] = text_of(&option.value());
-    DockerView::Volume& volume = view.volumes[name] = {dump({{"Name", name},
-                                                             {"Driver", driver},
-                                                             {"DriverOpts", options},
-                                                             {"Labels", field(one, {"Labels"})}})};
+    DockerView::Volume& volume = view.volumes[name] = {volume_request(one)};
     volume.remote = shared_volume(driver, options);
     volume.plain = !volume.remote && !options.contains("device");
     volume.anonymous = name.size() == kAnonymousName && from_hex(name);
-    if (!is_standby_marker(text_at(one, "Mountpoint")))
+    const std::string place = text_at(one, "Mountpoint");
+    std::error_code unknown;
+    volume.vacant = volume.plain && std::filesystem::is_empty(place, unknown);
+    if (!is_standby_marker(place))
       volume.project = text_of(&field(one, {"Labels", "com.docker.compose.project"}));
     if (!volume.remote && options["device"].starts_with('/'))
       volume.folder = clean_path(options["device"]);

@@ -19,10 +19,16 @@ struct Outdated {
 /// Keeps a DockerView up to date. Its calls block.
 class DockerState {
  public:
-  DockerState(const std::string& socket, DockerView& seen) : engine(socket), view(seen) {}
+  /// `address`: HostTraits::address
+  DockerState(const std::string& socket, DockerView& seen, const std::string& address = {})
+      : engine(socket), view(seen), socket_(socket) {
+    view.host.address = address;
+  }
 
   void note(Outdated outdated);
   [[nodiscard]] Status refresh();
+  /// Reads all of `view.host` now. `refresh` asks Docker for its part only after a restart.
+  [[nodiscard]] Status read_traits();
 
   /// `reference`: an ID or a tag. Its key is empty if Docker has no such image.
   [[nodiscard]] Result<UnitImage> image(const std::string& reference, const std::string& name);
@@ -43,6 +49,8 @@ class DockerState {
 
   [[nodiscard]] Status inspect_image(const std::string& reference);
 
+  const std::string socket_;
+  Instant traits_until_ = Instant::min();  ///< the kernel's part of them counts as fresh
   Outdated outdated_;
   std::map<std::string, std::string> states_;  ///< as listed, by ID
   struct Image {

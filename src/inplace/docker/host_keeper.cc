@@ -68,7 +68,7 @@ HostKeeper::HostKeeper(const std::string& docker_socket, Site site, Listeners li
     : site_(std::move(site)),
       listeners_(std::move(listeners)),
       keeper_(site_),
-      docker_(docker_socket, sight_.docker) {
+      docker_(docker_socket, sight_.docker, site_.address) {
   if (auto read = from_json_text<decltype(stored_)>(
           volumes::read_file(site_.data_dir + "/in-place.json").value_or(""), "in-place.json"))
     stored_ = std::move(*read);
@@ -182,7 +182,7 @@ Status HostKeeper::perform(const Remove& effect) {
 }
 
 Status HostKeeper::perform(const Create& effect) {
-  auto created = recreate(docker_, effect, site_.address);
+  auto created = recreate(docker_, effect);
   if (!created) return fail(created.error());
   sight_.created = std::move(*created);
   return read();

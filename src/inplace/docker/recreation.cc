@@ -6,6 +6,7 @@
 #include <shared_mutex>
 
 #include "base/json_path.h"
+#include "inplace/translation.h"
 #include "io/http.h"
 #include "io/in_parallel.h"
 #include "io/standby_marker.h"
@@ -15,20 +16,21 @@ namespace {
 
 class Recreation {
  public:
-  Recreation(DockerState& docker, const Create& order, const std::string& address)
-      : docker_(docker), order_(order), definitions_(order.definitions), address_(address) {
+  Recreation(DockerState& docker, const Create& order)
+      : docker_(docker), order_(order), definitions_(order.definitions) {
     for (const Creation& one : order.jobs)
       jobs_.push_back({one.project, &one.recorded, one.id, {}, one.error});
   }
 
   Result<std::vector<Creation>> run() {
     make_links();
-    create_networks();
-    create_volumes();
     if (Status found = find_images(); !found) return fail(found.error());
     remove_replaced();
+    provide_volumes();
+    remove_networks();
     while (create_next()) {
     }
+    for (const auto& [name, network] : order_.networks) (void)provide_network(name);
     docker_.note({.images = true});
     if (Status read = docker_.refresh(); !read) return fail(read.error());
     std::vector<Creation> out;
@@ -48,6 +50,11 @@ class Recreation {
     std::string error = {};
 
     [[nodiscard]] bool open() const { return id.empty() && error.empty(); }
+  };
+
+  struct NetworkWork {
+    std::once_flag once;
+    std::string error;
   };
 
   void fail_project(const std::string& project, const std::string& why) {
@@ -93,42 +100,58 @@ class Recreation {
     std::vector<Status> ends(all.size());
     in_parallel(all.size(), [&](size_t i) { ends[i] = docker_.remove(all[i].second); });
     for (size_t i = 0; i < all.size(); ++i)
-      if (!ends[i]) fail_project(all[i].first, ends[i].error().message);
+      if (ends[i])
+        removed_.insert(all[i].second);
+      else
+        fail_project(all[i].first, ends[i].error().message);
   }
 
-  /// With their subnets where those are free. The others come last, so that they take none of them.
-  void create_networks() {
-    std::map<std::string, std::string> missing;
-    for (const auto& [project, definition] : definitions_)
-      for (const auto& network : definition.networks)
-        if (!docker_.view.networks.contains(network.first)) missing.insert(network);
-    std::erase_if(missing, [&](const auto& one) {
-      return docker_.engine.ask("POST", "/networks/create", one.second).has_value();
-    });
-    for (const auto& [name, request] : missing) {
-      Json any_subnet = Json::parse(request, nullptr, false);
-      if (text_at(any_subnet, "Driver") == "bridge") any_subnet.erase("IPAM");
-      const auto made = docker_.engine.ask("POST", "/networks/create", dump(any_subnet));
-      for (Job& job : jobs_)
-        if (!made && job.open() && job.recorded->networks.contains(name))
-          job.error = "network " + name + ": " + made.error().message;
+  /// Docker would also remove one that a stopped container is on, which could then never start.
+  void remove_networks() {
+    for (const auto& [name, network] : order_.networks) {
+      NetworkWork& work = networks_[name];
+      if (!network.removes() || !docker_.view.networks.contains(name)) continue;
+      const auto uses_it = [&, &wanted = name](const auto& one) {
+        return one.second.networks.contains(wanted) && !removed_.contains(one.first);
+      };
+      const auto gone =
+          std::ranges::any_of(docker_.view.containers, uses_it)
+              ? fail("a container of an earlier turn is still on it")
+              : docker_.engine.ask("DELETE", "/networks/" + docker_.view.networks.at(name).id);
+      if (!gone) std::call_once(work.once, [&] { work.error = gone.error().message; });
     }
   }
 
-  /// The copier has made those with copies.
-  void create_volumes() {
-    for (const auto& [project, definition] : definitions_)
-      for (const auto& [name, request] : definition.volumes) {
-        const StorageItem item{StorageItem::Kind::kVolume, name};
-        const auto copies_it = [&](const Job& job) { return job.recorded->copied.contains(item); };
-        if (docker_.view.volumes.contains(name) || definition.items.contains(item) ||
-            std::ranges::any_of(jobs_, copies_it))
-          continue;
-        const auto made = docker_.engine.ask("POST", "/volumes/create", request);
-        for (Job& job : jobs_)
-          if (!made && job.open() && job.recorded->mounts.contains(item))
-            job.error = item.text() + ": " + made.error().message;
+  /// Empty if it exists. Docker creates networks one by one, and containers meanwhile.
+  std::string provide_network(const std::string& name) {
+    if (!order_.networks.contains(name) || !order_.networks.at(name).creates()) return {};
+    const Provision& network = order_.networks.at(name);
+    NetworkWork& work = networks_.at(name);
+    std::call_once(work.once, [&] {
+      const std::lock_guard alone(networking_);
+      auto made = docker_.engine.ask("POST", "/networks/create", network.request);
+      if (!made && network.movable) {
+        Json any_subnet = Json::parse(network.request, nullptr, false);
+        any_subnet.erase("IPAM");
+        made = docker_.engine.ask("POST", "/networks/create", dump(any_subnet));
       }
+      if (!made) work.error = made.error().message;
+    });
+    return work.error.empty() ? "" : "network " + name + ": " + work.error;
+  }
+
+  void provide_volumes() {
+    for (const auto& [name, volume] : order_.volumes) {
+      if (!volume.creates()) continue;
+      Status done = volume.removes() ? docker_.engine.remove(name) : Status{};
+      if (done)
+        if (const auto made = docker_.engine.ask("POST", "/volumes/create", volume.request); !made)
+          done = fail(made.error());
+      const StorageItem item{StorageItem::Kind::kVolume, name};
+      for (Job& job : jobs_)
+        if (!done && job.open() && job.recorded->mounts.contains(item))
+          job.error = item.text() + ": " + done.error().message;
+    }
   }
 
   [[nodiscard]] Result<std::string> set_tag(const std::string& tag, const std::string& id) const {
@@ -154,9 +177,13 @@ class Recreation {
         if (!id) return fail(id.error());
         if (!id->empty() || !tags_.contains(tag)) tags_[tag] = *id;
       }
-    for (const auto& [tag, id] : tags_) {
+    for (auto& [tag, id] : tags_) {
       const auto now = docker_.image(tag, tag);
       if (now && now->id == id) continue;
+      if (order_.hosts_tags.contains(tag)) {
+        id = now ? now->id : "";
+        continue;
+      }
       const auto set =
           id.empty() ? docker_.engine.ask("DELETE", "/images/" + percent_encode(tag) + "?force=1")
                      : set_tag(tag, id);
@@ -165,13 +192,19 @@ class Recreation {
     return {};
   }
 
+  /// Not even for a moment does the tag of one of this host's own projects mean another image.
+  [[nodiscard]] bool goes_by_id(const Job& job) const {
+    const std::string& tag = job.recorded->tag;
+    return tag.empty() || (order_.hosts_tags.contains(tag) && tags_.at(tag) != job.image_id);
+  }
+
   /// Under its tag, which Compose and updaters expect, and from the very image that it ran.
   Result<std::string> create_from_tag(const Job& job, const std::string& body) {
     const auto ask = [&] {
       return docker_.engine.ask("POST", "/containers/create?name=" + job.recorded->name, body);
     };
     const std::string& tag = job.recorded->tag;
-    if (tag.empty() || tags_.at(tag) == job.image_id) {
+    if (goes_by_id(job) || tags_.at(tag) == job.image_id) {
       const std::shared_lock beside_others(tagging_);
       return ask();
     }
@@ -183,8 +216,11 @@ class Recreation {
   }
 
   void create(Job& job, const std::map<std::string, std::string>& ids) {
-    const CreateRequest request = create_request(
-        *job.recorded, {ids, job.image_id, definitions_.at(job.project).address, address_});
+    for (const std::string& network : job.recorded->networks)
+      if (job.error = provide_network(network); !job.error.empty()) return;
+    const CreateRequest request =
+        create_request(*job.recorded, docker_.view.host,
+                       {ids, job.image_id, definitions_.at(job.project).address, goes_by_id(job)});
     auto step = create_from_tag(job, request.body);
     const std::string id = text_at(Json::parse(step.value_or(""), nullptr, false), "Id");
     for (const auto& [network, body] : request.connects)
@@ -224,17 +260,18 @@ class Recreation {
   DockerState& docker_;
   const Create& order_;
   const std::map<std::string, Definition>& definitions_;
-  const std::string& address_;
   std::vector<Job> jobs_;
   std::map<std::string, std::string> tags_;  ///< the ID that each is to mean
   std::shared_mutex tagging_;
+  std::set<std::string> removed_;  ///< containers
+  std::map<std::string, NetworkWork> networks_;
+  std::mutex networking_;
 };
 
 }  // namespace
 
-Result<std::vector<Creation>> recreate(DockerState& docker, const Create& order,
-                                       const std::string& address) {
-  return Recreation(docker, order, address).run();
+Result<std::vector<Creation>> recreate(DockerState& docker, const Create& order) {
+  return Recreation(docker, order).run();
 }
 
 }  // namespace kith::inplace

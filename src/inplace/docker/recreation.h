@@ -5,8 +5,7 @@
 
 namespace kith::inplace {
 
-/// Performs the effect, and gives its jobs with their IDs or errors. `address`: this host's.
-[[nodiscard]] Result<std::vector<Creation>> recreate(DockerState& docker, const Create& order,
-                                                     const std::string& address);
+/// Performs the effect, and gives its jobs with their IDs or errors.
+[[nodiscard]] Result<std::vector<Creation>> recreate(DockerState& docker, const Create& order);
 
 }  // namespace kith::inplace
