@@ -144,7 +144,10 @@ class ProjectReader {
         add_bind(container, seen, item, writes);
       else if (docker_.volumes.contains(item.name))
         add_volume(container, seen, item, writes);
-    for (const std::string& device : seen.devices)
+    std::set<std::string> devices = seen.devices;
+    // A standby of 0.4.0 would not translate that runtime.
+    if (seen.runtime == "nvidia" && !unit_.anchored) devices.insert("/dev/nvidiactl");
+    for (const std::string& device : devices)
       if (!within_any(unit_.excluded, path_item(device)))
         note(path_item(device), MountRole::kHosts, seen.name);
     for (const std::string& name : seen.networks) {
