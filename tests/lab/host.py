@@ -11,6 +11,7 @@ import urllib.parse
 from pathlib import Path
 
 import images
+import unlike
 import versions
 from docker_http import Engine
 from drives import Drive
@@ -44,7 +45,7 @@ class Host:
         self.name = name
         self.address = f"fd77::{index}" if lab.ipv6 else f"{lab.subnet}.{index}"
         self.port = f"p{index}"  # on the switch
-        self.mac = (b"\x02" + os.urandom(5)).hex(":")  # of eth0, over all boots
+        self.mac = (b"\x02" + os.urandom(5)).hex(":")  # of its card, over all boots
         self.dir = os.path.join(lab.dir, name)
         self.docker_socket = os.path.join(self.dir, "docker.sock")
         self.kith_socket = os.path.join(self.dir, "kith.sock")
@@ -56,7 +57,8 @@ class Host:
         self.init = self.dockerd = self.agent = self.wireguard = None
         self.router = None  # a routers.Router that it is behind
         self.docker_options = []  # more of dockerd's, from its next start on
-        self.daemon = lab.daemon  # a versions.engine(), from dockerd's next start on
+        self.traits = lab.traits[index - 1] if index <= len(lab.traits) else unlike.Traits()
+        self.daemon = versions.engine(self.traits.engine) if self.traits.engine else lab.daemon  # from dockerd's next start on
         self._binary = None
         self.agent_started = 0.0
         self.spawned = []
@@ -96,6 +98,7 @@ class Host:
         if mount:
             mount(self)
         self.plug_in()
+        unlike.furnish(self)
         self.start_wireguard()
         # Older engines load the module themselves, but take the folder that hides it for the module.
         if self.lab.br_netfilter or not self.daemon.at_least(27, 3):
@@ -106,10 +109,11 @@ class Host:
         """A new cable, to the switch or to the host's router."""
         there = self.router.run if self.router else self.lab.on_switch
         self.remove_cable()
-        there("ip", "link", "add", self.port, "type", "veth", "peer", "name", "eth0", "address", self.mac, "netns", str(self.init.pid))
+        card = self.traits.card
+        there("ip", "link", "add", self.port, "type", "veth", "peer", "name", card, "address", self.mac, "netns", str(self.init.pid))
         there("ip", "link", "set", self.port, "master", "br0", "up")
-        address = f"{self.address}/64 dev eth0 nodad" if self.lab.ipv6 else f"{self.address}/24 dev eth0"
-        batch = (f"link set lo up\nlink set eth0 up\naddr add {address}\n"
+        address = f"{self.address}/64 dev {card} nodad" if self.lab.ipv6 else f"{self.address}/24 dev {card}"
+        batch = (f"link set lo up\nlink set {card} up\naddr add {address}\n"
                  "route replace unreachable default metric 9999\n")
         if self.router:
             batch += f"route add default via {self.router.inside}\n"
@@ -203,11 +207,12 @@ class Host:
 
     def _docker_command(self):
         parent = ["--cgroup-parent", self.lab.cgroups.docker_parent(self.name)] if self.lab.cgroup_driver == "cgroupfs" else []
-        return [*self.daemon.command(), "--config-file", self.lab.daemon_config,
-                "--data-root", self.docker_root, "--exec-root", "/run/docker", "--pidfile", "/run/docker.pid",
-                "-H", f"unix://{self.docker_socket}", "-H", "unix:///run/docker.sock",
-                "--exec-opt", f"native.cgroupdriver={self.lab.cgroup_driver}", *parent,
-                "--log-level", "warn", *self.docker_options]
+        command = [*self.daemon.command(), "--config-file", self.lab.daemon_config,
+                   "--data-root", self.docker_root, "--exec-root", "/run/docker", "--pidfile", "/run/docker.pid",
+                   "-H", f"unix://{self.docker_socket}", "-H", "unix:///run/docker.sock",
+                   "--exec-opt", f"native.cgroupdriver={self.lab.cgroup_driver}", *parent,
+                   "--log-level", "warn", *self.docker_options]
+        return unlike.docker_command(self, command)
 
     def start_docker(self, wait=True):
         with open(os.path.join(self.dir, "docker.log"), "ab") as log:

@@ -29,6 +29,7 @@ import tempfile
 import time
 
 import cleanup
+import unlike
 import versions
 from docker_http import Engine
 from faults import Faults
@@ -98,7 +99,8 @@ def end_in_order_on_signals():
 
 class Lab(Faults):
     def __init__(self, hosts=5, names=None, subnet="10.77.0", ipv6=False, engine=None, client=None, br_netfilter=False,
-                 images=(), systemd=False, patient=False, disk_mb=0, data_disk_mb=0, cgroup_driver="cgroupfs", openrc=()):
+                 images=(), systemd=False, patient=False, disk_mb=0, data_disk_mb=0, cgroup_driver="cgroupfs", openrc=(),
+                 traits=()):
         """`ipv6`: the hosts have IPv6 addresses only. `br_netfilter`: the module is loaded at boot.
 
         `engine`, `client`: exactly these versions (versions.py) instead of the run's. Raises Unavailable if a download fails.
@@ -108,7 +110,10 @@ class Lab(Faults):
         `disk_mb`: each host has a disk of that size, which loses unsynced writes in a power cut (drives.py).
         `data_disk_mb`: and a second one, for the folders of projects.
         `cgroup_driver`: Docker's; "systemd" needs hosts that boot it.
+        `traits`: how the first hosts differ (unlike.py), or a function that returns that.
         """
+        self.traits = traits() if callable(traits) else traits
+        unlike.prepare(self.traits)
         self.cgroup_driver = cgroup_driver
         self.disk_mb, self.data_disk_mb = disk_mb, data_disk_mb
         self.patient = patient
@@ -182,6 +187,7 @@ class Lab(Faults):
         self.each(lambda host: host.power_on(), made)
         self.each(lambda host: host.import_image(image_tar()), made)
         self.each(lambda host: [host.add_image(name) for name in self.images], made)
+        self.each(lambda host: host.traits.own_project and unlike.start_own_project(host, image_tar()), made)
         return made
 
     def replace(self, *hosts):

@@ -7,6 +7,7 @@ from pathlib import Path
 
 import outside
 import suggestions
+import unlike
 import versions
 from lab import Lab
 from life_steps import FEWEST, STEPS, add, give_up_the_standby, pull_restic, settle_at_home
@@ -14,6 +15,7 @@ from life_world import World
 from owner import DISK_MB
 
 LOG_LINES = 30
+ENGINES = [name for name in unlike.ENGINES if name != "20.10"]  # its prune also deletes named volumes, unlike the twin's
 
 
 def live(world: World, steps: int, kinds: list[str], done: list[str]) -> None:
@@ -56,13 +58,15 @@ def report(world: World, logs: Path) -> None:
     print(f"the logs are in {logs}")
 
 
-def run(seed: int, steps: int, kinds: list[str], logs: Path) -> list[bool]:
+def run(seed: int, steps: int, kinds: list[str], logs: Path, equal_hosts: bool = False) -> list[bool]:
     """It ends at the first fault, because the twin is no oracle after that."""
     outside.programs()
     versions.compose()
     done: list[str] = []
     passed = True
-    with Lab(4, systemd=True, disk_mb=DISK_MB) as lab:
+    traits = [] if equal_hosts else unlike.pair(seed, ENGINES)
+    print(unlike.describe(traits), flush=True)
+    with Lab(4, systemd=True, disk_mb=DISK_MB, traits=unlike.with_twin(traits)) as lab:
         world = World(lab, seed)
         try:
             live(world, steps, kinds, done)

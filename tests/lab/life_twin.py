@@ -8,6 +8,7 @@ from typing import Any
 
 from homelab import Homelab, Json, inspect_all, service, shape_of
 from host import Host
+from unlike import OWN_PROJECT
 
 PROJECT_LABEL = "com.docker.compose.project"
 # A request for /cgi-bin/add?N leaves the file row-N, with the image's version, in each mount.
@@ -78,10 +79,10 @@ class State:
 
 
 def containers_of(host: Host) -> dict[str, dict[str, Json]]:
-    """By project and name."""
+    """By project and name, without the standby's own project."""
     found: dict[str, dict[str, Json]] = {}
     for name, one in inspect_all(host).items():
-        if project := one["Config"]["Labels"].get(PROJECT_LABEL):
+        if (project := one["Config"]["Labels"].get(PROJECT_LABEL)) and project != OWN_PROJECT:
             found.setdefault(project, {})[name] = one
     return found
 

@@ -53,7 +53,7 @@ class Router:
             address add {self.inside}/24 dev br0""".replace("    ", "") + "\n")
         self.run("sh", "-c", "echo 1 > /proc/sys/net/ipv4/ip_forward")
         for index, host in enumerate(hosts, 2):
-            host.run("ip", "link", "del", "eth0")
+            host.run("ip", "link", "del", host.traits.card)
             host.router, host.address = self, f"{lan}.{index}"
             host.plug_in()
         ports = f"th dport {{ {GOSSIP_PORT}, {WIREGUARD_PORT} }}"

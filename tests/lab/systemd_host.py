@@ -16,7 +16,7 @@ from typing import Any
 from downloads import Unavailable, cache_folder
 from host import HOST_PROGRAMS, REPO, Host
 from polling import wait_for
-from systemd_init import DRIVE_FOLDERS
+from systemd_init import DATA_ROOT_FILE, DRIVE_FOLDERS
 
 SYSTEMD = "/lib/systemd/systemd"
 DEFAULT_SOCKET = "/run/kith/docker.sock"
@@ -43,7 +43,8 @@ class SystemdHost(Host):
         self.cgroup = unified / lab.id / name
         self.boots = len(list(self.cgroup.glob("boot*")))  # those of a host that this one replaces
         if self.drive:
-            self.docker_root = DRIVE_FOLDERS["docker"]
+            self.docker_root = self.traits.data_root or DRIVE_FOLDERS["docker"]
+            Path(self.dir, DATA_ROOT_FILE).write_text(self.docker_root)
         self.watchdog: subprocess.Popen[bytes] | None = None
         self.api_socket = DEFAULT_SOCKET  # as the host sees it; `kith_socket` is a link to it for the lab
         self.units = Path(self.dir, "units")

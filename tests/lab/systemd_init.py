@@ -17,6 +17,7 @@ CLONE_NEWCGROUP = 0x02000000
 MS_REMOUNT, MS_REC = 32, 16384
 UNIT_FOLDERS = {"etc": "/etc/systemd/system", "usr": "/usr/lib/systemd/system"}
 DRIVE_FOLDERS = {"docker": "/var/lib/docker", "kith": "/var/lib/kith", "srv": "/var/data"}
+DATA_ROOT_FILE = "data-root"  # in the folder of a host that has a disk: where Docker's part of that is mounted
 SPARE_FOLDER = "/var/spare"  # on the system disk of a host that has a data disk
 DEVICES = {"null": (1, 3), "zero": (1, 5), "full": (1, 7), "random": (1, 8), "urandom": (1, 9), "tty": (5, 0)}
 
@@ -89,11 +90,12 @@ def main(hostname: str, folder: str, cgroup: str, systemd: str, *visible: str) -
     mount_drives(Path(folder))
     mount_kernel_folders()
     mount_disk(Path(folder), list(visible))
-    if Path(folder, "data-drive").exists():
-        bind_drive(Path(folder, "drive"), DRIVE_FOLDERS | {"srv": SPARE_FOLDER})
-        bind_drive(Path(folder, "data-drive"), {"srv": DRIVE_FOLDERS["srv"]})
-    elif Path(folder, "drive").exists():
-        bind_drive(Path(folder, "drive"), DRIVE_FOLDERS)
+    if Path(folder, "drive").exists():
+        places = DRIVE_FOLDERS | {"docker": Path(folder, DATA_ROOT_FILE).read_text()}
+        if Path(folder, "data-drive").exists():
+            bind_drive(Path(folder, "data-drive"), {"srv": places["srv"]})
+            places["srv"] = SPARE_FOLDER
+        bind_drive(Path(folder, "drive"), places)
     replace_resolv_conf()
     new_boot_id()
     hide_br_netfilter()

@@ -5,6 +5,7 @@ import os
 import random
 import time
 
+import unlike
 import versions
 from cases import case
 from homelab import Homelab, inspect_all, service, shapes
@@ -54,8 +55,14 @@ def state_of(home, host, project):
     return {name: shape for name, shape in shapes(host).items() if project in name}, files
 
 
-@case(hosts=4, agents=False, needs=(versions.compose,), seconds=900)
+def draw_hosts():
+    """By the run's seed, of which it uses up no number."""
+    return [] if os.environ.get("KITH_TWIN_EQUAL_HOSTS") else unlike.with_twin(unlike.pair(random.getstate()))
+
+
+@case(hosts=4, agents=False, needs=(versions.compose,), seconds=900, traits=draw_hosts)
 def a_protected_host_behaves_as_a_plain_one(lab):
+    print(unlike.describe(lab.traits))
     home = Homelab(lab)
     nas, nuc, plain = home.primary, home.standby, lab[3]
     for host in (nas, plain):
@@ -102,4 +109,4 @@ def a_protected_host_behaves_as_a_plain_one(lab):
     wait_for(lambda: all(map(matches, PROJECTS)), 60, "the standby is as the plain host was", every=1)
     for project in PROJECTS:
         home.compose(project, "up -d", nuc)
-    assert len(inspect_all(nuc)) == 2 * len(PROJECTS)
+    assert len(inspect_all(nuc).keys() - {unlike.OWN_CONTAINER}) == 2 * len(PROJECTS)
