@@ -3,6 +3,9 @@
 
     tests/lab/chaos.py [--seed N] [--events N] [--hosts 2 | --in-place] [--busy-file] [--only KIND,...] [--skip KIND,...] [--plan]
     tests/lab/chaos.py --in-place --life [--seed N] [--steps N] [--only KIND,...] [--skip KIND,...]
+    tests/lab/chaos.py --in-place --options [--seed N] [--seeds N] [--only OPTION,...] [--skip OPTION,...] [--plan]
+
+A seed also picks how the hosts differ, unless --equal-hosts is given.
 """
 
 import argparse
@@ -18,8 +21,10 @@ from pathlib import Path
 
 import images
 import life
+import option_run
 import outside
 import release
+import unlike
 import versions
 from chaos_checks import CHECKS
 from chaos_client import Users
@@ -111,7 +116,7 @@ def keep_logs(cluster: Cluster, folder: Path) -> None:
     print(f"the logs are in {folder}")
 
 
-def run(steps: list[Step], hosts: int, logs: Path, in_place: bool, busy_file: bool) -> list[bool]:
+def run(steps: list[Step], hosts: int, logs: Path, in_place: bool, busy_file: bool, traits: list[unlike.Traits]) -> list[bool]:
     """Whether each check passed. A run that breaks off counts as one failure."""
     outside.programs()
     versions.compose()
@@ -119,7 +124,7 @@ def run(steps: list[Step], hosts: int, logs: Path, in_place: bool, busy_file: bo
         images.archive(name)
     if steps[0].kind == "upgrade":
         release.last_binary()  # built before the clock starts
-    with Lab(hosts, systemd=True, disk_mb=DISK_MB, data_disk_mb=DISK_MB) as lab:
+    with Lab(hosts, systemd=True, disk_mb=DISK_MB, data_disk_mb=DISK_MB, traits=traits) as lab:
         cluster = Cluster(lab, History(lab.names, majority=hosts > 2, in_place=in_place, busy_file=busy_file))
         print(f"second 0 is {cluster.history.began}", flush=True)
         try:
@@ -136,12 +141,12 @@ def run(steps: list[Step], hosts: int, logs: Path, in_place: bool, busy_file: bo
     return results
 
 
-def choose(parser: argparse.ArgumentParser, asked: argparse.Namespace, known: list[str]) -> list[str]:
+def choose(parser: argparse.ArgumentParser, asked: argparse.Namespace, known: list[str], what: str = "kind of event") -> list[str]:
     if unknown := [name for name in (*asked.only, *asked.skip) if name not in known]:
-        parser.error(f"'{unknown[0]}' is no kind of event; choose from {', '.join(known)}")
+        parser.error(f"'{unknown[0]}' is no {what}; choose from {', '.join(known)}")
     chosen = [kind for kind in known if kind in (asked.only or known) and kind not in asked.skip]
     if not chosen:
-        parser.error("--skip leaves no kind of event")
+        parser.error(f"--skip leaves no {what}")
     return chosen
 
 
@@ -167,6 +172,9 @@ def main() -> int:
     parser.add_argument("--hosts", type=int, choices=(2, 3), default=3, help="with 2 there is no witness, and failover is eager")
     parser.add_argument("--in-place", action="store_true", help="Compose runs the projects, under `kith protect --all`")
     parser.add_argument("--life", action="store_true", help="with --in-place: a long life of one host, compared with a plain twin")
+    parser.add_argument("--options", action="store_true", help="with --in-place: 20 projects with Docker's options fail over and return")
+    parser.add_argument("--seeds", type=positive, default=1, metavar="N", help="with --options: so many seeds from --seed on, side by side")
+    parser.add_argument("--equal-hosts", action="store_true", help="by default, the seed picks how the hosts differ")
     parser.add_argument("--busy-file", action="store_true", help="the main project also keeps writing to a file of 24 MB")
     parser.add_argument("--only", type=kinds, default=[], metavar="KIND,...", help="draw only these kinds")
     parser.add_argument("--skip", type=kinds, default=[], metavar="KIND,...", help="do not draw these kinds")
@@ -174,20 +182,33 @@ def main() -> int:
     asked = parser.parse_args()
     if asked.in_place and asked.hosts == 2:
         parser.error("--in-place needs three hosts, because two do not fail over by themselves")
+    if asked.options:
+        if not asked.in_place or asked.life or asked.busy_file or asked.events:
+            parser.error("--options needs --in-place, and takes none of --life, --busy-file and --events")
+        wish = option_run.Wish(choose(parser, asked, option_run.option_names(), "option"), bool(asked.only), asked.equal_hosts)
+        seeds = range(asked.seed, asked.seed + asked.seeds)
+        if asked.plan:
+            print("\n".join(option_run.describe(seed, wish) for seed in seeds))
+            return 0
+        return conclude(lambda: option_run.run(seeds, wish, LOGS))
+    if asked.seeds > 1:
+        parser.error("--seeds needs --options")
     if asked.life:
         if not asked.in_place or asked.busy_file or asked.plan:
             parser.error("--life needs --in-place, and takes neither --busy-file nor --plan")
         chosen, count = choose(parser, asked, list(STEPS)), asked.events or 60
         print(f"seed {asked.seed}, {count} steps", flush=True)
-        return conclude(lambda: life.run(asked.seed, count, chosen, LOGS / f"seed-{asked.seed}-life"))
+        return conclude(lambda: life.run(asked.seed, count, chosen, LOGS / f"seed-{asked.seed}-life", asked.equal_hosts))
     if asked.in_place:
         asked.skip.append("upgrade")  # the last release cannot protect in place
     steps = plan(asked.seed, asked.events or 12, [f"h{number + 1}" for number in range(asked.hosts)], choose(parser, asked, list(KINDS)))
-    print(f"seed {asked.seed}, {asked.hosts} hosts, {len(steps)} events", flush=True)
+    traits = [] if asked.equal_hosts else unlike.pair(asked.seed, own_project=False)  # each host has projects of its own anyway
+    print(f"seed {asked.seed}, {asked.hosts} hosts, {len(steps)} events\n{unlike.describe(traits)}", flush=True)
     if asked.plan:
         print("\n".join(f"{number}. {describe(step)}" for number, step in enumerate(steps, 1)))
         return 0
-    return conclude(lambda: run(steps, asked.hosts, LOGS / f"seed-{asked.seed}-hosts-{asked.hosts}", asked.in_place, asked.busy_file))
+    logs = LOGS / f"seed-{asked.seed}-hosts-{asked.hosts}"
+    return conclude(lambda: run(steps, asked.hosts, logs, asked.in_place, asked.busy_file, traits))
 
 
 if __name__ == "__main__":
