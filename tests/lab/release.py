@@ -34,22 +34,24 @@ PATCH, PATCH_AT = b"new ", 20_000
 REPLICAS = {"web": 3, "notes": 1, "leader": 1}
 
 
-def binary(version: str = FIRST) -> Path:
-    """Built from this repository's history on first use, without optimisation."""
+def binary(version: str = FIRST, optimised: bool = False) -> Path:
+    """Built from this repository's history on first use. `optimised`: as it was released, for benchmarks, which takes much longer."""
+    draft = () if optimised else ("-Dbuildtype=plain", "-Doptimization=0")
+
     def build(folder: Path) -> None:
         with tempfile.TemporaryDirectory(dir=folder) as source:
             output_of("git", "-c", f"safe.directory={REPO}", "-C", REPO, "archive", "-o", f"{source}/source.tar", COMMITS[version])
             output_of("tar", "-C", source, "-xf", f"{source}/source.tar")
             # 0.1.0 has its unity builds only under sanitizers.
             output_of("sed", "-i", "s/^unity = sanitized ?/unity = true ?/", f"{source}/meson.build")
-            compilers = {"CC": "clang-19", "CXX": "clang++-19"} if shutil.which("clang++-19") else {}  # faster than g++
+            compilers = {"CC": "clang-19", "CXX": "clang++-19"} if draft and shutil.which("clang++-19") else {}  # faster than g++
             jobs = os.environ.get("KITH_JOBS") or str(len(os.sched_getaffinity(0)))
-            for command in (("meson", "setup", "build", "-Dbuildtype=plain", "-Doptimization=0", "-Dwerror=false", "-Dwarning_level=0"),
+            for command in (("meson", "setup", "build", *draft, "-Dwerror=false", "-Dwarning_level=0"),
                             ("ninja", "-C", "build", "-j", jobs, "src/kith")):
                 subprocess.run(command, cwd=source, env=os.environ | compilers, check=True)
             shutil.copy(f"{source}/build/src/kith", folder)
 
-    return cached(f"kith-{version}", COMMITS[version], build) / "kith"
+    return cached(f"kith-{version}" + "-optimised" * optimised, COMMITS[version], build) / "kith"
 
 
 def second_binary() -> Path:
