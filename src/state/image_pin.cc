@@ -185,7 +185,10 @@ bool ImagePin::matches(const ImageInfo& image) const {
   if (pending()) return false;
   const auto has_digest = [&](const std::string& one) { return one.ends_with("@" + digest); };
   const auto has_key = [&](const std::string& tag) { return key_of_fetched_tag(tag) == key; };
-  return id == image.id || (!content.empty() && content == image.content) ||
+  // A build's key is that of its content, which outlasts its ID in the containerd store.
+  return id == image.id ||
+         (!image.content.empty() &&
+          (content == image.content || key == key_of_hash(image.content))) ||
          std::ranges::any_of(image.digests, has_digest) || std::ranges::any_of(image.tags, has_key);
 }
 
