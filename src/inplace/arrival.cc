@@ -9,12 +9,13 @@
 namespace kith::inplace {
 namespace {
 
-/// One from an earlier turn keeps its ID, its log and its writable layer.
+/// One from an earlier turn keeps its ID, its log and its writable layer. Only a running container
+/// can be marked as stopped, so one that Docker would start against its owner's wish is replaced.
 std::string twin_of(const DockerView& docker, const Container& recorded) {
   for (const auto& [id, seen] : docker.containers)
     if ((id == recorded.id || recorded.twins.contains(id)) && seen.name == recorded.name &&
         !seen.active() && seen.restarts == recorded.restarts && docker.has_networks_of(seen) &&
-        is_translation(seen, recorded, docker.host))
+        (recorded.wanted || !seen.resumes) && is_translation(seen, recorded, docker.host))
       return id;
   return {};
 }

@@ -16,6 +16,18 @@ using Names = std::map<std::string, std::string>;
 constexpr std::array kSharedNamespaces = {"NetworkMode", "PidMode", "IpcMode"};
 constexpr std::string_view kOfContainer = "container:";
 constexpr size_t kShortId = 12;
+/// What Docker fills into an endpoint. Any other field is a setting.
+constexpr std::array kEndpointState = {"NetworkID",
+                                       "EndpointID",
+                                       "Gateway",
+                                       "IPAddress",
+                                       "IPPrefixLen",
+                                       "IPv6Gateway",
+                                       "GlobalIPv6Address",
+                                       "GlobalIPv6PrefixLen",
+                                       "DNSNames",
+                                       "MacAddress",
+                                       "Aliases"};
 
 std::vector<std::string> split_at(std::string_view list, char separator) {
   std::vector<std::string> out;
@@ -28,8 +40,10 @@ std::vector<std::string> split_at(std::string_view list, char separator) {
 
 class InspectionReader {
  public:
-  InspectionReader(const Json& json, const Names& names, const ImageLabels& image_labels)
+  InspectionReader(const Json& json, const Json& stored, const Names& names,
+                   const ImageLabels& image_labels)
       : json_(json),
+        stored_(stored),
         names_(names),
         image_labels_(image_labels),
         config_(field(json, {"Config"})),
@@ -43,6 +57,7 @@ class InspectionReader {
     read_labels();
     read_partners();
     read_mounts();
+    read_host_name();
     read_devices();
     read_ports();
     read_sites();
@@ -66,6 +81,9 @@ class InspectionReader {
     const bool by_id = name.starts_with("sha256:") || out_.image.id.starts_with("sha256:" + name);
     out_.image.name = by_id ? "untagged:latest" : ImageName::parse(name).tagged();
     if (!by_id && name.find('@') == std::string::npos) out_.tag = out_.image.name;
+    out_.manifest = text_of(&field(json_, {"ImageManifestDescriptor", "digest"}));
+    // Inspect shows a cleared entry point as null, which create takes for the image's own.
+    if (field(config_, {"Entrypoint"}).is_null()) config_["Entrypoint"] = Json::array({""});
   }
 
   void read_state() {
@@ -87,6 +105,10 @@ class InspectionReader {
     out_.created = parse_time(text_at(json_, "Created"), {}).value_or(WallTime{});
     const std::string policy = text_at(field(host_, {"RestartPolicy"}), "Name");
     out_.restarts = !policy.empty() && policy != "no";
+    out_.started = parse_time(text_at(state, "StartedAt"), {}).value_or(WallTime{});
+    out_.resumes = out_.state == kExited &&
+                   (policy == "unless-stopped" ? field(stored_, {"HasBeenManuallyStopped"}) != true
+                                               : policy == "on-failure" && out_.exit_code != 0);
     out_.runtime = text_at(host_, "Runtime");
     host_.erase("ContainerIDFile");
     host_.erase("ConsoleSize");
@@ -160,9 +182,13 @@ class InspectionReader {
   /// Anonymous volumes get their names, or another host would make empty ones.
   void read_mounts() {
     std::set<std::string> bound;
+    Json binds;
     for (const Json& bind : field(host_, {"Binds"}))
-      if (const auto words = split_at(text_of(&bind), ':'); words.size() > 1)
+      if (const auto words = split_at(text_of(&bind), ':'); words.size() > 1) {
         bound.insert(clean_path(words[1]));
+        binds.push_back(bind);
+      }
+    if (!field(host_, {"Binds"}).empty()) host_["Binds"] = std::move(binds);
     std::map<std::string, Json> declared;
     for (const Json& mount : field(host_, {"Mounts"}))
       if (mount.is_object()) declared[clean_path(text_at(mount, "Target"))] = mount;
@@ -173,11 +199,12 @@ class InspectionReader {
       // It was made from a shell that stood in a folder when that became a standby copy.
       if (source.find(kStandbyCopyPrefix) != std::string::npos && out_.recordable())
         out_.kind = Observed::Kind::kPassing;
+      const std::string target =
+          *out_.mounted_at.insert(clean_path(text_at(mount, "Destination"))).first;
       if (type == "bind") out_.mounts[{StorageItem::Kind::kPath, source}] |= writes;
       if (type != "volume") continue;
       const std::string name = text_at(mount, "Name");
       out_.mounts[{StorageItem::Kind::kVolume, name}] |= writes;
-      const std::string target = clean_path(text_at(mount, "Destination"));
       if (bound.contains(target)) continue;
       declared.try_emplace(target, Json{{"Type", type}, {"Target", target}, {"ReadOnly", !writes}})
           .first->second["Source"] = name;
@@ -186,7 +213,22 @@ class InspectionReader {
     for (auto& [target, mount] : declared) host_["Mounts"].push_back(std::move(mount));
   }
 
+  /// Data can be tied to a default host name, so that is kept. But a tool with Docker's socket
+  /// takes it for the ID of its own container.
+  void read_host_name() {
+    out_.named_by_id = text_at(config_, "Hostname") == out_.id.substr(0, kShortId) &&
+                       text_at(host_, "UTSMode") != "host" &&
+                       std::ranges::any_of(out_.mounts, [](const auto& mount) {
+                         return mount.first.name.ends_with("/docker.sock");
+                       });
+    if (out_.named_by_id || text_at(host_, "UTSMode") == "host") config_.erase("Hostname");
+  }
+
   void read_devices() {
+    for (const auto& limit : host_.items())
+      if (limit.key().starts_with("Blkio") && limit.value().is_array())
+        for (const Json& disk : limit.value())
+          out_.devices.insert(clean_path(text_at(disk, "Path")));
     for (const Json& device : field(host_, {"Devices"}))
       out_.devices.insert(clean_path(text_at(device, "PathOnHost")));
     if (!field(host_, {"DeviceRequests"}).empty()) out_.devices.insert("/dev/nvidiactl");
@@ -227,10 +269,30 @@ class InspectionReader {
     }
   }
 
+  /// The one that its owner has chosen, if any. Inspect shows none for a stopped container, and
+  /// the same for a chosen one as for one that Docker has made up.
+  [[nodiscard]] std::optional<Mac> chosen_mac(const std::string& network, const Json& seen) const {
+    const Json& stored = field(stored_, {"NetworkSettings", "Networks", network.c_str()});
+    if (const auto mac = Mac::parse(text_at(stored, "DesiredMacAddress"))) return mac;
+    const std::string mode = text_at(host_, "NetworkMode");
+    if (const auto mac = Mac::parse(text_at(config_, "MacAddress"));
+        mac && network == (mode == "default" ? "bridge" : mode))
+      return mac;
+    // Engines before 28 derive it from the address, which another container may get elsewhere.
+    const Mac derived = Mac::of(Ipv4::parse(text_at(seen, "IPAddress")).value_or(Ipv4{}));
+    const auto mac = Mac::parse(text_at(seen, "MacAddress"));
+    return stored.is_null() && mac != derived ? mac : std::nullopt;
+  }
+
   Json read_endpoints() {
     Json out = Json::object();
-    config_.erase("MacAddress");
-    for (const auto& entry : field(json_, {"NetworkSettings", "Networks"}).items()) {
+    const Json& networks = field(json_, {"NetworkSettings", "Networks"});
+    // Its owner has disconnected it from all networks.
+    if (networks == out && out_.state != Observed::State::kCreated &&
+        field(config_, {"NetworkDisabled"}) != true &&
+        !text_at(host_, "NetworkMode").starts_with(kOfContainer))
+      host_["NetworkMode"] = "none";
+    for (const auto& entry : networks.items()) {
       const std::string& name = entry.key();
       const Json& seen = entry.value();
       const std::string id = text_at(seen, "NetworkID");
@@ -239,23 +301,24 @@ class InspectionReader {
         host_["NetworkMode"] = name;
       if (name == "host" || name == "none") continue;
       Json& endpoint = out[name] = Json::object();
-      for (const char* key : {"IPAMConfig", "Links", "DriverOpts", "GwPriority"})
-        if (const Json& value = field(seen, {key}); !value.empty()) endpoint[key] = value;
+      for (const auto& setting : seen.items())
+        if (!setting.value().empty() && std::ranges::count(kEndpointState, setting.key()) == 0)
+          endpoint[setting.key()] = setting.value();
       for (const Json& alias : field(seen, {"Aliases"}))
         if (alias != out_.id.substr(0, kShortId)) endpoint["Aliases"].push_back(alias);
-      // Engines before 28 derive it from the address, which another container may get elsewhere.
-      if (const auto mac = Mac::parse(text_at(seen, "MacAddress"));
-          mac && *mac != Mac::of(Ipv4::parse(text_at(seen, "IPAddress")).value_or(Ipv4{})))
-        endpoint["MacAddress"] = mac->text();
+      if (const auto mac = chosen_mac(name, seen)) endpoint["MacAddress"] = mac->text();
       if (name == "bridge") continue;
       out_.networks.insert(name);
       if (!id.empty()) out_.network_ids.insert(id);
-      if (endpoint.contains("IPAMConfig")) out_.fixed_on.insert(name);
+      for (const char* key : {"IPv4Address", "IPv6Address"})
+        if (!text_at(field(seen, {"IPAMConfig"}), key).empty()) out_.fixed_on.insert(name);
     }
+    config_.erase("MacAddress");
     return out;
   }
 
   const Json& json_;
+  const Json& stored_;
   const Names& names_;
   const ImageLabels& image_labels_;
   Json config_;
@@ -272,12 +335,27 @@ std::string final_name(std::string_view name) {
 }
 
 Result<Observed> read_container(std::string_view inspection, const Names& names,
-                                const ImageLabels& image_labels) {
+                                const ImageLabels& image_labels, std::string_view stored) {
   const Json json = Json::parse(inspection, nullptr, false);
   if (!field(json, {"Config"}).is_object() || !field(json, {"HostConfig"}).is_object() ||
       !text_at(json, "Name").starts_with('/'))
     return fail(ErrorCode::kInvalid, "Docker's description of a container cannot be read");
-  return InspectionReader(json, names, image_labels).read();
+  const Json record = Json::parse(stored, nullptr, false);
+  return InspectionReader(json, record, names, image_labels).read();
+}
+
+std::vector<std::string> merge_injected(const std::vector<std::string>& before,
+                                        const std::vector<std::string>& found) {
+  constexpr size_t kName = 100, kPrefix = 345, kPrefixSize = 155;
+  std::map<std::string, std::string> by_path;
+  for (const auto* archives : {&found, &before})
+    for (const std::string& archive : *archives)
+      if (const std::string tar(as_text(from_base64(archive).value_or(Bytes{})));
+          tar.size() > kPrefix && by_path.size() < kMaxInjectedFiles)
+        by_path.try_emplace(tar.substr(kPrefix, kPrefixSize) + tar.substr(0, kName), archive);
+  std::vector<std::string> out;
+  for (auto& [path, archive] : by_path) out.push_back(std::move(archive));
+  return out;
 }
 
 void change_partners(Json& host, const std::function<std::string(const std::string&)>& change) {

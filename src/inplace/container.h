@@ -19,6 +19,8 @@ namespace kith::inplace {
 /// Begins the folder beside an item that holds its standby copy: io/standby_marker.h.
 constexpr const char* kStandbyCopyPrefix = "/.kith-standby-";
 
+constexpr size_t kMaxInjectedFiles = 64;  ///< of a container
+
 /// What is recorded. It has environment values, so only the primary and its standbys hold it.
 struct Container {
   std::string id = {};
@@ -69,6 +71,11 @@ struct Observed : Container {
   int pid = 0;
   std::string error = {};  ///< of its last start
   WallTime created = {};
+  WallTime started = {};
+  std::set<std::string> mounted_at = {};  ///< the paths in it
+  std::string manifest = {};  ///< of its image in the containerd store. A rebuild can keep it.
+  bool resumes = false;  ///< Docker takes it for interrupted, and starts it when Docker next starts
+  bool named_by_id = false;  ///< it has Docker's socket, and its ID is its host name on each host
 
   [[nodiscard]] bool recordable() const { return kind <= Kind::kLoose; }
   [[nodiscard]] bool active() const {
@@ -82,10 +89,16 @@ struct Observed : Container {
 /// The labels of the image with that ID.
 using ImageLabels = std::function<std::map<std::string, std::string>(const std::string&)>;
 
-/// `names`: of all containers, by ID. Of its image it gives only the name and the ID.
+/// `names`: of all containers, by ID. `stored`: Docker's config.v2.json, which has what an
+/// inspection does not show. Of its image it gives only the name and the ID.
 [[nodiscard]] Result<Observed> read_container(std::string_view inspection,
                                               const std::map<std::string, std::string>& names,
-                                              const ImageLabels& image_labels = {});
+                                              const ImageLabels& image_labels = {},
+                                              std::string_view stored = {});
+
+/// Container::injected after a new look. A file that the look has not recognised stays.
+[[nodiscard]] std::vector<std::string> merge_injected(const std::vector<std::string>& before,
+                                                      const std::vector<std::string>& found);
 
 /// Replaces each name or ID of another container in a HostConfig.
 void change_partners(Json& host, const std::function<std::string(const std::string&)>& change);

@@ -29,7 +29,7 @@ const Result<Definition>* Step::definition(const StorageItem& item) {
   return nullptr;
 }
 
-std::vector<std::string> Step::injected(const std::string& container) {
+Result<std::vector<std::string>> Step::injected(const std::string& container) {
   if (const auto at = sight.injected.find(container); at != sight.injected.end()) return at->second;
   look_.injected.insert(container);
   return {};

@@ -99,7 +99,7 @@ class Step {
   [[nodiscard]] bool has_image(const UnitImage& image);
   /// Null while it is not answered.
   [[nodiscard]] const Result<Definition>* definition(const StorageItem& item);
-  [[nodiscard]] std::vector<std::string> injected(const std::string& container);
+  [[nodiscard]] Result<std::vector<std::string>> injected(const std::string& container);
   [[nodiscard]] std::vector<HostFacts::Listener> listeners();
   [[nodiscard]] bool shutting_down();
   /// Nothing that was derived from a blank may be acted on.

@@ -2,6 +2,8 @@
 
 #include <algorithm>
 
+#include "inplace/caveats.h"
+
 namespace kith::inplace {
 namespace {
 
@@ -112,10 +114,18 @@ std::optional<UnitCandidates> Keeper::survey(Step& step, const HostUnit& unit,
   for (const auto& [project, containers] : step.sight.docker.projects()) {
     UnitCandidate& candidate = out[project];
     if (unit.skipped.contains(project)) continue;
-    Definition definition{.containers = follow({}, containers, [](auto&) { return true; })};
+    // The record knows an image that a later build has replaced, and the standby has that image.
+    const Result<Definition>* known =
+        unit.projects.contains(project) ? step.definition(unit.definition(project)) : nullptr;
+    std::span<const Container> before;
+    if (known != nullptr && *known) before = (*known)->containers;
+    Definition definition{.containers = follow(before, containers, [](auto&) { return true; })};
     candidate = read_project(step, around, project, false, definition);
     candidate.lasts = candidate.lasts || candidate.summary.runs;
+    candidate.caveats = caveats_of(step, containers);
   }
+  if (std::set<Caveat> passing = passing_containers(step); !passing.empty())
+    out[kNoProject].caveats = std::move(passing);
   return step.asks() ? std::nullopt : std::optional(std::move(out));
 }
 

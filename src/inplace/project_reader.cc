@@ -12,9 +12,6 @@ namespace {
 using Detail = PathQuestion::Detail;
 using PathKind = PathFacts::Kind;
 
-/// A container without Compose or a restart policy is a passing one until then.
-constexpr int64_t kLastsAfterMs = 30'000;
-
 StorageItem path_item(const std::string& path) {
   return {StorageItem::Kind::kPath, path};
 }

@@ -5,6 +5,9 @@
 
 namespace kith::inplace {
 
+/// A container without Compose or a restart policy is a passing one until then.
+constexpr int64_t kLastsAfterMs = 30'000;
+
 /// What all projects of one host are read with.
 struct Surroundings {
   const HostUnit& unit;

@@ -106,8 +106,8 @@ struct Sight {
   std::map<PathQuestion, PathFacts> paths = {};
   std::map<std::string, UnitImage> tags = {};  ///< the key is empty if Docker has no such image
   std::map<std::string, bool> images = {};     ///< whether Docker has it, by key
-  std::map<StorageItem, Result<Definition>> definitions = {};     ///< kNotFound: there is no file
-  std::map<std::string, std::vector<std::string>> injected = {};  ///< by container
+  std::map<StorageItem, Result<Definition>> definitions = {};  ///< kNotFound: there is no file
+  std::map<std::string, Result<std::vector<std::string>>> injected = {};  ///< by container
   std::optional<std::vector<HostFacts::Listener>> listeners = {};
   std::optional<bool> shutting_down = {};
 

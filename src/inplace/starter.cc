@@ -2,6 +2,8 @@
 
 #include <algorithm>
 
+#include "inplace/start_order.h"
+
 namespace kith::inplace {
 namespace {
 
@@ -20,18 +22,16 @@ bool has_ended_well(const Observed& one) {
 }  // namespace
 
 std::vector<std::string> Starter::startable(const DockerView& docker, Instant now) const {
+  std::set<std::string> untried;
+  for (const auto& [id, watch] : watched_)
+    if (watch.tried == Instant::min()) untried.insert(id);
+  const StartOrder order(docker, std::move(untried));
   std::vector<std::string> out;
-  for (const auto& [id, watch] : watched_) {
-    const Observed* one = docker.find(id);
-    const auto blocks = [&, waited = now - watch.since](const auto& other) {
-      const auto its = watched_.find(other.first);
-      return start_waits_for(*one, other.second,
-                             its != watched_.end() && its->second.tried == Instant::min(), waited);
-    };
-    if (one != nullptr && watch.state == Watch::State::kOwed && watch.tried <= now - kRetry &&
-        std::ranges::none_of(docker.containers, blocks))
+  for (const auto& [id, watch] : watched_)
+    if (const Observed* one = docker.find(id);
+        one != nullptr && watch.state == Watch::State::kOwed && watch.tried <= now - kRetry &&
+        !order.waits(*one, now - watch.since))
       out.push_back(id);
-  }
   return out;
 }
 

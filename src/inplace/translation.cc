@@ -15,6 +15,7 @@ constexpr uint32_t kMaxCpuNumber = 8191;
 /// That are recorded for one group. The next host needs only one of them.
 constexpr size_t kMaxGroupPaths = 4;
 constexpr int64_t kNanoCpusPerCore = 1'000'000'000;
+constexpr int kTakesAllEndpoints = 25;  ///< Docker's version
 // In the place of a port's address.
 constexpr std::string_view kOwnAddress = "host";
 constexpr std::string_view kLanAddress = "lan ";  ///< before the address
@@ -351,10 +352,17 @@ CreateRequest create_request(const Container& container, const HostTraits& host,
   // Its owner has disconnected it from the network that it was created on.
   if (!endpoints.empty() && !endpoints.contains(first))
     config["NetworkMode"] = first = endpoints.begin().key();
+  // Engines before 25 take one endpoint, and its MAC address in a field that 29 refuses. Engines
+  // before 29 ignore the MAC address of a network that is connected later.
+  int major = 0;
+  std::from_chars(host.version.data(), host.version.data() + host.version.size(), major);
+  if (const Json& mac = field(endpoints, {first.c_str(), "MacAddress"});
+      major != 0 && major < kTakesAllEndpoints && !mac.is_null())
+    body["MacAddress"] = mac;
   CreateRequest out;
   for (const auto& entry : endpoints.items())
-    if (entry.key() == first)
-      body["NetworkingConfig"]["EndpointsConfig"][first] = entry.value();
+    if (entry.key() == first || major >= kTakesAllEndpoints)
+      body["NetworkingConfig"]["EndpointsConfig"][entry.key()] = entry.value();
     else
       out.connects[entry.key()] =
           dump({{"Container", container.name}, {"EndpointConfig", entry.value()}});

@@ -221,12 +221,38 @@ UnitKeeper::Reading UnitKeeper::read(Turn& turn, const Surroundings& around,
   out.candidate =
       read_project(turn.step, around, name,
                    phase == ProjectPhase::kHeld || turn.order.held.contains(name), next);
-  if (!projects_.contains(name) || out.candidate.unseen) return out;
+  if (!projects_.contains(name) || out.candidate.unseen || !out.by_owner) return out;
+  // The look is slow, so it waits while kith brings a container up.
   for (Container& one : next.containers)
     if (const Observed* seen = turn.docker.find(one.id);
-        seen != nullptr && seen->pid != 0 && one.injected.empty() && !examined_.contains(one.id))
-      one.injected = turn.step.injected(one.id);
+        seen != nullptr && (owner_decides(one.id) || before.find(one.id) == nullptr))
+      examine(turn, *seen, one, out);
   return out;
+}
+
+/// Compose copies inline configs and secrets into a container before each start.
+void UnitKeeper::examine(Turn& turn, const Observed& seen, Container& recorded,
+                         Reading& reading) const {
+  if (seen.compose_files.empty() ||
+      (examined_.contains(seen.id) && examined_.at(seen.id) == seen.started))
+    return;
+  // Docker mounts all of a container for the look, and would create a missing folder.
+  for (const auto& [item, writes] : seen.mounts)
+    if (seen.pid == 0 && item.kind == StorageItem::Kind::kPath &&
+        turn.step.path(item.name).real.empty())
+      return;
+  const auto found = turn.step.injected(seen.id);
+  if (found) recorded.injected = merge_injected(recorded.injected, *found);
+  // Docker waits for a share that is down at each look, and all projects would wait with it.
+  const auto is_share = [&](const auto& mount) {
+    const auto volume = turn.docker.volumes.find(mount.first.name);
+    return volume != turn.docker.volumes.end() && volume->second.remote;
+  };
+  if (found || (seen.pid == 0 && std::ranges::any_of(seen.mounts, is_share)))
+    reading.examined[seen.id] = seen.started;
+  else if (found.error().code != ErrorCode::kNotFound && seen.pid != 0)
+    reading.candidate.summary.trouble = "the configs and secrets of container " + seen.name +
+                                        " cannot be recorded: " + found.error().message;
 }
 
 void UnitKeeper::keep(Turn& turn, const std::string& name, Reading reading, Stops stops) {
@@ -270,9 +296,7 @@ void UnitKeeper::keep(Turn& turn, const std::string& name, Reading reading, Stop
   const bool was_removed = known != nullptr && known->containers.empty() && known->items.empty();
   if (exists || reading.by_owner || was_removed) found = std::move(reading.candidate);
   if (known == nullptr && (!exists || !reading.by_owner)) return;
-  for (const Container& one : next.containers)
-    if (const Observed* seen = turn.docker.find(one.id); seen != nullptr && seen->pid != 0)
-      examined_.insert(one.id);
+  for (const auto& [id, started] : reading.examined) examined_[id] = started;
   turn.step.store(turn.item_of(name), std::move(next));
   clear(turn, name);
 }
@@ -324,7 +348,7 @@ void UnitKeeper::record(Turn& turn, Stops stops) {
   }
   for (const std::string& file : std::set(turn.marks[Mark::kFresh]))
     turn.mark(Mark::kFresh, file, false);
-  std::erase_if(examined_, [&](const std::string& id) { return turn.docker.find(id) == nullptr; });
+  std::erase_if(examined_, [&](const auto& one) { return turn.docker.find(one.first) == nullptr; });
 }
 
 // --- Taking over ---------------------------------------------------------------------------------

@@ -47,6 +47,7 @@ class UnitKeeper {
     Definition definition;
     UnitCandidate candidate;
     bool by_owner = false;
+    std::map<std::string, WallTime> examined = {};
   };
 
   void stand_by(Turn& turn);
@@ -58,6 +59,7 @@ class UnitKeeper {
   void record(Turn& turn, Stops stops);
   [[nodiscard]] Reading read(Turn& turn, const Surroundings& around, const std::string& name,
                              std::span<const Observed* const> containers, Stops stops) const;
+  void examine(Turn& turn, const Observed& seen, Container& recorded, Reading& reading) const;
   void keep(Turn& turn, const std::string& name, Reading reading, Stops stops);
   void clear(Turn& turn, const std::string& name) const;
   void open(Turn& turn);
@@ -74,8 +76,9 @@ class UnitKeeper {
   Starter starter_;
   Ailments ailments_;
   std::string prepared_task_;
-  std::string stopped_task_;        ///< whose last state is recorded
-  std::set<std::string> examined_;  ///< containers, for injected files
+  std::string stopped_task_;  ///< whose last state is recorded
+  /// By container: the start after which its injected files were recorded.
+  std::map<std::string, WallTime> examined_;
   std::set<std::string> creating_;  ///< the projects of the last step's Create
   Create provided_;                 ///< the networks and tags of that
   UnitCandidates found_;

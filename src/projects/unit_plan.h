@@ -11,6 +11,7 @@
 #include "projects/project.h"
 #include "projects/standby_check.h"
 #include "projects/takeover_checks.h"
+#include "projects/unit_warnings.h"
 #include "state/in_place.h"
 
 namespace kith {
@@ -28,14 +29,17 @@ struct UnitCandidate {
   std::vector<std::string> obstacles = {};               ///< whatever the standby
   /// Bytes that containers have written outside their mounts, if that is much. Only for a plan.
   std::map<std::string, int64_t> unmounted = {};
-  WallTime created = {};  ///< its oldest container
-  bool lasts = false;     ///< it is Compose's, has a restart policy, or has run for a while
+  std::set<Caveat> caveats = {};  ///< only for a plan
+  WallTime created = {};          ///< its oldest container
+  bool lasts = false;             ///< it is Compose's, has a restart policy, or has run for a while
   /// Nothing new is known of it, as when its data is on another host. `summary` is the unit's.
   bool unseen = false;
   bool removed = false;                ///< its owner has removed its containers and its data
   std::set<StorageItem> deleted = {};  ///< items that it had, and that its owner has deleted
 };
 using UnitCandidates = std::map<std::string, UnitCandidate>;
+/// In a plan's UnitCandidates: it has only the caveats of the containers that are not recorded.
+constexpr const char* kNoProject = "";
 
 /// They share a network, a folder or a container.
 [[nodiscard]] bool are_linked(const UnitCandidate& a, const UnitCandidate& b);

@@ -256,6 +256,13 @@ std::string UnitProposal::json_of(const UnitDecision& decision, const ClusterVie
   Json behind = Json::array();
   for (const auto& [name, why] : unit.behind)
     behind.push_back({{"name", name}, {"reason", why}, {"neighbours", neighbours[name]}});
+  std::set<Caveat> caveats;
+  for (const auto& [name, candidate] : found_)
+    if (name == kNoProject ? unit.all : unit.projects.contains(name))
+      caveats.insert(candidate.caveats.begin(), candidate.caveats.end());
+  Json warnings = Json::array();
+  for (const UnitWarning& one : unit_warnings(caveats, decision.setting.address))
+    warnings.push_back({{"code", one.code}, {"names", one.names}, {"message", one.message}});
   const std::string& failover = decision.setting.failover;
   return dump({{"name", unit.name},
                {"primary", view.name_of(view.self)},
@@ -273,6 +280,7 @@ std::string UnitProposal::json_of(const UnitDecision& decision, const ClusterVie
                {"skipped", unit.skipped},
                {"excluded", unit.excluded},
                {"shares", unit.shares},
+               {"warnings", std::move(warnings)},
                {"refusals", decision.refusals}});
 }
 

@@ -100,6 +100,7 @@ void print_host_plan(const Json& plan) {
         {"shares", "Network shares, which are not copied: "}})
     if (const auto names = strings_in(field(plan, {key})); !names.empty())
       text += title + listed(names) + ".\n";
+  for (const Json& one : field(plan, {"warnings"})) text += text_at(one, "message") + ".\n";
   if (field(plan, {"refusals"}).empty()) {
     text += "Docker keeps running these containers on " + primary + ", and " + standby +
             " is their standby. Nothing restarts.\n" + unmounted_line(plan) +

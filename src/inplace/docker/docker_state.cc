@@ -8,6 +8,7 @@
 #include "io/loop.h"
 #include "io/standby_marker.h"
 #include "state/host_paths.h"
+#include "volumes/tree/files.h"
 
 namespace kith::inplace {
 namespace {
@@ -31,6 +32,7 @@ void DockerState::note(Outdated outdated) {
   for (const auto& [id, stopped] : outdated.stopped)
     stopped ? (void)view.stopped.insert(id) : (void)view.stopped.erase(id);
   if (outdated.all || outdated.images) images_.clear();
+  if (outdated.all) root_.clear();
 }
 
 Status DockerState::read_traits() {
@@ -76,7 +78,8 @@ Status DockerState::read_containers() {
   for (const auto& [id, state] : states) {
     if (!outdated_.all && !outdated_.containers.contains(id) && states_[id] == state) continue;
     const auto body = engine.ask("GET", "/containers/" + id + "/json");
-    auto one = body ? read_container(with_image_name(*body), names, labels_of) : fail(body.error());
+    auto one = body ? read_container(with_image_name(*body), names, labels_of, stored_record(id))
+                    : fail(body.error());
     if (!one && one.error().code == ErrorCode::kFailed) return fail(one.error());
     const bool known = containers.erase(id) != 0;
     if (!one) continue;
@@ -84,13 +87,30 @@ Status DockerState::read_containers() {
     if (!known && one->runtime != view.host.runtime && !std::exchange(asked, true))
       (void)read_traits();
     if (one->recordable()) note_host(*one, view.host);
-    const auto its = one->recordable() ? image(one->image.id, one->image.name) : one->image;
-    if (!its) return fail(its.error());
-    if (!its->key.empty()) one->image = *its;
     containers[id] = std::move(*one);
   }
+  for (auto& [id, one] : containers)
+    if (Status found = one.recordable() ? find_image(one) : Status{}; !found) return found;
   states_ = std::move(states);
   outdated_ = {};
+  return {};
+}
+
+std::string DockerState::stored_record(const std::string& container) {
+  if (root_.empty()) root_ = engine.root_dir().value_or("");
+  return volumes::read_file(root_ + "/containers/" + container + "/config.v2.json").value_or("");
+}
+
+/// In the containerd store, each build has a new ID, and Docker drops the one that it replaces.
+/// Compose keeps the container if the manifest is the same.
+Status DockerState::find_image(Observed& container) {
+  auto found = image(container.image.id, container.image.name);
+  if (found && found->key.empty() && !container.manifest.empty() && !container.tag.empty()) {
+    found = image(container.tag, container.tag);
+    if (found && !images_.at(container.tag).manifests.contains(container.manifest)) return {};
+  }
+  if (!found) return fail(found.error());
+  if (!found->key.empty()) container.image = std::move(*found);
   return {};
 }
 
@@ -136,12 +156,13 @@ Status DockerState::read_volumes() {
 
 Status DockerState::inspect_image(const std::string& reference) {
   if (images_.contains(reference)) return {};
-  const auto body = engine.ask("GET", "/images/" + percent_encode(reference) + "/json");
+  const auto body = engine.ask("GET", "/images/" + percent_encode(reference) + "/json?manifests=1");
   if (!body && body.error().code != ErrorCode::kNotFound) return fail(body.error());
   Image& image = images_[reference] = {parse_image_info(body.value_or("")), {}};
   const Json json = Json::parse(body.value_or(""), nullptr, false);
   for (const auto& label : field(json, {"Config", "Labels"}).items())
     image.labels[label.key()] = text_of(&label.value());
+  for (const Json& one : field(json, {"Manifests"})) image.manifests.insert(text_at(one, "ID"));
   return {};
 }
 

@@ -39,6 +39,8 @@ class DockerState {
   /// It keeps the container's volumes, and fails if it runs.
   [[nodiscard]] Status remove(const std::string& container) const;
 
+  [[nodiscard]] const std::string& socket() const { return socket_; }
+
   const volumes::Engine engine;
   DockerView& view;
 
@@ -48,14 +50,20 @@ class DockerState {
   [[nodiscard]] Status read_volumes();
 
   [[nodiscard]] Status inspect_image(const std::string& reference);
+  /// Leaves the container's image as it is if Docker no longer has it.
+  [[nodiscard]] Status find_image(Observed& container);
+  /// Empty if it cannot be read.
+  [[nodiscard]] std::string stored_record(const std::string& container);
 
   const std::string socket_;
   Instant traits_until_ = Instant::min();  ///< the kernel's part of them counts as fresh
   Outdated outdated_;
+  std::string root_;                           ///< Docker's data-root
   std::map<std::string, std::string> states_;  ///< as listed, by ID
   struct Image {
     std::optional<ImageInfo> info;
     std::map<std::string, std::string> labels;
+    std::set<std::string> manifests = {};
   };
   std::map<std::string, Image> images_;  ///< by reference
 };

@@ -86,6 +86,7 @@ Status HostKeeper::read() {
   sight_.marks.clear();
   sight_.paths.clear();
   sight_.tags.clear();
+  sight_.injected.clear();
   for (const auto& [unit, order] : orders_.units) {
     const UnitFiles files(unit);
     UnitMarks& marks = sight_.marks[unit];
@@ -121,8 +122,7 @@ Status HostKeeper::perform(const Look& look) {
                                         text ? definition_from_json(*text) : fail(text.error()));
   }
   for (const std::string& id : look.injected)
-    sight_.injected[id] =
-        injected_files(docker_, *sight_.docker.find(id)).value_or(std::vector<std::string>{});
+    sight_.injected[id] = injected_files(docker_, *sight_.docker.find(id));
   if (look.listeners)
     sight_.listeners = listeners_ ? listeners_() : std::vector<HostFacts::Listener>{};
   if (look.shutting_down) sight_.shutting_down = host_shuts_down();

@@ -4,8 +4,9 @@
 
 namespace kith::inplace {
 
-/// Container::injected of a running container. Compose copies a config or secret with `content` or
-/// `environment` into it, and Docker does not list those.
+/// Container::injected. Compose copies a config or secret with `content` or `environment` into a
+/// container, and Docker does not list those. They are found by their targets in the Compose files,
+/// or else by their times. A file of more than 1 MiB is left out.
 [[nodiscard]] Result<std::vector<std::string>> injected_files(const DockerState& docker,
                                                               const Observed& container);
 

@@ -28,6 +28,7 @@ class Recreation {
     remove_replaced();
     provide_volumes();
     remove_networks();
+    inject_into_twins();
     while (create_next()) {
     }
     for (const auto& [name, network] : order_.networks) (void)provide_network(name);
@@ -215,6 +216,25 @@ class Recreation {
     return made;
   }
 
+  [[nodiscard]] Status inject(const Container& recorded, const std::string& id) const {
+    for (const std::string& archive : recorded.injected)
+      if (const auto put =
+              docker_.engine.ask("PUT", "/containers/" + id + "/archive?path=/",
+                                 std::string(as_text(from_base64(archive).value_or(Bytes{}))));
+          !put)
+        return fail(put.error());
+    return {};
+  }
+
+  /// A container from an earlier turn has the secrets of that time.
+  void inject_into_twins() {
+    in_parallel(jobs_.size(), [&](size_t i) {
+      Job& job = jobs_[i];
+      if (job.id.empty() || !job.error.empty()) return;
+      if (const Status put = inject(*job.recorded, job.id); !put) job.error = put.error().message;
+    });
+  }
+
   void create(Job& job, const std::map<std::string, std::string>& ids) {
     for (const std::string& network : job.recorded->networks)
       if (job.error = provide_network(network); !job.error.empty()) return;
@@ -227,10 +247,8 @@ class Recreation {
       if (step)
         step =
             docker_.engine.ask("POST", "/networks/" + percent_encode(network) + "/connect", body);
-    for (const std::string& archive : job.recorded->injected)
-      if (step)
-        step = docker_.engine.ask("PUT", "/containers/" + id + "/archive?path=/",
-                                  std::string(as_text(from_base64(archive).value_or(Bytes{}))));
+    if (const Status put = step ? inject(*job.recorded, id) : Status{}; !put)
+      step = fail(put.error());
     if (step && !id.empty()) return void(job.id = id);
     job.error = step ? "Docker has named no container" : step.error().message;
     if (!id.empty()) (void)docker_.remove(id);

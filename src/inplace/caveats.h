@@ -1,0 +1,15 @@
+#pragma once
+
+// Finds what a plan warns of: projects/unit_warnings.h.
+
+#include "inplace/effects.h"
+#include "projects/unit_warnings.h"
+
+namespace kith::inplace {
+
+/// Of one project's containers.
+[[nodiscard]] std::set<Caveat> caveats_of(Step& step, std::span<const Observed* const> containers);
+/// Those that have run for a while, and are not recorded.
+[[nodiscard]] std::set<Caveat> passing_containers(const Step& step);
+
+}  // namespace kith::inplace
