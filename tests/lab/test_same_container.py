@@ -85,11 +85,12 @@ def containers_keep_what_an_inspection_does_not_show(lab):
     assert injected(nas, "vault") == "requiredthird"
 
 
-@case(**HOME, engine="20.10")
+@case(**HOME, engine="20.10", client="20.10")
 def an_old_engine_keeps_a_chosen_mac_address(lab):
     home = Homelab(lab)
     nas, nuc = home.primary, home.standby
     nas.docker("run", "-d", "--name=licensed", "--restart=always", f"--mac-address={MACS[0]}", "lab:1")
+    assert macs(nas, "licensed") == {MACS[0]}
     home.protect()
     home.run(nas, f"kith move --all {nuc.name}")
     assert macs(nuc, "licensed") == {MACS[0]}
