@@ -67,3 +67,34 @@ def a_power_cut_rolls_no_folder_back_and_a_removed_one_is_copied_again(lab):
     home.wait_protected(nuc)
     home.run(nuc, "kith move --all h1")
     assert nas.docker("exec", "proxy", "cat", "/keys/authorized", "/cert") == "before the agent startsexpired"
+
+
+@case(**HOME, patient=True)
+def a_missing_disk_that_containers_only_read_holds_up_no_other_data(lab):
+    home = Homelab(lab)
+    nas, nuc = home.primary, home.standby
+    home.write("usb/films/first", "first film")
+    home.run(nas, "mkdir media; mount --bind usb media")
+    home.run(nuc, f"mkdir {home.folder}/media")
+    home.write("media/own", "the other host has no such disk", nuc)
+    home.up("proxy", {"app": site(8001, container_name="proxy", volumes=["./data:/data", f"{home.folder}/media/films:/films:ro"])})
+    home.protect("--stay")
+    home.run(nas, "kith move --all h2")
+    home.wait_protected(nuc)
+
+    home.run(nas, "umount --lazy media")
+    wait_for(lambda: "is not mounted at" in (objection(home, nuc, "cannot follow") or ""), 60, "status names the disk", every=0.5)
+    home.write("media/films/second", "second film", nuc)
+    home.write("proxy/data/row", "written meanwhile", nuc)
+    copy = home.file(nas, ".kith-standby-proxy/copy/data/row")
+    wait_for(lambda: copy.read_text() == "written meanwhile", 30, "the project's other data reaches the home")
+    assert "is not mounted at" in home.refused(nuc, "kith move --all h1")
+    assert home.projects(nuc)["proxy"]["protection"] not in ("protected", "manual")
+    assert not list(home.file(nas, "media").iterdir())
+    assert nuc.docker("exec", "proxy", "cat", "/films/first") == "first film"
+
+    home.run(nas, "mount --bind usb media")
+    wait_for(lambda: not objection(home, nuc, "is not mounted at"), 60, "the warning ends", every=0.5)
+    home.wait_protected(nuc)
+    home.run(nuc, "kith move --all h1")
+    assert nas.docker("exec", "proxy", "cat", "/films/first", "/films/second", "/data/row") == "first filmsecond filmwritten meanwhile"

@@ -367,10 +367,16 @@ TEST_CASE_FIXTURE(Project, "read-only: a missing folder gets no marker, and is f
   fail_over(home, other, [&] { fs::rename(keys, keys + ".away"); });
   {
     const TestLink link(other, home);
-    link.wait_until([&] { return link.state().lasting; });
-    CHECK(link.state().error.c_str() == Contains("`kith volume rm --force --node home "));
+    put_file(other_keys + "/config", "second");
+    put_file(other.volume + "/rows", "while it is missing");
+    link.wait_current();
+    CHECK(text_of(home.path() + "/rows") == "while it is missing");
+    CHECK(link.state().error == "");
+    CHECK(link.state().flaw.c_str() == Contains("`kith volume rm --force --node home "));
   }
-  CHECK_FALSE(fs::is_symlink(keys));
+  CHECK_FALSE(fs::exists(fs::symlink_status(keys)));
+  CHECK(text_of(other_keys + "/authorized") == "owner");
+  CHECK(ask(home, {.kind = Job::kProbe, .items = {}}).error.c_str() == Contains("was removed"));
   CHECK(ask(home, {.kind = Job::kPromote, .items = {}}).error != "");
   SUBCASE("it is put back") {
     fs::rename(keys + ".away", keys);
@@ -381,6 +387,42 @@ TEST_CASE_FIXTURE(Project, "read-only: a missing folder gets no marker, and is f
   }
   check_follows(TestLink(other, home));
   CHECK(difference(describe(other_keys), describe(keys)) == "");
+  CHECK(ask(home, {.kind = Job::kProbe, .items = {}}).error == "");
+}
+
+TEST_CASE_FIXTURE(Project, "read-only: rounds go on while items vanish and return") {
+  if (!start()) return;
+  hand_over(home, other);
+  const TestLink link(other, home);
+  check_follows(link);
+  fs::rename(keys, keys + ".away");
+  fs::create_directory(keys);  // as a bare mount point
+  fs::rename(home.own_folder + "/archive", home.own_folder + "/away");
+  link.wait_until([&] { return !link.state().flaw.empty(); });
+  put_file(other_keys + "/added", "meanwhile");
+  replace(other_cert, "renewed");
+  put_file(other.volume + "/large", random_text(3 << 20, 2));
+  link.wait_current();
+  CHECK(text_of(home.path() + "/large") == text_of(other.volume + "/large"));
+  CHECK(fs::is_empty(keys));
+  CHECK_FALSE(fs::exists(home.own_folder + "/archive"));
+
+  fs::rename(keys + ".away", keys);
+  fs::rename(home.own_folder + "/away", home.own_folder + "/archive");
+  link.wait_until([&] { return link.state().flaw.empty(); });
+  check_follows(link);
+  CHECK(difference(describe(other_keys), describe(keys)) == "");
+  CHECK(text_of(cert) == "renewed");
+  CHECK(conflicts(home).empty());
+}
+
+TEST_CASE_FIXTURE(Project, "read-only: a missing folder that containers may write to is refused") {
+  if (!start()) return;
+  fail_over(home, other, [&] { fs::rename(keys, keys + ".away"); });
+  home.in_place.clear();
+  const TestLink link(other, home);
+  link.wait_until([&] { return link.state().lasting; });
+  CHECK(link.state().error.c_str() == Contains("was removed there"));
 }
 
 TEST_CASE_FIXTURE(Project, "read-only: its removal leaves the project's other copies whole") {
@@ -392,7 +434,7 @@ TEST_CASE_FIXTURE(Project, "read-only: its removal leaves the project's other co
     check_follows(link);
     REQUIRE_FALSE(home.copier->log.unsettled(home.item).empty());
     fs::rename(keys, keys + ".away");
-    link.wait_until([&] { return link.state().lasting; });
+    link.wait_until([&] { return !link.state().flaw.empty(); });
   }
   fs::rename(keys + ".away", keys);
   CHECK(ask(home, {.kind = Job::kPromote, .items = {}}).error == "");

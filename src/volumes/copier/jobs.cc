@@ -307,12 +307,14 @@ Status discard(CopyHost& host, const CopyJob& job) {
 }
 
 /// The error is lasting if it concerns the data itself, which a running container cannot bear.
-Status probe_items(CopyHost& host, const Items& items, ProbedMounts& passed) {
-  for (const StorageItem& item : items) {
+Status probe_items(CopyHost& host, const CopyJob& job, ProbedMounts& passed) {
+  for (const StorageItem& item : job.items) {
     const auto copy = host.ledger.find(item);
     if (!copy) continue;
     const auto path = copy->role == CopyRole::kPrimary ? find_disk(host, item, *copy)
                                                        : host.places.locate(item, *copy);
+    if (path && path->empty() && is_missing(host, item, *copy))
+      return fail(missing_text(item, *copy, job.host));
     if (path && path->empty()) continue;  // a missing standby is made again
     Status usable = path ? probe_folder(*path, item.text(), &passed) : fail(path.error());
     // The owner may have removed or replaced it just now.
@@ -328,7 +330,7 @@ Status probe_items(CopyHost& host, const Items& items, ProbedMounts& passed) {
 
 Status probe(CopyHost& host, const CopyJob& job, Failed& failed) {
   ProbedMounts passed;
-  const auto disks = [&](const CopyJob& part) { return probe_items(host, part.items, passed); };
+  const auto disks = [&](const CopyJob& part) { return probe_items(host, part, passed); };
   if (Status usable = each_part(job, failed, disks); !usable) return usable;
   const Status docker = probe_folder(host.places.folder(), "Docker's data", &passed);
   if (docker)

@@ -31,6 +31,7 @@ class Preparation {
 
   /// Changes no copy. `needed`: by file system, what the copies will add to it.
   Status examine(int64_t size, std::map<dev_t, int64_t>& needed) {
+    if ((in_place_ = record_if_missing(host_, item_))) return {};
     const auto real = host_.places.real_path(item_);
     if (!real) return fail(real.error());
     path_ = own_ ? own_->path : *real;
@@ -108,6 +109,7 @@ class Preparation {
 
   /// A folder inside this one may have been copied alone so far.
   Status absorb_inner_copies() {
+    if (!missing.empty()) return {};
     for (const auto& [inner, copy] : host_.ledger.state().copies) {
       if (is_volume(item_) || inner == item_ || !path_within(inner.name, item_.name) ||
           !path_within(parent_of(copy.path), path_) || !host_.links.source_of(inner).from.none())
@@ -129,6 +131,7 @@ class Preparation {
   TrackerHold tracker;
   std::optional<Rewind> rewind;
   bool apart = false;
+  std::string missing;
 
  private:
   /// The owner of a unit has deleted it, and has made another of that name.
@@ -202,7 +205,9 @@ class Preparation {
     if (!ready) return fail(ready.error());
     tracker = ready->tracker;
     apart = ready->apart;
-    return {};
+    missing = ready->missing;
+    // A move would end on a host that cannot use it.
+    return exact_ || missing.empty() ? Status{} : fail(ErrorCode::kInvalid, missing);
   }
 
   Status reuse() {
@@ -276,8 +281,20 @@ Result<Bases> prepare_standby(CopyHost& host, const Message& offer,
     bases.trackers.push_back(one.tracker);
     bases.rewinds.push_back(one.rewind);
     bases.apart.push_back(one.apart);
+    bases.missing.push_back(one.missing);
   }
   return bases;
+}
+
+Result<std::vector<Root>> open_bases(const CopyHost& host, const Items& items, const Bases& bases) {
+  std::vector<Root> out(items.size());
+  for (size_t i = 0; i < items.size(); ++i) {
+    if (!bases.missing[i].empty()) continue;
+    auto one = open_copies(host, {items[i]});
+    if (!one) return fail(one.error());
+    out[i] = std::move(one->front());
+  }
+  return out;
 }
 
 }  // namespace kith::volumes

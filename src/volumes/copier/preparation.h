@@ -22,8 +22,14 @@ struct Rewind {
 struct Bases {
   std::vector<TrackerHold> trackers;
   std::vector<std::optional<Rewind>> rewinds;
-  std::vector<bool> apart;  ///< as in InPlace
+  // As in InPlace.
+  std::vector<bool> apart;
+  std::vector<std::string> missing;
 };
+
+/// As `open_copies`, but a missing item has no descriptor.
+[[nodiscard]] Result<std::vector<Root>> open_bases(const CopyHost& host, const Items& items,
+                                                   const Bases& bases);
 
 /// Makes each item a standby copy that the offer's primary may overwrite, setting aside what it may
 /// not, and brings their manifests up to date. A refusal for lack of room changes no copy. The

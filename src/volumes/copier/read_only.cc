@@ -10,6 +10,7 @@
 #include "io/standby_marker.h"
 #include "volumes/copier/kept.h"
 #include "volumes/copier/standby.h"
+#include "volumes/parents.h"
 #include "volumes/tree/file_moves.h"
 #include "volumes/tree/file_reader.h"
 #include "volumes/tree/imager.h"
@@ -118,6 +119,10 @@ Status keep_later_writes_of(CopyHost& host, const Journal& journal, const Messag
   return journal.read(each);
 }
 
+std::string forget_command(const StorageItem& item, const std::string& own_name) {
+  return "`kith volume rm --force --node " + own_name + " " + shell_word(item.name) + "`";
+}
+
 }  // namespace
 
 Status close_in_place(CopyHost& host, const CopyJob& job) {
@@ -148,17 +153,46 @@ std::optional<Copy> record_in_place(const CopyHost& host, const StorageItem& ite
   const auto root = has_entries(path) && !holds_only_standbys(path) ? open_tree(path) : gone(item);
   if (!root) return std::nullopt;
   const bool file = !root->only.empty();
+  const std::string point = mount_above(path + "/");
+  const std::string mount = point.empty() ? "/" : point;
   return Copy{.file = file,
               .root = file ? kSingleName : identity_of(path),
               .path = path,
-              .above = identity_of(parent_of(path))};
+              .above = identity_of(parent_of(path)),
+              .mount = mount,
+              .disk = identity_of(mount)};
+}
+
+bool is_missing(const CopyHost& host, const StorageItem& item, const Copy& copy) {
+  return copy.in_place && copy.role != CopyRole::kPrimary && host.places.locate(item, copy).empty();
+}
+
+std::optional<Copy> record_if_missing(const CopyHost& host, const StorageItem& item) {
+  auto own = host.ledger.find(item);
+  if (!own || !host.places.locate(item, *own).empty()) return std::nullopt;
+  // A copy that was still withdrawn returns to its place when its disk does.
+  const bool returns = !is_volume(item) && own->role == CopyRole::kStandby && own->whole() &&
+                       identity_of(parent_of(own->path)) != own->above &&
+                       std::ranges::count(host.links.source_of(item).in_place, item) != 0;
+  if (!own->in_place && !returns) return std::nullopt;
+  return own;
+}
+
+std::string missing_text(const StorageItem& item, const Copy& copy, const std::string& own_name) {
+  const std::string forget = forget_command(item, own_name);
+  if (!copy.disk.empty() && identity_of(copy.mount) != copy.disk)
+    return item.name + " is missing, because its disk is not mounted at " + copy.mount +
+           ". Mount it. If that disk is lost, mount another and then run " + forget;
+  return item.name +
+         (copy.disk.empty() ? " was removed there, or its disk is not mounted"
+                            : " was removed there") +
+         ". Put it back, or have it copied there again with " + forget;
 }
 
 Result<InPlace> stand_by_in_place(CopyHost& host, const StorageItem& item, Copy own,
                                   const Copy& source, OpSink& progress) {
   const ReceiveOrder order = host.links.source_of(item);
-  const std::string again =
-      "with `kith volume rm --force --node " + order.own_name + " " + shell_word(item.name) + "`";
+  const bool only_read = std::ranges::count(order.in_place, item) != 0;
   if (own.role == CopyRole::kPrimary) own.round = own.lineage.branch();
   own.role = CopyRole::kStandby;
   own.in_place = true;
@@ -169,12 +203,11 @@ Result<InPlace> stand_by_in_place(CopyHost& host, const StorageItem& item, Copy 
   if (!found.empty() && !withdrawn) own.path = found;
   go_to_shared_image(own, source.lineage);
   if (Status noted = host.ledger.put(item, own); !noted) return fail(noted.error());
-  if (found.empty())
-    return fail(ErrorCode::kInvalid,
-                item.name +
-                    " was removed there, or its disk is not mounted. Put it back, or have it "
-                    "copied there again " +
-                    again);
+  if (found.empty()) {
+    const std::string why = missing_text(item, own, order.own_name);
+    if (!only_read) return fail(ErrorCode::kInvalid, why);
+    return InPlace{host.trackers.acquire(item, own), true, why};
+  }
   if (Status moved = withdrawn ? host.places.install(item) : Status{}; !moved)
     return fail(moved.error());
   const auto root = open_copy(own.path, own);
@@ -197,12 +230,12 @@ Result<InPlace> stand_by_in_place(CopyHost& host, const StorageItem& item, Copy 
                      tracker->disputes >= kMaxDisputes;
   if (apart) tracker->disputes = 0;
   // What containers write must not pass for protected while it stays on one host.
-  if (apart && std::ranges::count(order.in_place, item) == 0)
+  if (apart && !only_read)
     return fail(ErrorCode::kInvalid,
                 item.name +
                     " was changed there, and containers may now write to it on the primary. Have "
-                    "it copied beside the files there " +
-                    again);
+                    "it copied beside the files there with " +
+                    forget_command(item, order.own_name));
   return InPlace{tracker, apart};
 }
 

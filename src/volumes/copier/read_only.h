@@ -23,9 +23,17 @@ namespace kith::volumes {
 [[nodiscard]] std::optional<Copy> record_in_place(const CopyHost& host, const StorageItem& item,
                                                   const std::string& path);
 
+/// The item's record if it belongs in place, and it or its disk is not there.
+[[nodiscard]] std::optional<Copy> record_if_missing(const CopyHost& host, const StorageItem& item);
+[[nodiscard]] bool is_missing(const CopyHost& host, const StorageItem& item, const Copy& copy);
+/// With the fix. `own_name`: of this host.
+[[nodiscard]] std::string missing_text(const StorageItem& item, const Copy& copy,
+                                       const std::string& own_name);
+
 struct InPlace {
   TrackerHold tracker;
-  bool apart = false;  ///< it has changes of its own that rounds cannot be applied beside
+  bool apart = false;        ///< rounds cannot be applied: it has changes of its own, or is missing
+  std::string missing = {};  ///< its `missing_text`, if so
 };
 /// Makes `own` a standby of `source`, and changes none of its files.
 [[nodiscard]] Result<InPlace> stand_by_in_place(CopyHost& host, const StorageItem& item, Copy own,

@@ -146,12 +146,14 @@ class Receiver {
     if (!walks && is_still()) return scrubs_.settle(), check_at_ = next_check(), Status{};
     still_.reset();
     Stillness still(read_now().wall);
-    const auto roots = open_copies(host_, items_);
+    const auto roots = open_bases(host_, items_, bases_);
     if (!roots) return fail(roots.error().message);  // the next connection says whether it lasts
     for (size_t i = 0; i < items_.size(); ++i) {
       Tracker& tracker = *bases_.trackers[i];
       const Copy copy = *host_.ledger.find(items_[i]);
       const Instant begun = read_now().mono;
+      if (!bases_.missing[i].empty() && !is_missing(host_, items_[i], copy))
+        return fail(items_[i].text() + " is there again, so its copier reconnects");
       if (!copy.whole() || copy.in_place ||
           (!walks && !tracker.changes.watched() && begun < tracker.next_walk))
         continue;
@@ -170,7 +172,7 @@ class Receiver {
         still.add_tree(bases_.trackers[i]->changes, (*roots)[i],
                        host_.places.locate(items_[i], copy));
     }
-    if (stream_ != 0 && still.possible() && all_whole())
+    if (stream_ != 0 && still.possible() && all_whole() && missing().empty())
       still_ = std::move(still), still_until_ = read_now().mono + kStillnessLasts;
     scrubs_.settle();
     check_at_ = next_check();
@@ -202,7 +204,13 @@ class Receiver {
     return {};
   }
 
+  [[nodiscard]] std::string missing() const {
+    const auto at = std::ranges::find_if_not(bases_.missing, &std::string::empty);
+    return at == bases_.missing.end() ? "" : *at;
+  }
+
   [[nodiscard]] std::string flaw() const {
+    if (std::string why = missing(); !why.empty()) return why;
     for (size_t i = 0; i < items_.size(); ++i)
       if (const std::string text = bases_.trackers[i]->manifest.flaw(); !text.empty())
         return items_[i].text() + ": " + text;
@@ -243,6 +251,8 @@ class Receiver {
       if (!bases_.apart[i]) continue;
       const Copy own = *host_.ledger.find(items_[i]);
       commit.copies[i].lineage = own.lineage;
+      // If the primary's has been replaced meanwhile, the files here are kept when they are back.
+      if (!bases_.missing[i].empty()) commit.copies[i].content = own.content;
       if (std::exchange(commit.copies[i].digest, own.digest) != own.digest)
         disputed_ = items_[i].text() +
                     " was changed on both hosts, and is not copied. `kith move --all " +

@@ -24,7 +24,7 @@ Round::Round(CopyHost& host, const Items& items, Bases& bases)
 
 Status Round::open() {
   if (!empty()) return {};
-  auto roots = open_copies(host_, items_);
+  auto roots = open_bases(host_, items_, bases_);
   if (!roots) return fail(roots.error());
   for (size_t i = 0; i < items_.size(); ++i) {
     const Copy copy = *host_.ledger.find(items_[i]);
@@ -99,7 +99,7 @@ Status Round::no_room(size_t index, int64_t needed) const {
 
 Status Round::check_room(const Message& mark) {
   if (mark.bytes.size() != items_.size()) return {};
-  const auto roots = open_copies(host_, items_);
+  const auto roots = open_bases(host_, items_, bases_);
   const auto journals = open_root(host_.places.folder());
   if (!roots || !journals) return fail(roots ? journals.error() : roots.error());
   // A changed block lies in the journal, and may need a new place in its file too.

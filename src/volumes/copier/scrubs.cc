@@ -2,8 +2,16 @@
 
 #include "io/loop.h"
 #include "volumes/copier/content.h"
+#include "volumes/copier/read_only.h"
 
 namespace kith::volumes {
+namespace {
+
+bool has_files_to_scrub(const CopyHost& host, const StorageItem& item) {
+  return !is_missing(host, item, host.ledger.find(item).value_or(Copy{}));
+}
+
+}  // namespace
 
 Result<Scrubber::Step> Scrubs::step(size_t index) {
   const auto content = open_content(host_, items_[index]);
@@ -39,7 +47,9 @@ Result<Duration> Scrubs::advance_scrub() {
   const Now now = read_now();
   if (now.mono < next_step_) return std::min(kIdle, next_step_ - now.mono);
   for (size_t i = 0; i < trackers_.size(); ++i) {
-    if (!trackers_[i]->scrubber.busy(now, host_.scrub_interval)) continue;
+    if (!trackers_[i]->scrubber.busy(now, host_.scrub_interval) ||
+        !has_files_to_scrub(host_, items_[i]))
+      continue;
     const auto done = step(i);
     if (!done) return fail(done.error());
     next_step_ = read_now().mono + host_.scrub_budget.reserve(static_cast<size_t>(done->cost));
@@ -50,6 +60,7 @@ Result<Duration> Scrubs::advance_scrub() {
 
 Status Scrubs::run_all(const Session& session) {
   for (size_t i = 0; i < trackers_.size(); ++i) {
+    if (!has_files_to_scrub(host_, items_[i])) continue;
     ChangedRanges& ranges = trackers_[i]->changes.ranges();
     ranges.dismiss_miss();
     while (ranges.unaudited() && session.check())
