@@ -380,6 +380,18 @@ def new_hosts_restore_from_s3_over_tls_with_only_the_recovery_file(lab):
     restore_from_recovery_file_alone(lab, folder, "--env-file", f"{folder}/env", "-o", "s3.bucket-lookup=path")
 
 
+@case(hosts=1, patient=True, seconds=200, **WITH_RESTIC)
+def setup_refuses_a_restic_that_could_not_restore(lab):
+    host, = lab
+    as_before_0_18 = '#!/bin/sh\ncase "$*" in *--help*) /usr/bin/real "$@" | grep -v clude-xattr ;; *) exec /usr/bin/real "$@" ;; esac\n'
+    host.docker("run", "--name=old", "--network=none", "--entrypoint=sh", "restic/restic:0.18.1", "-ec",
+                'mv /usr/bin/restic /usr/bin/real; printf %s "$0" >/usr/bin/restic; chmod 755 /usr/bin/restic', as_before_0_18)
+    host.docker("commit", "old", "lab/old-restic:1")
+    setup = ("setup", "--env-file", RestServer(lab).env_file(), *NEVER)
+    assert "needs restic 0.18.0 or later" in snapshot(host, *setup, "--image", "lab/old-restic:1", status=1)
+    assert "Created a repository" in snapshot(host, *setup)
+
+
 @case(hosts=1, patient=True, seconds=900, needs=(outside.programs, outside.restic_with_ssh))
 def new_hosts_restore_by_sftp_with_only_the_recovery_file(lab):
     host, = lab

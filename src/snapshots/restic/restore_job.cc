@@ -4,6 +4,7 @@
 #include "base/listed.h"
 #include "base/size_text.h"
 #include "snapshots/restic/snapshot_state.h"
+#include "snapshots/restic/version_check.h"
 #include "snapshots/restore_paths.h"
 
 namespace kith {
@@ -51,6 +52,8 @@ std::string RestoreWork::restore_line(size_t part, const std::string& folder,
 void RestoreWork::fetch(ResticJob job, std::function<void(const Status&)> done) {
   job.name = download_job_name(snapshot_.record);
   job.stall = kVerifyPatience;
+  // An earlier release has accepted an image of restic 0.17.
+  if (!job.script.empty()) job.script.insert(0, kResticVersionCheck);
   job.on_output = [this, done](std::string_view piece) {
     report_.take(piece);
     if (report_.total() != 0)

@@ -3,6 +3,7 @@
 #include "base/json.h"
 #include "snapshots/restic/rclone_config.h"
 #include "snapshots/restic/snapshot_state.h"
+#include "snapshots/restic/version_check.h"
 
 namespace kith {
 namespace {
@@ -12,10 +13,6 @@ constexpr Duration kRepositoryPatience = std::chrono::seconds(35);
 /// It may have to fetch restic's image first.
 constexpr Duration kOtherHostPatience = std::chrono::minutes(12);
 
-constexpr const char* kOpenScript = R"sh(
-restic backup --help | grep -q stdin-from-command || { echo "the image needs restic 0.17.1 or later" >&2; exit 1; }
-restic cat config --no-lock)sh";
-
 /// `restic init` creates an S3 bucket, but restic has no exit status for a missing one.
 bool repository_is_missing(const Error& error) {
   return error.code == ErrorCode::kNotFound ||
@@ -23,8 +20,9 @@ bool repository_is_missing(const Error& error) {
 }
 
 /// Both `cat config` and `init --json` print the ID.
-ResticRun ask_repository_id(Loop& loop, Cluster& cluster, Repository repository, const char* script,
-                            Duration patience, Repository* renewed, ResticRun::Done done) {
+ResticRun ask_repository_id(Loop& loop, Cluster& cluster, Repository repository,
+                            const std::string& script, Duration patience, Repository* renewed,
+                            ResticRun::Done done) {
   const auto renew = [renewed](const std::string& config) {
     if (renewed != nullptr) renewed->files[kRcloneConfig] = config;
   };
@@ -43,8 +41,9 @@ ResticRun ask_repository_id(Loop& loop, Cluster& cluster, Repository repository,
 
 ResticRun open_repository(Loop& loop, Cluster& cluster, Repository repository, ResticRun::Done done,
                           Repository* renewed) {
-  return ask_repository_id(loop, cluster, std::move(repository), kOpenScript, kRepositoryPatience,
-                           renewed, std::move(done));
+  return ask_repository_id(loop, cluster, std::move(repository),
+                           std::string(kResticVersionCheck) + "restic cat config --no-lock",
+                           kRepositoryPatience, renewed, std::move(done));
 }
 
 void remove_snapshot_secrets(Cluster& cluster, uint64_t number, const Cluster::Done& done) {
