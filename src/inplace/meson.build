@@ -1,5 +1,5 @@
 inplace_sources = files('ailments.cc', 'arrival.cc', 'container.cc', 'definition.cc', 'effects.cc', 'gate_script.cc', 'keeper.cc',
-  'project_reader.cc', 'sight.cc', 'standby_verdict.cc', 'starter.cc', 'unit_keeper.cc',
+  'gate_place.cc', 'project_reader.cc', 'sight.cc', 'standby_verdict.cc', 'starter.cc', 'unit_keeper.cc',
   'network_plan.cc', 'provisions.cc', 'translation.cc',
   'caveats.cc', 'compose_text.cc', 'start_order.cc')
 inplace_docker_sources = files('docker/docker_state.cc', 'docker/gate.cc', 'docker/host_keeper.cc', 'docker/injected_files.cc',

@@ -55,6 +55,9 @@ def main():
     mount(b"tmpfs", b"/run", b"mode=755")
     for own_sbin in sys.argv[2:]:  # kith's gate must never replace this machine's runc
         mount(own_sbin.encode(), b"/usr/local/sbin", flags=MS_BIND)
+        with open("/run/lab-fstab", "w") as fstab:  # kith trusts only a mount that each boot makes
+            fstab.write(f"{own_sbin} /usr/local/sbin none bind\n")
+        mount(b"/run/lab-fstab", b"/etc/fstab", flags=MS_BIND)
         os.symlink(os.path.dirname(own_sbin), "/run/host")  # `host.dir`, under one name for a file that all hosts share
     replace_resolv_conf()
     new_boot_id()

@@ -1,6 +1,7 @@
 """A lab host under Debian's OpenRC, without kith. It has the disk and cgroup of a systemd host, and the lab starts its dockerd."""
 
 import os
+import shlex
 import shutil
 import subprocess
 from pathlib import Path
@@ -10,6 +11,7 @@ from downloads import cached, unpack_debian
 from host import HOST_PROGRAMS, Host
 from polling import wait_for
 from systemd_host import SystemdHost
+from versions import ENGINE_PROGRAMS
 
 PACKAGES = ("openrc", "librc1", "libeinfo1")
 CGROUP = "/sys/fs/cgroup/init"  # as the host sees it
@@ -22,6 +24,14 @@ touch /run/openrc/softlevel
 openrc default
 touch /run/booted
 while :; do sleep 3600 & wait; done
+"""
+DOCKER_SERVICE = """#!/sbin/openrc-run
+supervisor=supervise-daemon
+command=/usr/bin/dockerd
+command_args={arguments}
+output_log={log}
+error_log={log}
+retry=TERM/60/KILL/10
 """
 
 
@@ -56,4 +66,22 @@ class OpenRcHost(SystemdHost):
         return process
 
     def start_docker(self, wait: bool = True) -> None:
-        Host.start_docker(self, wait)
+        if not self.path("/etc/init.d/docker").exists():
+            Host.start_docker(self, wait)
+        elif wait:
+            self.wait_docker()
+
+    def make_docker_a_service(self) -> None:
+        """As on Alpine and Gentoo: Docker's programs are in /usr/bin, and OpenRC starts it with its own PATH, also at each boot."""
+        Host.stop_docker(self)
+        for name in ENGINE_PROGRAMS:
+            program = (self.daemon.program.parent / name).resolve()
+            for folder in ("/usr/bin", "/usr/sbin"):
+                if str(program) != f"{folder}/{name}":
+                    self.path(f"{folder}/{name}").unlink(missing_ok=True)
+                    self.path(f"{folder}/{name}").symlink_to(program)
+        script = self.path("/etc/init.d/docker")
+        script.write_text(DOCKER_SERVICE.format(arguments=shlex.quote(shlex.join(self._docker_command()[1:])), log=f"{self.dir}/docker.log"))
+        script.chmod(0o755)
+        self.run("sh", "-c", "rc-update add docker default && rc-service docker start")
+        self.wait_docker()

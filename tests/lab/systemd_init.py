@@ -63,6 +63,8 @@ def mount_disk(folder: Path, visible: list[str]) -> None:
         upper.mkdir(parents=True, exist_ok=True)
         work.mkdir(exist_ok=True)
         mount(b"overlay", f"/{name}".encode(), f"lowerdir=/{name},upperdir={upper},workdir={work}".encode())
+    if not (folder / "disk/etc/fstab").exists():  # kith trusts only a mount that each boot makes
+        Path("/etc/fstab").write_text("overlay /usr overlay defaults\n")
     for name, path in UNIT_FOLDERS.items():  # empty at first, so that none of the machine's units runs
         (folder / "disk" / "units" / name).mkdir(parents=True, exist_ok=True)
         os.makedirs(path, exist_ok=True)

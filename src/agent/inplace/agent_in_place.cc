@@ -83,8 +83,8 @@ void AgentInPlace::describe(HostFacts& facts, bool plans) const {
     facts.gate_fault =
         "its Docker is rootless or Docker Desktop, whose containers kith cannot fence. Use Docker "
         "Engine as root";
-  if (plans && !facts.gate_proven && facts.gate_fault.empty())
-    facts.gate_fault = inplace::gate_obstacle();
+  if (plans && facts.gate_fault.empty())
+    facts.gate_fault = facts.gate_proven ? inplace::gate_boot_obstacle() : inplace::gate_obstacle();
   for (const auto& [unit, projects] : report_.served)
     facts.served.insert(projects.begin(), projects.end());
 }

@@ -1,10 +1,7 @@
 #include "agent/setup/docker_context.h"
 
-#include <unistd.h>
-
 #include <cstdio>
 #include <cstdlib>
-#include <iostream>
 #include <vector>
 
 #include "agent/setup/init_system.h"
@@ -25,14 +22,6 @@ std::string endpoint(bool as_root = false) {
       .value_or("");
 }
 
-bool user_agrees() {
-  if (isatty(STDIN_FILENO) == 0 || isatty(STDOUT_FILENO) == 0) return false;
-  print("Point the docker command at the cluster, with a Docker context named kith? [y/N] ");
-  std::fflush(stdout);
-  std::string answer;
-  return std::getline(std::cin, answer) && (answer.starts_with('y') || answer.starts_with('Y'));
-}
-
 }  // namespace
 
 void offer_context(const std::string& socket, const InstallOptions& options) {
@@ -44,7 +33,8 @@ void offer_context(const std::string& socket, const InstallOptions& options) {
   if (!present.empty() && present != host)
     return print("A Docker context named kith already points at " + present +
                  ". To use this cluster:\n" + by_hand);
-  if (!options.context && !user_agrees())
+  if (!options.context &&
+      !user_agrees("Point the docker command at the cluster, with a Docker context named kith?"))
     return print("To point the docker command at the cluster, run `kith install --context`, or:\n" +
                  by_hand);
   Result<std::string> done = present;

@@ -22,6 +22,8 @@ class FileChanges {
 
   /// Creates the missing folders too.
   [[nodiscard]] Status write(const std::filesystem::path& path, std::string_view text, mode_t mode);
+  /// With those above it.
+  [[nodiscard]] Status make_folder(const std::filesystem::path& folder);
   /// Succeeds if there is no such file.
   [[nodiscard]] Status remove(const std::filesystem::path& path);
 
@@ -34,7 +36,6 @@ class FileChanges {
     std::filesystem::path path;
     std::filesystem::path original;  ///< a second link to the old file; empty: there was none
   };
-  Status make_folder(const std::filesystem::path& folder);
   Status remember(const std::filesystem::path& path);
 
   std::vector<Change> changes_;

@@ -2,6 +2,10 @@
 
 #include <unistd.h>
 
+#include <iostream>
+
+#include "cli/terminal.h"
+
 #include "io/command.h"
 
 namespace kith::setup {
@@ -36,6 +40,14 @@ Result<std::string> output_of(const std::vector<std::string>& words) {
 Status run_to_end(const std::vector<std::string>& words) {
   const auto output = output_of(words);
   return output ? Status{} : fail(output.error());
+}
+
+bool user_agrees(const std::string& question) {
+  if (isatty(STDIN_FILENO) == 0 || isatty(STDOUT_FILENO) == 0) return false;
+  print(question + " [y/N] ");
+  std::fflush(stdout);
+  std::string answer;
+  return std::getline(std::cin, answer) && (answer.starts_with('y') || answer.starts_with('Y'));
 }
 
 }  // namespace kith::setup

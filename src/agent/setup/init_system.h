@@ -64,4 +64,7 @@ struct TakenHost {
 [[nodiscard]] Result<std::string> output_of(const std::vector<std::string>& words);
 [[nodiscard]] Status run_to_end(const std::vector<std::string>& words);
 
+/// Asks only at a terminal. The default is no.
+[[nodiscard]] bool user_agrees(const std::string& question);
+
 }  // namespace kith::setup

@@ -16,6 +16,7 @@
 #include "agent/setup/commands.h"
 #include "agent/setup/docker_context.h"
 #include "agent/setup/file_changes.h"
+#include "agent/setup/gate_path.h"
 #include "agent/setup/init_system.h"
 #include "agent/setup/joining.h"
 #include "agent/setup/layout.h"
@@ -295,6 +296,8 @@ Status write_files(const Plan& plan, FileChanges& files) {
             packaged_units ? files.remove(unit.path) : files.write(unit.path, unit.text, unit.mode);
         !done)
       return done;
+  if (plan.layout.init == Init::kOpenRc && !plan.config.engine.docker_socket.empty())
+    if (Status done = add_gate_path(files); !done) return done;
   if (plan.rewrite_config) return rewrite_config(plan, files);
   if (!plan.write_config) return {};
   return files.write(kConfigPath,
@@ -444,8 +447,8 @@ void print_warnings(const Config& config) {
   if (!config.engine.docker_socket.empty() && is_read_only(inplace::kGateFolder))
     print_err(
         "warning: %s is read-only, so kith cannot install %s there. This host can be neither home "
-        "nor standby of `kith protect --all` or `--in-place`, unless you mount a writable folder "
-        "on it. `kith protect` and `kith deploy` work.\n",
+        "nor standby of `kith protect --all` or `--in-place`, unless /etc/fstab mounts a folder "
+        "of a disk on it. `kith protect` and `kith deploy` work.\n",
         inplace::kGateFolder, inplace::kGatePath);
   const auto status = ask_json(AgentClient(config.api.socket), "/kith/v1/status");
   if (const Json* warnings = status ? member(*status, "warnings") : nullptr)
@@ -481,6 +484,7 @@ Status install_planned(const InstallOptions& options, Plan& plan) {
   if (!members) return fail(members.error());
   if (Status settled = settle(plan.config); !settled) return settled;
   report(plan, *members);
+  offer_docker_restart();
   offer_context(plan.config.api.socket, options);
   return {};
 }

@@ -10,6 +10,7 @@
 #include "agent/setup/commands.h"
 #include "agent/setup/docker_context.h"
 #include "agent/setup/file_changes.h"
+#include "agent/setup/gate_path.h"
 #include "agent/setup/gate_removal.h"
 #include "agent/setup/init_system.h"
 #include "agent/setup/invitation.h"
@@ -148,6 +149,7 @@ Status remove_installation(bool force) {
   if (has_unit)
     if (Status stopped = init.stop_and_disable(); !stopped) return stopped;
   if (Status removed = remove_gate(config); !removed) return removed;
+  if (Status removed = remove_gate_path(); !removed) return removed;
   FileChanges files;
   for (const Unit& unit : layout.units()) {
     if (const auto text = volumes::read_file(unit.path); text && !is_unedited_unit(*text)) {

@@ -4,18 +4,25 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include <cerrno>
+#include <filesystem>
 #include <fstream>
 #include <sstream>
 
 #include "base/json.h"
 #include "inplace/docker/marks.h"
+#include "inplace/gate_place.h"
 #include "volumes/tree/files.h"
 
 namespace kith::inplace {
 namespace {
 
-constexpr const char* kPathAdvice =
-    ". Put /usr/local/sbin at the front of the PATH of containerd and Docker, and restart them";
+constexpr const char* kDockerInitScript = "/etc/init.d/docker";
+
+bool is_same_file(const std::string& one, const std::string& other) {
+  std::error_code missing;
+  return std::filesystem::equivalent(one, other, missing);
+}
 
 bool gate_place_taken() {
   struct stat info {};
@@ -26,42 +33,149 @@ bool gate_place_taken() {
 }
 
 std::string taken_place_text() {
-  return std::string(kGatePath) + " is another program's file. Move it to /usr/local/bin";
+  const std::string taken = std::string(kGatePath) + " is another program's file. ";
+  if (is_same_file(kGateFolder, "/usr/bin") || is_same_file(kGateFolder, "/usr/sbin"))
+    return taken + "Replace the link " + kGateFolder + " with a folder, and restart the host";
+  return taken + "Move it to " +
+         (is_same_file(kGateFolder, "/usr/local/bin") ? "/usr/bin" : "/usr/local/bin");
 }
 
-/// The PATH of each containerd on this host.
-std::vector<std::string> containerd_paths() {
-  std::vector<std::string> out;
-  for (const std::string& process : marks_in("/proc")) {
-    std::string line;
-    if (!std::getline(std::ifstream("/proc/" + process + "/comm"), line) || line != "containerd")
-      continue;
-    for (std::ifstream all("/proc/" + process + "/environ"); std::getline(all, line, '\0');)
-      if (line.starts_with("PATH=")) out.push_back(line.substr(line.find('=') + 1));
-  }
-  return out;
-}
-
+/// Whether a search of this PATH finds the gate first, under any name of its folder.
 bool leads_to_gate(const std::string& path) {
   std::istringstream folders(path);
   for (std::string folder; std::getline(folders, folder, ':');) {
-    if (folder == kGateFolder) return true;
-    if (is_there(folder + "/runc")) break;
+    if (folder == kGateFolder || is_same_file(folder, kGateFolder)) return true;
+    if (access((folder + "/runc").c_str(), X_OK) == 0) break;
   }
   return false;
 }
 
+/// What the environments of this host's containerd processes show. Kubernetes may have its own.
+struct Containerds {
+  bool any = false;
+  bool reach_gate = false;
+  bool of_snap = false;
+
+  [[nodiscard]] bool bypass() const { return any && !reach_gate; }
+};
+
+Containerds find_containerds() {
+  Containerds out;
+  for (const std::string& process : marks_in("/proc")) {
+    const std::string top = "/proc/" + process;
+    std::string line;
+    if (!std::getline(std::ifstream(top + "/comm"), line) || line != "containerd" ||
+        !is_same_file(top + "/ns/pid", "/proc/self/ns/pid"))
+      continue;
+    std::string path;
+    std::string snap;
+    for (std::ifstream all(top + "/environ"); std::getline(all, line, '\0');) {
+      if (line.starts_with("PATH=")) path = line.substr(line.find('=') + 1);
+      if (line.starts_with("SNAP_NAME=")) snap = line.substr(line.find('=') + 1);
+    }
+    out.any = out.any || !path.empty();
+    out.of_snap = out.of_snap || snap == "docker";
+    out.reach_gate = out.reach_gate || (snap.empty() && leads_to_gate(path));
+  }
+  return out;
+}
+
+bool runs_openrc() {
+  return is_there("/run/openrc/softlevel");
+}
+
+/// Debian's script is no service of OpenRC's own, and sets another PATH.
+bool openrc_sets_dockers_path() {
+  std::string first;
+  return runs_openrc() && std::getline(std::ifstream(kDockerInitScript), first) &&
+         first.find("openrc-run") != std::string::npos;
+}
+
+bool has_openrc_path_file() {
+  return volumes::read_file(kOpenRcPathFile).value_or("").find(kOpenRcPathLine) !=
+         std::string::npos;
+}
+
+/// Docker's service needs containerd's if there is one, and restarts with it.
+std::string containerd_service() {
+  return is_there("/run/openrc/started/containerd") ? "containerd" : "docker";
+}
+
+std::string bypass_advice(const Containerds& running) {
+  const std::string restart = ", which restarts its containers";
+  if (running.of_snap)
+    return "It is a snap, which runs only its own runc. Install Docker from a package of Docker "
+           "or your distribution, or use plain `kith protect`";
+  if (openrc_sets_dockers_path())
+    return has_openrc_path_file()
+               ? "Run `rc-service " + containerd_service() + " restart` there" + restart
+               : std::string("Run `kith install` there. It adds ") + kOpenRcPathFile +
+                     ", and offers to restart Docker";
+  if (is_there("/run/systemd/system"))
+    return "`systemctl cat containerd docker` shows which file sets their PATH. Put "
+           "/usr/local/sbin first there, and restart both";
+  if (is_there(kDockerInitScript))
+    return "Add the line PATH=/usr/local/sbin:$PATH to /etc/default/docker, and restart Docker" +
+           restart;
+  return "Put /usr/local/sbin at the front of the PATH of containerd and Docker, and restart them";
+}
+
+BootFacts read_boot_facts() {
+  const auto text = [](const std::string& path) { return volumes::read_file(path).value_or(""); };
+  BootFacts out{text("/proc/1/mountinfo"), text("/etc/fstab"), runs_openrc()};
+  if (out.openrc) return out.docker_settings = text("/etc/conf.d/docker"), out;
+  for (const std::string top :
+       {"/etc/systemd/system/", "/run/systemd/generator/", "/usr/lib/systemd/system/"}) {
+    out.units.merge(marks_in(top, false));
+    out.boot_units.merge(marks_in(top + "local-fs.target.requires", false));
+    const std::string drop_ins = top + "docker.service.d/";
+    for (const std::string& name : marks_in(drop_ins, false))
+      if (name.ends_with(".conf")) out.docker_settings += text(drop_ins + name) + "\n";
+  }
+  return out;
+}
+
+/// As `why_gate_can_vanish` takes them.
+std::vector<std::string> gate_folders() {
+  namespace fs = std::filesystem;
+  std::error_code unknown;
+  std::vector<std::string> out = {fs::weakly_canonical(kGateFolder, unknown)};
+  for (fs::path at = kGateFolder; at.has_relative_path(); at = at.parent_path())
+    if (fs::is_symlink(at, unknown)) out.push_back(fs::weakly_canonical(at.parent_path(), unknown));
+  return out;
+}
+
 }  // namespace
 
+std::string openrc_service_to_restart() {
+  if (!openrc_sets_dockers_path() || !has_openrc_path_file()) return {};
+  return find_containerds().bypass() ? containerd_service() : "";
+}
+
+std::string gate_boot_obstacle() {
+  if (openrc_sets_dockers_path() && !has_openrc_path_file())
+    return std::string("Docker would bypass ") + kGatePath + " after a boot. " + bypass_advice({});
+  return why_gate_can_vanish(read_boot_facts(), gate_folders());
+}
+
 std::string gate_obstacle() {
+  const Containerds running = find_containerds();
+  const std::string bypass =
+      std::string("Docker would bypass ") + kGatePath + ". " + bypass_advice(running);
+  if (running.of_snap) return bypass;
   if (gate_place_taken()) return taken_place_text();
-  if (access(kGateFolder, W_OK) != 0)
-    return volumes::errno_fault("write to", kGateFolder).value().message +
-           ". Run `kith install` for the current kith.service. If /usr is read-only, mount a "
-           "writable folder there first";
-  const std::vector<std::string> paths = containerd_paths();
-  if (paths.empty() || std::ranges::any_of(paths, leads_to_gate)) return {};
-  return std::string("Docker would bypass ") + kGatePath + kPathAdvice;
+  if (access(kGateFolder, W_OK) != 0) {
+    const bool absent = errno == ENOENT;
+    const std::string fault = volumes::errno_fault("write to", kGateFolder).value().message;
+    return fault + (absent ? ". Create that folder, and run `kith install`"
+                           : ". Run `kith install` for the current kith.service. If /usr is "
+                             "read-only, first mount a folder of a disk there with a line in "
+                             "/etc/fstab");
+  }
+  // A restart of Docker is in vain while the gate could vanish.
+  if (std::string why = why_gate_can_vanish(read_boot_facts(), gate_folders()); !why.empty())
+    return why;
+  return running.bypass() ? bypass : gate_boot_obstacle();
 }
 
 Status install_gate(const std::string& script) {
@@ -110,7 +224,8 @@ Status prove_gate(const DockerState& docker, const std::string& runtime) {
   // The real runtime has looked for the canary's program.
   if (step || said.find("\"/" + name) != std::string::npos)
     return fail("Docker bypasses " + std::string(kGatePath) +
-                (runtime.empty() ? "" : " with the runtime " + runtime) + kPathAdvice);
+                (runtime.empty() ? "" : " with the runtime " + runtime) + ". " +
+                bypass_advice(find_containerds()));
   return fail(std::string(kGatePath) + " cannot be tested: " + said);
 }
 

@@ -7,8 +7,17 @@
 
 namespace kith::inplace {
 
+/// OpenRC reads this file for each service, after it has set its own PATH.
+constexpr const char* kOpenRcPathFile = "/etc/rc.conf.d/kith.conf";
+constexpr const char* kOpenRcPathLine =
+    "case ${RC_SVCNAME%%.*} in docker | containerd) PATH=/usr/local/sbin:$PATH ;; esac\n";
+
 /// Why the gate could not be installed, or would be bypassed, with the fix. Changes nothing.
 [[nodiscard]] std::string gate_obstacle();
+/// Only what would show at the next boot, and so also concerns a gate that is proven.
+[[nodiscard]] std::string gate_boot_obstacle();
+/// The one whose restart gives Docker the PATH of kOpenRcPathFile; empty if there is no need.
+[[nodiscard]] std::string openrc_service_to_restart();
 /// In one step, and never over another program's file. An empty script removes the gate.
 [[nodiscard]] Status install_gate(const std::string& script);
 /// Fails unless the gate refuses a container under that runtime. Empty: Docker's default.

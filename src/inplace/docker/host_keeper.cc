@@ -234,6 +234,7 @@ void HostKeeper::check_gate(HostReport& report) {
       prove_at_ = read_now().mono + kProveAgain;
   }
   report.gate_proven = gated && std::ranges::includes(proven_, runtimes);
+  if (report.gate_proven) report.gate_fault = gate_boot_obstacle();
   if (!gated || report.gate_proven || proof_fault_.empty()) return;
   report.gate_fault = proof_fault_;
   report.again = std::min(report.again, prove_at_);
