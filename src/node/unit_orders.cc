@@ -28,11 +28,13 @@ std::set<std::string> outdated_here(const UnitOrderInput& in, const std::string&
                                     const std::vector<std::string>& removed = {}) {
   std::set<std::string> out;
   if (!in.served.contains(unit)) return out;
+  const HostUnit named{unit};
   for (const std::string& project : in.served.at(unit)) {
+    const StorageItem definition = named.definition(project);
     const Copy* own = nullptr;
     std::optional<CopyRank> others;
     for (const auto& [node, doc] : in.catalog.copies()) {
-      const PublishedCopy* record = doc->find(HostUnit{unit}.definition(project));
+      const PublishedCopy* record = doc->find(definition);
       if (record == nullptr) continue;
       if (node == in.self)
         own = &record->copy;
@@ -42,7 +44,7 @@ std::set<std::string> outdated_here(const UnitOrderInput& in, const std::string&
     }
     // A project that is gone gets no higher rank when its remover wins over this host.
     const auto succeeds = [&](const auto& doc) {
-      const PublishedCopy* theirs = doc.second->find(HostUnit{unit}.definition(project));
+      const PublishedCopy* theirs = doc.second->find(definition);
       return theirs != nullptr && took_over_from(theirs->copy, *own);
     };
     if (own != nullptr && std::ranges::count(removed, project) != 0 &&
@@ -90,6 +92,21 @@ void add_images(const UnitOrderInput& in, const std::set<NodeId>& peers, UnitOrd
   }
 }
 
+/// Those of `items` whose primary copy the document has.
+std::vector<StorageItem> primaries_among(const std::vector<StorageItem>& items,
+                                         const CopiesDoc& doc) {
+  std::vector<StorageItem> out;
+  out.reserve(items.size());
+  // Both are sorted, and mostly the same. Each turn of the agent comes here.
+  auto at = doc.copies.begin();
+  for (const StorageItem& item : items) {
+    if (at == doc.copies.end() || at->first != item) at = doc.copies.find(item);
+    if (at != doc.copies.end() && (at++)->second.copy.role == CopyRole::kPrimary)
+      out.push_back(item);
+  }
+  return out;
+}
+
 UnitOrder order_for(const UnitOrderInput& in, const CopySet& set) {
   const Catalog& catalog = in.catalog;
   const NodeId& self = in.self;
@@ -117,11 +134,8 @@ UnitOrder order_for(const UnitOrderInput& in, const CopySet& set) {
   if (set.phase == CopySet::Phase::kUnclaimed && !order.first)
     order.placed = set.items;
   else if (const auto own = catalog.copies().find(self); own != catalog.copies().end())
-    for (const StorageItem& item : order.unit->items())
-      if (const PublishedCopy* record = own->second->find(item);
-          record != nullptr && record->copy.role == CopyRole::kPrimary &&
-          (set.primary != self || std::ranges::binary_search(set.items, item)))
-        order.placed.push_back(item);
+    order.placed = set.primary == self ? primaries_among(set.items, *own->second)
+                                       : primaries_among(order.unit->items(), *own->second);
   add_fates(in, set, order);
   add_images(in, peers, order);
   return order;

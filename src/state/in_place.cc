@@ -61,9 +61,16 @@ bool lies_in(const StorageItem& inner, const StorageItem& outer) {
 
 std::vector<StorageItem> outermost(const std::set<StorageItem>& items) {
   std::vector<StorageItem> out;
-  for (const StorageItem& item : items)
-    if (std::ranges::none_of(out, [&](const StorageItem& one) { return lies_in(item, one); }))
-      out.push_back(item);
+  // Names with a common beginning are neighbours, but `/a-b` comes between `/a` and `/a/c`.
+  std::vector<const StorageItem*> beginnings;
+  for (const StorageItem& item : items) {
+    while (!beginnings.empty() && !item.name.starts_with(beginnings.back()->name))
+      beginnings.pop_back();
+    if (std::ranges::any_of(beginnings, [&](const auto* one) { return lies_in(item, *one); }))
+      continue;
+    beginnings.push_back(&item);
+    out.push_back(item);
+  }
   return out;
 }
 

@@ -24,6 +24,29 @@ HostUnit three_projects() {
   return unit;
 }
 
+TEST_CASE("unit: the outermost items are those that lie in no other") {
+  const std::vector<StorageItem> all = {{StorageItem::Kind::kVolume, "/a"},
+                                        folder("/"),
+                                        folder("/a"),
+                                        folder("/a-b"),
+                                        folder("/a-b/c"),
+                                        folder("/a/c"),
+                                        folder("/a/c-d/e"),
+                                        folder("/a/c/e"),
+                                        folder("/ab")};
+  for (size_t choice = 0; choice < size_t{1} << all.size(); ++choice) {
+    std::set<StorageItem> items;
+    for (size_t i = 0; i < all.size(); ++i)
+      if ((choice >> i & 1U) != 0) items.insert(all[i]);
+    std::vector<StorageItem> expected;
+    for (const StorageItem& item : items)
+      if (std::ranges::none_of(items,
+                               [&](const auto& one) { return one != item && lies_in(item, one); }))
+        expected.push_back(item);
+    REQUIRE_MESSAGE((outermost(items) == expected), choice);
+  }
+}
+
 TEST_CASE("unit: projects share their rounds only if they share data") {
   const HostUnit unit = three_projects();
   const std::vector<std::vector<StorageItem>> expected = {

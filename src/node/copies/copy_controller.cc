@@ -93,7 +93,11 @@ void CopyController::handle(const CopierFacts& facts) {
           "cluster", "kept", kept.id, kept.item.name,
           ctx_.setup.name + " has set a copy of " + kept.item.text() + " aside as " + kept.name(),
           ctx_.now);
-  facts_ = facts;
+  // A routine report comes each second, and has the same copies.
+  if (facts.routine && facts_.up)
+    facts_.links = facts.links, facts_.files = facts.files, facts_.ignored = facts.ignored;
+  else
+    facts_ = facts;
   for (const CopyJobEnd& end : facts.done)
     if (const auto job = jobs_.extract(end.id)) job.mapped()(end);
   if (!facts.up)

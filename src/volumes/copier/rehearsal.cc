@@ -76,7 +76,9 @@ Status Rehearsal::check(const StorageItem& item, const Copy& copy, Instant now) 
   // The agent watches Docker itself, with more patience.
   const auto containers = running(now);
   if (!containers) return {};
-  if (const auto volume = is_volume(item) ? engine_.volume(item.name) : Engine::Volume{};
+  // Only a plain volume gets a marker, and Docker deletes that with the volume.
+  const bool doubtful = is_volume(item) && !is_standby_marker(places_.marker_path(item));
+  if (const auto volume = doubtful ? engine_.volume(item.name) : Engine::Volume{};
       !volume && volume.error().code == ErrorCode::kInvalid)
     return fail(volume.error());
   if (check_users(*containers, item, copy.path, Readers::kStay)) return {};
