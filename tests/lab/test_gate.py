@@ -1,12 +1,13 @@
 """The gate on hosts other than Debian's: a linked folder, OpenRC's PATH, a snap, and mounts that a boot may lack."""
 
 import dataclasses
+import os
 
 import suggestions
 import versions
 from bare_host import HOME, link_socket, provide_binary, strip
 from cases import case
-from homelab import GATE, Homelab, running, site, starts
+from homelab import GATE, Homelab, running, service, site, starts
 from openrc_host import openrc
 from polling import wait_for
 
@@ -31,8 +32,27 @@ def wait_plan(home, words):
     return wait_for(lambda: words in (said := plan(home)) and said, 60, f"the plan says '{words}'", every=1)
 
 
+def wait_plan_passes(home):
+    wait_for(lambda: suggestions.run(home.primary, PLAN), 60, "the plan passes", every=1)
+
+
+def install_at_terminal(host, answer):
+    user, terminal = os.openpty()
+    with open(user, "r+b", buffering=0) as screen, open(terminal, "r+b", buffering=0):
+        screen.write(f"{answer}\n".encode())
+        status = host.spawn("/usr/local/bin/kith", "install", "--no-context", stdin=terminal, stdout=terminal, stderr=terminal).wait(150)
+        os.write(terminal, b"END")
+        said = b""
+        while not said.endswith(b"END"):
+            said += screen.read(4096)
+    assert status == 0 and b"Restart Docker now?" in said, said
+    return said.decode()
+
+
 def refuses_on(home, host, container):
-    assert "kith:" in home.refused(host, f"docker start {container}") and container not in running(host)
+    """It has no mounts, because a standby's marker would stop it too."""
+    said = home.refused(host, f"docker start {container}")
+    assert "OCI runtime create failed: kith:" in said and container not in running(host), said
 
 
 @case(hosts=2, agents=False, needs=(versions.compose,), patient=True, seconds=400)
@@ -58,7 +78,7 @@ def a_gate_that_docker_bypasses_or_a_boot_may_lack_is_refused_on_either_host(lab
     assert not nas.services() and not nas.path(GATE).exists() and not nuc.path(GATE).exists()
     nuc.daemon = usual
     nuc.restart_docker()
-    wait_for(lambda: suggestions.attempt(nas, PLAN).status == 0, 60, "the plan passes", every=1)
+    wait_plan_passes(home)
     home.protect()
 
     def faults():
@@ -70,7 +90,7 @@ def a_gate_that_docker_bypasses_or_a_boot_may_lack_is_refused_on_either_host(lab
     wait_for(lambda: "Docker does not wait" not in faults(), 90, "the fault ends", every=1)
 
 
-@case(hosts=2, agents=False, systemd=("h1",), openrc=("h2",), needs=(openrc, versions.compose), patient=True, seconds=600)
+@case(hosts=2, agents=False, systemd=("h1",), openrc=("h2",), needs=(openrc, versions.compose), patient=True, disk_mb=4000, seconds=600)
 def the_gate_holds_behind_a_link_and_under_openrc_and_leaves_nothing(lab):
     fedora, alpine = lab
     strip(fedora)
@@ -86,25 +106,25 @@ def the_gate_holds_behind_a_link_and_under_openrc_and_leaves_nothing(lab):
     home.run(fedora, f"{HOME}/kith install")
     said = home.run(alpine, f"{HOME}/kith install --join -", home.run(fedora, "kith invite 2>/dev/null"))
     assert "takes one restart of Docker" in said and "`rc-service docker restart`" in said, said
-    home.up("wiki", {"app": site(8001, container_name="wiki")})
+    home.up("wiki", {"app": site(8001), "job": service(container_name="job")})
     said = wait_plan(home, "On h2, Docker would bypass")
     assert "`rc-service docker restart`" in said and "On h1" not in said, said
-    at_terminal = "script -qec 'kith install --no-context' /dev/null"
-    assert "was not restarted" in home.run(alpine, at_terminal, "n\n") and starts(alpine) == before
-    assert "Docker was restarted" in home.run(alpine, at_terminal, "y\n")
-    wait_for(lambda: suggestions.attempt(fedora, PLAN).status == 0, 60, "the plan passes", every=1)
+    assert "was not restarted" in install_at_terminal(alpine, "n")
+    assert starts(alpine) == before, (starts(alpine), before)
+    assert "Docker was restarted" in install_at_terminal(alpine, "y")
+    wait_plan_passes(home)
     assert running(alpine) == {"own"}
     assert "restart of Docker" not in home.run(alpine, "kith install")
 
     home.protect("--stay")
     home.run(fedora, "kith move --all h2")
-    refuses_on(home, fedora, "wiki")
+    refuses_on(home, fedora, "job")
     home.run(alpine, "kith move --all h1")
     home.cut_power(alpine)
     alpine.power_on()
     link_socket(alpine)
     wait_for(lambda: running(alpine) == {"own"}, 60, "Docker starts at the boot")
-    refuses_on(home, alpine, "wiki")
+    refuses_on(home, alpine, "job")
 
     home.wait_protected(fedora)
     home.run(fedora, "kith eject --all --yes")

@@ -75,7 +75,6 @@ def a_missing_disk_that_containers_only_read_holds_up_no_other_data(lab):
     nas, nuc = home.primary, home.standby
     home.write("usb/films/first", "first film")
     home.run(nas, "mkdir media; mount --bind usb media")
-    home.run(nuc, f"mkdir {home.folder}/media")
     home.write("media/own", "the other host has no such disk", nuc)
     home.up("proxy", {"app": site(8001, container_name="proxy", volumes=["./data:/data", f"{home.folder}/media/films:/films:ro"])})
     home.protect("--stay")

@@ -368,9 +368,9 @@ TEST_CASE_FIXTURE(Project, "read-only: a missing folder gets no marker, and is f
   {
     const TestLink link(other, home);
     put_file(other_keys + "/config", "second");
-    put_file(other.volume + "/rows", "while it is missing");
+    put_file(other.volume + "/rows", "1");
     link.wait_current();
-    CHECK(text_of(home.path() + "/rows") == "while it is missing");
+    CHECK(text_of(home.path() + "/rows") == "1");
     CHECK(link.state().error == "");
     CHECK(link.state().flaw.c_str() == Contains("`kith volume rm --force --node home "));
   }
