@@ -106,7 +106,10 @@ std::map<std::string, std::string> provide(const DockerView& docker, const UnitO
   std::erase_if(out.jobs, [&](const Creation& job) { return stuck.contains(job.project); });
   out.networks = plan_networks(to, out.definitions);
   out.hosts_tags = hosts_tags(docker, projects, order.at_home);
-  for (Creation& job : out.jobs) fit_job(job, out);
+  for (Creation& job : out.jobs) {
+    if (job.error.empty()) job.error = ignored_setting(job.recorded, docker.host);
+    fit_job(job, out);
+  }
   replace_dependent_twins(out);
   return stuck;
 }

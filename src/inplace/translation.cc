@@ -296,6 +296,13 @@ Json translate_settings(Json& body, const Container& container, const HostTraits
   return out;
 }
 
+/// Zero if it is unknown.
+int major_version(const HostTraits& host) {
+  int out = 0;
+  std::from_chars(host.version.data(), host.version.data() + host.version.size(), out);
+  return out;
+}
+
 void set_label(Json& body, const Json& translated) {
   if (!field(body, {"Labels"}).is_object()) body["Labels"] = Json::object();
   body["Labels"].erase(kTranslatedLabel);
@@ -354,8 +361,7 @@ CreateRequest create_request(const Container& container, const HostTraits& host,
     config["NetworkMode"] = first = endpoints.begin().key();
   // Engines before 25 take one endpoint, and its MAC address in a field that 29 refuses. Engines
   // before 29 ignore the MAC address of a network that is connected later.
-  int major = 0;
-  std::from_chars(host.version.data(), host.version.data() + host.version.size(), major);
+  const int major = major_version(host);
   if (const Json& mac = field(endpoints, {first.c_str(), "MacAddress"});
       major != 0 && major < kTakesAllEndpoints && !mac.is_null())
     body["MacAddress"] = mac;
@@ -367,6 +373,31 @@ CreateRequest create_request(const Container& container, const HostTraits& host,
       out.connects[entry.key()] =
           dump({{"Container", container.name}, {"EndpointConfig", entry.value()}});
   out.body = dump(body);
+  return out;
+}
+
+std::string ignored_setting(const Container& container, const HostTraits& host) {
+  const int major = major_version(host);
+  std::string out;
+  const auto check = [&](const char* setting, int since, const Json& value) {
+    if (major != 0 && major < since && !value.empty() && value != "" && value != 0 &&
+        value != false)
+      out = "Docker " + host.version + " would ignore the " + setting + " of container " +
+            container.name + ". Upgrade it to " + std::to_string(since) +
+            " or later, or recreate the container without that setting";
+  };
+  const Json body = Json::parse(container.body, nullptr, false);
+  check("annotations", 24, field(body, {"HostConfig", "Annotations"}));
+  for (const Json& mount : field(body, {"HostConfig", "Mounts"})) {
+    check("recursive read-only mount", 25, field(mount, {"BindOptions", "ReadOnlyForceRecursive"}));
+    check("volume subpath", 26, field(mount, {"VolumeOptions", "Subpath"}));
+  }
+  for (const Json& endpoint : field(body, {"Endpoints"})) {
+    const Json& options = field(endpoint, {"DriverOpts"});
+    check("interface's sysctls", 27, field(options, {"com.docker.network.endpoint.sysctls"}));
+    check("interface_name", 28, field(options, {"com.docker.network.endpoint.ifname"}));
+    check("gw_priority", 28, field(endpoint, {"GwPriority"}));
+  }
   return out;
 }
 

@@ -37,6 +37,10 @@ struct CreateRequest {
 [[nodiscard]] CreateRequest create_request(const Container& container, const HostTraits& host,
                                            const Translation& here);
 
+/// An older Docker accepts a field that it does not know. The reason and the fix if the container
+/// would then work differently. Otherwise empty. A health check's start interval does not count.
+[[nodiscard]] std::string ignored_setting(const Container& container, const HostTraits& host);
+
 /// Whether `twin` has the values that `create_request` would give it now.
 [[nodiscard]] bool is_translation(const Container& twin, const Container& recorded,
                                   const HostTraits& host);

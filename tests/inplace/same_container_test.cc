@@ -81,6 +81,27 @@ TEST_CASE("same container: each engine gets MAC addresses where it reads them") 
   CHECK(current.connects.empty());
 }
 
+TEST_CASE(
+    "same container: an engine that would mount a whole volume or take another route gets none") {
+  const auto error_on = [](const char* version, const Container& one) {
+    const UnitOrder order{.unit = std::make_shared<const HostUnit>()};
+    Create plan{.jobs = {{"app", one}}};
+    CHECK(provide({.host = {.version = version}}, order, {}, {}, plan).empty());
+    return plan.jobs.at(0).error;
+  };
+  const Observed part = inspected(
+      R"({"HostConfig":{"Mounts":[{"Type":"volume","Target":"/d","VolumeOptions":{"Subpath":"a"}}]}})");
+  CHECK(error_on("20.10.24+dfsg1", part).find("subpath of container app. Upgrade it to 26") !=
+        std::string::npos);
+  CHECK(error_on("26.1.5", part).empty());
+  const Observed routed = inspected(R"({"NetworkSettings":{"Networks":{"vpn":{"GwPriority":1}}}})");
+  CHECK(error_on("26.1.5", routed).find("gw_priority") != std::string::npos);
+  CHECK(error_on("28.5.2", routed).empty());
+  CHECK(error_on("20.10.24",
+                 inspected(R"({"NetworkSettings":{"Networks":{"vpn":{"GwPriority":0}}}})"))
+            .empty());
+}
+
 TEST_CASE("same container: a field that a newer Docker adds is passed on") {
   const Json body = body_of(inspected(R"({"Config":{"New":1}, "HostConfig":{"New":2},
                                           "NetworkSettings":{"Networks":{"lan":{"New":3}}}})"));
