@@ -259,7 +259,9 @@ void FakeUnit::prune(size_t at, bool images) {
     if (one.active()) continue;
     // kith brings back only what it has recorded as running.
     if (wish.host == at && !wish.settled) wish.doubtful = true;
-    if (wish.state == WishState::kStopped) wish.was_down = true;
+    // A start on an older copy can have brought back a stop.
+    if (wish.state == WishState::kStopped || (wish.doubtful && host(at).is_open(one.project)))
+      wish.was_down = true;
   }
   docker.prune_containers();
   docker.prune_networks();
