@@ -260,15 +260,16 @@ class Copier {
     gather_.stop();
     const std::vector<IgnoredData> ignored = host_->rehearsal.ignored();
     if (std::exchange(reported_ignored_, ignored) != ignored) in_full = true;
-    const auto is_reported = [&](const LedgerState& state) { return state == reported_state_; };
-    if (!in_full && host_->ledger.ask(is_reported) && report_routine(host_->links.all())) return;
-    LedgerState state = host_->ledger.state();
+    const uint64_t serial =
+        host_->ledger.serial();  // before the state, so that no change is missed
+    if (!in_full && serial == reported_serial_ && report_routine(host_->links.all())) return;
+    const LedgerState state = host_->ledger.state();
     std::vector<CopyLink> links = host_->links.all();
     report_.stop();
     agent_.write(encode(CopierFacts{
         true, fault_, port_, state.copies, state.kept, links, std::exchange(done_, {}),
         file_reports_, std::exchange(checked_, {}), std::exchange(replaced_, {}), ignored}));
-    reported_state_ = std::move(state);
+    reported_serial_ = serial;
     reported_links_ = std::move(links);
   }
 
@@ -322,7 +323,7 @@ class Copier {
   std::vector<FileCheck> checked_;
   Items replaced_;
   std::atomic<bool> told_ = false;
-  LedgerState reported_state_;
+  uint64_t reported_serial_ = 0;  ///< of the ledger
   std::vector<IgnoredData> reported_ignored_;
   std::vector<CopyLink> reported_links_;
   Timer report_;
