@@ -156,7 +156,7 @@ class Run(Homelab):
             for name, one in containers_of(project, everything).items():
                 assert one["State"]["Running"], f"{name} of {project} does not run under plain Docker: {one['State']}"
                 for mount in one["Mounts"]:
-                    if mount["RW"] and mount["Destination"].startswith(DATA):
+                    if mount["RW"] and mount["Destination"].startswith(f"{DATA}/"):
                         self.primary.path(f"/proc/{one['State']['Pid']}/root{mount['Destination']}/mark").write_text(name)
             self.at_home[project.name] = settings_of(self.primary, project, everything)
             if project.has("stopped"):
@@ -306,16 +306,16 @@ class Run(Homelab):
                          else ["it is missing" if thing in home else "it is new"])
                 for text in texts:
                     self.find(project, f"{where}, {thing}: {text}")
-            self.visit(project, where)
+            self.visit(host, project, where)
         for name in stopped & running(host):
             host.docker("stop", name)
         self.check_own_project(f"with the projects {where}")
 
-    def visit(self, project: Project, where: str) -> None:
+    def visit(self, host: Host, project: Project, where: str) -> None:
         for option in project.options:
             warned = option.name == "port-of-the-lan-address" and self.plan_names(self.primary.address, project.listed_as, "not answer")
-            if option.answers and not warned:
-                address, port = option.answers[0] or self.floating, option.answers[1]
+            if option.answers:
+                address, port = option.answers[0] or (host.address if warned else self.floating), option.answers[1]
                 try:
                     wait_for(lambda: "root" in self.get(port, "/passwd", address=address), SHOWN_S, f"{address}:{port} answers", every=0.5)
                 except AssertionError as silence:

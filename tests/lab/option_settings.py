@@ -65,7 +65,7 @@ def _inside(host: Host, one: Json, project: Project) -> Json:
     status = dict(line.split(":\t", 1) for line in (process / "status").read_text().splitlines() if ":\t" in line)
     found: Json = {key: status[key].split()[0] for key in PROCESS}
     paths = [f"{mount['Destination']}/mark" for mount in one["Mounts"]
-             if mount["Destination"].startswith(DATA) and mount["Type"] != "tmpfs"]
+             if mount["Destination"].startswith(f"{DATA}/") and mount["Type"] != "tmpfs"]
     if one["Name"] == f"/{project.container}":
         paths += [path for option in project.options for path in option.reads]
         if project.has("mac_address") or project.has("endpoint-mac_address"):
