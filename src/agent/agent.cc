@@ -372,6 +372,10 @@ void Agent::protect_host(const std::string& request, const Created& done) {
   in_place_ ? in_place_->protect(request, done) : Cluster::protect_host(request, done);
 }
 
+void Agent::rehearse(const std::string& request, const Created& done) {
+  in_place_ ? in_place_->rehearse(request, done) : Cluster::rehearse(request, done);
+}
+
 void Agent::warn_of_keys() const {
   const Keys& keys = node_->keys();
   if (!keys.damage().empty())

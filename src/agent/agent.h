@@ -117,6 +117,7 @@ class Agent final : public Cluster, private ClusterAdmission {
   [[nodiscard]] std::unique_ptr<Subscription> subscribe(EventSink sink) override;
   [[nodiscard]] std::vector<ClusterEvent> recent_events() const override;
   void protect_host(const std::string& request, const Created& done) override;
+  void rehearse(const std::string& request, const Created& done) override;
   [[nodiscard]] ClusterStorage* storage() override { return storage_.get(); }
   [[nodiscard]] std::string api_socket() const override;
   [[nodiscard]] std::string engine_socket() const override;

@@ -195,6 +195,11 @@ class Cluster : public ClusterReader {
     done(fail(ErrorCode::kInvalid, "this host runs no containers. Run that on a Docker host"));
   }
 
+  /// `request`: an inplace::RehearsalRequest. Gives this host's verdicts, in the same way.
+  virtual void rehearse(const std::string& /*request*/, const Created& done) {
+    done(fail(ErrorCode::kInvalid, "this host runs no containers"));
+  }
+
   /// Null: there is none to ask.
   [[nodiscard]] virtual ClusterStorage* storage() { return nullptr; }
 

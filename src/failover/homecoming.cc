@@ -17,7 +17,10 @@ std::string obstacle_of(const CopySet& set, const PartFate& part, const NodeView
     return name + " cannot follow. " + why;
   if (const auto paths = displaced_paths(part, theirs); !paths.empty())
     return home.name + " has files of its own in " + listed(paths) + ". Move them away there";
-  if (part.follows_to.contains(home.id)) return {};
+  if (part.follows_to.contains(home.id))
+    return awaits_verdict(*set.policy.unit, part, &theirs)
+               ? home.name + " has yet to test " + name + " with its Docker"
+               : "";
   return "the copy of " + name + " on " + home.name +
          (part.state == PartFate::State::kTooOld ? " is too old" : " is not complete");
 }
@@ -73,13 +76,9 @@ void Homecoming::begun(Instant now) {
 }
 
 bool moved_on_purpose(const CopySet& set, const TransferDoc* last_move) {
-  const Copy& copy = set.record.copy;
-  // A restore counts as a command too, and chooses no host.
-  const bool restored =
-      copy.restored != 0 && commands_in(copy.restored) == commands_in(copy.rank.decisions);
   return last_move != nullptr && last_move->to == set.primary &&
          last_move->mode == TransferDoc::Mode::kCarry && last_move->refused.empty() &&
-         (restored || commands_in(last_move->decisions) == commands_in(copy.rank.decisions));
+         commands_in(last_move->decisions) == commands_in(set.record.copy.rank.decisions);
 }
 
 std::string way_home_obstacle(const CopySet& set, const NodeView& home, const CopiesDoc& theirs) {

@@ -13,6 +13,19 @@ const PublishedCopy* record_in(const CopiesDoc* doc, const StorageItem& item) {
   return doc == nullptr ? nullptr : doc->find(item);
 }
 
+/// Null if the host has accepted the project.
+const std::string* entry_in(const CopiesDoc* doc, const HostUnit& unit,
+                            const std::string& project) {
+  if (doc == nullptr) return nullptr;
+  const auto at = doc->unfit.find(unit.definition(project));
+  return at == doc->unfit.end() ? nullptr : &at->second;
+}
+
+/// Where the code of a refusal ends, or npos.
+size_t code_end(const std::string& entry) {
+  return entry.starts_with('[') ? entry.find("] ") : std::string::npos;
+}
+
 StandbyState state_in(const PublishedCopy* primary, const NodeId& standby) {
   return primary == nullptr || !primary->standbys.contains(standby) ? StandbyState::kCopying
                                                                     : primary->standbys.at(standby);
@@ -159,17 +172,49 @@ class FateFinder {
 
 }  // namespace
 
+std::string refusal_entry(std::string_view code, const std::string& text) {
+  return "[" + std::string(code) + "] " + text;
+}
+
+std::string refusal_text(const std::string& entry) {
+  const size_t end = code_end(entry);
+  return end == std::string::npos ? entry : entry.substr(end + 2);
+}
+
 std::string unfit_on(const HostUnit& unit, const PartFate& part, const CopiesDoc* theirs) {
   for (const std::string& project : part.projects) {
     if (unit.unfit.contains(project)) return unit.unfit.at(project);
-    if (theirs != nullptr && theirs->unfit.contains(unit.definition(project)))
-      return theirs->unfit.at(unit.definition(project));
+    if (const std::string* entry = entry_in(theirs, unit, project); entry && !entry->empty())
+      return refusal_text(*entry);
   }
   for (const StorageItem& item : part.items)
     if (const PublishedCopy* record = record_in(theirs, item);
         record != nullptr && record->copy.role != CopyRole::kPrimary && !record->trouble.empty())
       return "On " + theirs->name + ", " + record->trouble;
   return {};
+}
+
+std::string unfit_code(const HostUnit& unit, const std::set<std::string>& projects,
+                       const CopiesDoc& theirs) {
+  for (const std::string& project : projects)
+    if (const std::string* entry = entry_in(&theirs, unit, project);
+        entry != nullptr && code_end(*entry) != std::string::npos)
+      return entry->substr(1, code_end(*entry) - 1);
+  return kProjectUnfit;
+}
+
+bool awaits_verdict(const HostUnit& unit, const PartFate& part, const CopiesDoc* theirs) {
+  return std::ranges::any_of(part.projects, [&](const std::string& project) {
+    const std::string* entry = entry_in(theirs, unit, project);
+    return entry != nullptr && *entry == kNoVerdict;
+  });
+}
+
+bool awaits_verdict(const CopySet& set, const CopiesDoc* theirs) {
+  return std::ranges::any_of(set.fates, [&](const PartFate& part) {
+    return part.state != PartState::kLeft && part.state != PartState::kHeld &&
+           awaits_verdict(*set.policy.unit, part, theirs);
+  });
 }
 
 std::string unfit_part(const CopySet& set, const CopiesDoc* theirs) {

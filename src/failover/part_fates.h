@@ -23,10 +23,28 @@ void find_fates(const StorageHosts& hosts, std::optional<uint32_t> primary, cons
 [[nodiscard]] std::vector<StorageItem> inherited_items(const StorageHosts& hosts, uint32_t heir,
                                                        bool chosen, const CopySet& set);
 
+// A project's entry in CopiesDoc::unfit is a refusal or kNoVerdict. It has none once it is
+// accepted.
+constexpr const char* kNoVerdict = "";
+constexpr const char* kProjectUnfit = "project_unfit";
+/// `[port_taken] TEXT`
+[[nodiscard]] std::string refusal_entry(std::string_view code, const std::string& text);
+/// Of such an entry.
+[[nodiscard]] std::string refusal_text(const std::string& entry);
+
 /// Why the part could not run on that host, whatever its copy there is like. Empty if it could.
 [[nodiscard]] std::string unfit_on(const HostUnit& unit, const PartFate& part,
                                    const CopiesDoc* theirs);
-/// The same for the first part that a user's move to that host would stop for good.
+/// The code of the Objection to those projects, if they could not.
+[[nodiscard]] std::string unfit_code(const HostUnit& unit, const std::set<std::string>& projects,
+                                     const CopiesDoc& theirs);
+/// Whether that host has yet to say if it could run the part. A failover then tries it all the
+/// same, since the part would otherwise run nowhere. Nothing else counts on it.
+[[nodiscard]] bool awaits_verdict(const HostUnit& unit, const PartFate& part,
+                                  const CopiesDoc* theirs);
+/// The same for any part that a user's move to that host would take.
+[[nodiscard]] bool awaits_verdict(const CopySet& set, const CopiesDoc* theirs);
+/// `unfit_on` for the first part that a user's move to that host would stop for good.
 [[nodiscard]] std::string unfit_part(const CopySet& set, const CopiesDoc* theirs);
 
 /// Whether the set has fates, and they are the projects of that host. A reinstall changes its ID.

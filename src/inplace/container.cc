@@ -142,7 +142,8 @@ class InspectionReader {
     if (builds || compose("oneoff") == "True" || field(host_, {"AutoRemove"}) == true ||
         (!composed && !is_unit_project_name(out_.name)))
       out_.kind = kPassing;
-    for (const char* key : {"io.kith.task", "io.kith.restic", "com.docker.swarm.task.id"})
+    for (const char* key :
+         {"io.kith.task", "io.kith.restic", "io.kith.rehearsal", "com.docker.swarm.task.id"})
       if (!label(key).empty()) out_.kind = kOfKith;
     out_.project = out_.replica = out_.name;
     if (!composed) return;

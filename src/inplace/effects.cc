@@ -40,6 +40,17 @@ std::vector<HostFacts::Listener> Step::listeners() {
   return sight.listeners.value_or(std::vector<HostFacts::Listener>{});
 }
 
+bool Step::can_bind(const std::string& address) {
+  if (const auto at = sight.addresses.find(address); at != sight.addresses.end()) return at->second;
+  look_.addresses.insert(address);
+  return false;
+}
+
+std::set<std::string> Step::plugins() {
+  look_.plugins = !sight.plugins;
+  return sight.plugins.value_or(std::set<std::string>{});
+}
+
 bool Step::shutting_down() {
   look_.shutting_down = !sight.shutting_down;
   return sight.shutting_down.value_or(false);

@@ -15,6 +15,8 @@ struct Look {
   std::set<UnitImage> images = {};
   std::set<StorageItem> definitions = {};
   std::set<std::string> injected = {};
+  std::set<std::string> addresses = {};
+  bool plugins = false;
   bool listeners = false;
   bool shutting_down = false;
   bool operator==(const Look&) const = default;
@@ -101,6 +103,8 @@ class Step {
   [[nodiscard]] const Result<Definition>* definition(const StorageItem& item);
   [[nodiscard]] Result<std::vector<std::string>> injected(const std::string& container);
   [[nodiscard]] std::vector<HostFacts::Listener> listeners();
+  [[nodiscard]] bool can_bind(const std::string& address);
+  [[nodiscard]] std::set<std::string> plugins();
   [[nodiscard]] bool shutting_down();
   /// Nothing that was derived from a blank may be acted on.
   [[nodiscard]] bool asks() const { return look_ != Look{}; }

@@ -51,7 +51,10 @@ HostReport Keeper::report(const Sight& sight, Instant now) const {
   for (const auto& [unit, keeper] : units_) {
     const Status& ended = ended_.at(unit);
     out.units.emplace(unit, ended ? Result<UnitCandidates>(keeper.found()) : fail(ended.error()));
-    out.unfit.insert(keeper.unfit().begin(), keeper.unfit().end());
+    const auto& [unfit, accepted, trials] = keeper.verdict();
+    out.unfit.insert(unfit.begin(), unfit.end());
+    out.accepted.insert(accepted.begin(), accepted.end());
+    out.trials.insert(trials.begin(), trials.end());
     out.again =
         std::min(out.again, ended ? keeper.next_deadline(sight.docker, now) : now + kAfterFailure);
   }
@@ -106,14 +109,16 @@ GateRule Keeper::rule_of(const DockerView& docker, GateRule served, const std::s
 }
 
 std::optional<UnitCandidates> Keeper::survey(Step& step, const HostUnit& unit,
-                                             const std::string& docker_root) const {
+                                             const std::string& docker_root,
+                                             RehearsalRequest* request) const {
   const std::vector<StorageItem> none;
   Surroundings around{unit, none, docker_root, site_.data_dir};
   find_aliases(step, around);
   UnitCandidates out;
   for (const auto& [project, containers] : step.sight.docker.projects()) {
     UnitCandidate& candidate = out[project];
-    if (unit.skipped.contains(project)) continue;
+    if (unit.skipped.contains(project) || (request && !request->projects.contains(project)))
+      continue;
     // The record knows an image that a later build has replaced, and the standby has that image.
     const Result<Definition>* known =
         unit.projects.contains(project) ? step.definition(unit.definition(project)) : nullptr;
@@ -123,6 +128,12 @@ std::optional<UnitCandidates> Keeper::survey(Step& step, const HostUnit& unit,
     candidate = read_project(step, around, project, false, definition);
     candidate.lasts = candidate.lasts || candidate.summary.runs;
     candidate.caveats = caveats_of(step, containers);
+    if (request == nullptr) continue;
+    definition.address = site_.address;
+    // Compose may be about to start it.
+    for (Container& one : definition.containers)
+      one.wanted = one.wanted || step.sight.docker.find(one.id)->state == Observed::State::kCreated;
+    request->projects[project] = std::move(definition);
   }
   if (std::set<Caveat> passing = passing_containers(step); !passing.empty())
     out[kNoProject].caveats = std::move(passing);

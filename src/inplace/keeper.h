@@ -25,8 +25,10 @@ class Keeper {
   [[nodiscard]] HostReport report(const Sight& sight, Instant now) const;
 
   /// All projects of this Docker, as `unit` would cover them. Nothing: `step` has questions.
+  /// The projects that `request` names get their definitions.
   [[nodiscard]] std::optional<UnitCandidates> survey(Step& step, const HostUnit& unit,
-                                                     const std::string& docker_root) const;
+                                                     const std::string& docker_root,
+                                                     RehearsalRequest* request = nullptr) const;
   [[nodiscard]] ProjectPhase phase_of(const std::string& unit, const std::string& project) const;
 
  private:

@@ -4,3 +4,5 @@ inplace_sources = files('ailments.cc', 'arrival.cc', 'container.cc', 'definition
   'caveats.cc', 'compose_text.cc', 'start_order.cc')
 inplace_docker_sources = files('docker/docker_state.cc', 'docker/gate.cc', 'docker/host_keeper.cc', 'docker/injected_files.cc',
   'docker/marks.cc', 'docker/path_looks.cc', 'docker/recreation.cc', 'docker/traits_reader.cc')
+inplace_sources += files('rehearsal_request.cc', 'start_checks.cc', 'trials.cc')
+inplace_docker_sources += files('docker/rehearsal.cc')

@@ -349,11 +349,13 @@ class NetworkPlanner {
     const Json& request = wanted_.at(name).request;
     const std::string subnet = holder.empty() ? subnets_in(request).begin()->text()
                                               : clashing_subnet(request, taken_.at(holder));
-    refuse(name, (wanted_.at(name).fixed ? "It has fixed addresses in "
-                                         : "Network " + name + " needs the subnet ") +
-                     subnet + ", which overlaps " +
-                     (holder.empty() ? "a route of the card " + card : "network " + holder) +
-                     " on " + to_.name + ". Give one of them another subnet");
+    refuse(name,
+           (wanted_.at(name).fixed ? "It has fixed addresses in "
+                                   : "Network " + name + " needs the subnet ") +
+               subnet + ", which overlaps " +
+               (holder.empty() ? "a route of the card " + card : "network " + holder) +
+               (holder.empty() ? "" : " (" + clashing_subnet(taken_.at(holder), request) + ")") +
+               " on " + to_.name + ". Give one of them another subnet");
   }
 
   [[nodiscard]] std::optional<Ipv4Prefix> free_subnet(uint8_t bits, Subnets used) const {

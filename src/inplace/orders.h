@@ -4,6 +4,7 @@
 
 #include <memory>
 
+#include "inplace/trials.h"
 #include "projects/unit_plan.h"
 
 namespace kith::inplace {
@@ -33,8 +34,11 @@ struct UnitOrder {
   std::set<std::string> held = {};      ///< projects whose data here cannot be used
   std::set<std::string> outdated = {};  ///< of those that it has served: another host has since
   bool at_home = false;                 ///< the protection began on this host
+  std::vector<Ipv4> floating = {};      ///< the addresses that go with the unit
 
   bool operator==(const UnitOrder&) const = default;
+  /// This host is to say which of the unit's projects it could run.
+  [[nodiscard]] bool judges() const { return goal == Goal::kStandBy && unit && !runs_on.empty(); }
 };
 
 struct HostOrders {
@@ -49,7 +53,10 @@ struct HostReport {
   /// By unit: all projects of this Docker, if the unit is held or served here.
   std::map<std::string, Result<UnitCandidates>> units = {};
   std::map<std::string, std::set<std::string>> served = {};  ///< the projects, by unit
-  UnfitProjects unfit = {};                                  ///< as a standby
+  // As a standby. A project that is in neither has no verdict yet.
+  UnfitProjects unfit = {};
+  std::set<StorageItem> accepted = {};
+  std::set<Trial> trials = {};  ///< to be made, beside the passes
   bool gate_proven = false;
   std::string gate_fault = {};
   Instant again = kNever;

@@ -29,6 +29,8 @@ void Sight::forget_answers() {
   definitions.clear();
   injected.clear();
   listeners.reset();
+  addresses.clear();
+  plugins.reset();
   shutting_down.reset();
 }
 

@@ -8,6 +8,7 @@
 #include "inplace/definition.h"
 #include "inplace/gate_script.h"
 #include "inplace/host_traits.h"
+#include "inplace/trials.h"
 #include "state/host_facts.h"
 
 namespace kith::inplace {
@@ -109,7 +110,11 @@ struct Sight {
   std::map<StorageItem, Result<Definition>> definitions = {};  ///< kNotFound: there is no file
   std::map<std::string, Result<std::vector<std::string>>> injected = {};  ///< by container
   std::optional<std::vector<HostFacts::Listener>> listeners = {};
+  std::map<std::string, bool> addresses = {};         ///< whether a socket can be bound to it
+  std::optional<std::set<std::string>> plugins = {};  ///< the names of Docker's enabled ones
   std::optional<bool> shutting_down = {};
+
+  Trials trials = {};  ///< the driver notes their answers between two passes
 
   // The results of the last Create and Start.
   std::vector<Creation> created = {};

@@ -1,13 +1,35 @@
 #pragma once
 
-#include "inplace/effects.h"
+// Whether this host could run the projects of another one: docs/design/in-place.md.
+
 #include "inplace/orders.h"
+#include "inplace/rehearsal_request.h"
+#include "inplace/start_checks.h"
 
 namespace kith::inplace {
 
-/// The projects of the unit that could not start on this host, which is its standby.
-[[nodiscard]] UnfitProjects standby_verdict(Step& step, const HostUnit& unit,
-                                            const std::string& host);
+/// As in HostReport.
+struct StandbyVerdict {
+  UnfitProjects unfit = {};
+  std::set<StorageItem> accepted = {};
+  std::set<Trial> trials = {};
+};
+/// On this host's standby copies of the unit's definitions. It is of no use while `step` asks.
+[[nodiscard]] StandbyVerdict standby_verdict(Step& step, const HostOrders& orders,
+                                             const UnitOrder& order);
+
+struct PlanVerdict {
+  Verdicts verdicts = {};  ///< without the projects that wait for a trial
+  std::set<Trial> trials = {};
+};
+/// The same for the projects that a plan would add to the unit.
+[[nodiscard]] PlanVerdict plan_verdict(Step& step, const HostOrders& orders,
+                                       const RehearsalRequest& request);
+
+/// This host's CopiesDoc::unfit. `report` may be from earlier orders. A refusal in `before` stands
+/// until there is another answer, and an acceptance does not.
+[[nodiscard]] UnfitProjects published_verdicts(const HostOrders& orders, const HostReport& report,
+                                               const UnfitProjects& before);
 
 /// The folder of this host's standby copy of a definition.
 [[nodiscard]] StorageItem standby_copy_of(const StorageItem& definition);

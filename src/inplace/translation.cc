@@ -296,13 +296,6 @@ Json translate_settings(Json& body, const Container& container, const HostTraits
   return out;
 }
 
-/// Zero if it is unknown.
-int major_version(const HostTraits& host) {
-  int out = 0;
-  std::from_chars(host.version.data(), host.version.data() + host.version.size(), out);
-  return out;
-}
-
 void set_label(Json& body, const Json& translated) {
   if (!field(body, {"Labels"}).is_object()) body["Labels"] = Json::object();
   body["Labels"].erase(kTranslatedLabel);
@@ -310,6 +303,12 @@ void set_label(Json& body, const Json& translated) {
 }
 
 }  // namespace
+
+int major_version(const HostTraits& host) {
+  int out = 0;
+  std::from_chars(host.version.data(), host.version.data() + host.version.size(), out);
+  return out;
+}
 
 void note_host(Observed& container, const HostTraits& host) {
   const Json body = Json::parse(container.body, nullptr, false);

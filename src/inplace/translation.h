@@ -16,6 +16,9 @@ namespace kith::inplace {
 /// A JSON object. For each setting: the owner's value as `own`, and the container's as `here`.
 constexpr const char* kTranslatedLabel = "io.kith.translated";
 
+/// Of its Docker. Zero if it is unknown.
+[[nodiscard]] int major_version(const HostTraits& host);
+
 /// Fills `of_host`, and adds the GPU that its runtime gives it to `devices`.
 void note_host(Observed& container, const HostTraits& host);
 

@@ -6,7 +6,6 @@
 #include "base/defects.h"
 #include "failover/storage_groups.h"
 #include "inplace/arrival.h"
-#include "inplace/standby_verdict.h"
 
 namespace kith::inplace {
 namespace {
@@ -67,7 +66,7 @@ void UnitKeeper::advance(Step& step, const HostOrders& orders, const CommitMemor
   Turn turn{step, orders, orders.units.at(name_), commit, name_};
   const UnitOrder& order = turn.order;
   found_.clear();
-  unfit_.clear();
+  verdict_ = {};
   awaits_permit_ =
       order.goal == Goal::kServe && !turn.marks.permit && !turn.marks[Mark::kOwed].empty();
   if (order.goal >= Goal::kRelease) return end(turn);
@@ -99,7 +98,7 @@ Instant UnitKeeper::next_deadline(const DockerView& docker, Instant now) const {
   const auto is_silent = [](const auto& one) {
     return one.second.unseen && !one.second.summary.trouble.empty();
   };
-  if (!unfit_.empty() || std::ranges::any_of(found_, is_silent))
+  if (!verdict_.unfit.empty() || !verdict_.trials.empty() || std::ranges::any_of(found_, is_silent))
     next = std::min(next, now + kUnfitRecheck);
   for (const auto& [name, project] : projects_) {
     if (project.stopping_since != kNever)
@@ -121,8 +120,7 @@ void UnitKeeper::stand_by(Turn& turn) {
     if (!turn.unit().projects.contains(project) && !turn.has_containers(project))
       turn.memory.served.forget(project);
   turn.commit(turn.memory);
-  if (turn.order.goal == Goal::kStandBy && !turn.order.runs_on.empty())
-    unfit_ = standby_verdict(turn.step, turn.unit(), turn.orders.host);
+  if (turn.order.judges()) verdict_ = standby_verdict(turn.step, turn.orders, turn.order);
 }
 
 /// The owner has removed these projects on another host.
@@ -164,11 +162,7 @@ void UnitKeeper::classify(Turn& turn) {
     const Result<Definition>* stored = counts ? turn.step.definition(item) : nullptr;
     if (counts && stored == nullptr) continue;
     const Definition* definition = turn.definition(name);
-    // Only a folder without the file says that there is no definition.
-    const bool unreadable = counts && !*stored &&
-                            (stored->error().code != ErrorCode::kNotFound ||
-                             turn.step.path(item.name).kind != PathFacts::Kind::kFolder);
-    if (turn.step.asks()) continue;
+    const bool unreadable = counts && !*stored && stored->error().code != ErrorCode::kNotFound;
     if (unreadable) project.trouble = stored->error().message;
     if (unreadable || (order.held.contains(name) && !open)) {
       project.become(kHeld);
@@ -192,11 +186,6 @@ void UnitKeeper::clear(Turn& turn, const std::string& name) const {
   if (turn.unit().has_fates())
     std::erase_if(next.items, [&](const StorageItem& item) {
       return covers({turn.unit().joining.begin(), turn.unit().joining.end()}, item);
-    });
-  // One that has yet to arrive can name data that was deleted after its last round.
-  if (definition.author != turn.author)
-    std::erase_if(next.items, [listed = turn.unit().items()](const StorageItem& item) {
-      return !covers(listed, item);
     });
   const std::set<std::string> needed = definition.needed_images(
       [&](const std::string& id) { return turn.docker.find(id) != nullptr; });

@@ -3,6 +3,7 @@
 #include "inplace/ailments.h"
 #include "inplace/project_phase.h"
 #include "inplace/project_reader.h"
+#include "inplace/standby_verdict.h"
 #include "inplace/starter.h"
 
 namespace kith::inplace {
@@ -25,7 +26,7 @@ class UnitKeeper {
 
   /// All projects of this Docker, if the unit is held or served here.
   [[nodiscard]] const UnitCandidates& found() const { return found_; }
-  [[nodiscard]] const UnfitProjects& unfit() const { return unfit_; }
+  [[nodiscard]] const StandbyVerdict& verdict() const { return verdict_; }
   [[nodiscard]] ProjectPhase phase_of(const std::string& project) const;
   [[nodiscard]] Instant next_deadline(const DockerView& docker, Instant now) const;
 
@@ -82,7 +83,7 @@ class UnitKeeper {
   std::set<std::string> creating_;  ///< the projects of the last step's Create
   Create provided_;                 ///< the networks and tags of that
   UnitCandidates found_;
-  UnfitProjects unfit_;
+  StandbyVerdict verdict_;
   bool awaits_permit_ = false;  ///< to start containers; the watchdog gives it without a word
   // Once in a pass, since they can fail without a trace.
   bool removed_ = false;

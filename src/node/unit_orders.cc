@@ -114,6 +114,7 @@ UnitOrder order_for(const UnitOrderInput& in, const CopySet& set) {
   order.first = set.phase == CopySet::Phase::kUnclaimed && order.unit->origin == self &&
                 order.unit->task.empty();
   order.at_home = order.unit->origin == self;
+  order.floating = catalog.services().at(order.unit->service())->spec.floating;
   std::set<NodeId> peers;
   for (const auto& [node, state] : set.record.standbys) peers.insert(node);
   if (set.transfer) peers.insert(set.transfer->to);

@@ -159,7 +159,8 @@ Objections PartVerdict::risks_on(const NodeId& standby) const {
   const std::string there = view_.name_of(standby);
   const std::string leaves = "a failover would leave it on " + primary_;
   if (part_.state == FateState::kUnfit)
-    return {{"project_unfit", name_ + " cannot follow, so " + leaves + ". " + part_.why, false,
+    return {{unfit_code(*host_.unit, part_.projects, copies_on(view_, part_.host)),
+             name_ + " cannot follow, so " + leaves + ". " + part_.why, false,
              view_.name_of(part_.host)}};
   if (part_.state == FateState::kFirstCopy)
     return {
@@ -194,6 +195,9 @@ Objections PartVerdict::risks_on(const NodeId& standby) const {
       !std::ranges::all_of(host_.unit->projects.at(name_).images, is_listed))
     out.push_back({code_name(ReasonCode::kImageUnconfirmed),
                    there + " has not confirmed that it has the images of " + name_, true, there});
+  if (out.empty() && awaits_verdict(*host_.unit, part_, &copies_on(view_, standby)))
+    out.push_back({"project_untested", there + " has yet to test " + name_ + " with its Docker",
+                   true, there});
   return out;
 }
 

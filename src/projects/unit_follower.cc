@@ -17,12 +17,28 @@ std::optional<UnitFollower::Inquiry> UnitFollower::begin(const HostUnit& unit,
                                                          const ClusterView& view) {
   const Project project = project_named(view, unit.name);
   if (!may_follow_changes(project, view)) return std::nullopt;
-  Inquiry out{changes_of(unit, found, project, view, since)};
+  std::erase_if(rehearsed_, [&](const auto& one) { return unit.projects.contains(one.first); });
+  // A project that needs a container of a fixed one has stayed behind with that.
+  const auto is_fixed = [&](const std::string& name) {
+    return std::ranges::any_of(rehearsed_, [&](const auto& one) {
+      if (one.second != Rehearsed::kFixed || !found.contains(one.first)) return false;
+      const std::set<std::string>& containers = found.at(one.first).summary.containers;
+      return one.first == name ||
+             (found.contains(name) &&
+              std::ranges::any_of(found.at(name).partners, [&](const auto& partner) {
+                return containers.contains(partner);
+              }));
+    });
+  };
+  HostUnit asking = unit;
+  std::erase_if(asking.accepted, is_fixed);
+  Inquiry out{changes_of(asking, found, project, view, since)};
   out.changes.next.task = task;
   for (const auto& [node, state] : project.set->record.standbys) out.standbys.push_back(node);
   out.reached = std::ranges::any_of(out.standbys, [&](auto& node) { return view.reaches(node); });
   std::erase_if(misfits_, [&](const auto& one) {
-    return view.now.mono >= one.second.until || one.second.reached != out.reached;
+    return view.now.mono >= one.second.until || one.second.reached != out.reached ||
+           is_fixed(one.first);
   });
   std::erase_if(out.changes.added, [&](const auto& one) {
     return (unit.behind.contains(one.first) || unit.unfit.contains(one.first)) &&
@@ -47,7 +63,29 @@ Result<HostUnit> UnitFollower::decide(const Inquiry& inquiry, const SurveyOutcom
           candidate.summary.items,
           view.now.mono + (next.unfit.contains(name) && reached ? kUnfitRests : kMisfitRests),
           reached};
+  for (auto& [name, state] : rehearsed_)
+    if (state == Rehearsed::kFixed && next.behind.contains(name)) state = Rehearsed::kAccepted;
   return next;
+}
+
+std::set<std::string> UnitFollower::to_rehearse(const HostUnit& unit,
+                                                const UnitCandidates& found) const {
+  std::set<std::string> out;
+  for (const auto& [name, why] : unit.behind)
+    if (found.contains(name) && !found.at(name).unseen &&
+        (!rehearsed_.contains(name) || rehearsed_.at(name) == Rehearsed::kRefused))
+      out.insert(name);
+  return out;
+}
+
+void UnitFollower::note_rehearsal(const std::map<std::string, std::string>& verdicts) {
+  for (const auto& [name, refusal] : verdicts) {
+    Rehearsed& state = rehearsed_.try_emplace(name, Rehearsed::kAccepted).first->second;
+    if (!refusal.empty())
+      state = Rehearsed::kRefused;
+    else if (state == Rehearsed::kRefused)
+      state = Rehearsed::kFixed;
+  }
 }
 
 Result<HostUnit> edited_unit(const HostUnit& before, HostUnit next, const ClusterView& view,

@@ -25,7 +25,17 @@ class UnitFollower {
   [[nodiscard]] Result<HostUnit> decide(const Inquiry& inquiry, const SurveyOutcome& outcome,
                                         const ClusterView& view);
 
+  /// A project that stays behind because its rehearsal has failed is rehearsed again and again,
+  /// even if its owner has accepted that. These are such projects, and those with an unknown
+  /// verdict.
+  [[nodiscard]] std::set<std::string> to_rehearse(const HostUnit& unit,
+                                                  const UnitCandidates& found) const;
+  /// A standby's HostFacts::rehearsed. A project that it no longer refuses is planned again.
+  void note_rehearsal(const std::map<std::string, std::string>& verdicts);
+
  private:
+  enum class Rehearsed : uint8_t { kRefused, kFixed, kAccepted };
+
   /// A project that did not fit, and is not asked about again while it stays the same.
   struct Misfit {
     std::set<StorageItem> items;
@@ -34,6 +44,7 @@ class UnitFollower {
   };
 
   std::map<std::string, Misfit> misfits_;
+  std::map<std::string, Rehearsed> rehearsed_;  ///< by project
 };
 
 /// The `settled_unit` to store. kConflict: the stored one is no longer `before`.

@@ -107,6 +107,29 @@ class UnitFitter {
                           ". Give one of them another subnet");
   }
 
+  /// The standby's rehearsal says whether it could run the project. An agent of 0.4.0 makes none,
+  /// so its names, ports, subnets and devices are compared here.
+  void check_standby(const std::string& name, const UnitCandidate& candidate,
+                     std::vector<ProjectMount> mounts, std::vector<std::string>& out) const {
+    const StorageAnswer& answer = survey_.answers.at(plan_.standby);
+    const bool rehearses = answer.host && answer.host->rehearsed;
+    std::erase_if(mounts, [&](const ProjectMount& mount) {
+      return rehearses && mount.role == MountRole::kHosts && mount.item.name.starts_with("/dev/");
+    });
+    std::ranges::move(standby_refusals(mounts, here_, there_), std::back_inserter(out));
+    // A project that is covered stays so, and the standby publishes its verdict.
+    if (!answer.host || !is_unproven(name)) return;
+    if (rehearses) {
+      const auto verdict = answer.host->rehearsed->find(name);
+      if (verdict != answer.host->rehearsed->end() && !verdict->second.empty())
+        out.insert(out.begin(), verdict->second);
+      return;
+    }
+    for (Objection& one : check_unit_project(name, candidate.summary, {there_.name, answer}))
+      out.push_back(std::move(one.text));
+    check_subnets(candidate, *answer.host, out);
+  }
+
   void add(const std::string& name, const UnitCandidate& candidate) {
     HostUnit& unit = plan_.unit;
     std::vector<ProjectMount> mounts = with_new_mounts(candidate);
@@ -114,16 +137,7 @@ class UnitFitter {
     std::vector<std::string> why = candidate.obstacles;
     std::ranges::move(primary_refusals(mounts, here_), std::back_inserter(why));
     const bool fits_here = why.empty();
-    const bool is_new = is_unproven(name);
-    if (!there_.name.empty()) {
-      std::ranges::move(standby_refusals(mounts, here_, there_), std::back_inserter(why));
-      // A project that is covered stays so, and status reports these.
-      if (const StorageAnswer& answer = survey_.answers.at(plan_.standby); answer.host && is_new) {
-        for (Objection& one : check_unit_project(name, candidate.summary, {there_.name, answer}))
-          why.push_back(std::move(one.text));
-        check_subnets(candidate, *answer.host, why);
-      }
-    }
+    if (!there_.name.empty()) check_standby(name, candidate, mounts, why);
     // What this host cannot copy itself must not become an item.
     if (!why.empty() && (!fits_here || !stays_listed(name))) return leave_behind(name, why);
     if (why.empty() && there_.name.empty() && unit.has_fates())

@@ -46,9 +46,11 @@ class UnitProposal {
   /// `found`: this host's projects, as `unit` would cover them.
   [[nodiscard]] StorageQuestion take(const UnitCandidates& found, const ClusterView& view);
   [[nodiscard]] UnitDecision decide(const ClusterView& view, const SurveyOutcome& survey) const;
+  /// After `take`: what those hosts are to rehearse.
+  [[nodiscard]] const UnitCandidates& added() const { return added_; }
+  [[nodiscard]] std::vector<NodeId> possible_standbys(const ClusterView& view) const;
 
  private:
-  [[nodiscard]] std::vector<NodeId> possible_standbys(const ClusterView& view) const;
   [[nodiscard]] std::string json_of(const UnitDecision& decision, const ClusterView& view) const;
 
   UnitRequest request_;

@@ -65,7 +65,7 @@ bool awaits_promotion(const CopySet& set, const PartFate& part) {
   });
 }
 
-/// By the standbys' last answers about their containers and ports.
+/// Beside the verdict in its fate: by the standbys' last answers about their containers.
 Objections standby_objections(const Project& host, const std::string& name,
                               const ClusterView& view) {
   Objections out;
@@ -75,9 +75,16 @@ Objections standby_objections(const Project& host, const std::string& name,
     const HostAnswer* evidence = view.evidence(node);
     if (evidence == nullptr || !view.reaches(node)) continue;
     const CheckedHost standby{view.name_of(node), evidence->answer};
-    std::ranges::move(check_unit_project(name, host.unit->projects.at(name), standby),
-                      std::back_inserter(out));
-    if (part != nullptr && part->state != PartFate::State::kUnfit)
+    // Without fates the standby may be of 0.4.0, which publishes no verdict.
+    const auto& verdicts = copies_on(view, node).unfit;
+    const auto verdict = verdicts.find(host.unit->definition(name));
+    if (part == nullptr && verdict != verdicts.end() && verdict->second != kNoVerdict)
+      out.push_back({unfit_code(*host.unit, {name}, copies_on(view, node)),
+                     refusal_text(verdict->second), false, standby.name});
+    else if (part == nullptr)
+      std::ranges::move(check_unit_project(name, host.unit->projects.at(name), standby),
+                        std::back_inserter(out));
+    else if (part->state != PartFate::State::kUnfit)
       std::ranges::move(check_data_users({.name = name, .copied = part->items}, standby),
                         std::back_inserter(out));
   }
@@ -191,15 +198,7 @@ Objections unit_project_objections(const Project& host, const std::string& name,
   if (!reported || project.starting) return {starting};
   Objections out;
   if (part != nullptr) out = PartVerdict(host, *part, name, view).risks();
-  for (Objection& one : standby_objections(host, name, view)) {
-    // The standby's keeper has found the same, and this has the more exact code.
-    const auto same = std::ranges::find_if(
-        out, [&](const Objection& known) { return known.text.ends_with(one.text); });
-    if (same != out.end())
-      same->code = one.code;
-    else
-      out.push_back(std::move(one));
-  }
+  std::ranges::move(standby_objections(host, name, view), std::back_inserter(out));
   if (host.set->phase == CopySet::Phase::kServing && awaits_first_copy(*host.unit, name))
     out.push_back({kFirstCopyObjection,
                    "the first copy of new data is under way. Until it ends, a failover finds " +

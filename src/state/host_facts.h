@@ -4,6 +4,7 @@
 
 #include <cstdint>
 #include <map>
+#include <optional>
 #include <set>
 #include <string>
 #include <vector>
@@ -34,6 +35,9 @@ struct HostFacts {
   bool gate_proven = false;
   std::string gate_fault = {};
   std::set<std::string> served = {};  ///< projects whose containers here belong to a unit
+  /// Why it could not run each project of a plan; empty if it could. The host that plans asks for
+  /// this separately. Nothing: it is of 0.4.0, and does not rehearse.
+  std::optional<std::map<std::string, std::string>> rehearsed = {};
 };
 
 }  // namespace kith

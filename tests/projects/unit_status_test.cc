@@ -7,6 +7,7 @@
 #include "../api/fake_cluster.h"
 #include "base/json.h"
 #include "failover/homecoming.h"
+#include "failover/part_fates.h"
 #include "failover/unit_moves.h"
 #include "projects/drill_plan.h"
 #include "projects/protection_checks.h"
@@ -175,16 +176,19 @@ TEST_CASE_FIXTURE(Home, "unit status: a first copy shows its progress, or what h
 }
 
 TEST_CASE_FIXTURE(Home, "unit status: a taken port is named once") {
-  unit->projects["mail"].ports = {{"tcp", 25}};
-  answer.answer.host->listeners.push_back({});
-  answer.answer.host->listeners.back().protocol = "tcp";
-  answer.answer.host->listeners.back().port = 25;
-  const std::string why = troubled().objections.at(0).text;
+  const std::string why = "A program on nuc listens at port 25/tcp";
   make_mail(Fate::kUnfit, why);
+  docs[kNuc].unfit[unit->definition("mail")] = refusal_entry("port_taken", why);
   REQUIRE(troubled().objections.size() == 1);
   CHECK(troubled().objections[0].code == "port_taken");
   CHECK(troubled().objections[0].text ==
         "mail cannot follow, so a failover would leave it on nas. " + why);
+}
+
+TEST_CASE_FIXTURE(Home, "unit status: a project without a verdict is not protected yet") {
+  docs[kNuc].unfit[unit->definition("mail")] = kNoVerdict;
+  CHECK(troubled().state == ProjectState::kSyncing);
+  CHECK(troubled().objections.at(0).code == "project_untested");
 }
 
 TEST_CASE_FIXTURE(Home, "unit status: other trouble with a copy stays in its project") {
@@ -298,6 +302,10 @@ TEST_CASE_FIXTURE(Home, "homecoming: it waits with the reason while the verdict 
   SUBCASE("a first copy") {
     make_mail(Fate::kFirstCopy);
     expected = "the copy of mail on nas is not complete";
+  }
+  SUBCASE("no verdict") {
+    docs[kNas].unfit[unit->definition("mail")] = kNoVerdict;
+    expected = "nas has yet to test mail with its Docker";
   }
   SUBCASE("a failing gate") {
     docs[kNas].unfit[unit->anchor()] = "the gate is gone";

@@ -1,5 +1,7 @@
 #include "agent/inplace/agent_in_place.h"
 
+#include <sys/stat.h>
+
 #include <algorithm>
 
 #include "agent/agent_storage.h"
@@ -7,6 +9,7 @@
 #include "base/json_path.h"
 #include "inplace/docker/gate.h"
 #include "inplace/docker/marks.h"
+#include "inplace/standby_verdict.h"
 #include "node/unit_orders.h"
 #include "state/host_facts.h"
 #include "volumes/copier/control.h"
@@ -18,11 +21,17 @@ using UnitGoal = inplace::UnitOrder::Goal;
 
 constexpr const char* kOwnerEvents =
     R"({"event":["create","start","stop","die","destroy","rename","update","health_status","connect",)"
-    R"("disconnect","tag","untag","pull","import","load","delete"]})";
+    R"("disconnect","tag","untag","pull","import","load","delete","reload"]})";
 /// Docker's events come in bursts.
 constexpr Duration kEventsSettle = std::chrono::milliseconds(100);
 /// For what causes no event, such as a removed folder or gate.
 constexpr Duration kUnitRecheck = std::chrono::seconds(20);
+/// The copier does not say which files a round has changed.
+constexpr Duration kCopyWatch = std::chrono::seconds(2);
+/// A keeper that has not reported for so long no longer vouches for a project.
+constexpr Duration kVerdictLasts = std::chrono::seconds(60);
+/// The engine may change between two, and a takeover cuts one short.
+constexpr int kRehearsalRounds = 3;
 
 }  // namespace
 
@@ -42,11 +51,19 @@ AgentInPlace::AgentInPlace(Loop& loop, Cluster& cluster, const Node& node, Guard
             if (!worker().submit([this, unit] { return keeper_.look(unit); }, found))
               found(fail("Docker does not answer"));
           },
+          [this](const HostUnit& unit, const std::set<std::string>& projects,
+                 const Cluster::Created& done) {
+            if (!worker().submit(
+                    [this, unit, projects] { return keeper_.describe(unit, projects); }, done))
+              done(fail("Docker does not answer"));
+          },
           [this] { pass_by(read_now().mono); }),
       keeper_(config.engine.docker_socket, {node.self().hex(), address, config.data_dir},
               ipv4_listeners),
       report_{.served = keeper_.served()},
-      timer_(loop, [this] { pass(); }) {}
+      rehearsals_(loop, config),
+      timer_(loop, [this] { pass(); }),
+      copy_watch_(loop, [this] { watch_copies(); }) {}
 
 Worker& AgentInPlace::worker() {
   if (!worker_) worker_ = std::make_unique<Worker>(loop_);
@@ -63,6 +80,8 @@ void AgentInPlace::observe(HostEvent& event) {
   orders_.docker_root = up->root_dir;
   ++orders_.docker_starts;
   report_.gate_proven = false;
+  report_.accepted.clear();
+  rehearsals_.clean_up();
   if (!orders_.units.empty()) pass_by(read_now().mono);
 }
 
@@ -89,6 +108,72 @@ void AgentInPlace::describe(HostFacts& facts, bool plans) const {
     facts.served.insert(projects.begin(), projects.end());
 }
 
+// --- Rehearsals ----------------------------------------------------------------------------------
+
+void AgentInPlace::rehearse(const std::string& body, const Cluster::Created& done) {
+  auto request = inplace::rehearsal_request_from(body);
+  if (!request) return done(fail(request.error()));
+  judge(std::make_shared<const inplace::RehearsalRequest>(std::move(*request)), kRehearsalRounds,
+        done);
+}
+
+void AgentInPlace::judge(const std::shared_ptr<const inplace::RehearsalRequest>& request,
+                         int rounds, const Cluster::Created& done) {
+  const auto judged = [this, request, rounds, done](Result<inplace::PlanVerdict> verdict) {
+    if (!verdict) return done(fail(verdict.error()));
+    const bool complete = verdict->verdicts.size() == request->projects.size();
+    if (complete && (verdict->trials.empty() || rounds < kRehearsalRounds))
+      return done(inplace::verdicts_json(verdict->verdicts));
+    if (rounds == 0) return done(fail(ErrorCode::kUnavailable, "its Docker is busy"));
+    perform(std::move(verdict->trials),
+            [this, request, rounds, done](bool) { judge(request, rounds - 1, done); });
+  };
+  inplace::HostOrders orders = orders_;
+  orders.host = node_.catalog().name_of(node_.self());
+  if (!docker_up_ ||
+      !worker().submit([this, request, orders] { return keeper_.judge(orders, *request); }, judged))
+    done(fail(ErrorCode::kUnavailable, "its Docker does not answer"));
+}
+
+void AgentInPlace::perform(std::set<inplace::Trial> trials,
+                           const std::function<void(bool all)>& then) {
+  const size_t count = trials.size();
+  rehearsals_.perform(std::move(trials), [this, count, then](inplace::TrialAnswers answers) {
+    const bool all = answers.size() == count;
+    if (!worker().submit([this, noted = std::move(answers)] { keeper_.note(noted); },
+                         [then, all] { then(all); }))
+      then(false);
+  });
+}
+
+/// A new definition is judged at once, and the last verdicts expire.
+void AgentInPlace::watch_copies() {
+  std::string stamps;
+  for (const auto& [unit, order] : orders_.units) {
+    if (!order.judges()) continue;
+    for (const auto& [name, project] : order.unit->projects) {
+      const StorageItem copy = inplace::standby_copy_of(order.unit->definition(name));
+      struct stat info {};
+      (void)stat((copy.name + "/" + inplace::kDefinitionFile).c_str(), &info);
+      stamps +=
+          std::to_string(info.st_ctim.tv_sec) + "." + std::to_string(info.st_ctim.tv_nsec) + " ";
+    }
+  }
+  stamps.empty() ? copy_watch_.stop() : copy_watch_.start(kCopyWatch);
+  const Instant now = read_now().mono;
+  if (std::exchange(copy_stamps_, stamps) != stamps) pass_by(now);
+  if (reported_at_ < now - kVerdictLasts) report_.accepted.clear();
+  if (report_.accepted.empty()) publish_verdicts();
+}
+
+void AgentInPlace::publish_verdicts() {
+  if (!unfit_ && orders_.units.empty()) return;
+  // The refusals of this host's last agent stand until this one has its own answers.
+  UnfitProjects next = inplace::published_verdicts(
+      orders_, report_, unfit_.value_or(copies_ ? copies_->unfit : UnfitProjects{}));
+  if (std::exchange(unfit_, next) != next) tell_unfit_(std::move(next));
+}
+
 // --- Orders --------------------------------------------------------------------------------------
 
 void AgentInPlace::refresh() {
@@ -103,11 +188,19 @@ void AgentInPlace::refresh() {
                             tasks, report_.served, orders_.units});
   for (const auto& [unit, order] : units)
     if (order.goal == UnitGoal::kRelease && order.task.empty()) tasks_.release(unit);
+  // It changes with a first round, which brings the first definitions.
+  if (const auto own = node_.catalog().copies().find(node_.self());
+      own != node_.catalog().copies().end() && std::exchange(copies_, own->second) != own->second)
+    copy_watch_.start({});
   if (units == orders_.units) return;
   orders_.host = node_.catalog().name_of(node_.self());
   if (std::exchange(orders_.units, std::move(units)).empty())
     if (const Status linked = inplace::link_definitions(data_dir_); !linked)
       log_line(LogLevel::kError, linked.error().message);
+  rehearsals_.yield(std::ranges::any_of(
+      orders_.units, [](const auto& one) { return one.second.goal == UnitGoal::kPrepare; }));
+  publish_verdicts();
+  copy_watch_.start({});
   pass_by(read_now().mono);
 }
 
@@ -125,6 +218,7 @@ void AgentInPlace::follow_events() {
       if (const std::string action = text_at(event, "Action");
           action == "stop" || action == "start")
         outdated_.stopped[text_of(&field(event, {"Actor", "ID"}))] = action == "stop";
+      outdated_.all = outdated_.all || type == "daemon";
       outdated_.images = outdated_.images || type == "image";
       outdated_.containers.insert(
           text_of(type == "container" ? &field(event, {"Actor", "ID"})
@@ -163,7 +257,11 @@ void AgentInPlace::pass() {
 void AgentInPlace::passed(const inplace::HostOrders& orders, inplace::HostReport report) {
   passing_ = false;
   const inplace::HostReport before = std::exchange(report_, std::move(report));
-  if (orders.docker_starts != orders_.docker_starts) report_.gate_proven = false;
+  reported_at_ = read_now().mono;
+  if (orders.docker_starts != orders_.docker_starts) {
+    report_.gate_proven = false;
+    report_.accepted.clear();
+  }
   for (const auto& [unit, order] : orders.units) {
     const Result<UnitCandidates>& found = report_.units.at(unit);
     if (!found && (!before.units.contains(unit) || before.units.at(unit)))
@@ -177,10 +275,12 @@ void AgentInPlace::passed(const inplace::HostOrders& orders, inplace::HostReport
         inplace::is_there(UnitFiles(unit).permit))
       editor_.follow(*order.unit, *found, order.task, task->second.info.created);
   }
-  UnfitProjects unfit = report_.unfit;
-  for (const auto& [unit, order] : orders.units)
-    if (order.unit && !report_.gate_fault.empty()) unfit[order.unit->anchor()] = report_.gate_fault;
-  if (std::exchange(unfit_, unfit) != unfit) tell_unfit_(std::move(unfit));
+  if (!report_.trials.empty() && !std::exchange(rehearsing_, true))
+    perform(std::move(report_.trials), [this](bool all) {
+      rehearsing_ = false;
+      if (all) pass_by(read_now().mono);
+    });
+  publish_verdicts();
   refresh();
   pass_by(orders_.units.empty() ? kNever : std::min(report_.again, read_now().mono + kUnitRecheck));
 }

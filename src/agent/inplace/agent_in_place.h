@@ -1,6 +1,7 @@
 #pragma once
 
 #include "agent/config.h"
+#include "agent/inplace/rehearsals.h"
 #include "agent/inplace/unit_editor.h"
 #include "agent/inplace/unit_tasks.h"
 #include "inplace/docker/host_keeper.h"
@@ -27,6 +28,8 @@ class AgentInPlace {
   void refresh();
   /// POST /kith/v1/hosts/protect
   void protect(const std::string& body, const Cluster::Created& done);
+  /// POST /kith/v1/hosts/rehearse
+  void rehearse(const std::string& body, const Cluster::Created& done);
   /// `plans`: also what would speak against a gate that is not installed.
   void describe(HostFacts& facts, bool plans) const;
 
@@ -35,6 +38,12 @@ class AgentInPlace {
   void pass_by(Instant at);
   void pass();
   void passed(const inplace::HostOrders& orders, inplace::HostReport report);
+  /// Each of the `rounds` performs the trials that the verdicts still lack.
+  void judge(const std::shared_ptr<const inplace::RehearsalRequest>& request, int rounds,
+             const Cluster::Created& done);
+  void perform(std::set<inplace::Trial> trials, const std::function<void(bool all)>& then);
+  void watch_copies();
+  void publish_verdicts();
   [[nodiscard]] Worker& worker();
 
   Loop& loop_;
@@ -48,7 +57,11 @@ class AgentInPlace {
   inplace::HostKeeper keeper_;  ///< the worker's
   inplace::HostOrders orders_;
   inplace::HostReport report_;
-  UnfitProjects unfit_;  ///< as the node knows them
+  std::optional<UnfitProjects> unfit_;  ///< as the node knows them
+  Rehearsals rehearsals_;
+  std::shared_ptr<const CopiesDoc> copies_;  ///< this host's, at the last `refresh`
+  std::string copy_stamps_;                  ///< of its standby copies of definitions
+  Instant reported_at_ = Instant::min();
   inplace::Outdated outdated_;
   HttpCall events_;
   std::string event_line_;
@@ -56,8 +69,10 @@ class AgentInPlace {
   bool docker_up_ = false;
   bool docker_apart_ = false;
   bool passing_ = false;
+  bool rehearsing_ = false;  ///< for a pass, until the keeper has the answers
   Instant due_ = kNever;
   Timer timer_;
+  Timer copy_watch_;
   std::unique_ptr<Worker> worker_;  ///< last: joined before what it uses is gone
 };
 

@@ -2,30 +2,36 @@
 
 #include <sys/stat.h>
 
+#include <algorithm>
+
 #include "agent/log.h"
 #include "api/validate/service_validate.h"
 #include "cluster/cluster_view.h"
 #include "inplace/docker/host_keeper.h"
 #include "io/standby_marker.h"
+#include "state/host_facts.h"
 #include "volumes/tree/files.h"
 
 namespace kith {
 namespace {
 
 constexpr Duration kFollowAgain = std::chrono::seconds(1);
+/// For the projects that stay behind. The standby repeats no trial while nothing has changed.
+constexpr Duration kRehearseAgain = std::chrono::seconds(20);
 
 }  // namespace
 
 UnitEditor::UnitEditor(Loop& loop, Cluster& cluster, std::string data_dir, Look look,
-                       std::function<void()> again)
+                       Describe describe, std::function<void()> again)
     : loop_(loop),
       cluster_(cluster),
       data_dir_(std::move(data_dir)),
       look_(std::move(look)),
-      again_(loop, std::move(again)) {}
+      describe_(std::move(describe)),
+      again_(loop, again),
+      rehearse_again_(loop, std::move(again)) {}
 
-void UnitEditor::survey(const StorageQuestion& question,
-                        std::function<void(const SurveyOutcome&)> then) {
+void UnitEditor::survey(const StorageQuestion& question, Surveyed then) {
   const auto place = surveys_.emplace(surveys_.end());
   *place = std::make_unique<Survey>(
       loop_, cluster_, question, [this, place, next = std::move(then)](const SurveyOutcome& found) {
@@ -33,6 +39,102 @@ void UnitEditor::survey(const StorageQuestion& question,
         surveys_.erase(place);
         next(found);
       });
+}
+
+void UnitEditor::rehearse(const HostUnit& unit, const std::set<std::string>& projects,
+                          std::vector<NodeId> hosts, std::function<void(Rehearsed)> then) {
+  const std::vector<NodeEntry> up = docker_hosts(cluster_);
+  std::erase_if(hosts, [&](const NodeId& host) {
+    return std::ranges::none_of(up, [&](const NodeEntry& node) {
+      return node.view.id == host && node.info &&
+             std::ranges::count(node.info->capabilities.features, kProjectFatesFeature) != 0;
+    });
+  });
+  if (hosts.empty()) return then({});
+  const auto answers = std::make_shared<Rehearsed>();
+  const auto answered = [this, answers, count = hosts.size(), next = std::move(then)](
+                            const NodeId& host, Result<inplace::Verdicts> verdicts) {
+    answers->emplace(host, std::move(verdicts));
+    if (answers->size() < count) return;
+    // It is enough that one standby could run a project.
+    inplace::Verdicts best;
+    for (const auto& [node, answer] : *answers)
+      for (const auto& [name, refusal] : answer.value_or(inplace::Verdicts{}))
+        if (refusal.empty() || !best.contains(name)) best[name] = refusal;
+    follower_.note_rehearsal(best);
+    next(std::move(*answers));
+  };
+  if (projects.empty()) {
+    for (const NodeId& host : hosts) answered(host, inplace::Verdicts{});
+    return;
+  }
+  describe_(unit, projects, [this, hosts, answered](const Result<std::string>& body) {
+    for (const NodeId& host : hosts) {
+      if (!body) {
+        answered(host, fail(body.error()));
+        continue;
+      }
+      const auto call = calls_.emplace(calls_.end());
+      *call =
+          client_of_host(loop_, cluster_, host)
+              .request(json_request("POST", "/kith/v1/hosts/rehearse", *body),
+                       {.timeout = 2 * Survey::kPatience},
+                       [this, call, host, answered](const Result<HttpResponse>& response) {
+                         const auto said = body_or_error(response);
+                         const HttpCall over = std::move(*call);
+                         calls_.erase(call);
+                         answered(host, said ? inplace::verdicts_from(*said) : fail(said.error()));
+                       });
+    }
+  });
+}
+
+void UnitEditor::inquire(const HostUnit& unit, const UnitCandidates& added,
+                         std::vector<NodeId> standbys, const StorageQuestion& question,
+                         Surveyed then) {
+  const auto outcome = std::make_shared<std::optional<SurveyOutcome>>();
+  const auto rehearsed = std::make_shared<std::optional<Rehearsed>>();
+  const auto join = [outcome, rehearsed, next = std::move(then)] {
+    if (!*outcome || !*rehearsed) return;
+    SurveyOutcome& all = **outcome;
+    for (const auto& [host, verdicts] : **rehearsed) {
+      const auto at = all.answers.find(host);
+      if (at == all.answers.end() || !at->second.host) continue;
+      if (verdicts) {
+        at->second.host->rehearsed = *verdicts;
+        continue;
+      }
+      all.answers.erase(at);
+      all.silent[host] = "has not tested the projects (" + verdicts.error().message + ")";
+      all.complete = false;
+    }
+    next(all);
+  };
+  survey(question, [outcome, join](const SurveyOutcome& found) { *outcome = found, join(); });
+  // A standby judges the others by its copies of their definitions.
+  std::set<std::string> unproven;
+  for (const auto& [name, candidate] : added)
+    if (!unit.projects.contains(name) || unit.unchecked.contains(unit.definition(name)))
+      unproven.insert(name);
+  rehearse(unit, unproven, std::move(standbys),
+           [rehearsed, join](Rehearsed found) { *rehearsed = std::move(found), join(); });
+}
+
+void UnitEditor::rehearse_behind(const HostUnit& unit, const UnitCandidates& found,
+                                 const std::vector<NodeId>& standbys) {
+  const std::set<std::string> projects = follower_.to_rehearse(unit, found);
+  if (projects.empty()) return;
+  const Instant now = read_now().mono;
+  Instant& due = rehearse_at_.try_emplace(unit.name, now).first->second;
+  if (now < due) return;
+  due = kNever;
+  rehearse(unit, projects, standbys, [this, name = unit.name](const Rehearsed& answers) {
+    rehearse_at_[name] = read_now().mono + kRehearseAgain;
+    rehearse_again_.start(kRehearseAgain);
+    for (const auto& [host, verdicts] : answers)
+      for (const auto& [project, refusal] : verdicts.value_or(inplace::Verdicts{}))
+        if (refusal.empty()) again_.start({});
+  });
 }
 
 /// The copier takes on only what exists.
@@ -101,13 +203,15 @@ void UnitEditor::protect(const UnitRequest& request, const Cluster::Created& don
                         done](const Result<UnitCandidates>& found) mutable {
     if (!found) return done(fail(found.error()));
     const StorageQuestion question = proposal.take(*found, cluster_view(cluster_));
-    survey(question, [this, proposal, dry, done](const SurveyOutcome& outcome) {
+    const auto decide = [this, proposal, dry, done](const SurveyOutcome& outcome) {
       const UnitDecision decision = proposal.decide(cluster_view(cluster_), outcome);
       if (dry || !decision.refusals.empty()) return done(decision.json);
       store(proposal.before(), decision, [json = decision.json, done](const Status& stored) {
         done(stored ? Result<std::string>(json) : fail(stored.error()));
       });
-    });
+    };
+    inquire(proposal.unit(), proposal.added(), proposal.possible_standbys(cluster_view(cluster_)),
+            question, decide);
   });
 }
 
@@ -124,11 +228,15 @@ void UnitEditor::follow(const HostUnit& unit, const UnitCandidates& found, const
       log_line(LogLevel::kError, unit.name + ": " + stored.error().message);
     if (!stored || is_settling(unit)) again_.start(kFollowAgain);
   });
-  if (inquiry->changes.added.empty()) return update(unit, inquiry->changes.next, nullptr, ended);
-  survey(inquiry->question(), [this, unit, asked = *inquiry, ended](const SurveyOutcome& outcome) {
-    auto next = follower_.decide(asked, outcome, cluster_view(cluster_));
-    next ? update(unit, std::move(*next), nullptr, ended) : ended(fail(next.error()));
-  });
+  if (inquiry->changes.added.empty()) {
+    if (inquiry->reached) rehearse_behind(unit, found, inquiry->standbys);
+    return update(unit, inquiry->changes.next, nullptr, ended);
+  }
+  inquire(inquiry->changes.next, inquiry->changes.added, inquiry->standbys, inquiry->question(),
+          [this, unit, asked = *inquiry, ended](const SurveyOutcome& outcome) {
+            auto next = follower_.decide(asked, outcome, cluster_view(cluster_));
+            next ? update(unit, std::move(*next), nullptr, ended) : ended(fail(next.error()));
+          });
 }
 
 }  // namespace kith

@@ -5,6 +5,7 @@
 
 #include "cluster/host_calls.h"
 #include "cluster/survey.h"
+#include "inplace/rehearsal_request.h"
 #include "projects/unit_follower.h"
 
 namespace kith {
@@ -14,9 +15,12 @@ class UnitEditor {
  public:
   using Found = std::function<void(Result<UnitCandidates>)>;
   using Look = std::function<void(const HostUnit&, Found)>;
+  /// Gives the JSON of a RehearsalRequest for those projects.
+  using Describe = std::function<void(const HostUnit&, const std::set<std::string>& projects,
+                                      const Cluster::Created&)>;
 
   /// `again`: asks for another `follow`.
-  UnitEditor(Loop& loop, Cluster& cluster, std::string data_dir, Look look,
+  UnitEditor(Loop& loop, Cluster& cluster, std::string data_dir, Look look, Describe describe,
              std::function<void()> again);
 
   /// Gives the plan as JSON, and carries it out unless it is a dry run or has a refusal.
@@ -26,7 +30,18 @@ class UnitEditor {
               WallTime since);
 
  private:
-  void survey(const StorageQuestion& question, std::function<void(const SurveyOutcome&)> then);
+  using Surveyed = std::function<void(const SurveyOutcome&)>;
+  using Rehearsed = std::map<NodeId, Result<inplace::Verdicts>>;
+
+  void survey(const StorageQuestion& question, Surveyed then);
+  /// Hosts of 0.4.0 and those that are down are not asked, and get no entry.
+  void rehearse(const HostUnit& unit, const std::set<std::string>& projects,
+                std::vector<NodeId> hosts, std::function<void(Rehearsed)> then);
+  /// Both at once. A standby that fails to rehearse counts as silent.
+  void inquire(const HostUnit& unit, const UnitCandidates& added, std::vector<NodeId> standbys,
+               const StorageQuestion& question, Surveyed then);
+  void rehearse_behind(const HostUnit& unit, const UnitCandidates& found,
+                       const std::vector<NodeId>& standbys);
   [[nodiscard]] Status make_folders(const HostUnit& before, const HostUnit& next) const;
   void store(const HostUnit& before, const UnitDecision& decision, const Cluster::Done& done);
   void update(const HostUnit& before, HostUnit next, const Protection* setting,
@@ -36,7 +51,11 @@ class UnitEditor {
   Cluster& cluster_;
   std::string data_dir_;
   Look look_;
+  Describe describe_;
   Timer again_;
+  Timer rehearse_again_;
+  std::map<std::string, Instant> rehearse_at_;  ///< by unit
+  std::list<HttpCall> calls_;
   std::list<std::unique_ptr<Survey>> surveys_;
   std::set<std::string> busy_;  ///< units
   UnitFollower follower_;

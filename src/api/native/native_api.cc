@@ -250,6 +250,15 @@ void NativeApi::protect_host(const Call& call) {
   });
 }
 
+void NativeApi::rehearse(const Call& call) {
+  call.exchange->collect(StorageApi::kMaxBody, [this, exchange = call.exchange](const Bytes& body) {
+    cluster_.rehearse(std::string(as_text(body)), [exchange](const Result<std::string>& verdicts) {
+      if (verdicts) return exchange->send_json(200, *verdicts);
+      exchange->send_error(to_api_error(verdicts.error()).status, verdicts.error().message);
+    });
+  });
+}
+
 void NativeApi::on_copy(const Call& call) {
   start_on_copy(cluster_, call.exchange, [&](const NodeId& host) { forward(call.exchange, host); });
 }

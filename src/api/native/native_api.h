@@ -118,6 +118,7 @@ class NativeApi {
   void preview_alone(const Call& call) { preview_alone_start(cluster_, call.exchange); }
   void protected_hosts(const Call& call);
   void protect_host(const Call& call);
+  void rehearse(const Call& call);
   void on_copy(const Call& call);
   void begin_alone(const Call& call) { start_alone(cluster_, call.exchange); }
   void places(const Call& call) {

@@ -77,6 +77,7 @@ std::span<const NativeApi::Row> NativeApi::table() {
       {{"POST", "/kith/v1/projects/plan", kAdmin}, &NativeApi::plan_protection},
       {{"GET", "/kith/v1/hosts", kAdmin}, &NativeApi::protected_hosts},
       {{"POST", "/kith/v1/hosts/protect", kAdmin}, &NativeApi::protect_host},
+      {{"POST", "/kith/v1/hosts/rehearse", kAdmin}, &NativeApi::rehearse},
       {{"GET", "/kith/v1/hosts/on-copy", kAdmin}, &NativeApi::on_copy},
       {{"POST", "/kith/v1/hosts/on-copy", kAdmin}, &NativeApi::on_copy},
       {{"GET", "/kith/v1/storage/writers", kAdmin}, &NativeApi::list_writers},

@@ -94,6 +94,9 @@ void print_host_plan(const Json& plan) {
   }
   std::string text = field(plan, {"projects"}).empty() ? "" : table.text() + "\n";
   text += behind_lines(plan);
+  for (const Json& project : field(plan, {"projects"}))
+    if (const std::string why = text_at(project, "unfit"); !why.empty())
+      text += "Cannot follow now: " + text_at(project, "name") + ". " + why + ".\n";
   for (const auto& [key, title] :
        {std::pair("skipped", "Skipped: "),
         {"excluded", "Excluded, so a failover finds the standby's own: "},

@@ -1,11 +1,14 @@
 #include "inplace/docker/host_keeper.h"
 
+#include <arpa/inet.h>
+#include <sys/socket.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
 #include <algorithm>
 #include <filesystem>
 
+#include "base/json_path.h"
 #include "inplace/docker/gate.h"
 #include "inplace/docker/injected_files.h"
 #include "inplace/docker/marks.h"
@@ -37,6 +40,20 @@ std::string folder_of(const UnitFiles& files, UnitMarks::Kind kind) {
 
 std::string definition_file(const StorageItem& item) {
   return item.name + "/" + kDefinitionFile;
+}
+
+/// It sends nothing.
+bool can_bind(const std::string& address) {
+  const auto binds = [](int family, const auto& place) {
+    const volumes::Fd probe(socket(family, SOCK_STREAM | SOCK_CLOEXEC, 0));
+    return bind(probe.get(), reinterpret_cast<const sockaddr*>(&place), sizeof place) == 0;
+  };
+  sockaddr_in v4{};
+  sockaddr_in6 v6{};
+  v4.sin_family = AF_INET;
+  v6.sin6_family = AF_INET6;
+  if (inet_pton(AF_INET, address.c_str(), &v4.sin_addr) == 1) return binds(AF_INET, v4);
+  return inet_pton(AF_INET6, address.c_str(), &v6.sin6_addr) == 1 && binds(AF_INET6, v6);
 }
 
 bool host_shuts_down() {
@@ -126,6 +143,32 @@ Status HostKeeper::perform(const Look& look) {
   if (look.listeners)
     sight_.listeners = listeners_ ? listeners_() : std::vector<HostFacts::Listener>{};
   if (look.shutting_down) sight_.shutting_down = host_shuts_down();
+  for (const std::string& address : look.addresses) sight_.addresses[address] = can_bind(address);
+  return look.plugins ? read_plugins() : Status{};
+}
+
+/// Docker lists only the plugins that it manages. It finds the others by a file in these folders.
+Status HostKeeper::read_plugins() {
+  const auto body = docker_.engine.ask("GET", "/plugins");
+  if (!body) return fail(body.error());
+  std::set<std::string> names;
+  if (const Json list = Json::parse(*body, nullptr, false); list.is_array())
+    for (const Json& one : list)
+      if (field(one, {"Enabled"}) == true) names.insert(text_at(one, "Name"));
+  if (names != managed_plugins_)
+    if (Status seen = docker_.read_traits(); !seen) return seen;
+  managed_plugins_ = names;
+  for (const char* folder :
+       {"/run/docker/plugins", "/etc/docker/plugins", "/usr/lib/docker/plugins"})
+    for (const std::string& file : marks_in(folder, false)) {
+      const size_t dot = std::min(file.rfind('.'), file.size());
+      for (const std::string end : {".sock", ".spec", ".json"})
+        if (file.substr(dot) == end)
+          names.insert(file.substr(0, dot));
+        else if (is_there(folder + ("/" + file + "/" + file + end)))
+          names.insert(file);
+    }
+  sight_.plugins = std::move(names);
   return {};
 }
 
@@ -277,19 +320,51 @@ HostReport HostKeeper::pass(const HostOrders& orders, Outdated outdated) {
   return report;
 }
 
+Status HostKeeper::consider(const std::function<void(Step&)>& work) {
+  sight_.forget_answers();
+  sight_.memory = stored_;
+  Status seen = read();
+  for (bool asks = true; seen && asks;) {
+    Step step(sight_, read_now());
+    work(step);
+    asks = step.asks();
+    if (asks) seen = perform(std::get<Look>(std::move(step).finish().back()));
+  }
+  return seen;
+}
+
+Result<std::string> HostKeeper::describe(const HostUnit& unit,
+                                         const std::set<std::string>& projects) {
+  const auto root = orders_.units.empty() ? docker_.engine.root_dir() : orders_.docker_root;
+  if (!root) return fail(root.error());
+  RehearsalRequest request{unit.name, unit.excluded};
+  for (const std::string& name : projects) request.projects[name];
+  const Status seen =
+      consider([&](Step& step) { (void)keeper_.survey(step, unit, *root, &request); });
+  if (!seen) return fail(seen.error());
+  return to_json(std::move(request));
+}
+
+Result<PlanVerdict> HostKeeper::judge(const HostOrders& orders, const RehearsalRequest& request) {
+  // Without a unit, nobody follows Docker's events.
+  docker_.note({.all = orders.units.empty()});
+  PlanVerdict out;
+  const Status seen = consider([&](Step& step) { out = plan_verdict(step, orders, request); });
+  if (!seen) return fail(seen.error());
+  return out;
+}
+
+void HostKeeper::note(const TrialAnswers& answers) {
+  sight_.trials.note(answers, read_now().mono);
+}
+
 Result<UnitCandidates> HostKeeper::look(const HostUnit& unit) {
   docker_.note({.all = true});
-  if (Status seen = read(); !seen) return fail(seen.error());
   const auto root = docker_.engine.root_dir();
   if (!root) return fail(root.error());
   std::optional<UnitCandidates> found;
-  while (!found) {
-    Step step(sight_, read_now());
-    found = keeper_.survey(step, unit, *root);
-    for (const Effect& effect : std::move(step).finish())
-      if (Status answered = perform(std::get<Look>(effect)); !answered)
-        return fail(answered.error());
-  }
+  if (Status seen = consider([&](Step& step) { found = keeper_.survey(step, unit, *root); }); !seen)
+    return fail(seen.error());
   for (const auto& [id, bytes] : docker_.layer_sizes())
     if (const Observed* one = sight_.docker.find(id);
         one != nullptr && bytes >= kNotableLayer && found->contains(one->project) &&

@@ -17,11 +17,21 @@ class HostKeeper {
   [[nodiscard]] HostReport pass(const HostOrders& orders, Outdated outdated);
   /// All projects of this Docker, as `unit` would cover them. It changes nothing.
   [[nodiscard]] Result<UnitCandidates> look(const HostUnit& unit);
+  /// The JSON of a RehearsalRequest for those of them.
+  [[nodiscard]] Result<std::string> describe(const HostUnit& unit,
+                                             const std::set<std::string>& projects);
+  /// For another host's plan. It changes nothing.
+  [[nodiscard]] Result<PlanVerdict> judge(const HostOrders& orders,
+                                          const RehearsalRequest& request);
+  void note(const TrialAnswers& answers);
   /// HostReport::served
   [[nodiscard]] std::map<std::string, std::set<std::string>> served() const;
 
  private:
   [[nodiscard]] Status read();
+  /// Outside a pass: repeats `work`, which may only ask, until it has its answers.
+  [[nodiscard]] Status consider(const std::function<void(Step&)>& work);
+  [[nodiscard]] Status read_plugins();
   [[nodiscard]] Status perform(const Look& look);
   [[nodiscard]] Status perform(const SetMark& effect);
   [[nodiscard]] Status perform(const StoreDefinition& effect);
@@ -45,6 +55,7 @@ class HostKeeper {
   HostOrders orders_;
   std::set<std::string> proven_;  ///< runtimes, since Docker's last start
   std::string proof_fault_;
+  std::set<std::string> managed_plugins_;  ///< as HostTraits::plugins has them
   Instant prove_at_ = Instant::min();
 };
 

@@ -402,6 +402,9 @@ void PrimaryRole::plan_handover(const CopySet& set, const CopierFacts& facts, co
       all_work = all_work && own != nullptr && (hand_over_ != 0 || own->error.empty());
       all_ready = all_ready && all_work && (own->caught_up || !standbys_.contains(to));
     }
+  if (const auto doc = ctx_.catalog.copies().find(to);
+      carries(set) && doc != ctx_.catalog.copies().end() && awaits_verdict(set, doc->second.get()))
+    all_ready = false;
   // A host that leaves would stop anyway, so for it a doubtful standby is worth a try.
   const bool fit =
       !set.unfit.contains(to) && (!carries(set) || start_doubt(ctx_.catalog.info(to)) == nullptr);

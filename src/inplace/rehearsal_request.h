@@ -1,0 +1,23 @@
+#pragma once
+
+// POST /kith/v1/hosts/rehearse, with which a plan asks a possible standby, and its answer.
+
+#include "inplace/definition.h"
+
+namespace kith::inplace {
+
+struct RehearsalRequest {
+  std::string unit;
+  std::set<std::string> excluded = {};  ///< as in HostUnit
+  std::map<std::string, Definition> projects = {};
+};
+/// Without the containers' secrets, since the host that is asked may never become a standby.
+[[nodiscard]] std::string to_json(RehearsalRequest request);
+[[nodiscard]] Result<RehearsalRequest> rehearsal_request_from(std::string_view json);
+
+/// HostFacts::rehearsed
+using Verdicts = std::map<std::string, std::string>;
+[[nodiscard]] std::string verdicts_json(const Verdicts& verdicts);
+[[nodiscard]] Result<Verdicts> verdicts_from(std::string_view json);
+
+}  // namespace kith::inplace
