@@ -35,8 +35,7 @@ def takes(option: Option) -> set[str]:
 
 
 def uses(option: Option) -> set[str]:
-    """A stopped project does not stay behind for what only its start would need."""
-    return {*option.uses.split(), *(("network", "bridge") if option.endpoint or option.network else ()), *["start"] * bool(option.obstacle)}
+    return {*option.uses.split(), *(("network", "bridge") if option.endpoint or option.network else ())}
 
 
 def needs_compose(option: Option) -> bool:
