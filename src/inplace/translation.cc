@@ -129,7 +129,11 @@ Json logging_on(const Json& own, const HostTraits& host) {
   const Json& asked = is_hosts_default(own) ? field(own, {"or"}) : own;
   const bool same_driver = text_at(asked, "Type") == host.log_driver;
   if (!is_hosts_default(own) && (!same_driver || host.log_options.empty())) return own;
-  std::map<std::string, std::string> options = log_options_in(same_driver ? asked : Json());
+  std::map<std::string, std::string> options = log_options_in(asked);
+  // These two are Docker's own, and apply to every driver.
+  std::erase_if(options, [&](const auto& one) {
+    return !same_driver && one.first != "mode" && one.first != "max-buffer-size";
+  });
   options.insert(host.log_options.begin(), host.log_options.end());
   return {{"Type", host.log_driver}, {"Config", options}};
 }
@@ -387,7 +391,9 @@ std::string ignored_setting(const Container& container, const HostTraits& host) 
   };
   const Json body = Json::parse(container.body, nullptr, false);
   check("annotations", 24, field(body, {"HostConfig", "Annotations"}));
+  check("health check's start_interval", 25, field(body, {"Healthcheck", "StartInterval"}));
   for (const Json& mount : field(body, {"HostConfig", "Mounts"})) {
+    check("image mount", 28, field(mount, {"Type"}) == "image");
     check("recursive read-only mount", 25, field(mount, {"BindOptions", "ReadOnlyForceRecursive"}));
     check("volume subpath", 26, field(mount, {"VolumeOptions", "Subpath"}));
   }

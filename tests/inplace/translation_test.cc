@@ -88,6 +88,8 @@ TEST_CASE("translation: the standby gets its own values, and the home gets the o
        R"({"Type":"json-file","Config":{"max-size":"1m"}})"},
       {"LogConfig", R"({"Type":"json-file","Config":{"tag":"a"}})",
        R"({"Type":"json-file","Config":{"max-size":"1m","tag":"a"}})"},
+      {"LogConfig", R"({"Type":"loki","Config":{"loki-url":"here","mode":"non-blocking"}})",
+       R"({"Type":"json-file","Config":{"max-size":"1m","mode":"non-blocking"}})"},
       {"LogConfig", R"({"Type":"syslog","Config":{}})", R"({"Type":"syslog","Config":{}})"},
       {"GroupAdd", R"(["998","audio"])", R"(["989","audio"])"},
       {"GroupAdd", R"(["998","989"])", R"(["989","989"])"},
