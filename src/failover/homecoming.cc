@@ -76,9 +76,13 @@ void Homecoming::begun(Instant now) {
 }
 
 bool moved_on_purpose(const CopySet& set, const TransferDoc* last_move) {
+  const Copy& copy = set.record.copy;
+  // A restore counts as a command too, and chooses no host.
+  const bool restored =
+      copy.restored != 0 && commands_in(copy.restored) == commands_in(copy.rank.decisions);
   return last_move != nullptr && last_move->to == set.primary &&
          last_move->mode == TransferDoc::Mode::kCarry && last_move->refused.empty() &&
-         commands_in(last_move->decisions) == commands_in(set.record.copy.rank.decisions);
+         (restored || commands_in(last_move->decisions) == commands_in(copy.rank.decisions));
 }
 
 std::string way_home_obstacle(const CopySet& set, const NodeView& home, const CopiesDoc& theirs) {

@@ -22,9 +22,16 @@ std::string twin_of(const DockerView& docker, const Container& recorded) {
 
 Creation job_for(const UnitOrder& order, const std::string& project, const Container& recorded) {
   Creation job{project, recorded};
-  for (const StorageItem& item : recorded.copied)
-    if (!covers(order.placed, item) && !is_left_out(*order.unit, item))
-      job.error = "this host has no copy of " + item.text();
+  for (const StorageItem& item : recorded.copied) {
+    if (covers(order.placed, item) || is_left_out(*order.unit, item)) continue;
+    job.error = "this host has no copy of " + item.text();
+    if (covers(order.unit->items(), item)) continue;
+    // The list is ahead of the last round. The owner has removed this container since, so the
+    // rest of the project does not wait for it.
+    job.error = item.text() + " was deleted after the last copy. Run `docker compose up -d`";
+    job.recorded.wanted = false;
+    break;
+  }
   return job;
 }
 

@@ -162,7 +162,11 @@ void UnitKeeper::classify(Turn& turn) {
     const Result<Definition>* stored = counts ? turn.step.definition(item) : nullptr;
     if (counts && stored == nullptr) continue;
     const Definition* definition = turn.definition(name);
-    const bool unreadable = counts && !*stored && stored->error().code != ErrorCode::kNotFound;
+    // Only a folder without the file says that there is no definition.
+    const bool unreadable = counts && !*stored &&
+                            (stored->error().code != ErrorCode::kNotFound ||
+                             turn.step.path(item.name).kind != PathFacts::Kind::kFolder);
+    if (turn.step.asks()) continue;
     if (unreadable) project.trouble = stored->error().message;
     if (unreadable || (order.held.contains(name) && !open)) {
       project.become(kHeld);
@@ -186,6 +190,11 @@ void UnitKeeper::clear(Turn& turn, const std::string& name) const {
   if (turn.unit().has_fates())
     std::erase_if(next.items, [&](const StorageItem& item) {
       return covers({turn.unit().joining.begin(), turn.unit().joining.end()}, item);
+    });
+  // One that has yet to arrive can name data that was deleted after its last round.
+  if (definition.author != turn.author)
+    std::erase_if(next.items, [listed = turn.unit().items()](const StorageItem& item) {
+      return !covers(listed, item);
     });
   const std::set<std::string> needed = definition.needed_images(
       [&](const std::string& id) { return turn.docker.find(id) != nullptr; });

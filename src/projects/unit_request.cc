@@ -17,6 +17,28 @@ namespace {
 /// Of a unit's JSON. It must fit a service's document, in which its quotes are escaped.
 constexpr size_t kMaxUnitSize = size_t{50} * 1024;
 
+/// Docker forwards such a port only at the address that it is bound to.
+std::optional<UnitWarning> bound_ports_warning(const HostUnit& unit, const std::string& floating) {
+  UnitWarning out{"bound_port", {}, {}};
+  for (const auto& [name, project] : unit.projects) {
+    std::string ports;
+    for (const UnitPort& port : project.ports)
+      if (Ipv4::parse(port.address) && port.address != floating &&
+          !port.address.starts_with("127."))
+        ports += (ports.empty() ? "" : ", ") + port.address + ":" + std::to_string(port.number) +
+                 "/" + port.protocol;
+    if (ports.empty()) continue;
+    out.message += (out.names.empty() ? "" : ", ") + name + " (" + ports + ")";
+    out.names.push_back(name);
+  }
+  if (floating.empty() || out.names.empty()) return std::nullopt;
+  out.message = "Ports at one address of this host, which do not answer at " + floating + ": " +
+                out.message +
+                ". After a move they are at the standby's own address. To make one follow, publish "
+                "it without an address";
+  return out;
+}
+
 /// Without the projects that kith runs, or protects for another host. An item has only one set.
 UnitCandidates unclaimed(UnitCandidates found, const HostUnit& unit, const ClusterView& view) {
   for (const auto& [name, other] : all_projects(view)) {
@@ -265,7 +287,10 @@ std::string UnitProposal::json_of(const UnitDecision& decision, const ClusterVie
     if (name == kNoProject ? unit.all : unit.projects.contains(name))
       caveats.insert(candidate.caveats.begin(), candidate.caveats.end());
   Json warnings = Json::array();
-  for (const UnitWarning& one : unit_warnings(caveats, decision.setting.address))
+  std::vector<UnitWarning> all = unit_warnings(caveats, decision.setting.address);
+  if (auto ports = bound_ports_warning(unit, decision.setting.address))
+    all.push_back(std::move(*ports));
+  for (const UnitWarning& one : all)
     warnings.push_back({{"code", one.code}, {"names", one.names}, {"message", one.message}});
   const std::string& failover = decision.setting.failover;
   return dump({{"name", unit.name},

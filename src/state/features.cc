@@ -36,6 +36,32 @@ struct Feature {
   bool (*used_by)(const Value& body);
 };
 
+// For these the key says all, so the body is not parsed.
+bool by_all(const Value&) {
+  return true;
+}
+bool by_none(const Value&) {
+  return false;
+}
+
+/// The text of the outermost object from its member "requires" on. Empty if it has none.
+std::string_view from_requires(std::string_view body) {
+  constexpr std::string_view kKey = "\"requires\"";
+  if (body.find(kKey) == std::string_view::npos) return {};
+  int depth = 0;
+  char before = 0;
+  for (size_t at = 0; at < body.size(); ++at) {
+    const char c = body[at];
+    if (c == '"') {
+      if (depth == 1 && before != ':' && body.substr(at).starts_with(kKey)) return body.substr(at);
+      for (++at; at < body.size() && body[at] != '"'; ++at) at += body[at] == '\\' ? 1 : 0;
+    }
+    depth += c == '{' || c == '[' ? 1 : c == '}' || c == ']' ? -1 : 0;
+    if (c > ' ') before = c;
+  }
+  return {};
+}
+
 /// The previous spec counts too: any host may roll back to it.
 bool sets_swap(const Value& service) {
   return std::ranges::any_of(std::array{"spec", "previous"}, [&](const char* spec) {
@@ -131,13 +157,13 @@ constexpr std::array kFeatures = {
     Feature{kImagePinFeature, "service/", pins_image},
     Feature{"service-options", "service/", sets_service_options},
     Feature{"service-namespaces", "service/", joins_namespace},
-    Feature{kStorageFeature, kStoragePrefix, [](const Value&) { return false; }},
+    Feature{kStorageFeature, kStoragePrefix, by_none},
     Feature{"restored-data", "service/",
             [](const Value& doc) { return doc["storage"]["had_data"].present(); }},
     Feature{kCopiesFeature, "service/", asks_for_copies},
-    Feature{kCopiesFeature, kCopiesPrefix, [](const Value&) { return true; }},
-    Feature{kCopiesFeature, kTransferPrefix, [](const Value&) { return true; }},
-    Feature{kRivalWritesFeature, kCopiesPrefix, [](const Value&) { return false; }},
+    Feature{kCopiesFeature, kCopiesPrefix, by_all},
+    Feature{kCopiesFeature, kTransferPrefix, by_all},
+    Feature{kRivalWritesFeature, kCopiesPrefix, by_none},
     Feature{kAnonymousCopiesFeature, "service/",
             [](const Value& doc) { return doc["storage"]["anonymous"].present(); }},
     Feature{kProjectsFeature, "service/", is_protected},
@@ -158,12 +184,12 @@ constexpr std::array kFeatures = {
             [](const Value& doc) { return doc["spec"]["Labels"][kLeaseLabel].present(); }},
     Feature{"one-off", "service/",
             [](const Value& doc) { return doc["spec"]["Labels"][kOneOffLabel].present(); }},
-    Feature{kUnattendedFeature, kActionPrefix, [](const Value&) { return false; }},
+    Feature{kUnattendedFeature, kActionPrefix, by_none},
     Feature{kUnattendedFeature, "service/", has_schedule},
     Feature{"alert-formats", "secret/kith-alert-",
             [](const Value& doc) { return doc["labels"]["kith.alert-format"].present(); }},
-    Feature{"partial-restores", kActionPrefix, [](const Value&) { return false; }},
-    Feature{kRemovedFeature, kRemovedPrefix, [](const Value&) { return true; }},
+    Feature{"partial-restores", kActionPrefix, by_none},
+    Feature{kRemovedFeature, kRemovedPrefix, by_all},
     Feature{"small-subnets", kNetworkPrefix,
             [](const Value& doc) { return doc["bridges"].present(); }},
     Feature{"undivided-subnets", kNetworkPrefix,
@@ -182,6 +208,8 @@ Features used_features(std::string_view key, std::string_view body) {
   Fault ignored;
   for (const Feature& feature : kFeatures) {
     if (!key.starts_with(feature.key_prefix)) continue;
+    if (feature.used_by == by_all && !body.empty()) used.emplace_back(feature.name);
+    if (feature.used_by == by_all || feature.used_by == by_none) continue;
     if (!json) json = json_read::parse_object(body);
     if (json && feature.used_by(Value(&*json, "", ignored))) used.emplace_back(feature.name);
   }
@@ -218,8 +246,9 @@ std::string features_text(const Features& features) {
 }
 
 Features required_features(std::string_view body) {
-  if (body.find("\"requires\"") == std::string_view::npos) return {};  // most: nothing is parsed
-  const std::optional<Json> json = json_read::parse_object(body);
+  const std::string_view rest = from_requires(body);
+  if (rest.empty()) return {};  // most: nothing is parsed
+  const std::optional<Json> json = json_read::parse_object("{" + std::string(rest));
   if (!json) return {};
   Features required;
   Fault fault;

@@ -174,6 +174,35 @@ TEST_CASE_FIXTURE(Home, "keeper: an old container stays until its successor can 
   CHECK(sim::version_of(docker.containers().at(id("blog"))) == 2);
 }
 
+TEST_CASE_FIXTURE(Home, "keeper: data that was deleted after the last round blocks no repair") {
+  const StorageItem log{StorageItem::Kind::kVolume, "log"};
+  reboot();
+  other_host_updates("blog");
+  Definition& stored = disk.files.at(unit.definition("blog"));
+  stored.items.insert(log);
+  stored.containers.at(0).copied.insert(log);
+  serve();
+  CHECK(id("blog").empty());
+  CHECK(phase("blog") == ProjectPhase::kOpen);
+  CHECK(found("blog").summary.trouble.find("volume log was deleted") != std::string::npos);
+  CHECK_FALSE(docker.clearances.at(unit.definition("blog")).items.contains(log));
+  up("blog");
+  wait(Starter::kRetry);
+  wait(1s);
+  CHECK(runs("blog"));
+  CHECK(found("blog").summary.trouble.empty());
+}
+
+TEST_CASE_FIXTURE(Home, "keeper: a project whose definition is not in its place yet stays listed") {
+  unit.projects["shop"] = unit.projects.at("blog");
+  wait(1s);
+  CHECK(phase("shop") == ProjectPhase::kHeld);
+  CHECK_FALSE(found("shop").removed);
+  REQUIRE(disk.provide(unit.definition("shop")));
+  wait(1s);
+  CHECK(found("shop").removed);
+}
+
 TEST_CASE("keeper: a clone from docker commit is no container of the project") {
   const std::map<std::string, std::string> labels = {{"com.docker.compose.config-hash", "abc"},
                                                      {"com.docker.compose.image", "sha256:1"}};

@@ -141,6 +141,10 @@ TEST_CASE("homecoming: it follows a failover and not a move, and waits longer ea
   TransferDoc move;
   move.to = set.primary;
   CHECK(wait_at(2h, &move) == -1);
+  ++set.record.copy.rank.decisions;
+  CHECK(wait_at(3h, &move) == 10);
+  set.record.copy.restored = set.record.copy.rank.decisions;
+  CHECK(wait_at(4h, &move) == -1);
   move.mode = TransferDoc::Mode::kPromote;
   CHECK(wait_at(30h, &move) == 5);
 }

@@ -35,7 +35,8 @@ def takes(option: Option) -> set[str]:
 
 
 def uses(option: Option) -> set[str]:
-    return {*option.uses.split(), *(("network", "bridge") if option.endpoint or option.network else ())}
+    """A stopped project does not stay behind for what only its start would need."""
+    return {*option.uses.split(), *(("network", "bridge") if option.endpoint or option.network else ()), *["start"] * bool(option.obstacle)}
 
 
 def needs_compose(option: Option) -> bool:

@@ -65,7 +65,7 @@ def _upgrade(run: "Run") -> None:
 REPAIRS: dict[str, tuple[str, Callable[["Run"], None]]] = {
     "devices": (r"plug|attach|connect", _plug_in),
     "plugin": (r"install", lambda run: _equip(run, log_plugin=True)),
-    "runtime": (r"install", lambda run: _equip(run, True, runtimes=(*run.standby.traits.runtimes, unlike.OTHER_RUNTIME))),
+    "runtime": (r"add|install", lambda run: _equip(run, True, runtimes=(*run.standby.traits.runtimes, unlike.OTHER_RUNTIME))),
     "image": (r"pull|load", lambda run: run.standby.import_image(image_tar(), MOUNTED_IMAGE)),
     "rename": (r"rename", lambda run: run.standby.docker("rename", unlike.OWN_CONTAINER, "renamed")),
     "upgrade": (r"upgrade|update", _upgrade),

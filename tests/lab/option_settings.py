@@ -21,7 +21,6 @@ MAPS = ("Labels", "ExposedPorts", "Volumes", "Tmpfs")  # in which a key counts w
 UNORDERED = ("Binds", "Links", "Aliases", "CapAdd", "CapDrop", "ExtraHosts", "Ulimits", "GroupAdd")
 PROCESS = ("Uid", "Gid", "CapBnd", "NoNewPrivs", "Seccomp")  # lines of /proc/PID/status
 SHORT_ID = 12
-OLD_CAPABILITIES = 38  # engine 20.10 gives a privileged container no others
 
 
 def flatten(value: Any, name: str = "") -> Iterator[tuple[str, Any]]:
@@ -65,7 +64,6 @@ def _inside(host: Host, one: Json, project: Project) -> Json:
     process = host.path(f"/proc/{one['State']['Pid']}")
     status = dict(line.split(":\t", 1) for line in (process / "status").read_text().splitlines() if ":\t" in line)
     found: Json = {key: status[key].split()[0] for key in PROCESS}
-    found["CapBnd"] = f"{int(found['CapBnd'], 16) % 2**OLD_CAPABILITIES:x}"
     paths = [f"{mount['Destination']}/mark" for mount in one["Mounts"]
              if mount["Destination"].startswith(f"{DATA}/") and mount["Type"] != "tmpfs"]
     if one["Name"] == f"/{project.container}":

@@ -87,7 +87,7 @@ def _programs() -> Iterator[Option]:
     yield Option("stop-timeout-zero", flags=("--stop-timeout=0",), takes="stop_grace_period")
     for policy in ("always", "on-failure:3", "no"):
         yield Option(f"restart-{policy.partition(':')[0]}", {"restart": policy}, takes="compose" * (policy == "no"))
-    yield Option("stopped", then=("stop",), takes="then", uses="restart")
+    yield Option("stopped", then=("stop",), takes="then start", uses="restart")
     yield Option("updated", then=("update", "--cpu-shares=300", "--pids-limit=90"), takes="then cpu_shares pids_limit")
     yield Option("connected-later", then=("network", "connect", "--alias=later", "shared"), takes="then", uses="network bridge")
 
@@ -108,9 +108,11 @@ def _limits(scene: Scene) -> Iterator[Option]:
     yield Option("cgroup_parent", {"cgroup_parent": f"{scene.cgroup}/chosen"})
 
 
-def _rights() -> Iterator[Option]:
+def _rights(scene: Scene) -> Iterator[Option]:
     yield from _keys(cap_add=["NET_ADMIN", "SYS_NICE"], cap_drop=["MKNOD"], userns_mode="host", cgroup="private",
-                     device_cgroup_rules=["c 188:* rmw"], group_add=["4321"], privileged=True, init=True)
+                     device_cgroup_rules=["c 188:* rmw"], group_add=["4321"], init=True)
+    if min(scene.versions) > 20:  # that one asks for every capability, also if the machine has not given it to the lab
+        yield Option("privileged", {"privileged": True})
     yield Option("cap_drop-all", {"cap_drop": ["ALL"]})
     yield Option("no-new-privileges", {"security_opt": ["no-new-privileges:true"]})
     yield Option("seccomp-unconfined", {"security_opt": ["seccomp=unconfined"]}, takes="seccomp")
@@ -263,8 +265,8 @@ def _of_the_hosts(scene: Scene) -> Iterator[Option]:
 
 def options(scene: Scene) -> list[Option]:
     """Those that the primary can run. Ports and subnets are unique, so each can be used once."""
-    found = [*_programs(), *_limits(scene), *_rights(), *_partners(), *_mounts(scene), *_networks(scene), *_ports(scene), *_logs(scene),
-             *_of_the_hosts(scene)]
+    found = [*_programs(), *_limits(scene), *_rights(scene), *_partners(), *_mounts(scene), *_networks(scene), *_ports(scene),
+             *_logs(scene), *_of_the_hosts(scene)]
     too_old = Obstacle(r"Docker|API", (), "upgrade")
     return [dataclasses.replace(one, obstacle=too_old) if one.since > scene.versions[1] else one
             for one in found if one.since <= scene.versions[0]]

@@ -29,7 +29,7 @@ def subnet(host, name):
 def move(home, source, target):
     before = running(source) - {"own"}
     home.wait_protected(source)
-    home.run(source, f"kith move --all --yes {target.name}")
+    home.run(source, f"kith move --all {target.name}")
     wait_for(lambda: running(target) - {"own"} == before, 60, f"{target.name} runs {before}")
 
 

@@ -181,7 +181,17 @@ bool UnitChecker::has_settled(const Wish& wish, size_t serving) const {
     const auto host = world_.index_of(standby.first);
     if (!host || !copiers_.disk(*host).standbys.contains(item)) return false;
     const auto* copy = fleet_.definition_in(&copiers_.disk(*host).standbys.at(item));
+    // A volume that was emptied has a first copy again.
+    const auto is_replaced = [&](const auto& mount) {
+      const Copies& own = copiers_.disk(serving).ledger;
+      const Copies& theirs = copiers_.disk(*host).ledger;
+      const Folder* folder = copiers_.disk(serving).in_place(mount.first);
+      return folder != nullptr && own.contains(mount.first) && theirs.contains(mount.first) &&
+             (own.at(mount.first).root != folder->root ||
+              own.at(mount.first).content != theirs.at(mount.first).content);
+    };
     return copy != nullptr && describes(*copy, wish) &&
+           std::ranges::none_of(wish.file.mounts, is_replaced) &&
            (wish.state != Wish::State::kUp || docker(*host).images.contains(wish.file.image().key));
   });
 }

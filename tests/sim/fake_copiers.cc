@@ -11,6 +11,8 @@ namespace {
 
 constexpr Duration kCopierStep = std::chrono::milliseconds(100);
 constexpr Duration kClearanceTimeout = std::chrono::seconds(20);
+/// Its owner deletes the older ones. The checkers still see them.
+constexpr std::ptrdiff_t kKeptOfAUnit = 4;
 
 tl::unexpected<Error> folder_gone(const StorageItem& item) {
   return fail(ErrorCode::kInvalid, item.text() + " was removed or replaced there");
@@ -264,12 +266,14 @@ void FakeCopiers::report(size_t host) {
   Process& process = processes_[host];
   if (!std::exchange(process.news, false) && unit) return;
   CopierFacts facts;
+  const std::vector<KeptCopy>& kept = disks_[host].kept;
+  const auto shown = unit ? std::min(std::ssize(kept), kKeptOfAUnit) : std::ssize(kept);
   if (process.up)
     facts = {true,
              {},
              7120,
              disks_[host].ledger,
-             disks_[host].kept,
+             {kept.end() - shown, kept.end()},
              {},
              std::exchange(process.done, {})};
   for (const auto& [key, link] : process.links) {

@@ -56,6 +56,9 @@ std::vector<std::string> FakeDocker::ids_of(const std::string& project) const {
 inplace::DockerView FakeDocker::view() const {
   inplace::DockerView out = view_;
   out.volumes = places.volumes();
+  for (auto& [id, one] : out.containers)
+    one.resumes =
+        one.restarts && one.state == ContainerState::kExited && !stopped_by_hand_.contains(id);
   return out;
 }
 

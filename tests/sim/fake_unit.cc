@@ -85,6 +85,28 @@ void FakeUnit::replace_missing_data() {
     }
 }
 
+void FakeUnit::tell_state() {
+  using Mark = inplace::UnitMarks::Kind;
+  for (const auto& [project, wish] : wishes_) {
+    std::string text;
+    for (size_t at = 0; at < 2; ++at) {
+      FakeDocker& docker = host(at).docker;
+      const std::string name = "; " + world_.host(at).name();
+      if (host(at).is_open(project)) text += name + " is open";
+      for (const std::string& id : docker.ids_of(project))
+        text += name + " has " + docker.containers().at(id).name +
+                (docker.containers().at(id).active() ? ", running" : "") +
+                (docker.marks[Mark::kOwed].contains(id) ? ", owed" : "");
+      if (const CopySet* set = host(at).set(); set && set->policy.unit->projects.contains(project))
+        text += name + " lists it " + set->policy.unit->projects.at(project).trouble;
+    }
+    if (!text.empty())
+      world_.tell(project + ": wish " + std::to_string(static_cast<int>(wish.state)) + " on " +
+                  world_.host(wish.host).name() + (wish.settled ? ", settled" : "") +
+                  (wish.doubtful ? ", doubtful" : "") + text);
+  }
+}
+
 std::string FakeUnit::any_project(Rng& rng) const {
   std::vector<std::string> names;
   for (const auto& [project, wish] : wishes_)
@@ -259,7 +281,9 @@ void FakeUnit::prune(size_t at, bool images) {
     if (one.active()) continue;
     // kith brings back only what it has recorded as running.
     if (wish.host == at && !wish.settled) wish.doubtful = true;
-    if (wish.state == WishState::kStopped) wish.was_down = true;
+    // A start on an older copy can have brought back a stop.
+    if (wish.state == WishState::kStopped || (wish.doubtful && host(at).is_open(one.project)))
+      wish.was_down = true;
   }
   docker.prune_containers();
   docker.prune_networks();

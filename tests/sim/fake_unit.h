@@ -64,6 +64,9 @@ class FakeUnit final : public Checker {
   /// A random command, for a run with other faults. The first protects the host.
   void act(Rng& rng);
 
+  /// Adds each project's wish and containers to the history.
+  void tell_state();
+
   void stepped(World& world, size_t host) override;
   void now_and_then(World& world) override;
 

@@ -63,6 +63,8 @@ class Life {
     if (rng_.chance(1, 2)) wait_for(3min, [&] { return !checker_.awaits_start(); });
   }
 
+  void explain() { unit_.tell_state(); }
+
   void end() {
     world_.tell("calm");
     if (old_rules_) upgrade();
@@ -315,6 +317,7 @@ Duration play_life(World& world, const RunShape& shape) {
   for (const Fault& step : schedule_of(shape))
     if (world.violations().empty()) life.take(step);
   if (world.violations().empty()) life.end();
+  if (!world.violations().empty()) life.explain();
   return begun.time_since_epoch();
 }
 

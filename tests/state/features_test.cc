@@ -49,6 +49,9 @@ TEST_CASE("features: a use that kith 0.1.0 stored stays editable beside its agen
 
 TEST_CASE("features: only the top-level list counts, and a malformed one is never satisfied") {
   CHECK(required_features(R"({"labels":{"requires":"x"}})").empty());
+  CHECK(
+      required_features(R"({"a": "requires", "b\"{": ["requires"], "requires": ["x"], "z": 1})") ==
+      Features{"x"});
   for (const char* body : {R"({"requires":"x"})", R"({"requires":[1]})", R"({"requires":[""]})"})
     CHECK_FALSE(missing_features(required_features(body), own_capabilities().features).empty());
 }

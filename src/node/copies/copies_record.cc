@@ -118,7 +118,7 @@ void CopiesRecord::want(CopiesDoc doc) {
   const auto known = [&] {
     return written() != nullptr ? *written() == doc : doc.port == 0 && doc.troubles.empty();
   };
-  if (!known()) fit_copies(doc);
+  if (!known() && wanted_ != doc) fit_copies(doc);
   wanted_ = known() ? std::nullopt : std::optional(std::move(doc));
 }
 

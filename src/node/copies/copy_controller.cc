@@ -93,6 +93,10 @@ void CopyController::handle(const CopierFacts& facts) {
           "cluster", "kept", kept.id, kept.item.name,
           ctx_.setup.name + " has set a copy of " + kept.item.text() + " aside as " + kept.name(),
           ctx_.now);
+  Copies unplaced;
+  for (const auto& [name, part] : parts_)
+    for (const StorageItem& item : part.installing)
+      if (const Copy* copy = own(item)) unplaced.emplace(item, *copy);
   // A routine report comes each second, and has the same copies.
   if (facts.routine && facts_.up)
     facts_.links = facts.links, facts_.files = facts.files, facts_.ignored = facts.ignored;
@@ -102,6 +106,12 @@ void CopyController::handle(const CopierFacts& facts) {
     if (const auto job = jobs_.extract(end.id)) job.mapped()(end);
   if (!facts.up)
     for (const auto& [id, done] : std::exchange(jobs_, {})) done({id, "its copier has stopped"});
+  // The ledger names a primary before its files are in place, and the keeper would start on that.
+  for (const auto& [name, part] : parts_)
+    for (const StorageItem& item : part.installing) {
+      facts_.copies.erase(item);
+      facts_.copies.insert(unplaced.extract(item));
+    }
   if (!facts.routine || steady_until_ == Instant::min()) ctx_.pass.request();
 }
 
@@ -563,11 +573,14 @@ void CopyController::run(const CopySet& set, Part& part, CopyJob job,
   part.busy = true;
   // A part that is not promoted stays with its primary. Any other job is repeated for it.
   const bool repeats = set.heir != ctx_.self();
+  if (repeats && (job.kind == CopyJob::Kind::kTake || job.kind == CopyJob::Kind::kPromote))
+    part.installing = job.items;
   send(job_for(set, std::move(job)),
        [this, repeats, name = set.name(), move = of_move ? set.transfer : std::nullopt,
         then = std::move(then)](const CopyJobEnd& end) {
          Part& ended = parts_[name];
          ended.busy = false;
+         ended.installing.clear();
          ended.error = end.error;
          if (repeats) ended.checks.job_failed(end.failed);
          const bool whole = end.error.empty() && (end.failed.empty() || !repeats);

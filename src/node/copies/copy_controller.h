@@ -67,10 +67,11 @@ class CopyController final : public Controller {
     Instant absent_at = Instant::min();
     Instant rival_since = kNever;
     OwnWrites writes = OwnWrites::kUnchecked;
-    NodeId source;                       ///< that has just handed the set over to this host
-    std::optional<Instant> promoted_at;  ///< by this agent
-    uint64_t claimed_for = 0;            ///< the decisions of a move
-    bool busy = false;                   ///< with a job or an edit
+    NodeId source;                        ///< that has just handed the set over to this host
+    std::optional<Instant> promoted_at;   ///< by this agent
+    uint64_t claimed_for = 0;             ///< the decisions of a move
+    bool busy = false;                    ///< with a job or an edit
+    std::vector<StorageItem> installing;  ///< its job promotes these beside a running task
     Instant retry_at = Instant::min();
     std::string error;  ///< of the last job
   };

@@ -3,7 +3,9 @@
 #include <algorithm>
 
 #include "failover/part_fates.h"
+#include "node/edits/edit_operations.h"
 #include "node/edits/edit_queue.h"
+#include "node/store/replica.h"
 #include "node/store/work.h"
 #include "state/in_place.h"
 #include "state/protection.h"
@@ -36,6 +38,7 @@ void HomecomingController::reconcile(Now now) {
     if (!set.policy.unit) continue;
     Guest& guest = guests_[set.slot()];
     guest.home = home_of(set);
+    guest.unit = set.policy.unit->name;
     const auto move = ctx_.catalog.transfers().find(transfer_key(set.slot()));
     // Otherwise the next failover to that host would count as the owner's move.
     if (move != ctx_.catalog.transfers().end() && move->second->refused.empty() &&
@@ -53,7 +56,12 @@ void HomecomingController::reconcile(Now now) {
 
 void HomecomingController::advance(Now now) {
   for (auto& [slot, guest] : guests_) {
-    if (now.mono < guest.timing.due()) continue;
+    if (now.mono < std::max(guest.timing.due(), guest.not_before)) continue;
+    if (!stored_operations(ctx_.catalog, ctx_.store.docs(), ctx_.work, ctx_.self(), now.wall)
+             .check(Activity::kMove, guest.unit)) {
+      guest.not_before = now.mono + Homecoming::kShortestWait;
+      continue;
+    }
     guest.timing.begun(now.mono);
     const std::string home = ctx_.catalog.name_of(guest.home);
     ctx_.events.note("cluster", "homecoming", {}, slot.text(),
@@ -64,7 +72,8 @@ void HomecomingController::advance(Now now) {
 
 Instant HomecomingController::next_deadline() const {
   Instant next = kNever;
-  for (const auto& [slot, guest] : guests_) next = std::min(next, guest.timing.due());
+  for (const auto& [slot, guest] : guests_)
+    next = std::min(next, std::max(guest.timing.due(), guest.not_before));
   return next;
 }
 

@@ -20,6 +20,8 @@ class HomecomingController final : public Controller {
   struct Guest {
     NodeId home;
     Homecoming timing;
+    std::string unit;
+    Instant not_before = Instant::min();  ///< an operation was in the way
     Instant ends_move_at = Instant::min();
   };
 
