@@ -66,11 +66,17 @@ class FateFinder {
 
   void judge(PartFate& part) {
     std::map<StorageItem, CopyJob::Kind> pending;
-    for (const StorageItem& item : part.items)
-      if (const std::optional<NodeId> other = holder_elsewhere(item, pending)) {
+    for (const StorageItem& item : part.items) {
+      const std::optional<NodeId> other = holder_elsewhere(item, pending);
+      // The definitions say what the part needs. The list has such an item from an edit that has
+      // won over its removal, and loses it again unless the primary has it.
+      if (other && other->none() && !is_definition(item) && !part.projects.empty()) {
+        pending[item] = CopyJob::Kind::kClaim;
+      } else if (other) {
         part.state = PartState::kLeft;
         if (part.host.none()) part.host = *other;
       }
+    }
     if (part.state == PartState::kLeft) return;
     set_.pending.merge(pending);
     const CopiesDoc* own = hosts_[primary_].copies;

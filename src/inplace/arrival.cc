@@ -28,7 +28,9 @@ Creation job_for(const UnitOrder& order, const std::string& project, const Conta
     if (covers(order.unit->items(), item)) continue;
     // The list is ahead of the last round. The owner has removed this container since, so the
     // rest of the project does not wait for it.
-    job.error = item.text() + " was deleted after the last copy. Run `docker compose up -d`";
+    job.error = item.text() +
+                " was deleted after the last copy. Run `docker compose up -d`, also if you then "
+                "remove the project";
     job.recorded.wanted = false;
     break;
   }
@@ -136,7 +138,8 @@ void plan_repair(const DockerView& docker, const UnitOrder& order, const std::st
     Creation& job = out.jobs.emplace_back(job_for(order, project, one));
     // Docker would make an empty one.
     for (const StorageItem& item : one.copied)
-      if (item.kind == StorageItem::Kind::kVolume && !docker.volumes.contains(item.name))
+      if (item.kind == StorageItem::Kind::kVolume && !docker.volumes.contains(item.name) &&
+          job.error.empty())
         job.error = item.text() + " was removed. Put it back, or create a new one";
     out.definitions[project] = definition;
     if (seen != nullptr) out.replaced[project].insert(one.id);

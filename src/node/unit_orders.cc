@@ -58,6 +58,10 @@ std::set<std::string> outdated_here(const UnitOrderInput& in, const std::string&
 }
 
 void add_fates(const UnitOrderInput& in, const CopySet& set, UnitOrder& order) {
+  // The other host's side says nothing about this one's disks.
+  if (const auto before = in.before.find(order.unit->name);
+      set.primary != in.self && before != in.before.end())
+    order.held = before->second.held;
   for (const PartFate& part : set.fates) {
     const auto awaits_promotion = [&](const StorageItem& item) {
       return set.pending.contains(item) && set.pending.at(item) != CopyJob::Kind::kClaim;

@@ -164,9 +164,9 @@ class UnitFitter {
            plan_.unit.unchecked.contains(plan_.unit.definition(name));
   }
 
-  /// The home has older containers and data of it, so only the way home can end its protection.
+  /// Only its owner ends a protection. The cause may pass, as a missing disk does.
   [[nodiscard]] bool stays_listed(const std::string& name) const {
-    return !at_home_ && plan_.unit.has_fates() && !is_unproven(name);
+    return plan_.unit.has_fates() && !is_unproven(name);
   }
 
   void leave_behind(const std::string& name, const std::vector<std::string>& reasons) {

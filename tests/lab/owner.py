@@ -88,10 +88,12 @@ class Terminal:
         first, second, witness, *_ = self.lab
         self.lab.each(bare_host.strip)
         witness.stop_docker()
-        self.run(first, f"{bare_host.HOME}/kith install")
+        # No default route tells the LAN from a VPN here.
+        install = {host: f"{bare_host.HOME}/kith install" + f" --address {host.address}" * host.traits.vpn for host in self.lab}
+        self.run(first, install[first])
         invitation = self.run(first, "kith invite 2>/dev/null")
-        self.run(second, f"{bare_host.HOME}/kith install --join -", invitation)
-        self.run(witness, f"{bare_host.HOME}/kith install --witness --join -", invitation)
+        self.run(second, f"{install[second]} --join -", invitation)
+        self.run(witness, f"{install[witness]} --witness --join -", invitation)
         self.installed = True
 
     def boot(self, host: Host) -> None:

@@ -62,6 +62,7 @@ void FakeUnit::now_and_then(World& world) {
   next_repeat_ = world.now() + 3s;
   if (!checker_->knows_faults) return;
   replace_missing_data();
+  replace_lost_containers();
   // Removals first, since a renamed project takes the place of the old one.
   for (const bool removed : {true, false})
     for (auto& [project, wish] : wishes_)
@@ -83,6 +84,20 @@ void FakeUnit::replace_missing_data() {
           !copiers_.disk(*at).lacks_disk_of(item))
         copiers_.create(*at, item);
     }
+}
+
+/// One that needs deleted data is not created again. The error says to bring the project up first.
+void FakeUnit::replace_lost_containers() {
+  for (auto& [project, wish] : wishes_) {
+    const auto at = wish.doubtful && wish.state != WishState::kUp ? place_of(wish) : std::nullopt;
+    const HostUnit* unit = at ? host(*at).set()->policy.unit.get() : nullptr;
+    if (unit == nullptr || !unit->projects.contains(project) ||
+        unit->projects.at(project).trouble.find("was deleted after") == std::string::npos)
+      continue;
+    world_.tell(world_.host(*at).name() + ": " + project + " is brought up, as advised");
+    checker_->accepts_loss(project);
+    (void)host(*at).docker.compose_up(wish.file);
+  }
 }
 
 void FakeUnit::tell_state() {

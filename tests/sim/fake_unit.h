@@ -79,6 +79,7 @@ class FakeUnit final : public Checker {
   void apply(Wish& wish, size_t at);
   void delete_data(size_t at, const StorageItem& item);
   void replace_missing_data();
+  void replace_lost_containers();
   void run_systemd_units(bool up);
   void power_off_when_stopped(size_t at, uint64_t boot, Instant at_the_latest);
 

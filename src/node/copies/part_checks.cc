@@ -43,7 +43,10 @@ void PartChecks::describe(const CopySet& set, const CopierFacts& facts, CopiesDo
     for (const auto& [item, record] : doc.copies)
       if (!record.trouble.empty() && set.fate_of(item) != nullptr) held_[item] = record.trouble;
   std::erase_if(held_, [&](const auto& one) {
-    return !leads || !std::ranges::binary_search(set.items, one.first);
+    // The plan can show a rival's side for a moment, while the task goes on here.
+    const PublishedCopy* own = doc.find(one.first);
+    return leads ? !std::ranges::binary_search(set.items, one.first)
+                 : own == nullptr || own->copy.role != CopyRole::kPrimary;
   });
   link_fails_ = false;
   for (const PartFate& part : set.fates) {
