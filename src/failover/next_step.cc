@@ -120,6 +120,13 @@ Step raise_rank(const CopySet& set, const LocalFacts& facts, const CopyRank& ran
     std::erase_if(job.items, [&](const StorageItem& item) {
       return facts.own(item) == nullptr || facts.own(item)->role != CopyRole::kPrimary;
     });
+  // From the rival's side a part looks left if it has gained an item here, but it is of this turn.
+  if (const Copy* anchor = set.has_fates() ? facts.own(set.lead().front()) : nullptr)
+    for (const StorageItem& item : set.elsewhere)
+      if (const Copy* copy = facts.own(item); copy != nullptr && copy->role == CopyRole::kPrimary &&
+                                              copy->rank.generation >= anchor->rank.generation)
+        job.items.push_back(item);
+  std::ranges::sort(job.items);
   return {Step::Kind::kRunJob, std::move(job)};
 }
 
