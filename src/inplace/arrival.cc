@@ -2,6 +2,7 @@
 
 #include <algorithm>
 
+#include "base/json_path.h"
 #include "failover/storage_groups.h"
 #include "inplace/project_reader.h"
 #include "inplace/translation.h"
@@ -9,13 +10,21 @@
 namespace kith::inplace {
 namespace {
 
+/// Docker mounts an image when it creates the container, so the mount is empty after a boot.
+bool mounts_image(const Container& container) {
+  const Json body = Json::parse(container.body, nullptr, false);
+  return std::ranges::any_of(field(body, {"HostConfig", "Mounts"}),
+                             [](const Json& mount) { return text_at(mount, "Type") == "image"; });
+}
+
 /// One from an earlier turn keeps its ID, its log and its writable layer. Only a running container
 /// can be marked as stopped, so one that Docker would start against its owner's wish is replaced.
 std::string twin_of(const DockerView& docker, const Container& recorded) {
   for (const auto& [id, seen] : docker.containers)
     if ((id == recorded.id || recorded.twins.contains(id)) && seen.name == recorded.name &&
         !seen.active() && seen.restarts == recorded.restarts && docker.has_networks_of(seen) &&
-        (recorded.wanted || !seen.resumes) && is_translation(seen, recorded, docker.host))
+        (recorded.wanted || !seen.resumes) && is_translation(seen, recorded, docker.host) &&
+        !mounts_image(seen))
       return id;
   return {};
 }

@@ -283,8 +283,9 @@ std::string UnitProposal::json_of(const UnitDecision& decision, const ClusterVie
   for (const auto& [name, why] : unit.behind)
     behind.push_back({{"name", name}, {"reason", why}, {"neighbours", neighbours[name]}});
   std::set<Caveat> caveats;
+  // One that stays behind joins after its fix, without another plan.
   for (const auto& [name, candidate] : found_)
-    if (name == kNoProject ? unit.all : unit.projects.contains(name))
+    if (name == kNoProject ? unit.all : unit.projects.contains(name) || unit.behind.contains(name))
       caveats.insert(candidate.caveats.begin(), candidate.caveats.end());
   Json warnings = Json::array();
   std::vector<UnitWarning> all = unit_warnings(caveats, decision.setting.address);

@@ -396,8 +396,13 @@ void UnitChecker::follow(Wish& wish, size_t serving) {
   UnitHost& at = *fleet_.hosts[serving];
   if (at.is_open(project)) {
     wish.host = serving;
-    if (wish.state != Wish::State::kRemoved)
-      for (const auto& [item, writes] : wish.file.mounts) check_content(serving, item);
+    // A project without containers has given a shared folder up to the other project.
+    const auto gave_up = [&](const StorageItem& item) {
+      return at.docker.ids_of(project).empty() && at.set() != nullptr &&
+             std::ranges::binary_search(at.set()->elsewhere, item);
+    };
+    for (const auto& [item, writes] : wish.file.mounts)
+      if (wish.state != Wish::State::kRemoved && !gave_up(item)) check_content(serving, item);
   }
   if (!wish.settled) wish.settled = has_settled(wish, serving);
   wish.has_joined = wish.has_joined || wish.settled;
