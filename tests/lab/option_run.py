@@ -251,6 +251,8 @@ class Run(Homelab):
                 REPAIRS[repair][1](self)
             wait_for(lambda: own_project(self.standby).get("whether it runs", True), PATIENCE_S, "the standby's own project runs")
             self.own = own_project(self.standby)  # a restart of Docker restarts it
+            wait_for(lambda: "does not answer" not in self.attempt(self.primary, "kith status")[1], PATIENCE_S,
+                     "kith has noticed that the standby's Docker is back", every=1)
         if any(fix for _, fix in fixes):
             still = self.protect_all()
             for project in [one for one in self.owned if one.name in still]:

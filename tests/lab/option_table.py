@@ -188,7 +188,7 @@ def _networks(scene: Scene) -> Iterator[Option]:
     yield Option("interface_name", endpoint={"driver_opts": {"com.docker.network.endpoint.ifname": "lan7"}}, since=28)
     yield Option("endpoint-sysctls", since=27,
                  endpoint={"driver_opts": {"com.docker.network.endpoint.sysctls": "net.ipv4.conf.IFNAME.log_martians=1"}})
-    yield Option("ipv4_address", endpoint={"ipv4_address": "10.60.1.2"}, network=fixed(1), takes="ipam")
+    yield Option("ipv4_address", endpoint={"ipv4_address": "10.60.1.20"}, network=fixed(1), takes="ipam")
     yield Option("ipv6_address", endpoint={"ipv6_address": "fd60::7"}, takes="ipam",
                  network={"enable_ipv6": True, "ipam": {"config": [{"subnet": "fd60::/64"}]}})
     yield Option("subnet", network=fixed(2, gateway="10.60.2.254", ip_range="10.60.2.128/25", aux_addresses={"old": "10.60.2.130"}),

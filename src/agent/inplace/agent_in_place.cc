@@ -80,6 +80,7 @@ void AgentInPlace::observe(HostEvent& event) {
   orders_.docker_root = up->root_dir;
   ++orders_.docker_starts;
   report_.gate_proven = false;
+  report_.gate_fault.clear();  // it may say that Docker does not answer
   report_.accepted.clear();
   rehearsals_.clean_up();
   if (!orders_.units.empty()) pass_by(read_now().mono);
