@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include <array>
+#include <cassert>
 #include <charconv>
 
 #include "base/json_path.h"
@@ -180,11 +181,12 @@ std::string clashing_subnet(const Json& request, const Json& other) {
   return {};
 }
 
+/// Of IPv4, since only that subnet moves.
 bool has_fixed_address(const Container& container, const std::string& network) {
   if (!container.networks.contains(network)) return false;
   const Json body = Json::parse(container.body, nullptr, false);
   const Json& fixed = field(body, {"Endpoints", network.c_str(), "IPAMConfig"});
-  return !(text_at(fixed, "IPv4Address") + text_at(fixed, "IPv6Address")).empty();
+  return !text_at(fixed, "IPv4Address").empty();
 }
 
 // --- Planning ------------------------------------------------------------------------------------
@@ -207,7 +209,8 @@ class NetworkPlanner {
       for (const auto& [name, network] : wanted_)
         if (!out_.contains(name) && network.movable() == movable) try_recorded_subnet(name);
     for (const auto& [name, request] : existing_) {
-      if (out_.contains(name)) continue;
+      if (out_.contains(name) || taken_.contains(name)) continue;
+      assert(is_from_earlier_turn(name));
       const bool in_the_way = !holder_of_subnet(request).empty();
       if (!wanted_.contains(name) && in_the_way)
         out_[name] = {Action::kRemove};

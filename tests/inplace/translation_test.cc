@@ -291,6 +291,15 @@ TEST_CASE_FIXTURE(Hosts, "translation: a subnet with fixed addresses does not mo
   }
 }
 
+TEST_CASE_FIXTURE(Hosts, "translation: the host's own network stays, also without containers") {
+  record("a", "10.2.0.0/24");
+  add_network(standby, "idle", "10.3.0.0/24", "own");
+  add_network(standby, "same", "10.2.0.0/24", "own");
+  const Provisions planned = plan_networks({standby, {"shop"}}, {{"shop", shop}});
+  CHECK(planned.size() == 1);
+  CHECK(planned.at("a").action == Action::kCreate);
+}
+
 TEST_CASE_FIXTURE(Hosts, "translation: a network of an earlier turn is replaced if it differs") {
   record("a", "10.2.0.0/24");
   add_network(standby, "a", "10.2.0.0/24");

@@ -93,6 +93,8 @@ def an_earlier_turn_leaves_no_old_subnet_or_folder_and_moves_no_tag_of_the_stand
     home.release("database:latest", 2, nuc)
     nuc.docker("run", "-d", "--name=own", "database:latest", "sleep", "3600")
     images = image_of(nas), image_of(nuc)
+    for host in (nas, nuc):
+        host.docker("network", "create", "--subnet=10.71.0.0/24", "idle")
     shop("january")
     home.protect()
     move(home, nas, nuc)
@@ -109,4 +111,5 @@ def an_earlier_turn_leaves_no_old_subnet_or_folder_and_moves_no_tag_of_the_stand
     move(home, nas, nuc)
     assert nuc.docker_exec("shop-app-1", "cat", "/rows/rows") == "february"
     assert subnet(nuc, "shop_default") == "10.2.0.0/24"
+    assert subnet(nas, "idle") == subnet(nuc, "idle") == "10.71.0.0/24"
     assert image_of(nuc) == images[1]
