@@ -224,11 +224,19 @@ bool awaits_verdict(const CopySet& set, const CopiesDoc* theirs) {
 }
 
 std::string unfit_part(const CopySet& set, const CopiesDoc* theirs) {
-  for (const PartFate& part : set.fates)
-    if (part.state != PartState::kLeft && part.state != PartState::kHeld && !part.projects.empty())
-      if (const std::string why = unfit_on(*set.policy.unit, part, theirs); !why.empty())
-        return listed({part.projects.begin(), part.projects.end()}) + " cannot follow. " + why;
-  return {};
+  std::string out;
+  std::vector<std::string> others;
+  for (const PartFate& part : set.fates) {
+    if (part.state == PartState::kLeft || part.state == PartState::kHeld || part.projects.empty())
+      continue;
+    const std::string why = unfit_on(*set.policy.unit, part, theirs);
+    if (why.empty()) continue;
+    if (out.empty())
+      out = listed({part.projects.begin(), part.projects.end()}) + " cannot follow. " + why;
+    else
+      others.insert(others.end(), part.projects.begin(), part.projects.end());
+  }
+  return others.empty() ? out : out + ". Neither can " + listed(others);
 }
 
 void find_fates(const StorageHosts& hosts, std::optional<uint32_t> primary, const ClaimOf& claim_of,

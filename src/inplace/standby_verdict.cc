@@ -330,6 +330,22 @@ StorageItem standby_copy_of(const StorageItem& definition) {
                                definition.name.substr(slash + 1) + "/copy"};
 }
 
+std::string on_copy_obstacle(Step& step, const HostOrders& orders, const UnitOrder& order,
+                             const std::string& project) {
+  const StorageItem item = order.unit->definition(project);
+  const Result<Definition>* copy = step.definition(standby_copy_of(item));
+  if (copy == nullptr || !*copy) return {};
+  if (std::string why = copy_obstacle(step, item); !why.empty())
+    return why + ". Put that image there";
+  StandbyJudge judge(step, {orders.host, orders.docker_root, orders.docker_starts,
+                            order.unit->excluded, order.floating});
+  judge.plan({{project, **copy}});
+  judge.judge(project, **copy);
+  StandbyJudge::Finding found = judge.finish()[project];
+  std::erase_if(found.objections, [](const Objection& one) { return one.code == "port_taken"; });
+  return found.text();
+}
+
 std::string copy_obstacle(Step& step, const StorageItem& definition) {
   const Result<Definition>* copy = step.definition(standby_copy_of(definition));
   std::string out;

@@ -329,8 +329,9 @@ void UnitKeeper::record(Turn& turn, Stops stops) {
       readings.emplace(name, read(turn, around, name, containers, stops));
   for (auto& [name, project] : projects_)
     if (project.phase == ProjectPhase::kLeft)
-      project.trouble = copy_obstacle(turn.step, turn.item_of(name));
+      project.trouble = on_copy_obstacle(turn.step, turn.orders, turn.order, name);
   if (turn.step.asks()) return;
+  verdict_.trials = turn.step.sight.trials.take_due();
 
   ailments_.update(turn.docker.containers, turn.step.now.mono);
   for (const auto& [name, project] : projects_) {

@@ -4,6 +4,7 @@
 #include <set>
 #include <utility>
 
+#include "base/listed.h"
 #include "failover/unit_moves.h"
 #include "projects/unit_status.h"
 #include "state/daily_labels.h"
@@ -57,9 +58,10 @@ class ProjectChecker {
     for (const Unit& unit : units_) {
       ProjectChecks checks;
       check_hosts(unit, needs_of(unit), checks);
+      std::vector<std::string> left;
       for (const PartFate& part : unit.set->fates)
-        if (runs_on_primary(part) && part.follows_to.empty())
-          checks.of_hosts.push_back({{}, part_name(part) + " would be left behind"});
+        if (runs_on_primary(part) && part.follows_to.empty()) left.push_back(part_name(part));
+      if (!left.empty()) checks.of_hosts.push_back({{}, listed(left) + " would be left behind"});
       const auto objection = std::ranges::find(checks.of_hosts, false, &Objection::passing);
       if (objection == checks.of_hosts.end() || unit.standbys.empty()) continue;
       const std::string& primary = unit.primary->view.name;

@@ -76,8 +76,7 @@ Objection PartVerdict::left() const {
   }
   for (const std::string& project : part_.projects)
     if (const std::string& why = host_.unit->projects.at(project).trouble; !why.empty())
-      return {kProjectLeft,
-              text + ". It cannot start on the copy on " + primary_ + ", because " + why};
+      return {kProjectLeft, text + ". It cannot start on the copy on " + primary_ + ": " + why};
   const bool whole = whole_standbys({.id = set_.primary, .copies = &copies_on(view_, set_.primary)},
                                     part_.items) == part_.items;
   const std::optional<Duration> age = lag();

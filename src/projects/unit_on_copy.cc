@@ -73,9 +73,10 @@ Result<OnCopyStart> plan_on_copy(const std::string& project, const ClusterView& 
   for (const std::string& name : part->projects) {
     UnitProject& summary = out.next.projects.at(name);
     if (!summary.trouble.empty())
-      return fail(ErrorCode::kConflict,
-                  name + " cannot start on the copy on " + here + ": " + summary.trouble +
-                      ". Put that image there, or wait for the host that has its data");
+      return fail(
+          ErrorCode::kConflict,
+          name + " cannot start on the copy on " + here + ": " + summary.trouble +
+              ". Try again a few seconds after that, or wait for the host that has its data");
     summary.starting = true;
   }
   const std::optional<Duration> age = PartVerdict(host, *part, project, view).lag();

@@ -428,6 +428,11 @@ TEST_CASE_FIXTURE(Home, "keeper: a project that is left says whether its copy co
   order.left["blog"] = true;
   wait(1s);
   CHECK(found("blog").summary.trouble == "");
+  const std::string body = std::exchange(
+      copy.containers.at(0).body, R"({"HostConfig":{"Devices":[{"PathOnHost":"/dev/ttyUSB0"}]}})");
+  wait(1s);
+  CHECK(found("blog").summary.trouble.find("/dev/ttyUSB0, which nas lacks") != std::string::npos);
+  copy.containers.at(0).body = body;
   copy.containers.at(0).image.key = "pruned";
   wait(1s);
   CHECK(found("blog").summary.trouble.starts_with("Docker lacks the image"));
