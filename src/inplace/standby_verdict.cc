@@ -202,8 +202,9 @@ class StandbyJudge {
         const std::string id = step_.tag(source).id;
         attempt.trial.premise += id;
         if (id.empty()) attempt.fix = "Pull or load the image " + source + " there";
+        // Its Docker would only say again that it is too old.
         if (major_version(docker_.host) < kMountsImages)
-          attempt.fix = "Upgrade Docker there, or recreate the container without that mount";
+          return object(id.empty() ? "After an upgrade, pull or load " + source + " there" : "");
       } else if (const std::string path = clean_path(source);
                  type == "bind" && !path.empty() && !comes_along(definition, path) &&
                  step_.path(path).kind == PathFacts::Kind::kMissing) {

@@ -245,7 +245,8 @@ class Run(Homelab):
                 project.options = [one for one in project.options if not one.obstacle]
                 self.start(project)
                 self.record([project])
-        if repairs := sorted({fix for _, fix in fixes} & REPAIRS.keys()):
+        then = {"image" for project, fix in fixes if fix == "upgrade" and "pull or load" in reasons[project.name]}
+        if repairs := sorted({fix for _, fix in fixes} & REPAIRS.keys() | then):
             self.check_own_project("before the failover")
             for repair in repairs:
                 REPAIRS[repair][1](self)
