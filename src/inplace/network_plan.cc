@@ -382,7 +382,8 @@ class NetworkPlanner {
     for (Json& range : request["IPAM"]["Config"]) {
       const auto old = Ipv4Prefix::parse(text_at(range, "Subnet"));
       if (!old) continue;
-      const Subnets own = subnets_in(request);
+      Subnets own = subnets_in(request);
+      own.erase(*old);  // it may span the whole pool
       auto next = free_subnet(old->bits, own);
       if (!next && old->bits < kSmallSubnetBits) next = free_subnet(kSmallSubnetBits, own);
       if (!next)

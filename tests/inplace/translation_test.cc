@@ -291,6 +291,13 @@ TEST_CASE_FIXTURE(Hosts, "translation: a subnet with fixed addresses does not mo
   }
 }
 
+TEST_CASE_FIXTURE(Hosts, "translation: a subnet that spans the host's pool moves within it") {
+  standby.host.pools = {*Ipv4Prefix::parse("172.18.0.0/16")};
+  record("a", "172.18.0.0/16");
+  add_network(standby, "own", "172.18.0.0/24", "own");
+  CHECK(network("a").request.find("172.18.1.0/24") != std::string::npos);
+}
+
 TEST_CASE_FIXTURE(Hosts, "translation: the host's own network stays, also without containers") {
   record("a", "10.2.0.0/24");
   add_network(standby, "idle", "10.3.0.0/24", "own");

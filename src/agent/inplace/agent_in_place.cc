@@ -81,6 +81,7 @@ void AgentInPlace::observe(HostEvent& event) {
   ++orders_.docker_starts;
   report_.gate_proven = false;
   report_.gate_fault.clear();  // it may say that Docker does not answer
+  report_.units.clear();
   report_.accepted.clear();
   rehearsals_.clean_up();
   if (!orders_.units.empty()) pass_by(read_now().mono);
@@ -265,9 +266,10 @@ void AgentInPlace::passed(const inplace::HostOrders& orders, inplace::HostReport
   }
   for (const auto& [unit, order] : orders.units) {
     const Result<UnitCandidates>& found = report_.units.at(unit);
-    if (!found && (!before.units.contains(unit) || before.units.at(unit)))
-      log_line(LogLevel::kError, unit + ": " + found.error().message);
-    if (!found && report_.gate_fault.empty())
+    const bool failed_before = before.units.contains(unit) && !before.units.at(unit);
+    if (!found && !failed_before) log_line(LogLevel::kError, unit + ": " + found.error().message);
+    // One failure is usual while Docker starts, and the next pass comes within seconds.
+    if (!found && failed_before && report_.gate_fault.empty())
       report_.gate_fault = "its containers cannot be recorded: " + found.error().message;
     tasks_.carried_out(unit, order, found ? Status{} : fail(found.error()));
     if (const auto task = tasks_.by_unit().find(unit);

@@ -156,7 +156,11 @@ Status DockerState::read_volumes() {
 
 Status DockerState::inspect_image(const std::string& reference) {
   if (images_.contains(reference)) return {};
-  const auto body = engine.ask("GET", "/images/" + percent_encode(reference) + "/json?manifests=1");
+  // Docker would answer an empty name with a redirect.
+  const auto body =
+      reference.empty()
+          ? fail(ErrorCode::kNotFound, "no image")
+          : engine.ask("GET", "/images/" + percent_encode(reference) + "/json?manifests=1");
   if (!body && body.error().code != ErrorCode::kNotFound) return fail(body.error());
   Image& image = images_[reference] = {parse_image_info(body.value_or("")), {}};
   const Json json = Json::parse(body.value_or(""), nullptr, false);
