@@ -160,12 +160,13 @@ def _mounts(scene: Scene) -> Iterator[Option]:
     yield long("mount-subpath", "volume", "parts", since=26, volume={"subpath": "part"})
     yield dataclasses.replace(long("mount-image", "image", MOUNTED_IMAGE, since=28), reads=(f"{DATA}/mount-image/etc/passwd",),
                               obstacle=Obstacle(MOUNTED_IMAGE, (f"--mount=type=image,source={MOUNTED_IMAGE},target=/image",), "image"))
+    # Docker 26 cannot copy a file into a container whose user has a group.
     yield Option("config-inline", {"configs": [{"source": "inline", "target": "/etc/app/inline.yml", "mode": 0o440, "uid": "7"}]},
-                 top={"configs": {"inline": {"content": "inline"}}}, reads=("/etc/app/inline.yml",), uses="read_only")
+                 top={"configs": {"inline": {"content": "inline"}}}, reads=("/etc/app/inline.yml",), uses="read_only user")
     yield Option("config-file", {"configs": ["file"]}, top={"configs": {"file": {"file": "./config.txt"}}}, files={"config.txt": "config"},
                  reads=("/file",))
     yield Option("secret-variable", {"secrets": ["variable"]}, top={"secrets": {"variable": {"environment": "PASSWORD"}}},
-                 files={".env": "PASSWORD=secret\n"}, reads=("/run/secrets/variable",), uses="read_only")
+                 files={".env": "PASSWORD=secret\n"}, reads=("/run/secrets/variable",), uses="read_only user")
     yield Option("secret-file", {"secrets": ["file"]}, top={"secrets": {"file": {"file": "./secret.txt"}}}, files={"secret.txt": "secret"},
                  reads=("/run/secrets/file",))
     yield Option("docker-socket", {"volumes": [f"{SOCKET}:{SOCKET}"], "user": "1000", "group_add": [str(scene.primary.docker_group)]})
