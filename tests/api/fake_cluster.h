@@ -71,6 +71,7 @@ class FakeCluster : public Cluster {
   void create_network(NewNetwork network, Created done) override;
   void look_at_networks(std::function<void()> done) override { loop_.post(std::move(done)); }
   void remove_network(std::string_view id, Done done) override;
+  using Cluster::rehearse;
   std::vector<Status> rehearse(std::vector<StackEdit> edits) override;
   /// Gives each the same address, of the slice of index 1.
   void attach(std::vector<AttachWish> wishes, Attached done) override;
