@@ -25,8 +25,9 @@ Json changeable(const Container& one) {
 
 Container follow_one(const Container* before, const Observed& now, bool owner_decides) {
   const bool same = before != nullptr && before->id == now.id;
-  // A stopped container shows less of its endpoints.
-  if (same && !owner_decides) return *before;
+  // A stopped container shows less of its endpoints. Only the owner runs `docker update`.
+  if (same && !owner_decides && (!now.active() || changeable(*before) == changeable(now)))
+    return *before;
   Container out = static_cast<const Container&>(now);
   if (same) out.injected = std::max(before->injected, now.injected);
   if (same && out.image.key.empty()) out.image = before->image;

@@ -83,7 +83,7 @@ class BootMounts {
 
   /// The mount that gets its writes. That is an overlay only if the initramfs has hidden the real
   /// one, as it does for a root in RAM.
-  [[nodiscard]] const Mount& backing(const Mount& mount) const {
+  [[nodiscard]] Mount backing(const Mount& mount) const {
     const Mount* upper = mount.upper.empty() ? nullptr : of(mount.upper);
     return upper == nullptr ? mount : *upper;
   }
