@@ -245,6 +245,7 @@ void find_fates(const StorageHosts& hosts, std::optional<uint32_t> primary, cons
     if (is_anchor(found.items.front())) continue;
     PartFate& part =
         set.fates.emplace_back(PartFate{std::move(found.items), std::move(found.projects)});
+    part.groups = std::move(found.groups);
     if (primary) FateFinder(hosts, *primary, claim_of, set).judge(part);
     if (part.state == PartState::kLeft)
       set.elsewhere.insert(set.elsewhere.end(), part.items.begin(), part.items.end());
@@ -272,6 +273,12 @@ std::vector<StorageItem> inherited_items(const StorageHosts& hosts, uint32_t hei
 bool is_home_of(const CopySet& set, const NodeId& node, const std::string& name) {
   return set.has_fates() &&
          (set.policy.unit->origin == node || set.policy.unit->name == unit_name_of(name));
+}
+
+const std::vector<StorageItem>& PartFate::items_of(const std::string& project) const {
+  for (const ConsistencyGroup& group : groups)
+    if (group.projects.contains(project)) return group.items;
+  return items;
 }
 
 const PartFate* CopySet::fate_of(const StorageItem& item) const {

@@ -292,6 +292,8 @@ StatusReport status(const Context& ctx, const Peers& peers, Now now) {
   for (const auto& controller : ctx.controllers) controller->report(report);
   // Controllers know only the time of the last event.
   for (CopyEntry& copy : report.copies) copy.lag += now.mono - ctx.now.mono;
+  for (ProjectCopyEntry& copy : report.project_copies)
+    if (copy.lag) *copy.lag += now.mono - ctx.now.mono;
   if (!ctx.disk.fault().empty())
     report.warn_here("data_dir_unwritable", {},
                      "changes are refused because data_dir cannot be written: " + ctx.disk.fault());

@@ -139,6 +139,11 @@ class ProjectJudge {
         out.objections.push_back(
             {std::string(problem.name()), problem.text(), ends_by_itself(problem)});
     if (set.has_fates()) return;  // each project has its own lag
+    for (const ProjectCopyEntry& copy : report_.project_copies) {
+      if (copy.slot != set.name()) continue;
+      if (is_worse(copy.backlog, out.backlog)) out.backlog = copy.backlog;
+      if (copy.backlog) out.lag = std::max(out.lag, copy.lag);
+    }
     for (const CopyEntry& copy : report_.copies) {
       if (std::ranges::count(set.items, copy.volume, &StorageItem::name) == 0) continue;
       out.lag = std::max(out.lag.value_or(copy.lag), copy.lag);
@@ -230,6 +235,20 @@ std::vector<ProjectStatus> project_statuses(const ClusterView& view) {
   return ProjectJudge(view).all();
 }
 
+bool is_worse(const Backlog& a, const Backlog& b) {
+  return std::pair(a.cause, a.bytes_left) > std::pair(b.cause, b.bytes_left);
+}
+
+Json backlog_json(const Backlog& backlog) {
+  if (!backlog) return nullptr;
+  const std::optional<Duration> time = backlog.time_left();
+  return {{"cause", to_string(backlog.cause)},
+          {"bytes_left", backlog.bytes_left},
+          {"bytes_per_second", backlog.bytes_per_second},
+          {"time_left_ms", time ? Json(*time / std::chrono::milliseconds(1)) : Json()},
+          {"text", backlog.text()}};
+}
+
 Json to_json(const ProjectStatus& project) {
   Json objections = Json::array();
   for (const Objection& one : project.objections)
@@ -248,6 +267,7 @@ Json to_json(const ProjectStatus& project) {
               {"shares_with", project.shares_with},
               {"lag_ms", nullptr},
               {"copying", nullptr},
+              {"backlog", backlog_json(project.backlog)},
               {"objections", std::move(objections)},
               {"directory", setting.directory},
               {"home", setting.home},

@@ -44,7 +44,7 @@ struct ProjectStatus {
   std::string primary = {};
   std::vector<std::string> standbys = {};
   std::set<std::string> shares_with = {};  ///< stacks and services that fail over with it
-  std::optional<Duration> lag = {};        ///< known on its primary and standbys
+  std::optional<Duration> lag = {};        ///< as in CopyStanding
   std::optional<FirstCopy> copying = {};   ///< known on its primary
   std::vector<Objection> objections = {};
   std::string other_host = {};  ///< any with Docker, for a project without a standby
@@ -57,6 +57,7 @@ struct ProjectStatus {
   std::string fate = {};                           ///< empty unless its unit has fates
   std::string data_on = {};                        ///< the host with its newest data
   std::vector<ProjectStatus> members = {};         ///< of a unit
+  Backlog backlog = {};  ///< of the standby that lacks the most; of a unit, the sum of its parts'
 
   /// Completes "The project ...".
   [[nodiscard]] std::string summary() const;
@@ -66,5 +67,9 @@ struct ProjectStatus {
 [[nodiscard]] std::vector<ProjectStatus> project_statuses(const ClusterView& view);
 
 [[nodiscard]] Json to_json(const ProjectStatus& project);
+/// Null if there is none.
+[[nodiscard]] Json backlog_json(const Backlog& backlog);
+/// Whether `a` is the one to show of two standbys' backlogs.
+[[nodiscard]] bool is_worse(const Backlog& a, const Backlog& b);
 
 }  // namespace kith

@@ -161,16 +161,25 @@ Objections PartVerdict::risks_on(const NodeId& standby) const {
     return {{unfit_code(*host_.unit, part_.projects, copies_on(view_, part_.host)),
              name_ + " cannot follow, so " + leaves + ". " + part_.why, false,
              view_.name_of(part_.host)}};
+  const CopyStanding whole = standing_on(standby, part_.items);
+  if (const char* code = whole.room_warning())
+    return {{code,
+             "the copy of " + name_ + " on " + there + " is behind" +
+                 (part_.state == FateState::kProtected ? "" : ", so " + leaves) + ". " +
+                 whole.backlog.text(),
+             false, there}};
   if (part_.state == FateState::kFirstCopy)
     return {
         {kFirstCopyObjection,
          "the first copy of " + name_ + " to " + there + " is under way. Until it ends, " + leaves,
          true, there}};
   Objections out;
-  const std::optional<Duration> behind = lag_on(standby);
+  const auto [behind, backlog] = standing_on(standby, own_);
   const std::string lags = "the copy of " + name_ + " on " + there + " lags" +
                            (behind ? " by " + span_text(*behind) : "");
-  const std::string fix = ". Check the link and the disks, or exclude files that change too fast";
+  const std::string fix =
+      backlog ? ". " + backlog.text()
+              : ". Check the link and the disks, or exclude files that change too fast";
   const auto is_lagging = [&](const StorageItem& item) {
     const PublishedCopy* record = copies_on(view_, set_.primary).find(item);
     return record != nullptr && record->standbys.contains(standby) &&
@@ -202,22 +211,28 @@ Objections PartVerdict::risks_on(const NodeId& standby) const {
 
 std::optional<Duration> PartVerdict::lag() const {
   if (part_.state == FateState::kLeft)
-    return view_.self == set_.primary ? lag_on(view_.self) : std::nullopt;
+    return view_.self == set_.primary ? standing_on(view_.self, part_.items).lag : std::nullopt;
   std::optional<Duration> out;
   if (part_.state != FateState::kFirstCopy)
-    for (const auto& [node, state] : set_.record.standbys) out = std::max(out, lag_on(node));
+    for (const auto& [node, state] : set_.record.standbys)
+      out = std::max(out, standing_on(node, own_).lag);
   return out;
 }
 
-std::optional<Duration> PartVerdict::lag_on(const NodeId& node) const {
-  std::optional<Duration> out;
-  if (view_.copier == nullptr) return out;
-  for (const StorageItem& item : part_.items)
-    if (node == view_.self) out = std::max(out, own_copy_lag(*view_.copier, item, view_.now));
-  for (const CopyLink* link : links_to(node))
-    if (link->current_at != Instant::min())
-      out = std::max(out, std::optional(view_.now.mono - link->current_at));
+Backlog PartVerdict::backlog() const {
+  Backlog out;
+  if (part_.state == FateState::kLeft) return out;
+  for (const auto& [node, state] : set_.record.standbys)
+    if (const Backlog one = standing_on(node, own_).backlog; is_worse(one, out)) out = one;
   return out;
+}
+
+CopyStanding PartVerdict::standing_on(const NodeId& node,
+                                      const std::vector<StorageItem>& items) const {
+  const CopiesDoc* primary =
+      view_.reaches(set_.primary) ? &copies_on(view_, set_.primary) : nullptr;
+  return CopyWitness{view_.self, node, view_.now, view_.copier, primary, &copies_on(view_, node)}
+      .standing(items);
 }
 
 std::optional<ProjectStatus::FirstCopy> PartVerdict::copying() const {

@@ -7,6 +7,7 @@
 #include <string_view>
 
 #include "projects/protection.h"
+#include "state/copy_standing.h"
 
 namespace kith {
 
@@ -33,8 +34,10 @@ class PartVerdict {
   /// Why a failover would leave it, or lose more of it than usual. What concerns a standby as a
   /// whole is left to the host's verdict.
   [[nodiscard]] Objections risks() const;
-  /// Of the standby's copy; of the primary's own if it is left. Known on the hosts that have it.
+  /// Of the standby's copy; of the primary's own if it is left. Known on the hosts that have it,
+  /// and on all during a backlog.
   [[nodiscard]] std::optional<Duration> lag() const;
+  [[nodiscard]] Backlog backlog() const;
   /// Known on the primary. Nothing while a fault holds the copy up.
   [[nodiscard]] std::optional<ProjectStatus::FirstCopy> copying() const;
 
@@ -43,7 +46,8 @@ class PartVerdict {
   [[nodiscard]] Objection held() const;
   [[nodiscard]] Objections troubles(const NodeId& standby) const;
   [[nodiscard]] Objections risks_on(const NodeId& standby) const;
-  [[nodiscard]] std::optional<Duration> lag_on(const NodeId& node) const;
+  [[nodiscard]] CopyStanding standing_on(const NodeId& node,
+                                         const std::vector<StorageItem>& items) const;
   [[nodiscard]] std::vector<const CopyLink*> links_to(const NodeId& standby) const;
   [[nodiscard]] bool could_start_on_copy(const NodeId& node) const;
   [[nodiscard]] std::string move_command(const NodeId& to, bool as_home = false) const;
@@ -55,6 +59,7 @@ class PartVerdict {
   const std::string name_;
   const ClusterView& view_;
   const std::string primary_;
+  const std::vector<StorageItem>& own_ = part_.items_of(name_);
 };
 
 }  // namespace kith

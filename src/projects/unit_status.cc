@@ -134,6 +134,7 @@ void sum_up_parts(const Project& host, const ClusterView& view, ProjectStatus& o
     const PartVerdict verdict(host, part, part_name(part), view);
     complete = complete && part.state != PartFate::State::kFirstCopy;
     out.lag = std::max(out.lag, verdict.lag());
+    out.backlog += verdict.backlog();
     const auto copying = verdict.copying();
     if (!copying) continue;
     if (!out.copying) out.copying = ProjectStatus::FirstCopy{};
@@ -161,6 +162,7 @@ ProjectStatus member_status(const Project& host, const std::string& name, Projec
     const PartVerdict verdict(host, *part, name, view);
     out.fate = to_string(part->state);
     out.lag = verdict.lag();
+    out.backlog = verdict.backlog();
     if (runs_on_primary(*part)) out.copying = verdict.copying();
     if (part->state == PartFate::State::kLeft) out.data_on = view.name_of(part->host);
   }

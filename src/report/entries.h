@@ -16,6 +16,7 @@
 #include "failover/reason.h"
 #include "placement/view.h"
 #include "report/symptom.h"
+#include "state/backlog.h"
 #include "state/data_doc.h"
 #include "state/network_doc.h"
 #include "state/records.h"
@@ -226,6 +227,14 @@ struct CopyEntry {
   std::string node;
   Duration lag{};
 };
+/// One standby's copy of the data that a project writes.
+struct ProjectCopyEntry {
+  std::string project;  ///< or the slot, if its service is in no stack
+  std::string slot;
+  std::string node;
+  std::optional<Duration> lag = {};  ///< as in CopyStanding
+  Backlog backlog = {};
+};
 /// One set of volumes and folders that is imaged together.
 struct CopySetEntry {
   std::string slot;
@@ -263,6 +272,7 @@ struct StatusReport {
   /// How far this host's clock is ahead of most others'. Unless zero, it begins no scheduled work.
   std::chrono::milliseconds clock_skew = {};
   std::map<std::string, std::string> operations = {};  ///< the progress of this host's, by ID
+  std::vector<ProjectCopyEntry> project_copies = {};
 
   /// `subject` begins the warning: `service db `.
   void warn(const std::string& subject, const Reason& reason) {

@@ -8,6 +8,7 @@
 #include <variant>
 #include <vector>
 
+#include "state/backlog.h"
 #include "state/file_bundle.h"
 #include "state/lineage.h"
 
@@ -53,6 +54,9 @@ struct ReceiveOrder {
   std::vector<LinkPart> parts = {};
   /// Containers only read these, and this host's own programs may use them. They stay in place.
   std::vector<StorageItem> in_place = {};
+  /// These copies are too old for a failover, and the owner was told that they want room. The
+  /// copier may give them up.
+  std::vector<StorageItem> expendable = {};
   bool operator==(const ReceiveOrder&) const = default;
 };
 
@@ -126,6 +130,9 @@ struct CopyLink {
   std::string whole_reads = {};  ///< why some are not
   /// A disk is lost with writes that the standby lacks, so later writes to other disks stay here.
   bool held = false;
+  Backlog backlog = {};  ///< of the end that sends
+  /// Of the end that receives: the next round fits only if the whole copy is given up.
+  bool wants_room = false;
   bool operator==(const CopyLink&) const = default;
 };
 

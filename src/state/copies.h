@@ -10,6 +10,7 @@
 #include <vector>
 
 #include "base/result.h"
+#include "state/backlog.h"
 #include "state/file_bundle.h"
 #include "state/lineage.h"
 
@@ -22,6 +23,7 @@ constexpr std::string_view kCopiesLabel = "io.kith.volume-copies";
 /// Of one host. Their records must fit one document.
 constexpr size_t kMaxCopiedItems = 64;
 constexpr size_t kMaxKeptListed = 32;
+constexpr size_t kMaxBacklogs = 64;
 
 /// How a primary sees one of its standbys.
 enum class StandbyState : uint8_t {
@@ -50,7 +52,17 @@ struct PublishedCopy {
   bool absent = false;
   OwnWrites writes = OwnWrites::kUnchecked;  ///< of a primary with a rival
   std::string trouble = {};  ///< of a unit's item: why no container could start on this copy
+  bool wants_room = false;   ///< of a standby: as in CopyLink
   bool operator==(const PublishedCopy&) const = default;
+};
+
+/// Of one connection of a primary.
+struct PublishedBacklog {
+  StorageItem item;  ///< the first that it carries
+  NodeId standby;
+  Backlog backlog = {};
+  WallTime current_at = {};  ///< as in CopyLink, by the primary's clock; zero: not known
+  bool operator==(const PublishedBacklog&) const = default;
 };
 
 /// A user's `kith start --alone` of one service on one host.
@@ -78,6 +90,7 @@ struct CopiesDoc {
   std::vector<uint64_t> lost_branches = {};
   std::vector<IgnoredData> ignored = {};
   UnfitProjects unfit = {};
+  std::vector<PublishedBacklog> backlogs = {};  ///< only for people; no decision rests on them
   bool operator==(const CopiesDoc&) const = default;
 
   [[nodiscard]] const PublishedCopy* find(const StorageItem& item) const;

@@ -75,6 +75,14 @@ inline void from_json(const nlohmann::json& in, StorageItem& item) {
   item.kind = item.name.starts_with('/') ? StorageItem::Kind::kPath : StorageItem::Kind::kVolume;
 }
 
+/// A word, so that a later version can add one.
+inline void to_json(nlohmann::json& out, Backlog::Cause cause) {
+  out = to_string(cause);
+}
+inline void from_json(const nlohmann::json& in, Backlog::Cause& cause) {
+  cause = backlog_cause_from(in.get<std::string>());
+}
+
 KITH_JSON_ENUM(CopyRole, kClosed)
 KITH_JSON_ENUM(KeptCopy::Form, kGoodFiles)
 KITH_JSON_ENUM(StandbyState, kStale)
@@ -96,26 +104,29 @@ KITH_JSON(Branch, id, fork, digest)
 KITH_JSON(Lineage, seed, branches, sequence)
 KITH_JSON(CopyRank, decisions, generation, automatic)
 KITH_JSON(Copy, role, lineage, rank, digest, round, taken, successor, verified, file, root, path,
-          labels, above, boot, crash, restored, content, mount, disk, inode, in_place)
+          labels, above, boot, crash, restored, content, mount, disk, inode, in_place, needed_room)
 KITH_JSON(KeptCopy, item, id, path, since, diverged, form, bytes, files, names, partial, seed,
           branch, refused)
 KITH_JSON(IgnoredData::Extent, bytes, written, partial)
 KITH_JSON(IgnoredData, item, path, aside, found, copy)
 KITH_JSON(PublishedCopy, copy, since, standbys, stopping, unheard, stale, sent_all, absent, writes,
-          trouble)
+          trouble, wants_room)
+KITH_JSON(Backlog, cause, bytes_left, bytes_per_second)
+KITH_JSON(PublishedBacklog, item, standby, backlog, current_at)
 KITH_JSON(AloneStart, decisions, ended)
 KITH_JSON(CopiesDoc, node, name, port, copies, kept, troubles, files, ignored, alone, lost_branches,
-          unfit)
+          unfit, backlogs)
 KITH_JSON(TransferDoc, slot, service_id, from, to, mode, items, decisions, moves, refused)
 KITH_JSON(LinkPart, items, joining, stays)
 KITH_JSON(SendOrder, items, to, address, services, interval, hand_over, verify, idle, frozen,
           max_lag, parts)
-KITH_JSON(ReceiveOrder, items, from, note_every, from_name, project, own_name, parts, in_place)
+KITH_JSON(ReceiveOrder, items, from, note_every, from_name, project, own_name, parts, in_place,
+          expendable)
 KITH_JSON(CopyOrders, sends, receives)
 KITH_JSON(CopyJob, id, kind, items, rank, round, winner, kept, host, parts, elsewhere, in_place)
 KITH_JSON(CopyLink, items, peer, sends, greeted, current_at, caught_up, total_bytes, read_bytes,
           sent_bytes, pauses, last_pause, error, lasting, verified, difference, flaw, slowed,
-          longest_pause, part, ranges, whole_reads, held)
+          longest_pause, part, ranges, whole_reads, held, backlog, wants_room)
 KITH_JSON(CopyJobEnd, id, error, lasting, differs, failed)
 KITH_JSON(CopierFacts, up, fault, port, copies, kept, links, done, files, checked, replaced,
           ignored)

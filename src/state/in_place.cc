@@ -74,6 +74,11 @@ std::vector<StorageItem> outermost(const std::set<StorageItem>& items) {
   return out;
 }
 
+bool UnitProject::waits_for(const StorageItem& item) const {
+  // Its folder has its Compose file and its configuration.
+  return !read_only.contains(item) || (!folder.empty() && path_within(item.name, folder));
+}
+
 StorageItem HostUnit::definition(const std::string& project) const {
   return {StorageItem::Kind::kPath, kDefinitionsLink + ("/" + name) + "." + project};
 }
@@ -112,6 +117,7 @@ std::vector<UnitPart> HostUnit::parts() const {
     out[is_anchor(copied[i]) ? number + 1 : part_of[i]].items.push_back(copied[i]);
   for (const auto& [key, i] : definitions) out[part_of[i]].projects.insert(key);
   std::erase_if(out, [](const UnitPart& part) { return part.items.empty(); });
+  for (UnitPart& part : out) part.groups = {{part.items, part.projects}};
   return out;
 }
 

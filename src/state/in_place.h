@@ -74,6 +74,10 @@ struct UnitProject {
   /// Paths that its containers mount, and that are other names of a place in an item: that place.
   std::map<std::string, std::string> links = {};
   bool operator==(const UnitProject&) const = default;
+
+  /// Whether its definition and the data that it writes must be copied at one instant with that one
+  /// of its `items`.
+  [[nodiscard]] bool waits_for(const StorageItem& item) const;
 };
 
 /// A host is to have the primary copy of an item, and has not published that yet.
@@ -84,10 +88,18 @@ struct Taking {
   bool operator==(const Taking&) const = default;
 };
 
-/// Items that are copied at one instant, and fail over together.
+/// Items that are copied at one instant: all that some projects write.
+struct ConsistencyGroup {
+  std::vector<StorageItem> items;
+  std::set<std::string> projects = {};  ///< none: no container writes to them
+  bool operator==(const ConsistencyGroup&) const = default;
+};
+
+/// Items that fail over together: all that some projects mount.
 struct UnitPart {
   std::vector<StorageItem> items;
   std::set<std::string> projects = {};  ///< none: the anchor, or files that only Compose reads
+  std::vector<ConsistencyGroup> groups = {};  ///< that `items` divide into
 };
 
 /// The projects of one host, which share a lease and an address.

@@ -90,6 +90,8 @@ struct Copy {
   std::string disk = {};   ///< identifies the top folder of that mount
   std::string inode = {};  ///< identifies a single file
   bool in_place = false;   ///< of a standby: it stays where the host's own programs find it
+  /// Of a standby that is not whole: it was, and has been given up to make room for a round.
+  bool needed_room = false;
   bool operator==(const Copy&) const = default;
 
   [[nodiscard]] bool whole() const { return role != CopyRole::kStandby || round != 0; }

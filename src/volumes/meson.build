@@ -20,5 +20,5 @@ copier_sources = files('archive.cc', 'copier/control.cc', 'copier/copier.cc', 'c
   'copier/linked_trees.cc', 'copier/reuse.cc',
   'copier/installation.cc', 'copier/rehearsal.cc', 'copier/read_only.cc', 'access.cc',
   'copier/content.cc', 'copier/earlier.cc', 'copier/item_watch.cc', 'copier/mounts.cc',
-  'copier/lag_cause.cc', 'copier/round_log.cc',
+  'copier/backlog_meter.cc', 'copier/lag_cause.cc', 'copier/round_log.cc',
   'copier/busy_files.cc', 'copier/checkpoint_source.cc', 'copier/checkpoint_store.cc', 'copier/checkpoint_view.cc', 'copier/work_space.cc')

@@ -13,6 +13,7 @@
 #include "projects/protection_checks.h"
 #include "projects/unit_on_copy.h"
 #include "projects/unit_request.h"
+#include "state/copy_standing.h"
 #include "state/host_facts.h"
 
 namespace kith::unit_status_test {
@@ -158,6 +159,44 @@ TEST_CASE_FIXTURE(Home, "unit status: a project that lags is at risk alone") {
   CHECK(troubled().summary() == Contains("too old, so a failover would leave it on nas"));
   CHECK(to_json(troubled()).at("fate") == "too_old");
   CHECK(to_json(troubled()).at("data_on") == "nas");
+}
+
+TEST_CASE_FIXTURE(Home,
+                  "unit status: a backlog has its cause, its bytes and its time on every host") {
+  mail_link().current_at = now.mono - 40s;
+  mail_link().backlog = {Backlog::Cause::kNewFiles, 150'000'000, 2'500'000};
+  ClusterView seen = view();
+  SUBCASE("on the primary") {}
+  SUBCASE("on a host without a copy") {
+    docs[kNas].backlogs = lasting_backlogs(copier, now);
+    REQUIRE(docs[kNas].backlogs.size() == 1);
+    docs[kNas] = *copies_from_json(to_json(docs[kNas]));
+    seen.self = test::make_node(10, "pi").view.id;
+    seen.copier = nullptr;
+  }
+  const ProjectStatus all = project_statuses(seen).at(0);
+  const Json mail_json = to_json(all.members.at(0));
+  CHECK(mail_json.at("lag_ms") == 40'000);
+  CHECK(mail_json.at("backlog").at("cause") == "new_files");
+  CHECK(mail_json.at("backlog").at("bytes_left") == 150'000'000);
+  CHECK(mail_json.at("backlog").at("time_left_ms") == 60'000);
+  CHECK(all.members.at(0).summary() == Contains("lags by 40 s. New files are being copied. 150"));
+  CHECK(to_json(all.members.at(1)).at("backlog").is_null());
+  CHECK(all.backlog == mail_link().backlog);
+}
+
+TEST_CASE_FIXTURE(Home, "unit status: a copy that gives way for room says so before and after") {
+  PublishedCopy& theirs = docs[kNuc].copies.at(data_of("mail"));
+  theirs.wants_room = true;
+  CHECK(troubled().objections.at(0).code == kCopyWantsRoom);
+  CHECK(project_symptoms(view()).at(0).text == Contains("kith gives it up"));
+  theirs = {.copy = {CopyRole::kStandby}};
+  theirs.copy.needed_room = true;
+  make_mail(Fate::kFirstCopy);
+  CHECK(troubled().state == ProjectState::kAtRisk);
+  CHECK(troubled().objections.at(0).code == kCopyIncomplete);
+  CHECK(troubled().summary() ==
+        Contains("a failover would leave it on nas. The copy is incomplete"));
 }
 
 TEST_CASE_FIXTURE(Home, "unit status: a first copy shows its progress, or what holds it up") {

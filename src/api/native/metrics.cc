@@ -91,6 +91,31 @@ void write_copies(const StatusReport& status, Writer& out) {
                 label("volume", copy.volume) + "," + label("node", copy.node), copy.lag);
 }
 
+void write_project_copies(std::span<const ProjectCopyEntry> copies, Writer& out) {
+  if (copies.empty()) return;
+  const auto labels = [](const ProjectCopyEntry& copy) {
+    return label("project", copy.project) + "," + label("slot", copy.slot) + "," +
+           label("node", copy.node);
+  };
+  const std::string lag = "kith_project_copy_lag_seconds";
+  out.head(lag, "gauge", "A standby has every write of the project that is older than this.");
+  for (const ProjectCopyEntry& copy : copies)
+    if (copy.lag) out.seconds(lag, labels(copy), *copy.lag);
+  const std::string bytes = "kith_project_backlog_bytes";
+  out.head(bytes, "gauge", "What is left to copy of a backlog.");
+  for (const ProjectCopyEntry& copy : copies)
+    out.value(bytes, labels(copy), static_cast<uint64_t>(copy.backlog.bytes_left));
+  const std::string time = "kith_project_backlog_seconds";
+  out.head(time, "gauge", "How long those bytes will take. Absent while none flow.");
+  for (const ProjectCopyEntry& copy : copies)
+    if (const auto left = copy.backlog.time_left()) out.seconds(time, labels(copy), *left);
+  const std::string cause = "kith_project_backlog_cause";
+  out.head(cause, "gauge", "1 while a backlog has that cause.");
+  for (const ProjectCopyEntry& copy : copies)
+    if (copy.backlog)
+      out.value(cause, labels(copy) + "," + label("cause", to_string(copy.backlog.cause)), 1);
+}
+
 void write_health(std::span<const ServiceHealth> services, Writer& out) {
   const auto each = [&](const std::string& name, const char* help, auto number) {
     out.head(name, "gauge", help);
@@ -220,6 +245,7 @@ std::string metrics_text(const ClusterReader& cluster, const ClusterStorage* sto
   for (const auto& [state, count] : by_state) out.value("kith_tasks", label("state", state), count);
 
   write_copies(status, out);
+  write_project_copies(status.project_copies, out);
   std::optional<FailoverInput> placement;
   if (storage != nullptr) placement.emplace(storage->placement());
   write_health(service_health(services, tasks, nodes, placement ? &*placement : nullptr, now), out);

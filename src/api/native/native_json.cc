@@ -9,6 +9,7 @@
 #include "api/words.h"
 #include "base/json.h"
 #include "base/time_text.h"
+#include "projects/protection.h"
 #include "projects/service_view.h"
 #include "state/kinds.h"
 #include "state/voters_doc.h"
@@ -129,6 +130,15 @@ std::string status_json(const StatusReport& status, std::span<const NodeEntry> n
                         {"slot", one.slot.text()},
                         {"host", one.host},
                         {"text", one.text()}});
+  Json copies = Json::array();
+  for (const ProjectCopyEntry& one : status.project_copies)
+    copies.push_back(
+        {{"project", one.project},
+         {"slot", one.slot},
+         {"node", one.node},
+         {"lag_ms",
+          one.lag ? Json(std::chrono::ceil<std::chrono::milliseconds>(*one.lag).count()) : Json()},
+         {"backlog", backlog_json(one.backlog)}});
   return dump(Json{{"cluster", status.cluster},
                    {"cluster_id", status.cluster_id},
                    {"version", KITH_VERSION},
@@ -151,6 +161,7 @@ std::string status_json(const StatusReport& status, std::span<const NodeEntry> n
                    {"notes", status.notes},
                    {"problems", std::move(problems)},
                    {"copy_sets", status.copy_sets.size()},
+                   {"project_copies", std::move(copies)},
                    {"warnings", status.warnings}});
 }
 

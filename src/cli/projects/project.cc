@@ -221,7 +221,7 @@ Result<Json> project_state(const AgentClient& agent, const std::string& name) {
   const auto answer =
       agent.ask("GET", route + "?node=" + percent_encode(primary), {}, kPrimaryAnswers);
   if (const auto there = find_project(Json::parse(answer.value_or("[]"), nullptr, false), name))
-    for (const char* key : {"copying", "lag_ms"}) (*here)[key] = field(*there, {key});
+    for (const char* key : {"copying", "lag_ms", "backlog"}) (*here)[key] = field(*there, {key});
   return here;
 }
 

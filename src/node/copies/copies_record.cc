@@ -6,6 +6,8 @@
 #include "node/edits/edit_queue.h"
 #include "node/store/disk_queue.h"
 #include "node/store/replica.h"
+#include "node/store/work.h"
+#include "state/copy_standing.h"
 
 namespace kith {
 namespace {
@@ -38,6 +40,7 @@ void fit_copies(CopiesDoc& doc) {
   const size_t most = kMaxStorageDoc * (doc.copies.size() > kMaxCopiedItems ? 10 : 1);
   const auto too_large = [&] { return to_json(doc).size() > most; };
   if (!too_large()) return;
+  doc.backlogs.clear();
   for (KeptCopy& kept : doc.kept) kept.names.clear();
   if (!too_large()) return;
   for (auto& [item, record] : doc.copies)
@@ -58,6 +61,8 @@ CopiesDoc CopiesRecord::draft(const CopierFacts& facts) const {
   CopiesDoc doc = written() != nullptr ? *written() : CopiesDoc{ctx_.self(), {}};
   doc.name = ctx_.setup.name;
   doc.troubles.clear();
+  doc.backlogs = lasting_backlogs(facts, ctx_.now);
+  std::erase_if(doc.backlogs, [&](const auto& one) { return ctx_.work.hidden(one.standby); });
   // A copier that has just started has no reports yet.
   std::erase_if(doc.files, [](const auto& one) { return !one.second.joined; });
   for (const auto& [project, report] : facts.files) doc.files[project] = report.state;
@@ -90,10 +95,15 @@ CopiesDoc CopiesRecord::draft(const CopierFacts& facts) const {
   }
   for (auto& [item, record] : doc.copies) {
     if (const auto mark = marks_.find(item); mark != marks_.end()) record.since = mark->second;
-    record.stopping = record.unheard = record.sent_all = false;
+    record.stopping = record.unheard = record.sent_all = record.wants_room = false;
     record.absent = record.absent && record.copy.role == CopyRole::kPrimary;
     record.writes = OwnWrites::kUnchecked;
   }
+  for (size_t i = 0; i < facts.links.size(); ++i)
+    if (const CopyLink& link = facts.links[i]; link.wants_room && !is_sum_of_parts(facts.links, i))
+      for (const StorageItem& item : link.items)
+        if (const auto at = doc.copies.find(item); at != doc.copies.end())
+          at->second.wants_room = true;
   return doc;
 }
 
@@ -112,8 +122,28 @@ void CopiesRecord::calm_troubles(CopiesDoc& doc) {
   }
 }
 
+void CopiesRecord::calm_backlogs(CopiesDoc& doc) {
+  // The two clocks drift, and that is no news.
+  constexpr int64_t kSameTimeMs = 2000;
+  std::erase_if(backlogs_, [&](const PublishedBacklog& shown) {
+    const auto now = std::ranges::find_if(doc.backlogs, [&](const PublishedBacklog& one) {
+      return one.item == shown.item && one.standby == shown.standby;
+    });
+    if (now == doc.backlogs.end()) return true;
+    if (std::abs(now->current_at.ms - shown.current_at.ms) < kSameTimeMs)
+      now->current_at = shown.current_at;
+    return false;
+  });
+  if (ctx_.now.mono >= backlogs_due_ && backlogs_ != doc.backlogs) {
+    backlogs_ = doc.backlogs;
+    backlogs_due_ = ctx_.now.mono + kBacklogStays;
+  }
+  doc.backlogs = backlogs_;
+}
+
 void CopiesRecord::want(CopiesDoc doc) {
   calm_troubles(doc);
+  calm_backlogs(doc);
   std::erase_if(marks_, [&](const auto& mark) { return !doc.copies.contains(mark.first); });
   const auto known = [&] {
     return written() != nullptr ? *written() == doc : doc.port == 0 && doc.troubles.empty();

@@ -10,10 +10,12 @@
 #include "node/copies/ignored_data.h"
 #include "node/copies/primary_role.h"
 #include "node/store/work.h"
+#include "state/copy_standing.h"
 #include "state/damaged_copy.h"
 #include "state/data_jobs.h"
 #include "state/in_place.h"
 #include "state/protection.h"
+#include "state/unit_service.h"
 
 namespace kith {
 namespace {
@@ -164,6 +166,48 @@ void report_set(const Context& ctx, const CopySet& set, const CopierFacts& facts
   report.copy_sets.push_back(std::move(entry));
 }
 
+/// The items whose lag is each project's.
+std::map<std::string, std::vector<StorageItem>> items_by_project(const Context& ctx,
+                                                                 const CopySet& set) {
+  std::map<std::string, std::vector<StorageItem>> out;
+  for (const PartFate& part : set.fates)
+    for (const std::string& project : part.projects)
+      if (part.state != PartFate::State::kLeft) out[project] = part.items_of(project);
+  if (set.has_fates()) return out;
+  for (const auto& [project, summary] : unit_or_empty(set.policy).projects)
+    out[project] = set.items;
+  if (set.policy.unit) return out;
+  for (const std::string& project : projects_of(ctx, set)) out[project] = set.items;
+  if (out.empty()) out[set.name()] = set.items;
+  return out;
+}
+
+void report_projects(const Context& ctx, const CopySet& set, const CopierFacts& facts,
+                     StatusReport& report) {
+  const auto projects = items_by_project(ctx, set);
+  for (const auto& [node, state] : set.record.standbys) {
+    const std::string there = ctx.catalog.name_of(node);
+    const CopyWitness witness{
+        ctx.self(),
+        node,
+        ctx.now,
+        &facts,
+        ctx.work.hidden(set.primary) ? nullptr : with_copies(ctx, set.primary).copies,
+        with_copies(ctx, node).copies};
+    for (const auto& [project, items] : projects) {
+      const CopyStanding standing = witness.standing(items);
+      report.project_copies.push_back({project, set.name(), there, standing.lag, standing.backlog});
+    }
+    // With fates, that is an objection of the project that it concerns.
+    if (set.has_fates() || ctx.work.hidden(node)) continue;
+    if (const CopyStanding whole = witness.standing(set.items); whole.room_warning() != nullptr)
+      report.warn(
+          whole.room_warning(), set.name(),
+          "the copy of " + set.name() + " on " + there + " is behind. " + whole.backlog.text(),
+          there);
+  }
+}
+
 void report_large_files(const CopierFacts& facts, StatusReport& report) {
   std::set<std::string> obstacles;
   for (const CopyLink& link : facts.links)
@@ -213,6 +257,7 @@ void report_copies(const Context& ctx, const CopierFacts& facts, StatusReport& r
   const std::vector<CopyLag> lags = copy_lags(facts, ctx.self(), ctx.now);
   for (const CopySet& set : ctx.work.storage().copy_sets) {
     report_set(ctx, set, facts, lags, report);
+    report_projects(ctx, set, facts, report);
     for (const CopyLag& one : lags)
       if (set.record.standbys.contains(one.node) &&
           std::ranges::binary_search(set.items, one.item) && !is_anchor(one.item))

@@ -21,6 +21,8 @@ void Links::Link::add_up() {
     whole.pauses += part.pauses;
     whole.ranges = whole.ranges || part.ranges;
     whole.held = whole.held || part.held;
+    whole.wants_room = whole.wants_room || part.wants_room;
+    whole.backlog += part.backlog;
     whole.last_pause = std::max(whole.last_pause, part.last_pause);
     whole.longest_pause = std::max(whole.longest_pause, part.longest_pause);
     whole.verified = std::min(whole.verified, part.verified);

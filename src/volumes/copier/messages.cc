@@ -7,7 +7,8 @@ namespace kith::volumes {
 
 KITH_JSON_ENUM(Message::Kind, kDone)
 KITH_JSON(Message, kind, text, items, copies, bytes, round, exact, lasting, bases, last, manifests,
-          digests, patched, kept, parents, parts, set, keep, behind, apart, in_place, stream)
+          digests, patched, kept, parents, parts, set, keep, behind, apart, in_place, stream,
+          no_room)
 
 std::string encode(const Message& message) {
   return json_text(message);

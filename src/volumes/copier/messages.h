@@ -67,6 +67,7 @@ struct Message {
   /// gives none, and no set but a unit has one.
   uint32_t stream = 0;
   std::vector<uint32_t> streams = {};  ///< of kQuiet: it speaks for these, and not for its own
+  bool no_room = false;  ///< of a refusal: its error is kTooLarge. 0.4.0 does not say.
 };
 
 /// Whether trying again is of no use until a user has changed something.

@@ -12,6 +12,7 @@
 #include "base/shell_word.h"
 #include "base/size_text.h"
 #include "io/loop.h"
+#include "volumes/copier/backlog_meter.h"
 #include "volumes/copier/clearance.h"
 #include "volumes/copier/content.h"
 #include "volumes/copier/item_watch.h"
@@ -103,13 +104,13 @@ class Sender final : public OpSink, public InstantImager::Owner {
             {is_lasting(done.error()) ? ErrorCode::kInvalid : ErrorCode::kFailed,
              items_[*failed_item_].text() + ": " + done.error().message},
             read_now().mono);
+      const bool no_room = wire_ && wire_->refused_for_room;
       wire_.reset();
       trackers_.clear();
       if (!done && is_lasting(done.error()))
         refused_bytes_ = std::max(refused_bytes_, round_bytes_);
       if (!session_.check()) return {};
-      if (!done && !show_refused_pause(done.error()))
-        update([&](CopyLink& link) { show(link, done.error()); });
+      if (!done && !show_refused_pause(done.error())) show_failure(done.error(), no_room);
       worked_ = worked_ || (blamed && follows(*failed_item_));  // the others need not wait
       if (worked_) retry = kFirstRetry;
       const Duration wait =
@@ -129,6 +130,7 @@ class Sender final : public OpSink, public InstantImager::Owner {
     changed_ = changed_ || op.kind != Op::Kind::kKeep;
     Status sent = op.kind == Op::Kind::kKeep ? keep(op) : wire_->put(op);
     sink_failed_ = !sent;
+    if (sent) show_backlog(0, std::ssize(op.bytes));
     return sent;
   }
   Status progress(int64_t bytes) override {
@@ -137,6 +139,7 @@ class Sender final : public OpSink, public InstantImager::Owner {
         link.read_bytes = std::min(link.read_bytes + bytes, link.total_bytes);
       });
     if (bytes != 0) show_lag_cause(read_now().mono);
+    show_backlog(bytes, 0);
     return session_.check();
   }
 
@@ -145,6 +148,7 @@ class Sender final : public OpSink, public InstantImager::Owner {
     if (Status cleared = await_clearance(); !cleared) return cleared;
     Message mark{.kind = kMark, .last = order_.hand_over != 0};
     if (sends) {
+      meter_.begin_pass(next_work(), read_now().mono);
       mark.items = items_;
       int64_t changed = 0;
       int64_t growth = 0;
@@ -281,13 +285,47 @@ class Sender final : public OpSink, public InstantImager::Owner {
     link.held = held_;
     link.caught_up = false;
   }
+  void show_failure(const Error& error, bool no_room) {
+    using enum Backlog::Cause;
+    // The standby checks its room before each pass. Another refusal may come again at that point.
+    error_ends_at_ = is_lasting(error) && !no_room ? refused_bytes_ : 0;
+    meter_.stall(no_room ? kNoRoom : pause_refused_ ? kLongFreeze : kFault);
+    update([&](CopyLink& link) {
+      show(link, error);
+      if (shows_progress()) link.backlog = meter_.backlog();
+    });
+  }
+  [[nodiscard]] BacklogMeter::Work next_work() const {
+    BacklogMeter::Work out{.link_was_slow = images_.sink_is_slow()};
+    for (size_t i = 0; i < items_.size(); ++i) {
+      if (left_out_.contains(i)) continue;
+      const Changes::Moved& moved = trackers_[i]->changes.last_look();
+      // The look at a tree without a manifest does not measure it.
+      const bool unknown = trackers_[i]->manifest.empty();
+      out.bytes += unknown ? sizes_[i] : moved.bytes - moved.for_names;
+      out.growth += moved.growth;
+      out.first_copy = out.first_copy || unknown;
+      out.unwatched = out.unwatched || !trackers_[i]->changes.watched();
+    }
+    return out;
+  }
+  /// Data that flows also ends the error of an earlier connection.
+  void show_backlog(int64_t read, int64_t sent) {
+    if (!meter_.advance(read, sent, read_now().mono)) return;
+    update([&](CopyLink& link) {
+      if (shows_progress()) link.backlog = meter_.backlog();
+      if (round_bytes_ > error_ends_at_ && left_out_.empty()) clear_error(link);
+    });
+  }
   /// That is no fault of a link whose standby follows: a handover stops the service, and so it
   /// needs no pause.
   bool show_refused_pause(const Error& error) {
     for (size_t i = 0; i < items_.size(); ++i)
       if (!pause_refused_ || !follows(i) || left_out_.contains(i)) return false;
     const bool verifies = std::exchange(verified_, order_.verify) != order_.verify;
+    meter_.stall(Backlog::Cause::kLongFreeze);
     update([&](CopyLink& link) {
+      if (shows_progress()) link.backlog = meter_.backlog();
       clear_error(link);
       link.slowed = error.message, link.caught_up = has_all();
       if (verifies) link.verified = verified_, link.difference = error.message;
@@ -299,6 +337,13 @@ class Sender final : public OpSink, public InstantImager::Owner {
     if (first_round_ || !exact_) return;
     const std::string text = lag_cause_.text(until - round_begun_, order_.interval, pause_);
     if (!text.empty()) update([&](CopyLink& link) { link.slowed = text; });
+  }
+  void end_backlog() {
+    const Backlog before = meter_.backlog();
+    meter_.end_round(read_now().mono);
+    // The link may have one from another sender, whose part had other items.
+    if (shows_progress() && (first_round_ || meter_.backlog() != before))
+      update([&](CopyLink& link) { link.backlog = meter_.backlog(); });
   }
   /// Not the error of the order's other connection.
   void clear_error(CopyLink& link) const {
@@ -462,8 +507,10 @@ class Sender final : public OpSink, public InstantImager::Owner {
       if (Status ordered = read_order(); !ordered) return ordered;
       if (exact_ != (order_.interval != Duration{}) || replaced() || share_.over) return {};
       if (order_.hand_over != 0) return hand_over();
+      meter_.begin_round(read_now().mono);
       const auto wait = exact_ ? round() : loose_pass();
       if (!wait) return fail(wait.error());
+      end_backlog();
       if (share_.kind == Share::Kind::kAdded) return share_.over = true, Status{};
       if (std::exchange(reopens_, false)) return {};
       const Status rested = rest(read_now().mono + *wait);
@@ -557,7 +604,7 @@ class Sender final : public OpSink, public InstantImager::Owner {
       if (!size) failed_item_ = i;
       if (!size) return fail(size.error().code, items_[i].text() + ": " + size.error().message);
       sizes.bytes.push_back(size->allocated);
-      total += size->bytes;
+      total += sizes_[i] = size->bytes;
       learners.emplace_back(trackers_[i]->manifest);
     }
     if (shows_progress())
@@ -961,6 +1008,9 @@ class Sender final : public OpSink, public InstantImager::Owner {
   std::optional<Stillness> still_;  ///< from a quiet look until the next round
   Pacing pacing_;
   LagCause lag_cause_;
+  BacklogMeter meter_;
+  std::vector<int64_t> sizes_ = std::vector<int64_t>(items_.size());  ///< at the last greeting
+  int64_t error_ends_at_ = 0;  ///< the link's error is over once a round has sent more
   Instant round_begun_;
   std::vector<Copy> theirs_;  ///< the standby's records; empty if it is older than 0.4.0
   std::vector<ItemWatch> watches_ = std::vector<ItemWatch>(items_.size());

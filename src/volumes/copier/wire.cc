@@ -196,6 +196,7 @@ Result<Message> Wire::receive(OpSink* ops) {
     ByteView rest = ByteView(frame).subspan(1);
     if (frame[0] == kMessageFrame) {
       auto message = decode_message(as_text(rest));
+      refused_for_room = message && message->no_room;
       if (message && message->kind == Message::Kind::kRefusal)
         return fail(message->lasting ? ErrorCode::kInvalid : ErrorCode::kRefused, message->text);
       return message;
@@ -217,7 +218,10 @@ Result<Message> Wire::ask(const Message& question, Message::Kind answer, OpSink*
 void Wire::refuse(const Error& why) {
   batch_.clear();
   set_patience(socket_.get(), kHandshakeSeconds);
-  if (!send({.kind = Message::Kind::kRefusal, .text = why.message, .lasting = is_lasting(why)}))
+  if (!send({.kind = Message::Kind::kRefusal,
+             .text = why.message,
+             .lasting = is_lasting(why),
+             .no_room = why.code == ErrorCode::kTooLarge}))
     return;
   // Closing with unread input would reset the connection, and the reason could be lost.
   const Instant deadline = read_now().mono + std::chrono::seconds(kHandshakeSeconds);

@@ -32,6 +32,7 @@ class Wire final : public OpSink {
 
   /// Called with the size of each batch before it is sent; it may wait.
   std::function<Status(size_t)> before_batch;
+  bool refused_for_room = false;  ///< the last message was a refusal with Message::no_room
 
   [[nodiscard]] Status put(const Op& op) override;
   [[nodiscard]] Status progress(int64_t) override { return session_.check(); }

@@ -61,6 +61,7 @@ class Changes::Look {
   void add(const std::string& path, bool below) {
     moved.any = true;
     moved.bytes += kBytesPerName;
+    moved.for_names += kBytesPerName;
     if (found.size() >= Notices::kMaxPaths) found = {{"", true}};
     if (!covered(found, path)) found[path] |= below;
   }

@@ -38,6 +38,7 @@ class Changes {
     bool rewritten = false;                        ///< a file has another size or modification time
     bool emptied = false;                          ///< all names that the top folder had are gone
     std::pair<int64_t, std::string> largest = {};  ///< the file with most of `bytes`
+    int64_t for_names = 0;                         ///< the allowances in `bytes`
   };
 
   /// Without a notifier, each look walks the tree. All must outlive this.

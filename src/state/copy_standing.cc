@@ -1,0 +1,76 @@
+#include "state/copy_standing.h"
+
+#include <algorithm>
+
+namespace kith {
+namespace {
+
+constexpr Duration kLagOfABacklog = std::chrono::seconds(10);
+
+}  // namespace
+
+bool is_sum_of_parts(const std::vector<CopyLink>& links, size_t index) {
+  return !links[index].part && index + 1 < links.size() && links[index + 1].part;
+}
+
+const char* CopyStanding::room_warning() const {
+  return backlog.cause == Backlog::Cause::kWantsRoom    ? kCopyWantsRoom
+         : backlog.cause == Backlog::Cause::kNeededRoom ? kCopyIncomplete
+                                                        : nullptr;
+}
+
+CopyStanding CopyWitness::standing(const std::vector<StorageItem>& items) const {
+  CopyStanding out;
+  bool sends = false;
+  for (size_t i = 0; facts != nullptr && i < facts->links.size(); ++i) {
+    const CopyLink& link = facts->links[i];
+    if (!link.sends || link.peer != standby || is_sum_of_parts(facts->links, i) ||
+        std::ranges::find_first_of(link.items, items) == link.items.end())
+      continue;
+    sends = true;
+    out.backlog += link.backlog;
+    if (link.current_at != Instant::min())
+      out.lag = std::max(out.lag, std::optional(now.mono - link.current_at));
+  }
+  if (facts != nullptr && standby == self)
+    for (const StorageItem& item : items)
+      out.lag = std::max(out.lag, own_copy_lag(*facts, item, now));
+  if (!sends && of_primary != nullptr)
+    for (const PublishedBacklog& one : of_primary->backlogs) {
+      if (one.standby != standby || std::ranges::count(items, one.item) == 0) continue;
+      out.backlog += one.backlog;
+      if (standby == self || one.current_at == WallTime{}) continue;
+      const Duration lag = std::chrono::milliseconds(
+          std::clamp<int64_t>(now.wall.ms - one.current_at.ms, 0, int64_t{1} << 42));
+      out.lag = std::max(out.lag, std::optional(lag));
+    }
+  for (const StorageItem& item : items) {
+    const PublishedCopy* theirs = of_standby == nullptr ? nullptr : of_standby->find(item);
+    if (theirs == nullptr) continue;
+    if (theirs->wants_room) out.backlog += {Backlog::Cause::kWantsRoom};
+    if (theirs->copy.needed_room && !theirs->copy.whole())
+      out.backlog += {Backlog::Cause::kNeededRoom};
+  }
+  return out;
+}
+
+std::vector<PublishedBacklog> lasting_backlogs(const CopierFacts& facts, Now now) {
+  std::vector<PublishedBacklog> out;
+  for (size_t i = 0; i < facts.links.size() && out.size() < kMaxBacklogs; ++i) {
+    const CopyLink& link = facts.links[i];
+    if (!link.sends || !link.backlog || link.items.empty() || is_sum_of_parts(facts.links, i))
+      continue;
+    const bool measured = link.current_at != Instant::min();
+    // Each start of a copier has connections that fail at first.
+    if (measured ? now.mono - link.current_at < kLagOfABacklog
+                 : link.backlog.cause == Backlog::Cause::kFault)
+      continue;
+    PublishedBacklog& one = out.emplace_back(PublishedBacklog{link.items.front(), link.peer});
+    one.backlog = link.backlog;
+    if (measured)
+      one.current_at = {now.wall.ms - (now.mono - link.current_at) / std::chrono::milliseconds(1)};
+  }
+  return out;
+}
+
+}  // namespace kith
