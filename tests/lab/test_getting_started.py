@@ -1,76 +1,22 @@
 """Runs the commands of both tutorials on hosts with systemd. Besides those, a test does only what its page describes in prose."""
 
-import contextlib
-import os
 import re
-import shutil
-import subprocess
-from pathlib import Path
 
 import outside
 import versions
 from bare_host import HOME, download, link_socket, shell, strip
 from cases import case
 from homelab import Homelab, running, site
-from host import REPO
 from lab import wait_for
+from manual_page import Page, prepare, protect_as_in_tutorial
 from owner import DISK_MB, wait_protected
-
-
-class Page:
-    """The page's code blocks, in order. The first line of each names its host: `# on nas`, or `# on every host`."""
-
-    def __init__(self, lab, path):
-        self.lab = lab
-        sections = re.split(r"^## ", Path(REPO, path).read_text(), flags=re.M)
-        self.blocks = [(section.split("\n")[0], script) for section in sections
-                       for script in re.findall(r"^```\w*\n(.*?)^```", section, flags=re.M | re.S)]
-
-    def take(self, heading):
-        found, script = self.blocks.pop(0)
-        assert found == heading, f"the page's next commands are under '{found}', not '{heading}'"
-        return script
-
-    def run(self, script, typed=None, host=None):
-        """The standard output. The folder carries over to the host's next block. `typed` is a line of input at a terminal."""
-        path = f"PATH={self.lab.client.parent}:/usr/local/bin:/usr/bin:/bin"
-        session = f'cd "$(cat ~/folder)" 2>&- || cd\n{script}\npwd > ~/folder'
-        host = host or self.lab[re.match(r"# on (.+)", script)[1]]
-        with contextlib.ExitStack() as opened:
-            keyboard, terminal = (opened.enter_context(open(end, "r+b", buffering=0)) for end in os.openpty())
-            keyboard.write(f"{typed}\n".encode())
-            process = host.spawn("env", "-i", path, f"HOME={HOME}", "bash", "-ec", session, text=True,
-                                 stdin=terminal if typed else subprocess.DEVNULL, stdout=subprocess.PIPE, stderr=subprocess.PIPE)
-            output, error = process.communicate(timeout=180)
-        assert process.returncode == 0, f"{script}{output}{error}"
-        return output
-
-    def run_everywhere(self, script):
-        assert script.startswith("# on every host\n"), script
-        for host in self.lab:
-            self.run(script, host=host)
-
-
-def prepare(host):
-    """A host without kith, with wget and Compose."""
-    strip(host)
-    host.run("ln", "-sf", shutil.which("busybox"), "/usr/local/bin/wget")
-    shell(host, f"pwd > folder; mkdir -p .docker/cli-plugins; ln -s {versions.compose()} .docker/cli-plugins/")
 
 
 @case(names=("nas", "nuc", "pi"), agents=False, systemd=True, disk_mb=DISK_MB, images=("nginx",), subnet="10.0.0", seconds=400,
       needs=(versions.compose,))
 def the_commands_of_the_page_work(lab):
     nas, nuc, pi = lab
-    page = Page(lab, "docs/getting-started.md")
-    lab.each(prepare)
-    pi.stop_docker()
-    nas.docker("tag", "lab/nginx:1", "nginx")  # a user's host would pull it
-
-    page.run(page.take("Start with a Compose project"))
-    for invitation in page.run(page.take("Make a cluster")).split()[-2:]:
-        page.run(page.take("Make a cluster").rstrip() + f" <<< {invitation}")
-    assert "Hello from Compose" in page.run(page.take("Protect the host"), typed="y")
+    page = protect_as_in_tutorial(lab)
     rehearsal = page.run(page.take("Rehearse"))
     assert re.search(r"^  site +up +protected +nas +nuc ", rehearsal, re.M), rehearsal
 
