@@ -398,14 +398,14 @@ void FakeUnit::follow_advice() {
   const auto at = checker_->server();
   if (!at || host(*at).set() == nullptr) return;
   const HostUnit unit = *host(*at).set()->policy.unit;
-  const size_t other = 1 - *at;
   for (auto& [project, wish] : wishes_) {
     for (const auto* reasons : {&unit.unfit, &unit.behind})
       for (const auto& [item, writes] : wish.file.mounts)
-        if (reasons->contains(project) &&
-            reasons->at(project).find("other data in " + item.text()) != std::string::npos &&
-            !host(other).docker.mounts(item))
-          copiers_.remove(other, item);
+        for (size_t named = 0; named < 2 && reasons->contains(project); ++named)
+          if (reasons->at(project).find(world_.host(named).name() + " has other data in " +
+                                        item.text()) != std::string::npos &&
+              !host(named).docker.mounts(item))
+            copiers_.remove(named, item);
     // What was made on the standby just before the projects left it is that host's own.
     if (*at == 0 && wish.host == 1 && !unit.projects.contains(project) && !wish.has_joined &&
         !wish.settled) {
@@ -416,6 +416,10 @@ void FakeUnit::follow_advice() {
       wish.doubtful = false;
     }
     if (wish.skipped) toggle_skip(project);
+    // A project that lost its containers while it was skipped is none until it is brought up.
+    if (!wish.has_joined && wish.state != WishState::kRemoved && !unit.projects.contains(project) &&
+        host(wish.host).docker.ids_of(project).empty())
+      set_state(project, WishState::kUp);
     const std::string image = wish.file.image().key;
     if (wish.state == WishState::kUp && !host(0).docker.images.contains(image) &&
         !host(1).docker.images.contains(image))
