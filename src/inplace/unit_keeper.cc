@@ -289,6 +289,14 @@ void UnitKeeper::keep(Turn& turn, const std::string& name, Reading reading, Stop
   UnitProject& summary = reading.candidate.summary;
   for (const Container& one : next.containers) {
     const Observed* seen = turn.docker.find(one.id);
+    // The agent may have ended after it created this one in the place of a pruned one.
+    const auto was_owed = [&](const Container& old) {
+      return old.replica == one.replica && turn.marks[Mark::kOwed].contains(old.id);
+    };
+    if (known != nullptr && one.wanted && seen != nullptr &&
+        seen->state == Observed::State::kCreated &&
+        std::ranges::any_of(known->containers, was_owed))
+      turn.mark(Mark::kOwed, one.id, true);
     summary.starting = summary.starting || (project.phase >= ProjectPhase::kReady && one.wanted &&
                                             turn.marks[Mark::kOwed].contains(one.id));
     if (seen == nullptr) continue;

@@ -239,6 +239,22 @@ TEST_CASE_FIXTURE(Home, "keeper: what a prune takes from a waiting host comes ba
   CHECK_FALSE(found("blog").removed);
 }
 
+TEST_CASE_FIXTURE(Home, "keeper: a pruned container starts although the agent ends in its repair") {
+  reboot();
+  order.task += "t";
+  pass(Goal::kPrepare);
+  docker.prune_containers();
+  docker.give_permit();
+  order.goal = Goal::kServe;
+  driver->begin_pass({"nas", "/data/docker", 1, {{unit.name, order}}});
+  while (id("blog").empty()) REQUIRE_FALSE(driver->advance(now));
+  boot_agent();
+  wait(1s);
+  wait(Starter::kRetry);
+  CHECK(runs("blog"));
+  CHECK(runs("wiki"));
+}
+
 TEST_CASE_FIXTURE(Home, "keeper: a pruned container does not come back without its volume") {
   up("blog", {{{StorageItem::Kind::kVolume, "db"}, true}});
   wait(1s);
