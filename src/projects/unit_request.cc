@@ -77,6 +77,34 @@ void refuse_left_data(const CopySet& set, const HostUnit& unit, const std::strin
                                     ", whose newest data is on another host");
 }
 
+/// A host that is losing its lease can add an item or a project to a part that another host is
+/// taking over. No host then has all of that part, so it would run nowhere. Each project stays with
+/// its definition, and gives up the new or shared items of the other side. Their data is kept.
+void untie_split_parts(HostUnit& unit, const CopySet& set, const ClusterView& view) {
+  const auto is_here = [&](const StorageItem& item) {
+    const PublishedCopy* own = copies_on(view, view.self).find(item);
+    if (own == nullptr || own->copy.role == CopyRole::kStandby) return false;
+    const CopyRank& rank = own->copy.rank;
+    if (unit.taking.contains(item) && rank.generation <= unit.taking.at(item).after) return false;
+    return rank.generation >= set.record.copy.rank.generation ||
+           !rank.below(highest_rank(view.placement->storage, {item}));
+  };
+  for (const PartFate& part : set.fates) {
+    if (part.state != PartFate::State::kLeft) continue;
+    for (const StorageItem& item : part.items) {
+      const auto lies_in_it = [&](const StorageItem& one) { return lies_in(one, item); };
+      const auto has_it = [&](const auto& one) {
+        return std::ranges::any_of(one.second.items, lies_in_it) &&
+               is_here(unit.definition(one.first)) == is_here(item);
+      };
+      if (!unit.joining.contains(item) && std::ranges::none_of(unit.projects, has_it)) continue;
+      for (auto& [name, project] : unit.projects)
+        if (is_here(unit.definition(name)) != is_here(item))
+          std::erase_if(project.items, lies_in_it);
+    }
+  }
+}
+
 }  // namespace
 
 std::string to_json(const UnitRequest& request) {
@@ -380,6 +408,7 @@ UnitChanges changes_of(const HostUnit& unit, const UnitCandidates& found, const 
       out.next.projects[name] = candidate.summary;
     return candidate.unseen || !adds_to(unit, name, candidate);
   });
+  untie_split_parts(out.next, *host.set, view);
   return out;
 }
 

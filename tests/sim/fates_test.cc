@@ -121,6 +121,38 @@ TEST_CASE("fates: a failover to the target of an earlier move does not count as 
   sound(world);
 }
 
+TEST_CASE(
+    "fates: a project runs although the lost host has added to its part during the failover") {
+  use_fake_crypto();
+  World world{1, kHostsOfALife};
+  FakeUnit& unit = FakeUnit::add_to(world, add_copiers(world));
+  world.host(2).witness = true;
+  world.start_all();
+  within(world, 30s, "the hosts meet", [&] { return world.converged(); });
+  unit.add({.name = "base"});
+  world.run_for(3s);
+  unit.protect({.stay = true});
+  within(world, 60s, "it is protected", [&] { return unit.checker().unfinished().empty(); });
+  world.run_for(30s);
+  world.net().partition({0}, kHostsOfALife);
+  SUBCASE("a volume") REQUIRE(unit.toggle_volume("base", "log"));
+  SUBCASE("a project") REQUIRE(unit.add({.name = "mate", .shares = "base"}));
+  const auto set = [&] { return unit.host(1).set(); };
+  const auto has_permit = [&] { return unit.host(1).docker.has_permit(); };
+  for (const Instant until = world.now() + 30s; !has_permit() && world.now() < until;)
+    world.run_for(10ms);
+  REQUIRE(has_permit());
+  world.net().rejoin({0}, kHostsOfALife);
+  const StorageItem definition = unit.names().definition("base");
+  within(world, 5s, "the edit of the lost host arrives",
+         [&] { return set()->fate_of(definition)->state == PartFate::State::kLeft; });
+  within(world, 30s, "it runs", [&] {
+    return set()->fate_of(definition)->state != PartFate::State::kLeft &&
+           unit.checker().runs(unit.wishes().at("base"), 1);
+  });
+  sound(world);
+}
+
 Checker::Counts judged_in(RunShape shape, uint64_t seeds) {
   use_fake_crypto();
   Checker::Counts judged;
