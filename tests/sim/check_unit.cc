@@ -203,8 +203,10 @@ std::string UnitChecker::unfinished() const {
   const HostUnit& unit = *set->policy.unit;
   for (const auto& [project, wish] : wishes_) {
     const PartFate* fate = set->fate_of(unit.definition(project));
-    const auto remains = [&](const auto& mount) {
-      return contents_.contains(mount.first) && !contents_.at(mount.first).writes.empty();
+    // A failover can undo the deletion of a folder that it has shared with another project.
+    const auto remains = [&, &deleted = wish.deleted](const auto& mount) {
+      return (contents_.contains(mount.first) && !contents_.at(mount.first).writes.empty()) ||
+             (!deleted.contains(mount.first) && copiers_.disk(0).in_place(mount.first) != nullptr);
     };
     if (wish.state == Wish::State::kRemoved) {
       if (!docker(0).ids_of(project).empty()) return project + " was removed, and has containers";
@@ -317,7 +319,7 @@ void UnitChecker::write(size_t host, const Observed& container) {
     }
     check_content(host, item);
     const uint64_t id = copiers_.write(host, item);
-    writes_[id] = {world_.now(), wishes_.at(container.project).app, version_of(container)};
+    writes_[id] = {served_, wishes_.at(container.project).app, version_of(container)};
     Content& content = contents_[item];
     content.writes.push_back(id);
     content.changed_at = world_.now();
@@ -338,8 +340,9 @@ void UnitChecker::check_content(size_t host, const StorageItem& item) {
     return;
   }
   const auto missing = std::ranges::mismatch(content.writes, found).in1;
-  const Duration lost =
-      missing == content.writes.end() ? Duration{} : content.changed_at - writes_.at(*missing).at;
+  const Duration lost = missing == content.writes.end() ? Duration{}
+                                                        : writes_.at(content.writes.back()).served -
+                                                              writes_.at(*missing).served;
   const std::string loss =
       name(host) + " uses " + item.text() + " without " +
       std::to_string(content.writes.end() - missing) + " writes of " + name(from) + ", and with " +
@@ -414,6 +417,12 @@ void UnitChecker::follow(Wish& wish, size_t serving) {
   if (fate == nullptr || fate->state != PartFate::State::kLeft ||
       set->primary != world_.host(serving).id())
     return;
+  // It has taken the project over, and an edit of the lost host makes it look left for a moment.
+  const Copies& own = copiers_.disk(serving).ledger;
+  if (const auto copy = own.find(fleet_.names.definition(project));
+      copy != own.end() && copy->second.role == CopyRole::kPrimary &&
+      copy->second.rank.generation >= set->record.copy.rank.generation)
+    return;
   count("projects that are left");
   for (const auto& [item, writes] : wish.file.mounts)
     if (contents_[item].host != serving) contents_[item].left = true;
@@ -479,6 +488,7 @@ void UnitChecker::now_and_then(World& world) {
   if (now < next_step_) return;
   next_step_ = now + kUnitLook;
   const auto serving = server();
+  if (serving) served_ += kUnitLook;
   for (size_t host = 0; host < world.size(); ++host) {
     for (const auto& [id, one] : docker(host).containers())
       if (docker(host).works(one) && rng_.chance(1, 4)) write(host, one);

@@ -57,7 +57,7 @@ class UnitChecker final : public Checker {
 
  private:
   struct Write {
-    Instant at;
+    Duration served;
     std::string app;
     uint64_t version;
   };
@@ -112,6 +112,7 @@ class UnitChecker final : public Checker {
   std::vector<Instant> idle_at_;      ///< by host: the last time that it had no task
   Duration max_lag_{};
   Instant next_step_ = Instant::min();
+  Duration served_{};  ///< in which some host had the permit. No lag grows at other times.
 };
 
 }  // namespace kith::sim
