@@ -47,7 +47,12 @@ bool by_none(const Value&) {
 /// The text of the outermost object from its member "requires" on. Empty if it has none.
 std::string_view from_requires(std::string_view body) {
   constexpr std::string_view kKey = "\"requires\"";
-  if (body.find(kKey) == std::string_view::npos) return {};
+  const size_t last = body.rfind(kKey);
+  if (last == std::string_view::npos) return {};
+  // Most documents end with it, and that spares reading them.
+  if (last > 0 && body.substr(last - 1).starts_with(",\"requires\":[") && body.ends_with("]}") &&
+      body.find_first_of("]}", last) == body.size() - 2)
+    return body.substr(last);
   int depth = 0;
   char before = 0;
   for (size_t at = 0; at < body.size(); ++at) {
@@ -265,6 +270,9 @@ std::string with_required_features(std::string_view key, std::string body,
     required = missing_features(
         required, missing_features(used_features(key, before), required_features(before)));
   if (required == required_features(body)) return body;
+  // A host's record of its copies is large, and is written often.
+  if (key.starts_with(kCopiesPrefix) && body.ends_with('}') && from_requires(body).empty())
+    return body.insert(body.size() - 1, ",\"requires\":" + json_read::write(required));
   std::optional<Json> json = json_read::parse_object(body);
   if (!json) return body;
   if (required.empty())

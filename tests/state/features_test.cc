@@ -49,6 +49,8 @@ TEST_CASE("features: a use that kith 0.1.0 stored stays editable beside its agen
 
 TEST_CASE("features: only the top-level list counts, and a malformed one is never satisfied") {
   CHECK(required_features(R"({"labels":{"requires":"x"}})").empty());
+  CHECK(required_features(R"({"labels":{"a":1,"requires":["x"]}})").empty());
+  CHECK(required_features(R"({"requires":["x"],"z":["a","requires"]})") == Features{"x"});
   CHECK(
       required_features(R"({"a": "requires", "b\"{": ["requires"], "requires": ["x"], "z": 1})") ==
       Features{"x"});
