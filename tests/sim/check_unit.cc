@@ -255,6 +255,7 @@ void UnitChecker::accepts_loss(const std::string& project) {
     Wish& wish = wishes_.at(member);
     wish.doubtful = wish.doubtful || !wish.settled;
     for (const auto& [item, writes] : wish.file.mounts) contents_[item].given_up_at = world_.now();
+    for (const StorageItem& item : wish.deleted) contents_[item].given_up_at = world_.now();
   }
 }
 
