@@ -23,7 +23,7 @@ class History final : public Checker {
   [[nodiscard]] const std::deque<std::string>& lines() const { return lines_; }
 
  private:
-  static constexpr size_t kMaxLines = 2'000;
+  static constexpr size_t kMaxLines = 20'000;
 
   void add(World& world, const std::string& line);
   /// Says it if it is not what was said under this name before.
