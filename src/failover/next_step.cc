@@ -137,8 +137,10 @@ bool lacks_rank(const CopySet& set, const LocalFacts& facts) {
     return copy != nullptr && copy->role == CopyRole::kPrimary &&
            copy->rank.decisions < set.outranks;
   };
-  return set.phase == Phase::kServing && set.primary == facts.self &&
-         facts.served >= kToBeginTerm && std::ranges::any_of(set.items, behind);
+  // A primary that is being cut off misses its standby too, and must not outrank its successor.
+  const std::optional<Duration> served = facts.term_due ? facts.term_due : facts.served;
+  return set.phase == Phase::kServing && set.primary == facts.self && served >= kToBeginTerm &&
+         std::ranges::any_of(set.items, behind);
 }
 
 /// Against the primary's history up to its promotion.

@@ -37,6 +37,8 @@ struct LocalFacts {
   std::string target = {};             ///< the name of the target of the set's move
   bool target_removed = false;         ///< from the cluster
   std::string target_doubt = {};       ///< why any task, or a project of a unit, may fail there
+  /// How long it has served while the plan gives it a later term. Nothing: the plan gives it none.
+  std::optional<Duration> term_due = {};
 
   [[nodiscard]] const Copy* own(const StorageItem& item) const;
   [[nodiscard]] bool too_old(const CopySet& set) const {

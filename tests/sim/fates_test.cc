@@ -1,5 +1,6 @@
 // A host that is protected in place, with the real keeper.
 
+#include "failover/terms.h"
 #include "fake_crypto.h"
 #include "fake_unit.h"
 #include "life.h"
@@ -150,6 +151,27 @@ TEST_CASE(
     return set()->fate_of(definition)->state != PartFate::State::kLeft &&
            unit.checker().runs(unit.wishes().at("base"), 1);
   });
+  sound(world);
+}
+
+TEST_CASE("fates: a primary begins a term only after its standby has been down for a lease") {
+  use_fake_crypto();
+  World world{1, kHostsOfALife};
+  FakeUnit& unit = FakeUnit::add_to(world, add_copiers(world));
+  world.host(2).witness = true;
+  world.start_all();
+  within(world, 30s, "the hosts meet", [&] { return world.converged(); });
+  unit.add({.name = "base"});
+  world.run_for(3s);
+  unit.protect({.stay = true});
+  within(world, 60s, "it is protected", [&] { return unit.checker().unfinished().empty(); });
+  world.run_for(30s);
+  const auto term = [&] { return term_in(unit.host(0).set()->record.copy.rank.decisions); };
+  const uint64_t before = term();
+  unit.cut_power(1);
+  world.run_for(15s);
+  CHECK(term() == before);
+  within(world, 15s, "it begins a term", [&] { return term() > before; });
   sound(world);
 }
 

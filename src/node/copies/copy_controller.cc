@@ -6,6 +6,7 @@
 #include "base/size_text.h"
 #include "failover/copy_sets.h"
 #include "failover/part_fates.h"
+#include "failover/terms.h"
 #include "node/copies/copy_report.h"
 #include "node/edits/edit_queue.h"
 #include "node/engine_state.h"
@@ -189,6 +190,7 @@ LocalFacts CopyController::facts_of(const CopySet& set, const Part& part) const 
   LocalFacts out{ctx_.self(),   facts_,   ctx_.engine.up(), quorum_of(ctx_.work.nodes()),
                  tasks.running, tasks.any};
   if (part.serves_since != kNever) out.served = ctx_.now.mono - part.serves_since;
+  if (part.term_due_since != kNever) out.term_due = ctx_.now.mono - part.term_due_since;
   if (part.owner_lost) out.owner_down = ctx_.now.mono - part.owner_lost->mono;
   // A lease ends the primary's writes, however long the failure detector then takes.
   const bool suspected = set.leased() && part.failover && !part.failover->is_promoted();
@@ -398,6 +400,9 @@ void CopyController::watch_others(const CopySet& set, Part& part) {
 
   const PrimaryRole::Tasks tasks = tasks_of(set);
   part.serves_since = tasks.running && !tasks.frozen ? std::min(part.serves_since, now) : kNever;
+  const bool term_due = part.serves_since != kNever &&
+                        term_in(set.outranks) > term_in(set.record.copy.rank.decisions);
+  part.term_due_since = term_due ? std::min(part.term_due_since, now) : kNever;
   if (set.heir != ctx_.self()) part.leased_since = kNever;
   const bool sent_all = (ctx_.life.handover && part.role && part.role->sent_all()) ||
                         outruns_standbys(ctx_, set, part.role);

@@ -58,8 +58,9 @@ class CopyController final : public Controller {
     Instant leased_since = kNever;    ///< as the heir
     Instant sent_all_since = kNever;  ///< while it leaves
     Instant stale_since = kNever;
-    Instant serves_since = kNever;  ///< a task runs, and is not frozen
-    Instant killed_since = kNever;  ///< its tasks were killed for a takeover, and have not ended
+    Instant serves_since = kNever;    ///< a task runs, and is not frozen
+    Instant term_due_since = kNever;  ///< it serves, and the plan gives it a later term
+    Instant killed_since = kNever;    ///< its tasks were killed for a takeover, and have not ended
     Fitness fitness;
     PartChecks checks;
     std::optional<FailoverReport> failover;
