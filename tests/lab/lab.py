@@ -100,7 +100,7 @@ def end_in_order_on_signals():
 class Lab(Faults):
     def __init__(self, hosts=5, names=None, subnet="10.77.0", ipv6=False, engine=None, client=None, br_netfilter=False,
                  images=(), systemd=False, patient=False, disk_mb=0, data_disk_mb=0, cgroup_driver="cgroupfs", openrc=(),
-                 traits=()):
+                 traits=(), file_system="ext4"):
         """`ipv6`: the hosts have IPv6 addresses only. `br_netfilter`: the module is loaded at boot.
 
         `engine`, `client`: exactly these versions (versions.py) instead of the run's. Raises Unavailable if a download fails.
@@ -109,6 +109,7 @@ class Lab(Faults):
         `patient`: for tests that lose no host. Agents suspect nobody for a stall of a few seconds.
         `disk_mb`: each host has a disk of that size, which loses unsynced writes in a power cut (drives.py).
         `data_disk_mb`: and a second one, for the folders of projects.
+        `file_system`: of those disks: "ext4", "xfs" or "btrfs".
         `cgroup_driver`: Docker's; "systemd" needs hosts that boot it.
         `traits`: how the first hosts differ (unlike.py), or a function that returns that.
         """
@@ -116,6 +117,7 @@ class Lab(Faults):
         unlike.prepare(self.traits)
         self.cgroup_driver = cgroup_driver
         self.disk_mb, self.data_disk_mb = disk_mb, data_disk_mb
+        self.file_system = file_system
         self.patient = patient
         self.daemon = versions.engine(engine) if engine else versions.default_engine()
         self.client = versions.client(client) if client else versions.default_client()

@@ -129,8 +129,7 @@ def a_host_that_is_off_leaves_no_link_to_its_process_id(lab):
     assert not os.path.lexists(host.kith_socket)
 
 
-@case(hosts=1, agents=False, disk_mb=64)
-def a_power_cut_loses_unsynced_writes(lab):
+def loses_unsynced_writes(lab):
     host, = lab
     host.docker("run", "-d", "--name", "writer", "-v", "rows:/data", lab.image)
     folders = (f"{host.dir}/docker/volumes/rows/_data", host.data_dir)
@@ -145,6 +144,21 @@ def a_power_cut_loses_unsynced_writes(lab):
     host.power_on()
     assert host.docker("run", "-v", "rows:/data", lab.image, "sh", "-c", "cat /data/*") == "old"
     assert host.run("sh", "-c", 'cat "$0"/*', host.data_dir) == "old"
+
+
+@case(hosts=1, agents=False, disk_mb=64)
+def a_power_cut_loses_unsynced_writes(lab):
+    loses_unsynced_writes(lab)
+
+
+@case(hosts=1, agents=False, disk_mb=320, file_system="xfs")
+def xfs_loses_unsynced_writes_too(lab):
+    loses_unsynced_writes(lab)
+
+
+@case(hosts=1, agents=False, disk_mb=320, file_system="btrfs")
+def btrfs_loses_unsynced_writes_too(lab):
+    loses_unsynced_writes(lab)
 
 
 @case(hosts=1, agents=False, disk_mb=64, systemd=True)
