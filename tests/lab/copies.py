@@ -17,6 +17,7 @@ if TYPE_CHECKING:
     from databases import Database
 
 Json = dict[str, Any]
+COPIER_PORT = 7120
 
 
 def rows(viewer: Host, name: str) -> list[Json]:
@@ -120,3 +121,14 @@ def on_host(host: Host, script: str, *arguments: str) -> subprocess.CompletedPro
                          env=os.environ | {"KITH": host.binary, "KITH_SOCKET": host.kith_socket})
     out, error = process.communicate(timeout=120)
     return subprocess.CompletedProcess(script, process.returncode, out, error)
+
+
+def slow_link(host: Host, megabits: int | None) -> None:
+    """Limits what reaches this host, until its next boot. None lifts the limit."""
+    queue = f"tbf rate {megabits}mbit burst {max(256, 2 * megabits)}k latency 100ms" if megabits else "pfifo limit 10000"
+    host.lab.on_switch("tc", "qdisc", "replace", "dev", host.port, "root", *queue.split())
+
+
+def reset_connections(host: Host, port: int = COPIER_PORT) -> None:
+    """Those that this host has opened to that port."""
+    assert host.run("ss", "-HKt", "state", "established", "dport", str(port)), "none is open, or the kernel cannot reset one"
