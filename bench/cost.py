@@ -1,8 +1,9 @@
 """What a standby costs for large, busy data, beside no protection, PostgreSQL's streaming replication and release 0.3.0.
 
     ./run bench cost [steady] [small] [rate] [loss] [memory] [--workloads A,B] [--sizes MB,MB] [--peers A,B] [--seconds N] [--jobs N]
+    ./run bench cost household [OPTIONS]    a part of its own, in household.py
 
-Without a word it runs all parts, which takes about an hour. The filled databases stay in the lab's cache as `data-*`, about 9 GB.
+Without a word it runs the first five, which takes about an hour. The filled databases stay in the lab's cache as `data-*`, about 9 GB.
 Disk writes are those of a host's whole disk, with the application's. Reads are the bytes of the copier's read calls, cached or not.
 """
 
@@ -24,10 +25,12 @@ from pathlib import Path
 
 from sides import Lab, wait_for
 
+import household
 import release
 from copies import copier_pid, volume_path
 from folders import own_folders, put
 from host import Host
+from household import number, numbers, words
 from idle import sent_bytes
 from linux import io_counters
 from runner import positive
@@ -44,10 +47,6 @@ COMMIT_PAUSE_S = 0.1
 SETTLE_S = 12  # the copier reads files twice that have just changed
 WARM_UP_S = 3
 LOGGER = ("sh", "-c", "trap exit TERM; exec >>/data/log; while sleep 1; do printf '%0199d\\n' $((n += 1)); done")
-
-
-def number(value: float) -> str:
-    return f"{value:,.0f}" if value >= 100 else f"{value:.3g}"
 
 
 def show(part: str, name: str, size: int, peer: str, figures: Figures) -> Results:
@@ -319,17 +318,11 @@ def attempt(job: Callable[..., Results], asked: argparse.Namespace) -> Results:
         return {}
 
 
-def words(text: str) -> list[str]:
-    return text.split(",")
-
-
-def numbers(text: str) -> list[int]:
-    return [positive(word) for word in words(text)]
-
-
 def main(argv: list[str]) -> int:
+    if argv[:1] == ["household"]:
+        return household.compare(argv[1:])
     parser = argparse.ArgumentParser(prog="./run bench cost")
-    parser.add_argument("parts", nargs="*", help="steady, small, rate, loss, memory (all)")
+    parser.add_argument("parts", nargs="*", help="steady, small, rate, loss, memory (all); or `household` alone, which has its own --help")
     parser.add_argument("--workloads", type=words, default=[], help=f"{','.join(WORKLOADS)} (all; postgres for `loss`)")
     parser.add_argument("--peers", type=words, default=[], help=f"{','.join(PEERS)} (all; kith for `rate`, `loss` and `memory`)")
     parser.add_argument("--sizes", type=numbers, default=[200, 2000], help="in MB; `rate` takes the least, `loss` the largest (200,2000)")
