@@ -96,6 +96,14 @@ GateRule Keeper::rule_of(const DockerView& docker, GateRule served, const std::s
     if (unchecked.contains(order.unit->definition(name))) continue;
     UnitProject checked{.items = project.items, .links = project.links};
     std::erase_if(checked.items, [&](const StorageItem& item) { return unchecked.contains(item); });
+    // Its containers may not come for a long time. That must not stop one that shares its data.
+    for (const auto& [other, mate] : order.unit->projects)
+      if (phase_of(unit, name) == ProjectPhase::kArriving &&
+          phase_of(unit, other) >= ProjectPhase::kReady)
+        for (const StorageItem& shared : mate.items)
+          std::erase_if(checked.items, [&](const StorageItem& item) {
+            return lies_in(shared, item) || lies_in(item, shared);
+          });
     // This host's own project of that name must go on working.
     const bool own = !rule.projects.contains(name) &&
                      std::ranges::any_of(present[name], [](const Observed* one) {

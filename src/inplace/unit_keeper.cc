@@ -522,7 +522,7 @@ void UnitKeeper::start_owed(Turn& turn) {
   std::set<std::string> sound;
   for (const std::string& id : turn.marks[Mark::kOwed])
     if (const Observed* seen = turn.docker.find(id);
-        seen != nullptr &&
+        seen != nullptr && turn.order.goal == Goal::kServe &&
         (!projects_.contains(seen->project) || phase_of(seen->project) == ProjectPhase::kOpen))
       due.insert(id);
   for (const auto& [name, project] : projects_)
@@ -565,6 +565,8 @@ void UnitKeeper::stop(Turn& turn) {
   if (turn.order.unit && !stopped_ &&
       (stopped_task_ != turn.order.task || !turn.marks[Mark::kFresh].empty())) {
     classify(turn);
+    // It starts nothing now, and lets go of those that the owner has stopped or removed.
+    if (!turn.step.over()) start_owed(turn);
     if (!turn.step.over()) record(turn, Stops::kOwners);
     if (turn.step.over()) return;
     stopped_task_ = turn.order.task;

@@ -324,6 +324,30 @@ TEST_CASE_FIXTURE(Home, "keeper: a stop just after a start counts, also with exi
   CHECK_FALSE(runs("blog"));
 }
 
+TEST_CASE_FIXTURE(Home, "keeper: a removal between a start and a move counts") {
+  reboot();
+  serve();
+  REQUIRE(runs("blog"));
+  docker.compose_down("blog");
+  pass(Goal::kStop);
+  CHECK_FALSE(wanted("blog"));
+  CHECK(wanted("wiki"));
+}
+
+TEST_CASE_FIXTURE(Home, "keeper: a project that cannot arrive holds up none that shares its data") {
+  up("wiki", {{folder("/srv/blog"), true}});
+  wait(1s);
+  unit.projects["wiki"] = found("wiki").summary;
+  reboot();
+  other_host_updates("wiki");
+  docker.images.erase(sim::ComposeFile{"wiki", {}, 2}.image().key);
+  serve();
+  wait(Starter::kRetry);
+  REQUIRE(phase("wiki") == ProjectPhase::kArriving);
+  CHECK(runs("blog"));
+  CHECK_FALSE(runs("wiki"));
+}
+
 TEST_CASE_FIXTURE(Home, "keeper: a project whose data has a successor is down at once") {
   docker.compose_down("blog");
   wait(100ms);
