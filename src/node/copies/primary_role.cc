@@ -363,25 +363,28 @@ bool PrimaryRole::choose_staying(const CopySet& set) {
   const auto theirs = ctx_.catalog.copies().find(successor_);
   const CopiesDoc* doc = theirs == ctx_.catalog.copies().end() ? nullptr : theirs->second.get();
   const std::map<StorageItem, Progress>& items = standbys_.at(successor_).items;
-  bool decided = true;
+  Duration wait{};
   for (const PartFate& part : set.fates) {
     bool hopeless =
         part.state == PartFate::State::kHeld || !unfit_on(*set.policy.unit, part, doc).empty();
     bool goes = !hopeless;
+    bool sent = true;
     for (const StorageItem& item : part.items) {
       const auto at = items.find(item);
       const Progress progress = at == items.end() ? Progress{} : at->second;
       // What was current a moment ago has little left to send.
       const bool recent = progress.current_at > idle_since_ - set.policy.interval - kFewRounds;
       goes = goes && progress.ready && (recent || progress.has_all);
+      sent = sent && progress.has_all;
       hopeless = hopeless || progress.state == StandbyState::kCopying ||
                  progress.state == StandbyState::kStale;
     }
     if (goes) continue;
     staying_.insert(part.items.begin(), part.items.end());
-    decided = decided && hopeless;
+    // One that has sent everything may only be reconnecting at the end of the wait.
+    if (!hopeless) wait = std::max(wait, kLastWritesRetried + (sent ? kFewRounds : Duration{}));
   }
-  return decided || idle_since_ <= ctx_.now.mono - kLastWritesRetried;
+  return wait == Duration{} || idle_since_ <= ctx_.now.mono - wait;
 }
 
 void PrimaryRole::plan_handover(const CopySet& set, const CopierFacts& facts, const Tasks& tasks) {
