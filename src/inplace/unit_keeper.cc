@@ -42,6 +42,10 @@ struct UnitKeeper::Turn {
     return at == step.sight.definitions.end() || !at->second ? nullptr : &*at->second;
   }
   void mark(Mark kind, const std::string& file, bool there) { step.mark(name, kind, file, there); }
+  /// A shutdown or a prune may have removed it, and left its image.
+  [[nodiscard]] bool can_run(const Container& one) const {
+    return docker.find(one.id) != nullptr || (one.wanted && step.has_image(one.image));
+  }
   [[nodiscard]] bool has_containers(const std::string& project) const {
     return present.contains(project) && !present.at(project).empty();
   }
@@ -197,7 +201,7 @@ void UnitKeeper::clear(Turn& turn, const std::string& name) const {
       return !covers(listed, item);
     });
   const std::set<std::string> needed = definition.needed_images(
-      [&](const std::string& id) { return turn.docker.find(id) != nullptr; });
+      [&](const std::string& id) { return turn.can_run(*definition.find(id)); });
   for (const auto& [peer, keys] : turn.order.images)
     if (std::ranges::includes(keys, needed)) next.peers.insert(peer);
   turn.step.clear(turn.item_of(name), std::move(next));
@@ -338,6 +342,8 @@ void UnitKeeper::record(Turn& turn, Stops stops) {
   for (auto& [name, project] : projects_)
     if (project.phase == ProjectPhase::kLeft)
       project.trouble = on_copy_obstacle(turn.step, turn.orders, turn.order, name);
+    else if (const Definition* definition = turn.definition(name))
+      for (const Container& one : definition->containers) (void)turn.can_run(one);
   if (turn.step.asks()) return;
   verdict_.trials = turn.step.sight.trials.take_due();
 

@@ -324,6 +324,21 @@ TEST_CASE_FIXTURE(Home, "keeper: a stop just after a start counts, also with exi
   CHECK_FALSE(runs("blog"));
 }
 
+TEST_CASE_FIXTURE(Home, "keeper: a standby needs the image of what a shutdown has removed") {
+  const NodeId standby;
+  const auto is_cleared = [&] {
+    return docker.clearances.at(unit.definition("blog")).peers.contains(standby);
+  };
+  order.images[standby] = {};
+  docker.shutting_down = true;
+  docker.compose_down("blog");
+  wait(1s);
+  CHECK_FALSE(is_cleared());
+  order.images[standby] = docker.images;
+  wait(1s);
+  CHECK(is_cleared());
+}
+
 TEST_CASE_FIXTURE(Home, "keeper: a removal between a start and a move counts") {
   reboot();
   serve();
