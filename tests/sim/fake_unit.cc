@@ -86,13 +86,17 @@ void FakeUnit::replace_missing_data() {
     }
 }
 
-/// One that needs deleted data is not created again. The error says to bring the project up first.
+/// One whose data or image is gone is not created again. The error says to bring the project up.
 void FakeUnit::replace_lost_containers() {
   for (auto& [project, wish] : wishes_) {
     const auto at = wish.doubtful && wish.state != WishState::kUp ? place_of(wish) : std::nullopt;
     const HostUnit* unit = at ? host(*at).set()->policy.unit.get() : nullptr;
-    if (unit == nullptr || !unit->projects.contains(project) ||
-        unit->projects.at(project).trouble.find("was deleted after") == std::string::npos)
+    if (unit == nullptr || !unit->projects.contains(project)) continue;
+    const std::string& trouble = unit->projects.at(project).trouble;
+    const std::string image = wish.file.image().key;
+    if (trouble.find("was deleted after") == std::string::npos &&
+        (trouble.find("lacks the image") == std::string::npos ||
+         host(1 - *at).docker.images.contains(image)))
       continue;
     world_.tell(world_.host(*at).name() + ": " + project + " is brought up, as advised");
     checker_->accepts_loss(project);

@@ -169,7 +169,9 @@ class Recreation {
       if (!id) return fail(id.error());
       job.image_id = *id;
       if (job.open() && id->empty())
-        job.error = "this host lacks the image that it ran, " + job.recorded->image.name;
+        job.error =
+            "this host lacks the image that it ran, " + job.recorded->image.name +
+            ". If no host has it, run `docker compose up -d`, also if you then remove the project";
       if (!job.recorded->tag.empty() && !id->empty()) tags_[job.recorded->tag] = *id;
     }
     for (const auto& [project, definition] : definitions_)
