@@ -93,7 +93,6 @@ GateRule Keeper::rule_of(const DockerView& docker, GateRule served, const std::s
   auto present = docker.projects();
   const std::set<StorageItem>& unchecked = order.unit->unchecked;
   for (const auto& [name, project] : order.unit->projects) {
-    if (unchecked.contains(order.unit->definition(name))) continue;
     UnitProject checked{.items = project.items, .links = project.links};
     std::erase_if(checked.items, [&](const StorageItem& item) { return unchecked.contains(item); });
     // Its containers may not come for a long time. That must not stop one that shares its data.
@@ -104,6 +103,12 @@ GateRule Keeper::rule_of(const DockerView& docker, GateRule served, const std::s
           std::erase_if(checked.items, [&](const StorageItem& item) {
             return lies_in(shared, item) || lies_in(item, shared);
           });
+    // A new project can take over the data of an earlier one.
+    if (unchecked.contains(order.unit->definition(name))) {
+      checked.links.clear();
+      rule.add_data(name, checked);
+      continue;
+    }
     // This host's own project of that name must go on working.
     const bool own = !rule.projects.contains(name) &&
                      std::ranges::any_of(present[name], [](const Observed* one) {

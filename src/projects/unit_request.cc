@@ -80,7 +80,7 @@ void refuse_left_data(const CopySet& set, const HostUnit& unit, const std::strin
 /// A host that is losing its lease can add an item or a project to a part that another host is
 /// taking over. No host then has all of that part, so it would run nowhere. Each project stays with
 /// its definition, and gives up each item of the other side that is new, shared, or in its place on
-/// both hosts. No data is deleted, and the project's own host lists again what it mounts.
+/// the project's own host. No data is deleted, and that host lists again what the project mounts.
 void untie_split_parts(HostUnit& unit, const CopySet& set, const ClusterView& view) {
   const auto is_here = [&](const StorageItem& item) {
     const PublishedCopy* own = copies_on(view, view.self).find(item);
@@ -98,10 +98,9 @@ void untie_split_parts(HostUnit& unit, const CopySet& set, const ClusterView& vi
         return std::ranges::any_of(one.second.items, lies_in_it) &&
                is_here(unit.definition(one.first)) == is_here(item);
       };
-      const PublishedCopy* lower =
-          copies_on(view, is_here(item) ? part.host : view.self).find(item);
-      if (!unit.joining.contains(item) && std::ranges::none_of(unit.projects, has_it) &&
-          (lower == nullptr || lower->copy.role != CopyRole::kPrimary))
+      const PublishedCopy* own = copies_on(view, view.self).find(item);
+      const bool has_own = !is_here(item) && own != nullptr && own->copy.role == CopyRole::kPrimary;
+      if (!has_own && !unit.joining.contains(item) && std::ranges::none_of(unit.projects, has_it))
         continue;
       for (auto& [name, project] : unit.projects)
         if (is_here(unit.definition(name)) != is_here(item))

@@ -457,6 +457,14 @@ TEST_CASE_FIXTURE(Home, "keeper: a folder counts as read-only while no container
   CHECK(unit.read_only() == std::vector{folder("/srv/certs")});
 }
 
+TEST_CASE_FIXTURE(Home, "keeper: nothing starts on older data that a new, left project has taken") {
+  unit.projects["heir"] = {.folder = "/srv/old", .items = {folder("/srv/old")}};
+  unit.unchecked = {unit.definition("heir")};
+  order.left["heir"] = true;
+  wait(1s);
+  CHECK_FALSE(docker.compose_up({"old", "/srv/old", 1, {{folder("/srv/old"), true}}}));
+}
+
 TEST_CASE_FIXTURE(Home, "keeper: a standby's gate spares unchecked items and its own project") {
   reboot();
   for (const char* name : {"own", "new"}) up(name);

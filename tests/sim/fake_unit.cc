@@ -153,6 +153,10 @@ std::optional<size_t> FakeUnit::place_of(const Wish& wish) {
   if (std::ranges::any_of(docker.ids_of(project), is_owed) ||
       docker.taken_ports.contains(wish.file.port))
     return std::nullopt;
+  // A failover has brought it back at home, and it has not joined again.
+  if (wish.state == WishState::kRemoved && unit.behind.contains(project) &&
+      !unit.behind_on.contains(project))
+    return *at == 0 ? at : std::nullopt;
   return unit.projects.contains(project) || wish.host == *at ? at : std::nullopt;
 }
 
