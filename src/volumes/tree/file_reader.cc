@@ -145,13 +145,14 @@ class FileReader {
       }
       const std::span piece(buffer.data(), std::min({kMaxOpData, wanted, length - at}));
       read += std::ssize(piece);
-      if (file_.blocks.all && !file_.skips_holes && start + at + kReadAhead < size_)
-        (void)posix_fadvise(file_.fd, static_cast<off_t>(start + at + kReadAhead), kMaxOpData,
-                            POSIX_FADV_WILLNEED);
-      const auto got =
-          bits == UINT64_MAX && file_.skips_holes && holes_.cover(start + at, piece.size())
-              ? Result<size_t>(0U)
-              : read_at(file_.fd, piece, start + at);
+      const bool hole =
+          bits == UINT64_MAX && file_.skips_holes && holes_.cover(start + at, piece.size());
+      // Reserved space counts as data once it is in the page cache.
+      if (const uint64_t ahead = start + at + kReadAhead;
+          file_.blocks.all && ahead < size_ &&
+          (!file_.skips_holes || (!hole && holes_.data_reaches(ahead))))
+        (void)posix_fadvise(file_.fd, static_cast<off_t>(ahead), kMaxOpData, POSIX_FADV_WILLNEED);
+      const auto got = hole ? Result<size_t>(0U) : read_at(file_.fd, piece, start + at);
       file_.unreadable = !got && disk_failed();
       if (!got)
         return file_.unreadable ? fail(got.error()) : at_path(file_.put.path, fail(got.error()));
@@ -162,11 +163,15 @@ class FileReader {
     return sink_.progress(read);
   }
 
+  /// Sends each run of differing blocks as one op.
   Status send_piece(uint64_t start, ByteView piece) {
-    size_t run = 0;  // where the blocks begin that are yet to be sent
-    const auto send_until = [&](size_t end, size_t next) -> Status {
-      const size_t from = std::exchange(run, next);
-      if (from >= end) return {};
+    enum class Run : uint8_t { kSame, kData, kZeros };
+    Run run = Run::kSame;
+    size_t begun = 0;
+    const auto end_run = [&](size_t end) -> Status {
+      const size_t from = std::exchange(begun, end);
+      if (run == Run::kSame) return {};
+      if (run == Run::kZeros) return send_zeros(start + from, end - from);
       return send({.kind = Op::Kind::kData,
                    .item = file_.put.item,
                    .offset = start + from,
@@ -176,21 +181,14 @@ class FileReader {
       const ByteView block = piece.subspan(at, std::min(kBlock, piece.size() - at));
       const size_t index = hashes_.size();
       hashes_.push_back(hash_of(block, seed_));
-      const bool same = index < old_.size() && old_[index] == hashes_.back();
-      // The bytes decide what is sent: a hole may have been filled, or made, since they were read.
-      const bool empty =
-          !same && zeros(block) && (is_on_zfs() || holes_.cover(start + at, block.size()));
-      if (!same && !empty) continue;
-      if (Status sent = send_until(at, at + kBlock); !sent) return sent;
-      if (Status sent = same ? Status{} : send_zeros(start + at, block.size()); !sent) return sent;
+      const Run kind = index < old_.size() && old_[index] == hashes_.back() ? Run::kSame
+                       : zeros(block)                                       ? Run::kZeros
+                                                                            : Run::kData;
+      if (kind == run) continue;
+      if (Status sent = end_run(at); !sent) return sent;
+      run = kind;
     }
-    return send_until(piece.size(), 0);
-  }
-
-  /// There, asking for a hole syncs the pool, and zeros take no room anyway.
-  bool is_on_zfs() {
-    if (!file_system_) file_system_ = file_system_of(file_.fd);
-    return file_system_ == FileSystem::kZfs;
+    return end_run(piece.size());
   }
 
   static bool zeros(ByteView block) {
@@ -203,7 +201,6 @@ class FileReader {
   uint64_t size_;
   BlockHashes stored_;
   Holes holes_;
-  std::optional<FileSystem> file_system_;
   Hashes old_;  ///< of the present chunk
   Hashes hashes_;
 };

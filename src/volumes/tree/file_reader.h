@@ -10,6 +10,8 @@ class Holes {
  public:
   explicit Holes(int fd) : fd_(fd) {}
   [[nodiscard]] bool cover(uint64_t offset, size_t length);
+  /// Whether the data that the last call has found reaches beyond that offset.
+  [[nodiscard]] bool data_reaches(uint64_t offset) const { return offset < data_end_; }
 
  private:
   int fd_;
