@@ -5,6 +5,7 @@ tree_sources = files('long_paths.cc', 'sqlite_file.cc', 'tar_end.cc',
   'tree/journal.cc', 'tree/keeper.cc', 'tree/manifest.cc', 'tree/metadata.cc', 'tree/notifier.cc', 'tree/op_file.cc',
   'tree/open_files.cc', 'tree/ops.cc', 'tree/repair.cc', 'tree/root.cc', 'tree/scrubber.cc',
   'tree/touched.cc', 'tree/exec_hold.cc', 'tree/pass_plan.cc', 'tree/stillness.cc',
+  'tree/event_history.cc', 'tree/second_readings.cc',
   'ranges/block_set.cc', 'ranges/extent_map.cc', 'ranges/tracepoints.cc', 'ranges/write_trace.cc',
   'ranges/range_support.cc', 'ranges/traced_file.cc', 'ranges/changed_ranges.cc',
   'tree/new_pages.cc')

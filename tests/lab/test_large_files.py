@@ -55,6 +55,27 @@ def the_copiers_unit_reads_only_the_changed_ranges(lab):
     assert "equal to the primary" in first.cli("volume", "verify", "db", timeout=90)
 
 
+@case(hosts=2, systemd=("h1",), seconds=240, patient=True)
+def the_copiers_unit_sends_a_new_owner_without_reading_the_file(lab):
+    first = lab[0]
+    busy_service(first, 200, "sleep 1")
+    written = time.monotonic()
+    wait_standby(first)
+    counters = first.path(f"/proc/{first.unit_property('MainPID', 'kith-copier')}/io")
+
+    def read():
+        return int(counters.read_text().split()[1])
+
+    wait_for(lambda: time.monotonic() > written + 12, 30, "the file is due for its second reading", every=0.5)
+    first.cli("volume", "verify", "db", timeout=90)  # which includes that
+    before = read()
+    for owner in (1000, 1001):
+        first.docker("exec", first.docker("ps", "-q").strip(), "chown", "-R", str(owner), "/data")
+        next_image(first)
+    assert read() - before < 20e6
+    assert "equal to the primary" in first.cli("volume", "verify", "db", timeout=90)
+
+
 @case(hosts=2, needs=(outside.programs,), seconds=400, patient=True)
 def a_change_without_an_event_is_repaired_and_raises_an_alert(lab):
     first, second = lab

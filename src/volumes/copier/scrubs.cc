@@ -3,6 +3,7 @@
 #include "io/loop.h"
 #include "volumes/copier/content.h"
 #include "volumes/copier/read_only.h"
+#include "volumes/tree/instant_image.h"
 
 namespace kith::volumes {
 namespace {
@@ -29,8 +30,27 @@ Status Scrubs::audit(size_t index) {
   return {};
 }
 
+Result<Duration> Scrubs::advance_second_readings() {
+  constexpr int kRestPerWork = 4;  // a fifth of a core, as for rounds
+  for (size_t i = 1; i <= trackers_.size(); ++i) {
+    const size_t index = (reread_ + i) % trackers_.size();
+    Changes& changes = trackers_[index]->changes;
+    if (changes.at_rest() || !changes.second_readings().busy()) continue;
+    if (const Duration left = next_reading_ - read_now().mono; left > Duration{}) return left;
+    const Duration before = thread_time();
+    const auto content = open_content(host_, items_[reread_ = index]);
+    if (!content) return fail(content.error());
+    changes.second_readings().step(changes, content->root);
+    next_reading_ = read_now().mono + kRestPerWork * (thread_time() - before);
+    return Duration{};
+  }
+  return kIdle;
+}
+
 Result<Duration> Scrubs::advance() {
-  auto wait = advance_scrub();
+  const auto reading = advance_second_readings();
+  auto wait = reading ? advance_scrub() : reading;
+  if (wait) wait = std::min(*wait, *reading);
   for (size_t i = 1; wait && i <= trackers_.size(); ++i) {
     const size_t index = (audited_ + i) % trackers_.size();
     if (!trackers_[index]->changes.ranges().unaudited()) continue;

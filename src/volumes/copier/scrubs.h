@@ -4,7 +4,7 @@
 
 namespace kith::volumes {
 
-/// Runs the scrubbers and the audits of one end of a link, within the host's budgets.
+/// Runs the scrubbers, second readings and audits of one end of a link, within the host's budgets.
 class Scrubs {
  public:
   /// The wait after which something may be due, if nothing is now.
@@ -23,6 +23,7 @@ class Scrubs {
 
  private:
   [[nodiscard]] Result<Duration> advance_scrub();
+  [[nodiscard]] Result<Duration> advance_second_readings();
   [[nodiscard]] Status audit(size_t index);
   [[nodiscard]] Result<Scrubber::Step> step(size_t index);
 
@@ -30,7 +31,9 @@ class Scrubs {
   const Items& items_;
   const std::vector<TrackerHold>& trackers_;
   size_t audited_ = 0;  ///< an item
+  size_t reread_ = 0;   ///< an item
   Instant next_audit_;
+  Instant next_reading_;
   Instant next_step_ = Instant::min();
   std::map<StorageItem, WallTime> ended_;
 };

@@ -46,6 +46,9 @@ constexpr Duration kRemovalEnds = 2s;
 /// Beside so many bytes, writing the manifest at once costs little.
 constexpr int64_t kLargeRound = 8 << 20;
 
+/// While a round waits for a freeze, its passes may send this much, or as much as it had before.
+constexpr int64_t kSentWhileRefused = 64 << 20;
+
 bool can_read(const Root& root, const std::string& path) {
   const Fd file = open_file_beneath(root.fd.get(), root.only.empty() ? path : root.only);
   if (!file) return vanished();
@@ -205,6 +208,15 @@ class Sender final : public OpSink, public InstantImager::Owner {
   [[nodiscard]] Duration longest_pause() const override { return host_.max_freeze * 9 / 10; }
   std::string refuse_pause() override {
     pause_refused_ = true;
+    pause_cause_ = Backlog::Cause::kFewWatches;
+    for (const TrackerHold& tracker : trackers_)
+      if (const std::string& why = tracker->changes.slowed();
+          !why.empty() && images_.walk_time() > longest_pause() / 4)
+        return why +
+               ". The copy waits while its service writes, because the search for changes would "
+               "freeze it for over " +
+               span_text(host_.max_freeze) + " (volumes.max_freeze_ms)";
+    pause_cause_ = Backlog::Cause::kLongFreeze;
     LagCause last;
     for (size_t i = 0; i < items_.size(); ++i)
       if (!left_out_.contains(i))
@@ -289,7 +301,7 @@ class Sender final : public OpSink, public InstantImager::Owner {
     using enum Backlog::Cause;
     // The standby checks its room before each pass. Another refusal may come again at that point.
     error_ends_at_ = is_lasting(error) && !no_room ? refused_bytes_ : 0;
-    meter_.stall(no_room ? kNoRoom : pause_refused_ ? kLongFreeze : kFault);
+    meter_.stall(no_room ? kNoRoom : pause_refused_ ? pause_cause_ : kFault);
     update([&](CopyLink& link) {
       show(link, error);
       if (shows_progress()) link.backlog = meter_.backlog();
@@ -323,7 +335,7 @@ class Sender final : public OpSink, public InstantImager::Owner {
     for (size_t i = 0; i < items_.size(); ++i)
       if (!pause_refused_ || !follows(i) || left_out_.contains(i)) return false;
     const bool verifies = std::exchange(verified_, order_.verify) != order_.verify;
-    meter_.stall(Backlog::Cause::kLongFreeze);
+    meter_.stall(pause_cause_);
     update([&](CopyLink& link) {
       if (shows_progress()) link.backlog = meter_.backlog();
       clear_error(link);
@@ -334,7 +346,7 @@ class Sender final : public OpSink, public InstantImager::Owner {
   }
   /// The standby gets no newer image before `until`.
   void show_lag_cause(Instant until) {
-    if (first_round_ || !exact_) return;
+    if (first_round_ || !exact_ || awaits_pause_) return;
     const std::string text = lag_cause_.text(until - round_begun_, order_.interval, pause_);
     if (!text.empty()) update([&](CopyLink& link) { link.slowed = text; });
   }
@@ -821,6 +833,31 @@ class Sender final : public OpSink, public InstantImager::Owner {
     });
   }
 
+  /// A refused freeze leaves the round open, so the standby keeps what it has got. The connection
+  /// ends only when passes have made the standby's journal much larger.
+  Status take_image(Sources sources, Instant overdue) {
+    std::optional<int64_t> most_bytes;
+    for (Duration retry = kFirstRetry;; retry = std::min(2 * retry, kLastRetry)) {
+      const Duration before = thread_time() + pause_;
+      pause_refused_ = false;
+      Status imaged = images_.take(sources, *this, overdue);
+      if (!most_bytes) most_bytes = round_bytes_ + std::max(round_bytes_, kSentWhileRefused);
+      const auto latest = current_order();
+      awaits_pause_ = !imaged && pause_refused_ && !sink_failed_ && latest && left_out_.empty() &&
+                      order_.hand_over == 0 && round_bytes_ <= *most_bytes && !replaced() &&
+                      !share_.over;
+      if (!awaits_pause_) return imaged;
+      order_.verify = latest->verify;
+      if (!show_refused_pause(imaged.error())) show_failure(imaged.error(), false);
+      const Duration work = thread_time() + pause_ - before;
+      pause_refused_ = false;
+      if (Status slept = session_.sleep(std::clamp<Duration>(kRetryPerWork * work, retry, 1min));
+          !slept)
+        return slept;
+      meter_.begin_round(read_now().mono);
+    }
+  }
+
   Status send_image(Instant overdue, bool last) {
     const auto sources = open_sources();
     if (!sources) return fail(sources.error());
@@ -828,7 +865,9 @@ class Sender final : public OpSink, public InstantImager::Owner {
       for (const TrackerHold& tracker : trackers_) tracker->changes.confirm_all();
     } else if (const Instant now = read_now().mono;
                now >= confirm_at_ || order_.verify != verified_) {
-      images_.confirm(*sources);
+      images_.confirm(*sources, order_.verify != verified_ || displaced_
+                                    ? Changes::Rereading::kInPass
+                                    : Changes::Rereading::kBetweenRounds);
       confirm_at_ = next_confirmation(now);
       whole_round_at_ = now + kRoundAtRestEvery;
     }
@@ -836,7 +875,7 @@ class Sender final : public OpSink, public InstantImager::Owner {
     for (const Source& source : *sources)
       if (const std::string why = last && !exact_ ? torn(source) : ""; !why.empty())
         return fail(ErrorCode::kInvalid, why);
-    if (Status imaged = images_.take(*sources, *this, overdue); !imaged) return imaged;
+    if (Status imaged = take_image(*sources, overdue); !imaged) return imaged;
     for (const Source& source : *sources)
       if (Status sent = source.changes.manifest().send_pending(source.how.item, *this); !sent)
         return sent;
@@ -1026,6 +1065,8 @@ class Sender final : public OpSink, public InstantImager::Owner {
   bool held_ = false;       ///< an item holds back the others
   bool sink_failed_ = false;
   bool pause_refused_ = false;
+  Backlog::Cause pause_cause_ = Backlog::Cause::kLongFreeze;  ///< of the last refusal
+  bool awaits_pause_ = false;  ///< this round was refused one, and goes on
   bool peer_has_manifests_ = false;
   bool commit_refused_ = false;
   bool reopens_ = false;

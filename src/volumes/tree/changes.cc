@@ -15,6 +15,9 @@ constexpr size_t kFewOpened = 128;
 constexpr int64_t kBriefWalk = 500;  ///< names
 /// Opening a file takes about as long as reading this much.
 constexpr int64_t kBytesPerName = 32 * 1024;
+/// So does a list of the open files of all processes, if it takes `kUsualList`.
+constexpr int64_t kBytesPerList = 4 << 20;
+constexpr Duration kUsualList = std::chrono::milliseconds(20);
 constexpr int64_t kBytesAfterCrash = int64_t{1} << 30;
 constexpr size_t kFilesAfterCrash = 10'000;
 constexpr const char* kOpenNote = "open";
@@ -38,8 +41,12 @@ bool covered(const Suspects& suspects, std::string path) {
 /// Narrows suspects down to the names that do differ.
 class Changes::Look {
  public:
-  Look(Changes& owner, const Root& root, int64_t most_names)
-      : owner_(owner), manifest_(owner.manifest_), finder_(root), most_names_(most_names) {}
+  Look(Changes& owner, const Root& root, int64_t most_names, Instant until)
+      : owner_(owner),
+        manifest_(owner.manifest_),
+        finder_(root),
+        most_names_(most_names),
+        until_(until) {}
 
   Status run(const Suspects& suspects) {
     for (const auto& [path, below] : suspects)
@@ -54,6 +61,8 @@ class Changes::Look {
 
   Suspects found;
   Moved moved;
+  int64_t spared = 0;  ///< bytes of files that seem to have only new metadata
+  size_t folders = 0;
 
  private:
   using Known = Manifest::Known;
@@ -68,6 +77,7 @@ class Changes::Look {
 
   Status examine(const std::string& path, bool below) {
     if (covered(found, path) && !below) return {};
+    if (Status in_time = check_time(); !in_time) return in_time;
     const auto name = finder_.find(path);
     if (!name) return fail(name.error());
     const auto known = manifest_.find(path);
@@ -93,7 +103,13 @@ class Changes::Look {
   }
 
   Status count() {
-    return --most_names_ < 0 ? fail(ErrorCode::kUnavailable, "too much has changed") : Status{};
+    return --most_names_ < 0 ? fail(ErrorCode::kUnavailable, "too much has changed") : check_time();
+  }
+
+  [[nodiscard]] Status check_time() const {
+    return until_ != kNever && read_now().mono >= until_
+               ? fail(ErrorCode::kUnavailable, "finding the changes takes too long")
+               : Status{};
   }
 
   Status compare(const std::string& path, const Name& name, const std::optional<Known>& known,
@@ -131,6 +147,10 @@ class Changes::Look {
     const int64_t whole = owner_.file_system_ == FileSystem::kTested
                               ? data_bytes(info) + info.st_size / 1024
                               : info.st_size;
+    if (base && owner_.explained(path, *base, name)) {
+      spared += whole;
+      return;
+    }
     const TracedFile* traced = base ? owner_.ranges_.find(info.st_ino) : nullptr;
     const int64_t bytes = traced != nullptr ? traced->estimate(*base, info).value_or(whole) : whole;
     moved.bytes += bytes;
@@ -147,6 +167,7 @@ class Changes::Look {
       add(path, true);
       return {};
     }
+    ++folders;
     owner_.watch(fd.get(), path);
     int64_t seen = 0;
     if (Status listed =
@@ -161,6 +182,7 @@ class Changes::Look {
       return listed;
     if (!known || seen == manifest_.count_names(path)) return {};
     for (std::string inner; !(inner = manifest_.next_name(path, inner)).empty();) {
+      if (Status in_time = check_time(); !in_time) return in_time;
       const auto child = finder_.child(fd.get(), join_path(path, inner));
       if (!child) return fail(child.error());
       if (Status noted = *child ? Status{} : gone(join_path(path, inner)); !noted) return noted;
@@ -173,6 +195,7 @@ class Changes::Look {
   Manifest& manifest_;
   Finder finder_;
   int64_t most_names_;
+  Instant until_;
   int64_t gone_at_top_ = 0;
   std::set<std::string> relatives_;
   std::set<uint64_t> related_;  ///< inodes whose names are among them
@@ -182,6 +205,7 @@ Changes::Changes(Manifest& manifest, Notifier* notifier, RangeSupport* ranges)
     : manifest_(manifest),
       notifier_(notifier),
       ranges_(manifest, ranges),
+      history_(manifest),
       missed_events_(!manifest.empty()) {
   std::istringstream stored(manifest_.note(kOpenNote));
   for (uint64_t inode = 0; stored >> inode;) open_.writable.insert(inode);
@@ -194,12 +218,15 @@ void Changes::set_at_rest(bool at_rest) {
   collect();
   if (at_rest) ranges_.forget(), confirm_all();
   at_rest_ = at_rest;
+  history_.interrupt();
   opened_lost_ = true;
 }
 
 void Changes::renew_watch(const Root& root) {
   if (watch_ || notifier_ == nullptr || !root.only.empty() || read_now().mono < watch_again_at_)
     return;
+  // A try that cannot succeed would take the watches of other trees for a while.
+  if (!unwatched_.empty() && (!folders_ || !notifier_->has_room_for(*folders_))) return;
   watch_.emplace(*notifier_);
   unwatched_.clear();
   suspect_all();
@@ -208,11 +235,16 @@ void Changes::renew_watch(const Root& root) {
 void Changes::watch(int folder, const std::string& path) {
   if (!watch_) return;
   opened_lost_ = true;  // files in it may have been opened before it was watched
-  const Status added = watch_->add(folder, path);
-  if (added) return;
+  if (const Status added = watch_->add(folder, path); !added) lose_watch(added.error());
+}
+
+void Changes::lose_watch(const Error& why) {
   watch_.reset();
-  unwatched_ = added.error().message;
-  watch_again_at_ = read_now().mono + kWatchRetry;
+  history_.interrupt();
+  unwatched_ = why.message;
+  folders_.reset();
+  // If the kernel has refused, only another try shows whether it has room again.
+  if (why.code != ErrorCode::kTooLarge) watch_again_at_ = read_now().mono + kWatchRetry;
 }
 
 void Changes::note_event(const std::string& path, uint8_t flags) {
@@ -234,7 +266,11 @@ void Changes::note_event(const std::string& path, uint8_t flags) {
 void Changes::collect() {
   Notices notices = watch_ ? watch_->take() : Notices{};
   for (const auto& [path, flags] : notices.paths) note_event(path, flags);
-  if (notices.lost || suspects_.size() > 2 * Notices::kMaxPaths) suspects_ = {{"", true}};
+  history_.add(notices);
+  if (const Status watched = notices.lost ? watch_->health() : Status{}; !watched)
+    lose_watch(watched.error());
+  if (notices.lost || notices.more_touched || suspects_.size() > 2 * Notices::kMaxPaths)
+    suspects_ = {{"", true}};
   missed_events_ = missed_events_ || notices.lost;
   overflowed_ = overflowed_ || notices.lost;
   opened_.merge(notices.opened);
@@ -276,14 +312,15 @@ void Changes::set_open_files(const Result<OpenFiles>& files, Now now) {
   opened_lost_ = false;
 }
 
-Result<Changes::Moved> Changes::look(const Root& root, bool brief) {
+Result<Changes::Moved> Changes::look(const Root& root, bool brief, Instant until) {
   file_system_ = file_system_of(root.disk());
-  if (!brief) renew_watch(root);
+  if (!brief && until == kNever) renew_watch(root);
   collect();
   ranges_.collect(read_now().mono);
-  const bool blind = !watch_ || (!at_rest_ && !listed_ && opened_lost_);
+  const bool walks = blind();
+  spares_readings_ = false;
   missed_events_ = missed_events_ || !watch_;
-  if (blind || manifest_.empty()) suspect_all();
+  if (walks || manifest_.empty()) suspect_all();
   (void)manifest_.take(Manifest::List::kRenamed, {});
   if (manifest_.empty()) return moved_ = {true, std::numeric_limits<int32_t>::max()};
 
@@ -307,9 +344,18 @@ Result<Changes::Moved> Changes::look(const Root& root, bool brief) {
       for (const std::string& path : *paths)
         if (suspects_.emplace(path, false).second) only_opened.push_back(path);
   }
-  Look look(*this, root, brief && !blind ? kBriefWalk : std::numeric_limits<int64_t>::max());
+  Look look(*this, root, brief && !walks ? kBriefWalk : std::numeric_limits<int64_t>::max(), until);
   if (Status done = look.run(suspects_); !done) return fail(done.error());
+  if (walks) folders_ = look.folders;
+  spares_readings_ = look.spared > kBytesPerList;
+  const int64_t instead =
+      spares_readings_
+          ? std::max<int64_t>(kBytesPerList, kBytesPerList * (history_.list_time() / kUsualList))
+          : look.spared;
+  look.moved.bytes += instead;
+  look.moved.for_names += instead;
   suspects_ = std::move(look.found);
+  if (suspects_.empty()) caught_up();
   for (const std::string& path : only_opened)
     if (suspects_.contains(path) && stored_to_.size() < kFewOpened) stored_to_.insert(path);
   return moved_ = look.moved;
@@ -347,6 +393,43 @@ Suspects Changes::take_suspects() {
   return std::exchange(suspects_, {});
 }
 
+bool Changes::explained(const std::string& path, const Manifest::Known& known, const Name& name) {
+  // The ranges of a traced file say where it was written.
+  return file_system_ == FileSystem::kTested && history_.explains(path, known, name.info) &&
+         !is_open(name.info.st_ino) && ranges_.find(name.info.st_ino) == nullptr;
+}
+
+bool Changes::may_keep_content(const std::string& path, const Manifest::Known& known,
+                               const Name& name) {
+  return spares_readings_ && explained(path, known, name);
+}
+
+bool Changes::keeps_content(const std::string& path, const Manifest::Known& known,
+                            const struct stat& info) {
+  return watch_ && history_.proves_unwritten(path, known, info, *watch_);
+}
+
+bool Changes::hear_writes(const std::string& path) {
+  const uint8_t writes = watch_ && !at_rest_ ? watch_->take_writes(path) : 0;
+  if (writes != 0) note_event(path, writes);
+  return writes != 0;
+}
+
+void Changes::caught_up() {
+  if (watch_ && !at_rest_) history_.restart();
+}
+
+void Changes::begin_try() {
+  manifest_.begin_try();
+  before_try_ = suspects_;
+}
+
+void Changes::end_try(bool undo) {
+  manifest_.end_try(undo);
+  for (const auto& [path, below] : std::exchange(before_try_, {}))
+    if (undo) suspects_[path] |= below;
+}
+
 void Changes::commit(Manifest::Write write) {
   manifest_.commit(write);
   passed_ = false;
@@ -359,7 +442,7 @@ void Changes::roll_back() {
   for (const std::string& path : std::exchange(written_, {}))
     manifest_.set_trust(path, Trust::kUnread);
   manifest_.commit();
-  if (std::exchange(passed_, false)) suspect_all();
+  if (std::exchange(passed_, false)) suspect_all(), history_.interrupt();
 }
 
 Trust Changes::trust_in(const struct stat& info, bool was_unread) {
@@ -377,24 +460,32 @@ bool Changes::has_unconfirmed() {
   return manifest_.next_with(Trust::kRecent, {}) || manifest_.next_with(Trust::kMapped, {});
 }
 
-void Changes::recheck(const std::function<bool(const Manifest::Known&)>& chosen) {
-  for (const Trust trust : {Trust::kRecent, Trust::kMapped})
-    for (auto row = manifest_.next_with(trust, {}); row;
-         row = manifest_.next_with(trust, row->path)) {
-      const bool written = open_.writable.contains(row->known.stamp.inode) ||
-                           ranges_.find(row->known.stamp.inode) != nullptr ||
-                           (!listed_ && listed_at_.wall != WallTime{});
-      if (chosen(row->known))
-        manifest_.set_trust(row->path, written ? Trust::kUnread : Trust::kDoubted);
-    }
+void Changes::recheck(Trust trust, const std::function<bool(const Manifest::Known&)>& chosen) {
+  for (auto row = manifest_.next_with(trust, {}); row;
+       row = manifest_.next_with(trust, row->path)) {
+    const bool written = open_.writable.contains(row->known.stamp.inode) ||
+                         ranges_.find(row->known.stamp.inode) != nullptr ||
+                         (!listed_ && listed_at_.wall != WallTime{});
+    if (chosen(row->known))
+      manifest_.set_trust(row->path, written ? Trust::kUnread : Trust::kDoubted);
+  }
 }
 
-void Changes::confirm() {
+void Changes::confirm(Rereading when) {
   const int64_t settled = settled_before(listed_at_.wall);
-  recheck([&](const Manifest::Known& known) {
-    return known.trust == Trust::kRecent ? known.stamp.ctime_s < settled
-                                         : listed_ && !open_.mapped.contains(known.stamp.inode);
+  const auto is_settled = [&](const Manifest::Known& known) {
+    return known.stamp.ctime_s < settled;
+  };
+  recheck(Trust::kMapped, [&](const Manifest::Known& known) {
+    return listed_ && !open_.mapped.contains(known.stamp.inode);
   });
+  if (when == Rereading::kInPass || !listed_) return recheck(Trust::kRecent, is_settled);
+  // A database must not wait for the second reading of an import.
+  for (const uint64_t inode : open_.writable)
+    for (const Manifest::Row& row : manifest_.with_inode(inode))
+      if (row.known.trust == Trust::kRecent && is_settled(row.known))
+        manifest_.set_trust(row.path, Trust::kUnread);
+  second_readings_.begin(settled);
 }
 
 void Changes::trust_unopened(const OpenFiles& files) {
@@ -408,7 +499,8 @@ void Changes::trust_unopened(const OpenFiles& files) {
 
 void Changes::confirm_all() {
   collect();
-  recheck([](const Manifest::Known&) { return true; });
+  for (const Trust trust : {Trust::kRecent, Trust::kMapped})
+    recheck(trust, [](const Manifest::Known&) { return true; });
   // There a store may move no stamp at all, and only closing the file tells of it.
   if (file_system_ == FileSystem::kFuse || (file_system_ > FileSystem::kZfs && missed_events_))
     doubt_all();

@@ -9,10 +9,12 @@
 
 #include "base/instant.h"
 #include "volumes/ranges/changed_ranges.h"
+#include "volumes/tree/event_history.h"
 #include "volumes/tree/manifest.h"
 #include "volumes/tree/notifier.h"
 #include "volumes/tree/open_files.h"
 #include "volumes/tree/root.h"
+#include "volumes/tree/second_readings.h"
 
 namespace kith::volumes {
 
@@ -47,21 +49,31 @@ class Changes {
 
   [[nodiscard]] Manifest& manifest() const { return manifest_; }
   [[nodiscard]] ChangedRanges& ranges() { return ranges_; }
+  [[nodiscard]] EventHistory& history() { return history_; }
+  [[nodiscard]] SecondReadings& second_readings() { return second_readings_; }
+  /// As of the last look.
+  [[nodiscard]] FileSystem file_system() const { return file_system_; }
   /// Only the copier writes to a tree at rest, so its stamps alone count.
   void set_at_rest(bool at_rest);
   [[nodiscard]] bool at_rest() const { return at_rest_; }
 
   /// `brief`: it fails with kUnavailable instead of beginning a walk that the next look can spare.
-  [[nodiscard]] Result<Moved> look(const Root& root, bool brief = false);
+  /// It also does so at `until`.
+  [[nodiscard]] Result<Moved> look(const Root& root, bool brief = false, Instant until = kNever);
   void suspect(const std::string& path) { suspects_.emplace(path, false); }
   /// The next look walks the tree.
   void suspect_all() { suspects_[""] = true; }
   /// Undoes the manifest's changes since its last commit.
   void roll_back();
   void commit(Manifest::Write write = Manifest::Write::kNow);
+  /// Around a frozen pass. `undo` returns to the state before it, as if it had sent nothing.
+  void begin_try();
+  void end_try(bool undo);
   /// False only if the tree is known to equal the manifest. It does not touch the tree's disk.
   [[nodiscard]] bool may_differ();
   [[nodiscard]] bool watched() const { return watch_.has_value(); }
+  /// Whether each look walks the tree.
+  [[nodiscard]] bool blind() const { return !watch_ || (!at_rest_ && !listed_ && opened_lost_); }
   /// Why each look walks the tree, with the fix; empty if it does not.
   [[nodiscard]] const std::string& slowed() const {
     return unwatched_.empty() ? unlisted_ : unwatched_;
@@ -80,8 +92,12 @@ class Changes {
 
   /// Whether some files were read while a store may have been under way.
   [[nodiscard]] bool has_unconfirmed();
+  enum class Rereading : uint8_t {
+    kInPass,
+    kBetweenRounds,  ///< by `second_readings`, unless a writer has the file open
+  };
   /// Has those read again whose stores are over, by the last list of open files.
-  void confirm();
+  void confirm(Rereading when = Rereading::kInPass);
   /// Trusts those that nobody has had open for writing since they were read. Only for a manifest
   /// that had none when this was made. `files`: listed after the last pass.
   void trust_unopened(const OpenFiles& files);
@@ -105,6 +121,18 @@ class Changes {
     return watch_ && watch_->renamed(path);
   }
   [[nodiscard]] bool is_open(uint64_t inode) const { return open_.writable.contains(inode); }
+  /// Whether `keeps_content` is worth asking. `known`: the entry of that path.
+  [[nodiscard]] bool may_keep_content(const std::string& path, const Manifest::Known& known,
+                                      const Name& name);
+  /// Whether nothing has written to the file since it was read, so that only its metadata is new.
+  /// The clock must have ticked since its ctime.
+  [[nodiscard]] bool keeps_content(const std::string& path, const Manifest::Known& known,
+                                   const struct stat& info);
+  /// Before a file is settled and read, so that the events of earlier writes do not have it read
+  /// once more. True: its entry may have changed.
+  bool hear_writes(const std::string& path);
+  /// A pass has recorded all that it was given.
+  void caught_up();
   /// Of a settled file that is read now.
   [[nodiscard]] Trust trust_in(const struct stat& info, bool was_unread);
 
@@ -113,16 +141,24 @@ class Changes {
 
   void collect();
   void renew_watch(const Root& root);
+  void lose_watch(const Error& why);
+  [[nodiscard]] bool explained(const std::string& path, const Manifest::Known& known,
+                               const Name& name);
   void note_event(const std::string& path, uint8_t flags);
-  void recheck(const std::function<bool(const Manifest::Known&)>& chosen);
+  void recheck(Trust trust, const std::function<bool(const Manifest::Known&)>& chosen);
 
   Manifest& manifest_;
   Notifier* notifier_;
   ChangedRanges ranges_;
   std::optional<Watch> watch_;
   Instant watch_again_at_ = Instant::min();
+  std::optional<size_t> folders_;  ///< as counted since the watch was lost
   std::string unwatched_;
+  EventHistory history_;
+  bool spares_readings_ = false;  ///< the last look has counted on `keeps_content`
+  SecondReadings second_readings_;
   Suspects suspects_ = {{"", true}};
+  Suspects before_try_;
   Moved moved_;
   bool at_rest_ = false;
   bool passed_ = false;            ///< since the last commit

@@ -106,6 +106,15 @@ void Database::roll_back() {
   Query(*this, "ROLLBACK TO committed").step();
 }
 
+void Database::begin_try() {
+  Query(*this, "SAVEPOINT tried").step();
+}
+
+void Database::end_try(bool undo) {
+  if (undo) Query(*this, "ROLLBACK TO tried").step();
+  Query(*this, "RELEASE tried").step();
+}
+
 void Database::copy_to(const std::string& path) {
   Query(*this, "COMMIT").step();
   remove(path);

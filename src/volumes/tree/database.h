@@ -45,6 +45,9 @@ class Database {
   };
   void commit(Write write = Write::kNow);
   void roll_back();
+  /// The changes between these two can be undone alone. No commit may lie between them.
+  void begin_try();
+  void end_try(bool undo);
   /// Commits first. A failure leaves no file.
   void copy_to(const std::string& path);
 

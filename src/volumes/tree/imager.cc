@@ -60,6 +60,7 @@ class Imager {
         return linked;
     }
     if (Status healthy = manifest_.health(); !healthy) return healthy;
+    if (!how_.frozen && !raced_) changes_.caught_up();
     if (how_.frozen && (raced_ || !changes_.quiet()))
       return fail(ErrorCode::kUnavailable, "something that is not frozen writes to it");
     return {};
@@ -252,9 +253,31 @@ class Imager {
     return known.stamp == stamp_of(name.info) ? KeepCause::kChanged : KeepCause::kDiffers;
   }
 
+  /// Of a file that nothing has written to since it was read; otherwise none.
+  std::optional<Entry> new_metadata(const std::string& path, const Name& name, const Known& known) {
+    if (how_.leaves || !changes_.may_keep_content(path, known, name)) return {};
+    wait_for_next_tick(name.info.st_ctim);
+    auto entry = read_entry({name.parent, name.name.c_str()}, name.info);
+    // Afterwards, so that the events also show that the name has stayed with that file.
+    if (!entry || !changes_.keeps_content(path, known, name.info)) return {};
+    entry->content = known.entry.content;
+    return std::move(*entry);
+  }
+
+  Status send_metadata(const std::string& path, const Name& name, const Known& known, Entry entry) {
+    manifest_.put(path, {entry, stamp_of(name.info), known.trust, known.pending, known.origin},
+                  known);
+    if (entry == known.entry) return {};
+    entry.content = {};
+    return sink_.put({Op::Kind::kPut, how_.item, path, std::move(entry)});
+  }
+
   Status file(const std::string& path, Name name) {
     std::optional<Known> known = manifest_.find(path);
     if (known && known->matches(name.info) && known->is(kFile)) return {};
+    if (auto entry = known ? new_metadata(path, name, *known) : std::nullopt)
+      return send_metadata(path, name, *known, std::move(*entry));
+    if (!how_.frozen && changes_.hear_writes(path)) known = manifest_.find(path);
     const uint64_t inode = name.info.st_ino;
     const Fd fd = open_file(name.parent, name.name);
     const struct stat& info = name.info;
@@ -293,6 +316,11 @@ class Imager {
                     known ? &known->entry : nullptr};
     sent.frozen = how_.frozen;
     if (traced != nullptr) sent.blocks = traced->plan(fd.get(), known, info);
+    // Space that was only reserved counts as allocated, and is reported as a hole.
+    if (const uint64_t read_whole =
+            entry->size - (sent.blocks.all ? 0 : std::min(entry->size, known->entry.size));
+        settles_ && read_whole >= kChunk)
+      sent.skips_holes = true;
     if (known)
       sent.differs = [&] {
         struct stat after {};

@@ -34,36 +34,31 @@ tl::unexpected<Error> pause_too_long(InstantImager::Owner& owner) {
 /// has stalled once is no reason to lose the image.
 class PauseLimit final : public OpSink {
  public:
-  /// `bulk`: how much it reads before it is nearly done.
-  PauseLimit(OpSink& next, InstantImager::Owner& owner, Instant begun, int64_t bulk)
-      : next_(next), owner_(owner), until_(begun + owner.longest_pause()), bulk_(bulk) {}
+  /// It is nearly done while it has read `foreseen` bytes, give or take `little`.
+  PauseLimit(OpSink& next, InstantImager::Owner& owner, Instant begun, int64_t foreseen,
+             int64_t little)
+      : next_(next),
+        owner_(owner),
+        until_(begun + owner.longest_pause()),
+        left_(foreseen),
+        little_(little) {}
   Status put(const Op& op) override { return next_.put(op); }
   Status progress(int64_t bytes) override {
-    bulk_ -= bytes;
-    return bulk_ > 0 && read_now().mono > until_ ? pause_too_long(owner_) : next_.progress(bytes);
+    left_ -= bytes;
+    return std::abs(left_) > little_ && read_now().mono > until_ ? pause_too_long(owner_)
+                                                                 : next_.progress(bytes);
   }
 
  private:
   OpSink& next_;
   InstantImager::Owner& owner_;
   Instant until_;
-  int64_t bulk_;
+  int64_t left_;
+  int64_t little_;
 };
 
 double seconds(Duration time) {
   return std::max(std::chrono::duration<double>(time).count(), 1e-6);
-}
-
-Result<Changes::Moved> look_at_all(InstantImager::Owner& owner, Sources sources, bool brief) {
-  Changes::Moved sum;
-  for (const Source& source : sources) {
-    const auto moved = source.changes.look(source.root, brief);
-    if (!moved && moved.error().code != ErrorCode::kUnavailable) owner.failed_at(source.how.item);
-    if (!moved) return moved;
-    sum.any = sum.any || moved->any;
-    sum.bytes += moved->bytes;
-  }
-  return sum;
 }
 
 std::string first_torn(InstantImager::Owner& owner, Sources sources) {
@@ -106,6 +101,13 @@ class InstantImager::HeldOps final : public OpSink {
     spilled_ += buffer_.size();
     buffer_.clear();
     return {};
+  }
+
+  [[nodiscard]] uint64_t size() const { return spilled_ + buffer_.size(); }
+  /// Drops the ops since it had that size.
+  void cut(uint64_t kept) {
+    spilled_ = std::min(spilled_, kept);
+    buffer_.resize(static_cast<size_t>(kept - spilled_));
   }
 
   Status send() {
@@ -166,17 +168,33 @@ void InstantImager::list_open_files(Sources sources, bool anyway) {
   for (const Source& source : sources) source.changes.set_open_files(files, now);
 }
 
-void InstantImager::confirm(Sources sources) {
+void InstantImager::confirm(Sources sources, Changes::Rereading when) {
   if (std::ranges::none_of(sources,
                            [](const Source& source) { return source.changes.has_unconfirmed(); }))
     return;
   list_open_files(sources, true);
-  for (const Source& source : sources) source.changes.confirm();
+  for (const Source& source : sources) source.changes.confirm(when);
+}
+
+Result<Changes::Moved> InstantImager::look_at_all(Sources sources, bool brief, Instant until) {
+  Changes::Moved sum;
+  Duration walks{};
+  for (const Source& source : sources) {
+    const Duration before = thread_time();
+    const auto moved = source.changes.look(source.root, brief, until);
+    if (!moved && moved.error().code != ErrorCode::kUnavailable) owner_.failed_at(source.how.item);
+    if (!moved) return moved;
+    if (source.changes.blind()) walks += thread_time() - before;
+    sum.any = sum.any || moved->any;
+    sum.bytes += moved->bytes;
+  }
+  walk_time_ = walks;
+  return sum;
 }
 
 Result<Changes::Moved> InstantImager::look(Sources sources) {
   list_open_files(sources, false);
-  return look_at_all(owner_, sources, false);
+  return look_at_all(sources, false, kNever);
 }
 
 Status InstantImager::pass(Sources sources, OpSink& sink) {
@@ -217,6 +235,24 @@ Status InstantImager::pass(Sources sources, OpSink& sink) {
   return done;
 }
 
+Status InstantImager::read_frozen(Sources sources, HeldOps& held, Duration budget, Instant at) {
+  const Instant until = at + std::max(budget, kPauseBudget);
+  const auto moved = look_at_all(sources, budget <= kPauseBudget, until);
+  if (!moved && moved.error().code != ErrorCode::kUnavailable) return fail(moved.error());
+  if (!moved || moved->bytes > readable_in(std::min(budget, until - read_now().mono)))
+    return budget == owner_.longest_pause() ? pause_too_long(owner_)
+                                            : fail(ErrorCode::kUnavailable, "too much has changed");
+  // A pass that is ended within a file leaves nothing behind, so that the round can go on.
+  const uint64_t before = held.size();
+  for (const Source& source : sources) source.changes.begin_try();
+  PauseLimit limited(held, owner_, at, moved->bytes, readable_in(kPauseBudget));
+  const Status sent = send_all(owner_, sources, limited, true);
+  const bool ended = !sent && sent.error().code == ErrorCode::kRefused;
+  for (const Source& source : sources) source.changes.end_try(ended);
+  if (ended) held.cut(before);
+  return sent;
+}
+
 Result<bool> InstantImager::frozen_pass(Sources sources, HeldOps& held, Duration budget) {
   const auto writers = owner_.writers();
   if (!writers)
@@ -237,14 +273,7 @@ Result<bool> InstantImager::frozen_pass(Sources sources, HeldOps& held, Duration
         if (!first_torn(owner_, sources).empty())
           return fail(ErrorCode::kUnavailable, "a commit is under way");
         owner_.frozen(*writers);
-        const auto moved = look_at_all(owner_, sources, budget <= kPauseBudget);
-        if (!moved) return fail(moved.error());
-        if (moved->bytes > readable_in(budget))
-          return budget == owner_.longest_pause()
-                     ? pause_too_long(owner_)
-                     : fail(ErrorCode::kUnavailable, "too much has changed");
-        PauseLimit limited(held, owner_, at, moved->bytes - readable_in(kPauseBudget));
-        return send_all(owner_, sources, limited, true);
+        return read_frozen(sources, held, budget, at);
       },
       pause, lane_);
   owner_.paused(pause);
@@ -276,19 +305,24 @@ Status InstantImager::take(Sources sources, OpSink& sink, Instant overdue) {
     const auto moved = look(sources);
     if (!moved) return fail(moved.error());
     using enum PassPlan::Pause;
-    const auto pause = plan.after({moved->bytes, readable_in(kShortPause),
+    // A frozen look walks the same trees, and no pass shortens that.
+    const Duration walk = moved->any ? walk_time_ : Duration{};
+    const auto for_walk = static_cast<int64_t>(bytes_per_second_ * walk / std::chrono::seconds(1));
+    const auto pause = plan.after({moved->bytes + for_walk, readable_in(kShortPause),
                                    readable_in(kPauseBudget), at >= overdue, sink_is_slow_});
     const Duration budget = pause == kLongest ? owner_.longest_pause()
                             : pause == kUsual ? kPauseBudget
                                               : kShortPause;
-    if (budget == owner_.longest_pause() && moved->bytes > readable_in(budget))
-      return pause_too_long(owner_);
-    const Result<bool> taken = committing && !moved->any               ? false
-                               : !moved->any && !owner_.needs_freeze() ? owner_.taken(at)
-                               : pause != kNone && moved->bytes <= readable_in(budget)
-                                   ? frozen_pass(sources, held, budget)
-                                   : false;
-    if (!taken) return fail(taken.error());
+    const bool fits = walk < budget && moved->bytes <= readable_in(budget - walk);
+    const Result<bool> taken = budget == owner_.longest_pause() && !fits ? pause_too_long(owner_)
+                               : committing && !moved->any               ? Result<bool>(false)
+                               : !moved->any && !owner_.needs_freeze()   ? owner_.taken(at)
+                               : pause != kNone && fits ? frozen_pass(sources, held, budget)
+                                                        : false;
+    if (!taken) {
+      const Status sent = taken.error().code == ErrorCode::kRefused ? held.send() : Status{};
+      return sent ? fail(taken.error()) : sent;
+    }
     if (Status sent = *taken || !plan.holds_ops() ? held.send() : Status{}; !sent || *taken)
       return sent;
     if (pause <= kShort) continue;

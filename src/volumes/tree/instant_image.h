@@ -68,21 +68,27 @@ class InstantImager {
       : owner_(owner), freezer_(freezer), spill_folder_(std::move(spill_folder)), lane_(lane) {}
 
   /// Sends all but the manifests' pending entries. From `overdue` on it accepts a long pause.
-  /// kRefused: the owner's longest pause would not be enough.
+  /// kRefused from Owner::refuse_pause: the longest pause would not be enough. The sink then has
+  /// all that the manifests have, so another call can go on from there.
   [[nodiscard]] Status take(Sources sources, OpSink& sink, Instant overdue);
   /// The two steps of `take` that need no freeze.
   [[nodiscard]] Result<Changes::Moved> look(Sources sources);
   [[nodiscard]] Status pass(Sources sources, OpSink& sink);
   /// As Changes::confirm, with a new list of open files.
-  void confirm(Sources sources);
+  void confirm(Sources sources, Changes::Rereading when = Changes::Rereading::kInPass);
 
   /// The last pass has spent most of its time waiting for its sink.
   [[nodiscard]] bool sink_is_slow() const { return sink_is_slow_; }
+  /// What the last look has spent on trees that each look walks, also a frozen one.
+  [[nodiscard]] Duration walk_time() const { return walk_time_; }
 
  private:
   class HeldOps;
 
   void list_open_files(Sources sources, bool anyway);
+  [[nodiscard]] Result<Changes::Moved> look_at_all(Sources sources, bool brief, Instant until);
+  /// `at`: when the writers were frozen.
+  [[nodiscard]] Status read_frozen(Sources sources, HeldOps& held, Duration budget, Instant at);
   [[nodiscard]] Result<bool> frozen_pass(Sources sources, HeldOps& held, Duration budget);
   /// `budget`: of a pause.
   [[nodiscard]] int64_t readable_in(Duration budget) const;
@@ -92,6 +98,7 @@ class InstantImager {
   std::string spill_folder_;
   Freezer::Lane lane_;
   bool sink_is_slow_ = false;
+  Duration walk_time_{};
   bool met_lock_ = false;                ///< the last pass may have read a database during a commit
   Instant wary_until_ = Instant::min();  ///< after an overrun, estimates count one thread
   double bytes_per_second_ = 200e6;  ///< of reading and hashing; a small computer's until measured

@@ -90,6 +90,8 @@ bool Manifest::load() {
   const Hashes stored = unpacked(as_bytes(note("digest")));
   committed_ = digest_ = stored.empty() ? Hash128{} : stored.front();
   if ((!empty() && note("format") != kind) || !consistent()) return false;
+  had_links_ =
+      Query(*db_, "SELECT 1 FROM entries INDEXED BY links WHERE target IS NOT NULL").step();
   set_note("format", kind);
   commit();
   return health().has_value();
@@ -115,6 +117,16 @@ void Manifest::commit(Write write) {
 void Manifest::roll_back() {
   db_->roll_back();
   digest_ = committed_;
+}
+
+void Manifest::begin_try() {
+  db_->begin_try();
+  before_try_ = digest_;
+}
+
+void Manifest::end_try(bool undo) {
+  db_->end_try(undo);
+  if (undo) digest_ = before_try_;
 }
 
 void Manifest::clear() {
@@ -147,6 +159,7 @@ void Manifest::put(const std::string& path, const Known& now, const std::optiona
   const auto [folder, name] = split_path(path);
   const std::string encoded = encode(now.entry);
   const bool link = now.is(Entry::Kind::kHardLink);
+  had_links_ = had_links_ || link;
   if (before) digest_ -= hash_entry(path, encode(before->entry));
   if (before && before->entry != now.entry) set_flaw(path, {});
   digest_ += hash_entry(path, encoded);
@@ -251,6 +264,7 @@ std::optional<Manifest::Row> Manifest::file_with_inode(uint64_t inode) {
 }
 
 std::vector<std::string> Manifest::links_to(const std::string& path) {
+  if (!had_links_) return {};
   return all_paths(
       {*db_, "SELECT folder, name FROM entries INDEXED BY links WHERE target = ?", path});
 }

@@ -83,6 +83,9 @@ class Manifest {
   using Write = Database::Write;
   void commit(Write write = Write::kNow);
   void roll_back();
+  /// As in Database.
+  void begin_try();
+  void end_try(bool undo);
   void clear();
 
   /// Small values that are committed with the entries. Empty: there is none.
@@ -163,6 +166,8 @@ class Manifest {
   uint64_t seed_;
   Hash128 digest_;
   Hash128 committed_;
+  Hash128 before_try_;
+  bool had_links_ = false;  ///< ever since it was loaded
 };
 
 /// The same bytes on every architecture.

@@ -18,8 +18,20 @@ constexpr uint32_t kWatchedEvents =
 /// The kernel's queue holds 16,384 events by default.
 constexpr int kDrainEveryMs = 15;
 constexpr size_t kMaxWatches = 250'000;
+constexpr const char* kTooFewWatches =
+    "there are too few inotify watches for its folders. Run `sysctl "
+    "fs.inotify.max_user_watches=1048576`, and add that setting to /etc/sysctl.d";
 
 }  // namespace
+
+bool Notices::is_in_new_folder(std::string path) const {
+  while (!path.empty()) {
+    path = split_path(path).first;
+    if (const auto above = paths.find(path); above != paths.end() && (above->second & kBelow) != 0)
+      return true;
+  }
+  return false;
+}
 
 Notifier::Notifier(size_t most)
     : most_(most), fd_(inotify_init1(IN_NONBLOCK | IN_CLOEXEC)), stop_(eventfd(0, EFD_CLOEXEC)) {
@@ -41,8 +53,19 @@ Notifier::~Notifier() {
   thread_.join();
 }
 
-size_t Notifier::limit() const {
-  return most_ != 0 ? most_ : usual_limit();
+size_t Notifier::read_limit() {
+  return limit_ = most_ != 0 ? most_ : usual_limit();
+}
+
+bool Notifier::has_room_for(size_t folders) {
+  const std::lock_guard lock(mutex_);
+  return folders_.size() + folders <= read_limit();
+}
+
+Watch& Notifier::largest() const {
+  std::map<Watch*, size_t> counts;
+  for (const auto& [id, folder] : folders_) ++counts[folder.watch];
+  return *std::ranges::max_element(counts, {}, [](const auto& one) { return one.second; })->first;
 }
 
 size_t Notifier::usual_limit() {
@@ -73,21 +96,26 @@ void Notifier::drain() {
         for (Watch* watch : watches_) watch->notices_.lost = true;
       const auto [first, end] = folders_.equal_range(event.wd);
       for (auto one = first; one != end; ++one)
-        one->second.watch->hear(event.mask, one->second.path,
+        one->second.watch->hear(event.mask, event.cookie, one->second.path,
                                 event.len == 0 ? "" : &buffer[at + sizeof event]);
       if ((event.mask & IN_IGNORED) != 0) folders_.erase(event.wd);
     }
   }
 }
 
-Watch::Watch(Notifier& notifier) : notifier_(notifier), limit_(notifier.limit()) {
+Watch::Watch(Notifier& notifier) : notifier_(notifier) {
   const std::lock_guard lock(notifier_.mutex_);
+  (void)notifier_.read_limit();
   notifier_.watches_.insert(this);
 }
 
 Watch::~Watch() {
   const std::lock_guard lock(notifier_.mutex_);
   notifier_.watches_.erase(this);
+  remove_folders();
+}
+
+void Watch::remove_folders() {
   auto& folders = notifier_.folders_;
   for (auto one = folders.begin(); one != folders.end();) {
     const bool own = one->second.watch == this;
@@ -102,8 +130,10 @@ Status Watch::add(int folder, const std::string& path) {
         "inotify is not available. Raise the sysctl fs.inotify.max_user_instances, and restart "
         "kith");
   const std::lock_guard lock(notifier_.mutex_);
+  if (!health_) return health_;
   const int id = inotify_add_watch(
       notifier_.fd_.get(), ("/proc/self/fd/" + std::to_string(folder)).c_str(), kWatchedEvents);
+  if (id < 0) return fail(kTooFewWatches);
   const auto [first, end] = notifier_.folders_.equal_range(id);
   const auto own =
       std::find_if(first, end, [&](const auto& one) { return one.second.watch == this; });
@@ -111,16 +141,26 @@ Status Watch::add(int folder, const std::string& path) {
     own->second.path = path;
     return {};
   }
-  if (id >= 0) notifier_.folders_.emplace(id, Notifier::Folder{this, path});
-  if (id >= 0 && notifier_.folders_.size() <= limit_) return {};
-  if (id >= 0 && limit_ == kMaxWatches)
-    return fail("the copies on this host have more than 250,000 folders");
-  return fail(
-      "there are too few inotify watches for its folders. Run `sysctl "
-      "fs.inotify.max_user_watches=1048576`, and add that setting to /etc/sysctl.d");
+  notifier_.folders_.emplace(id, Notifier::Folder{this, path});
+  if (const size_t used = notifier_.folders_.size();
+      used <= notifier_.limit_ || used <= notifier_.read_limit())
+    return {};
+  Watch& loser = notifier_.largest();
+  loser.remove_folders();
+  loser.notices_.lost = true;
+  loser.health_ =
+      fail(ErrorCode::kTooLarge, notifier_.limit_ == kMaxWatches
+                                     ? "the copies on this host have more than 250,000 folders"
+                                     : kTooFewWatches);
+  return health_;
 }
 
-void Watch::hear(uint32_t mask, const std::string& folder, const char* name) {
+Status Watch::health() const {
+  const std::lock_guard lock(notifier_.mutex_);
+  return health_;
+}
+
+void Watch::hear(uint32_t mask, uint32_t cookie, const std::string& folder, const char* name) {
   const bool of_folder = (mask & IN_ISDIR) != 0;
   if ((mask & IN_UNMOUNT) != 0 || ((mask & IN_IGNORED) != 0 && folder.empty()))
     notices_.lost = true;
@@ -135,12 +175,24 @@ void Watch::hear(uint32_t mask, const std::string& folder, const char* name) {
   }
   if ((mask & IN_MOVED_TO) != 0 || ((mask & IN_CREATE) != 0 && of_folder))
     notices_.opened_lost = true;
+  if ((mask & ~uint32_t{IN_ISDIR}) == IN_ATTRIB &&
+      notices_.paths.size() >= Notices::kMaxPaths / 2) {
+    notices_.more_touched = true;
+    return;
+  }
   if (notices_.paths.size() >= Notices::kMaxPaths) {
     notices_.lost = true;
     return;
   }
-  if ((mask & IN_MOVED_FROM) != 0) notices_.renamed.insert(path);
+  const bool arrives = (mask & IN_MOVED_TO) != 0 && cookie != 0 && cookie == last_left_.first;
+  if (arrives) notices_.sources[path] = last_left_.second;
+  if ((mask & IN_MOVED_FROM) != 0) last_left_ = {cookie, path};
   uint8_t& flags = notices_.paths[std::move(path)];
+  if ((mask & kNameEvents) != 0)
+    flags |= arrives                       ? Notices::kArrived
+             : (mask & IN_MOVED_FROM) != 0 ? Notices::kLeft
+                                           : Notices::kReplaced;
+  if ((mask & IN_ATTRIB) != 0) flags |= Notices::kTouched;
   if (of_folder && (mask & kNameEvents) != 0) flags |= Notices::kBelow;
   if (!of_folder && (mask & IN_MODIFY) != 0) flags |= Notices::kWritten;
   if ((mask & IN_CLOSE_WRITE) != 0) flags |= Notices::kClosed;
@@ -155,8 +207,30 @@ Notices Watch::take() {
 bool Watch::renamed(std::string path) {
   const std::lock_guard lock(notifier_.mutex_);
   notifier_.drain();
-  while (!path.empty() && !notices_.renamed.contains(path)) path = split_path(path).first;
-  return !path.empty();
+  for (; !path.empty(); path = split_path(path).first)
+    if (const auto at = notices_.paths.find(path);
+        at != notices_.paths.end() && (at->second & Notices::kLeft) != 0)
+      return true;
+  return false;
+}
+
+bool Watch::only_touched(const std::vector<std::string>& paths) {
+  const std::lock_guard lock(notifier_.mutex_);
+  notifier_.drain();
+  return !notices_.lost && std::ranges::all_of(paths, [this](const std::string& path) {
+    const auto at = notices_.paths.find(path);
+    return (at == notices_.paths.end() || at->second == Notices::kTouched) &&
+           !notices_.is_in_new_folder(path);
+  });
+}
+
+uint8_t Watch::take_writes(const std::string& path) {
+  const std::lock_guard lock(notifier_.mutex_);
+  const auto at = notices_.paths.find(path);
+  if (at == notices_.paths.end()) return 0;
+  const auto writes = static_cast<uint8_t>(at->second & (Notices::kWritten | Notices::kClosed));
+  if (writes != 0) at->second = static_cast<uint8_t>((at->second ^ writes) | Notices::kReplaced);
+  return writes;
 }
 
 bool Watch::silent(const std::function<bool(const std::string&)>& expected) const {

@@ -7,6 +7,7 @@
 #include <string>
 #include <thread>
 #include <unordered_map>
+#include <vector>
 
 #include "volumes/tree/files.h"
 
@@ -19,12 +20,20 @@ struct Notices {
   enum Flag : uint8_t {
     kBelow = 1,  ///< a folder has got or lost this path
     kWritten = 2,
-    kClosed = 4,  ///< by a process that could write to it
+    kClosed = 4,     ///< by a process that could write to it
+    kTouched = 8,    ///< its owner, mode, times or attributes were set
+    kLeft = 16,      ///< by a rename
+    kArrived = 32,   ///< by a rename from the path in `sources`
+    kReplaced = 64,  ///< it may name any file now
   };
+
+  /// Whether a folder above it has kBelow.
+  [[nodiscard]] bool is_in_new_folder(std::string path) const;
 
   std::map<std::string, uint8_t> paths;
   bool lost = false;
-  std::set<std::string> renamed;  ///< the old paths
+  bool more_touched = false;  ///< any path may lack kTouched, so that the other flags have room
+  std::map<std::string, std::string> sources;
   /// Stores to mapped files and asynchronous writes cause no event, but opening the file does.
   std::set<std::string> opened;
   bool opened_lost = false;  ///< there were too many, or some may have other paths now
@@ -42,6 +51,7 @@ class Notifier {
 
   [[nodiscard]] static size_t usual_limit();
 
+  [[nodiscard]] bool has_room_for(size_t folders);
   /// Gives the watches all events so far.
   void catch_up();
   /// As when the kernel's queue overflows.
@@ -55,9 +65,11 @@ class Notifier {
   };
 
   void drain();
-  [[nodiscard]] size_t limit() const;
+  [[nodiscard]] size_t read_limit();
+  [[nodiscard]] Watch& largest() const;
 
   size_t most_;
+  size_t limit_ = 0;  ///< as last read
   Fd fd_;
   Fd stop_;
   std::mutex mutex_;
@@ -75,7 +87,10 @@ class Watch {
   Watch& operator=(const Watch&) = delete;
 
   /// Call it before listing the folder, and again once it has another path. The error has the fix.
+  /// Beyond the notifier's limit, the tree with the most folders loses all of its watches. That is
+  /// kTooLarge, and another tree learns of it as lost events and from `health`.
   [[nodiscard]] Status add(int folder, const std::string& path);
+  [[nodiscard]] Status health() const;
   /// All that has happened since the last call.
   [[nodiscard]] Notices take();
   /// Whether nothing has changed since then.
@@ -84,14 +99,20 @@ class Watch {
   [[nodiscard]] bool silent(const std::function<bool(const std::string&)>& expected) const;
   /// Whether the path, or a folder above it, has been renamed since then.
   [[nodiscard]] bool renamed(std::string path);
+  /// Whether these paths have had no event but kTouched since then, and none was lost.
+  [[nodiscard]] bool only_touched(const std::vector<std::string>& paths);
+  /// The path's kWritten and kClosed so far, which the next `take` then lacks.
+  [[nodiscard]] uint8_t take_writes(const std::string& path);
 
  private:
   friend class Notifier;
-  void hear(uint32_t mask, const std::string& folder, const char* name);
+  void hear(uint32_t mask, uint32_t cookie, const std::string& folder, const char* name);
+  void remove_folders();
 
   Notifier& notifier_;
-  size_t limit_;
+  Status health_;
   Notices notices_;
+  std::pair<uint32_t, std::string> last_left_;  ///< the cookie of a rename, and its old path
 };
 
 }  // namespace kith::volumes

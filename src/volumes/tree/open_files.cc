@@ -3,6 +3,7 @@
 #include <fcntl.h>
 
 #include <cerrno>
+#include <cstdlib>
 #include <sstream>
 
 #include "volumes/tree/files.h"
@@ -54,6 +55,17 @@ Result<OpenFiles> open_files_of(const std::vector<int>& processes) {
     add_mappings(read_file(process + "/maps").value_or(""), out);
   }
   return out;
+}
+
+Result<OpenFiles> open_files_of_host() {
+  const auto proc = open_root("/proc");
+  if (!proc) return fail(proc.error());
+  std::vector<int> processes;
+  const Status listed = each_name(proc->get(), [&](const char* name) {
+    if (const int pid = std::atoi(name); pid > 0) processes.push_back(pid);
+    return Status{};
+  });
+  return listed ? open_files_of(processes) : fail(listed.error());
 }
 
 }  // namespace kith::volumes

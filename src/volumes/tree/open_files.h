@@ -17,5 +17,7 @@ struct OpenFiles {
 
 /// A process that has ended has none. Those of other users need CAP_SYS_PTRACE.
 [[nodiscard]] Result<OpenFiles> open_files_of(const std::vector<int>& processes);
+/// Of all processes that the copier can see, in containers or not.
+[[nodiscard]] Result<OpenFiles> open_files_of_host();
 
 }  // namespace kith::volumes
