@@ -85,7 +85,8 @@ std::vector<Request> Alerter::tick(Facts facts, Now now) {
       out.push_back({Request::Kind::kProbe, to});
     } else {
       out.push_back({Request::Kind::kMessage, to,
-                     compose(site, to, incidents, tracker_.easing(site, incidents, now.mono))});
+                     compose(site, to, incidents, tracker_.easing(site, incidents, now.mono),
+                             tracker_.unannounced(incidents, now.mono))});
     }
     turn.busy = true;
   }

@@ -35,6 +35,7 @@ Message::Status status_for(const std::string& receiver, const Incident& one) {
 }
 
 std::string headline(const Message::Item& item) {
+  if (item.host_back) return item.incident.host + " is back";
   if (item.status == Message::Status::kReminder) return "Reminder: " + item.incident.title;
   if (item.status == Message::Status::kResolved) return "Resolved: " + item.incident.title;
   return item.incident.title;
@@ -48,7 +49,7 @@ std::string paragraph(const Receiver& to, const Message::Item& item, bool host_w
   if (!one.details.empty() && !resolved) out += one.details + "\n";
   if (!one.details.empty() && resolved && !one.known_to(to.name))
     out += "It ended before this alert could be delivered. The alert said:\n" + one.details + "\n";
-  if ((event || (resolved && one.code == kHostDown)) && host_well) out += one.host + " is up now. ";
+  if (event && host_well) out += one.host + " is up now. ";
   out += (event ? "At " : resolved ? "From " : "Since ") + utc_minute(one.began);
   if (resolved && one.changed > one.began)
     out += ", for " + span_text(std::chrono::milliseconds(one.changed.ms - one.began.ms));
@@ -110,7 +111,7 @@ Duration Site::delay() const {
 }
 
 Message compose(const Site& site, const Receiver& to, const Incidents& incidents,
-                const std::set<IncidentId>& easing) {
+                const std::set<IncidentId>& easing, std::span<const std::string> unannounced) {
   std::vector<Message::Item> owed;
   std::string lasting;
   std::string recovering;
@@ -124,14 +125,23 @@ Message compose(const Site& site, const Receiver& to, const Incidents& incidents
       (easing.contains(id) ? recovering : lasting) += " [" + one.title + "]";
   }
   assert(!owed.empty());
+  for (Message::Item& item : owed)
+    item.host_back = item.status == Message::Status::kResolved && item.incident.code == kHostDown &&
+                     site.reaches(item.incident.host);
+  std::string wrong;
+  if (std::ranges::any_of(owed, &Message::Item::host_back))
+    for (const std::string& title : unannounced) wrong += " [" + title + "]";
   std::ranges::sort(owed, {}, [](const Message::Item& item) {
     return std::tuple(item.status, item.incident.code != kHostDown, item.id);
   });
 
-  Message out = titled(site, owed.front().status, headline(owed.front()));
-  out.others_open = !lasting.empty();
-  const std::string end =
-      context("Still open:", lasting) + context("Recovering:", recovering) + signature(site);
+  // A phone shows only the title, which must not read as if all were well.
+  const bool unfinished = owed.front().host_back && !(lasting + wrong).empty();
+  Message out = titled(site, owed.front().status,
+                       headline(owed.front()) + (unfinished ? ", but not all is well" : ""));
+  out.others_open = !(lasting + wrong).empty();
+  const std::string end = context("Still open:", lasting) + context("Still wrong:", wrong) +
+                          context("Recovering:", recovering) + signature(site);
   const auto full = [&](const Message::Item& item) {
     return paragraph(to, item,
                      site.reaches(item.incident.host) && !unwell.contains(item.incident.host));

@@ -18,6 +18,7 @@ struct Message {
     IncidentId id;
     Incident incident;
     Status status;
+    bool host_back = false;  ///< it is resolved, because the host that was down is up
   };
   Status status = Status::kTest;
   std::string cluster = {};
@@ -50,8 +51,10 @@ struct Site {
 
 /// Of what the receiver is owed, which is not nothing, as much as fits one message. It also
 /// names the other open incidents. `easing`: those that only wait for their recovery.
+/// `unannounced`: the titles of faults that have not lasted long enough to be incidents.
 [[nodiscard]] Message compose(const Site& site, const Receiver& to, const Incidents& incidents,
-                              const std::set<IncidentId>& easing);
+                              const std::set<IncidentId>& easing,
+                              std::span<const std::string> unannounced = {});
 [[nodiscard]] Message test_message(const Site& site);
 
 /// One line of valid UTF-8 without control characters, of at most `bytes`.

@@ -229,6 +229,14 @@ std::set<IncidentId> Tracker::easing(const Site& site, const Incidents& incident
   return out;
 }
 
+std::vector<std::string> Tracker::unannounced(const Incidents& incidents, Instant now) const {
+  std::vector<std::string> out;
+  for (const auto& [key, one] : watches_)
+    if (one.seen == now && one.fault.urgency != Urgency::kPassing && !is_open(incidents, key))
+      out.push_back(one.fault.title);
+  return out;
+}
+
 const Fault* Tracker::current(const std::string& key, Instant now) const {
   const auto at = watches_.find(key);
   return at != watches_.end() && at->second.seen == now ? &at->second.fault : nullptr;

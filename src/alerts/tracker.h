@@ -48,6 +48,8 @@ class Tracker {
   /// The open incidents whose fault is gone or passing, as far as this host can know.
   [[nodiscard]] std::set<IncidentId> easing(const Site& site, const Incidents& incidents,
                                             Instant now) const;
+  /// The titles of the faults that need a person, and have no open incident yet.
+  [[nodiscard]] std::vector<std::string> unannounced(const Incidents& incidents, Instant now) const;
 
  private:
   /// A fault that this host sees, or saw within the delay.

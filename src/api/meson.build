@@ -21,4 +21,5 @@ api_sources = files('api_server.cc', 'container_names.cc', 'native/backup_api.cc
   'snapshots/snapshots_api.cc', 'snapshots/work_space_survey.cc',
   'health/manager_socket.cc', 'health/unattended.cc',
   'native/admission_api.cc',
+  'projects/hosts_api.cc', 'storage/volume_list.cc',
   'restores/restore_api.cc')

@@ -1,14 +1,15 @@
 #include "cli/cause_view.h"
 
 #include <algorithm>
-#include <map>
 #include <set>
 #include <utility>
 
 #include "base/json_path.h"
 #include "base/listed.h"
+#include "cli/host_view.h"
 #include "cli/report.h"
 #include "cli/table.h"
+#include "projects/owners_words.h"
 
 namespace kith {
 namespace {
@@ -28,7 +29,7 @@ const Json* first_cause(const std::vector<Json>& causes, const Test& test) {
   return at == causes.end() ? nullptr : &*at;
 }
 
-/// Docker runs its containers, so no service speaks for it. Empty if it stays behind.
+/// For an agent of 0.4.0, which gives no ProtectedHost. Empty if the project stays behind.
 std::string state_in_place(const Json& project) {
   std::string protection = text_at(project, "protection");
   if (protection == "down" || protection == "stopped") return protection;
@@ -41,11 +42,6 @@ std::string state_in_place(const Json& project) {
   return not_up.size() == field(project, {"containers"}).size() ? "stopped" : "up";
 }
 
-void add_sentence(std::string& to, const std::string& sentence) {
-  if (sentence.empty() || to.find(sentence) != std::string::npos) return;
-  to += (to.empty() ? "" : to.ends_with('.') ? " " : ". ") + sentence;
-}
-
 }  // namespace
 
 bool is_fault_in_place(const Json& objection) {
@@ -54,8 +50,9 @@ bool is_fault_in_place(const Json& objection) {
          code == "project_left" || code == "project_held";
 }
 
-CauseView::CauseView(const Json& faults, const Json& projects, const Json& services, Format format)
-    : format_(format) {
+CauseView::CauseView(const Json& faults, const Json& projects, const Json& services,
+                     std::vector<ProtectedHost> hosts, Format format)
+    : format_(format), hosts_(std::move(hosts)) {
   for (const Json& fault : faults)
     // A host that has returned keeps its key while its copies catch up.
     if (is_host_failure(fault) ||
@@ -65,27 +62,32 @@ CauseView::CauseView(const Json& faults, const Json& projects, const Json& servi
       for (const Json& symptom : field(fault, {"symptoms"}))
         other_symptoms_ += text_at(symptom, "text") + "\n";
   Table table({"PROJECT", "STATE", "PROTECTION", "HOST", "STANDBY", "NOTE"});
-  std::map<std::string, std::string> notes;  // of each unit's previous project
-  for (const Json& project : projects) {
-    std::vector<std::string> row = row_of(project, services);
-    if (const std::string unit = text_at(project, "unit");
-        !unit.empty() && std::exchange(notes[unit], row.back()) == row.back() &&
-        !row.back().empty())
-      row.back() = "As above";
-    table.add(std::move(row));
-  }
+  for (const Json& project : projects) table.add(row_of(project, services));
   if (!projects.empty()) shown_ = table_ = table.indented();
+  for (const ProtectedHost& host : hosts_) shown_ += host.story + host_table(host, format);
 }
 
-std::string CauseView::headline(const Json& cause, bool fix) {
-  std::string out = text_at(cause, "title");
-  const std::vector<std::string> projects = strings_in(field(cause, {"projects"}));
+std::string CauseView::headline(const Json& cause, bool fix) const {
+  std::string out;
+  std::vector<std::string> projects = strings_in(field(cause, {"projects"}));
+  for (const ProtectedHost& host : hosts_)
+    if (is_host_failure(cause) && host.lost_host == text_at(cause, "host")) {
+      add_sentence(out, host.story);
+      std::erase_if(projects, [&](const auto& name) {
+        return host_with({&host, 1}, name) != nullptr;
+      });
+    }
+  if (out.empty()) out = text_at(cause, "title");
   if (!projects.empty())
     add_sentence(out, "This affects " + (projects.size() > 3 ? counted(projects.size(), "project")
                                                              : listed(projects)));
   if (const Json& symptoms = field(cause, {"symptoms"}); fix && !symptoms.empty())
     add_sentence(out, text_at(symptoms.front(), "text"));
-  return out;
+  return in_owners_words(out, unit_names(hosts_));
+}
+
+bool CauseView::tells(const ProtectedHost& host) const {
+  return !host.lost_host.empty() && of_failed_host(host.lost_host) != nullptr;
 }
 
 const Json* CauseView::of_failed_host(const std::string& name) const {

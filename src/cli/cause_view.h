@@ -7,6 +7,7 @@
 
 #include "base/json.h"
 #include "cli/commands.h"
+#include "projects/protected_host.h"
 
 namespace kith {
 
@@ -15,11 +16,15 @@ namespace kith {
 class CauseView {
  public:
   /// The answers of /faults, /projects and /health. Null stands for a route that an agent lacks.
-  CauseView(const Json& faults, const Json& projects, const Json& services, Format format);
+  /// `projects` and `services` lack what `hosts` stand for.
+  CauseView(const Json& faults, const Json& projects, const Json& services,
+            std::vector<ProtectedHost> hosts, Format format);
 
   [[nodiscard]] const std::vector<Json>& causes() const { return causes_; }
   /// What has happened, what it affects, and, if wanted, the fix.
-  [[nodiscard]] static std::string headline(const Json& cause, bool fix = true);
+  [[nodiscard]] std::string headline(const Json& cause, bool fix = true) const;
+  /// Whether its story is in the headline of a cause.
+  [[nodiscard]] bool tells(const ProtectedHost& host) const;
   /// Empty if there is no project. It ends with a blank line.
   [[nodiscard]] const std::string& project_table() const { return table_; }
 
@@ -39,6 +44,7 @@ class CauseView {
   [[nodiscard]] std::string note_on(const Json& project, const std::string& trouble) const;
 
   Format format_;
+  std::vector<ProtectedHost> hosts_;
   std::vector<Json> causes_;
   std::string other_symptoms_;
   std::string table_;

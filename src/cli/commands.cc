@@ -10,12 +10,14 @@
 #include "base/json_path.h"
 #include "base/move_commands.h"
 #include "base/time_text.h"
+#include "cli/host_view.h"
 #include "cli/projects/deployed_project.h"
 #include "cli/report.h"
 #include "cli/table.h"
 #include "cli/terminal.h"
 #include "io/http.h"
 #include "io/loop.h"
+#include "projects/owners_words.h"
 
 namespace kith {
 namespace {
@@ -62,6 +64,35 @@ std::string error_of(const Json& task, Format format) {
   return error.empty() ? error : "\"" + one_line(error, kErrorWidth, format) + "\"";
 }
 
+/// As `docker ps` has them.
+std::string published_text(const ProtectedContainer& container) {
+  std::string out;
+  for (const ContainerPort& port : container.ports)
+    out += (out.empty() ? "" : ", ") + (port.address.empty() ? "*" : port.address) + ":" +
+           std::to_string(port.published) + "->" + std::to_string(port.target) + "/" +
+           port.protocol;
+  return out;
+}
+
+/// `all`: also those that have stopped. One whose host does not answer is never left out.
+void add_protected_rows(const ProtectedHost& host, bool all, Format format, Table& table) {
+  for (const ProtectedProject& project : host.projects)
+    for (const ProtectedContainer& one : project.containers)
+      if (all || (one.state != "exited" && one.state != "created" && one.state != "dead"))
+        table.add({one.id.substr(0, format == Format::kFullTable ? std::string::npos : kShortId),
+                   one.name, one.image, project.host,
+                   one.id.empty() ? "Unknown; see `kith status`" : one.status, published_text(one),
+                   project.name});
+}
+
+/// Their names, from any agent that has protected hosts.
+std::vector<std::string> ask_unit_names(const AgentClient& agent) {
+  std::vector<std::string> out;
+  for (const Json& host : ask_list(agent, "/kith/v1/hosts?verdict=0").value_or(Json()))
+    out.push_back(text_at(host, "name"));
+  return out;
+}
+
 }  // namespace
 
 int list_nodes(const AgentClient& agent, Format format) {
@@ -91,8 +122,9 @@ int list_services(const AgentClient& agent, Format format) {
   if (format == Format::kJson) return report_json(*services);
   Table table({"ID", "NAME", "MODE", "REPLICAS", "IMAGE", "PORTS", "UPDATE"});
   for (const Json& one : *services)
-    table.add({short_id(one, "id", format), text(one, "name"), text(one, "mode"), replicas(one),
-               text(one, "image"), text(one, "ports"), text(one, "update")});
+    if (!is_unit_service(text(one, "name")))
+      table.add({short_id(one, "id", format), text(one, "name"), text(one, "mode"), replicas(one),
+                 text(one, "image"), text(one, "ports"), text(one, "update")});
   print(table.text());
   return 0;
 }
@@ -122,7 +154,17 @@ int list_service_tasks(const AgentClient& agent, const std::vector<std::string>&
 int list_containers(const AgentClient& agent, const StackChoice& stack, bool all, Format format) {
   auto containers = fetch(agent, "/kith/v1/containers");
   if (!containers) return containers.error();
-  if (!stack.name.empty()) {
+  auto hosts = ask_protected_hosts(agent, true);
+  if (!hosts) return fail_with(hosts.error());
+  if (const ProtectedHost* found = host_with(*hosts, stack.name)) {
+    ProtectedHost host = *found;
+    if (host.name != stack.name)
+      std::erase_if(host.projects, [&](const auto& one) { return one.name != stack.name; });
+    if (format == Format::kJson) return report_json(to_json(host));
+    *hosts = {std::move(host)};
+    containers->clear();
+  } else if (!stack.name.empty()) {
+    hosts->clear();
     const auto project = DeployedProject::chosen(agent, stack);
     if (!project) return fail_with(project.error());
     std::erase_if(containers->get_ref<Json::array_t&>(), [&](const Json& one) {
@@ -136,7 +178,9 @@ int list_containers(const AgentClient& agent, const StackChoice& stack, bool all
     if (all || text(one, "state") == "running" || text(one, "state") == "starting")
       shown.push_back(std::move(one));
   if (format == Format::kJson) return report_json(shown);
-  Table table({"CONTAINER ID", "NAME", "IMAGE", "NODE", "STATUS", "PORTS"});
+  Table table({"CONTAINER ID", "NAME", "IMAGE", "NODE", "STATUS", "PORTS",
+               hosts->empty() ? "" : "PROJECT"});
+  for (const ProtectedHost& host : *hosts) add_protected_rows(host, all, format, table);
   for (const Json& one : shown)
     table.add({short_id(one, "container", format), text(one, "slot"), text(one, "image"),
                text(one, "node"), task_state(one), text(one, "ports")});
@@ -182,11 +226,14 @@ int show_name(const AgentClient& agent, const std::string& name, const std::stri
 int show_events(const AgentClient& agent, bool follow, const std::string& since, Format format) {
   std::string target = "/kith/v1/events?follow=" + std::string(follow ? "1" : "0");
   if (!since.empty()) target += "&since=" + percent_encode(since);
-  const auto show = [format](std::string_view line) {
+  const std::vector<std::string> units =
+      format == Format::kJson ? std::vector<std::string>{} : ask_unit_names(agent);
+  const auto show = [&](std::string_view line) {
     if (format == Format::kJson) {
       print(std::string(line) + "\n");
     } else if (const auto event = parse_json(line)) {
-      print(text(*event, "at") + "  " + one_line(text(*event, "text"), 1000, format) + "\n");
+      print(text(*event, "at") + "  " +
+            one_line(in_owners_words(text(*event, "text"), units), 1000, format) + "\n");
     }
     std::fflush(stdout);
   };
@@ -205,11 +252,12 @@ void print_waiting(const Json& slots, const Json& nodes) {
       others.push_back(text(node, "name"));
   for (size_t i = 0; i < std::min(slots.size(), kMostShown); ++i) {
     const std::string slot = text_of(&slots[i]);
-    print(slot +
-          " waits for this host, which has its data. To take that along, start kith here again and "
-          "run " +
-          move_commands(slot, others) +
-          ". With --no-copy, it starts there without this host's data\n");
+    print(in_owners_words(
+        slot +
+        " waits for this host, which has its data. To take that along, start kith here again and "
+        "run " +
+        move_commands(slot, others) +
+        ". With --no-copy, it starts there without this host's data\n"));
   }
   if (slots.size() > kMostShown)
     print("... and so do " + std::to_string(slots.size() - kMostShown) + " more\n");

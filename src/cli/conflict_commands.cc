@@ -7,6 +7,7 @@
 #include "base/json_path.h"
 #include "base/listed.h"
 #include "base/size_text.h"
+#include "cli/host_view.h"
 #include "cli/report.h"
 #include "cli/spec_diff.h"
 #include "cli/terminal.h"
@@ -73,7 +74,19 @@ std::string as_argument(const std::string& text) {
   return out + "'";
 }
 
-void print_kept_copy(const Json& conflict) {
+/// The projects of protected hosts that have data in that volume or folder.
+std::vector<std::string> owners_of(const std::string& item, std::span<const ProtectedHost> hosts) {
+  const auto within = [&](const std::string& one) {
+    return one == item || one.starts_with(item + "/");
+  };
+  std::vector<std::string> out;
+  for (const ProtectedHost& host : hosts)
+    for (const ProtectedProject& project : host.projects)
+      if (std::ranges::any_of(project.data, within)) out.push_back(project.name);
+  return out;
+}
+
+void print_kept_copy(const Json& conflict, std::span<const ProtectedHost> hosts) {
   const Json& kept = field(conflict, {"lost"});
   const auto number = [&](const char* key) {
     const Json& value = field(kept, {key});
@@ -84,6 +97,11 @@ void print_kept_copy(const Json& conflict) {
   const std::string form = text_at(kept, "form");
   print_detail(host + " set " + (number("bytes") < 0 ? "this copy" : size_text(number("bytes"))) +
                " aside at " + text_at(conflict, "lost_at") + ", in " + text_at(kept, "path") + ".");
+  if (const auto projects = owners_of(text_at(kept, "volume"), hosts); !projects.empty())
+    print_detail("It is data of " + listed(projects) +
+                 (text_at(conflict, "won_author").empty()
+                      ? "."
+                      : ". The copy in use is on " + text_at(conflict, "won_author") + "."));
   if (form == "differences" || form == "good_files") {
     const Json& names = field(kept, {"names"});
     print_detail("Files that differ: " + std::to_string(number("files")));
@@ -134,7 +152,8 @@ void print_doubt(const Json& conflict) {
   if (kind == "service") print_detail(kRemovalDeletes);
 }
 
-void print_conflict(const AgentClient& agent, const Json& conflict, Format format) {
+void print_conflict(const AgentClient& agent, const Json& conflict,
+                    std::span<const ProtectedHost> hosts, Format format) {
   const std::string id = text_at(conflict, "id");  // an agent of 0.1.0 gives none
   const std::string author = text_at(conflict, "lost_author");
   const std::string at = text_at(conflict, "lost_at");
@@ -142,7 +161,7 @@ void print_conflict(const AgentClient& agent, const Json& conflict, Format forma
                      text_at(conflict, "reason"),
                  0, Format::kFullTable) +
         "\n");
-  if (is_kept_copy(conflict)) return print_kept_copy(conflict);
+  if (is_kept_copy(conflict)) return print_kept_copy(conflict, hosts);
   if (conflict.contains("doubt")) return print_doubt(conflict);
   const std::string winner = text_at(conflict, "won_author");
   print_detail("The change made on " + author + " at " + at +
@@ -196,9 +215,12 @@ int list_conflicts(const AgentClient& agent, Format format) {
   if (!conflicts) return fail_with(conflicts.error());
   if (format == Format::kJson) return report_json(*conflicts);
   if (conflicts->empty()) print("No conflicts.\n");
+  std::vector<ProtectedHost> hosts;
+  if (std::any_of(conflicts->begin(), conflicts->end(), is_kept_copy))
+    hosts = ask_protected_hosts(agent).value_or(hosts);
   for (const Json& conflict : *conflicts) {
     if (&conflict != &conflicts->front()) print("\n");
-    print_conflict(agent, conflict, format);
+    print_conflict(agent, conflict, hosts, format);
   }
   return 0;
 }

@@ -11,7 +11,6 @@
 #include <vector>
 
 #include "api/health/disk_use.h"
-#include "base/escape.h"
 #include "base/json.h"
 #include "base/json_path.h"
 #include "base/listed.h"
@@ -19,10 +18,12 @@
 #include "base/time_text.h"
 #include "cli/cause_view.h"
 #include "cli/commands.h"
+#include "cli/host_view.h"
 #include "cli/report.h"
 #include "cli/terminal.h"
 #include "io/command.h"
 #include "io/loop.h"
+#include "projects/owners_words.h"
 
 namespace kith {
 namespace {
@@ -169,9 +170,35 @@ void check_failover(const Json& services, std::vector<Check>& out) {
                    true});
 }
 
+void check_protected_host(const ProtectedHost& host, std::vector<Check>& out) {
+  const size_t before = out.size();
+  const std::string projects = projects_of_unit(host.name);
+  if (host.state == "down")
+    out.push_back({"service", false, host.story, false, host.service});
+  else if (!host.story.empty())
+    out.push_back({"project", true, host.story, true, host.lost_host});
+  for (const HostFinding& risk : host.risks)
+    out.push_back(
+        {"failover", risk.passing,
+         projects + (risk.passing ? " are not protected yet: " : " are at risk: ") + risk.text,
+         risk.passing, host.name, risk.text});
+  for (const ProtectedProject& project : host.projects)
+    for (const HostFinding& one : project.findings) {
+      const bool of_copy = !is_fault_in_place(Json{{"code", one.code}});
+      out.push_back({of_copy ? "failover" : "project", one.passing,
+                     (of_copy && !one.passing ? project.name + " is at risk: " : "") + one.text,
+                     one.passing});
+    }
+  if (out.size() != before) return;
+  out.push_back({"project", true, "protected projects: " + host_summary(host)});
+  if (!host.outlook.empty()) out.push_back({"failover", true, host.outlook});
+}
+
 /// After the other checks, which report most objections in the same words.
-void check_projects(const AgentClient& agent, std::vector<Check>& out) {
-  for (const Json& project : ask_list(agent, "/kith/v1/projects").value_or(Json())) {
+void check_projects(const AgentClient& agent, std::span<const ProtectedHost> hosts,
+                    std::vector<Check>& out) {
+  for (const Json& project :
+       without_hosts(ask_list(agent, "/kith/v1/projects").value_or(Json()), hosts)) {
     for (const Json& objection : field(project, {"objections"})) {
       const std::string words = text(objection, "text");
       const auto says_it = [&](const Check& one) {
@@ -190,9 +217,12 @@ void check_projects(const AgentClient& agent, std::vector<Check>& out) {
   }
 }
 
-void check_services(const AgentClient& agent, std::vector<Check>& out) {
-  const auto services = ask_health(agent, true);
+void check_services(const AgentClient& agent, std::span<const ProtectedHost> hosts,
+                    std::vector<Check>& out) {
+  auto services = ask_health(agent, true);
   if (!services) return out.push_back({"service", false, services.error().message});
+  *services = without_hosts(*services, hosts);
+  for (const ProtectedHost& host : hosts) check_protected_host(host, out);
   const size_t before = out.size();
   for (const Json& service : *services) {
     if (!has_problem(service)) continue;
@@ -328,14 +358,18 @@ void check_clocks_and_disks(const AgentClient& agent, const Json& nodes, const s
                    true});
 }
 
-std::vector<Check> checks(const AgentClient& agent) {
+/// It also gives the protected hosts that it has checked.
+std::vector<Check> checks(const AgentClient& agent, std::vector<ProtectedHost>& hosts) {
   const auto status = status_after_path_test(agent);
   if (!status) return {{"agent", false, status.error().message}};
+  auto described = ask_protected_hosts(agent);
+  if (!described) return {{"agent", false, described.error().message}};
+  hosts = std::move(*described);
   std::vector<Check> out = {
       {"agent", true, text(*status, "version") + " on " + text(*status, "node") + " answers"}};
   const auto nodes = ask_json(agent, "/kith/v1/nodes");
   if (!nodes) return {{"agent", false, nodes.error().message}};
-  check_services(agent, out);
+  check_services(agent, hosts, out);
   check_outside_writers(agent, out);
   check_unattended(agent, out);
   for (const Json& node : *nodes) check_node(node, out);
@@ -351,9 +385,10 @@ std::vector<Check> checks(const AgentClient& agent) {
     for (const Json& note : *notes) out.push_back({"host", true, text_of(&note), true});
   for (const std::string& warning : strings_in(field(*status, {"warnings"})))
     // The check `disk` has reported this host's full disks.
-    if (warning.find(" on " + text(*status, "node") + " is full: ") == std::string::npos)
+    if (warning.find(" on " + text(*status, "node") + " is full: ") == std::string::npos &&
+        !is_told_by(hosts, warning))
       out.push_back({"warning", false, warning});
-  check_projects(agent, out);
+  check_projects(agent, hosts, out);
   return out;
 }
 
@@ -366,16 +401,22 @@ const Json* cause_of(const Check& one, const CauseView& view) {
 }
 
 /// Whether a consequence says more than its cause and the table of projects do.
-bool adds_advice(const Check& one, bool dead, CauseView& view, const Json& services) {
+bool adds_advice(const Check& one, const std::string& headline, bool dead, CauseView& view,
+                 const Json& services) {
   for (const Json& service : services)
     if (one.what == "service" && text(service, "name") == one.subject)
       return view.adds_service(service);
   if (one.what == "link" || one.what == "path") return !dead;
+  // Of a protected host. No row has its risks, and the headline has its story.
+  if (one.what == "failover" && one.found.starts_with(projects_of_unit(one.subject))) return true;
+  if (one.what == "project" || (one.what == "service" && is_unit_service(one.subject)))
+    return headline.find(one.found) == std::string::npos;
   return one.what == "warning" ? view.adds_command(one.found) : one.what != "failover";
 }
 
 void print_check(const char* verdict, const std::string& what, const std::string& found) {
-  print_out("%-6s %-8s %s\n", verdict, what.c_str(), escape_controls(found).c_str());
+  print_out("%-6s %-8s %s\n", verdict, what.c_str(),
+            one_line(found, 0, Format::kFullTable).c_str());
 }
 
 /// Prints each cause with its consequences, and removes those from `all`.
@@ -388,20 +429,22 @@ void print_causes(std::vector<Check>& all, CauseView& view, const Json& services
     std::erase_if(all, follows);
     // The check of a dead host has the fuller advice.
     const bool dead = !own.empty() && text(cause, "code") == "host_down";
-    print_check(std::ranges::all_of(own, &Check::good) ? "note" : "FAULT", "host",
-                CauseView::headline(cause, !dead));
+    const std::string headline = view.headline(cause, !dead);
+    print_check(std::ranges::all_of(own, &Check::good) ? "note" : "FAULT", "host", headline);
     for (const Check& one : own)
-      if (verbose || adds_advice(one, dead, view, services))
+      if (verbose || adds_advice(one, headline, dead, view, services))
         print_check("", verbose ? one.what : "", one.found);
   }
 }
 
-void print_checks(const AgentClient& agent, std::vector<Check> all, bool verbose) {
+void print_checks(const AgentClient& agent, std::vector<Check> all,
+                  const std::vector<ProtectedHost>& hosts, bool verbose) {
   if (!all.front().good) return print_check("FAULT", all.front().what, all.front().found);
   const bool faulty = !std::ranges::all_of(all, &Check::good);
-  const Json services = ask_health(agent, false).value_or(Json());
+  const Json services = without_hosts(ask_health(agent, false).value_or(Json()), hosts);
   CauseView view(ask_list(agent, "/kith/v1/faults").value_or(Json()),
-                 ask_list(agent, "/kith/v1/projects").value_or(Json()), services, Format::kTable);
+                 without_hosts(ask_list(agent, "/kith/v1/projects").value_or(Json()), hosts),
+                 services, hosts, Format::kTable);
   print_causes(all, view, services, verbose);
   size_t unlisted = 0;
   for (const std::string_view verdict : {"FAULT", "note", "ok"})
@@ -412,23 +455,26 @@ void print_checks(const AgentClient& agent, std::vector<Check> all, bool verbose
       if (verdict == "ok" && routine && !verbose)
         ++unlisted;
       else
-        print_check(one.verdict(), one.what, one.found);
+        print_check(one.verdict(), one.what, in_owners_words(one.found, unit_names(hosts)));
     }
   if (unlisted != 0)
     print_check("ok", "other", counted(unlisted, "check") + " passed. --verbose shows everything");
-  if (const std::string& table = view.project_table(); !table.empty())
-    print("\n" + table.substr(0, table.size() - 1));
+  std::string tables;
+  for (const ProtectedHost& host : hosts) tables += host_table(host, Format::kTable);
+  tables += view.project_table();
+  if (!tables.empty()) print("\n" + tables.substr(0, tables.size() - 1));
 }
 
 }  // namespace
 
 int show_checks(const AgentClient& agent, bool verbose, Format format) {
-  const std::vector<Check> all = checks(agent);
+  std::vector<ProtectedHost> hosts;
+  const std::vector<Check> all = checks(agent, hosts);
   Json list = Json::array();
   for (const Check& one : all)
     list.push_back({{"check", one.what}, {"good", one.good}, {"found", one.found}});
   format == Format::kJson ? print_out("%s\n", list.dump(2).c_str())
-                          : print_checks(agent, all, verbose);
+                          : print_checks(agent, all, hosts, verbose);
   return std::ranges::all_of(all, &Check::good) ? 0 : 1;
 }
 

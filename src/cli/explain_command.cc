@@ -7,6 +7,7 @@
 
 #include "base/json_path.h"
 #include "base/listed.h"
+#include "cli/host_view.h"
 #include "cli/report.h"
 #include "cli/terminal.h"
 #include "io/http.h"
@@ -94,10 +95,28 @@ std::vector<std::pair<bool, std::string>> replicas_of(const Json& tasks) {
   return out;
 }
 
+/// `name`: the host's, or that of one of its projects.
+int explain_host(const ProtectedHost& host, const std::string& name, Format format) {
+  if (format == Format::kJson) return report_json(to_json(host));
+  print_sentence("Protected projects: " + host_summary(host));
+  print_sentence(host.story);
+  if (!host.outlook.empty()) print_sentence("Failover: " + host.outlook);
+  for (const HostFinding& risk : host.risks) print_sentence(risk.text, "  ");
+  const std::string table = host_table(host, Format::kFullTable, name == host.name ? "" : name);
+  print("\n" + table.substr(0, table.size() - 1));
+  return 0;
+}
+
 int explain_service(const AgentClient& agent, const std::string& name, Format format) {
   // This resolves a name, an id or a prefix of one as Docker does.
   const auto inspected = ask_json(agent, "/services/" + percent_encode(name));
-  if (!inspected) return fail_with(inspected.error());
+  if (!inspected) {
+    const auto hosts = ask_protected_hosts(agent).value_or(std::vector<ProtectedHost>{});
+    if (const ProtectedHost* host = host_with(hosts, name))
+      return explain_host(*host, name, format);
+    return fail_with(inspected.error().message +
+                     (refused(inspected.error()) ? near_name_hint(agent, name) : ""));
+  }
   const std::string id = text_at(*inspected, "ID");
   const auto tasks = ask_list(agent, "/kith/v1/tasks?service=" + percent_encode(id));
   if (!tasks) return fail_with(tasks.error());

@@ -870,6 +870,7 @@ class CommandLine {
             return fail_with("after --all, name only the host: `kith move --all " + o.node + "`");
           if (o.whole_host) return move_host(o.agent(), o.stack, o.slot, o.new_home, o.yes);
           if (o.new_home && !o.whole_stack) return fail_with("--home requires --stack or --all");
+          if (o.no_copy) o.slot = slot_called(o.agent(), o.slot);
           const auto to = move_target(o.agent(), o.stack, o.whole_stack, o.slot, o.node);
           if (!to) return fail_with(to.error());
           return o.stack.name.empty() ? move_slot(o.agent(), o.slot, *to, o.no_copy, o.binds, o.yes)

@@ -11,6 +11,7 @@
 #include "cli/table.h"
 #include "cli/terminal.h"
 #include "io/http.h"
+#include "projects/owners_words.h"
 
 namespace kith {
 namespace {
@@ -116,7 +117,7 @@ int move_slot(const AgentClient& agent, const std::string& slot, const std::stri
   if (!consent_to_move(agent, {slot}, *to, no_copy, yes)) return 1;
   const Status moved = move(agent, slot, *to, no_copy, binds);
   if (!moved) return fail_with(moved.error().message);
-  print_out("%s runs on %s\n", slot.c_str(), to->c_str());
+  print(in_owners_words(slot + " runs on " + *to) + "\n");
   return 0;
 }
 

@@ -11,6 +11,7 @@
 #include "cli/report.h"
 #include "cli/terminal.h"
 #include "io/http.h"
+#include "projects/owners_words.h"
 
 namespace kith {
 
@@ -37,11 +38,11 @@ bool consent_to_move(const AgentClient& agent, const std::vector<std::string>& s
     if (const Json& age = field(*preview, {"age_ms"}); age.is_number())
       discards += " The copy on " + node + " was last updated " +
                   span_text(std::chrono::milliseconds(age.get<int64_t>())) + " ago.";
-    print(discards + "\n");
+    print(in_owners_words(discards) + "\n");
     rollback = rollback || field(*preview, {"rollback"}) == true;
   }
   const bool at_terminal = isatty(STDIN_FILENO) != 0 && isatty(STDOUT_FILENO) != 0;
-  print(others);
+  print(in_owners_words(others));
   return (said.empty() && others.empty()) || (!at_terminal && !rollback) ||
          confirm(said.empty() ? "Move all the same?" : "Discard those writes?", yes);
 }

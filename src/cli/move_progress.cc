@@ -15,6 +15,7 @@
 #include "cli/report.h"
 #include "cli/terminal.h"
 #include "io/http.h"
+#include "projects/owners_words.h"
 
 namespace kith {
 namespace {
@@ -219,28 +220,32 @@ void announce(const std::string& slot, const std::string& node, const Json& data
   const auto uncopied = data.value("uncopied", std::vector<std::string>{});
   auto names = data.value("items", std::vector<std::string>{});
   for (const std::string& name : uncopied) std::erase(names, name);
-  const std::string items = stack.empty() ? listed(names) : stack + "'s data";
-  if (data["mode"] == "copy" && !stack.empty())
-    print_out("Copying %s of %s from %s to %s\n", counted(names.size(), "mount").c_str(),
-              stack.c_str(), from.c_str(), node.c_str());
+  // Of a protected host, most items are kith's own records.
+  const bool of_host = is_unit_service(slot.substr(0, slot.rfind('.')));
+  const std::string items = of_host         ? "the data of " + slot
+                            : stack.empty() ? listed(names)
+                                            : stack + "'s data";
+  std::string out;
+  if (data["mode"] == "copy" && of_host)
+    out = "Moving " + slot + " from " + from + " to " + node;
+  else if (data["mode"] == "copy" && !stack.empty())
+    out = "Copying " + counted(names.size(), "mount") + " of " + stack + " from " + from + " to " +
+          node;
   else if (data["mode"] == "copy")
-    print_out(
-        "Copying %s from %s to %s while %s runs. The move goes on without this command; `kith move "
-        "%s %s` cancels it.\n",
-        items.c_str(), from.c_str(), node.c_str(), slot.c_str(), slot.c_str(), from.c_str());
+    out = "Copying " + items + " from " + from + " to " + node + " while " + slot +
+          " runs. The move goes on without this command; `kith move " + slot + " " + from +
+          "` cancels it.";
   else if (data.contains("age_ms"))
-    print_out("The copy of %s on %s is %s old. Later changes on %s are not in it.\n", items.c_str(),
-              node.c_str(),
-              span_text(std::chrono::milliseconds(data.value("age_ms", int64_t{0}))).c_str(),
-              from.c_str());
+    out = "The copy of " + items + " on " + node + " is " +
+          span_text(std::chrono::milliseconds(data.value("age_ms", int64_t{0}))) +
+          " old. Later changes on " + from + " are not in it.";
   else
-    print_out("Starting %s on what %s has of %s. What it lacks starts empty.\n", slot.c_str(),
-              node.c_str(), items.c_str());
+    out = "Starting " + slot + " on what " + node + " has of " + items +
+          ". What it lacks starts empty.";
   if (!uncopied.empty())
-    print_out(
-        "%s has no whole standby copy of %s. That starts empty, unless the host has other data "
-        "under that name.\n",
-        node.c_str(), listed(uncopied).c_str());
+    out += "\n" + node + " has no whole standby copy of " + listed(uncopied) +
+           ". That starts empty, unless the host has other data under that name.";
+  print(in_owners_words(out) + "\n");
   (void)std::fflush(stdout);
 }
 

@@ -7,6 +7,7 @@
 #include "cli/table.h"
 #include "cli/terminal.h"
 #include "io/loop.h"
+#include "projects/owners_words.h"
 
 namespace kith {
 
@@ -46,8 +47,13 @@ int report_json(const Json& json) {
 }
 
 std::string one_line(const std::string& text, size_t width, Format format) {
-  const std::string escaped = escape_controls(text);
+  const std::string escaped = in_owners_words(escape_controls(text));
   return format == Format::kFullTable ? escaped : shortened(escaped, width);
+}
+
+void add_sentence(std::string& to, const std::string& sentence) {
+  if (sentence.empty() || to.find(sentence) != std::string::npos) return;
+  to += (to.empty() ? "" : to.ends_with('.') ? " " : ". ") + sentence;
 }
 
 std::string counted(size_t count, const std::string& noun) {

@@ -22,9 +22,11 @@ int fail_with(const Error& error, bool of_file = false);
 int fail_with(const std::string& message);
 int report_json(const Json& json);
 
-/// Text from a spec, Docker or another host, made safe for one line. It is cut to `width`
-/// characters unless `format` is kFullTable.
+/// Text from a spec, Docker or another host, made safe for one line and put into the owner's
+/// words. It is cut to `width` characters unless `format` is kFullTable.
 [[nodiscard]] std::string one_line(const std::string& text, size_t width, Format format);
+/// Unless it is empty, or `to` has it already.
+void add_sentence(std::string& to, const std::string& sentence);
 /// `1 service`, `2 services`
 [[nodiscard]] std::string counted(size_t count, const std::string& noun);
 /// `3 h ago`, `in 5 min`, or `otherwise` if `time` is null.

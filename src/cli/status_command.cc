@@ -7,12 +7,16 @@
 
 #include "base/json_path.h"
 #include "base/listed.h"
+#include "base/size_text.h"
 #include "base/time_text.h"
 #include "cli/cause_view.h"
+#include "cli/host_view.h"
 #include "cli/report.h"
 #include "cli/snapshots/verify_command.h"
 #include "cli/table.h"
 #include "cli/terminal.h"
+#include "io/loop.h"
+#include "projects/owners_words.h"
 
 namespace kith {
 namespace {
@@ -30,6 +34,10 @@ void print_field(std::string name, const std::string& value) {
   print(name + one_line(value, 0, Format::kFullTable) + "\n");
 }
 
+std::string shown_name(const Json& service, bool verbose) {
+  return verbose ? text_at(service, "name") : in_owners_words(text_at(service, "name"));
+}
+
 void print_services(const Json& services, CauseView& view, bool verbose, Format format) {
   std::string summary;
   Table table({"SERVICE", "STATE", "REPLICAS", "REASON"});
@@ -45,7 +53,7 @@ void print_services(const Json& services, CauseView& view, bool verbose, Format 
       rows = true;
       // The reason of a wait ends with a command, which must not be cut.
       const bool waits = text_at(service, "problem") == "waiting";
-      table.add({text_at(service, "name"), state, replicas_text(service),
+      table.add({shown_name(service, verbose), state, replicas_text(service),
                  one_line(reason, waits ? kWarningWidth : kReasonWidth, format)});
     }
     if (count != 0) summary += (summary.empty() ? "" : ", ") + std::to_string(count) + " " + state;
@@ -96,12 +104,33 @@ void print_survival(const Json& services, const Json& nodes, const CauseView& vi
   if (shown.empty()) return;
   Table table({"SERVICE", "NEEDS", "REASON"});
   for (const Json* service : shown)
-    table.add({text_at(*service, "name"), listed(strings_in(field(*service, {"critical_hosts"}))),
+    table.add({shown_name(*service, verbose),
+               listed(strings_in(field(*service, {"critical_hosts"}))),
                one_line(text_at(*service, "survival_reason"), kWarningWidth, format)});
   print(table.indented());
 }
 
-void print_snapshots(const Json& unattended, bool verbose, Format format) {
+/// Its lasting risks are warnings, unless they follow from a failed host.
+bool warns_of(const HostFinding& risk, const CauseView& view) {
+  return !risk.passing && view.causes().empty();
+}
+
+void print_outlook(const ProtectedHost& host, const CauseView& view, bool named) {
+  constexpr int64_t kFailoverShownMs = int64_t{7} * 24 * 3600 * 1000;
+  std::string out = host.outlook;
+  for (const HostFinding& risk : host.risks)
+    if (!warns_of(risk, view))
+      out += (out.empty() ? "" : out == host.outlook ? ": " : ". ") + risk.text;
+  if (const auto& last = host.last_failover; last && !(last->current && host.away()) &&
+                                             last->at_ms > read_now().wall.ms - kFailoverShownMs)
+    add_sentence(out, "The last failover was " + from_now(rfc3339({last->at_ms})) + ", from " +
+                          last->from + " to " + last->to);
+  if (!out.empty())
+    print_field("Failover", (named ? "for " + projects_of_unit(host.name) + ", " : "") + out);
+}
+
+void print_snapshots(const Json& unattended, std::span<const std::string> units, bool verbose,
+                     Format format) {
   const std::string state = text_at(unattended, "snapshot_state");
   if (state == "off")
     return print_field("Snapshots",
@@ -111,6 +140,21 @@ void print_snapshots(const Json& unattended, bool verbose, Format format) {
   const auto taken = [](const Json& one) { return field(one, {"last_success"}); };
   const auto oldest = std::min_element(
       all.begin(), all.end(), [&](const Json& a, const Json& b) { return taken(a) < taken(b); });
+  const auto note_on = [](const Json& one) -> std::string {
+    const auto left_out = strings_in(field(one, {"left_out"}));
+    return field(one, {"failed"}) == true    ? "the last attempt failed"
+           : field(one, {"damaged"}) == true ? "damaged"
+           : left_out.empty()                ? ""
+                                             : "without " + listed(left_out);
+  };
+  // The table of a protected host's projects is long enough.
+  if (!verbose && all.size() == 1 && std::ranges::count(units, text_at(all[0], "project")) != 0) {
+    std::string line = state + ". Last good one: " + from_now(taken(all[0]), "never") +
+                       ". Next: " + from_now(field(all[0], {"next"})) +
+                       ". Verified: " + verified_text(field(all[0], {"verified"}));
+    if (const std::string note = note_on(all[0]); !note.empty()) line += ". Note: " + note;
+    return print_field("Snapshots", line);
+  }
   print_field("Snapshots",
               !brief ? state
                      : state + ". Longest without a good one: " + text_at(*oldest, "project") +
@@ -118,14 +162,10 @@ void print_snapshots(const Json& unattended, bool verbose, Format format) {
   bool rows = false;
   Table table({"PROJECT", "LAST GOOD", "ID", "NEXT", "VERIFIED", "NOTE"});
   for (const Json& one : all) {
-    const auto left_out = strings_in(field(one, {"left_out"}));
-    if (brief && left_out.empty()) continue;
+    if (brief && field(one, {"left_out"}).empty()) continue;
     rows = true;
-    const std::string note = field(one, {"failed"}) == true    ? "the last attempt failed"
-                             : field(one, {"damaged"}) == true ? "damaged"
-                             : left_out.empty()                ? ""
-                                                               : "without " + listed(left_out);
-    table.add({one_line(text_at(one, "project"), kReasonWidth, format),
+    const std::string note = note_on(one);
+    table.add({one_line(in_owners_words(text_at(one, "project"), units), kReasonWidth, format),
                from_now(taken(one), "never"), text_at(one, "id"), from_now(field(one, {"next"})),
                verified_text(field(one, {"verified"})), one_line(note, kReasonWidth, format)});
   }
@@ -146,10 +186,11 @@ void print_schedule_rows(const Json& schedules, bool verbose) {
   print(table.indented());
 }
 
-void print_unattended(const Json& unattended, bool verbose, Format format) {
+void print_unattended(const Json& unattended, std::span<const std::string> units, bool verbose,
+                      Format format) {
   if (!unattended.is_object()) return;
   print_schedule_rows(field(unattended, {"schedules"}), verbose);
-  print_snapshots(unattended, verbose, format);
+  print_snapshots(unattended, units, verbose, format);
   const size_t receivers = unattended.value("alert_receivers", size_t{0});
   print_field("Alerts", receivers == 0 ? "not set up. Run `kith alerts add` to hear of failures"
                                        : counted(receivers, "receiver"));
@@ -172,12 +213,16 @@ std::string hosts_summary(const Json& nodes) {
   return out;
 }
 
-void print_floating(const Json& addresses, const Json& projects, bool verbose) {
+void print_floating(const Json& addresses, const Json& projects,
+                    std::span<const ProtectedHost> hosts, bool verbose) {
   for (const Json& floating : addresses) {
     const auto holders = strings_in(field(floating, {"holders"}));
     const auto has_it = [&](const Json& one) {
       return text_at(one, "address") == text_at(floating, "address");
     };
+    const bool of_host =
+        std::ranges::count(hosts, text_at(floating, "address"), &ProtectedHost::address) != 0;
+    if (!verbose && holders.size() <= 1 && of_host) continue;
     // The project's row has the address, and objects if no host holds it.
     if (!verbose && holders.size() <= 1 && std::ranges::any_of(projects, [&](const Json& one) {
           return has_it(one) && !text_at(one, "directory").empty();
@@ -189,21 +234,33 @@ void print_floating(const Json& addresses, const Json& projects, bool verbose) {
   }
 }
 
-void print_warnings(const Json& status, CauseView& view, bool verbose, Format format) {
+void print_warnings(const Json& status, const Json& projects, std::span<const ProtectedHost> hosts,
+                    CauseView& view, bool verbose, Format format) {
   std::string out;
+  const std::vector<std::string> units = unit_names(hosts);
   const auto add = [&](const std::string& words, const char* before = "WARNING: ") {
-    if (!words.empty()) out += before + one_line(words, kWarningWidth, format) + "\n";
+    if (!words.empty())
+      out += before + one_line(in_owners_words(words, units), kWarningWidth, format) + "\n";
   };
-  const std::vector<std::string> warnings = strings_in(field(status, {"warnings"}));
+  std::vector<std::string> warnings = strings_in(field(status, {"warnings"}));
+  std::erase_if(warnings, [&](const std::string& one) { return is_told_by(hosts, one); });
   for (const Json& cause : view.causes()) {
-    add(CauseView::headline(cause));
+    add(view.headline(cause));
     for (const std::string& warning : warnings)
       if (view.of_warning(warning) == &cause && (verbose || view.adds_command(warning)))
         add(warning, "  ");
   }
+  for (const ProtectedHost& host : hosts) {
+    if (!view.tells(host))
+      add(host.story, host.state == "down" || !host.lost_host.empty() ? "WARNING: " : "Note: ");
+    for (const HostFinding& risk : host.risks)
+      if (warns_of(risk, view)) add(projects_of_unit(host.name) + " are at risk: " + risk.text);
+    if (const std::string troubled = troubled_projects(host); !troubled.empty())
+      add(troubled + ". The table says why");
+  }
   for (const std::string& warning : warnings)
     if (view.of_warning(warning) == nullptr) add(warning);
-  for (const Json& project : field(status, {"projects"})) {
+  for (const Json& project : projects) {
     add(text_at(project, "away"));
     for (const Json& objection : field(project, {"objections"}))
       if (is_fault_in_place(objection)) add(text_at(objection, "text"));
@@ -244,6 +301,10 @@ int show_status(const AgentClient& agent, bool verbose, Format format) {
   const auto faults = ask_list(agent, "/kith/v1/faults");
   if (!faults && !unknown_route(faults.error()) && format == Format::kJson)
     return fail_with(faults.error());
+  const auto hosts = ask_protected_hosts(agent);
+  if (!hosts) return fail_with(hosts.error());
+  Json& described = (*status)["protected_hosts"] = Json::array();
+  for (const ProtectedHost& host : *hosts) described.push_back(to_json(host));
   (*status)["faults"] = faults.value_or(Json());
   (*status)["unattended"] = *unattended;
   (*status)["projects"] = *projects;
@@ -253,15 +314,24 @@ int show_status(const AgentClient& agent, bool verbose, Format format) {
   const auto nodes = ask_list(agent, "/kith/v1/nodes");
   if (!nodes) return fail_with(nodes.error());
 
-  CauseView view(field(*status, {"faults"}), *projects, *services, format);
-  print_warnings(*status, view, verbose, format);
-  print_services(*services, view, verbose, format);
+  *projects = without_hosts(*projects, *hosts);
+  if (!verbose) *services = without_hosts(*services, *hosts);
+  const bool only_hosts = !hosts->empty() && services->empty();
+  CauseView view(field(*status, {"faults"}), *projects, *services, *hosts, format);
+  print_warnings(*status, *projects, *hosts, view, verbose, format);
+  if (!only_hosts) print_services(*services, view, verbose, format);
+  for (const ProtectedHost& host : *hosts) {
+    print_field("Projects", host_summary(host));
+    print(host_table(host, format));
+  }
   if (!projects->empty()) print_field("Projects", std::to_string(projects->size()));
   print(view.project_table());
+  for (const ProtectedHost& host : *hosts)
+    print_outlook(host, view, !only_hosts || hosts->size() > 1);
   print_survival(*services, *nodes, view, verbose, format);
   print_field("Hosts", hosts_summary(*nodes));
-  print_floating(field(*status, {"floating"}), *projects, verbose);
-  print_unattended(*unattended, verbose, format);
+  print_floating(field(*status, {"floating"}), *projects, *hosts, verbose);
+  print_unattended(*unattended, unit_names(*hosts), verbose, format);
   print_field("Cluster", text_at(*status, "cluster") + ", as seen from " +
                              text_at(*status, "node") + " (kith " + text_at(*status, "version") +
                              ")");

@@ -9,11 +9,14 @@
 #include <future>
 #include <map>
 #include <optional>
+#include <set>
 
 #include "base/escape.h"
 #include "base/json.h"
 #include "base/json_path.h"
 #include "cli/commands.h"
+#include "cli/host_logs.h"
+#include "cli/host_view.h"
 #include "cli/projects/deployed_project.h"
 #include "cli/projects/project.h"
 #include "cli/report.h"
@@ -129,7 +132,9 @@ class LogPrinter {
       line.remove_prefix(end == line.npos ? line.size() : end + 1);
     }
     const size_t end = line.find(' ');
-    const std::string head = head_of(task_in(line.substr(0, end)));
+    const std::string task = task_in(line.substr(0, end));
+    if (printed_.contains(task)) return;
+    const std::string head = head_of(task);
     if (!slot_.empty() && !head.starts_with(slot_ + "@")) return;
     if (end != line.npos) line.remove_prefix(end + 1);
     // A container's own output keeps its colours, as with `docker logs`.
@@ -140,6 +145,9 @@ class LogPrinter {
     std::fwrite(out.data(), 1, out.size(), to);
     std::fflush(to);
   }
+
+  /// Its whole log has been printed.
+  void skip(const std::string& task) { printed_.insert(task); }
 
   void know(const Json& tasks) {
     for (const Json& task : tasks)
@@ -161,6 +169,7 @@ class LogPrinter {
   const LogChoice& choice_;
   std::string slot_;
   std::map<std::string, std::string> heads_;
+  std::set<std::string> printed_;
   size_t widest_;
 };
 
@@ -174,30 +183,32 @@ bool has_terminal(const AgentClient& agent, const std::string& service) {
   return *at == true;
 }
 
-/// `width`: of the prefixes, at least.
-int print_log(const AgentClient& agent, const Json& tasks, const std::string& name,
-              const LogChoice& choice, size_t width) {
-  const Json* task = find_in(tasks, name);
-  // A slot's log goes over from one task to the next, and is the last one's until that runs.
-  const bool changes = task != nullptr && (choice.follow || text(*task, "container").empty());
-  const bool of_slot =
-      changes && text(*task, "slot") == name && !has_terminal(agent, text(*task, "service"));
-  std::string target = "/services/" + percent_encode(of_slot ? text(*task, "service") : name);
-  if (task != nullptr && !of_slot) target = "/tasks/" + text(*task, "id");
-  target += "/logs?stdout=1&stderr=1&details=1&follow=" + std::string(choice.follow ? "1" : "0");
+/// The IDs of the service's tasks that have run and ended, oldest first. `slot` empty: of all.
+std::vector<std::string> ended_runs(const Json& tasks, const std::string& service,
+                                    const std::string& slot) {
+  std::multimap<std::string, std::string> by_age;
+  for (const Json& task : tasks)
+    if (const std::string state = text(task, "state");
+        text(task, "service") == service && (slot.empty() || text(task, "slot") == slot) &&
+        !text(task, "container").empty() &&
+        (state == "failed" || state == "complete" || state == "shutdown"))
+      by_age.emplace(text(task, "created"), text(task, "id"));
+  std::vector<std::string> out;
+  for (const auto& [created, id] : by_age) out.push_back(id);
+  return out;
+}
+
+/// `source`: the path of a service or a task.
+Status read_log(const AgentClient& agent, const std::string& source, const LogChoice& choice,
+                bool follow, LogPrinter& printer) {
+  std::string target = source + "/logs?stdout=1&stderr=1&details=1&follow=" + (follow ? "1" : "0");
   target += "&timestamps=" + std::string(choice.timestamps ? "1" : "0");
   if (!choice.since.empty()) target += "&since=" + percent_encode(choice.since);
   if (!choice.tail.empty()) target += "&tail=" + percent_encode(choice.tail);
   if (!choice.until.empty()) target += "&until=" + percent_encode(choice.until);
-  LogPrinter printer(agent, choice, of_slot ? name : std::string(), width);
-  printer.know(tasks);
-  // Only a service's own list has its tasks on hosts that are down.
-  const std::string service = task == nullptr ? name : text(*task, "service");
-  if (const auto all = ask_list(agent, "/kith/v1/tasks?service=" + percent_encode(service)))
-    printer.know(*all);
   // A terminal's log comes without frames and needs no taking apart.
   std::optional<LogCutter> cutter;
-  const auto status = agent.read(target, [&](ByteView bytes) {
+  Status status = agent.read(target, [&](ByteView bytes) {
     if (!cutter) {
       const bool framed = bytes.empty() || bytes[0] <= 2;
       cutter.emplace(framed,
@@ -206,6 +217,32 @@ int print_log(const AgentClient& agent, const Json& tasks, const std::string& na
     (void)cutter->take(bytes);
   });
   if (cutter) cutter->finish();
+  return status;
+}
+
+/// `width`: of the prefixes, at least.
+int print_log(const AgentClient& agent, const Json& tasks, const std::string& name,
+              const LogChoice& choice, size_t width) {
+  const Json* task = find_in(tasks, name);
+  // A slot's log goes over from one task to the next, and is the last one's until that runs.
+  const bool changes = task != nullptr && (choice.follow || text(*task, "container").empty());
+  const bool of_slot =
+      changes && text(*task, "slot") == name && !has_terminal(agent, text(*task, "service"));
+  LogPrinter printer(agent, choice, of_slot ? name : std::string(), width);
+  printer.know(tasks);
+  // Only a service's own list has its tasks on hosts that are down.
+  const std::string service = task == nullptr ? name : text(*task, "service");
+  if (const auto all = ask_list(agent, "/kith/v1/tasks?service=" + percent_encode(service)))
+    printer.know(*all);
+  const bool of_task = task != nullptr && !of_slot;
+  // A service's log has its tasks in no order, so the runs that have ended are read first.
+  if (const auto ended = ended_runs(tasks, service, of_slot ? name : "");
+      !of_task && !ended.empty() && !has_terminal(agent, service))
+    for (const std::string& id : ended)
+      if (read_log(agent, "/tasks/" + id, choice, false, printer)) printer.skip(id);
+  const Status status = read_log(
+      agent, of_task ? "/tasks/" + text(*task, "id") : "/services/" + percent_encode(service),
+      choice, choice.follow, printer);
   return status ? 0 : fail_with(status.error().message);
 }
 
@@ -217,7 +254,7 @@ Result<std::vector<std::string>> log_sources(const AgentClient& agent, const Sta
     if (!names_project(stack) && service && field(*service, {"Spec", "Name"}) == name) continue;
     const auto meant = name_in_project(agent, stack, name);
     if (!meant && names_project(stack)) return fail(meant.error());
-    if (!meant && !service) return fail(service.error());
+    if (!meant && !service) return fail(service.error().message + near_name_hint(agent, name));
     name = meant.value_or(name);
   }
   if (!names.empty()) return names;
@@ -245,7 +282,10 @@ int show_logs(const AgentClient& agent, const StackChoice& stack,
   const auto tasks = tasks_of(agent);
   if (!tasks) return fail_with(tasks.error());
   const auto sources = log_sources(agent, stack, *tasks, names);
-  if (!sources) return fail_with(sources.error());
+  if (!sources) {
+    const std::optional<int> shown = show_protected_logs(agent, stack, names, choice);
+    return shown ? *shown : fail_with(sources.error());
+  }
   if (sources->size() == 1)
     return print_log(
         agent, *tasks,

@@ -4,6 +4,7 @@
 #include <cstdlib>
 
 #include "base/escape.h"
+#include "projects/owners_words.h"
 
 namespace kith {
 namespace {
@@ -19,7 +20,8 @@ namespace {
 }  // namespace
 
 void print(std::string_view text, std::FILE* to) {
-  std::fputs(escape_controls(text, "\n\t").c_str(), to);
+  const std::string safe = escape_controls(text, "\n\t");
+  std::fputs((to == stderr ? in_owners_words(safe) : safe).c_str(), to);
 }
 
 void print_out(const char* format, ...) {

@@ -1,7 +1,8 @@
 #pragma once
 
 // Commands print through these functions. They escape every control character except newline and
-// tab, because the text may come from a spec, an engine or another host.
+// tab, because the text may come from a spec, an engine or another host. Standard error is never
+// data, so its text is put into the owner's words.
 
 #include <cstdio>
 #include <string_view>

@@ -2,20 +2,25 @@
 
 #include <unistd.h>
 
+#include <algorithm>
 #include <filesystem>
 #include <set>
 #include <thread>
 
+#include "api/storage/volume_list.h"
 #include "base/escape.h"
 #include "base/json_path.h"
 #include "base/listed.h"
 #include "base/size_text.h"
+#include "base/suggest.h"
 #include "base/time_text.h"
 #include "cli/report.h"
 #include "cli/table.h"
 #include "cli/terminal.h"
 #include "io/http.h"
 #include "io/loop.h"
+#include "projects/owners_words.h"
+#include "projects/unit_request.h"
 #include "volumes/archive.h"
 
 namespace kith {
@@ -30,55 +35,92 @@ std::string full_name(const std::string& given) {
   return path;
 }
 
-void warn_of_unchecked(const Json& answer) {
-  for (const Json& host : answer["unchecked"])
+/// Of all volumes, or of the one with that name.
+Result<Json> ask_volumes(const AgentClient& agent, const std::optional<std::string>& name = {}) {
+  return ask_json(agent, "/kith/v1/volumes" + (name ? "?name=" + percent_encode(*name) : ""));
+}
+
+void warn_of_unchecked(const VolumeList& list) {
+  for (const UncheckedHost& host : list.unchecked)
     print_err("warning: %s %s, so only what the cluster remembers of it is shown\n",
-              text_of(member(host, "node")).c_str(), text_of(member(host, "why")).c_str());
+              host.node.c_str(), host.why.c_str());
 }
 
-std::string size_of(const Json& volume) {
-  const std::string state = text_of(member(volume, "state"));
-  if (volume["reachable"] != true) return "?";
-  if (state == "slow") return "no answer";
-  if (state != "data" && state != "file") return state;
-  if (!volume["bytes"].is_number()) return text_of(member(volume, "role")).empty() ? "?" : "";
-  return (volume["bytes_partial"] == true ? "over " : "") +
-         size_text(volume["bytes"].get<int64_t>());
+std::string near_volume_hint(const AgentClient& agent, const std::string& name) {
+  std::vector<std::string> names;
+  const Json all = ask_json(agent, "/kith/v1/volumes?sizes=0").value_or(Json());
+  for (const VolumeRow& one : volume_list_from(all).volumes) names.push_back(one.name);
+  const std::string near = nearest(name, names);
+  return near.empty() || near == name ? "" : ". Did you mean " + near + "?";
 }
 
-std::string users_of(const Json& volume) {
+std::string size_of(const VolumeRow& volume) {
+  if (!volume.reachable) return "?";
+  if (volume.state == "slow") return "no answer";
+  if (volume.state != "data" && volume.state != "file") return volume.state;
+  if (!volume.bytes) return volume.role ? "" : "?";
+  return (volume.bytes_partial ? "over " : "") + size_text(*volume.bytes);
+}
+
+std::string users_of(const VolumeRow& volume) {
+  if (volume.name.starts_with("kith-restic-"))
+    return volume.name.starts_with("kith-restic-builds-") ? "(images saved for snapshots)"
+                                                          : "(snapshots)";
+  if (volume.orphan) return "(orphan)";
   std::string out;
-  for (const Json& service : volume["services"])
-    out += (out.empty() ? "" : ", ") + text_of(&service);
-  for (const Json& container : volume["containers"])
-    out += (out.empty() ? "container " : ", container ") + text_of(&container);
-  const std::string name = text_of(member(volume, "name"));
-  if (name.starts_with("kith-restic-"))
-    return name.starts_with("kith-restic-builds-") ? "(images saved for snapshots)" : "(snapshots)";
-  return volume["orphan"] == true ? "(orphan)" : out;
+  for (const std::string& service : volume.services)
+    if (volume.projects.empty() || !is_unit_service(service))
+      out += (out.empty() ? "" : ", ") + in_owners_words(service);
+  for (const std::string& container : volume.containers)
+    out += (out.empty() ? "container " : ", container ") + container;
+  return out;
 }
 
-std::string host_of(const Json& volume) {
-  const std::string host = text_of(member(volume, "node"));
-  if (volume["reachable"] != true)
-    return host + (volume["node_removed"] == true ? " (removed)" : " (not reached)");
-  return volume["last_used"] == true && text_of(member(volume, "role")).empty()
-             ? host + " (last used)"
-             : host;
+std::string host_of(const VolumeRow& volume) {
+  if (!volume.reachable)
+    return volume.node + (volume.node_removed ? " (removed)" : " (not reached)");
+  return volume.last_used && !volume.role ? volume.node + " (last used)" : volume.node;
 }
 
-std::string role_of(const Json& volume) {
-  const Json* lag = member(volume, "lag_ms");
-  return text_of(member(volume, "role")) +
-         (lag != nullptr && lag->is_number()
-              ? ", " + span_text(std::chrono::milliseconds(lag->get<int64_t>())) + " behind"
-              : "");
+std::string role_of(const VolumeRow& volume) {
+  return (volume.role == "kept" ? "set aside" : volume.role.value_or("")) +
+         (volume.lag_ms ? ", " + span_text(std::chrono::milliseconds(*volume.lag_ms)) + " behind"
+                        : "");
 }
 
-std::string verified_of(const Json& volume) {
-  if (volume["role"] != "primary" && volume["role"] != "standby") return "";
-  const int64_t at = volume.value("verified_ms", int64_t{0});
-  return at == 0 ? "not yet" : human_duration((read_now().wall.ms - at) / 1000) + " ago";
+std::string age_of(int64_t at_ms) {
+  return human_duration((read_now().wall.ms - at_ms) / 1000) + " ago";
+}
+
+std::string verified_of(const VolumeRow& volume) {
+  if (volume.role != "primary" && volume.role != "standby") return "";
+  return volume.verified_ms == 0 ? "not yet" : age_of(volume.verified_ms);
+}
+
+/// The owner's data by project, then the rest. kith's records of containers are left out unless
+/// they are left over.
+void print_volumes(std::vector<VolumeRow> volumes) {
+  const auto is_record = [](const VolumeRow& one) {
+    return one.name.starts_with(kDefinitionsLink);
+  };
+  std::erase_if(volumes, [&](const VolumeRow& one) { return is_record(one) && !one.orphan; });
+  std::ranges::sort(volumes, {}, [&](const VolumeRow& one) {
+    return std::tuple(one.projects.empty(), is_record(one), one.projects, one.type == "bind",
+                      one.name, one.node, one.node_id);
+  });
+  const bool by_project = !volumes.empty() && !volumes.front().projects.empty();
+  const auto with_project = [&](std::vector<std::string> row, const std::string& project) {
+    if (by_project) row.insert(row.begin(), project);
+    return row;
+  };
+  Table table(
+      with_project({"NAME", "HOST", "SIZE", "CHANGED", "USED BY", "VERIFIED", "COPY"}, "PROJECT"));
+  for (const VolumeRow& one : volumes)
+    table.add(with_project(
+        {one.name, host_of(one), size_of(one), one.modified ? age_of(one.modified_ms) : "",
+         users_of(one), verified_of(one), role_of(one)},
+        one.projects.empty() ? "-" : listed(one.projects)));
+  print(table.text());
 }
 
 std::string purpose_of(const Json& use) {
@@ -148,24 +190,19 @@ Result<bool> verify_volume(const AgentClient& agent, const std::string& name) {
 }  // namespace
 
 int list_volumes(const AgentClient& agent, bool orphans, Format format) {
-  auto answer = ask_json(agent, "/kith/v1/volumes");
+  const auto answer = ask_volumes(agent);
   if (!answer) return fail_with(answer.error().message);
-  warn_of_unchecked(*answer);
-  Json shown = Json::array();
-  for (const Json& volume : (*answer)["volumes"])
-    if (!orphans || volume["orphan"] == true) shown.push_back(volume);
+  VolumeList list = volume_list_from(*answer);
+  warn_of_unchecked(list);
   if (format == Format::kJson) {
-    print_out("%s\n", shown.dump(2).c_str());
-    return 0;
+    // As the agent has given them, which may be of a later version.
+    Json shown = Json::array();
+    for (size_t i = 0; i < list.volumes.size(); ++i)
+      if (!orphans || list.volumes[i].orphan) shown.push_back(field(*answer, {"volumes"})[i]);
+    return report_json(shown);
   }
-  Table table({"NAME", "HOST", "SIZE", "CHANGED", "USED BY", "VERIFIED", "COPY"});
-  for (const Json& volume : shown) {
-    const int64_t age = (read_now().wall.ms - volume.value("modified_ms", int64_t{0})) / 1000;
-    table.add({text_of(member(volume, "name")), host_of(volume), size_of(volume),
-               volume["modified"].is_null() ? "" : human_duration(age) + " ago", users_of(volume),
-               verified_of(volume), role_of(volume)});
-  }
-  print_out("%s", table.text().c_str());
+  std::erase_if(list.volumes, [&](const VolumeRow& one) { return orphans && !one.orphan; });
+  print_volumes(std::move(list.volumes));
   if (!orphans) print_work_space(agent);
   return 0;
 }
@@ -174,11 +211,12 @@ int inspect_volumes(const AgentClient& agent, const std::vector<std::string>& na
   Json all = Json::array();
   int status = 0;
   for (const std::string& name : names) {
-    const auto answer = ask_json(agent, "/kith/v1/volumes?name=" + percent_encode(full_name(name)));
+    const auto answer = ask_volumes(agent, full_name(name));
     if (!answer) return fail_with(answer.error().message);
-    if (&name == &names.front()) warn_of_unchecked(*answer);
+    if (&name == &names.front()) warn_of_unchecked(volume_list_from(*answer));
     if (name.empty() || (*answer)["volumes"].empty()) {
-      status = fail_with("volume " + name + " not found on any host");
+      status = fail_with("volume " + name + " not found on any host" +
+                         near_volume_hint(agent, full_name(name)));
       continue;
     }
     for (const Json& copy : (*answer)["volumes"]) all.push_back(copy);
@@ -223,30 +261,32 @@ int export_volume(const AgentClient& agent, const std::string& given) {
     return fail_with("this writes a tar stream. Redirect it to a file or a pipe");
   // A host keeps the volume that a service has moved away from, and a backup of that would be
   // useless.
-  const auto known = ask_json(agent, "/kith/v1/volumes?name=" + percent_encode(name));
+  const auto known = ask_volumes(agent, name);
   const auto status = ask_json(agent, "/kith/v1/status");
   if (!known || !status) return fail_with((known ? status : known).error().message);
   std::vector<std::string> others;
   std::string in_use;
   bool current = false;
-  for (const Json& copy : (*known)["volumes"]) {
-    const std::string node = text_of(member(copy, "node"));
-    const bool here = text_of(member(copy, "node_id")) == text_of(member(*status, "node_id"));
-    if (!here) others.push_back(node);
-    if (!here && (copy["last_used"] == true || copy["role"] == "primary") &&
-        !copy["services"].empty())
-      in_use = node;
-    current = current || (here && copy["role"] == "primary");
-    if (here && copy["role"] == "standby" && copy["lag_ms"].is_number()) {
+  std::error_code unknown;
+  bool present = name.starts_with('/') && std::filesystem::exists(name, unknown);
+  for (const VolumeRow& copy : volume_list_from(*known).volumes) {
+    const bool here = copy.node_id == text_at(*status, "node_id");
+    if (!here) others.push_back(copy.node);
+    if (!here && (copy.last_used || copy.role == "primary") && !copy.services.empty())
+      in_use = copy.node;
+    present = present || (here && copy.state != "missing");
+    current = current || (here && copy.role == "primary");
+    if (here && copy.role == "standby" && copy.lag_ms) {
       print_err("warning: this is a standby copy, %s behind its primary\n",
-                span_text(std::chrono::milliseconds(copy["lag_ms"].get<int64_t>())).c_str());
+                span_text(std::chrono::milliseconds(*copy.lag_ms)).c_str());
       current = true;
     }
   }
   const Status done = volumes::export_tree(agent.socket(), name, STDOUT_FILENO);
-  if (!done && done.error().code == ErrorCode::kNotFound)
+  if (!done && done.error().code == ErrorCode::kNotFound && !present)
     return fail_with(name + " is not on this host" +
-                     (others.empty() ? "" : ". Run this on a host that has it: " + listed(others)));
+                     (others.empty() ? near_volume_hint(agent, name)
+                                     : ". Run this on a host that has it: " + listed(others)));
   if (!done) return fail_with(done.error().message);
   if (!current && !in_use.empty())
     print_err("warning: this is an old copy. Its service has last used the one on %s\n",
@@ -258,7 +298,7 @@ int import_volume(const AgentClient& agent, const std::string& given) {
   const std::string name = full_name(given);
   if (isatty(STDIN_FILENO) != 0)
     return fail_with("this reads a tar stream. Redirect a file or a pipe into it");
-  const auto known = ask_json(agent, "/kith/v1/volumes?name=" + percent_encode(name));
+  const auto known = ask_volumes(agent, name);
   if (!known) return fail_with(known.error().message);
   const Status done = volumes::import_tree(agent.socket(), name, STDIN_FILENO);
   if (!done) return fail_with(done.error().message);
@@ -267,12 +307,11 @@ int import_volume(const AgentClient& agent, const std::string& given) {
     print_err(
         "warning: a service that is created again does not use this anonymous volume. Import the "
         "data under another name, and mount that volume at the same path\n");
-  for (const Json& copy : (*known)["volumes"])
-    if (copy["state"] == "data" && !copy["services"].empty() &&
-        (copy["role"].is_null() || copy["role"] == "primary"))
+  for (const VolumeRow& copy : volume_list_from(*known).volumes)
+    if (copy.state == "data" && !copy.services.empty() &&
+        copy.role.value_or("primary") == "primary")
       print_err("warning: service %s may go on using the %s on %s, which this has not changed\n",
-                text_of(&copy["services"].front()).c_str(), name.c_str(),
-                text_of(member(copy, "node")).c_str());
+                copy.services.front().c_str(), name.c_str(), copy.node.c_str());
   return 0;
 }
 

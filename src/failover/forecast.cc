@@ -6,6 +6,7 @@
 #include <utility>
 
 #include "base/defects.h"
+#include "base/listed.h"
 #include "failover/aftermath.h"
 #include "failover/policy.h"
 #include "state/daily_labels.h"
@@ -79,11 +80,13 @@ Reason HostLoss::outvoted(const ServiceDoc& doc) const {
   if (defective(Defect::kForecastIgnoresVoters)) return {};
   const auto voters = input_.voters.find(doc.voters);
   const SlotKey slot{doc.name, 1, {}};
-  if (voters == input_.voters.end()) return {ReasonCode::kVotersDown, slot};
+  if (voters == input_.voters.end()) return {ReasonCode::kVotersDown, slot, {}, {""}};
   size_t up = 0;
+  std::vector<std::string> down;  // already, and not only in this forecast
   std::vector<std::string> silent;
   for (const NodeId& voter : voters->second) {
     const auto node = find_node(view_, voter);
+    if (node && !is_reachable(input_.view.nodes[*node])) down.push_back(view_.nodes[*node].name);
     if (!node || !is_reachable(view_.nodes[*node])) continue;
     if (const auto host = std::ranges::find(input_.storage.hosts, voter, &StorageView::Host::id);
         host != input_.storage.hosts.end() && host->info != nullptr &&
@@ -92,7 +95,12 @@ Reason HostLoss::outvoted(const ServiceDoc& doc) const {
     ++up;
     if (input_.silent_voters.contains(voter)) silent.push_back(view_.nodes[*node].name);
   }
-  if (2 * up <= voters->second.size()) return {ReasonCode::kVotersDown, slot};
+  std::ranges::sort(down);
+  if (2 * up <= voters->second.size())
+    return {ReasonCode::kVotersDown,
+            slot,
+            {},
+            {down.empty() ? "" : ". Bring " + listed(down) + " back"}};
   if (2 * (up - silent.size()) <= voters->second.size())
     return {ReasonCode::kVoterRestarted, slot, silent.front()};
   return {};

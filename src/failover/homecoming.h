@@ -22,12 +22,12 @@ class Homecoming {
   /// objects. `last_move`: null if there was none.
   void update(const CopySet& set, const TransferDoc* last_move, const NodeId& home, Instant now);
   [[nodiscard]] Instant due() const;
+  /// From the home's being fit until `due`.
+  [[nodiscard]] Duration wait() const;
   /// The move was asked for.
   void begun(Instant now);
 
  private:
-  [[nodiscard]] Duration wait() const;
-
   Instant fit_since_ = kNever;
   Instant last_return_ = Instant::min();
   Duration first_wait_ = kFirstWait;

@@ -174,7 +174,7 @@ constexpr std::array kWordings = {
             "it was started alone on {host}. Protection resumes when the other hosts are back"},
     Wording{Code::kVotersUninformed, "voters_uninformed",
             "it may not run, because {0} cannot store which copy is the newest, and the other "
-            "voters are too few. Repair that disk, or start another voter{1}"},
+            "hosts that are up are no majority. Repair that disk, or start another host{1}"},
     Wording{Code::kCannotStore, "cannot_store",
             "{host} cannot write to its data_dir, so it does not count in a failover: {0}"},
     Wording{Code::kCopierTrouble, "copier_trouble", "{host} reports: {0}"},
@@ -222,9 +222,9 @@ constexpr std::array kWordings = {
             "waits for `kith move {slot} {host}`, because more than half of the hosts would be "
             "down. That starts it without the writes that were not copied"},
     Wording{Code::kVotersDown, "voters_down",
-            "stops, because half of the voters or more would be down"},
+            "stops, because too few hosts would be left for a majority{0}"},
     Wording{Code::kVoterRestarted, "voter_restarted",
-            "stops, because the voter {host} has just started, and votes only after 20 s"},
+            "stops, because {host} has just started, and counts for a majority only after 20 s"},
     Wording{Code::kUnplaceable, "unplaceable", "cannot start: {0}"},
     Wording{Code::kCpusetTooWide, "cpuset_too_wide",
             "cannot start on {host}, which lacks the CPUs {0} of its cpuset"},

@@ -117,6 +117,8 @@ class StoragePlanner {
       }
       follow(unit, host, rules, set.waits, reason, start);
       out_of(unit).sent = true;
+      for (auto& [other, lack] : out_of(unit).lacks)
+        lack = "the primary copy of the data is on " + hosts_.name(host);
       // Its task does not make way while it raises its rank.
       if (set.leased() && set.contender != set.host)
         std::erase(out_of(unit).limits.unfit, set.contender);

@@ -93,7 +93,11 @@ class StandbyJudge {
   void judge(const std::string& name, const UnitProject& summary) {
     project_ = name;
     Objections& all = findings_[name].objections;
-    const Objections taken = check_unit_project(name, summary, {host_.name, present_});
+    std::map<UnitPort, std::string> publishers;
+    for (const auto& [id, seen] : docker_.containers)
+      if (seen.active())
+        for (const UnitPort& port : seen.ports) publishers[port] = seen.name;
+    const Objections taken = check_unit_project(name, summary, {host_.name, present_}, publishers);
     all.insert(all.begin(), taken.begin(), taken.end());
     for (const std::string& container : summary.containers) projects_of_[container] = name;
     for (const auto& [link, place] : summary.links)

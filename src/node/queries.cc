@@ -107,7 +107,12 @@ void add_completed(const Catalog& catalog, const std::string& only,
 }
 
 /// Short ones first: the stock client shows no more than 30 letters of it.
-std::string waiting_words(const Catalog& catalog, const SlotTarget& slot, const TaskRecord& last) {
+std::string waiting_words(const Context& ctx, const SlotTarget& slot, const TaskRecord& last) {
+  const Catalog& catalog = ctx.catalog;
+  // A standby is no target until a user has promoted its copy.
+  if (const CopySet* set = ctx.work.storage().copy_set_of(slot.slot);
+      slot.target.none() && set != nullptr && set->waits.lasting())
+    return set->waits.text();
   const std::string waits = "waits for " + catalog.name_of(last.node);
   if (slot.target.none()) return waits + "; no other host can run it";
   return waits + "; `kith move " + slot.slot.text() + " " + catalog.name_of(slot.target) +
@@ -457,7 +462,7 @@ std::vector<TaskRecord> tasks(const Context& ctx, bool lost, const std::string& 
       if (ended_copy(ctx.catalog, service, slot.slot, hosts) != nullptr) continue;
       TaskRecord& task = pending.emplace_back(pending_task(service, slot.slot));
       if (const TaskRecord* last = ctx.work.awaited(service, slot.slot, ctx.catalog)) {
-        task.error = waiting_words(ctx.catalog, slot, *last);
+        task.error = waiting_words(ctx, slot, *last);
         task.waits = true;
       } else if (std::string wait = storage_wait(ctx, slot); !wait.empty()) {
         const Reason& reason = ctx.work.storage().find(name)->wait_of(slot.slot.index);
@@ -533,8 +538,7 @@ Result<Explanation> explain(const Context& ctx, const SlotKey& slot) {
         !words.empty())
       out.verdict += "; " + words;
   const TaskRecord* last = there ? ctx.work.awaited(*service->second, slot, ctx.catalog) : nullptr;
-  if (last != nullptr)
-    out.verdict = slot.text() + " " + waiting_words(ctx.catalog, why->slot, *last);
+  if (last != nullptr) out.verdict = slot.text() + " " + waiting_words(ctx, why->slot, *last);
   const char* chosen = last != nullptr ? "the first that can run it" : "chosen";
   for (const NodeVerdict& step : why->walk) {
     out.walk.push_back({step.name, step.target, step.target ? chosen : step.reason});

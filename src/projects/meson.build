@@ -3,4 +3,4 @@ projects_sources = files('drill_plan.cc', 'drill_record.cc', 'lifecycle.cc', 'pl
   'operation.cc', 'operation_report.cc', 'overlap.cc', 'plans.cc', 'runner.cc',
   'steps_command.cc', 'steps_drill.cc', 'steps_move.cc', 'steps_restore.cc', 'steps_services.cc',
   'unit_fates.cc', 'unit_follower.cc', 'unit_on_copy.cc', 'unit_plan.cc', 'unit_request.cc', 'unit_status.cc',
-  'unit_warnings.cc', 'owners_words.cc', 'protected_host.cc')
+  'unit_warnings.cc', 'owners_words.cc', 'protected_host.cc', 'unit_answer.cc', 'unit_history.cc')

@@ -273,7 +273,8 @@ UnitPlan plan_unit(const HostUnit& unit, const UnitCandidates& added,
 }
 
 Objections check_unit_project(const std::string& name, const UnitProject& project,
-                              const CheckedHost& standby) {
+                              const CheckedHost& standby,
+                              const std::map<UnitPort, std::string>& publishers) {
   if (!standby.answer.host) return {};
   const HostFacts& facts = *standby.answer.host;
   Objections out;
@@ -290,16 +291,25 @@ Objections check_unit_project(const std::string& name, const UnitProject& projec
                    false, standby.name});
     break;
   }
-  for (const UnitPort& port : project.ports)
-    if (std::ranges::any_of(facts.listeners, [&](const HostFacts::Listener& one) {
-          return one.port == port.number && one.protocol == port.protocol &&
-                 (port.address.empty() || one.address.none() || one.address.text() == port.address);
+  for (const UnitPort& port : project.ports) {
+    const auto clashes = [&](const UnitPort& other) {
+      return other.number == port.number && other.protocol == port.protocol &&
+             (port.address.empty() || other.address.empty() || other.address == port.address);
+    };
+    if (std::ranges::none_of(facts.listeners, [&](const HostFacts::Listener& one) {
+          return one.port == port.number &&
+                 clashes({one.protocol, one.port, one.address.none() ? "" : one.address.text()});
         }))
-      out.push_back({"port_taken",
-                     "A program on " + standby.name + " listens at port " +
-                         std::to_string(port.number) + "/" + port.protocol +
-                         ". Stop it there, or publish another port",
-                     false, standby.name});
+      continue;
+    const auto publisher =
+        std::ranges::find_if(publishers, [&](const auto& one) { return clashes(one.first); });
+    out.push_back(
+        {"port_taken",
+         (publisher == publishers.end() ? "A program" : "Container " + publisher->second) + " on " +
+             standby.name + " listens at port " + std::to_string(port.number) + "/" +
+             port.protocol + ". Stop it there, or publish another port",
+         false, standby.name});
+  }
   return out;
 }
 

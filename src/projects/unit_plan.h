@@ -69,9 +69,11 @@ struct UnitPlan {
                                  const std::vector<NodeId>& standbys, const ClusterView& view,
                                  const SurveyOutcome& survey);
 
-/// What would keep the project from starting on the standby.
+/// What would keep the project from starting on the standby. `publishers`: the running containers
+/// there, by their ports, if known.
 [[nodiscard]] Objections check_unit_project(const std::string& name, const UnitProject& project,
-                                            const CheckedHost& standby);
+                                            const CheckedHost& standby,
+                                            const std::map<UnitPort, std::string>& publishers = {});
 
 /// HostUnit::joining of `next`. `on_standbys`: the items that all standbys have whole.
 [[nodiscard]] std::set<StorageItem> joining_items(const HostUnit& before, const HostUnit& next,

@@ -12,9 +12,7 @@
 namespace kith {
 namespace {
 
-constexpr const char* kProjectStarting = "service_starting";
 constexpr const char* kContainerDown = "container_down";
-constexpr const char* kContainerFailing = "container_failing";
 
 /// Unless kith is still bringing the project up, or has failed to. Its protection does not suffer.
 std::vector<std::string> failing_containers(const UnitProject& project) {

@@ -10,6 +10,9 @@
 
 namespace kith {
 
+constexpr const char* kProjectStarting = "service_starting";
+constexpr const char* kContainerFailing = "container_failing";
+
 /// Empty unless the project stands for a protected host.
 [[nodiscard]] const HostUnit& unit_or_empty(const Project& project);
 /// Whether the objection means that containers of its project do not run yet, or no longer.

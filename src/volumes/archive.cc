@@ -243,6 +243,11 @@ Result<KeptCopy> stage_kept(const Site& site, const Freezer& freezer, const std:
   }
   for (const KeptCopy& other : state->kept)
     if (other.item == kept->item) sources.push_back(other.path);
+  // If the owner has renamed the folder since, the files that it shared have another item's name.
+  for (const auto& [item, copy] : state->copies)
+    if (item != kept->item) sources.push_back(site.places.locate(item, copy));
+  for (const KeptCopy& other : state->kept)
+    if (other.item != kept->item) sources.push_back(other.path);
   return rebuild_kept(site.places, *kept, sources, to->get());
 }
 

@@ -31,8 +31,19 @@ TEST_CASE("alerts: a power cut of the sender gives one message and one recovery"
     CHECK(world.titles() == "h0 is down");
     world.faults.clear();
     world.run(10min);
-    CHECK(world.titles() == "h0 is down|Resolved: h0 is down");
+    CHECK(world.titles() == "h0 is down|h0 is back");
   }
+}
+
+TEST_CASE("alerts: a host that is back is announced with what is still wrong") {
+  World world(3);
+  world.cut_power(0);
+  world.run(5min);
+  world.start(0);
+  world.faults = {fault_named("web")};
+  world.run(10min);
+  CHECK(world.titles() == "h0 is down|h0 is back, but not all is well|web is broken");
+  CHECK(world.got["phone"].at(1).text.find("Still wrong: [web is broken]") != std::string::npos);
 }
 
 TEST_CASE("alerts: a sender that dies during its request is replaced, and repeats nothing") {
@@ -74,7 +85,7 @@ TEST_CASE("alerts: an unplugged host takes back what it could not send") {
       world.run(20s);
       world.hosts[0].side = 0;
       world.run(90s);
-      CHECK(world.titles() == "h0 is down|Resolved: h0 is down");
+      CHECK(world.titles() == "h0 is down|h0 is back");
       CHECK(world.delivery(1).waiting == 0);
     }
 }
@@ -225,7 +236,7 @@ TEST_CASE("alerts: a flapping host is reported, but only a few times") {
     CHECK(world.got["phone"].size() >= 1);
     CHECK(world.got["phone"].size() <= 5);
     world.run(15min);
-    CHECK(world.titles().ends_with("Resolved: h0 is down"));
+    CHECK(world.titles().ends_with("h0 is back"));
   }
 }
 

@@ -156,7 +156,7 @@ TEST_CASE("causes: services that depend on each other are each named once") {
 TEST_CASE("causes: a power cut keeps one key until the host's copy has caught up") {
   Trouble t;
   const SlotKey db{"db", 1, {}};
-  t.forecast("db", {ReasonCode::kVotersDown});
+  t.forecast("db", {ReasonCode::kVotersDown, {}, {}, {""}});
   const auto step = [&](const std::string& code, Urgency urgency) {
     CAPTURE(code);
     REQUIRE(t.keys() == Names{"host/nas"});
@@ -197,7 +197,7 @@ TEST_CASE("causes: a power cut keeps one key until the host's copy has caught up
 
 TEST_CASE("causes: a lost voter is a fault, even if it has left in order or was removed") {
   Trouble t;
-  for (const char* name : {"db", "web"}) t.forecast(name, {ReasonCode::kVotersDown});
+  for (const char* name : {"db", "web"}) t.forecast(name, {ReasonCode::kVotersDown, {}, {}, {""}});
   REQUIRE(t.keys() == Names{"at_risk/blog"});
   CHECK(t.found()[0].symptoms.size() == 1);
   t.nas().liveness = Liveness::kLeft;

@@ -1,6 +1,8 @@
-// The commands for a protected host, one of whose projects was left behind.
+// The commands for a protected host, against an agent of 0.4.0 and a current one.
 
+#include "api/storage/volume_list.h"
 #include "base/json.h"
+#include "projects/protected_host.h"
 #include "scripted_agent.h"
 
 namespace kith::host_commands_test {
@@ -62,6 +64,159 @@ TEST_CASE_FIXTURE(LeftAgent, "left project: a start on its copy says what is los
         "The newer data on nas is no longer used", "mail runs on nuc."})
     CHECK_MESSAGE(has(said.out, part), said.out);
   CHECK(has(run({"start", "--on-copy", "mail"}).error, "Name it with `-p mail`"));
+}
+
+/// A current agent, whose protected host has twelve projects and snapshots.
+struct HostAgent : test::ScriptedAgent {
+  ProtectedHost host{.name = "host-nas",
+                     .service = "host-nas_containers",
+                     .home = "nas",
+                     .runs_on = "nas",
+                     .standbys = {"nuc"},
+                     .state = "up",
+                     .outlook = "automatic, from nas to nuc"};
+
+  HostAgent() {
+    for (const std::string name : {"blog", "dns", "films", "house", "mail", "music", "notes",
+                                   "photos", "proxy", "series", "vault", "wiki"})
+      host.projects.push_back(
+          {.name = name,
+           .state = "up",
+           .protection = "protected",
+           .host = "nas",
+           .lag_ms = 800,
+           .containers = {{name + "-app-1", "c" + name, "app", name + ":1", "running"}}});
+    const Json service = {{"name", host.service}, {"stack", host.name}, {"state", "up"}};
+    const Json snapshot = {{"project", host.name}};
+    answers = {
+        {"/kith/v1/projects", Json::array({member("wiki", false)})},
+        {"/kith/v1/status", {{"node", "nuc"}, {"version", KITH_VERSION}, {"health_multiplier", 0}}},
+        {"/kith/v1/unattended", {{"snapshot_state", "on"}, {"snapshots", Json::array({snapshot})}}},
+        {"/kith/v1/health", Json::array({service})}};
+    for (const char* route : {"nodes", "faults", "tasks", "containers"})
+      answers[std::string("/kith/v1/") + route] = Json::array();
+  }
+
+  Said ask(std::vector<std::string> words) {
+    answers["/kith/v1/hosts/projects"] = Json::array({to_json(host)});
+    return run(std::move(words));
+  }
+
+  void fail_over() {
+    host.runs_on = "nuc";
+    host.standbys.clear();
+    host.lost_host = "nas";
+    host.story = "nas went down at 06:18. Its 12 projects run on nuc";
+    host.outlook = "at risk";
+    host.risks = {{"too_few_copies", "they have 1 of 2 copies"}};
+    answers["/kith/v1/status"]["warnings"] =
+        Json::array({"data of host-nas_containers.1: it has 1 of 2 copies",
+                     "1 copy of a volume was set aside"});
+    answers["/kith/v1/faults"].push_back({{"code", "host_down"},
+                                          {"host", "nas"},
+                                          {"title", "nas is down"},
+                                          {"projects", Json::array({"host-nas", "mail"})}});
+  }
+};
+
+TEST_CASE_FIXTURE(HostAgent, "protected host: status has at most 25 lines, and says all once") {
+  std::vector<std::string> once;
+  SUBCASE("healthy") {
+    once = {"12 of nas, with 12 containers, on nas. Standby: nuc", "automatic, from nas to nuc"};
+  }
+  SUBCASE("syncing") {
+    for (ProtectedProject& one : host.projects) one.findings = {{"first_copy", "it copies", true}};
+    host.projects[7].backlog = "2 GB are left, which take about 3 min";
+    host.projects[7].findings = {{"standby_lags", "the copy lags"}};
+    once = {"WARNING: photos is at risk", "the copy lags. 2 GB are left, which take about 3 min"};
+  }
+  SUBCASE("failed over") {
+    fail_over();
+    once = {"WARNING: " + host.story + "\n", "1 of 2 copies"};
+  }
+  SUBCASE("left at home") {
+    fail_over();
+    for (ProtectedProject& one : host.projects) {
+      one.state = one.protection = "down";
+      one.findings = {{"project_left", one.name + " was left"}};
+    }
+    once = {"mail was left", "and 4 more are down"};
+  }
+  const std::string out = ask({"status"}).out;
+  CAPTURE(out);
+  CHECK(std::ranges::count(out, '\n') <= 25);
+  for (const std::string& part : once) CHECK((has(out, part) && out.find(part) == out.rfind(part)));
+  for (const std::string& said : {out, ask({"doctor"}).out})
+    for (const char* word : {"host-nas", "Services:", "1 service", "As above"})
+      CHECK_MESSAGE(!has(said, word), said);
+  CHECK(has(ask({"status", "--format", "json"}).out, "host-nas_containers"));
+}
+
+TEST_CASE_FIXTURE(HostAgent, "protected host: doctor fails for an outage, and not for a move") {
+  answers["/kith/v1/health"][0]["state"] = "down";
+  answers["/kith/v1/unattended"]["alert_receivers"] = 0;
+  host.story = "The 12 projects of nas are on their way";
+  host.state = "moving";
+  CHECK(ask({"doctor"}).status == 0);
+  CHECK(has(ask({"status"}).out, "Note: " + host.story));
+  host.state = "down";
+  CHECK(ask({"doctor"}).status == 1);
+  CHECK(has(ask({"status"}).out, "WARNING: " + host.story));
+}
+
+TEST_CASE_FIXTURE(HostAgent, "protected host: ps and logs take the owner's names, or suggest one") {
+  host.projects[0].containers[0].state = "exited";
+  host.projects[1].containers[0] = {"dns-app-1"};
+  CHECK(has(ask({"ps"}).out, "wiki-app-1"));
+  CHECK(has(ask({"ps"}).out, "Unknown"));
+  CHECK_FALSE(has(ask({"ps"}).out, "blog-app-1"));
+  CHECK(has(ask({"ps", "-a", "-p", "blog"}).out, "blog-app-1"));
+  CHECK_FALSE(has(ask({"ps", "-p", "blog"}).out, "wiki"));
+  answers["/kith/v1/hosts/logs"] = "hello";
+  for (const auto& words : std::vector<std::vector<std::string>>{
+           {"logs", "wiki"}, {"logs", "wiki-app-1"}, {"logs", "-p", "wiki", "app"}}) {
+    CHECK(ask(words).out == "wiki-app-1 | \"hello\"\n");
+    CHECK(has(last_target, "node=nas&container=cwiki&"));
+  }
+  CHECK(has(ask({"logs", "dns"}).error, "is on nas, which is down"));
+  CHECK(has(ask({"logs", "wikki"}).error, "Did you mean wiki?"));
+  CHECK(has(ask({"logs", "-p", "wiki", "apq"}).error, "Did you mean app?"));
+  CHECK(has(ask({"explain", "valut"}).error, "Did you mean vault?"));
+  CHECK(has(ask({"explain", "vault"}).out, "vault "));
+}
+
+TEST_CASE_FIXTURE(HostAgent, "protected host: volumes are listed by project, without records") {
+  const std::vector<std::string> services = {host.service};
+  answers["/kith/v1/volumes"] = to_json(
+      VolumeList{{{.name = "/run/kith/in-place/definitions/host-nas.wiki", .services = services},
+                  {.name = "/srv/a", .services = services, .projects = {"wiki"}},
+                  {.name = "/srv/b@1", .role = "kept", .projects = {"blog"}},
+                  {.name = "cache", .orphan = true}}});
+  const std::string out = ask({"volume", "ls"}).out;
+  CAPTURE(out);
+  CHECK(out.find("blog      /srv/b@1") < out.find("wiki      /srv/a"));
+  CHECK(out.find("wiki      /srv/a") < out.find("cache"));
+  CHECK(has(out, "set aside"));
+  CHECK_FALSE(has(out, "host-nas"));
+}
+
+TEST_CASE("logs: the runs that have ended are read first, the oldest first") {
+  test::ScriptedAgent agent;
+  Json& tasks = agent.answers["/kith/v1/tasks"] = Json::array();
+  for (const std::string run : {"3", "2", "1"}) {
+    tasks.push_back({{"id", run},
+                     {"service", "web"},
+                     {"slot", "web.1"},
+                     {"container", run},
+                     {"created", run},
+                     {"state", run == "3" ? "running" : "failed"}});
+    agent.answers["/tasks/" + run + "/logs"] = "com.docker.swarm.task.id=" + run + " run" + run;
+  }
+  agent.answers["/services/web"] = {{"Spec", {{"Name", "web"}}}};
+  agent.answers["/services/web/logs"] = agent.answers["/tasks/3/logs"];
+  CHECK(agent.run({"logs", "--no-log-prefix", "web"}).out == "run1\"\nrun2\"\nrun3\"\n");
+  agent.answers["/services/web/logs"] = agent.answers["/tasks/1/logs"];
+  CHECK(agent.run({"logs", "--no-log-prefix", "web"}).out == "run1\"\nrun2\"\n");
 }
 
 }  // namespace kith::host_commands_test

@@ -16,7 +16,7 @@ import versions
 from chaos_events import COPIER_PORT
 from docker_http import ApiError
 from homelab import UNIT, Homelab, Json, fenced, running
-from host import Host
+from host import CommandFailed, Host
 from lab import Lab
 from life_twin import Project, State, containers_of, state_of
 from outside import RestServer
@@ -26,10 +26,14 @@ PATIENCE_S = int(os.environ.get("KITH_LIFE_PATIENCE", 240))  # several runs may 
 RETURN_AFTER_S, LONGEST_RETURN_S = 5, 24  # returns in quick succession double the wait
 NOTICE_S = 3  # a round this long after a command has that command's result
 NO_ANSWER = (OSError, http.client.HTTPException, ApiError)
+INTERNAL = re.compile(r"_containers|\bslots?\b|\bvoters?\b|As above")  # kith's own words, which mean nothing to the owner
+REPORTS = "status", "doctor", "ps --all", "events", "conflicts", "volume ls", "service ls"
 READS = re.compile(r"kith (status|doctor|conflicts|events|explain|volume ls|node ls|service ps|snapshot ls)|docker (logs|ps)")
 
 
 class World(Homelab):
+    returns = False  # by themselves; with 0.4.0, that would take five minutes
+
     def __init__(self, lab: Lab, seed: int) -> None:
         super().__init__(lab)
         self.dice, self.began = random.Random(seed), time.monotonic()
@@ -46,7 +50,6 @@ class World(Homelab):
         self.changed_at = time.monotonic()
         self.slow = False
         self.sent_away = False  # by `kith move`, so they do not return by themselves
-        self.returns = False  # by themselves; with 0.4.0, that would take five minutes
         self.numbers, self.rows = itertools.count(1), itertools.count(1)
         self.acknowledged: list[tuple[float, str, str]] = []  # when, project, row
         self.doubtful: set[str] = set()  # rows without an answer, and those that a power cut may have taken
@@ -74,6 +77,24 @@ class World(Homelab):
 
     def until(self, condition: Callable[[], Any], what: str, seconds: float = PATIENCE_S) -> Any:
         return wait_for(condition, seconds, what, every=0.5)
+
+    def hear(self, command: str, output: str) -> str:
+        """Each output of kith passes through here. 0.4.0, which has no --return-after, has those words."""
+        if self.returns and re.search(r"\bkith ", command) and not re.search(r"--verbose|json|volume (inspect|export)", command):
+            lines = [line for line in output.splitlines() if INTERNAL.search(line)]
+            assert not lines, f"`{command}` uses kith's internal words: {lines}"
+        return output
+
+    def run(self, host: Host, command: str, text: str = "") -> str:
+        try:
+            return self.hear(command, super().run(host, command, text))
+        except CommandFailed as failure:
+            self.hear(command, str(failure.out))
+            raise
+
+    def read(self, host: Host, command: str) -> str:
+        """A report may exit with 1."""
+        return self.hear(command, suggestions.attempt(host, command, limit=PATIENCE_S).output)
 
     def on_both(self, action: Callable[[Host], Any]) -> None:
         """On the host that serves, and on the twin."""
@@ -160,12 +181,16 @@ class World(Homelab):
         return any(one.get("fate") for one in self.listed().values())
 
     def wait_serving(self, host: Host, seconds: float = PATIENCE_S) -> None:
+        heard: list[str] = []
+
         def serves() -> bool:
+            heard.append(suggestions.attempt(host, "kith status").output)  # also while the projects are on their way
             unit, = host.kith.get("/kith/v1/hosts")
             assert unit["primary"] == host.name and unit["protection"] not in ("down", "stopped"), unit["summary"]
             return True
 
         self.until(serves, f"{host.name} serves", seconds)
+        self.hear("kith status", "".join(heard))
         self.serving = host
 
     def wait_copied(self, all_of_them: bool = False) -> dict[str, float]:
@@ -190,7 +215,7 @@ class World(Homelab):
 
     def suggested(self, by: str = "kith status") -> list[str]:
         """Without the hint to set up alerts, which needs the address of a receiver."""
-        found = [one for one in suggestions.commands(suggestions.attempt(self.serving, by).output) if one != "kith alerts add"]
+        found = [one for one in suggestions.commands(self.read(self.serving, by)) if one != "kith alerts add"]
         for command in found:
             assert not suggestions.PLACEHOLDER.search(command), f"`{by}` suggests `{command}`, which cannot run as printed"
             self.advice.setdefault(command, False)
@@ -201,6 +226,7 @@ class World(Homelab):
         for host in (self.serving, self.idle):  # an export is meant for the host that has the copy
             status, output = suggestions.attempt(host, command + " > /dev/null" * ("volume export" in command), "/", PATIENCE_S, "y")
             self.transcript.append(f"{host.name}# {command}\n{output}[exit {status}]")
+            self.hear(command, output)
             if "is not on this host" not in output:
                 break
         excused = status == 1 and (READS.match(command) or "the export is partial" in output)
@@ -251,6 +277,9 @@ class World(Homelab):
         for project in self.here():
             if project.runs:
                 self.until(lambda: self.store(project, self.floating), f"{project.name} answers at the floating address")
+        self.read(self.serving, "; ".join(f"kith {report} || :" for report in REPORTS))
+        if self.idle.init:
+            self.read(self.idle, "kith status || :; kith events")
         for command in self.suggested():
             if READS.match(command) and not self.advice[command]:
                 self.follow(command)

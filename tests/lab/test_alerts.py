@@ -102,7 +102,7 @@ def a_power_cut_of_the_sender_gives_one_message_and_one_recovery(lab):
     for other in (second, third):
         other.run("ip", "neighbour", "flush", "to", first.address)  # a lab host boots with another MAC address
     first.start_agent(timeout=60)
-    phone.expect(f"] Resolved: {first.name} is down", f"{first.name} is up now")
+    phone.expect(f"] {first.name} is back")
     first.kith_docker("service", "scale", "-d", "db=0")
     phone.expect_silence()
     assert not any(SECRET in host.log() for host in lab)
@@ -116,7 +116,7 @@ def a_pulled_cable_and_a_short_outage_are_each_reported_once(lab):
     phone.expect(f"] {standby.name} is down", "reaches no other host")
     wait_for(lambda: receivers(standby)["phone"]["state"] == "failing", 60, "the unplugged host fails to send", every=1)
     lab.heal(standby.name)
-    assert f"{primary.name} is down" not in phone.expect(f"] Resolved: {standby.name} is down")
+    assert f"{primary.name} is down" not in phone.expect(f"] {standby.name} is back")
 
     add(primary, "phone", phone.ntfy.url(SECRET), "--delay", "60s", "--no-test")
     primary.power_off()
@@ -291,6 +291,6 @@ def with_the_defaults_a_drill_is_silent_and_a_failover_is_one_message(lab):
     book.check_and_write(standby, "failed-over")
     assert phone.expect("] h1 is down", "book failed over from h1 to h2", "book would not survive").count("failed over") == 1
     book.boot(home)
-    phone.expect("] Resolved: h1 is down")
+    phone.expect("] h1 is back")
     phone.expect("] book runs on h2, away from its home h1", "`kith move --stack book h1`")
     phone.expect_silence()

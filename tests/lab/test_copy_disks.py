@@ -206,4 +206,4 @@ def protection_returns_after_ten_failovers_on_disks_that_the_data_fills_to_60_pe
         boot(primary)
     assert wait_standby(standby, timeout=120) is primary
     assert re.search(r"set [\d.]+ [kM]B aside .*\n +Files that differ: \d\n +db", standby.cli("conflicts")), standby.cli("conflicts")
-    assert re.search(r"db@\w+ +h\d +[\d.]+ [kM]B +.* ago +kept", standby.cli("volume", "ls"))
+    assert re.search(r"db@\w+ +h\d +[\d.]+ [kM]B +.* ago +set aside", standby.cli("volume", "ls"))

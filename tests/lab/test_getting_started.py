@@ -18,7 +18,7 @@ def the_commands_of_the_page_work(lab):
     nas, nuc, pi = lab
     page = protect_as_in_tutorial(lab)
     rehearsal = page.run(page.take("Rehearse"))
-    assert re.search(r"^  site +up +protected +nas +nuc ", rehearsal, re.M), rehearsal
+    assert re.search(r"^  site +up +protected ", rehearsal, re.M) and "automatic, from nas to nuc" in rehearsal, rehearsal
 
     wait_protected(nuc, "site")
     nas.power_off()

@@ -293,7 +293,7 @@ def an_image_is_found_after_the_project_that_shared_it_has_been_updated(lab):
     home.wait_protected(nas)
     home.run(nuc, "kith move --all h2")
     assert running(nuc) == {"first-app-1", "second-app-1"}
-    suggestions.follow(nas, home.run(nas, "kith status"), "kith move --all -p host-h1 h1", limit=200)
+    suggestions.follow(nas, home.run(nas, "kith status"), "kith move --all h1", limit=200)
     assert not running(nuc) and not nas.kith.get("/kith/v1/faults")
 
 
@@ -430,7 +430,7 @@ def after_a_blackout_a_lone_host_starts_on_request(lab):
     home.write("wiki/data/index.html", "with a majority", home.standby)
     home.boot(nas)
     wait_for(lambda: "/stacks/wiki@" in nas.cli("volume", "ls"), 120, "one history is set aside")
-    wait_for(lambda: nas.cli("volume", "ls").count(f"{UNIT}.wiki@") == 1, 60, "a definition is set aside")
+    wait_for(lambda: nas.cli("volume", "ls", "--format", "json").count(f"{UNIT}.wiki@") == 1, 60, "a definition is set aside")
     listed = [one["key"] for one in nas.kith.get("/kith/v1/conflicts")]
     assert len(listed) == 1 and "/stacks/wiki@" in listed[0], listed
 

@@ -5,12 +5,16 @@
 #include <doctest/doctest.h>
 
 #include "../api/fake_cluster.h"
+#include "api/projects/hosts_api.h"
 #include "base/json.h"
 #include "failover/homecoming.h"
 #include "failover/part_fates.h"
 #include "failover/unit_moves.h"
 #include "projects/drill_plan.h"
+#include "projects/owners_words.h"
 #include "projects/protection_checks.h"
+#include "projects/unit_answer.h"
+#include "projects/unit_history.h"
 #include "projects/unit_on_copy.h"
 #include "projects/unit_request.h"
 #include "state/copy_standing.h"
@@ -431,6 +435,148 @@ TEST_CASE_FIXTURE(Home, "unit request: the wait before the way home has limits")
   CHECK(UnitProposal::begin(*asking("90s"), view(), false).error().message == Contains("0.5.0"));
   unit->return_after = 1h;
   CHECK(UnitProposal::begin(*asking(""), view(), true)->unit().return_after == 1h);
+}
+
+// --- What the owner is told ----------------------------------------------------------------------
+
+struct Owner : Home {
+  std::vector<ActionRecord> records;
+
+  [[nodiscard]] ProtectedHost told(const ClusterView& seen) const {
+    const auto clock = [&](WallTime at) {
+      return "T" + std::to_string((at.ms - now.wall.ms) / 1000);
+    };
+    const Json sent = Json::array({to_json(describe_protected_hosts(seen, records, clock).at(0))});
+    return protected_hosts_from(sent).at(0);
+  }
+  [[nodiscard]] ProtectedHost told() const { return told(view()); }
+  void fail_over() {
+    serve_on(kNuc, kNas);
+    nodes.front().view.liveness = Liveness::kDead;
+    docs[kNuc].copies[unit->anchor()].copy.lineage.branches.front().id = 5;
+    records = {{FailoverRecord::name(unit->name), kNuc,
+                to_json(FailoverRecord{service.doc.id, 5, "nas", now.wall.ms - 60'000, 900})}};
+  }
+  /// No task runs, and the last one has stopped on that host.
+  [[nodiscard]] ClusterView idle_since(const NodeId& node, Duration time) const {
+    ClusterView out = view();
+    TaskRecord& task = out.tasks.front() = test::make_task(service.doc, 1, node);
+    task.state = task.desired = TaskState::kShutdown;
+    task.since = {now.wall.ms - time / 1ms};
+    return out;
+  }
+};
+
+TEST_CASE_FIXTURE(Owner, "owner: a project has only its own findings, lag and containers") {
+  CHECK(told().story == "");
+  CHECK(told().outlook == "automatic, from nas to nuc");
+  make_mail(Fate::kUnfit, "Its port is taken");
+  unit->projects["wiki"].not_up["wiki"] = Ailment::kUnhealthy;
+  const ProtectedHost host = told();
+  CHECK(host.risks.empty());
+  CHECK(host.outlook == "automatic, from nas to nuc. It would leave mail behind");
+  REQUIRE(host.projects.at(0).findings.size() == 1);
+  CHECK(host.projects[0].findings[0].text == Contains("Its port is taken"));
+  CHECK(host.projects[0].state == "up");
+  CHECK(host.projects.at(1).state == "degraded");
+  CHECK(host.projects[1].lag_ms == 1000);
+  CHECK(host.projects[1].containers.at(0).name == "wiki");
+}
+
+TEST_CASE_FIXTURE(Owner, "owner: a failover is told with its time, its loss and the return") {
+  fail_over();
+  CHECK(told().lost_host == "nas");
+  CHECK(told().story ==
+        "nas went down at T-60. Its 2 projects run on nuc, with data from 1 s before. They return "
+        "5 min after nas is back");
+  records.push_back({ReturnRecord::name(unit->name), kNuc,
+                     to_json(ReturnRecord{service.doc.id, 600'000, now.wall.ms + 240'000})});
+  CHECK(told().story.ends_with("They return 10 min after nas is back"));
+  SUBCASE("the home is back") {
+    nodes.front().view.liveness = Liveness::kAlive;
+    CHECK(told().story == Contains("nas failed at T-60, and is back. Its 2 projects run on nuc"));
+    CHECK(told().story.ends_with(
+        "They return in 4 min, at T240. To bring them back now, run `kith move --all nas`"));
+    CHECK(told().returns_at_ms == now.wall.ms + 240'000);
+  }
+  SUBCASE("a project was left") {
+    make_mail(Fate::kLeft);
+    CHECK(told().story == Contains("mail was left behind, and does not run. The other projects"));
+    CHECK(told().projects.at(0).state == "down");
+  }
+  SUBCASE("the record is of an earlier turn") {
+    docs[kNuc].copies[unit->anchor()].copy.lineage.branches.front().id = 6;
+    CHECK(told().story.find("with data from") == std::string::npos);
+    CHECK_FALSE(told().last_failover.value().current);
+  }
+  SUBCASE("the record is unreadable") {
+    records.front().body = R"({"service_id": 7, "at_ms": "x"})";
+    CHECK_FALSE(told().last_failover);
+  }
+}
+
+TEST_CASE_FIXTURE(Owner, "owner: without an automatic failover, the command is the guide's") {
+  nodes.front().view.liveness = Liveness::kDead;
+  set.failover = Failover::kManual;
+  set.phase = CopySet::Phase::kHostDown;
+  set.waits = {ReasonCode::kPrimaryDown, set.slot(), "nas", {"nas", "nuc", ""}};
+  const ProtectedHost host = told(idle_since(kNas, 1s));
+  CHECK(host.state == "down");
+  CHECK(host.story ==
+        Contains("Its 2 projects do not run. If nas is off, run `kith move --all nuc`."));
+}
+
+TEST_CASE_FIXTURE(Owner, "owner: a move is no outage, unless it lasts or a host has failed") {
+  const TransferDoc move{set.slot(), service.doc.id, kNuc, kNas};
+  const auto state_after = [&](Duration time) {
+    ClusterView seen = idle_since(kNuc, time);
+    seen.placement->storage.transfers = {&move};
+    return told(seen).state;
+  };
+  CHECK(state_after(5s) == "moving");
+  CHECK(state_after(3min) == "down");
+  nodes.back().view.liveness = Liveness::kDead;
+  CHECK(state_after(5s) == "down");
+}
+
+TEST_CASE_FIXTURE(Owner, "owner: a listed container has its ports, and only a proxy's routes") {
+  ProtectedHost host = told();
+  const Json listed =
+      Json::parse(R"json([{"Id": "1", "Names": ["/other/db", "/wiki"], "State": "running",
+      "Status": "Up 1 hour (unhealthy)", "Image": "wiki:2",
+      "Ports": [{"IP": "0.0.0.0", "PublicPort": 81, "PrivatePort": 80, "Type": "tcp"},
+                {"IP": "::", "PublicPort": 81, "PrivatePort": 80, "Type": "tcp"}, {"PrivatePort": 9}],
+      "Labels": {"traefik.http.routers.w.rule": "Host(`w`)", "caddy.basicauth.me": "secret",
+                 "traefik.http.middlewares.a.basicauth.users": "secret"}}])json");
+  add_listed_containers(host, "nuc", listed);
+  CHECK(host.projects.at(1).containers.at(0).id == "");
+  add_listed_containers(host, "nas", listed);
+  const ProtectedContainer& wiki = host.projects.at(1).containers.at(0);
+  CHECK(wiki.health == "unhealthy");
+  REQUIRE(wiki.ports.size() == 1);
+  CHECK(wiki.ports[0].published == 81);
+  CHECK(wiki.proxy_labels.size() == 1);
+  CHECK(dump(to_json(host)).find("secret") == std::string::npos);
+}
+
+TEST_CASE("owner: sentences about a protected host's service name its projects") {
+  const std::vector<std::pair<std::string, std::string>> sentences = {
+      {"host-nas_containers.1 waits for its lease from its voters (nas, pi): it may take 20 s",
+       "nas's projects wait for their lease from the hosts (nas, pi): it may take 20 s"},
+      {"the move of host-nas was undone: host-nas_containers.1 is frozen",
+       "the move of nas's projects was undone: nas's projects are frozen"},
+      {"service host-nas_containers updated", "nas's projects updated"},
+      {"`kith move host-nas_containers.1 nuc` or `kith move --no-copy host-nas_containers.1 nuc`",
+       "`kith move --all -p host-nas nuc` or `kith move --no-copy host-nas nuc`"},
+      {"host-h1_containers and host-h10_containers.1 stop",
+       "h1's projects and h10's projects stop"},
+      {"host-tools is down, and my-host-nas_containers.1 has lost its voters", ""},
+      {"`docker service update host-nas_containers`", ""}};
+  for (const auto& [said, shown] : sentences)
+    CHECK(in_owners_words(said) == (shown.empty() ? said : shown));
+  const std::vector<std::string> units = {"host-nas"};
+  CHECK(in_owners_words("host-nas is at risk. See /srv/host-nas", units) ==
+        "nas's projects are at risk. See /srv/host-nas");
 }
 
 }  // namespace kith::unit_status_test

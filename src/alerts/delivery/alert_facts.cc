@@ -6,8 +6,11 @@
 #include "cluster/cluster_copies.h"
 #include "cluster/cluster_storage.h"
 #include "failover/forecast.h"
+#include "failover/part_fates.h"
 #include "failover/terms.h"
 #include "failover/unit_moves.h"
+#include "projects/owners_words.h"
+#include "projects/project.h"
 #include "state/protection.h"
 
 namespace kith {
@@ -16,7 +19,25 @@ namespace {
 /// A service outside any project stands for itself.
 std::string project_or_service(const ServiceDoc& doc) {
   const auto stack = doc.spec.labels.find(kStackNameLabel);
-  return stack == doc.spec.labels.end() ? doc.name : stack->second;
+  if (stack == doc.spec.labels.end()) return doc.name;
+  return is_unit_service(doc.name) ? projects_of_unit(stack->second) : stack->second;
+}
+
+void reword_for_owner(const Cluster& cluster, std::vector<Fault>& faults) {
+  std::vector<std::string> units;
+  if (faults.empty()) return;
+  for (const ServiceEntry& service : cluster.services())
+    if (is_unit_service(service.doc.name)) units.push_back(stack_of(service.doc.spec));
+  for (Fault& fault : faults) {
+    fault.title = in_owners_words(fault.title, units);
+    for (Symptom& symptom : fault.symptoms) symptom.text = in_owners_words(symptom.text, units);
+  }
+}
+
+/// Empty unless the set is a protected host that has left its home, and will go back.
+std::string return_text(const CopySet& set, const std::string& from) {
+  if (!set.policy.unit || set.policy.unit->stay || !is_home_of(set, {}, from)) return {};
+  return "They return automatically after " + from + " is back. `kith status` says when.";
 }
 
 /// The protected projects that run, and would not survive the loss of one more host.
@@ -54,13 +75,15 @@ alerts::Event failover_event(const Cluster& cluster, const CopySet& set,
   for (const ServiceEntry& service : cluster.services())
     if (std::ranges::count(set.members, service.doc.name, &SlotKey::service) != 0)
       names.insert(project_or_service(service.doc));
-  const std::string left = left_projects_text(set);
+  std::string details = return_text(set, from);
+  if (const std::string left = left_projects_text(set); !left.empty())
+    details += (details.empty() ? "" : " ") + left + ". `kith status` shows the choices.";
   // The seed outlasts a change of the set's members, and differs for new data under an old name.
   return {.key = "failover/" + std::to_string(set.record.copy.lineage.seed) + "." + generation,
           .code = alerts::kFailover,
           .title = listed({names.begin(), names.end()}) + " failed over from " + from + " to " +
                    to + ".",
-          .details = left.empty() ? "" : left + ". `kith status` shows the choices.",
+          .details = details,
           .host = from};
 }
 
@@ -82,6 +105,7 @@ const CopiesDoc* overtaken_primary(const ClusterCopies& copies, const CopySet& s
 
 std::vector<Fault> faults_to_send(Cluster& cluster, std::vector<Fault> faults) {
   std::erase_if(faults, [](const Fault& one) { return one.code == alerts::kRolledBack; });
+  reword_for_owner(cluster, faults);
   std::optional<std::vector<std::string>> exposed;
   for (Fault& fault : faults) {
     shorten_title(fault);

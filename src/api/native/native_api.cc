@@ -109,6 +109,7 @@ NativeApi::NativeApi(Loop& loop, Cluster& cluster)
       storage_(loop, cluster, std::bind_front(&NativeApi::forward, this)),
       copies_(cluster, std::bind_front(&NativeApi::forward, this)),
       operations_(loop, cluster, std::bind_front(&NativeApi::forward, this)),
+      hosts_(loop, cluster),
       alerts_(loop, cluster),
       snapshots_(loop, cluster, images_, std::bind_front(&NativeApi::forward, this)),
       restores_(loop, cluster),

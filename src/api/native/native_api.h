@@ -9,6 +9,7 @@
 #include "api/native/admission_api.h"
 #include "api/native/backup_api.h"
 #include "api/projects/alone_api.h"
+#include "api/projects/hosts_api.h"
 #include "api/projects/operations_api.h"
 #include "api/restores/restore_api.h"
 #include "api/route.h"
@@ -117,6 +118,10 @@ class NativeApi {
   void last_drill(const Call& call) { operations_.last_drill(call.exchange); }
   void preview_alone(const Call& call) { preview_alone_start(cluster_, call.exchange); }
   void protected_hosts(const Call& call);
+  void host_projects(const Call& call) {
+    if (!forwarded(call)) hosts_.projects(call.exchange);
+  }
+  void host_logs(const Call& call) { hosts_.logs(call.exchange); }
   void protect_host(const Call& call);
   void rehearse(const Call& call);
   void on_copy(const Call& call);
@@ -151,6 +156,7 @@ class NativeApi {
   StorageApi storage_;
   CopiesApi copies_;
   OperationsApi operations_;
+  HostsApi hosts_;
   AlertsApi alerts_;
   SnapshotsApi snapshots_;
   RestoreApi restores_;

@@ -76,6 +76,8 @@ std::span<const NativeApi::Row> NativeApi::table() {
       {{"GET", "/kith/v1/projects", kAdmin}, &NativeApi::projects},
       {{"POST", "/kith/v1/projects/plan", kAdmin}, &NativeApi::plan_protection},
       {{"GET", "/kith/v1/hosts", kAdmin}, &NativeApi::protected_hosts},
+      {{"GET", "/kith/v1/hosts/projects", kAdmin}, &NativeApi::host_projects},
+      {{"GET", "/kith/v1/hosts/logs", kAdmin}, &NativeApi::host_logs},
       {{"POST", "/kith/v1/hosts/protect", kAdmin}, &NativeApi::protect_host},
       {{"POST", "/kith/v1/hosts/rehearse", kAdmin}, &NativeApi::rehearse},
       {{"GET", "/kith/v1/hosts/on-copy", kAdmin}, &NativeApi::on_copy},

@@ -3,11 +3,13 @@
 #include <algorithm>
 #include <tuple>
 
+#include "api/storage/volume_list.h"
 #include "base/json.h"
 #include "base/time_text.h"
 #include "cluster/cluster_copies.h"
 #include "cluster/cluster_storage.h"
 #include "failover/storage_groups.h"
+#include "state/unit_service.h"
 
 namespace kith {
 namespace {
@@ -139,6 +141,17 @@ void add_copies(ClusterCopies& copies, const Names& names, const Survey::Outcome
   }
 }
 
+/// The projects of protected hosts that have data in the item.
+std::vector<std::string> projects_with(const StorageItem& item, const StoragePlan& plan) {
+  const auto within = [&](const StorageItem& one) { return lies_in(one, item); };
+  std::vector<std::string> out;
+  for (const CopySet& set : plan.copy_sets)
+    for (const auto& [name, project] : unit_or_empty(set.policy).projects)
+      if (std::ranges::any_of(project.items, within) || std::ranges::any_of(project.files, within))
+        out.push_back(name);
+  return out;
+}
+
 void mark_last_used(std::vector<VolumeCopy>& copies, ClusterStorage& storage) {
   const auto remembered = storage.remembered();
   const auto used = [&](const VolumeCopy& copy) -> uint64_t {
@@ -202,6 +215,7 @@ std::vector<VolumeCopy> volume_copies(Cluster& cluster, const Survey::Outcome& s
   add_copies(storage.copies(), names, survey, out);
   const auto users = storage.users();
   for (VolumeCopy& copy : out) {
+    copy.projects = projects_with(copy.kept ? copy.kept->item : copy.item, storage.copies().plan());
     const auto keeps_it = [&](const CopySet& set) {
       return std::ranges::binary_search(set.all_items(), copy.item) ||
              std::ranges::binary_search(set.elsewhere, copy.item);
@@ -221,36 +235,36 @@ std::vector<VolumeCopy> volume_copies(Cluster& cluster, const Survey::Outcome& s
 
 std::string volumes_json(const std::vector<VolumeCopy>& copies, const Cluster& cluster,
                          const Survey::Outcome& survey) {
-  Json volumes = Json::array();
+  VolumeList out;
   for (const VolumeCopy& copy : copies) {
-    const bool measured = copy.facts.bytes >= 0;
-    Json one = to_json(copy.item);
-    one.update(
-        {{"node", copy.host},
-         {"node_id", copy.node.docker_id()},
-         {"reachable", copy.silent.empty()},
-         {"node_removed", copy.removed},
-         {"state", to_string(copy.facts.presence)},
-         {"bytes", measured ? Json(copy.facts.bytes) : Json()},
-         {"bytes_partial", copy.facts.partial},
-         {"modified",
-          measured && copy.facts.modified.ms != 0 ? Json(rfc3339(copy.facts.modified)) : Json()},
-         {"modified_ms", copy.facts.modified.ms},
-         {"verified", copy.verified.ms != 0 ? Json(rfc3339(copy.verified)) : Json()},
-         {"verified_ms", copy.verified.ms},
-         {"last_used", copy.last_used},
-         {"services", copy.services},
-         {"containers", copy.containers},
-         {"orphan", copy.services.empty() && copy.containers.empty() && !copy.kept &&
-                        !copy.item.name.starts_with("kith-restic-")},
-         {"role", copy.role.empty() ? Json() : Json(copy.role)},
-         {"lag_ms", copy.lag ? Json(std::chrono::ceil<std::chrono::milliseconds>(*copy.lag).count())
-                             : Json()}});
-    if (copy.kept) one["path"] = copy.kept->path;
-    volumes.push_back(std::move(one));
+    VolumeRow& one = out.volumes.emplace_back(
+        VolumeRow{.type = text_of(member(to_json(copy.item), "type")),
+                  .name = copy.item.name,
+                  .node = copy.host,
+                  .node_id = copy.node.docker_id(),
+                  .reachable = copy.silent.empty(),
+                  .node_removed = copy.removed,
+                  .state = std::string(to_string(copy.facts.presence)),
+                  .bytes_partial = copy.facts.partial,
+                  .modified_ms = copy.facts.modified.ms,
+                  .verified_ms = copy.verified.ms,
+                  .last_used = copy.last_used,
+                  .services = copy.services,
+                  .containers = copy.containers,
+                  .orphan = copy.services.empty() && copy.containers.empty() && !copy.kept &&
+                            !copy.item.name.starts_with("kith-restic-"),
+                  .projects = copy.projects});
+    if (copy.facts.bytes >= 0) one.bytes = copy.facts.bytes;
+    if (one.bytes && one.modified_ms != 0) one.modified = rfc3339(copy.facts.modified);
+    if (one.verified_ms != 0) one.verified = rfc3339(copy.verified);
+    if (!copy.role.empty()) one.role = copy.role;
+    if (copy.lag) one.lag_ms = std::chrono::ceil<std::chrono::milliseconds>(*copy.lag).count();
+    if (copy.kept) one.path = copy.kept->path;
   }
-  return dump(
-      {{"volumes", std::move(volumes)}, {"unchecked", silent_json(node_names(cluster), survey)}});
+  const Names names = node_names(cluster);
+  for (const auto& [node, why] : survey.silent)
+    if (names.contains(node)) out.unchecked.push_back({names.at(node), why});
+  return dump(to_json(out));
 }
 
 std::string writers_json(std::span<const DataOwner> owners, const Cluster& cluster,

@@ -27,6 +27,7 @@ struct VolumeCopy {
   std::optional<Duration> lag = {};
   std::optional<KeptCopy> kept = {};  ///< `item` has its name
   WallTime verified = {};
+  std::vector<std::string> projects = {};  ///< see VolumeRow
 
   /// It lies outside Docker's volumes, and the copier deletes it.
   [[nodiscard]] bool of_copier() const { return kept || role == "standby" || role == "incomplete"; }

@@ -62,18 +62,18 @@ int start_services_alone(const AgentClient& agent, const StackChoice& stack,
   if (copies.empty()) return start();
 
   for (const Json& copy : copies)
-    print_out("%s %s.\n", (copies.size() == 1 ? project->name : text(copy, "slot")).c_str(),
-              own_copy_words(copy).c_str());
+    print(words_for(unit, (copies.size() == 1 ? project->name : text(copy, "slot")) + " " +
+                              own_copy_words(copy) + ".\n"));
   for (const Json& copy : copies) {
     for (const Json& sentence : field(copy, {"stays"})) print(text_of(&sentence) + ".\n");
     awaited.staying.merge(staying_projects(copy));
   }
   const auto others = plan->value("unreachable", std::vector<std::string>{});
   if (!others.empty())
-    print_out(
-        "This host cannot reach %s. If %s runs there too, there will be two histories of its "
-        "data, and only one can stay in use.\n",
-        listed(others).c_str(), project->name.c_str());
+    print("This host cannot reach " + listed(others) + ". " +
+          words_for(unit, "If " + project->name +
+                              " runs there too, there will be two histories of its data, and only "
+                              "one can stay in use.\n"));
   const std::string question =
       others.empty() ? "Start it without a majority?"
                      : (others.size() == 1 ? "Is " : "Are ") + listed(others) + " switched off?";
@@ -85,8 +85,8 @@ int start_services_alone(const AgentClient& agent, const StackChoice& stack,
       return fail_with(begun.error());
   const int status = start();
   if (status == 0)
-    print_out("%s runs alone. Its protection resumes when the other hosts are back.\n",
-              project->name.c_str());
+    print(words_for(unit, project->name + " runs alone. ") + (unit.empty() ? "Its" : "Their") +
+          " protection resumes when the other hosts are back.\n");
   return status;
 }
 

@@ -7,6 +7,7 @@
 #include "api/port_ranges.h"
 #include "base/json_path.h"
 #include "base/listed.h"
+#include "cli/host_view.h"
 #include "cli/projects/host_commands.h"
 #include "cli/projects/project.h"
 #include "io/http.h"
@@ -81,7 +82,8 @@ Result<DeployedProject> DeployedProject::chosen(const AgentClient& agent,
   auto project = read(agent, *found);
   if (project && project->services.empty() && project->one_offs.empty())
     return fail("project " + *found +
-                " is not deployed in this cluster. Run `kith deploy`, or name another with -p");
+                " is not deployed in this cluster. Run `kith deploy`, or name another with -p" +
+                near_name_hint(agent, *found));
   return project;
 }
 

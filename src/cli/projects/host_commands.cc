@@ -7,6 +7,7 @@
 #include "base/json_path.h"
 #include "base/listed.h"
 #include "base/size_text.h"
+#include "cli/host_view.h"
 #include "cli/projects/move_stack.h"
 #include "cli/projects/project.h"
 #include "cli/report.h"
@@ -15,6 +16,7 @@
 #include "inplace/gate_script.h"
 #include "io/http.h"
 #include "io/loop.h"
+#include "projects/owners_words.h"
 #include "projects/unit_request.h"
 #include "state/host_paths.h"
 
@@ -183,6 +185,16 @@ Status check_none_left(const AgentClient& agent, const std::string& unit, const 
 
 }  // namespace
 
+std::string words_for(const std::string& unit, std::string text) {
+  return in_owners_words(std::move(text), {&unit, unit.empty() ? size_t{0} : size_t{1}});
+}
+
+std::string slot_called(const AgentClient& agent, const std::string& name) {
+  for (const Json& host : protected_hosts(agent))
+    if (text_at(host, "name") == name) return HostUnit{name}.service() + ".1";
+  return name;
+}
+
 Result<std::string> running_project(const AgentClient& agent, const StackChoice& choice) {
   std::error_code unknown;
   if (!names_project(choice))
@@ -227,7 +239,7 @@ int protect_in_place(const AgentClient& agent, const StackChoice& choice) {
   if (!host) return fail_with(host.error());
   if (const std::string state = text_at(*host, "protection");
       state != "protected" && state != "manual")
-    return fail_with(text_at(*host, "summary"));
+    return fail_with(words_for(text_at(*plan, "name"), text_at(*host, "summary")));
   print_protected(*host, *plan);
   return 0;
 }
@@ -242,7 +254,10 @@ Result<Json> chosen_host(const AgentClient& agent, const StackChoice& choice) {
   if (fitting.empty())
     return fail(ErrorCode::kNotFound,
                 (choice.name.empty() ? "no host is" : choice.name + " is not") +
-                    " protected in place. `kith protect --all` does that");
+                    " protected in place. `kith protect --all` does that" +
+                    (choice.name.empty() || hosts.value_or(Json()).empty()
+                         ? ""
+                         : near_name_hint(agent, choice.name)));
   std::vector<std::string> options;
   options.reserve(fitting.size());
   for (const Json& host : fitting) options.push_back("-p " + text_at(host, "name"));

@@ -28,6 +28,10 @@ struct AwaitedProjects {
                                       const AwaitedProjects& awaited = {});
 /// The keys of `stays` in the preview of a move or of a start alone.
 [[nodiscard]] std::set<std::string> staying_projects(const Json& preview);
+/// `in_owners_words` for a text about that unit, which may be empty.
+[[nodiscard]] std::string words_for(const std::string& unit, std::string text);
+/// The slot of the unit of that name, or else the name itself.
+[[nodiscard]] std::string slot_called(const AgentClient& agent, const std::string& name);
 /// The project of `choice`, or the name that Compose has given to the containers of this folder.
 [[nodiscard]] Result<std::string> running_project(const AgentClient& agent,
                                                   const StackChoice& choice);

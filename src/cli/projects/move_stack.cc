@@ -8,6 +8,7 @@
 #include "cli/report.h"
 #include "cli/terminal.h"
 #include "io/http.h"
+#include "projects/owners_words.h"
 
 namespace kith {
 
@@ -64,8 +65,12 @@ int move_stack(const AgentClient& agent, const std::string& name, const std::str
                  .move = move_order(*places)};
   move.move.sets_home = home;
   // It takes the place of an earlier move, and finds what that has done.
-  if (const Status moved = run_operation(agent, move); !moved) return fail_with(moved.error());
-  print(name + " is on " + move.move.to_name + (home ? ", which is its home now\n" : "\n"));
+  const bool of_host = is_unit_service(text_at(field(*places, {"services"}).front(), "name"));
+  const std::string unit = of_host ? name : "";
+  if (const Status moved = run_operation(agent, move); !moved)
+    return fail_with(words_for(unit, moved.error().message));
+  print(words_for(
+      unit, name + " is on " + move.move.to_name + (home ? ", which is its home now\n" : "\n")));
   return 0;
 }
 

@@ -16,6 +16,7 @@
 #include "cli/report.h"
 #include "cli/terminal.h"
 #include "io/http.h"
+#include "projects/owners_words.h"
 
 namespace kith {
 namespace {
@@ -57,18 +58,19 @@ class OperationReport {
 
   void show(const Operation& operation, const std::string& progress) {
     constexpr Duration kProgressEvery = std::chrono::seconds(4);
-    for (; notes_ < operation.notes.size(); ++notes_) print(operation.notes[notes_] + "\n");
+    for (; notes_ < operation.notes.size(); ++notes_)
+      print(in_owners_words(operation.notes[notes_]) + "\n");
     if (!operation.active()) return;
     const Instant now = read_now().mono;
     const std::string who = named_ ? operation.project + ": " : "";
     // Most steps find nothing to do.
     if (std::exchange(step_, operation.doing) != operation.doing) seen_ = now;
     if (now - seen_ >= kNoticeable && std::exchange(said_, step_) != step_) {
-      print(who + sentence_of(step_) + "\n");
+      print(who + in_owners_words(sentence_of(step_)) + "\n");
       said_at_ = now;
     }
     if (!progress.empty() && progress != progress_ && now - said_at_ >= kProgressEvery) {
-      print(who + "  " + (progress_ = progress) + "\n");
+      print(who + "  " + in_owners_words(progress_ = progress) + "\n");
       said_at_ = now;
     }
   }
@@ -115,7 +117,7 @@ int list_operations(const AgentClient& agent, const std::string& project) {
       lines[text_at(one, "project")] += text_at(one, "project") + "  " + text_at(one, "summary") +
                                         (state == "failed" ? ": " + text_at(one, "error") : "") +
                                         "\n";
-  for (const auto& [name, text] : lines) print(text);
+  for (const auto& [name, text] : lines) print(in_owners_words(text));
   if (lines.empty()) print("No operation is under way.\n");
   return 0;
 }
@@ -325,7 +327,7 @@ int operation_command(const AgentClient& agent, const std::string& verb,
     if (outcome)
       print(sentence_of(one.title()) + " has finished." + copy_progress(agent, one) + "\n");
     else if (verb == "cancel" && one.state != Operation::State::kFailed)
-      print(sentence_of(outcome.error().message) + ".\n");
+      print(in_owners_words(sentence_of(outcome.error().message)) + ".\n");
     else
       status = fail_with(outcome.error());
   }

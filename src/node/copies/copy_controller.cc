@@ -11,6 +11,7 @@
 #include "node/edits/edit_queue.h"
 #include "node/engine_state.h"
 #include "node/self_record.h"
+#include "projects/unit_history.h"
 
 namespace kith {
 namespace {
@@ -65,6 +66,19 @@ uint64_t branch_on(const Context& ctx, const NodeId& node, const StorageItem& it
   const PublishedCopy* record =
       doc == ctx.catalog.copies().end() ? nullptr : doc->second->find(item);
   return record == nullptr ? 0 : record->copy.lineage.branch();
+}
+
+/// Without its branch. Nothing unless this host takes a unit over without a handover.
+std::optional<FailoverRecord> failover_record(const Context& ctx, const CopySet& set, WallTime lost,
+                                              std::optional<Duration> lag) {
+  using enum CopySet::Succession;
+  const auto service = ctx.catalog.services().find(set.slot().service);
+  if (!set.policy.unit || service == ctx.catalog.services().end() || set.owner().none() ||
+      set.owner() == ctx.self() || (set.how != kFailover && set.how != kChoice))
+    return std::nullopt;
+  FailoverRecord out{service->second->id, 0, ctx.catalog.name_of(set.owner()), lost.ms};
+  if (lag) out.lost_ms = std::chrono::ceil<std::chrono::milliseconds>(*lag).count();
+  return out;
 }
 
 /// For a primary whose data is not in its place.
@@ -631,9 +645,14 @@ void CopyController::act(const CopySet& set, Part& part) {
 
 void CopyController::promote(const CopySet& set, Part& part, CopyJob job) {
   const NodeId source = set.how == CopySet::Succession::kHandover ? set.primary : NodeId{};
+  const Now lost = part.failover ? part.failover->began() : part.owner_lost.value_or(ctx_.now);
+  std::optional<Duration> oldest = own_lag(set, lost);
+  for (const StorageItem& item : set.has_fates() ? job.items : std::vector<StorageItem>{})
+    oldest = std::max(oldest, own_copy_lag(facts_, item, lost));
+  const std::optional<FailoverRecord> history = failover_record(ctx_, set, lost.wall, oldest);
   if (set.how != CopySet::Succession::kFailover) part.failover.reset();
   const bool reported = part.failover.has_value();
-  const auto at_risk = reported ? own_lag(set, part.failover->began()) : std::nullopt;
+  const auto at_risk = reported ? oldest : std::nullopt;
   if (reported)
     part.failover->promoting(part.owner_lost.value_or(ctx_.now).mono, at_risk.value_or(Duration{}),
                              ctx_.now.mono);
@@ -649,8 +668,8 @@ void CopyController::promote(const CopySet& set, Part& part, CopyJob job) {
       (lag ? "; changes of the last " + span_text(*lag) + " on the old primary may be missing"
            : "");
   run(set, part, std::move(job),
-      [this, text, about, source, reported, name = set.name(), items = set.items,
-       since = set.since](Part& done) {
+      [this, text, about, source, reported, name = set.name(), items = set.items, since = set.since,
+       history, unit = set.policy.unit, lead = set.lead()](Part& done) {
         done.promoted_at = ctx_.now.mono;
         if (reported && done.failover) done.failover->promoted(ctx_.now.mono);
         done.source = source;
@@ -659,6 +678,12 @@ void CopyController::promote(const CopySet& set, Part& part, CopyJob job) {
         done.role.reset();
         for (const StorageItem& item : items) record_.mark(item, since);
         ctx_.events.note("cluster", "promoted", {}, name, text, ctx_.now, about);
+        if (!history || lead.empty() || own(lead.front()) == nullptr) return;
+        FailoverRecord record = *history;
+        record.branch = own(lead.front())->lineage.branch();
+        (void)ctx_.edits.submit(
+            WriteAction{{FailoverRecord::name(unit->name), ctx_.self(), to_json(record)}},
+            [](bool) {});
       });
 }
 

@@ -271,11 +271,12 @@ void report_copies(const Context& ctx, const CopierFacts& facts, StatusReport& r
       if (is_definition(one.item)) continue;
       if (one.form != KeptCopy::Form::kGoodFiles &&
           std::ranges::count(doc->lost_branches, one.branch) != 0) {
-        report.warn("two_histories", one.name(),
-                    "two hosts wrote to " + one.item.text() +
-                        " around a start with --alone. The writes of " + doc->name +
-                        " are kept there, and are not in use. `kith conflicts` shows how to export "
-                        "or delete them");
+        report.warn(
+            "two_histories", one.name(),
+            "two hosts wrote to " + one.item.text() +
+                " around a start with --alone. The writes of " + doc->name +
+                " are set aside there, and are not in use. `kith conflicts` shows how to export "
+                "or delete them");
         continue;
       }
       if (one.form != KeptCopy::Form::kGoodFiles) {
@@ -289,7 +290,7 @@ void report_copies(const Context& ctx, const CopierFacts& facts, StatusReport& r
               (one.diverged ? " changed in a power cut of its primary, by a last write or by damage"
                             : " seem damaged on its primary") +
               (one.names.empty() ? "" : ", such as " + one.names.front()) + ". " + doc->name +
-              " has kept their earlier versions, and `kith conflicts` shows "
+              " has set their earlier versions aside, and `kith conflicts` shows "
               "the command that restores them");
       if (one.diverged) damage.urgency = Urgency::kPassing;
     }

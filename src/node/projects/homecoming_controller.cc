@@ -7,6 +7,7 @@
 #include "node/edits/edit_queue.h"
 #include "node/store/replica.h"
 #include "node/store/work.h"
+#include "projects/unit_history.h"
 #include "state/in_place.h"
 #include "state/protection.h"
 
@@ -51,6 +52,23 @@ void HomecomingController::reconcile(Now now) {
     }
     guest.timing.update(set, move == ctx_.catalog.transfers().end() ? nullptr : move->second.get(),
                         guest.home, now.mono);
+    publish(set, guest, now);
+  }
+}
+
+void HomecomingController::publish(const CopySet& set, Guest& guest, Now now) {
+  const auto service = ctx_.catalog.services().find(set.slot().service);
+  if (set.primary != ctx_.self() || is_home_of(set, ctx_.self(), ctx_.setup.name))
+    guest.published.reset();
+  else if (const std::pair plan(guest.timing.due(), guest.timing.wait());
+           ctx_.life.synced && set.phase == CopySet::Phase::kServing &&
+           service != ctx_.catalog.services().end() && guest.published != plan) {
+    guest.published = plan;
+    const auto ms = [](Duration time) { return time / std::chrono::milliseconds(1); };
+    ReturnRecord record{service->second->id, ms(plan.second)};
+    if (plan.first != kNever) record.due_ms = now.wall.ms + ms(plan.first - now.mono);
+    (void)ctx_.edits.submit(
+        WriteAction{{ReturnRecord::name(guest.unit), ctx_.self(), to_json(record)}}, [](bool) {});
   }
 }
 

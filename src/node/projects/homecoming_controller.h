@@ -1,6 +1,8 @@
 #pragma once
 
 #include <map>
+#include <optional>
+#include <utility>
 
 #include "failover/homecoming.h"
 #include "node/controller.h"
@@ -23,11 +25,14 @@ class HomecomingController final : public Controller {
     std::string unit;
     Instant not_before = Instant::min();  ///< an operation was in the way
     Instant ends_move_at = Instant::min();
+    std::optional<std::pair<Instant, Duration>> published = {};  ///< its `due` and `wait`
   };
 
   /// None unless it is up, could take the set, and this host is to send the set there.
   [[nodiscard]] NodeId home_of(const CopySet& set) const;
   [[nodiscard]] const CopiesDoc& copies_of(const NodeId& node) const;
+  /// Writes a ReturnRecord if this host has the set as a guest, and its plan has changed.
+  void publish(const CopySet& set, Guest& guest, Now now);
 
   Context& ctx_;
   std::map<SlotKey, Guest> guests_;

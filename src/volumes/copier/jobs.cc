@@ -9,6 +9,7 @@
 #include <cstring>
 #include <filesystem>
 
+#include "base/listed.h"
 #include "io/loop.h"
 #include "state/in_place.h"
 #include "volumes/copier/checkpoint_store.h"
@@ -114,11 +115,28 @@ void unmark_dropped(CopyHost& host, const CopyJob& job) {
       host.places.remove_marker(item);
 }
 
+/// Names the data, the host and, for a protected host, the projects.
+std::string why_not_promotable(const Copies& all, const CopyJob& job) {
+  std::vector<std::string> projects;
+  std::vector<std::string> data;
+  std::vector<std::string> lacking;
+  for (const StorageItem& item : job.items) {
+    if (is_definition(item)) {
+      if (!is_anchor(item)) projects.push_back(item.name.substr(item.name.find('.') + 1));
+      continue;
+    }
+    data.push_back(item.text());
+    if (!all.contains(item) || !all.at(item).whole()) lacking.push_back(item.text());
+  }
+  if (lacking.empty()) lacking = data.empty() ? std::vector<std::string>{"the data"} : data;
+  return (job.host.empty() ? "that host" : job.host) + " has no complete copy of " +
+         listed(lacking) + (projects.empty() ? "" : " for " + listed(projects));
+}
+
 /// Adds the job's copies to `chosen`, and those that are not in their places to `moving`.
 Status choose_promoted(CopyHost& host, const CopyJob& job, Copies& chosen, Items& moving) {
   const Copies all = host.ledger.state().copies;
-  if (!promotable(all, job.items))
-    return fail(ErrorCode::kInvalid, "there is no whole copy of all its data there");
+  if (!promotable(all, job.items)) return fail(ErrorCode::kInvalid, why_not_promotable(all, job));
   const bool primary = job.kind == CopyJob::Kind::kResume;
   Items elsewhere;
   for (const StorageItem& item : job.items) {

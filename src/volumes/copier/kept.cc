@@ -64,6 +64,8 @@ class Rebuilder {
     });
   }
 
+  [[nodiscard]] bool complete() { return !wanted_.next_with(Trust::kUnread, {}); }
+
   Result<KeptCopy> finish() {
     KeptCopy missing;
     while (const auto row = wanted_.next_with(Trust::kUnread, {})) {
@@ -282,7 +284,7 @@ Result<KeptCopy> rebuild_kept(const Places& places, const KeptCopy& kept,
   OpCallback entries([&](const Op& op) { return rebuilder.note(op); });
   if (Status read = list->read(entries); !read) return fail(read.error());
   for (const std::string& source : sources)
-    if (const auto root = open_tree(source))
+    if (const auto root = rebuilder.complete() ? fail("it is not needed") : open_tree(source))
       if (Status searched = rebuilder.search(*root); !searched) return fail(searched.error());
   return rebuilder.finish();
 }
