@@ -24,5 +24,5 @@ node_sources = files('core.cc', 'engine_state.cc', 'event_log.cc', 'node.cc', 'q
   'edits/edit_files.cc', 'projects/files_controller.cc',
   'schedules/run_turns.cc', 'schedules/schedule_controller.cc', 'schedules/service_runner.cc',
   'copies/alone_runs.cc', 'copies/durability_controller.cc', 'store/alone_advice.cc',
-  'copies/ignored_data.cc', 'edits/edit_operations.cc', 'projects/operation_controller.cc',
+  'copies/ignored_data.cc', 'copies/room_permits.cc', 'edits/edit_operations.cc', 'projects/operation_controller.cc',
   'peers/invitations.cc')

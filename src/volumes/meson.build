@@ -8,7 +8,7 @@ tree_sources = files('long_paths.cc', 'sqlite_file.cc', 'tar_end.cc',
   'tree/event_history.cc', 'tree/second_readings.cc',
   'ranges/block_set.cc', 'ranges/extent_map.cc', 'ranges/tracepoints.cc', 'ranges/write_trace.cc',
   'ranges/range_support.cc', 'ranges/traced_file.cc', 'ranges/changed_ranges.cc',
-  'tree/new_pages.cc')
+  'tree/new_pages.cc', 'tree/arrivals.cc', 'tree/removals.cc')
 copier_sources = files('archive.cc', 'copier/control.cc', 'copier/copier.cc', 'copier/copy_host.cc', 'copier/engine.cc', 'copier/folder_probe.cc', 'copier/jobs.cc', 'copier/ledger.cc',
   'copier/messages.cc', 'copier/places.cc', 'copier/receiver.cc', 'copier/sender.cc', 'copier/session.cc', 'copier/standby.cc',
   'copier/kept.cc', 'copier/preparation.cc', 'copier/round.cc', 'copier/scrubs.cc', 'copier/startup.cc', 'copier/trackers.cc',
@@ -21,5 +21,5 @@ copier_sources = files('archive.cc', 'copier/control.cc', 'copier/copier.cc', 'c
   'copier/linked_trees.cc', 'copier/reuse.cc',
   'copier/installation.cc', 'copier/rehearsal.cc', 'copier/read_only.cc', 'access.cc',
   'copier/content.cc', 'copier/earlier.cc', 'copier/item_watch.cc', 'copier/mounts.cc',
-  'copier/backlog_meter.cc', 'copier/lag_cause.cc', 'copier/round_log.cc',
+  'copier/backlog_meter.cc', 'copier/lag_cause.cc', 'copier/round_log.cc', 'copier/shortage.cc',
   'copier/busy_files.cc', 'copier/checkpoint_source.cc', 'copier/checkpoint_store.cc', 'copier/checkpoint_view.cc', 'copier/work_space.cc')

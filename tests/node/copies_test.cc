@@ -160,6 +160,37 @@ TEST_CASE("copy labels: a wrong one is refused with its value and the fix") {
   CHECK(bench.ctx.catalog.services().empty());
 }
 
+TEST_CASE("copies: a copy is given up for room only when it is too old, and after its alert") {
+  CopiesDoc own{node_id(2), "n2"};
+  CopiesDoc primary{node_id(1), "n1"};
+  own.copies[kRows].wants_room = true;
+  StandbyState& said = primary.copies[kRows].standbys[own.node] = StandbyState::kStale;
+  RoomPermits::Facts facts{&own, &primary, {kRows}, 3min};
+  RoomPermits permits;
+  const auto permitted = [&](Duration at) {
+    return !permits.update(facts, Instant{} + at).empty();
+  };
+  CHECK_FALSE(permitted(0s));
+  CHECK_FALSE(permitted(179s));
+  REQUIRE(permitted(180s));
+  SUBCASE("the primary calls it recent enough") {
+    said = StandbyState::kLagging;
+  }
+  SUBCASE("this host does") {
+    facts.too_old.clear();
+  }
+  SUBCASE("the primary is down") {
+    facts.primary = nullptr;
+  }
+  SUBCASE("the primary cannot read its own copy") {
+    primary.copies[kRows].trouble = "its disk is not mounted";
+  }
+  SUBCASE("the want is not published") {
+    own.copies[kRows].wants_room = false;
+  }
+  CHECK_FALSE(permitted(1h));
+}
+
 TEST_CASE("moves: data does not go to another processor architecture") {
   MovingSite site;
   site.nodes[0].engine.architecture = site.nodes[1].engine.architecture = "x86_64";

@@ -107,7 +107,8 @@ TestLink::TestLink(TestHost& from, TestHost& to, Duration interval,
                                  .from = from.identity.id(),
                                  .own_name = "home",
                                  .parts = parts,
-                                 .in_place = to.in_place}}},
+                                 .in_place = to.in_place,
+                                 .expendable = to.expendable}}},
                               {to.identity, keys_});
   change_order([&](SendOrder& order) {
     order = {

@@ -38,6 +38,7 @@ class TestHost {
   const StorageItem item{StorageItem::Kind::kVolume, "db"};
   Items items = {item};  ///< of its jobs and links
   Items in_place;        ///< of those
+  Items expendable;      ///< of its later links
   const std::string root;
   const std::string volume = root + "/volumes/db/_data";
   const std::string own_folder = root + "-srv";

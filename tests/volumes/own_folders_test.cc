@@ -34,7 +34,7 @@ struct Host : Trees {
     const Copy primary{.role = CopyRole::kPrimary, .lineage = {7, {{1}}, 1}};
     const auto bases = prepare_standby(
         *host.copier, {.kind = Message::Kind::kOffer, .items = {path(name)}, .copies = {primary}},
-        {0}, unheard);
+        {.bytes = {0}}, unheard);
     return bases ? "" : bases.error().message;
   }
 

@@ -24,8 +24,8 @@ struct Standby : Trees {
     OpCallback unheard;
     auto bases = prepare_standby(
         copier,
-        {.kind = Message::Kind::kOffer, .items = {what}, .copies = {primary}, .exact = true}, {0},
-        unheard);
+        {.kind = Message::Kind::kOffer, .items = {what}, .copies = {primary}, .exact = true},
+        {.bytes = {0}}, unheard);
     REQUIRE((bases ? "" : bases.error().message) == "");
     return std::move(*bases);
   }

@@ -302,7 +302,7 @@ bool CopyController::steady(const CopySet& set, const Part& part) const {
   return set.phase == CopySet::Phase::kServing && set.rival.none() && !set.record.absent &&
          std::ranges::all_of(set.record.standbys, current) && !part.failover &&
          !part.fitness.unfit() && part.stale_since == kNever && ctx_.now.mono >= part.retry_at &&
-         trouble(set, part).empty() && part.checks.all_well() &&
+         trouble(set, part).empty() && part.checks.all_well() && !part.room.waits() &&
          (!part.role || (part.role->may_start() && !part.role->falls_behind(set) &&
                          (tasks_of(set).running || part.role->sent_all())));
 }
@@ -502,7 +502,20 @@ void CopyController::follow(const CopySet& set, Part& part, CopyOrders& orders) 
     // Without a lease, only that time shows after a boot that it was current.
     const bool notes = set.fails_over() && !set.leased();
     receive(set.items, notes ? set.policy.max_lag / 4 : Duration{});
+    orders.receives.back().expendable = part.room.update(room_facts(set), ctx_.now.mono);
   }
+}
+
+RoomPermits::Facts CopyController::room_facts(const CopySet& set) const {
+  const auto primary = ctx_.catalog.copies().find(set.primary);
+  if (std::ranges::none_of(facts_.links, &CopyLink::wants_room) ||
+      primary == ctx_.catalog.copies().end() || ctx_.work.hidden(set.primary) ||
+      set.unfit.contains(set.primary))
+    return {};
+  RoomPermits::Facts out{record_.written(), primary->second.get(), {}, time_to_alert(ctx_.catalog)};
+  for (const StorageItem& item : set.items)
+    if (own_copy_lag(facts_, item, ctx_.now) > set.policy.max_lag) out.too_old.push_back(item);
+  return out;
 }
 
 void CopyController::add_to_record(const CopySet& set, Part& part, CopiesDoc& doc) const {

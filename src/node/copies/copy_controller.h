@@ -15,6 +15,7 @@
 #include "node/copies/fitness.h"
 #include "node/copies/part_checks.h"
 #include "node/copies/primary_role.h"
+#include "node/copies/room_permits.h"
 #include "node/copies/two_hosts.h"
 #include "node/edits/edit.h"
 
@@ -63,6 +64,7 @@ class CopyController final : public Controller {
     Instant killed_since = kNever;    ///< its tasks were killed for a takeover, and have not ended
     Fitness fitness;
     PartChecks checks;
+    RoomPermits room;
     std::optional<FailoverReport> failover;
     std::optional<bool> absent;  ///< see PublishedCopy; none: as its record says
     Instant absent_at = Instant::min();
@@ -94,6 +96,7 @@ class CopyController final : public Controller {
   [[nodiscard]] bool steady(const CopySet& set, const Part& part) const;
   [[nodiscard]] bool holds_leave(const CopySet& set, const Part& part) const;
   void follow(const CopySet& set, Part& part, CopyOrders& orders);
+  [[nodiscard]] RoomPermits::Facts room_facts(const CopySet& set) const;
   void add_to_record(const CopySet& set, Part& part, CopiesDoc& doc) const;
   [[nodiscard]] std::string trouble(const CopySet& set, const Part& part) const;
 

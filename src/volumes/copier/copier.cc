@@ -151,10 +151,14 @@ class Copier {
     std::thread([this] {
       replay_log(*host_);
       free_old_checkpoints(*host_);
-      for (measure_kept(host_->ledger);; std::this_thread::sleep_for(kTrackersStay)) {
+      for (measure_kept(host_->ledger);;) {
         host_->trackers.close_unused(read_now().mono - kTrackersStay);
         remove_useless_stages(*host_);
         expire_earlier(*host_, read_now().wall);
+        std::this_thread::sleep_for(kTrackersStay);
+        // Not at the start, when no order has come yet.
+        remove_unordered_stages(*host_);
+        host_->log.shrink();
       }
     }).detach();
     port_ = setup.port;
@@ -188,8 +192,7 @@ class Copier {
 
   void stop_unordered() {
     for (const auto& receiver : receivers_)
-      if (receiver->order && !host_->links.expects(receiver->order->from, receiver->order->items))
-        receiver->session.stop();
+      if (receiver->order && !host_->links.goes_on(*receiver->order)) receiver->session.stop();
   }
 
   void follow_orders(const Credentials& credentials) {
@@ -197,14 +200,14 @@ class Copier {
     stop_unordered();
     auto before = std::exchange(senders_, {});
     for (const SendOrder& order : orders_.sends) {
-      if (auto known = before.extract({order.items, order.to})) {
+      if (auto known = before.extract({identity_of_set(order.items), order.to})) {
         if (known.mapped().order != order) known.mapped().session->wake();
         known.mapped().order = order;
         senders_.insert(std::move(known));
         continue;
       }
       const auto session = std::make_shared<Session>();
-      senders_[{order.items, order.to}] = {order, session};
+      senders_[{identity_of_set(order.items), order.to}] = {order, session};
       std::thread([this, session, order] {
         send_copies(*host_, *session, order.items, order.to);
       }).detach();

@@ -7,6 +7,20 @@
 
 namespace kith::volumes {
 
+Items identity_of_set(const Items& items) {
+  const auto anchor = std::ranges::find_if(items, is_anchor);
+  return anchor == items.end() ? items : Items{*anchor};
+}
+
+/// The items that the set has now.
+const Items& Links::present(const Items& items, const NodeId& peer) const {
+  const auto anchor = std::ranges::find_if(items, is_anchor);
+  if (anchor != items.end())
+    for (const auto& [key, link] : links_)
+      if (key.second == peer && std::ranges::count(key.first, *anchor) != 0) return key.first;
+  return items;
+}
+
 void Links::Link::add_up() {
   whole = {std::move(whole.items), whole.peer, whole.sends, false, kNever, true};
   whole.verified = UINT64_MAX;
@@ -81,14 +95,14 @@ Credentials Links::credentials() const {
 std::optional<SendOrder> Links::send_order(const Items& items, const NodeId& to) const {
   const std::lock_guard lock(mutex_);
   for (const SendOrder& order : orders_.sends)
-    if (order.items == items && order.to == to) return order;
+    if (order.to == to && order.items == present(items, to)) return order;
   return std::nullopt;
 }
 
 std::optional<ReceiveOrder> Links::receive_order(const Items& items, const NodeId& from) const {
   const std::lock_guard lock(mutex_);
   for (const ReceiveOrder& order : orders_.receives)
-    if (order.items == items && order.from == from) return order;
+    if (order.from == from && order.items == present(items, from)) return order;
   return std::nullopt;
 }
 
@@ -97,6 +111,12 @@ ReceiveOrder Links::source_of(const StorageItem& item) const {
   for (const ReceiveOrder& order : orders_.receives)
     if (std::ranges::count(order.items, item) != 0) return order;
   return {};
+}
+
+void Links::revoke_permits(const Items& items) {
+  const std::lock_guard lock(mutex_);
+  for (ReceiveOrder& order : orders_.receives)
+    for (const StorageItem& item : items) std::erase(order.expendable, item);
 }
 
 std::set<NodeId> Links::targets(const StorageItem& item) const {
@@ -115,6 +135,13 @@ bool Links::is_user(const StorageItem& item, const std::string& service) const {
   return !service.empty();
 }
 
+bool Links::goes_on(const ReceiveOrder& begun) const {
+  const auto order = receive_order(begun.items, begun.from);
+  return order &&
+         (order->items == begun.items ||
+          std::ranges::count(order->parts, begun.parts.front().items, &LinkPart::items) != 0);
+}
+
 bool Links::expects(const NodeId& from, const Items& items) const {
   const std::lock_guard lock(mutex_);
   return std::ranges::any_of(orders_.receives, [&](const ReceiveOrder& order) {
@@ -125,7 +152,7 @@ bool Links::expects(const NodeId& from, const Items& items) const {
 void Links::update(const Items& items, const NodeId& peer,
                    const std::function<void(CopyLink&)>& change, const Items& part) {
   const std::lock_guard lock(mutex_);
-  const auto link = links_.find({items, peer});
+  const auto link = links_.find({present(items, peer), peer});
   if (link == links_.end()) return;
   std::vector<Part>& parts = link->second.parts;
   const auto own = std::ranges::find_if(parts, [&](auto& one) { return one.link.items == part; });
@@ -137,7 +164,7 @@ void Links::update(const Items& items, const NodeId& peer,
     // It is the only connection, and carries several parts.
     change(parts.front().link);
     link->second.whole = parts.front().link;
-    link->second.whole.items = items;
+    link->second.whole.items = link->first.first;
     link->second.whole.part = false;
   } else if (parts.empty() || part == items) {
     change(link->second.whole);
@@ -159,7 +186,7 @@ void Links::stay_current(const Items& items, const NodeId& peer,
                          const std::vector<const Items*>& parts, Instant at) {
   const std::lock_guard lock(mutex_);
   for (auto& [key, link] : links_) {
-    if (key.second != peer || key.first != items) continue;
+    if (key.second != peer || key.first != present(items, peer)) continue;
     for (Part& part : link.parts)
       if (std::ranges::any_of(parts, [&](const Items* one) { return *one == part.link.items; }))
         part.link.current_at = std::max(part.link.current_at, at);

@@ -25,7 +25,11 @@ namespace kith::volumes {
 
 using Items = std::vector<StorageItem>;
 
-/// The orders that are in force, and how each link is doing. Safe for any thread.
+/// A unit with an anchor stays the same set while its other items change.
+[[nodiscard]] Items identity_of_set(const Items& items);
+
+/// The orders that are in force, and how each link is doing. A link is found by any items with the
+/// identity of its set. Safe for any thread.
 class Links {
  public:
   explicit Links(std::function<void()> changed) : changed_(std::move(changed)) {}
@@ -38,11 +42,15 @@ class Links {
                                                           const NodeId& from) const;
   /// The order that brings the item here; an empty one if there is none.
   [[nodiscard]] ReceiveOrder source_of(const StorageItem& item) const;
+  /// These copies have caught up, so they are not expendable until the agent says so again.
+  void revoke_permits(const Items& items);
   /// The hosts that the item is sent to.
   [[nodiscard]] std::set<NodeId> targets(const StorageItem& item) const;
   /// Whether that is one of the item's services. Without an order to send it, any service is.
   [[nodiscard]] bool is_user(const StorageItem& item, const std::string& service) const;
-  /// With no items: for any.
+  /// Whether a connection that began under that order, for its only part, is still wanted.
+  [[nodiscard]] bool goes_on(const ReceiveOrder& begun) const;
+  /// Exactly these. With no items: for any.
   [[nodiscard]] bool expects(const NodeId& from, const Items& items = {}) const;
 
   /// Does nothing to a link without an order. If `part` is a LinkPart of it, that is changed, and
@@ -65,6 +73,8 @@ class Links {
 
     void add_up();
   };
+
+  [[nodiscard]] const Items& present(const Items& items, const NodeId& peer) const;
 
   mutable std::mutex mutex_;
   CopyOrders orders_;

@@ -8,7 +8,7 @@ namespace kith::volumes {
 KITH_JSON_ENUM(Message::Kind, kDone)
 KITH_JSON(Message, kind, text, items, copies, bytes, round, exact, lasting, bases, last, manifests,
           digests, patched, kept, parents, parts, set, keep, behind, apart, in_place, stream,
-          no_room)
+          no_room, arrivals, names, changed)
 
 std::string encode(const Message& message) {
   return json_text(message);
@@ -27,6 +27,10 @@ Result<Message> decode_message(std::string_view text) {
   if (count > kMaxInPlaceItems || !fits(message->copies, kind == kOffer || kind == kCommit) ||
       !fits(message->bytes, kind == kSizes) || !fits(message->bases, false) ||
       !fits(message->digests, false) || impossible(message->patched) ||
+      !fits(message->names, false) || !fits(message->changed, false) ||
+      std::ranges::any_of(message->changed, impossible) ||
+      std::ranges::any_of(message->names,
+                          [](int64_t names) { return names < 0 || names > int64_t{1} << 40; }) ||
       std::ranges::any_of(message->bytes, impossible))
     return fail(ErrorCode::kInvalid, "a copier's message: its lists do not match");
   return message;

@@ -68,6 +68,12 @@ struct Message {
   uint32_t stream = 0;
   std::vector<uint32_t> streams = {};  ///< of kQuiet: it speaks for these, and not for its own
   bool no_room = false;  ///< of a refusal: its error is kTooLarge. 0.4.0 does not say.
+  /// Of kSizes: this end can use arrivals. Of the answer: their list follows, and another kDone.
+  bool arrivals = false;
+  /// Of kSizes, after a refusal for lack of room: how many names each item has. Then every item was
+  /// measured, and the primary sends the removals from an unfinished copy first.
+  std::vector<int64_t> names = {};
+  std::vector<int64_t> changed = {};  ///< of a mark: how much of each item the next pass reads
 };
 
 /// Whether trying again is of no use until a user has changed something.

@@ -16,6 +16,17 @@ namespace {
 /// A primary that fails or is fenced writes no longer than this after its standby's last round.
 constexpr int64_t kLastWritesMs = 120'000;
 
+/// What the copies will add to one file system.
+struct DiskNeed {
+  Fd folder = Fd();
+  int64_t bytes = 0;
+  int64_t later = 0;  ///< only if the primary has counted its names; each round checks it
+  bool bulk = false;  ///< a copy is unfinished
+  int64_t most = 0;
+  std::string item = {};  ///< the one that adds `most`
+  std::string path = {};
+};
+
 /// One item on its way to being a standby.
 class Preparation {
  public:
@@ -29,8 +40,9 @@ class Preparation {
         progress_(progress),
         own_(host.ledger.find(item_)) {}
 
-  /// Changes no copy. `needed`: by file system, what the copies will add to it.
-  Status examine(int64_t size, std::map<dev_t, int64_t>& needed) {
+  /// Changes no copy. Without `names`, a `size` of 0 may mean that it was not measured.
+  Status examine(int64_t size, std::optional<int64_t> names, std::map<dev_t, DiskNeed>& needed) {
+    constexpr int64_t kBytesOfName = 4096;
     if ((in_place_ = record_if_missing(host_, item_))) return {};
     const auto real = host_.places.real_path(item_);
     if (!real) return fail(real.error());
@@ -44,7 +56,7 @@ class Preparation {
     if (found != standby || !exact_)
       if (Status fits = host_.places.check_replaceable(item_, *real); !fits) return fits;
     const std::string above = host_.places.above(item_, path_);
-    const auto folder = open_root(above);
+    auto folder = open_root(above);
     if (!folder) return fail(folder.error());
     if (Status tested = check_file_system(folder->get(), above, exact_); !tested) return tested;
     // Volumes are on the ledger's disk, but a folder's disk may have failed to mount.
@@ -61,16 +73,24 @@ class Preparation {
       if (Status unused = host_.places.check_unused(item_, path_); !unused) return unused;
     const auto base = choose_base(found);
     if (!base) return fail(base.error());
-    const auto has = base->empty() || (reused_ && size == 0) ? TreeSize{} : measure(*base);
+    const auto has =
+        base->empty() || (reused_ && size == 0 && !names) ? TreeSize{} : measure(*base);
     struct stat info {};
     if (!has || fstat(folder->get(), &info) != 0)
       return has ? errno_fault("examine", above) : fail(has.error());
     written_ = has->written;
-    const int64_t total = needed[info.st_dev] += std::max<int64_t>(0, size - has->allocated);
-    if (const int64_t room = usable_bytes(folder->get()); total > room)
-      return fail(ErrorCode::kTooLarge, item_.text() + " needs " + size_text(total) + ", and " +
-                                            above + " has " + size_text(room) +
-                                            " to spare there. Free some space");
+    // What leaves any other tree is kept.
+    growth = reused_ ? size - has->allocated : std::max<int64_t>(0, size - has->allocated);
+    DiskNeed& need = needed[info.st_dev];
+    need.folder = std::move(*folder);
+    const bool whole = reused_ && own_->whole();
+    const auto staged = own_ && growth > 0 ? measure(host_.places.stage(item_, *own_)) : TreeSize{};
+    const int64_t adds = growth - staged.value_or(TreeSize{}).allocated;
+    // The copy may take less room than the primary's data, as with compression.
+    (whole && names && adds > 0 ? need.later : need.bytes) += adds;
+    need.later += std::max<int64_t>(0, names.value_or(0) - has->names) * kBytesOfName;
+    need.bulk = need.bulk || (exact_ && growth > 0 && !whole);
+    if (growth > need.most) need.most = growth, need.item = item_.text(), need.path = above;
     return {};
   }
 
@@ -132,6 +152,7 @@ class Preparation {
   std::optional<Rewind> rewind;
   bool apart = false;
   std::string missing;
+  int64_t growth = 0;
 
  private:
   /// The owner of a unit has deleted it, and has made another of that name.
@@ -265,14 +286,29 @@ class Preparation {
 
 }  // namespace
 
-Result<Bases> prepare_standby(CopyHost& host, const Message& offer,
-                              const std::vector<int64_t>& sizes, OpSink& progress) {
+Result<Bases> prepare_standby(CopyHost& host, const Message& offer, const Message& sizes,
+                              OpSink& progress) {
   std::vector<Preparation> all;
-  std::map<dev_t, int64_t> needed;
-  for (size_t i = 0; i < offer.items.size(); ++i)
-    if (Status examined = all.emplace_back(host, offer, i, progress).examine(sizes[i], needed);
+  std::map<dev_t, DiskNeed> needed;
+  bool fits_in_place = !sizes.names.empty();
+  for (size_t i = 0; i < offer.items.size(); ++i) {
+    const auto names = fits_in_place ? std::optional(sizes.names[i]) : std::nullopt;
+    if (Status examined =
+            all.emplace_back(host, offer, i, progress).examine(sizes.bytes[i], names, needed);
         !examined)
       return fail(examined.error());
+  }
+  for (const auto& [device, need] : needed) {
+    const int disk = need.folder.get();
+    if (const int64_t room = need.bulk ? bulk_bytes(disk) : usable_bytes(disk); need.bytes > room)
+      return fail(ErrorCode::kTooLarge, need.item + " needs " + size_text(need.bytes) + ", and " +
+                                            need.path + " has " + size_text(room) +
+                                            " to spare there. Free some space");
+    // A full disk may lack all of the twentieth that `usable_bytes` spares.
+    const int64_t usable = usable_bytes(disk);
+    fits_in_place = fits_in_place && need.bytes + need.later + 2 * bulk_margin(disk) <=
+                                         (usable > 0 ? usable : -disk_bytes(disk) / 20);
+  }
   Bases bases;
   for (Preparation& one : all) {
     if (Status done = one.carry_out(); !done) return fail(done.error());
@@ -282,6 +318,8 @@ Result<Bases> prepare_standby(CopyHost& host, const Message& offer,
     bases.rewinds.push_back(one.rewind);
     bases.apart.push_back(one.apart);
     bases.missing.push_back(one.missing);
+    bases.arrived.push_back(0);
+    if (fits_in_place) bases.net_growth.push_back(one.growth);
   }
   return bases;
 }

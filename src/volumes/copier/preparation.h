@@ -25,6 +25,9 @@ struct Bases {
   // As in InPlace.
   std::vector<bool> apart;
   std::vector<std::string> missing;
+  std::vector<int64_t> arrived;  ///< the bytes of the arrivals that the primary knows
+  /// How much larger the primary's data is. Empty unless that would fit in place of the copies.
+  std::vector<int64_t> net_growth;
 };
 
 /// As `open_copies`, but a missing item has no descriptor.
@@ -35,6 +38,6 @@ struct Bases {
 /// not, and brings their manifests up to date. A refusal for lack of room changes no copy. The
 /// caller holds the items.
 [[nodiscard]] Result<Bases> prepare_standby(CopyHost& host, const Message& offer,
-                                            const std::vector<int64_t>& sizes, OpSink& progress);
+                                            const Message& sizes, OpSink& progress);
 
 }  // namespace kith::volumes

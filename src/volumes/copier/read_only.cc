@@ -200,7 +200,10 @@ Result<InPlace> stand_by_in_place(CopyHost& host, const StorageItem& item, Copy 
   own.boot.clear();
   const std::string found = host.places.locate(item, own);
   const bool withdrawn = found == host.places.standby(item, own);
-  if (!found.empty() && !withdrawn) own.path = found;
+  if (!found.empty() && !withdrawn && found != own.path) {
+    (void)remove_tree(host.places.stage(item, own));
+    own.path = found;
+  }
   go_to_shared_image(own, source.lineage);
   if (Status noted = host.ledger.put(item, own); !noted) return fail(noted.error());
   if (found.empty()) {

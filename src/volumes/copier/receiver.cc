@@ -1,12 +1,16 @@
 #include "volumes/copier/receiver.h"
 
+#include <unistd.h>
+
 #include <algorithm>
 
 #include "base/listed.h"
+#include "base/shell_word.h"
 #include "io/loop.h"
 #include "volumes/copier/earlier.h"
 #include "volumes/copier/round.h"
 #include "volumes/copier/scrubs.h"
+#include "volumes/copier/shortage.h"
 #include "volumes/copier/standby.h"
 
 namespace kith::volumes {
@@ -41,15 +45,43 @@ class Receiver {
     while (done) done = round();
     current_ = std::max(current_, host_.quiet_streams.current(stream_).wall);
     host_.quiet_streams.close(stream_);
-    bases_ = {};
-    (void)finish_journals(host_, items_);
+    const Error why = end(done.error());
     note_age();
-    if (session_.check()) update([&](CopyLink& link) { link.error = done.error().message; });
+    if (session_.check()) update([&](CopyLink& link) { link.error = why.message; });
     hold.reset();
-    wire_.refuse(done.error());
+    wire_.refuse(why);
   }
 
  private:
+  /// What has arrived stays, unless it is in doubt or fills a disk. Gives the reason for the
+  /// primary.
+  Error end(Error why) {
+    const bool full = why.code == ErrorCode::kTooLarge;
+    // They may have taken the room for files that the primary no longer has.
+    const bool had_arrivals = std::ranges::any_of(bases_.arrived, std::identity());
+    Bases bases = std::exchange(bases_, {});
+    std::vector<std::string> owed;
+    for (const TrackerHold& tracker : bases.trackers)
+      owed.push_back(tracker->manifest.note(kOwedNote));
+    bases.trackers.clear();
+    const Status finished = (full || in_doubt_ ? finish_journals : apply_journals)(host_, items_);
+    if (!full || !measured_ || had_arrivals) return why;
+    const auto index = finished ? copy_in_the_way(host_, items_, bases, changed_) : std::nullopt;
+    const ReceiveOrder order =
+        host_.links.receive_order(set_, wire_.peer()).value_or(ReceiveOrder{});
+    const bool gave_up = index && session_.check() &&
+                         std::ranges::count(order.expendable, items_[*index]) != 0 &&
+                         give_up_copy(host_, items_[*index], owed[*index]);
+    update([&](CopyLink& link) { link.wants_room = index && !gave_up; });
+    if (gave_up)
+      why.message = "the copy of " + items_[*index].text() +
+                    " there was given up to make room, and is incomplete until it has caught up";
+    else if (index)
+      why.message += ", or have it copied again with `kith volume rm --force --node " +
+                     order.own_name + " " + shell_word(items_[*index].name) + "`";
+    return why;
+  }
+
   void update(const std::function<void(CopyLink&)>& change) {
     host_.links.update(set_, wire_.peer(), change, items_);
   }
@@ -58,7 +90,7 @@ class Receiver {
   Status finish_old_journals() {
     std::unique_lock alone(host_.parts_begin, std::defer_lock);
     if (items_ != set_) alone.lock();
-    return finish_journals(host_, items_);
+    return apply_journals(host_, items_);
   }
 
   Status begin() {
@@ -85,10 +117,14 @@ class Receiver {
     const auto sizes = wire_.ask(greeting, kSizes);
     if (!sizes) return fail(sizes.error());
     if (sizes->items != items_) return fail(ErrorCode::kInvalid, "damaged copy data: the sizes");
-    auto bases = prepare_standby(host_, offer_, sizes->bytes, wire_);
+    measured_ = !sizes->names.empty();
+    auto bases = prepare_standby(host_, offer_, *sizes, wire_);
     if (!bases) return fail(bases.error());
     bases_ = std::move(*bases);
+    const auto stages = gather_stages(sizes->arrivals);
+    if (!stages) return fail(stages.error());
     Message done{.kind = kDone, .items = items_, .copies = own_copies()};
+    done.arrivals = std::ranges::any_of(*stages, std::not_fn(&std::string::empty));
     for (size_t i = 0; i < items_.size(); ++i) {
       Manifest& manifest = bases_.trackers[i]->manifest;
       done.digests.push_back(manifest.digest());
@@ -97,7 +133,48 @@ class Receiver {
       else if (sizes->digests.empty() || sizes->digests[i] != manifest.digest())
         if (Status sent = manifest.describe(static_cast<uint8_t>(i), wire_); !sent) return sent;
     }
-    return wire_.send(done);
+    const Status sent = wire_.send(done);
+    return sent && done.arrivals ? offer_arrivals(*stages) : sent;
+  }
+
+  /// By item: the stage if it has arrivals, or else nothing. All other stages are removed.
+  Result<std::vector<std::string>> gather_stages(bool wanted) {
+    std::vector<std::string> stages;
+    for (size_t i = 0; i < items_.size(); ++i) {
+      const Copy copy = *host_.ledger.find(items_[i]);
+      const bool journaled =
+          !bases_.apart[i] && (copy.whole() || copy.in_place || bases_.rewinds[i]);
+      stages.push_back(wanted && journaled ? host_.places.stage(items_[i], copy) : "");
+    }
+    if (!gather_arrivals(stages, Journal::draft(journal_path(host_, items_))))
+      std::ranges::fill(stages, "");
+    for (size_t i = 0; i < items_.size(); ++i) {
+      unlink(Journal::draft(journal_path(host_, {items_[i]})).c_str());
+      if (!stages[i].empty() && Arrival::open_all(stages[i])) continue;
+      stages[i].clear();
+      if (Status removed = remove_stages(host_, {items_[i]}); !removed)
+        return fail(removed.error());
+    }
+    return stages;
+  }
+
+  Status offer_arrivals(const std::vector<std::string>& stages) {
+    bool sent = true;
+    OpCallback list(
+        [&](const Op& op) {
+          const Status put = wire_.put(op);
+          return sent = put.has_value(), put;
+        },
+        &wire_);
+    for (size_t i = 0; i < items_.size(); ++i) {
+      if (stages[i].empty()) continue;
+      const auto bytes = describe_arrivals(stages[i], static_cast<uint8_t>(i),
+                                           bases_.trackers[i]->manifest.seed(), list);
+      in_doubt_ = !bytes && sent && session_.check();
+      if (!bytes) return fail(bytes.error());
+      bases_.arrived[i] = std::max<int64_t>(*bytes, 1);
+    }
+    return wire_.send({kDone});
   }
 
   [[nodiscard]] std::vector<Copy> own_copies() const {
@@ -128,8 +205,10 @@ class Receiver {
     if (offer_.manifests || !offer_.exact || offer_.round == 0 ||
         !std::ranges::all_of(items_, has_round))
       return false;
-    auto bases = prepare_standby(host_, offer_, std::vector<int64_t>(items_.size()), wire_);
-    if (!bases || !std::ranges::all_of(items_, has_round)) return false;
+    auto bases =
+        prepare_standby(host_, offer_, {.bytes = std::vector<int64_t>(items_.size())}, wire_);
+    if (!bases || !std::ranges::all_of(items_, has_round) || !remove_stages(host_, items_))
+      return false;
     bases_ = std::move(*bases);
     return true;
   }
@@ -219,7 +298,14 @@ class Receiver {
 
   Status round() {
     if (Status waited = idle(); !waited) return waited;
-    Round round(host_, items_, bases_);
+    Round round(host_, items_, bases_, round_);
+    const Status done = follow(round);
+    in_doubt_ = round.failed();
+    if (!done) round.interrupt();
+    return done;
+  }
+
+  Status follow(Round& round) {
     for (bool checked = false;; checked = true) {
       const auto message = wire_.receive(&round);
       if (!message) return fail(message.error());
@@ -234,6 +320,7 @@ class Receiver {
           !intact)
         return intact;
       if (Status kept = round.empty() ? keep_replaced(*message) : Status{}; !kept) return kept;
+      if (round.empty()) changed_ = message->changed;
       if (Status fits = round.check_room(*message); !fits) return fits;
       // A move must not leave the write-back of all that it has copied to the time when the service
       // is down.
@@ -265,9 +352,13 @@ class Receiver {
     leave_out_apart(message);
     const WallTime taken =
         message.behind ? std::max(current_, own_copies().front().taken) : marked_.wall;
-    if (Status durable = round.commit(message, taken, round_); !durable) return durable;
+    if (Status durable = round.commit(message, taken); !durable) return durable;
     if (!offer_.exact && !flaw().empty()) return fail(ErrorCode::kInvalid, flaw());
-    round_ = message.round;
+    if (std::exchange(round_, message.round) == 0) {
+      host_.links.revoke_permits(items_);
+      update([](CopyLink& link) { link.wants_room = false; });
+    }
+    measured_ = false;
     still_.reset();
     settle_at_ = std::min(settle_at_, read_now().mono + Database::kGatherFor);
     if (!message.behind) is_current(marked_);
@@ -356,6 +447,9 @@ class Receiver {
   Instant still_until_;
   Instant settle_at_ = kNever;
   Instant noted_at_ = Instant::min();
+  bool in_doubt_ = false;         ///< what has arrived
+  bool measured_ = false;         ///< as in Message::names, until the first commit
+  std::vector<int64_t> changed_;  ///< as in Message, before the round's first op
 };
 
 }  // namespace
@@ -374,7 +468,7 @@ void receive_copies(CopyHost& host, Session& session, Fd socket,
   if (offer->items.empty() || !host.links.expects(wire.peer(), offer->set) ||
       !std::ranges::all_of(offer->items, ordered))
     return wire.refuse({ErrorCode::kUnavailable, "its copier does not expect this copy yet"});
-  serves({offer->set, wire.peer()});
+  serves({.items = offer->set, .from = wire.peer(), .parts = {{offer->items}}});
   Receiver(host, session, wire, std::move(*offer)).run();
 }
 

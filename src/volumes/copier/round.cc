@@ -2,6 +2,7 @@
 
 #include "base/size_text.h"
 #include "io/loop.h"
+#include "state/in_place.h"
 #include "volumes/copier/kept.h"
 #include "volumes/copier/standby.h"
 #include "volumes/tree/new_pages.h"
@@ -11,6 +12,9 @@ namespace {
 
 /// An interrupted first copy reads again what it has written since the last one.
 constexpr Duration kRoundCheckpoint = std::chrono::minutes(1);
+/// A power cut costs a large transfer about this much, or twenty times as long as a sync takes.
+constexpr Duration kWriteBackEvery = std::chrono::seconds(1);
+constexpr size_t kWriteBackBytes = 2 << 20;
 
 dev_t device_of(int fd) {
   struct stat info {};
@@ -19,8 +23,14 @@ dev_t device_of(int fd) {
 
 }  // namespace
 
-Round::Round(CopyHost& host, const Items& items, Bases& bases)
-    : host_(host), items_(items), bases_(bases), journal_(journal_path(host, items)) {}
+Round::Round(CopyHost& host, const Items& items, Bases& bases, uint64_t before)
+    : host_(host),
+      items_(items),
+      bases_(bases),
+      before_(before),
+      journal_(journal_path(host, items)) {
+  if (before != 0) journal_.borrow_memory = [&host] { return host.log.admit_large(); };
+}
 
 Status Round::open() {
   if (!empty()) return {};
@@ -47,7 +57,9 @@ Status Round::open() {
     part.intake.emplace(static_cast<uint8_t>(i), manifest, part.root, stage,
                         part.journaled ? &journal_ : nullptr, part.keeper ? &*part.keeper : nullptr,
                         copy.in_place);
+    if (bases_.arrived[i] != 0) part.intake->use_arrivals();
   }
+  write_back_at_ = read_now().mono + 2 * kWriteBackEvery;
   checkpoint_at_ = read_now().mono + kRoundCheckpoint;
   return {};
 }
@@ -71,7 +83,20 @@ Status Round::note_dispute(size_t index, Status status) {
   return status;
 }
 
+Status Round::note_failure(Status status) {
+  failed_ = failed_ || !status;
+  return status;
+}
+
 Status Round::put(const Op& op) {
+  if (Status taken = note_failure(take(op)); !taken) return taken;
+  unsynced_ += op.bytes.size();
+  return unsynced_ < kWriteBackBytes || read_now().mono < write_back_at_
+             ? Status{}
+             : note_failure(write_back());
+}
+
+Status Round::take(const Op& op) {
   if (op.item >= items_.size() || bases_.apart[op.item])
     return fail(ErrorCode::kInvalid, "damaged copy data: no such volume");
   if (Status opened = open(); !opened) return opened;
@@ -100,30 +125,67 @@ Status Round::no_room(size_t index, int64_t needed) const {
 Status Round::check_room(const Message& mark) {
   if (mark.bytes.size() != items_.size()) return {};
   const auto roots = open_bases(host_, items_, bases_);
-  const auto journals = open_root(host_.places.folder());
-  if (!roots || !journals) return fail(roots ? journals.error() : roots.error());
+  const auto own_disk = open_root(host_.places.folder());
+  if (!roots || !own_disk) return fail(roots ? own_disk.error() : roots.error());
   // A changed block lies in the journal, and may need a new place in its file too.
-  std::map<dev_t, int64_t> needed = {{device_of(journals->get()), mark.patched}};
-  std::set<dev_t> patched;
+  std::map<dev_t, int64_t> needed;
+  std::vector<size_t> journaled;
   for (size_t i = 0; i < items_.size(); ++i) {
     if (bases_.apart[i] || (!host_.ledger.find(items_[i])->whole() && !bases_.rewinds[i])) continue;
-    if (mark.patched > usable_bytes(journals->get()))
-      return fail(ErrorCode::kTooLarge,
-                  "the disk for Docker's data is full there, and the next round needs " +
-                      size_text(mark.patched) + ". Free some space");
-    const int fd = (*roots)[i].fd.get();
-    const int64_t total = needed[device_of(fd)] +=
-        mark.bytes[i] + (patched.insert(device_of(fd)).second ? mark.patched : 0);
-    if (total > usable_bytes(fd)) return no_room(i, total);
+    journaled.push_back(i);
+    const int64_t patched = is_definition(items_[i]) ? 0 : mark.patched;
+    needed.try_emplace(device_of((*roots)[i].fd.get()), patched).first->second +=
+        std::max<int64_t>(0, mark.bytes[i] - (empty() ? bases_.arrived[i] : 0));
   }
+  if (journaled.empty()) return {};
+  const auto left_on = [&](int fd) {
+    const int64_t bytes = needed[device_of(fd)];
+    return (std::cmp_greater(bytes, JournalWriter::kBuffer) ? bulk_bytes(fd) : usable_bytes(fd)) -
+           bytes;
+  };
+  int journal_disk = own_disk->get();
+  journal_.elsewhere.clear();
+  for (const size_t i : journaled)
+    if (const int fd = (*roots)[i].fd.get(); !is_definition(items_[i]) &&
+                                             device_of(fd) != device_of(journal_disk) &&
+                                             left_on(fd) > left_on(journal_disk)) {
+      journal_disk = fd;
+      journal_.elsewhere = host_.places.stage(items_[i], *host_.ledger.find(items_[i]));
+    }
+  needed[device_of(journal_disk)] += mark.patched;
+  // The error names the item that grows most.
+  std::ranges::sort(journaled, std::greater(), [&](size_t i) {
+    return std::pair(mark.bytes[i], mark.changed.empty() ? 0 : mark.changed[i]);
+  });
+  for (const size_t i : journaled)
+    if (const int fd = (*roots)[i].fd.get(); left_on(fd) < 0)
+      return no_room(i, needed[device_of(fd)]);
+  if (left_on(journal_disk) >= 0) return {};
+  return fail(ErrorCode::kTooLarge,
+              "the disk for Docker's data is full there, and the next round needs " +
+                  size_text(mark.patched) + ". Free some space");
+}
+
+Status Round::write_back() {
+  const Instant begun = read_now().mono;
+  for (Part& part : parts_)
+    if (Status synced = part.intake->write_back(); !synced) return synced;
+  if (Status synced = journal_.write_back(); !synced) return synced;
+  const Instant now = read_now().mono;
+  write_back_at_ = now + std::max(kWriteBackEvery, 20 * (now - begun));
+  unsynced_ = 0;
   return {};
 }
 
 Status Round::checkpoint() {
   for (Part& part : parts_)
-    if (Status synced = part.intake->checkpoint(); !synced) return synced;
+    if (Status synced = note_failure(part.intake->checkpoint()); !synced) return synced;
   checkpoint_at_ = read_now().mono + kRoundCheckpoint;
   return {};
+}
+
+void Round::interrupt() {
+  if (!failed_ && !logged_) journal_.leave();
 }
 
 Status Round::seal(size_t index, Message& commit) {
@@ -159,14 +221,14 @@ Status Round::seal(size_t index, Message& commit) {
 }
 
 /// It changes nothing that the host publishes, and no other set builds on the round before it.
-bool Round::is_routine(const Message& commit, uint64_t before) const {
+bool Round::is_routine(const Message& commit) const {
   for (size_t i = 0; i < items_.size(); ++i) {
     const Copy own = *host_.ledger.find(items_[i]);
-    if (own.round != before || own.rank != commit.copies[i].rank ||
+    if (own.round != before_ || own.rank != commit.copies[i].rank ||
         own.content != commit.copies[i].content)
       return false;
   }
-  return before != 0 && !commit.last && commit.kept.empty() && commit.in_place.empty();
+  return before_ != 0 && !commit.last && commit.kept.empty() && commit.in_place.empty();
 }
 
 Status Round::settle() {
@@ -196,7 +258,11 @@ Status Round::log(ByteView ops, Message commit) {
   return {};
 }
 
-Status Round::commit(Message message, WallTime taken, uint64_t before) {
+Status Round::commit(Message message, WallTime taken) {
+  return note_failure(store(std::move(message), taken));
+}
+
+Status Round::store(Message message, WallTime taken) {
   if (Status opened = open(); !opened) return opened;
   if (message.items != items_ || message.round == 0 || !message.bases.empty() ||
       !message.kept.empty() || !message.in_place.empty())
@@ -205,7 +271,7 @@ Status Round::commit(Message message, WallTime taken, uint64_t before) {
     if (Status sealed = note_dispute(i, seal(i, message)); !sealed) return sealed;
     message.copies[i].taken = taken;
   }
-  if (const auto ops = journal_.repeatable(); ops && is_routine(message, before))
+  if (const auto ops = journal_.repeatable(); ops && is_routine(message))
     if (Status durable = log(*ops, message); !durable || logged_) return durable;
   if (Status settled = settle(); !settled) return settled;
   if (journal_.size() == 0 && message.kept.empty()) return record_round(host_, message);
@@ -229,6 +295,8 @@ Status Round::apply() {
   for (size_t i = 0; i < items_.size(); ++i)
     if (!bases_.apart[i]) bases_.trackers[i]->disputes = 0;
   for (std::optional<Rewind>& rewind : bases_.rewinds) rewind.reset();
+  std::ranges::fill(bases_.arrived, 0);
+  bases_.net_growth.clear();
   return remove_stages(host_, items_);
 }
 

@@ -22,8 +22,10 @@
 #include "volumes/copier/writers.h"
 #include "volumes/parents.h"
 #include "volumes/sqlite_file.h"
+#include "volumes/tree/arrivals.h"
 #include "volumes/tree/file_moves.h"
 #include "volumes/tree/instant_image.h"
+#include "volumes/tree/removals.h"
 
 namespace kith::volumes {
 namespace {
@@ -112,6 +114,7 @@ class Sender final : public OpSink, public InstantImager::Owner {
       trackers_.clear();
       if (!done && is_lasting(done.error()))
         refused_bytes_ = std::max(refused_bytes_, round_bytes_);
+      cramped_ = cramped_ || no_room;
       if (!session_.check()) return {};
       if (!done && !show_refused_pause(done.error())) show_failure(done.error(), no_room);
       worked_ = worked_ || (blamed && follows(*failed_item_));  // the others need not wait
@@ -131,7 +134,9 @@ class Sender final : public OpSink, public InstantImager::Owner {
     if (std::ranges::count(apart_, items_[op.item]) != 0) return {};
     round_bytes_ += static_cast<int64_t>(op.bytes.size());
     changed_ = changed_ || op.kind != Op::Kind::kKeep;
-    Status sent = op.kind == Op::Kind::kKeep ? keep(op) : wire_->put(op);
+    Status sent = op.kind == Op::Kind::kKeep ? keep(op)
+                  : arrived_ ? arrived_->send(op, trackers_[op.item]->manifest.seed(), *wire_)
+                             : wire_->put(op);
     sink_failed_ = !sent;
     if (sent) show_backlog(0, std::ssize(op.bytes));
     return sent;
@@ -158,9 +163,10 @@ class Sender final : public OpSink, public InstantImager::Owner {
       for (size_t i = 0; i < items_.size(); ++i) {
         const auto moved =
             left_out_.contains(i) ? Changes::Moved{} : trackers_[i]->changes.last_look();
-        changed += moved.bytes;
+        mark.changed.push_back(moved.bytes);
         lag_cause_.note(items_[i], image_[i].file, moved, images_.sink_is_slow());
-        growth += mark.bytes.emplace_back(moved.growth);
+        mark.bytes.push_back(moved.growth);
+        if (!was_given_up(i)) changed += moved.bytes, growth += moved.growth;
         // The standby can begin to keep only before a round's first op.
         if (!changed_ && !after_restore(i) &&
             watches_[i].wants_keeping(moved, stopped(), read_now().mono))
@@ -173,7 +179,7 @@ class Sender final : public OpSink, public InstantImager::Owner {
     marked_ = read_now().mono;
     const Status answered = hear_flaw(wire_->ask(mark, kDone));
     answered_at_ = read_now().mono;
-    return answered;
+    return answered && sends ? make_room() : answered;
   }
   Result<std::vector<std::string>> writers() override { return writers_.freezers(); }
   Result<OpenFiles> open_files() override { return writers_.open_files(); }
@@ -244,6 +250,19 @@ class Sender final : public OpSink, public InstantImager::Owner {
   }
 
  private:
+  [[nodiscard]] bool was_given_up(size_t index) const {
+    return index < theirs_.size() && theirs_[index].needed_room && !theirs_[index].whole();
+  }
+  /// An unfinished copy is written directly, so each removal gives it room at once.
+  Status make_room() {
+    for (const Source& source : std::exchange(unswept_, {})) {
+      const size_t index = source.how.item;
+      if (was_given_up(index) || (cramped_ && index < theirs_.size() && !theirs_[index].whole()))
+        if (Status sent = send_removals(source, *this); !sent) return sent;
+    }
+    return {};
+  }
+
   Status await_clearance() {
     for (const Instant until = read_now().mono + kClearanceComes;;) {
       auto now = read_clearances(items_, to_);
@@ -509,9 +528,10 @@ class Sender final : public OpSink, public InstantImager::Owner {
     if (Status primary = check_primary(host_.ledger.state()); !primary) return primary;
     wire_.emplace(session_, host_.links.credentials());
     wire_->before_batch = [this](size_t bytes) {
-      update([&](CopyLink& link) { link.sent_bytes += static_cast<int64_t>(bytes); });
       const Duration wait = host_.bandwidth.reserve(bytes);
-      return wait > Duration{} ? session_.sleep(wait) : Status{};
+      if (Status slept = wait > Duration{} ? session_.sleep(wait) : Status{}; !slept) return slept;
+      update([&](CopyLink& link) { link.sent_bytes += static_cast<int64_t>(bytes); });
+      return Status{};
     };
     if (Status connected = wire_->connect(order_.address, to_); !connected) return connected;
     if (Status begun = begin(); !begun || !added_.empty()) return begun;
@@ -533,6 +553,8 @@ class Sender final : public OpSink, public InstantImager::Owner {
 
   Status begin() {
     round_bytes_ = 0;
+    arrived_.reset();
+    const Items set = host_.links.send_order(set_, to_).value_or(SendOrder{}).items;
     // The round spares a standby of 0.2.0 a scan.
     const uint64_t offered = exact_ ? round_ : 0;
     const auto greeting = wire_->ask({.kind = kOffer,
@@ -543,7 +565,7 @@ class Sender final : public OpSink, public InstantImager::Owner {
                                       .exact = exact_,
                                       .manifests = true,
                                       .parents = parents_of(items_),
-                                      .set = items_ == set_ ? Items{} : set_},
+                                      .set = items_ == set ? Items{} : set},
                                      kGreeting);
     if (!greeting) return fail(greeting.error());
     peer_has_manifests_ = greeting->manifests;
@@ -604,6 +626,8 @@ class Sender final : public OpSink, public InstantImager::Owner {
   /// Makes the manifests what the standby has.
   Status learn(const Message& greeting, Sources sources) {
     Message sizes{.kind = kSizes, .items = items_, .digests = digests()};
+    sizes.arrivals = true;
+    const bool measures = cramped_ && exact_ && left_out_.empty() && !displaced_;
     std::vector<Learner> learners;
     int64_t total = 0;
     for (size_t i = 0; i < items_.size(); ++i) {
@@ -611,11 +635,13 @@ class Sender final : public OpSink, public InstantImager::Owner {
                           !trackers_[i]->manifest.empty();
       const auto source =
           std::ranges::find_if(sources, [&](const Source& one) { return one.how.item == i; });
-      const auto size =
-          (has_it && exact_) || source == sources.end() ? TreeSize{} : measure(source->root);
+      const auto size = (has_it && exact_ && !measures) || source == sources.end()
+                            ? TreeSize{}
+                            : measure(source->root);
       if (!size) failed_item_ = i;
       if (!size) return fail(size.error().code, items_[i].text() + ": " + size.error().message);
       sizes.bytes.push_back(size->allocated);
+      if (measures) sizes.names.push_back(size->names);
       total += sizes_[i] = size->bytes;
       learners.emplace_back(trackers_[i]->manifest);
     }
@@ -635,8 +661,17 @@ class Sender final : public OpSink, public InstantImager::Owner {
       trackers_[i]->changes.suspect_all();
       trackers_[i]->manifest.commit();
     }
-    if (refused_bytes_ == 0 && total != 0) update([&](CopyLink& link) { clear_error(link); });
-    return {};
+    if (refused_bytes_ == 0 && total != 0 && !cramped_)
+      update([&](CopyLink& link) { clear_error(link); });
+    return theirs->arrivals ? learn_arrivals() : Status{};
+  }
+
+  Status learn_arrivals() {
+    arrived_.emplace();
+    OpCallback list([this](const Op& op) { return arrived_->learn(op); });
+    const auto end = wire_->receive(&list);
+    if (!end) return fail(end.error());
+    return end->kind == kDone ? Status{} : fail("its copier has sent something unexpected");
   }
 
   /// Scrubs until then, or until the order changes.
@@ -875,7 +910,10 @@ class Sender final : public OpSink, public InstantImager::Owner {
     for (const Source& source : *sources)
       if (const std::string why = last && !exact_ ? torn(source) : ""; !why.empty())
         return fail(ErrorCode::kInvalid, why);
-    if (Status imaged = take_image(*sources, overdue); !imaged) return imaged;
+    if (first_round_) unswept_ = *sources;
+    const Status imaged = take_image(*sources, overdue);
+    unswept_ = {};
+    if (!imaged) return imaged;
     for (const Source& source : *sources)
       if (Status sent = source.changes.manifest().send_pending(source.how.item, *this); !sent)
         return sent;
@@ -964,6 +1002,8 @@ class Sender final : public OpSink, public InstantImager::Owner {
     if (!theirs_.empty()) theirs_ = std::move(copies);
     changed_ = false;
     round_bytes_ = refused_bytes_ = 0;
+    arrived_.reset();
+    cramped_ = false;
     reopens_ = std::ranges::any_of(trackers_, [](const TrackerHold& one) {
       return one->manifest.database().can_return_to_disk();
     });
@@ -1039,8 +1079,11 @@ class Sender final : public OpSink, public InstantImager::Owner {
   std::vector<std::string> unreadable_ =
       std::vector<std::string>(items_.size());  ///< a path, by item
   std::string standby_flaw_;
-  int64_t round_bytes_ = 0;    ///< sent since the last commit
-  int64_t refused_bytes_ = 0;  ///< of a round that the standby could not take
+  int64_t round_bytes_ = 0;               ///< sent since the last commit
+  int64_t refused_bytes_ = 0;             ///< of a round that the standby could not take
+  bool cramped_ = false;                  ///< the standby has lacked room since the last commit
+  Sources unswept_;                       ///< until the first pass of a connection
+  std::optional<ArrivedBlocks> arrived_;  ///< until its first commit
   Instant confirm_at_ = read_now().mono + kConfirmEvery;
   Instant whole_round_at_ = read_now().mono + kRoundAtRestEvery;
   uint32_t stream_ = 0;             ///< as in Message

@@ -115,6 +115,14 @@ bool was_deleted(const CopyHost& host, const StorageItem& item) {
          identity_of(host.places.above(item, copy->path)) == copy->above;
 }
 
+/// The stage is missing because its disk is.
+bool awaits_disk(const CopyHost& host, const std::string& stage) {
+  return std::ranges::any_of(host.ledger.state().copies, [&](const auto& one) {
+    return host.places.stage(one.first, one.second) == stage &&
+           host.places.locate(one.first, one.second).empty() && !was_deleted(host, one.first);
+  });
+}
+
 }  // namespace
 
 std::string journal_path(const CopyHost& host, const Items& items) {
@@ -147,14 +155,14 @@ Result<bool> apply_journal(CopyHost& host, const StorageItem& first,
                            const Applier::Refused& refused) {
   const std::string path = journal_path(host, {first});
   const auto journal = Journal::open(path);
-  const bool missing = !journal && journal.error().code == ErrorCode::kNotFound;
-  if (!journal && !missing && journal.error().code != ErrorCode::kInvalid)
+  if (!journal && journal.error().code == ErrorCode::kNotFound) return false;
+  if (!journal && journal.error().code != ErrorCode::kInvalid &&
+      (journal.error().code != ErrorCode::kUnavailable || awaits_disk(host, Journal::folder(path))))
     return fail(journal.error());
   const auto commit = journal ? decode_message(journal->record()) : fail(journal.error());
   bool applied = false;
   if (!commit) {
-    if (Status noted = missing ? Status{} : abandon_round(host, first); !noted)
-      return fail(noted.error());
+    if (Status noted = abandon_round(host, first); !noted) return fail(noted.error());
   } else if (std::ranges::equal(
                  commit->items, commit->bases, [&](const StorageItem& item, uint64_t base) {
                    const auto copy = host.ledger.find(item);
@@ -176,13 +184,15 @@ Result<bool> apply_journal(CopyHost& host, const StorageItem& first,
 }
 
 Status remove_stages(const CopyHost& host, const Items& items) {
-  for (const StorageItem& item : items)
+  for (const StorageItem& item : items) {
+    unlink(Journal::draft(journal_path(host, {item})).c_str());
     if (const auto copy = host.ledger.find(item); copy && copy->role == CopyRole::kStandby)
       if (Status removed = remove_tree(host.places.stage(item, *copy)); !removed) return removed;
+  }
   return {};
 }
 
-Status finish_journals(CopyHost& host, const Items& items) {
+Status apply_journals(CopyHost& host, const Items& items) {
   for (const StorageItem& item : items)
     if (Status settled = settle_log(host, item); !settled) return settled;
   for (const auto& one : host.ledger.state().copies) {
@@ -192,7 +202,12 @@ Status finish_journals(CopyHost& host, const Items& items) {
     if (const auto applied = apply_journal(host, one.first, ignore_refusal); !applied)
       return fail(applied.error());
   }
-  return remove_stages(host, items);
+  return {};
+}
+
+Status finish_journals(CopyHost& host, const Items& items) {
+  const Status applied = apply_journals(host, items);
+  return applied ? remove_stages(host, items) : applied;
 }
 
 Status record_round(CopyHost& host, const Message& commit, Ledger::Write write) {
@@ -211,6 +226,7 @@ Status record_round(CopyHost& host, const Message& commit, Ledger::Write write) 
       copy.round = commit.round;
       copy.taken = commit.copies[i].taken;
       copy.boot.clear();
+      copy.needed_room = false;
     }
     return Status{};
   };

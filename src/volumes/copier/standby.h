@@ -20,11 +20,13 @@ namespace kith::volumes {
 
 /// Settles the log, and applies every committed journal that concerns one of the items. A copy
 /// whose journal is damaged becomes unfinished.
+[[nodiscard]] Status apply_journals(CopyHost& host, const Items& items);
+/// The same, and then removes what has arrived of an uncommitted round.
 [[nodiscard]] Status finish_journals(CopyHost& host, const Items& items);
 /// Of the set that begins with `first`. False: there was none, or it could not be applied.
 [[nodiscard]] Result<bool> apply_journal(CopyHost& host, const StorageItem& first,
                                          const Applier::Refused& refused);
-/// Only while they have no committed journal.
+/// With the drafts of their journals. Only while they have no committed journal.
 [[nodiscard]] Status remove_stages(const CopyHost& host, const Items& items);
 /// Notes that the copies are now the image of `commit`.
 [[nodiscard]] Status record_round(CopyHost& host, const Message& commit,

@@ -3,6 +3,7 @@
 #include "volumes/copier/checkpoint_store.h"
 #include "volumes/copier/replacements.h"
 #include "volumes/copier/standby.h"
+#include "volumes/tree/journal.h"
 
 namespace kith::volumes {
 namespace {
@@ -61,6 +62,21 @@ void replay_log(CopyHost& host) {
     if (records.empty()) continue;
     const ItemLocks::Hold hold = host.locks.hold(records.back()->commit.items, nullptr);
     (void)settle_log(host, item);  // the next connection or job reports a failure
+  }
+}
+
+void remove_unordered_stages(CopyHost& host) {
+  for (const auto& [item, copy] : host.ledger.state().copies) {
+    const auto exists = [](const std::string& path) {
+      struct stat info {};
+      return lstat(path.c_str(), &info) == 0;
+    };
+    if (copy.role != CopyRole::kStandby || !host.links.source_of(item).from.none() ||
+        (!exists(host.places.stage(item, copy)) &&
+         !exists(Journal::draft(journal_path(host, {item})))))
+      continue;
+    const ItemLocks::Hold hold = host.locks.hold({item}, nullptr);
+    (void)finish_journals(host, {item});
   }
 }
 

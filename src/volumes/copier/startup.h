@@ -17,4 +17,7 @@ void measure_kept(Ledger& ledger);
 /// without a primary. It may take long.
 void replay_log(CopyHost& host);
 
+/// Deletes what has arrived for the copies that no host sends any more.
+void remove_unordered_stages(CopyHost& host);
+
 }  // namespace kith::volumes

@@ -22,6 +22,8 @@ constexpr uint8_t kOpsFrame = 2;
 constexpr uint8_t kQuietFrame = 3;
 constexpr size_t kBatch = 128 * 1024;
 static_assert(kBatch + kMaxOp < kMaxFrame);
+/// Beyond this, a round is a large transfer.
+constexpr uint64_t kSmallRound = 512 << 10;
 constexpr int kHandshakeSeconds = 5;
 constexpr int kSilenceMs = 20'000;
 
@@ -103,6 +105,7 @@ Status Wire::shake_hands() {
     if (!read_more() || read_now().mono > deadline)
       return fail(ErrorCode::kUnavailable, "its copier does not expect this copy yet");
   set_patience(socket_.get(), 0);
+  note_round_trip();
   return {};
 }
 
@@ -122,11 +125,38 @@ Status Wire::read_more() {
   return write_all(answer);
 }
 
+void Wire::note_round_trip() {
+  tcp_info info{};
+  if (socklen_t size = sizeof info;
+      getsockopt(socket_.get(), IPPROTO_TCP, TCP_INFO, &info, &size) == 0)
+    window_.note_round_trip(std::chrono::microseconds(info.tcpi_rtt));
+}
+
+/// Gives how much may be written now.
+size_t Wire::await_window(size_t wanted) {
+  constexpr uint64_t kSlice = SendWindow::kLeast / 4;
+  constexpr Duration kLongestWait = std::chrono::milliseconds(16);
+  if (written_ - round_began_ < kSmallRound || wanted < kSlice) return wanted;
+  note_round_trip();
+  for (Duration wait = std::chrono::milliseconds(1);; wait = std::min(2 * wait, kLongestWait)) {
+    int queued = 0;
+    if (ioctl(socket_.get(), TIOCOUTQ, &queued) != 0) return wanted;
+    const uint64_t on_its_way = std::min(written_, static_cast<uint64_t>(queued));
+    const uint64_t limit = window_.limit(read_now().mono, written_ - on_its_way);
+    if (on_its_way + kSlice <= limit)
+      return static_cast<size_t>(std::min<uint64_t>(wanted, limit - on_its_way));
+    if (readable(wait)) return wanted;  // a refusal, or the connection's end
+  }
+}
+
 Status Wire::write_all(ByteView bytes) {
   while (!bytes.empty()) {
-    const ssize_t sent = ::send(socket_.get(), bytes.data(), bytes.size(), MSG_NOSIGNAL);
+    const ssize_t sent =
+        ::send(socket_.get(), bytes.data(), await_window(bytes.size()), MSG_NOSIGNAL);
     if (sent < 0 && errno != EINTR) return broken();
-    bytes = bytes.subspan(static_cast<size_t>(std::max<ssize_t>(sent, 0)));
+    if (sent <= 0) continue;
+    bytes = bytes.subspan(static_cast<size_t>(sent));
+    written_ += static_cast<uint64_t>(sent);
   }
   return {};
 }
@@ -173,6 +203,7 @@ Status Wire::put(const Op& op) {
 
 Status Wire::send(const Message& message) {
   if (Status flushed = flush(); !flushed) return flushed;
+  if (message.kind == Message::Kind::kCommit) round_began_ = written_;
   if (message.kind == Message::Kind::kQuiet) {
     const auto ms =
         std::clamp<int64_t>(message.quiet / std::chrono::milliseconds(1), 0, UINT16_MAX);
@@ -217,6 +248,7 @@ Result<Message> Wire::ask(const Message& question, Message::Kind answer, OpSink*
 
 void Wire::refuse(const Error& why) {
   batch_.clear();
+  round_began_ = written_;
   set_patience(socket_.get(), kHandshakeSeconds);
   if (!send({.kind = Message::Kind::kRefusal,
              .text = why.message,

@@ -6,6 +6,7 @@
 
 #include "gossip/channel.h"
 #include "volumes/copier/messages.h"
+#include "volumes/copier/send_window.h"
 #include "volumes/copier/session.h"
 #include "volumes/tree/files.h"
 #include "volumes/tree/ops.h"
@@ -57,6 +58,8 @@ class Wire final : public OpSink {
  private:
   [[nodiscard]] Status shake_hands();
   [[nodiscard]] Status read_more();
+  void note_round_trip();
+  [[nodiscard]] size_t await_window(size_t wanted);
   [[nodiscard]] Status write_all(ByteView bytes);
   [[nodiscard]] Status send_frame(ByteView frame);
   [[nodiscard]] Status flush();
@@ -68,6 +71,9 @@ class Wire final : public OpSink {
   std::deque<Bytes> frames_;
   Bytes batch_;
   Bytes input_;
+  SendWindow window_;
+  uint64_t written_ = 0;
+  uint64_t round_began_ = 0;  ///< `written_` at the last commit
 };
 
 /// On all addresses, IPv6 too where the host has it. Not blocking.

@@ -13,14 +13,8 @@ namespace {
 
 /// A large file is written back while it arrives, which keeps the final sync short.
 constexpr uint64_t kFlushEvery = 8 << 20;
-
-Status write_zeros(int fd, uint64_t offset, uint64_t length) {
-  if (fallocate(fd, FALLOC_FL_PUNCH_HOLE | FALLOC_FL_KEEP_SIZE, static_cast<off_t>(offset),
-                static_cast<off_t>(length)) == 0)
-    return {};
-  if (errno != EOPNOTSUPP || length > kChunk) return errno_fault("make a hole in", "it");
-  return write_at(fd, Bytes(static_cast<size_t>(length)), offset);
-}
+/// Smaller files are written back faster together, by the next sync.
+constexpr uint64_t kFlushedAlone = 256 << 10;
 
 }  // namespace
 
@@ -37,6 +31,7 @@ Status Applier::put(const Op& op) {
 }
 
 Status Applier::sync() {
+  flushing_ = Fd();
   if (const auto closed = close_file(); !closed) return fail(closed.error());
   for (size_t item = 0; item < roots_.size(); ++item) {
     if (touched_[item] && syncfs(roots_[item]) != 0) return errno_fault("sync", "the copy");
@@ -49,6 +44,8 @@ Result<std::optional<struct stat>> Applier::close_file() {
   const std::optional<OpenFile> file = std::exchange(file_, std::nullopt);
   std::optional<struct stat> info;
   if (!file) return info;
+  if (paced && file->entry.size >= kFlushedAlone)
+    (void)sync_file_range(file->fd.get(), 0, 0, SYNC_FILE_RANGE_WRITE);
   if (Status set =
           at_path(file->path, set_metadata(file->item, file->path, {file->fd.get()}, file->entry));
       !set)
@@ -88,9 +85,12 @@ Status Applier::write(const Op& op) {
     return fail(ErrorCode::kInvalid, "damaged copy data: a block outside its file");
   const int fd = file_->fd.get();
   if (op.kind == Op::Kind::kZero) return at_path(file_->path, write_zeros(fd, op.offset, length));
-  if ((file_->unflushed += length) >= kFlushEvery) {
-    file_->unflushed = 0;
+  if (file_->entry.size >= kFlushedAlone && (unflushed_ += length) >= kFlushEvery) {
+    unflushed_ = 0;
+    if (flushing_ && sync_file_range(flushing_.get(), 0, 0, SYNC_FILE_RANGE_WAIT_BEFORE) != 0)
+      return errno_fault("write to", "the copy");
     (void)sync_file_range(fd, 0, 0, SYNC_FILE_RANGE_WRITE);
+    if (paced) flushing_ = Fd(fcntl(fd, F_DUPFD_CLOEXEC, 0));
   }
   return at_path(file_->path, write_at(fd, op.bytes, op.offset));
 }

@@ -23,6 +23,9 @@ class Applier final : public OpSink {
   using Refused =
       std::function<void(uint8_t item, const std::string& path, const std::string& why)>;
   Refused refused;
+  /// It keeps pace with the disk, so that the syncs of other threads never wait for much of its
+  /// data.
+  bool paced = false;
 
   [[nodiscard]] Status put(const Op& op) override;
   /// Completes the last file, if any, and says how that has left it.
@@ -36,7 +39,6 @@ class Applier final : public OpSink {
     uint8_t item = 0;
     std::string path;
     Entry entry;
-    uint64_t unflushed = 0;
   };
 
   [[nodiscard]] Status write(const Op& op);
@@ -52,6 +54,8 @@ class Applier final : public OpSink {
   std::vector<int> roots_;
   std::vector<std::string> stages_;
   std::optional<OpenFile> file_;
+  uint64_t unflushed_ = 0;
+  Fd flushing_;  ///< its write-back has begun
   std::pair<uint8_t, std::string> folder_key_;
   Fd folder_;  ///< the one used last
   std::vector<bool> touched_ = std::vector<bool>(roots_.size());

@@ -84,9 +84,21 @@ Status move_file(int parent, const std::string& name, int root, const std::strin
 Status move_files(const std::string& from, int root) {
   const auto source = open_tree(from);
   if (!source) return source.error().code == ErrorCode::kNotFound ? Status{} : fail(source.error());
-  return Finder(*source).walk([&](const std::string& path, const Name& name) {
-    return S_ISDIR(name.info.st_mode) ? Status{} : move_file(name.parent, name.name, root, path);
-  });
+  const Finder finder(*source);
+  const Finder::Visit move = [&](const std::string& path, const Name& name) -> Status {
+    if (!S_ISDIR(name.info.st_mode)) return move_file(name.parent, name.name, root, path);
+    if (const Fd above = open_beneath(root, split_path(path).first);
+        above && renameat2(name.parent, name.name.c_str(), above.get(), name.name.c_str(),
+                           RENAME_NOREPLACE) == 0)
+      return {};
+    const Fd inner = open_folder(name.parent, name.name);
+    if (!inner) return errno_fault("open", "/" + path);
+    if (Status moved = finder.list(inner.get(), path, move); !moved) return moved;
+    return unlinkat(name.parent, name.name.c_str(), AT_REMOVEDIR) == 0
+               ? Status{}
+               : errno_fault("remove", "/" + path);
+  };
+  return finder.list(source->fd.get(), "", move);
 }
 
 Fd open_file_beneath(int root, const std::string& path) {

@@ -18,7 +18,8 @@ namespace kith::volumes {
 /// In the place of whatever has that path.
 [[nodiscard]] Status move_file(int parent, const std::string& name, int root,
                                const std::string& path);
-/// Moves every file below the folder `from`, if there is one, to the same path below `root`.
+/// Moves every file below the folder `from`, if there is one, to the same path below `root`. A
+/// folder that `root` lacks goes as a whole, even if it is empty. `from` is empty afterwards.
 [[nodiscard]] Status move_files(const std::string& from, int root);
 
 /// Invalid, with errno, if there is no such file.

@@ -221,6 +221,22 @@ std::string inode_of(int parent, const std::string& name) {
                                               : "");
 }
 
+Status write_zeros(int fd, uint64_t offset, uint64_t length) {
+  if (fallocate(fd, FALLOC_FL_PUNCH_HOLE | FALLOC_FL_KEEP_SIZE, static_cast<off_t>(offset),
+                static_cast<off_t>(length)) == 0)
+    return {};
+  if (errno != EOPNOTSUPP || length > 1 << 20) return errno_fault("make a hole in", "it");
+  return write_at(fd, Bytes(static_cast<size_t>(length)), offset);
+}
+
+int64_t bulk_margin(int fd) {
+  return std::min(int64_t{64} << 20, disk_bytes(fd) / 50);
+}
+
+int64_t bulk_bytes(int fd) {
+  return std::max<int64_t>(0, usable_bytes(fd) - bulk_margin(fd));
+}
+
 int64_t usable_bytes(int fd) {
   constexpr int64_t kMostSpared = int64_t{256} << 20;
   struct statfs info {};

@@ -64,6 +64,8 @@ class Fd {
 /// Returns fewer bytes only at the end of the file.
 [[nodiscard]] Result<size_t> read_at(int fd, std::span<uint8_t> into, uint64_t offset);
 [[nodiscard]] Status write_at(int fd, ByteView bytes, uint64_t offset);
+/// As a hole, where the file system can make one.
+[[nodiscard]] Status write_zeros(int fd, uint64_t offset, uint64_t length);
 [[nodiscard]] Result<std::string> read_file(const std::string& path);
 /// After a crash the file has the old text or the new.
 [[nodiscard]] Status replace_file(const std::string& path, std::string_view text);
@@ -77,6 +79,9 @@ class Fd {
 [[nodiscard]] std::string inode_of(int parent, const std::string& name);
 /// What may still be written there, which leaves some room to everything else.
 [[nodiscard]] int64_t usable_bytes(int fd);
+/// What a large transfer leaves of that, so that the small rounds of other sets go on.
+[[nodiscard]] int64_t bulk_margin(int fd);
+[[nodiscard]] int64_t bulk_bytes(int fd);
 [[nodiscard]] int64_t disk_bytes(int fd);
 
 enum class FileSystem : uint8_t {

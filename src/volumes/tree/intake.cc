@@ -1,5 +1,7 @@
 #include "volumes/tree/intake.h"
 
+#include <unistd.h>
+
 #include "volumes/tree/file_moves.h"
 
 namespace kith::volumes {
@@ -19,6 +21,7 @@ Intake::Intake(uint8_t item, Manifest& manifest, const Root& root, std::string s
 void Intake::open_applier(int root) {
   applier_.emplace(std::vector{root}, std::vector{stage_}).refused =
       [this](uint8_t, const std::string& path, const std::string& why) { note_refusal(path, why); };
+  applier_->paced = true;
 }
 
 void Intake::note_refusal(const std::string& path, const std::string& why) {
@@ -27,6 +30,8 @@ void Intake::note_refusal(const std::string& path, const std::string& why) {
 }
 
 Status Intake::close_file() {
+  if (Status filled = arrival_ ? arrival_->advance(nullptr) : Status{}; !filled) return filled;
+  arrival_.reset();
   const auto written = applier_ ? applier_->close_file() : std::optional<struct stat>();
   if (!written) return fail(written.error());
   follower_.close_file(journal_ == nullptr ? *written : std::nullopt);
@@ -39,14 +44,16 @@ Fd Intake::open_base(const std::string& path) {
 }
 
 Status Intake::write_beside(Op op) {
-  constexpr int64_t kCheckEvery = 4 << 20;
+  constexpr int64_t kCheckEvery = 1 << 20;
   constexpr int64_t kPerName = 4096;
-  if ((unchecked_ += static_cast<int64_t>(op.bytes.size()) + kPerName) > kCheckEvery) {
+  const bool adds = op.kind == Op::Kind::kData || op.kind == Op::Kind::kReplace;
+  if (adds && (unchecked_ += static_cast<int64_t>(op.bytes.size()) + kPerName) > kCheckEvery) {
     unchecked_ = 0;
-    if (usable_bytes(root_.fd.get()) == 0)
+    if (bulk_bytes(root_.fd.get()) == 0)
       return fail(ErrorCode::kTooLarge, "the disk is full there. Free some space");
   }
   op.item = 0;
+  unsynced_ = true;
   return applier_->put(op);
 }
 
@@ -60,10 +67,12 @@ Status Intake::open_stage() {
 }
 
 Result<bool> Intake::stages(const Op& op) {
-  if (staged_ && open_file_beneath(staged_.get(), op.path)) return true;
   const bool single = in_use_ && !root_.only.empty();
   const bool always = single || (in_use_ && op.entry.size <= kSmallJournal);
-  if (!always && journal_->size() + op.entry.size <= kSmallJournal) return false;
+  const bool small = !always && journal_->holds(op.entry.size);
+  if ((small || op.kind == Op::Kind::kPut) && staged_ && open_file_beneath(staged_.get(), op.path))
+    return true;
+  if (small) return false;
   Fd base;
   if (op.kind == Op::Kind::kPut) {
     // Copying a file that has more than doubled takes less room than journaling its growth.
@@ -79,9 +88,10 @@ Result<bool> Intake::stages(const Op& op) {
     renamed_in_.insert(split_path(op.path).first);
   }
   if (Status opened = open_stage(); !opened) return fail(opened.error());
-  if (Status copied = base ? copy_file(base.get(), staged_.get(), op.path) : Status{}; !copied)
-    return fail(copied.error());
-  return true;
+  const Status begun = arrival_ ? arrival_->adopt(staged_.get(), std::move(base))
+                       : base   ? copy_file(base.get(), staged_.get(), op.path)
+                                : Status{};
+  return begun ? Result<bool>(true) : fail(begun.error());
 }
 
 Status Intake::place_staged() {
@@ -92,8 +102,18 @@ Status Intake::place_staged() {
   return journal_->put({.kind = Op::Kind::kPlace, .item = item_, .offset = batch_++});
 }
 
+Status Intake::recall(const Op& hashes) {
+  if (!arrival_) return fail("a file that had arrived is gone there, so it is sent again");
+  const auto data = arrival_->recall(hashes, manifest_.seed());
+  if (!data) return fail(data.error());
+  if (!arrival_->is_in_place()) return put(*data);
+  const Status followed = follower_.put(*data);
+  return followed ? arrival_->advance(&*data) : followed;
+}
+
 Status Intake::put(const Op& op) {
   using enum Op::Kind;
+  if (op.kind == kHashes) return recall(op);
   if (!op.writes_blocks())
     if (Status closed = close_file(); !closed) return closed;
   if (journal_ == nullptr) {
@@ -107,11 +127,18 @@ Status Intake::put(const Op& op) {
     if (Status placed = place_staged(); !placed) return placed;
   if (op.kind == kBarrier) return journal_->put(op);
   if (!op.writes_blocks()) {
+    if (arrivals_ && puts(Entry::Kind::kFile)) arrival_ = Arrival::find(arrivals_.get(), op);
     const auto staged = puts(Entry::Kind::kFile) ? stages(op) : false;
     if (!staged) return fail(staged.error());
     file_staged_ = *staged;
   }
   if (Status followed = follower_.put(op); !followed) return followed;
+  if (arrival_ && arrival_->is_adopted()) {
+    Op in_place = op;
+    if (op.kind == kReplace) in_place.kind = kPut;
+    const Status filled = op.writes_blocks() ? arrival_->advance(&op) : Status{};
+    return filled ? write_beside(std::move(in_place)) : filled;
+  }
   if (file_staged_) return write_beside(op);
   if (staged_ && op.kind == kRemove)
     if (Status removed = write_beside(op); !removed) return removed;
@@ -126,6 +153,12 @@ Status Intake::checkpoint() {
   if (Status closed = close_file(); !closed) return closed;
   if (Status synced = applier_ ? applier_->sync() : Status{}; !synced) return synced;
   return journal_ == nullptr ? finish() : Status{};
+}
+
+Status Intake::write_back() {
+  return !std::exchange(unsynced_, false) || syncfs(root_.fd.get()) == 0
+             ? Status{}
+             : errno_fault("sync", "the copy");
 }
 
 Status Intake::seal() {

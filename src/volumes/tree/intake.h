@@ -4,6 +4,7 @@
 #include <set>
 #include <string>
 
+#include "volumes/tree/arrivals.h"
 #include "volumes/tree/follower.h"
 #include "volumes/tree/journal.h"
 
@@ -14,21 +15,25 @@ namespace kith::volumes {
 /// directly.
 class Intake final : public OpSink {
  public:
-  /// A journal takes new files until it has this size.
-  static constexpr uint64_t kSmallJournal = 2 << 20;
+  /// A journal takes new files until it has this size, or while it stays in memory.
+  static constexpr uint64_t kSmallJournal = JournalWriter::kBuffer;
 
-  /// `stage`: a missing folder on the tree's file system, which the caller removes after the
-  /// journal. `journal` and `keeper` may be null. All must outlive this. `in_use`: other programs
-  /// read the tree, so a small or single file is written beside it too.
+  /// `stage`: a folder on the tree's file system that is missing or has only arrivals. The caller
+  /// removes it after the journal. `journal` and `keeper` may be null. All must outlive this.
+  /// `in_use`: other programs read the tree, so a small or single file is written beside it too.
   Intake(uint8_t item, Manifest& manifest, const Root& root, std::string stage,
          JournalWriter* journal, Keeper* keeper = nullptr, bool in_use = false);
 
+  /// Before the first op of a journaled round, if the primary knows the stage's arrivals.
+  void use_arrivals() { arrivals_ = Arrival::open_all(stage_); }
   /// All but kKeep.
   [[nodiscard]] Status put(const Op& op) override;
   /// The file at `path`, as it was before the round; invalid if there was none.
   [[nodiscard]] Fd open_base(const std::string& path);
   /// Between two files: makes what was written so far durable.
   [[nodiscard]] Status checkpoint();
+  /// At any time: lets a power cut keep what was written beside the journal, as arrivals.
+  [[nodiscard]] Status write_back();
   /// After the last op. Then the manifest has the new digest, and the journal can be committed.
   [[nodiscard]] Status seal();
   /// Once the journal has been applied. Commits the manifest.
@@ -40,6 +45,7 @@ class Intake final : public OpSink {
 
  private:
   [[nodiscard]] Status close_file();
+  [[nodiscard]] Status recall(const Op& hashes);
   [[nodiscard]] Status write_beside(Op op);
   [[nodiscard]] Status open_stage();
   [[nodiscard]] Result<bool> stages(const Op& op);
@@ -57,6 +63,9 @@ class Intake final : public OpSink {
   Fd staged_;
   uint64_t batch_ = 0;  ///< names the staging folder
   bool file_staged_ = false;
+  Fd arrivals_;
+  std::optional<Arrival> arrival_;  ///< of the present file
+  bool unsynced_ = false;
   std::set<std::string> renamed_in_;  ///< folders whose time only this host's staging moves
   std::map<std::string, std::string> refusals_;
   int64_t journaled_ = 0;

@@ -10,13 +10,16 @@
 #include <cerrno>
 #include <cstdio>
 #include <cstring>
+#include <filesystem>
 
+#include "volumes/tree/file_moves.h"
 #include "volumes/tree/op_file.h"
 
 namespace kith::volumes {
 namespace {
 
-constexpr size_t kBuffer = 2 << 20;
+/// Up to this size a journal stays on its own disk, if it fits.
+constexpr uint64_t kMovesElsewhere = 64 << 20;
 constexpr uint64_t kMaxRecord = 1 << 20;
 constexpr const char* kDraft = ".part";
 /// Says before how many barriers all is durable. 0.2.0 leaves it empty, for one.
@@ -82,23 +85,67 @@ Status JournalWriter::put(const Op& op) {
       (renames(before) || renames(op.kind)))
     encode({Op::Kind::kBarrier}, buffer_);
   encode(op, buffer_);
-  return buffer_.size() < kBuffer ? Status{} : flush();
+  return buffer_.size() < kBuffer || holds(0) ? Status{} : flush();
+}
+
+bool JournalWriter::holds(uint64_t bytes) {
+  if (size() + bytes <= kBuffer) return true;
+  if (fd_ || renames_or_links_ || size() + bytes > kLargestBuffer) return false;
+  if (borrow_memory && (memory_ = std::exchange(borrow_memory, {})()))
+    buffer_.reserve(kLargestBuffer + kMaxOp);
+  return memory_ != nullptr;
+}
+
+Status JournalWriter::write_back() {
+  if (Status flushed = buffer_.size() < kMaxOpData ? Status{} : flush(); !flushed) return flushed;
+  return !fd_ || fdatasync(fd_.get()) == 0 ? Status{} : errno_fault("sync", path_);
+}
+
+void JournalWriter::leave() {
+  if ((fd_ || buffer_.size() >= kMaxOpData) && flush()) fd_ = Fd();
+}
+
+Status JournalWriter::move_elsewhere() {
+  constexpr const char* kName = "journal";
+  const auto folder = private_folder(elsewhere);
+  if (!folder) return fail(folder.error());
+  const std::string draft = path_ + kDraft;
+  const std::string target = join_path(elsewhere, kName);
+  Fd moved(openat(folder->get(), kName, O_RDWR | O_CREAT | O_EXCL | O_CLOEXEC, 0600));
+  if (!moved) return errno_fault("create", target);
+  if (Status copied = copy_range(fd_.get(), moved.get(), 0, size_); !copied) return copied;
+  if (unlink(draft.c_str()) != 0 || symlink(target.c_str(), draft.c_str()) != 0)
+    return errno_fault("create", draft);
+  fd_ = std::move(moved);
+  moved_to_ = elsewhere;
+  return {};
 }
 
 Status JournalWriter::flush() {
   if (!fd_) {
     if (Status removed = Journal::remove(path_); !removed) return removed;
-    fd_ = Fd(open((path_ + kDraft).c_str(), O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0600));
+    fd_ = Fd(open((path_ + kDraft).c_str(), O_RDWR | O_CREAT | O_EXCL | O_CLOEXEC, 0600));
+    if (!fd_) return errno_fault("write", path_);
   }
-  if (fd_ && usable_bytes(fd_.get()) < static_cast<int64_t>(buffer_.size()))
-    errno = ENOSPC;
-  else if (fd_ && write_at(fd_.get(), buffer_, size_)) {
-    XXH3_128bits_update(hash_.get(), buffer_.data(), buffer_.size());
-    size_ += buffer_.size();
-    buffer_.clear();
-    return {};
-  }
-  return errno_fault("write", path_);
+  const bool large = size() >= kBuffer;
+  const auto fits = [&] {
+    return (large ? bulk_bytes : usable_bytes)(fd_.get()) >= std::ssize(buffer_);
+  };
+  if (large && moved_to_.empty() && !elsewhere.empty() && (size() > kMovesElsewhere || !fits()))
+    if (Status moved = move_elsewhere(); !moved) return moved;
+  const bool has_room = fits();
+  if (!has_room) errno = ENOSPC;
+  if (!has_room || !write_at(fd_.get(), buffer_, size_))
+    return errno_fault("write", moved_to_.empty() ? path_ : "to " + moved_to_);
+  XXH3_128bits_update(hash_.get(), buffer_.data(), buffer_.size());
+  // It keeps pace with the disk, as Applier::paced does.
+  if (size_ > 0 &&
+      sync_file_range(fd_.get(), 0, 0, SYNC_FILE_RANGE_WAIT_BEFORE | SYNC_FILE_RANGE_WRITE) != 0)
+    return errno_fault("write", path_);
+  size_ += buffer_.size();
+  buffer_.clear();
+  if (std::exchange(memory_, {})) buffer_.shrink_to_fit();
+  return {};
 }
 
 Status JournalWriter::commit(std::string_view record) {
@@ -107,9 +154,13 @@ Status JournalWriter::commit(std::string_view record) {
   std::ranges::copy(writable_bytes(length), std::back_inserter(buffer_));
   if (Status flushed = flush(); !flushed) return flushed;
   auto sum = checksum(hash_);
-  if (!write_at(fd_.get(), writable_bytes(sum), size_) || fsync(fd_.get()) != 0 ||
-      rename((path_ + kDraft).c_str(), path_.c_str()) != 0)
+  if (!write_at(fd_.get(), writable_bytes(sum), size_) || fsync(fd_.get()) != 0)
     return errno_fault("write", path_);
+  // The folders that lead to it, and the text of the link.
+  if (!moved_to_.empty() &&
+      (syncfs(fd_.get()) != 0 || syncfs(open_root(parent_of(path_)).value_or(Fd()).get()) != 0))
+    return errno_fault("sync", path_);
+  if (rename((path_ + kDraft).c_str(), path_.c_str()) != 0) return errno_fault("write", path_);
   fd_ = Fd();
   return sync_folder(split_path(path_).first);
 }
@@ -117,10 +168,18 @@ Status JournalWriter::commit(std::string_view record) {
 Result<Journal> Journal::open(const std::string& path) {
   Journal out;
   out.path_ = path;
-  out.fd_ = Fd(::open(path.c_str(), O_RDONLY | O_CLOEXEC));
+  out.fd_ = Fd(::open(path.c_str(), O_RDONLY | O_NONBLOCK | O_CLOEXEC));
   struct stat info {};
-  if (!out.fd_ || fstat(out.fd_.get(), &info) != 0) return errno_fault("open", path);
+  if (!out.fd_ || fstat(out.fd_.get(), &info) != 0) {
+    const auto failed = errno_fault("open", path);
+    const std::string missing = failed.value().code == ErrorCode::kNotFound ? folder(path) : "";
+    if (missing.empty()) return failed;
+    return fail(ErrorCode::kUnavailable,
+                "the last round is in " + missing + ", which is missing. Mount its disk");
+  }
   const auto damaged = fail(ErrorCode::kInvalid, path + " is damaged");
+  // Other users may own the folder above a stage.
+  if (info.st_uid != geteuid() && !folder(path).empty()) return damaged;
   struct {
     uint64_t length;
     std::array<uint64_t, 2> sum;
@@ -131,7 +190,7 @@ Result<Journal> Journal::open(const std::string& path) {
     return fail(got.error());
   const Hasher hash = new_hasher();
   const uint64_t summed = size - sizeof end.sum;
-  Bytes buffer(static_cast<size_t>(std::min<uint64_t>(kBuffer, summed)));
+  Bytes buffer(static_cast<size_t>(std::min(JournalWriter::kBuffer, summed)));
   for (uint64_t at = 0; at < summed; at += buffer.size()) {
     const auto got = read_at(out.fd_.get(),
                              std::span(buffer).first(static_cast<size_t>(
@@ -149,10 +208,20 @@ Result<Journal> Journal::open(const std::string& path) {
   return out;
 }
 
+std::string Journal::folder(const std::string& path) {
+  std::error_code no_link;
+  return std::filesystem::read_symlink(path, no_link).parent_path();
+}
+
+std::string Journal::draft(const std::string& path) {
+  return path + kDraft;
+}
+
 Status Journal::remove(const std::string& path) {
+  const bool is_link = !folder(path).empty();
   for (const char* ending : {"", kPastBarrier, kDraft}) {
-    // The journal must not come back after a crash without its marker.
-    if (*ending == '.' && access((path + ending).c_str(), F_OK) == 0)
+    // The journal must not come back after a crash without its marker, nor a link without its file.
+    if (*ending == '.' && (is_link || access((path + ending).c_str(), F_OK) == 0))
       if (Status synced = sync_folder(split_path(path).first); !synced) return synced;
     if (unlink((path + ending).c_str()) != 0 && errno != ENOENT)
       return errno_fault("remove", path + ending);

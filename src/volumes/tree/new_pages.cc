@@ -43,6 +43,7 @@ Result<Bytes> only_new_pages(ByteView ops, const std::vector<int>& roots) {
   const Instant until = read_now().mono + kLongestComparison;
   std::map<uint8_t, Suspects> changed;  // by earlier ops, so the disk does not show their content
   Bytes out;
+  out.reserve(ops.size());
   Fd file;
   while (!ops.empty()) {
     const auto op = take_op(ops);

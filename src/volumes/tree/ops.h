@@ -64,7 +64,9 @@ struct Op {
     kZero,
     kRemove,   ///< with all below it
     kBarrier,  ///< what came before must not be repeated after what follows
-    kHashes,   ///< of the chunk at `offset`: in a list of what a standby has
+    /// In a list of what a standby has: those of the chunk numbered `offset`. In a round: in place
+    /// of a kData of that `length`, whose blocks have arrived before.
+    kHashes,
     // 0.2.0 knows none of the following.
     kMove,   ///< the file that `bytes` names leaves the tree, and the next kPlace puts it at `path`
     kPlace,  ///< in a journal, `offset` says which staging folder these two use
