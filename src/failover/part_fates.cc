@@ -35,13 +35,20 @@ bool is_recent(StandbyState state) {
   return state == StandbyState::kCurrent || state == StandbyState::kLagging;
 }
 
+/// The first of the items that are copied at one instant with that one.
+const StorageItem& first_beside(const PartFate& part, const StorageItem& item) {
+  for (const ConsistencyGroup& group : part.groups)
+    if (std::ranges::binary_search(group.items, item)) return group.items.front();
+  return part.items.front();
+}
+
 /// What the standby's copy of the part is good for. `any_age`: the primary's word does not count.
 PartState judge_copy(const CopySet& set, const PartFate& part, const CopiesDoc* primary,
                      const StorageView::Host& standby, bool any_age) {
   if (!unfit_on(*set.policy.unit, part, standby.copies).empty()) return PartState::kUnfit;
   PartState out = PartState::kProtected;
-  const PublishedCopy* first = record_in(standby.copies, part.items.front());
   for (const StorageItem& item : part.items) {
+    const PublishedCopy* first = record_in(standby.copies, first_beside(part, item));
     const PublishedCopy* source = record_in(primary, item);
     const PublishedCopy* theirs = record_in(standby.copies, item);
     if (source == nullptr || theirs == nullptr || !theirs->copy.whole() ||
@@ -303,13 +310,13 @@ std::vector<LinkPart> CopySet::parts() const {
   add(lead(), false);
   for (const PartFate& part : fates) {
     // A first copy has a connection of its own, so that the project's other data is copied on.
-    std::vector<StorageItem> known;
-    std::vector<StorageItem> added;
+    std::map<std::pair<StorageItem, bool>, std::vector<StorageItem>> connections;
     for (const StorageItem& item : part.items)
       if (!unit.unchecked.contains(item))
-        (unit.joining.contains(item) && !is_definition(item) ? added : known).push_back(item);
-    add(std::move(known), part.state == PartState::kHeld);
-    add(std::move(added), part.state == PartState::kHeld);
+        connections[{first_beside(part, item), unit.joining.contains(item) && !is_definition(item)}]
+            .push_back(item);
+    for (auto& [key, carried] : connections)
+      add(std::move(carried), part.state == PartState::kHeld);
   }
   return out;
 }

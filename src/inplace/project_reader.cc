@@ -76,9 +76,10 @@ class ProjectReader {
       if (only_read(item)) out_.summary.read_only.insert(item);
     for (const StorageItem& item : listed_.items)
       // The home's own programs may use what containers have only read.
-      if (!now_.items.contains(item) && !listed_.read_only.contains(item) &&
-          (item.kind == StorageItem::Kind::kVolume ? !docker_.volumes.contains(item.name)
-                                                   : is_deleted(item.name)))
+      if (!now_.items.contains(item) &&
+          (item.kind == StorageItem::Kind::kVolume
+               ? !docker_.volumes.contains(item.name)
+               : !listed_.read_only.contains(item) && is_deleted(item.name)))
         out_.deleted.insert(item);
     if (!silent_.empty()) {
       out_.unseen = true;
@@ -116,7 +117,7 @@ class ProjectReader {
   /// It stays so while the project has no container that mounts it.
   [[nodiscard]] bool only_read(const StorageItem& item) const {
     const auto inside = [&](const StorageItem& one) { return lies_in(one, item); };
-    return item.kind == StorageItem::Kind::kPath && std::ranges::none_of(written_, inside) &&
+    return std::ranges::none_of(written_, inside) &&
            (listed_.read_only.contains(item) || (!absent_ && std::ranges::any_of(read_, inside)));
   }
 
@@ -187,6 +188,8 @@ class ProjectReader {
       add_bind(container, seen, path_item(volume.folder), writes);
     else if (volume.plain)
       copy(*container.copied.insert(item).first);
+    // `compose run` may write to a volume of the project itself.
+    (writes || volume.anonymous || volume.project == project_ ? written_ : read_).insert(item);
   }
 
   /// Also those that only `compose run` uses, whose container may be gone before it is seen.

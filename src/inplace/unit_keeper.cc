@@ -18,6 +18,27 @@ constexpr Duration kPermitPoll = std::chrono::milliseconds(200);
 /// Docker says nothing when a program closes its port, or a share answers again.
 constexpr Duration kUnfitRecheck = std::chrono::seconds(5);
 
+bool only_reads(const UnitProject& project, const StorageItem& item) {
+  return std::ranges::any_of(project.read_only, [&](const StorageItem& outer) {
+    return lies_in(item, outer) && !project.waits_for(outer);
+  });
+}
+
+/// What a project only reads is copied by itself, so its copy may be from before a mounted path was
+/// made. Docker would put an empty folder there.
+std::string missing_source(Step& step, const UnitOrder& order, const std::string& project,
+                           const Definition& definition) {
+  if (!order.unit->has_fates()) return {};
+  for (const Container& one : definition.containers)
+    for (const StorageItem& item : one.copied)
+      if (one.wanted && item.kind == StorageItem::Kind::kPath && covers(order.placed, item) &&
+          only_reads(order.unit->projects.at(project), item) &&
+          step.path(item.name).kind == PathFacts::Kind::kMissing)
+        return "container " + one.name + " reads " + item.name +
+               ", which the copy on this host lacks. It starts once you have put that there";
+  return {};
+}
+
 }  // namespace
 
 struct UnitKeeper::Turn {
@@ -194,6 +215,12 @@ void UnitKeeper::clear(Turn& turn, const std::string& name) const {
   if (turn.unit().has_fates())
     std::erase_if(next.items, [&](const StorageItem& item) {
       return covers({turn.unit().joining.begin(), turn.unit().joining.end()}, item);
+    });
+  // The list follows the containers after a moment. Only what both call read-only may lag.
+  if (turn.unit().has_fates())
+    std::erase_if(next.items, [&](const StorageItem& item) {
+      return only_reads(turn.unit().projects.at(name), item) &&
+             only_reads(found_.at(name).summary, item);
     });
   // One that has yet to arrive can name data that was deleted after its last round.
   if (definition.author != turn.author)
@@ -388,6 +415,12 @@ void UnitKeeper::begin_task(Turn& turn) {
 
 void UnitKeeper::create(Turn& turn) {
   if (!creating_.empty()) adopt(turn);
+  std::map<std::string, std::string> lacking;
+  for (const auto& [name, project] : projects_)
+    if (const Definition* definition = turn.definition(name);
+        definition != nullptr && project.phase == ProjectPhase::kArriving)
+      lacking[name] = missing_source(turn.step, turn.order, name, *definition);
+  if (turn.step.asks()) return;
   Create plan;
   for (auto& [name, project] : projects_) {
     const Definition* definition = turn.definition(name);
@@ -401,7 +434,9 @@ void UnitKeeper::create(Turn& turn) {
     }
     if (turn.step.now.mono < project.create_at) continue;
     project.create_at = turn.step.now.mono + Starter::kRetry;
-    if (project.phase == ProjectPhase::kArriving)
+    if (!lacking[name].empty())
+      project.trouble = lacking[name];
+    else if (project.phase == ProjectPhase::kArriving)
       project.trouble = plan_arrival(turn.docker, turn.order, name, *definition,
                                      turn.memory.served.projects.contains(name), plan);
     else

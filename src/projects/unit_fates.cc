@@ -6,6 +6,7 @@
 #include "base/size_text.h"
 #include "failover/copy_sets.h"
 #include "failover/part_fates.h"
+#include "failover/unit_moves.h"
 #include "state/listed_images.h"
 
 namespace kith {
@@ -174,27 +175,40 @@ Objections PartVerdict::risks_on(const NodeId& standby) const {
          "the first copy of " + name_ + " to " + there + " is under way. Until it ends, " + leaves,
          true, there}};
   Objections out;
-  const auto [behind, backlog] = standing_on(standby, own_);
-  const std::string lags = "the copy of " + name_ + " on " + there + " lags" +
-                           (behind ? " by " + span_text(*behind) : "");
-  const std::string fix =
-      backlog ? ". " + backlog.text()
-              : ". Check the link and the disks, or exclude files that change too fast";
-  const auto is_lagging = [&](const StorageItem& item) {
-    const PublishedCopy* record = copies_on(view_, set_.primary).find(item);
-    return record != nullptr && record->standbys.contains(standby) &&
-           record->standbys.at(standby) == StandbyState::kLagging;
+  const auto has = [&](const std::vector<StorageItem>& items, StandbyState state) {
+    return std::ranges::any_of(items, [&](const StorageItem& item) {
+      const PublishedCopy* record = copies_on(view_, set_.primary).find(item);
+      return record != nullptr && record->standbys.contains(standby) &&
+             record->standbys.at(standby) == state;
+    });
   };
-  if (part_.state == FateState::kTooOld)
-    out.push_back({code_name(ReasonCode::kStandbyStale),
-                   lags + ". It is too old, so " + leaves + fix, false, there});
-  else if (std::ranges::any_of(part_.items, is_lagging) ||
-           (behind && !check_lag(there, *behind, set_.policy.interval).empty()))
-    out.push_back({code_name(ReasonCode::kStandbyLags), lags + fix, false, there});
-  for (const CopyLink* link : links_to(standby))
-    if (!link->slowed.empty())
-      out.push_back(
-          {kCopySlowed, "copying " + name_ + " is slow, because " + link->slowed, false, primary_});
+  for (const ConsistencyGroup& group :
+       part_.groups.empty() ? std::vector{ConsistencyGroup{own_}} : part_.groups) {
+    const auto [behind, backlog] = standing_on(standby, group.items);
+    const bool own = group.items == own_;
+    const std::string lags = "the copy of " +
+                             (own ? name_ : part_name({group.items, group.projects})) + " on " +
+                             there + " lags" + (behind ? " by " + span_text(*behind) : "");
+    const std::string fix =
+        backlog ? ". " + backlog.text()
+                : ". Check the link and the disks, or exclude files that change too fast";
+    if (part_.state == FateState::kTooOld &&
+        (has(part_.items, StandbyState::kStale) ? has(group.items, StandbyState::kStale) : own))
+      out.push_back({code_name(ReasonCode::kStandbyStale),
+                     lags + ". It is too old, " +
+                         (own ? "" : "and " + name_ + " shares data with it, ") + "so " +
+                         (own ? leaves : "a failover would leave both on " + primary_) + fix,
+                     false, there});
+    // Another project reports its own lag, and nothing else would report data that is only read.
+    if (!own && !group.projects.empty()) continue;
+    if (out.empty() && (has(group.items, StandbyState::kLagging) ||
+                        (behind && !check_lag(there, *behind, set_.policy.interval).empty())))
+      out.push_back({code_name(ReasonCode::kStandbyLags), lags + fix, false, there});
+    for (const CopyLink* link : links_to(standby))
+      if (!link->slowed.empty() && std::ranges::includes(group.items, link->items))
+        out.push_back({kCopySlowed, "copying " + name_ + " is slow, because " + link->slowed, false,
+                       primary_});
+  }
   const NodeEntry* node = view_.node(standby);
   const auto is_listed = [&](const UnitImage& image) {
     return lists_image(node->info ? &*node->info : nullptr, image.key);

@@ -129,7 +129,7 @@ void sum_up_parts(const Project& host, const ClusterView& view, ProjectStatus& o
   bool complete = true;
   for (const PartFate& part : host.set->fates) {
     if (!runs_on_primary(part)) continue;
-    const PartVerdict verdict(host, part, part_name(part), view);
+    const PartVerdict verdict(host, part, {}, view);
     complete = complete && part.state != PartFate::State::kFirstCopy;
     out.lag = std::max(out.lag, verdict.lag());
     out.backlog += verdict.backlog();

@@ -18,6 +18,38 @@ std::string definition_name(const StorageItem& item) {
   return item.name.substr(item.name.rfind('/') + 1);
 }
 
+enum class Joins : uint8_t { kMounts, kWrites };
+
+/// The smallest groups that keep each project's definition with its items. The items that go with
+/// no project are the first group.
+std::vector<ConsistencyGroup> divide(const HostUnit& unit, const std::vector<StorageItem>& items,
+                                     Joins joins) {
+  std::vector<size_t> group_of(items.size());
+  std::map<std::string, size_t> definitions;
+  size_t number = 0;
+  for (const auto& [name, project] : unit.projects) {
+    const StorageItem definition = unit.definition(name);
+    if (!std::ranges::binary_search(items, definition)) continue;
+    std::vector<StorageItem> own = {definition};
+    for (const StorageItem& item : project.items)
+      if (joins == Joins::kMounts || project.waits_for(item)) own.push_back(item);
+    ++number;
+    for (size_t i = 0; i < items.size(); ++i) {
+      if (std::ranges::none_of(own, [&](const auto& one) { return lies_in(one, items[i]); }))
+        continue;
+      if (const size_t other = group_of[i]; other != 0)
+        std::ranges::replace(group_of, other, number);
+      group_of[i] = number;
+      if (items[i] == definition) definitions[name] = i;
+    }
+  }
+  std::vector<ConsistencyGroup> out(number + 1);
+  for (size_t i = 0; i < items.size(); ++i) out[group_of[i]].items.push_back(items[i]);
+  for (const auto& [name, i] : definitions) out[group_of[i]].projects.insert(name);
+  std::erase_if(out, [](const ConsistencyGroup& group) { return group.items.empty(); });
+  return out;
+}
+
 }  // namespace
 
 KITH_JSON_ENUM(Ailment, kUnhealthy)
@@ -95,35 +127,22 @@ std::vector<StorageItem> HostUnit::items() const {
 }
 
 std::vector<UnitPart> HostUnit::parts() const {
-  const std::vector<StorageItem> copied = items();
-  // What only Compose reads keeps the number 0, and is a part of its own.
-  std::vector<size_t> part_of(copied.size());
-  std::map<std::string, size_t> definitions;
-  size_t number = 0;
-  for (const auto& [key, project] : projects) {
-    ++number;
-    std::set<StorageItem> own = project.items;
-    own.insert(definition(key));
-    for (size_t i = 0; i < copied.size(); ++i) {
-      if (std::ranges::none_of(own, [&](const auto& one) { return lies_in(one, copied[i]); }))
-        continue;
-      if (const size_t other = part_of[i]; other != 0) std::ranges::replace(part_of, other, number);
-      part_of[i] = number;
-      if (copied[i] == definition(key)) definitions[key] = i;
-    }
+  std::vector<StorageItem> copied = items();
+  const bool has_anchor = std::erase_if(copied, is_anchor) != 0;
+  std::vector<UnitPart> out;
+  for (ConsistencyGroup& mounted : divide(*this, copied, Joins::kMounts)) {
+    // Agents of 0.4.0 copy a whole part at one instant.
+    auto groups = has_fates() ? divide(*this, mounted.items, Joins::kWrites) : std::vector{mounted};
+    out.push_back({std::move(mounted.items), std::move(mounted.projects), std::move(groups)});
   }
-  std::vector<UnitPart> out(number + 2);
-  for (size_t i = 0; i < copied.size(); ++i)
-    out[is_anchor(copied[i]) ? number + 1 : part_of[i]].items.push_back(copied[i]);
-  for (const auto& [key, i] : definitions) out[part_of[i]].projects.insert(key);
-  std::erase_if(out, [](const UnitPart& part) { return part.items.empty(); });
-  for (UnitPart& part : out) part.groups = {{part.items, part.projects}};
+  if (has_anchor) out.push_back({{anchor()}, {}, {ConsistencyGroup{{anchor()}}}});
   return out;
 }
 
 std::vector<StorageItem> HostUnit::read_only() const {
   std::vector<StorageItem> out = items();
   std::erase_if(out, [&](const StorageItem& item) {
+    if (item.kind != StorageItem::Kind::kPath) return true;
     bool read = false;
     for (const auto& [key, project] : projects)
       for (const StorageItem& own : project.items) {

@@ -465,6 +465,25 @@ TEST_CASE_FIXTURE(Home, "keeper: nothing starts on older data that a new, left p
   CHECK_FALSE(docker.compose_up({"old", "/srv/old", 1, {{folder("/srv/old"), true}}}));
 }
 
+TEST_CASE_FIXTURE(Home, "keeper: a reader does not arrive on a copy that lacks its folder") {
+  up("wiki", {{folder("/srv/blog/films"), false}});
+  wait(1s);
+  unit.projects["wiki"] = found("wiki").summary;
+  wait(1s);
+  reboot();
+  other_host_updates("wiki");
+  disk.paths.erase("/srv/blog/films");
+  serve();
+  CHECK(phase("wiki") == ProjectPhase::kArriving);
+  CHECK(found("wiki").summary.trouble.find("reads /srv/blog/films") != std::string::npos);
+  CHECK_FALSE(disk.paths.contains("/srv/blog/films"));
+  CHECK(runs("blog"));
+  REQUIRE(disk.provide(folder("/srv/blog/films")));
+  wait(1min);
+  wait(1s);
+  CHECK(runs("wiki"));
+}
+
 TEST_CASE_FIXTURE(Home, "keeper: a standby's gate spares unchecked items and its own project") {
   reboot();
   for (const char* name : {"own", "new"}) up(name);

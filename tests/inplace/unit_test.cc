@@ -47,7 +47,7 @@ TEST_CASE("unit: the outermost items are those that lie in no other") {
   }
 }
 
-TEST_CASE("unit: projects share their rounds only if they share data") {
+TEST_CASE("unit: projects share their fate only if they share data") {
   const HostUnit unit = three_projects();
   const std::vector<std::vector<StorageItem>> expected = {
       {folder("/srv/env")},
@@ -57,6 +57,29 @@ TEST_CASE("unit: projects share their rounds only if they share data") {
   std::vector<std::vector<StorageItem>> found;
   for (const UnitPart& part : unit.parts()) found.push_back(part.items);
   CHECK(found == expected);
+}
+
+TEST_CASE("unit: a project shares its rounds only with the data that it writes") {
+  using Groups = std::vector<ConsistencyGroup>;
+  HostUnit unit = three_projects();
+  UnitProject& films = unit.projects.at("films");
+  films.folder = "/srv/films";
+  films.items =
+      films.read_only = {folder("/srv/media"), folder("/srv/music"), folder("/srv/films/conf")};
+  const auto groups = [&] { return unit.parts().at(1).groups; };
+  const Groups all = {{unit.parts().at(1).items, {"films", "torrent"}}};
+  CHECK((groups() == all));  // an agent of 0.4.0 may take part
+
+  unit.anchored = true;
+  const Groups apart = {
+      {{folder("/srv/music")}},
+      {{unit.definition("films"), folder("/srv/films/conf")}, {"films"}},
+      {{unit.definition("torrent"), folder("/srv/media"), folder("/srv/torrent")}, {"torrent"}}};
+  CHECK((groups() == apart));
+  CHECK(unit.parts().at(1).items == all.front().items);
+
+  films.read_only.clear();
+  CHECK((groups() == all));
 }
 
 TEST_CASE("unit: a former primary's copy that no round has dated has no lag") {

@@ -365,6 +365,38 @@ def a_project_that_waits_for_a_first_copy_shows_no_lag(lab):
                  10, f"the metrics of {host.name} have the lag of all but the new folder and the anchor")
 
 
+@case(**HOME)
+def a_download_is_shown_on_every_host_and_costs_its_reader_no_row(lab):
+    lab[0].write_config(volumes={"bandwidth_mbit": 16})
+    home = Homelab(lab)
+    nas, nuc = home.primary, home.standby
+    home.run(nas, "mkdir -p media/downloads; echo old > media/old")
+    rows = "httpd -p 8001 -h /data; while :; do echo x >> /data/count; usleep 200000; done &"
+    home.up("films", {"app": service(rows, ports=["8001:8001"], volumes=["./data:/data", "../media:/media:ro"])})
+    home.up("torrent", {"app": service(volumes=["../media/downloads:/downloads"])})
+    home.protect()
+    home.run(nas, "head -c 300M /dev/urandom > film; mv film media/downloads")
+
+    def shows_the_backlog(host):
+        films, torrent = (home.projects(host)[name] for name in ("films", "torrent"))
+        assert torrent["backlog"] and torrent["backlog"]["cause"] == "new_files" and torrent["lag_ms"] > 10_000, torrent
+        assert 150e6 < torrent["backlog"]["bytes_left"] < 315e6 and torrent["backlog"]["time_left_ms"] > 60_000, torrent
+        assert films["backlog"] is None and films["protection"] == "protected", films
+        assert host is home.witness or films["lag_ms"] < 5000, films
+        return re.search(r'kith_project_backlog_seconds{project="torrent",.*} \d', host.kith.raw("GET", "/metrics")[1].decode())
+
+    for host in lab:
+        wait_for(lambda: shows_the_backlog(host), 40, f"{host.name} shows the backlog", every=1)
+    wait_for(lambda: re.search("torrent.*New files.*MB are left, which take", nas.cli("status", check=False).stdout), 40, "status", every=1)
+    written = home.get(8001, "/count").count("x")
+    asked = time.monotonic()
+    wait_for(lambda: home.projects(nas)["films"]["lag_ms"] < 1000 * (time.monotonic() - asked), 10, "the rows are copied")
+    home.cut_power(nas)
+    home.wait_page(8001, "films ok")
+    assert home.get(8001, "/count").count("x") >= written > 50
+    assert nuc.docker("exec", "films-app-1", "find", "/media", "-type", "f").split() == ["/media/old"]
+
+
 @case(**HOME | {"needs": (versions.compose, outside.programs)})
 def a_crash_loop_and_a_failover_are_reported_and_a_stop_is_no_fault(lab):
     home = Homelab(lab)

@@ -203,6 +203,28 @@ TEST_CASE_FIXTURE(Home, "unit status: a copy that gives way for room says so bef
         Contains("a failover would leave it on nas. The copy is incomplete"));
 }
 
+TEST_CASE_FIXTURE(Home, "unit status: a reader has its own lag, and the fate of what it reads") {
+  UnitProject& wiki = unit->projects["wiki"];
+  wiki.items.insert(*wiki.read_only.insert(data_of("mail")).first);
+  serve_on(kNas, kNuc);
+  mail().groups = unit->parts().front().groups;
+  copier.links.clear();
+  for (const LinkPart& one : set.parts()) {
+    CopyLink& link = copier.links.emplace_back(CopyLink{one.items, kNuc, true});
+    link.current_at = now.mono - (std::ranges::count(one.items, data_of("mail")) != 0 ? 40s : 1s);
+    link.part = true;
+  }
+  REQUIRE(copier.links.size() == 3);
+  CHECK(troubled().lag == 40s);
+  CHECK(host().lag == 40s);
+
+  mail().state = Fate::kTooOld;
+  docs[kNas].copies.at(data_of("mail")).standbys[kNuc] = StandbyState::kStale;
+  CHECK(host().members.at(1).lag == 1s);
+  CHECK(host().members.at(1).summary() ==
+        Contains("mail on nuc lags by 40 s. It is too old, and wiki shares data with it"));
+}
+
 TEST_CASE_FIXTURE(Home, "unit status: a first copy shows its progress, or what holds it up") {
   make_mail(Fate::kFirstCopy);
   mail_link().current_at = Instant::min();

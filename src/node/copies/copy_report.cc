@@ -166,13 +166,16 @@ void report_set(const Context& ctx, const CopySet& set, const CopierFacts& facts
   report.copy_sets.push_back(std::move(entry));
 }
 
-/// The items whose lag is each project's.
+/// The items whose lag is each project's. Data that projects only read goes by its own name.
 std::map<std::string, std::vector<StorageItem>> items_by_project(const Context& ctx,
                                                                  const CopySet& set) {
   std::map<std::string, std::vector<StorageItem>> out;
   for (const PartFate& part : set.fates)
-    for (const std::string& project : part.projects)
-      if (part.state != PartFate::State::kLeft) out[project] = part.items_of(project);
+    for (const ConsistencyGroup& group : part.groups) {
+      if (part.state == PartFate::State::kLeft || part.projects.empty()) break;
+      for (const std::string& project : group.projects) out[project] = group.items;
+      if (group.projects.empty()) out[group.items.front().name] = group.items;
+    }
   if (set.has_fates()) return out;
   for (const auto& [project, summary] : unit_or_empty(set.policy).projects)
     out[project] = set.items;

@@ -16,6 +16,7 @@
 #include "io/readable.h"
 #include "io/stream.h"
 #include "io/timer.h"
+#include "state/in_place.h"
 #include "volumes/copier/checkpoint_store.h"
 #include "volumes/copier/control.h"
 #include "volumes/copier/earlier.h"
@@ -41,7 +42,8 @@ constexpr Duration kTrackersStay = std::chrono::minutes(10);
 constexpr Duration kOutlivesAgent = std::chrono::seconds(30);
 /// Nobody tells the copier then when the containers stop, and the standby waits only for seconds.
 constexpr Duration kIntervalWithoutAgent = std::chrono::seconds(1);
-constexpr int kMaxReceivers = 128;
+/// Each item of a unit may have a connection of its own.
+constexpr size_t kMaxReceivers = kMaxInPlaceItems + 64;
 
 void lower_priority() {
   constexpr int kBestEffortLowest = 2 << 13 | 7;
