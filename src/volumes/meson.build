@@ -22,4 +22,4 @@ copier_sources = files('archive.cc', 'copier/control.cc', 'copier/copier.cc', 'c
   'copier/installation.cc', 'copier/rehearsal.cc', 'copier/read_only.cc', 'access.cc',
   'copier/content.cc', 'copier/earlier.cc', 'copier/item_watch.cc', 'copier/mounts.cc',
   'copier/backlog_meter.cc', 'copier/lag_cause.cc', 'copier/round_log.cc', 'copier/shortage.cc',
-  'copier/busy_files.cc', 'copier/checkpoint_source.cc', 'copier/checkpoint_store.cc', 'copier/checkpoint_view.cc', 'copier/work_space.cc')
+  'copier/busy_files.cc', 'copier/checkpoint_source.cc', 'copier/checkpoint_store.cc', 'copier/checkpoint_tally.cc', 'copier/checkpoint_view.cc', 'copier/work_space.cc')

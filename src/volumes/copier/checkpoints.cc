@@ -5,6 +5,7 @@
 #include <algorithm>
 #include <array>
 #include <deque>
+#include <thread>
 
 #include "base/escape.h"
 #include "base/listed.h"
@@ -13,6 +14,7 @@
 #include "io/loop.h"
 #include "volumes/copier/checkpoint_source.h"
 #include "volumes/copier/checkpoint_store.h"
+#include "volumes/copier/checkpoint_tally.h"
 #include "volumes/copier/checkpoint_view.h"
 #include "volumes/copier/clearance.h"
 #include "volumes/copier/content.h"
@@ -81,6 +83,8 @@ class Checkpointer {
     std::string folder;  ///< of its entry
     Root copy;
     TreeSize has;  ///< `copy`
+    bool measured = false;
+    std::optional<CheckpointTally> tally;
     std::optional<Manifest> manifest;
     std::optional<BusyFiles> busy;
     bool has_stubs = false;
@@ -181,6 +185,14 @@ class Checkpointer {
   }
 
   Status survey(Part& part) {
+    // The source and the last checkpoint are two trees, so one walk hides the other.
+    const std::jthread beside([&] {
+      if (part.tree.live || part.tree.file) return;
+      auto tree =
+          open_root(folder_of_entry(checkpoint_entry(folder_, part.tree)) + "/" + kCheckpointTree);
+      const auto size = tree ? measure(Root{std::move(*tree)}) : fail(tree.error());
+      if (size) part.has = *size, part.measured = true;
+    });
     // Without the list, more uploads may be needed.
     if (const auto files = open_files_in(host_.engine, part.tree.item, part.source))
       open_.insert(files->writable.begin(), files->writable.end());
@@ -278,13 +290,9 @@ class Checkpointer {
     if (!tree) return fail(tree.error());
     part.tree.path = part.folder + "/" + kCheckpointTree;
     part.copy = {std::move(*tree), part.tree.file ? kSingleName : ""};
-    return measure_copy(part);
-  }
-
-  static Status measure_copy(Part& part) {
-    const auto size = measure(part.copy);
+    const auto size = part.measured ? part.has : measure(part.copy);
     if (!size) return fail(size.error());
-    part.has = *size;
+    part.tally.emplace(part.copy, part.has = *size);
     return {};
   }
 
@@ -303,6 +311,7 @@ class Checkpointer {
     manifest.commit();
     part.unsealed = true;
     if (sealed) return {};
+    part.tally->lose_track();
     manifest.clear();
     if (part.has.names == 0) return {};
     // New stubs make restic read their files again.
@@ -361,6 +370,7 @@ class Checkpointer {
       if (!from) return blame(part.tree.item, fail(from.error()));
       LocalTree& tree = trees.emplace_back(LocalTree{part.tree.item, part.source, std::move(*from),
                                                      part.copy.fd.get(), *part.manifest});
+      tree.before_op = [&part](const Op& op) { part.tally->note(op); };
       // Also without a view, because the next checkpoint of this copy may have one.
       tree.leaves = [&part](const struct stat& info, const std::optional<Manifest::Known>& known) {
         const bool stays = stays_in_place(part, stamp_of(info), data_bytes(info), known);
@@ -382,7 +392,9 @@ class Checkpointer {
   }
 
   Status finish(Part& part) {
-    if (Status measured = measure_copy(part); !measured) return measured;
+    const auto size = part.tally->finish();
+    if (!size) return fail(size.error());
+    part.has = *size;
     const bool viewed = part.view != ViewKind::kNone && part.has_stubs;
     // restic has all that is not copied. Should it try to read any of that, it fails.
     const bool detached = viewed && job_.copying == Copying::kChanged &&

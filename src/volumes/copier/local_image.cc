@@ -53,6 +53,7 @@ class LocalImager final : public InstantImager::Owner, public OpSink {
   // OpSink
   Status put(const Op& op) override {
     const LocalTree& tree = trees_[op.item];
+    if (tree.before_op) tree.before_op(op);
     Status done = check_room(tree.into, std::max(op.bytes.size(), kBlock));
     if (done && tree.leaves && op.has_entry()) {
       Op shown = op;

@@ -22,6 +22,7 @@ struct LocalTree {
   Manifest& manifest;  ///< of what `into` has
   /// With it, `into` is made for a view: checkpoint_view.h.
   Pass::Leaves leaves = {};
+  std::function<void(const Op&)> before_op = {};
 };
 
 struct LocalImage {

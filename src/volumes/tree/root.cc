@@ -117,28 +117,26 @@ Status Finder::walk(const Visit& visit) const {
   return list(root_.fd.get(), "", descend);
 }
 
+void TreeSize::add(const std::string& path, const struct stat& info) {
+  ++names;
+  files += S_ISDIR(info.st_mode) ? 0 : 1;
+  const timespec& ctime = info.st_ctim;
+  stamps += hash_of(as_bytes(path),
+                    hash_combine(hash_combine(info.st_ino, static_cast<uint64_t>(ctime.tv_sec)),
+                                 static_cast<uint64_t>(ctime.tv_nsec)));
+  if (!S_ISREG(info.st_mode)) return;
+  bytes += info.st_size;
+  allocated += data_bytes(info) / static_cast<int64_t>(std::max<nlink_t>(info.st_nlink, 1));
+  written = std::max(
+      written, WallTime{std::clamp<int64_t>(info.st_mtim.tv_sec, 0, int64_t{1} << 40) * 1000});
+}
+
 Result<TreeSize> measure(const Root& root) {
   TreeSize size;
-  if (Status walked = Finder(root).walk([&](const std::string& path, const Name& name) {
-        ++size.names;
-        size.files += S_ISDIR(name.info.st_mode) ? 0 : 1;
-        const timespec& ctime = name.info.st_ctim;
-        size.stamps += hash_of(
-            as_bytes(path),
-            hash_combine(hash_combine(name.info.st_ino, static_cast<uint64_t>(ctime.tv_sec)),
-                         static_cast<uint64_t>(ctime.tv_nsec)));
-        if (!S_ISREG(name.info.st_mode)) return Status{};
-        size.bytes += name.info.st_size;
-        size.allocated +=
-            data_bytes(name.info) / static_cast<int64_t>(std::max<nlink_t>(name.info.st_nlink, 1));
-        size.written = std::max(
-            size.written,
-            WallTime{std::clamp<int64_t>(name.info.st_mtim.tv_sec, 0, int64_t{1} << 40) * 1000});
-        return Status{};
-      });
-      !walked)
-    return fail(walked.error());
-  return size;
+  const Status walked = Finder(root).walk([&](const std::string& path, const Name& name) {
+    return size.add(path, name.info), Status{};
+  });
+  return walked ? Result<TreeSize>(size) : fail(walked.error());
 }
 
 Result<TreeSize> measure(const std::string& path) {

@@ -82,6 +82,8 @@ struct TreeSize {
   int64_t names = 0;
   int64_t files = 0;    ///< the names that are no folders
   Hash128 stamps = {};  ///< changes with any name, inode or ctime
+
+  void add(const std::string& path, const struct stat& info);
 };
 [[nodiscard]] Result<TreeSize> measure(const Root& root);
 [[nodiscard]] Result<TreeSize> measure(const std::string& path);
