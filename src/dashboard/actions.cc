@@ -5,6 +5,7 @@
 #include "api/lookup.h"
 #include "api/registry_auth.h"
 #include "base/json.h"
+#include "dashboard/host_move.h"
 #include "dashboard/http_reply.h"
 
 namespace kith {
@@ -87,6 +88,18 @@ void Actions::move(const ExchangePtr& exchange) {
        "/kith/v1/move?slot=" + percent_encode(parameter(exchange, "slot")) +
            "&to=" + percent_encode(parameter(exchange, "to")),
        {});
+}
+
+void Actions::move_host(const ExchangePtr& exchange, const std::string& name) {
+  const auto planned = [this, exchange](Answer<HostMove> plan) {
+    if (!plan) return send_refusal(exchange, plan.error());
+    if (plan->preview.version != parameter(exchange, "version"))
+      return send_refusal(exchange, {409,
+                                     "This move would now have other consequences than those that "
+                                     "were shown. Check them, and try again"});
+    post(exchange, "/kith/v1/operations", std::move(plan->operation));
+  };
+  plan_host_move(cluster_, calls_, name, parameter(exchange, "to"), planned);
 }
 
 void Actions::drill(const ExchangePtr& exchange) {

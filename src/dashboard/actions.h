@@ -24,6 +24,8 @@ class Actions {
   void set_availability(const ExchangePtr& exchange, const std::string& host);
   /// It takes no version: it names its whole result.
   void move(const ExchangePtr& exchange);
+  /// Moves the projects of a protected host. Its `version` is that of a MovePreview.
+  void move_host(const ExchangePtr& exchange, const std::string& name);
   /// Starts the drill of a project, or answers with the one that runs.
   void drill(const ExchangePtr& exchange);
 

@@ -7,12 +7,14 @@
 #include "base/json.h"
 #include "dashboard/actions.h"
 #include "dashboard/assets.h"
+#include "dashboard/host_move.h"
 #include "dashboard/host_survey.h"
 #include "dashboard/http_reply.h"
 #include "dashboard/log_relay.h"
 #include "dashboard/login_api.h"
 #include "dashboard/page_json.h"
 #include "dashboard/shared_answers.h"
+#include "state/in_place.h"
 
 namespace kith {
 namespace {
@@ -27,6 +29,8 @@ constexpr Duration kWritersAge = std::chrono::seconds(10);
 constexpr Duration kSizesAge = std::chrono::seconds(60);  ///< measuring reads every volume's files
 
 constexpr Duration kRelayTimeout = std::chrono::seconds(45);
+constexpr const char* kProjectsRoute = "/kith/v1/projects?hosts=1";
+constexpr const char* kProtectedRoute = "/kith/v1/hosts/projects?containers=1";
 
 /// The page may load its own script and style and call its own agent, and no other page may frame
 /// it. Trusted Types makes a browser refuse any string as HTML.
@@ -53,6 +57,14 @@ void send_asset(const ExchangePtr& exchange, std::string_view name) {
   exchange->send(200, headers, std::string(as_text(gzip ? asset->gzipped : asset->plain)));
 }
 
+bool is_protected_container(const Cluster& cluster, const std::string& name) {
+  for (const ServiceEntry& service : cluster.services())
+    if (const auto unit = host_unit_in(service.doc.spec.labels))
+      for (const auto& entry : unit->projects)
+        if (entry.second.containers.contains(name)) return true;
+  return false;
+}
+
 }  // namespace
 
 class Dashboard::Server {
@@ -75,7 +87,8 @@ class Dashboard::Server {
         actions_(cluster, calls_,
                  [this] {
                    answers_.expire("/ui/api/state");
-                   answers_.expire("/ui/api/projects");
+                   answers_.expire(kProjectsRoute);
+                   answers_.expire(kProtectedRoute);
                  }),
         logs_(loop, [this](const HttpRequestHead& request) { return logins_.logged_in(request); }),
         meter_(loop) {
@@ -107,7 +120,13 @@ class Dashboard::Server {
                c, [&] { return survival_json(s.cluster_, read_now().wall); }, kSurvivalAge);
          }},
         {{"GET", "/ui/api/projects", kAdmin},
-         [](Server& s, const Call& c) { s.relay(c, "/kith/v1/projects?hosts=1", kProjectsAge); }},
+         [](Server& s, const Call& c) { s.relay(c, kProjectsRoute, kProjectsAge); }},
+        {{"GET", "/ui/api/protected", kAdmin},
+         [](Server& s, const Call& c) { s.relay(c, kProtectedRoute, kProjectsAge); }},
+        {{"GET", "/ui/api/protected/{name}/move", kAdmin},
+         [](Server& s, const Call& c) { s.preview_move(c); }},
+        {{"GET", "/ui/api/containers/{name}/logs", kAdmin},
+         [](Server& s, const Call& c) { s.container_logs(c); }},
         {{"GET", "/ui/api/primaries", kAdmin}, [](Server& s, const Call& c) { s.primaries(c); }},
         {{"GET", "/ui/api/writers", kAdmin},
          [](Server& s, const Call& c) { s.relay(c, "/kith/v1/storage/writers", kWritersAge); }},
@@ -124,7 +143,8 @@ class Dashboard::Server {
          }},
         {{"GET", "/ui/api/services/{id}/logs", kAdmin},
          [](Server& s, const Call& c) {
-           s.logs_.open(c.exchange, s.calls_.client_of(s.cluster_.self()), c.argument);
+           s.logs_.open(c.exchange, s.calls_.client_of(s.cluster_.self()),
+                        "/services/" + percent_encode(c.argument) + "/logs?details=1");
          }},
         {{"GET", "/ui/api/hosts/{id}/loss", kAdmin},
          [](Server& s, const Call& c) {
@@ -145,6 +165,8 @@ class Dashboard::Server {
          [](Server& s, const Call& c) { s.actions_.set_availability(c.exchange, c.argument); }},
         {{"POST", "/ui/api/move", kAdmin},
          [](Server& s, const Call& c) { s.actions_.move(c.exchange); }},
+        {{"POST", "/ui/api/protected/{name}/move", kAdmin},
+         [](Server& s, const Call& c) { s.actions_.move_host(c.exchange, c.argument); }},
         {{"POST", "/ui/api/drill", kAdmin},
          [](Server& s, const Call& c) { s.actions_.drill(c.exchange); }},
     };
@@ -214,6 +236,24 @@ class Dashboard::Server {
     answers_.answer(call.exchange, target, max_age, [&](SharedAnswers::Done done) {
       calls_.ask(cluster_.self(), {"GET", target, {}, {}}, kRelayTimeout, std::move(done));
     });
+  }
+
+  /// Without `details`, in which a log option can put environment values.
+  void container_logs(const Call& call) {
+    if (!is_protected_container(cluster_, call.argument))
+      return send_refusal(call.exchange,
+                          {404, "no protected project has a container '" + call.argument + "'"});
+    logs_.open(call.exchange, calls_.client_of(cluster_.self()),
+               "/kith/v1/hosts/logs?container=" + percent_encode(call.argument) +
+                   "&node=" + percent_encode(parameter(call.exchange, "host")));
+  }
+
+  void preview_move(const Call& call) {
+    plan_host_move(cluster_, calls_, call.argument, parameter(call.exchange, "to"),
+                   [exchange = call.exchange](const Answer<HostMove>& plan) {
+                     if (!plan) return send_refusal(exchange, plan.error());
+                     send_private(exchange, 200, to_json(plan->preview));
+                   });
   }
 
   void own_usage(const Call& call) {

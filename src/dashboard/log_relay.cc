@@ -13,7 +13,7 @@ constexpr uint64_t kMaxTail = 1000;
 
 }  // namespace
 
-void LogRelay::open(const ExchangePtr& exchange, HttpClient agent, const std::string& service) {
+void LogRelay::open(const ExchangePtr& exchange, HttpClient agent, const std::string& source) {
   const auto tail = number_parameter(exchange, "tail", 0, kMaxTail);
   if (!tail) return send_refusal(exchange, tail.error());
   if (streams_.size() >= kMaxStreams)
@@ -45,8 +45,7 @@ void LogRelay::open(const ExchangePtr& exchange, HttpClient agent, const std::st
   };
   stream->call = agent.stream(
       {"GET",
-       "/services/" + percent_encode(service) +
-           "/logs?stdout=1&stderr=1&follow=1&timestamps=1&details=1&tail=" + std::to_string(*tail),
+       source + "&stdout=1&stderr=1&follow=1&timestamps=1&tail=" + std::to_string(*tail),
        {{"Host", "kith"}},
        {}},
       {}, std::move(callbacks));

@@ -10,8 +10,8 @@
 
 namespace kith {
 
-/// Streams the logs of services to browsers, in Docker's format with timestamps and details. A slow
-/// browser slows its source instead of filling a buffer.
+/// Streams the logs to browsers, in Docker's format with timestamps. A slow browser slows its
+/// source instead of filling a buffer.
 class LogRelay {
  public:
   /// Half of LogStreams::kMaxStreams, so that `kith logs` keeps working.
@@ -22,7 +22,8 @@ class LogRelay {
       : allowed_(std::move(allowed)), check_(loop, [this] { check(); }) {}
   ~LogRelay();
 
-  void open(const ExchangePtr& exchange, HttpClient agent, const std::string& service);
+  /// `source`: a route of `agent` with the parameters of Docker's logs. It has a query already.
+  void open(const ExchangePtr& exchange, HttpClient agent, const std::string& source);
 
  private:
   struct Stream {

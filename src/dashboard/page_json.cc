@@ -19,9 +19,11 @@
 #include "engine/plan.h"
 #include "failover/forecast.h"
 #include "failover/policy.h"
+#include "projects/owners_words.h"
 #include "projects/readiness.h"
 #include "projects/service_view.h"
 #include "state/image_pin.h"
+#include "state/in_place.h"
 
 namespace kith {
 namespace {
@@ -143,15 +145,30 @@ bool is_minor_event(const ClusterEvent& event) {
 Json newest_events(const std::vector<ClusterEvent>& events, size_t most) {
   Json out = Json::array();
   for (auto one = events.rbegin(); one != events.rend() && out.size() < most; ++one)
-    out.push_back(
-        {{"at", one->at.ms}, {"type", one->type}, {"action", one->action}, {"text", one->text}});
+    out.push_back({{"at", one->at.ms},
+                   {"type", one->type},
+                   {"action", one->action},
+                   {"text", in_owners_words(one->text)}});
   return out;
+}
+
+/// `A=1` becomes `A=(hidden)`. A spec may have its keys in any letter case.
+void hide_environment(Json& json) {
+  for (const auto& entry : json.items()) {
+    Json& value = entry.value();
+    if (value.is_object()) hide_environment(value);
+    if (!value.is_array() || &value != member(json, "Env")) continue;
+    for (Json& variable : value)
+      if (const std::string pair = text_of(&variable); pair.find('=') != std::string::npos)
+        variable = pair.substr(0, pair.find('=')) + "=(hidden)";
+  }
 }
 
 std::string shown_spec(const std::string& spec_json) {
   auto spec = parse_json(spec_json);
   if (!spec || !spec->is_object()) return {};
   hide_registry_auth(*spec);
+  hide_environment(*spec);
   spec->erase(std::string(kImagePinField));
   return spec->dump(2, ' ', false, Json::error_handler_t::replace);
 }
@@ -171,8 +188,13 @@ std::string state_json(Cluster& cluster, WallTime now) {
   JsonList service_rows;
   JsonList task_rows;
   JsonList anonymous_rows;
+  bool protects = false;
   for (size_t i = 0; i < services.size(); ++i) {
     const ServiceDoc& doc = services[i].doc;
+    if (doc.spec.labels.contains(kInPlaceLabel)) {
+      protects = true;
+      continue;
+    }
     service_rows.add(service_row(services[i], seen.health[i], tasks, now));
     add_anonymous_rows(doc, seen.known_tasks(), anonymous_rows);
     for (const TaskRecord& task : tasks_of(doc, tasks))
@@ -184,6 +206,7 @@ std::string state_json(Cluster& cluster, WallTime now) {
   std::string out = dump({{"build", dashboard_build()},
                           {"cluster", status.cluster},
                           {"self", status.node_name},
+                          {"protects", protects},
                           {"causes", cause_rows(seen.faults(unattended.symptoms), nodes)},
                           {"unattended", to_json(unattended)},
                           {"events", newest_events(events, kEventsInState)}});
@@ -251,7 +274,7 @@ Answer<std::string> host_loss_json(Cluster& cluster, const std::string& host) {
              {"slot", fate.slot.node.none() ? Json(fate.slot.index) : Json()},
              {"kind", to_string(fate.kind)},
              {"to", id_or_empty(fate.replaced() ? fate.to : NodeId{})},
-             {"reason", fate.reason.text()}});
+             {"reason", in_owners_words(fate.reason.text())}});
   return out.finish();
 }
 

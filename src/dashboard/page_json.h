@@ -12,7 +12,8 @@ namespace kith {
 // they may change together in any release.
 
 /// Hosts, services, the tasks that have not ended, the causes of trouble, and the newest events. It
-/// has no current time, so its ETag changes only when the cluster does.
+/// has no current time, so its ETag changes only when the cluster does. The service that stands for
+/// a protected host is left out.
 [[nodiscard]] std::string state_json(Cluster& cluster, WallTime now);
 /// By service id, for the services that the loss of some host would harm.
 [[nodiscard]] std::string survival_json(Cluster& cluster, WallTime now);
@@ -20,7 +21,8 @@ namespace kith {
 /// on a witness that of `data_dir`.
 [[nodiscard]] std::string usage_json(const HostLoad& load, Cluster& cluster);
 [[nodiscard]] std::string events_json(const Cluster& cluster);
-/// The service's spec without registry credentials, and its tasks with those that have ended.
+/// The service's spec without registry credentials and environment values, and its tasks with those
+/// that have ended.
 [[nodiscard]] Answer<std::string> service_detail_json(const Cluster& cluster,
                                                       const std::string& service);
 /// What would become of each task if the host died now.

@@ -2,9 +2,12 @@
 
 #include "../api/server_fixture.h"
 #include "api/registry_auth.h"
+#include "cluster/cluster_view.h"
 #include "dashboard/assets.h"
+#include "dashboard/host_move.h"
 #include "dashboard/log_relay.h"
 #include "dashboard/shared_answers.h"
+#include "projects/unit_plan.h"
 
 namespace kith::test {
 namespace {
@@ -234,11 +237,75 @@ TEST_CASE("dashboard: actions change only what they name, and only the version t
   CHECK(site.cluster.moved.at(0).first.text() == "web.2");
 }
 
-TEST_CASE("dashboard: a spec is shown with its environment and without registry credentials") {
+TEST_CASE("dashboard: a spec is shown without environment values and registry credentials") {
   Site site;
   const std::string body = site.browse("GET", "/ui/api/services/web", site.log_in()).body;
-  CHECK(body.find("A=PRIVATE") != std::string::npos);
+  CHECK(body.find("A=(hidden)") != std::string::npos);
+  CHECK(body.find("PRIVATE") == std::string::npos);
   CHECK(body.find("CREDENTIALS") == std::string::npos);
+}
+
+/// The host `ant` is protected in place, with the container `wiki-app-1`.
+struct ProtectedSite : Site {
+  ProtectedSite() {
+    HostUnit unit{"host-ant"};
+    unit.projects["wiki"].containers = {"wiki-app-1"};
+    cluster.create_service(unit_spec(unit), [](const Result<std::string>&) {});
+    cluster.step();
+  }
+  const std::string token = log_in();
+};
+
+TEST_CASE("dashboard: the service that stands for a protected host is not among the services") {
+  ProtectedSite site;
+  const Json state = Json::parse(site.browse("GET", "/ui/api/state", site.token).body);
+  CHECK(state.at("protects") == true);
+  CHECK(state.at("services").size() == 1);
+  CHECK(dump(state.at("tasks")).find("_containers") == std::string::npos);
+}
+
+TEST_CASE("dashboard: only a protected container's log is shown, and without Docker's details") {
+  ProtectedSite site;
+  const auto log_of = [&](const std::string& name) {
+    return site.browse("GET", "/ui/api/containers/" + name + "/logs?host=ant&tail=5&details=1",
+                       site.token);
+  };
+  const std::string asked = log_of("wiki-app-1").body;  // the engine echoes the request
+  CHECK(asked.find("/containers/wiki-app-1/logs?") != std::string::npos);
+  CHECK(asked.find("details") == std::string::npos);
+  for (const char* other : {"vault", "wiki-app-1%2Fjson%3F"}) CHECK(log_of(other).status == 404);
+}
+
+TEST_CASE("dashboard: a protected host moves only with the consequences that were shown") {
+  ProtectedSite site;
+  const auto ask = [&](const std::string& method, const std::string& rest) {
+    return site.browse(method, "/ui/api/protected/" + rest, site.token);
+  };
+  const std::string version = Json::parse(ask("GET", "host-ant/move?to=bee").body).at("version");
+  CHECK(ask("POST", "web/move?to=bee&version=" + version).status == 404);
+  CHECK(ask("POST", "host-ant/move?to=nobody&version=" + version).status == 404);
+  CHECK(ask("POST", "host-ant/move?to=ant&version=" + version).status == 409);
+  CHECK(ask("POST", "host-ant/move?to=bee").status == 409);
+  CHECK(operations_of(site.cluster).all.empty());
+  CHECK(ask("POST", "host-ant/move?to=bee&version=" + version).status == 200);
+  CHECK(operations_of(site.cluster).all.at(0).move.to_name == "bee");
+}
+
+TEST_CASE("dashboard: a move's version changes with what it loses, and not with the time") {
+  const auto preview = [](const std::string& fields) {
+    return move_preview_from("{" + fields + "}", "nuc");
+  };
+  const MovePreview lossy = preview(R"("discards":"nas has the newest data.","age_ms":3000)");
+  CHECK(lossy.discards);
+  CHECK(lossy.warnings.at(0).find("last updated 3 s ago") != std::string::npos);
+  CHECK(lossy.version == preview(R"("discards":"nas has the newest data.","age_ms":9000)").version);
+  std::set<std::string> versions = {lossy.version, preview(R"("discards":"")").version};
+  for (const char* fields : {R"("stays":{"wiki":"wiki stays"})", R"("displaces":["/srv/wiki"])"}) {
+    CHECK(preview(fields).warnings.size() == 1);
+    CHECK_FALSE(preview(fields).discards);
+    CHECK(versions.insert(preview(fields).version).second);
+  }
+  CHECK(versions.size() == 4);
 }
 
 TEST_CASE("dashboard: load comes from each host that is up, and an older one is named as such") {

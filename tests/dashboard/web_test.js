@@ -3,10 +3,11 @@
 import assert from "node:assert/strict";
 import test from "node:test";
 import { MAX_SPANS, paint } from "../../src/dashboard/web/ansi";
-import { appLink } from "../../src/dashboard/web/app_link";
+import { appLink, projectLinks, proxyLinks } from "../../src/dashboard/web/app_link";
 import { LogDecoder } from "../../src/dashboard/web/log_decoder";
-import { isBehind, protectionStatus, serviceStatus, taskStatus, verdict } from "../../src/dashboard/web/status";
+import { isBehind, isTold, protectionStatus, serviceStatus, taskStatus } from "../../src/dashboard/web/status";
 import { visible } from "../../src/dashboard/web/text";
+import { verdict } from "../../src/dashboard/web/verdict";
 import { volumeName } from "../../src/dashboard/web/volume_names";
 
 const PREFIX = "2026-01-02T03:04:05.678901234Z com.docker.swarm.node.id=n,com.docker.swarm.task.id=t1,tag=x ";
@@ -25,7 +26,7 @@ test("a log gives the same lines wherever its chunks end", () => {
       ? Buffer.concat([frame(1, `${PREFIX}grüß\n`), frame(2, `${PREFIX} \x1b[2J\n`)])
       : Buffer.from(`${PREFIX}grüß\r\n${PREFIX} \x1b[2J\r\n`);
     for (let cut = 0; cut <= bytes.length; cut++) {
-      const decoder = new LogDecoder(framed);
+      const decoder = new LogDecoder();
       assert.deepEqual([...decoder.take(bytes.subarray(0, cut)), ...decoder.take(bytes.subarray(cut))], [
         { at, task: "t1", stderr: false, text: "grüß", spans: [{ text: "grüß", classes: "" }] },
         { at, task: "t1", stderr: framed, text: " \\u001b[2J", spans: [{ text: " \\u001b[2J", classes: "" }] },
@@ -35,7 +36,15 @@ test("a log gives the same lines wherever its chunks end", () => {
 });
 
 test("a line without Docker's prefix is kept whole", () => {
-  assert.equal(new LogDecoder(true).take(frame(2, "pi is down\n"))[0].text, "pi is down");
+  assert.equal(new LogDecoder().take(frame(2, "pi is down\n"))[0].text, "pi is down");
+});
+
+test("a container's log has times without details, with or without a terminal", () => {
+  const line = "2026-01-02T03:04:05.678901234Z ready <b>\n";
+  for (const bytes of [frame(1, line), Buffer.from(line)]) {
+    const [{ at, task, text }] = new LogDecoder().take(bytes);
+    assert.deepEqual([at, task, text], [Date.UTC(2026, 0, 2, 3, 4, 5, 678), "", "ready <b>"]);
+  }
 });
 
 test("colour codes become classes, and every other sequence is spelled out", () => {
@@ -59,7 +68,7 @@ test("a line with too many colours keeps its text", () => {
 
 test("a colour lasts into the next line of its own task only", () => {
   const texts = [`${PREFIX}\x1b[31ma\n`, `${PREFIX.replace("t1", "t2")}b\n`, `${PREFIX}c\x1b[0m\n`, `${PREFIX}d\n`];
-  const lines = new LogDecoder(true).take(Buffer.concat(texts.map((text) => frame(1, text))));
+  const lines = new LogDecoder().take(Buffer.concat(texts.map((text) => frame(1, text))));
   assert.deepEqual(lines.map(({ text, spans }) => text + spans[0].classes), ["ared", "b", "cred", "d"]);
 });
 
@@ -98,10 +107,10 @@ test("nothing that rests on a silent host is green", () => {
 
 test("a project at risk, a failed drill and a second writer show in the verdict", () => {
   const state = { services: [{ state: "up" }], hosts: hostsWith({}), causes: [], unattended };
-  assert.equal(verdict(state, [BLOG], [{ fault: false }]).tone, "good");
-  assert.equal(verdict(state, [BLOG], [{ fault: true }]).tone, "bad");
+  assert.equal(verdict(state, [], [BLOG], [{ fault: false }]).tone, "good");
+  assert.equal(verdict(state, [], [BLOG], [{ fault: true }]).tone, "bad");
   for (const change of [{ protection: "at_risk" }, { drill: { result: "failed" } }])
-    assert.deepEqual(verdict(state, [{ ...BLOG, ...change }]), { tone: "warn", word: "The service is up, but blog is at risk" });
+    assert.deepEqual(verdict(state, [], [{ ...BLOG, ...change }]), { tone: "warn", word: "The service is up, but blog is at risk" });
 });
 
 test("a failed snapshot shows in the verdict, also if nothing runs", () => {
@@ -115,7 +124,7 @@ test("a failed snapshot shows in the verdict, also if nothing runs", () => {
 
 test("a drill excuses the outage of its own project only", () => {
   const drilled = [{ ...BLOG, services: ["blog_db"], drill: { result: "running" } }];
-  const without = (name) => verdict({ services: [{ name, state: "down" }], hosts: hostsWith({}), causes: [], unattended }, drilled);
+  const without = (name) => verdict({ services: [{ name, state: "down" }], hosts: hostsWith({}), causes: [], unattended }, [], drilled);
   assert.deepEqual(without("blog_db"), { tone: "busy", word: "blog is in a drill" });
   assert.equal(without("wiki_db").tone, "bad");
 });
@@ -156,4 +165,79 @@ test("volumes have the names of the Compose file", () => {
     ["/srv/blog2/db", "/srv/blog2/db"],
   ])
     assert.equal(volumeName(name, anonymous, "blog", "/srv/blog"), expected);
+});
+
+const member = (name, more) => ({ name, state: "up", protection: "protected", fate: "protected", host: "nas", behind: "", findings: [], containers: [], ...more });
+const NAS = { name: "host-nas", service: "host-nas_containers", home: "nas", runs_on: "nas", standbys: ["nuc"], state: "up", story: "", risks: [] };
+
+test("the headline counts the projects of a protected host, and is green only while they are well at home", () => {
+  const of = (changes, host = {}, more = {}, rows = []) => {
+    const state = { protects: true, services: [], hosts: hostsWith({}), causes: [], unattended, ...more };
+    const on = { host: host.runs_on ?? "nas" };
+    const projects = [member("wiki", on), member("photos", { ...on, ...changes }), member("films", { ...on, state: "stopped" })];
+    const { tone, word } = verdict(state, [{ ...NAS, ...host, projects }], rows);
+    return `${tone}: ${word}`;
+  };
+  const away = { runs_on: "nuc", standbys: ["nas"] };
+  const lost = { hosts: hostsWith({ nas: "dead" }), causes: [{ host: "nas" }] };
+  const behind = { state: "", protection: "off", behind: "It mounts /" };
+  const drill = (result) => [{ name: NAS.name, unit: NAS.name, services: [NAS.service], drill: { result } }];
+  assert.equal(of({}), "good: All 2 projects are up");
+  assert.equal(of({}, {}, { services: [{ state: "up" }] }), "good: 2 projects and 1 service are up");
+  assert.equal(of({ state: "degraded" }), "warn: 1 of 2 projects is degraded");
+  assert.equal(of({ protection: "at_risk" }), "warn: All 2 projects are up, but photos is at risk");
+  assert.equal(of(behind), "good: The project is up");
+  assert.equal(of({ ...behind, findings: [{}] }), "warn: The project is up, but photos is at risk");
+  assert.equal(of({}, {}, lost), "bad: nas is down");
+  assert.equal(of({}, away, lost), "warn: All 2 projects are up on nuc, but nas is down");
+  assert.equal(of({ state: "down", fate: "left" }, away, lost), "bad: 1 of 2 projects is down");
+  assert.equal(of({}, away), "busy: All 2 projects are up on nuc, away from nas");
+  assert.equal(of({ state: "down" }, {}, {}, drill("running")), "busy: The projects of nas are in a drill");
+  assert.equal(of({}, {}, {}, drill("failed")), "warn: All 2 projects are up, but the last drill failed");
+  assert.equal(verdict({ protects: true, services: [{ state: "up" }] }).word, "Status unknown");
+});
+
+test("a fault is left out only if the host's card tells it", () => {
+  const host = { ...NAS, risks: [{ code: "standby_down" }], projects: [member("wiki", { findings: [{ code: "project_left" }] }), member("films")] };
+  assert.ok(isTold({ code: "project_left", project: "wiki" }, host) && isTold({ code: "standby_down", service: NAS.service }, host));
+  for (const symptom of [
+    { code: "project_left", project: "films" },
+    { code: "standby_down", service: "blog_db", project: "blog" },
+    { code: "copies_kept", service: NAS.service },
+    { code: "project_away", project: NAS.name },
+  ])
+    assert.ok(!isTold(symptom, host), symptom.code);
+});
+
+const ROUTER = "traefik.http.routers.a";
+
+test("the labels of Traefik and Caddy give links", () => {
+  for (const [labels, ...links] of [
+    [{ [`${ROUTER}.rule`]: "Host(`a.lan`) && PathPrefix(`/b`) || Host(`c.lan`, `d.lan`)" }, "http://a.lan/b", "http://c.lan", "http://d.lan"],
+    [{ [`${ROUTER}.rule`]: "Host(`a.lan`)", [`${ROUTER}.tls.certresolver`]: "le", [`${ROUTER}2.rule`]: "Host(`a.lan`)" }, "https://a.lan"],
+    [{ [`${ROUTER}.rule`]: "Host(`a.lan`)", [`${ROUTER}.entrypoints`]: "web,websecure" }, "https://a.lan"],
+    [{ [`${ROUTER}.rule`]: "Host(`a.lan`)", [`${ROUTER}.entrypoints`]: "insecure", [`${ROUTER}.tls`]: "false" }, "http://a.lan"],
+    [{ [`${ROUTER}.rule`]: "!Host(`a.lan`) || HostRegexp(`.+`)" }],
+    [{ caddy: "a.lan, http://b.lan c.lan:80", caddy_1: "*.d.lan :8080 (snippet) e.lan:8443/*" }, "https://a.lan", "http://b.lan", "http://c.lan:80", "https://e.lan:8443"],
+  ])
+    assert.deepEqual(proxyLinks(labels), links);
+});
+
+test("no label gives a link of another kind, or to another host than it shows", () => {
+  for (const text of ["javascript:alert(1)", "javascript://a.lan/%0aalert(1)", "data:text/html;x", "file:///etc", "//a.lan", "a.lan@b.lan", "a.lan\\b", "<b>"])
+    assert.deepEqual(proxyLinks({ caddy: text, [`${ROUTER}.rule`]: `Host(\`${text.replace(/\(1\)/, "")}\`)` }), [], text);
+});
+
+test("a protected project's ports are linked where they answer", () => {
+  const port = (published, target, address = "") => ({ protocol: "tcp", published, target, address });
+  const ports = [port(5432, 5432), port(81, 81, "127.0.0.1"), port(82, 82, "192.0.2.9"), port(8080, 80)];
+  const containers = [
+    { state: "running", ports, proxy_labels: { caddy: "wiki.lan" } },
+    { state: "exited", ports: [port(83, 80)], proxy_labels: { caddy: "old.lan" } },
+  ];
+  const links = (more, state = "ready") =>
+    projectLinks(member("wiki", { containers, ...more }), { address: "192.0.2.50" }, [{ name: "nas", state, address: "192.0.2.1" }]);
+  assert.deepEqual(links({}), ["https://wiki.lan", "http://192.0.2.50:8080", "http://192.0.2.9:82"]);
+  assert.equal(links({ behind: "It mounts /" })[1], "http://192.0.2.1:8080");
+  assert.deepEqual(links({}, "dead"), []);
 });

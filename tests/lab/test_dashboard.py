@@ -408,20 +408,134 @@ def logins_end_text_stays_text_and_a_lost_agent_shows(lab):
     assert not browser.errors, browser.errors
 
 
-@case(agents=False, names=("nas", "nuc", "pi"), seconds=400, needs=(chromium, versions.compose), patient=True)
-def a_protected_host_is_one_card_with_its_projects(lab):
-    lab[0].write_config(api={"socket": lab[0].kith_socket, "names": ["nas.lan"]})
-    home = homelab.Homelab(lab)
-    home.up("wiki", {"app": homelab.site(8001), "db": homelab.service()})
-    home.up("films", {"app": homelab.site(8002)})
-    home.up("metrics", {"app": homelab.service(volumes=["/:/host:ro"])})
+SECRET = "an-environment-value"
+
+
+def run_owners_projects(home):
+    for tag in ("photos/server:2.4", "photos/db:16", "wiki/app:1.42", "films/player:10.9", "videos/app:3.1", "node-metrics:1.8"):
+        home.release(tag, 1)
+    router = "traefik.http.routers.photos"
+    private = {"environment": {"PASSWORD": SECRET}, "logging": {"driver": "json-file", "options": {"env": "PASSWORD"}}}
+    home.up("photos", {
+        "server": homelab.site(8001, image="photos/server:2.4", healthcheck={"test": ["CMD", "true"], "interval": "5s"},
+                               labels={f"{router}.rule": "Host(`photos.home.lan`)", f"{router}.tls": "true", "password": SECRET}),
+        "db": homelab.service(f"printf '{MARKUP}\\033[2J\\n'", image="photos/db:16", volumes=["db:/data"], **private),
+    }, volumes={"db": {}})
+    home.up("wiki", {"app": homelab.site(8002, image="wiki/app:1.42", labels={"caddy": f"javascript:alert(1) {MARKUP}"})})
+    home.up("films", {"player": homelab.site(8003, image="films/player:10.9")})
+    home.up("metrics", {"exporter": homelab.service(image="node-metrics:1.8", volumes=["/:/host:ro"])})
     home.compose("films", "stop")
+
+
+def shoot_for_owner(browser, name):
+    shoot(browser, f"protected-{name}")
+    page = browser.js("document.title + document.body.textContent")
+    assert not re.search(rf"_containers|\bslots?\b|voter|As above|definitions|{SECRET}", page), page
+
+
+def see_projects_at_home(home, browser):
+    browser.wait_text(".verdict.good", "All 2 projects are up", 120)
+    browser.wait_text(".verdict", "2 of 2 projects protected · 1 project stopped · 1 project stays behind", 120)
+    for text in ("db photos/db:16 running server photos/server:2.4 healthy", "player films/player:10.9 stopped",
+                 "s behind protected", "stays behind exporter node-metrics:1.8 running", "--exclude /"):
+        browser.wait_text(".member", text, 60)
+    browser.wait_text(".protection", "At home on nas Standby nuc")
+    links = browser.js("[...document.querySelectorAll('a:not([href^=\"#/\"])')].map(link => link.href)")
+    assert links == ["https://photos.home.lan/", f"http://{home.floating}:8001/", f"http://{home.floating}:8002/"], links
+    assert not browser.texts(".service, .note")
+    shoot_for_owner(browser, "healthy")
+
+    browser.click(".containers a", "db")
+    shows_as_text(browser, ".log")
+    shoot_for_owner(browser, "project")
+    browser.click("nav a", "Volumes")
+    wait_for(lambda: browser.texts("h2")[:3] == ["films", "photos", "wiki"], 60, "the data by project")
+    browser.wait_text(".volume", "db Used by photos-db-1 primary nas")
+    shoot_for_owner(browser, "volumes")
+    open_host(browser, "nas")
+    browser.wait_text(".note", "metrics would stay down. 3 projects would move.")
+    shoot_for_owner(browser, "what-if")
+    browser.click("nav a", "Events")
+    browser.wait_text(".events", "nas's projects")
+    shoot_for_owner(browser, "events")
+    browser.click("nav a", "Apps")
+
+
+def no_answer_has_the_secret(browser):
+    """Of a log, the beginning."""
+    read = """fetch(%s, {headers: {"X-Kith-Login": localStorage.getItem("kith-login")}}).then(async answer => {
+        const reader = answer.body.getReader();
+        let text = "";
+        for (let chunk; !text.includes("bold") && (chunk = (await reader.read()).value);) text += new TextDecoder().decode(chunk);
+        await reader.cancel();
+        return text;
+    })"""
+    asked = {url for url in browser.requests if "/ui/api/" in url and "/login" not in url}
+    answers = {url: browser.js(read % json.dumps(url)) for url in asked | {f"{SITE}/ui/api/services/host-nas_containers"}}
+    assert any("onerror" in text for url, text in answers.items() if "/logs" in url), answers
+    assert not [url for url, text in answers.items() if SECRET in text]
+
+
+def drill_the_host(browser):
+    browser.click("button", "Run drill of the projects of nas")
+    browser.wait_text("dialog", "from nas to nuc")
+    confirm(browser, "Run drill")
+    browser.wait_text("h1", "The projects of nas are in a drill", 60)
+    shoot_for_owner(browser, "drill")
+    browser.wait_text(".protection", "passed just now", 300)
+    browser.wait_text(".verdict.good", "2 of 2 projects protected", 120)
+
+
+def fail_over_and_move_home(home, browser):
+    home.cut_power(home.primary)
+    browser.wait_text("h1", "All 2 projects are up on nuc, but nas is down", 180)
+    browser.wait_text(".note", "Its 3 projects run on nuc, with data from")
+    browser.wait_text(".note", "after nas is back")
+    browser.wait_text(".member", "server photos/server:2.4 healthy", 60)
+    shoot_for_owner(browser, "failed-over")
+    assert len(browser.texts(".note")) == 1, browser.texts(".note")
+    home.boot(home.primary)
+    browser.wait_text(".note", "They return in", 240)
+    shoot_for_owner(browser, "away")
+    browser.click("button", "Move the projects of nas")
+    browser.wait_text("dialog", "starts them on nas with all of their writes")
+    shoot_for_owner(browser, "move")
+    confirm(browser, "Move")
+    browser.wait_text(".protection", "At home on nas Standby nuc", 180)
+    browser.wait_text(".verdict", "2 of 2 projects protected", 180)
+    assert "photos-db-1" in homelab.running(home.primary) - homelab.running(home.standby)
+
+
+def leave_a_project_in_its_first_copy(home, browser):
+    home.write("videos/data/film", "")
+    home.file(home.primary, "videos/data/film").write_bytes(os.urandom(150 << 20))
+    home.up("videos", {"app": homelab.site(8004, image="videos/app:3.1")})
+    backlog = re.compile(r"videos .* first copy .* MiB are left, which take about")
+    wait_for(lambda: any(map(backlog.search, browser.texts(".member"))), 180, "the bytes and the time that are left", every=0.5)
+    browser.wait_text(".member", "s behind protected")
+    shoot_for_owner(browser, "syncing")
+    home.cut_power(home.primary)
+    browser.wait_text(".member", "down videos left on nas", 180)
+    browser.wait_text("h1", "1 of 3 projects is down", 120)
+    shoot_for_owner(browser, "left")
+
+
+@case(agents=False, names=("nas", "nuc", "pi"), seconds=1200, needs=(chromium, versions.compose), patient=True)
+def an_owner_sees_a_protected_host_through_a_drill_a_failover_and_a_move(lab):
+    """Seen from the witness, which has to ask the others for containers, logs and lag. No step depends on how soon a loss is noticed."""
+    nas, _, pi = lab
+    nas.write_config(volumes={"bandwidth_mbit": 8})
+    home = homelab.Homelab(lab)
+    pi.stop_agent()
+    pi.start_agent(api={"socket": pi.kith_socket, "names": ["nas.lan"]}, engine={"docker": "none"}, timeout=60)
+    run_owners_projects(home)
     home.protect()
-    browser = Browser(home.primary)
-    log_in(browser, home.primary)
-    browser.wait_text(".protection", "Standby nuc")
-    for text in ("wiki-app-1, wiki-db-1", "stopped", "stays behind", "--exclude /"):
-        browser.wait_text(".member", text)
-    shoot(browser, "protected-host")
-    assert not browser.errors and not browser.texts(".service")
+    browser = Browser(pi)
+    log_in(browser, pi)
+    see_projects_at_home(home, browser)
+    no_answer_has_the_secret(browser)
+    drill_the_host(browser)
+    fail_over_and_move_home(home, browser)
+    leave_a_project_in_its_first_copy(home, browser)
+    assert not browser.errors, browser.errors
     browser.close()

@@ -7,6 +7,8 @@ type Props = {
   title: string;
   /** The confirming button's label. */
   verb: string;
+  /** While the user has not seen all that the action would do. */
+  disabled?: boolean;
   /** The dialog closes when this succeeds, and shows its error otherwise. */
   run: (form: FormData) => Promise<unknown>;
   onClose: () => void;
@@ -14,7 +16,7 @@ type Props = {
 };
 
 /** Asks before an action. The browser's modal dialog keeps the focus inside, and closes on Escape. */
-export function Confirm({ title, verb, run, onClose, children }: Props) {
+export function Confirm({ title, verb, disabled, run, onClose, children }: Props) {
   const dialog = useRef<HTMLDialogElement>(null);
   const [busy, setBusy] = useState(false);
   const [error, setError] = useState("");
@@ -42,7 +44,7 @@ export function Confirm({ title, verb, run, onClose, children }: Props) {
       <form
         onSubmit={(event) => {
           event.preventDefault();
-          if (!busy) submit(event.currentTarget);
+          if (!busy && !disabled) submit(event.currentTarget);
         }}
       >
         <h2 id="dialog-title">{title}</h2>
@@ -58,7 +60,7 @@ export function Confirm({ title, verb, run, onClose, children }: Props) {
           <button type="button" disabled={busy} onClick={() => dialog.current?.close()}>
             Cancel
           </button>
-          <button type="submit" class="primary" aria-busy={busy}>
+          <button type="submit" class="primary" disabled={disabled} aria-busy={busy}>
             {verb}
           </button>
         </footer>

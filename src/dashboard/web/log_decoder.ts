@@ -4,10 +4,11 @@ import { type Pen, paint, type Span } from "./ansi";
 export type LogLine = { at: number; task: string; stderr: boolean; text: string; spans: Span[] };
 
 const FRAME_HEADER = 8;
+const LAST_STREAM = 3;
 const MAX_LINE = 16_384;
 const MAX_PENS = 256;
-/** `TIMESTAMP DETAILS TEXT`, where the details are comma-separated pairs. */
-const PREFIX = /^(\d{4}-\S+) \S*com\.docker\.swarm\.task\.id=(\w+)\S* /;
+/** `TIMESTAMP DETAILS TEXT`, where the details are comma-separated pairs. Only the lines of a service have them. */
+const PREFIX = /^(\d{4}-\d\d-\d\dT\S+) (?:\S*com\.docker\.swarm\.task\.id=(\w+)\S* )?/;
 
 /** Cuts Docker's log stream into lines, wherever its chunks end. */
 export class LogDecoder {
@@ -15,18 +16,18 @@ export class LogDecoder {
   private readonly utf8 = new TextDecoder();
   /** By task and stream: a colour can last for several lines, as in a stack trace. */
   private readonly pens = new Map<string, Pen>();
-
-  /** `framed`: false for a service with a terminal, whose stream is plain lines. */
-  constructor(private readonly framed: boolean) {}
+  /** With a terminal the stream is plain lines. An older Docker does not say which it sends, but the first byte does. */
+  private framed?: boolean;
 
   take(chunk: Uint8Array): LogLine[] {
     let bytes = new Uint8Array(this.rest.length + chunk.length);
     bytes.set(this.rest);
     bytes.set(chunk, this.rest.length);
+    if (bytes[0] !== undefined) this.framed ??= bytes[0] <= LAST_STREAM;
     const lines: LogLine[] = [];
     for (let end = this.endOfFirst(bytes); end > 0; end = this.endOfFirst(bytes)) {
       const text = this.utf8.decode(bytes.subarray(this.framed ? FRAME_HEADER : 0, end));
-      lines.push(this.parse(text, this.framed && bytes[0] === 2));
+      lines.push(this.parse(text, !!this.framed && bytes[0] === 2));
       bytes = bytes.subarray(end);
     }
     this.rest = bytes;

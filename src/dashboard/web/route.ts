@@ -2,6 +2,8 @@ import { useEffect, useState } from "preact/hooks";
 import { onEvent } from "./poll";
 
 export const serviceLink = (name: string, tab = "") => `#/services/${encodeURIComponent(name)}${tab && `/${tab}`}`;
+export const projectLink = (host: string, project: string, container = "") =>
+  `#/projects/${[host, project, container].filter(Boolean).map(encodeURIComponent).join("/")}`;
 export const hostLink = (id: string) => `#/hosts/${id}`;
 
 function segments(): string[] {

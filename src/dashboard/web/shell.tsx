@@ -1,30 +1,39 @@
 import { useEffect, useRef } from "preact/hooks";
 import { Events } from "./pages/events";
 import { HostPage, Hosts } from "./pages/hosts";
+import { MemberPage } from "./pages/member";
 import { Overview } from "./pages/overview";
 import { ServicePage } from "./pages/service";
 import { VolumesPage } from "./pages/volumes";
-import { usePoll, useVisible } from "./poll";
+import { fresh, type Polled, usePoll, useVisible } from "./poll";
 import { useRoute } from "./route";
-import { verdict } from "./status";
 import { clock } from "./text";
 import { switchTheme } from "./theme";
-import type { State } from "./types";
-import { AnonymousVolumes, Empty, Icon } from "./widgets";
+import type { ProtectedHost, State } from "./types";
+import { verdict } from "./verdict";
+import { AnonymousVolumes, Empty, Icon, Progress } from "./widgets";
 
 const STATE_EVERY_MS = 1000;
+const PROTECTED_EVERY_MS = 2000;
 const STATE_TIMEOUT_MS = 5000;
 const SECTIONS = { "": "Apps", hosts: "Hosts", volumes: "Volumes", events: "Events" };
 
-function Page({ route, state, stale }: { route: string[]; state: State; stale: boolean }) {
-  const [section = "", name, tab = ""] = route;
+type Props = { route: string[]; state: State; guarded: Polled<ProtectedHost[]>; stale: boolean };
+
+function Page({ route, state, guarded, stale }: Props) {
+  const [section = "", name, tab = "", container = ""] = route;
+  const known = (stale ? guarded.data : fresh(guarded)) ?? [];
+  const owner = known.find((one) => section === "projects" && one.name === name);
+  const member = owner?.projects.find((one) => one.name === tab);
+  if (owner && member) return <MemberPage state={state} host={owner} project={member} container={container} />;
+  if (section === "projects" && (guarded.failure || !guarded.data)) return <Progress of={guarded} />;
   const service = section === "services" && state.services.find((one) => one.name === name);
   const host = section === "hosts" && state.hosts.find((one) => one.id === name);
   if (service) return <ServicePage key={service.id} state={state} service={service} tab={tab} />;
-  if (host) return <HostPage key={host.id} state={state} host={host} />;
-  if (section === "") return <Overview state={state} stale={stale} />;
-  if (section === "hosts" && !name) return <Hosts state={state} />;
-  if (section === "volumes") return <VolumesPage state={state} />;
+  if (host) return <HostPage key={host.id} state={state} host={host} guarded={known} />;
+  if (section === "") return <Overview state={state} guarded={guarded} stale={stale} />;
+  if (section === "hosts" && !name) return <Hosts state={state} guarded={known} />;
+  if (section === "volumes") return <VolumesPage state={state} guarded={known} />;
   if (section === "events") return <Events self={state.self} />;
   return (
     <Empty>
@@ -46,9 +55,15 @@ function useReloadOnUpgrade(build?: string): void {
 export function Shell({ onLogOut }: { onLogOut: () => void }) {
   const route = useRoute();
   const { data: state, failure } = usePoll<State>("state", STATE_EVERY_MS, STATE_TIMEOUT_MS);
+  const polled = usePoll<ProtectedHost[]>(state?.protects ? "protected" : null, PROTECTED_EVERY_MS);
+  const guarded = state?.protects ? polled : { data: [] };
   useReloadOnUpgrade(state?.build);
 
-  const title = failure ? "Agent unreachable · kith" : state ? `${verdict(state).word} · ${state.cluster}` : "kith";
+  const title = failure
+    ? "Agent unreachable · kith"
+    : state
+      ? `${verdict(state, fresh(guarded)).word} · ${state.cluster}`
+      : "kith";
   // A hidden tab does not poll, so its title must not claim that all is well.
   const visible = useVisible();
   useEffect(() => {
@@ -57,7 +72,7 @@ export function Shell({ onLogOut }: { onLogOut: () => void }) {
 
   // A new page starts at its top, and so does the keyboard.
   const main = useRef<HTMLElement>(null);
-  const page = route.slice(0, 2).join("/");
+  const page = route.slice(0, route[0] === "projects" ? 3 : 2).join("/");
   const lastPage = useRef(page);
   useEffect(() => {
     if (lastPage.current === page) return;
@@ -66,7 +81,7 @@ export function Shell({ onLogOut }: { onLogOut: () => void }) {
     scrollTo(0, 0);
   }, [page]);
 
-  const section = route[0] === "services" ? "" : (route[0] ?? "");
+  const section = route[0] === "services" || route[0] === "projects" ? "" : (route[0] ?? "");
   return (
     <>
       <header class="top">
@@ -100,7 +115,7 @@ export function Shell({ onLogOut }: { onLogOut: () => void }) {
       <main ref={main} tabIndex={-1} class={failure ? "stale" : undefined}>
         {state ? (
           <AnonymousVolumes.Provider value={state.anonymous}>
-            <Page route={route} state={state} stale={!!failure} />
+            <Page route={route} state={state} guarded={guarded} stale={!!failure} />
           </AnonymousVolumes.Provider>
         ) : (
           !failure && <Empty>Loading…</Empty>

@@ -1,7 +1,18 @@
 // How states are worded and coloured.
 
-import { count } from "./text";
-import type { Cause, Fate, Host, Project, Service, State, Task, Writer } from "./types";
+import type {
+  Cause,
+  Fate,
+  Host,
+  Project,
+  ProtectedContainer,
+  ProtectedHost,
+  ProtectedProject,
+  Protection,
+  Service,
+  Symptom,
+  Task,
+} from "./types";
 
 export type Tone = "good" | "warn" | "bad" | "busy" | "idle";
 export type Status = { tone: Tone; word: string; icon?: "shield" };
@@ -17,7 +28,7 @@ const SERVICE_TONES: Record<Service["state"], Tone> = {
   scheduled: "idle",
 };
 
-const PROTECTION: Record<Project["protection"], Status> = {
+const PROTECTION: Record<Protection, Status> = {
   off: { tone: "idle", word: "not protected" },
   protected: { tone: "good", word: "protected", icon: "shield" },
   manual: { tone: "busy", word: "manual failover", icon: "shield" },
@@ -26,6 +37,7 @@ const PROTECTION: Record<Project["protection"], Status> = {
   stopped: { tone: "idle", word: "stopped" },
   down: { tone: "bad", word: "down" },
 };
+const COPYING: Status = { tone: "busy", word: "copying" };
 const UNSURE: Status = { tone: "warn", word: "unknown" };
 
 /** The host or its Docker does not answer. */
@@ -43,9 +55,12 @@ export function serviceStatus(service: Service, hosts: Host[]): Status {
 }
 
 /** `hosts` can be seconds newer than `project`, and any of them can be a voter. */
-export function protectionStatus(project: Project, hosts: Host[]): Status {
+export function protectionStatus(
+  project: Pick<Project, "protection" | "primary" | "standbys"> & Partial<Pick<Project, "drill" | "copying">>,
+  hosts: Host[],
+): Status {
   if (project.drill?.result === "running") return { tone: "busy", word: "in a drill" };
-  if (project.protection === "syncing" && project.copying) return { tone: "busy", word: "copying" };
+  if (project.protection === "syncing" && project.copying) return COPYING;
   const status = PROTECTION[project.protection];
   if (project.protection !== "protected" && project.protection !== "manual") return status;
   if ([project.primary, ...project.standbys].some((name) => name && !isWell(name, hosts))) return PROTECTION.at_risk;
@@ -105,56 +120,45 @@ export function fateStatus(fate: Fate): Status {
   return fate.kind === "moves" ? { tone: "good", word: "moves" } : { tone: "idle", word: "ends" };
 }
 
-function servicesVerdict(services: Service[]): Status {
-  const some = (state: Service["state"]) => services.filter((service) => service.state === state).length;
-  const are = (number: number) => (number === 1 ? "is" : "are");
-  const expected = services.length - some("stopped") - some("completed") - some("scheduled");
-  const part = (number: number, word: string) => `${number} of ${count(expected, "service")} ${are(number)} ${word}`;
-  if (some("down")) return { tone: "bad", word: part(some("down"), "down") };
-  if (some("degraded")) return { tone: "warn", word: part(some("degraded"), "degraded") };
-  if (some("starting")) return { tone: "busy", word: part(some("starting"), "starting") };
-  if (some("updating")) return { tone: "busy", word: part(some("updating"), "updating") };
-  if (expected === 0) return { tone: "idle", word: services.length ? "No service is running" : "No services yet" };
-  return { tone: "good", word: expected === 1 ? "The service is up" : `All ${expected} services are up` };
+// Protected hosts. Their answer, too, can be seconds older than `hosts`.
+
+export function isAway(host: ProtectedHost): boolean {
+  return host.runs_on !== "" && host.runs_on !== host.home;
 }
 
-const LAPSES: Record<string, string> = {
-  run_failed: "a scheduled run failed",
-  run_overdue: "a scheduled run is overdue",
-  snapshot_failed: "a snapshot failed",
-  snapshot_overdue: "a snapshot is overdue",
-  restore_unfinished: "a restore is unfinished",
-  alert_undelivered: "alerts are not delivered",
-  host_cannot_alert: "a host cannot send alerts",
-  no_curl: "a host cannot send alerts",
-};
+/** Whether a project runs. kith does not watch one that stays behind, so its containers tell. */
+export function memberStatus({ state, host, containers }: ProtectedProject, hosts: Host[]): Status {
+  if (state === "moving") return { tone: "busy", word: state };
+  if (state === "up" && !isWell(host, hosts)) return UNSURE;
+  if (state) return { tone: SERVICE_TONES[state], word: state };
+  if (!isWell(host, hosts)) return { tone: "bad", word: "down" };
+  const tones = containers.map((container) => containerStatus(container).tone);
+  if (tones.includes("bad")) return { tone: "warn", word: "degraded" };
+  return tones.includes("good")
+    ? { tone: "good", word: "up" }
+    : { tone: "idle", word: tones.length ? "stopped" : "unknown" };
+}
 
-/** The answer to "are my apps up?". It is green only if every service runs, on a whole cluster, as safely as asked. */
-export function verdict(
-  { services, hosts, causes, unattended }: State,
-  projects: Project[] = [],
-  writers: Writer[] = [],
-): Status {
-  const status = servicesVerdict(services);
-  if (writers.some((writer) => writer.fault)) return { tone: "bad", word: "A service runs twice on the same data" };
-  const subject = (all: { name: string }[], noun: string) =>
-    all.length === 1 ? `${all[0]?.name} is` : `${count(all.length, noun)} are`;
-  const drilled = projects.filter((project) => project.drill?.result === "running");
-  const others = servicesVerdict(services.filter((service) => !isDrilled(service.name, drilled)));
-  if (drilled.length && ["good", "idle"].includes(others.tone) && !hosts.some(isSilent))
-    return { tone: "busy", word: `${subject(drilled, "project")} in a drill` };
-  const problem = unattended.problems[0];
-  const lapse: Status | undefined = problem && {
-    tone: "warn",
-    word: `${status.word}, but ${LAPSES[problem.code] ?? "snapshots need attention"}`,
-  };
-  if (status.tone === "idle" && lapse) return lapse;
-  if (status.tone !== "good") return status;
-  const suspect = hosts.filter((host) => host.state === "suspect");
-  const failed = hosts.filter((host) => causes.some((cause) => cause.host === host.id));
-  const exposed = projects.filter((project) => protectionStatus(project, hosts).tone === "warn");
-  if (suspect.length) return { tone: "warn", word: `${subject(suspect, "host")} not answering` };
-  if (failed.length) return { tone: "warn", word: `${status.word}, but ${subject(failed, "host")} down` };
-  if (exposed.length) return { tone: "warn", word: `${status.word}, but ${subject(exposed, "project")} at risk` };
-  return lapse ?? status;
+/** What a failover would do with it, or has done. */
+export function memberProtection(project: ProtectedProject, host: ProtectedHost, hosts: Host[]): Status {
+  if (project.behind) return { tone: project.findings.length ? "warn" : "idle", word: "stays behind" };
+  if (project.fate === "left") return { tone: "bad", word: project.host ? `left on ${project.host}` : "left" };
+  if (project.protection === "syncing" && project.fate === "first_copy") return { ...COPYING, word: "first copy" };
+  return protectionStatus({ protection: project.protection, primary: host.runs_on, standbys: host.standbys }, hosts);
+}
+
+/** Its state is empty if Docker has not answered, or no longer has it. */
+export function containerStatus({ state, health }: ProtectedContainer): Status {
+  if (state === "restarting" || state === "dead") return { tone: "bad", word: state };
+  if (state !== "running") return { tone: "idle", word: state === "exited" ? "stopped" : state || "unknown" };
+  if (health === "unhealthy") return { tone: "bad", word: health };
+  return { tone: health === "starting" ? "busy" : "good", word: health || state };
+}
+
+/** Whether the host's card says the same, in its story or as a finding. */
+export function isTold({ code, service, project }: Symptom, host: ProtectedHost): boolean {
+  const whole = service === host.service || project === host.name;
+  if (whole && host.story && (code === "project_away" || (host.state !== "up" && code === "waiting"))) return true;
+  const findings = host.projects.flatMap((one) => (whole || one.name === project ? one.findings : []));
+  return [...findings, ...(whole ? host.risks : [])].some((finding) => finding.code === code);
 }

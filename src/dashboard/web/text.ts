@@ -43,6 +43,15 @@ export function clock(ms: number): string {
   return today ? TIME.format(ms) : `${DAY.format(ms)} ${TIME.format(ms)}`;
 }
 
+/** The agent's clauses lack a full stop, and some a capital. A name at the start keeps its spelling. */
+export function sentence(clause: string): string {
+  const text = clause.replace(
+    /^(an?|the|its?|they|their|there|container|no|half|only) /,
+    (word) => word.charAt(0).toUpperCase() + word.slice(1),
+  );
+  return text.endsWith(".") ? text : `${text}.`;
+}
+
 export function withoutDigest(image: string): string {
   return image.replace(/@sha256:\w+$/, "");
 }

@@ -1,4 +1,4 @@
-// The answers of the agent. page_json.cc writes most of them.
+// The answers of the agent, as far as the pages read them. tests/dashboard/test_types.py checks each against its source.
 
 export type Host = {
   id: string;
@@ -97,6 +97,8 @@ export type State = {
   build: string;
   cluster: string;
   self: string;
+  /** Whether a host is protected in place. */
+  protects: boolean;
   causes: Cause[];
   unattended: Unattended;
   events: ClusterEvent[];
@@ -119,11 +121,20 @@ export type Drill = {
   summary: string;
 };
 
+export type Protection = "off" | "protected" | "manual" | "syncing" | "at_risk" | "stopped" | "down";
+
+export type Operation = {
+  id: string;
+  kind: string;
+  state: "running" | "undoing" | "finished" | "undone" | "interrupted" | "failed";
+  error: string;
+};
+
 /** A row of `GET /kith/v1/projects`. Hosts are names. */
 export type Project = {
   name: string;
   services: string[];
-  protection: "off" | "protected" | "manual" | "syncing" | "at_risk" | "stopped" | "down";
+  protection: Protection;
   summary: string;
   address: string;
   primary: string;
@@ -135,19 +146,69 @@ export type Project = {
   excluded: string[];
   directory: string;
   drill: Drill | null;
+  backlog: { text: string } | null;
+  away: string;
+  operation: Operation | null;
   /** Of a protected host, and of each of its projects: the name of the former. */
-  unit?: string;
-  not_up?: Record<string, string>;
-  containers?: string[];
-  /** Empty while a host of the cluster is older than 0.5.0. */
-  fate?: "" | "protected" | "first_copy" | "too_old" | "unfit" | "held" | "left";
-  /** The host with its newest data. */
-  data_on?: string;
-  /** Why it cannot follow its host's other projects. */
-  behind?: string;
-  /** Of a protected host; the client adds them. */
-  members?: Project[];
+  unit: string;
 };
+
+// projects/protected_host.h explains the fields of these.
+
+export type ContainerPort = { protocol: string; address: string; published: number; target: number };
+
+export type ProtectedContainer = {
+  name: string;
+  id: string;
+  service: string;
+  image: string;
+  state: string;
+  health: "" | "healthy" | "unhealthy" | "starting";
+  status: string;
+  ports: ContainerPort[];
+  proxy_labels: Record<string, string>;
+};
+
+export type HostFinding = { code: string; text: string; passing: boolean };
+
+export type ProtectedProject = {
+  name: string;
+  folder: string;
+  state: "" | "up" | "degraded" | "starting" | "moving" | "stopped" | "down";
+  protection: Protection;
+  fate: "" | "protected" | "first_copy" | "too_old" | "unfit" | "held" | "left";
+  host: string;
+  behind: string;
+  lag_ms: number | null;
+  backlog: string;
+  findings: HostFinding[];
+  stopped: string[];
+  containers: ProtectedContainer[];
+  data: string[];
+};
+
+export type LastFailover = { from: string; to: string; at_ms: number; lost_ms: number | null; current: boolean };
+
+export type ProtectedHost = {
+  name: string;
+  service: string;
+  home: string;
+  runs_on: string;
+  standbys: string[];
+  address: string;
+  state: "up" | "starting" | "moving" | "stopped" | "down";
+  protection: Protection;
+  lost_host: string;
+  story: string;
+  outlook: string;
+  risks: HostFinding[];
+  last_failover: LastFailover | null;
+  operation: string;
+  excluded: string[];
+  projects: ProtectedProject[];
+};
+
+export type MovePreview = { warnings: string[]; discards: boolean; version: string };
 
 /** By host id. */
 export type Primaries = Record<string, Project[] | { error: string }>;
@@ -174,7 +235,7 @@ export type HostUsage = { cpu?: Share | null; memory?: Share | null; disk?: Shar
 /** By host id. */
 export type Usage = Record<string, HostUsage>;
 
-export type VolumeCopy = {
+export type VolumeRow = {
   name: string;
   node: string;
   node_id: string;
@@ -185,8 +246,11 @@ export type VolumeCopy = {
   containers: string[];
   role: "primary" | "standby" | "incomplete" | "old" | "kept" | null;
   lag_ms: number | null;
+  orphan: boolean;
+  projects: string[];
 };
-export type Volumes = { volumes: VolumeCopy[]; unchecked: { node: string; why: string }[] };
+export type UncheckedHost = { node: string; why: string };
+export type VolumeList = { volumes: VolumeRow[]; unchecked: UncheckedHost[] };
 
 export type MoveBegun = {
   slot: string;

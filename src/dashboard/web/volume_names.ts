@@ -7,6 +7,11 @@ import type { AnonymousVolume } from "./types";
 export const GENERATED = /\b([0-9a-f]{64}|kith-volume-[\w.-]+\.[0-9a-z]{25})\b/g;
 const SHORT_ID = 12;
 
+/** Where kith keeps its records of protected containers. They are copied like data, but are not the owner's. */
+const RECORDS = "/run/kith/in-place/definitions";
+
+export const isRecord = (name: string) => name.startsWith(RECORDS);
+
 /** `blog_redis:/data`, if `name` is the anonymous volume of a service. */
 export function mountName(name: string, anonymous: AnonymousVolume[]): string | undefined {
   const known = anonymous.find((one) => one.name === name);

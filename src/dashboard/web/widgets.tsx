@@ -44,13 +44,23 @@ export function Note({ tone, children }: { tone: Tone; children: ComponentChildr
   );
 }
 
+/** `url`: from app_link.ts. */
+export function AppLink({ url }: { url: string }) {
+  return (
+    <a class="app" href={url} target="_blank" rel="noreferrer" title={url}>
+      <span>{url.replace(/^http:\/\/|^https:\/\/(?=[a-z])/i, "")}</span>
+      <Icon name="open" />
+    </a>
+  );
+}
+
 export const AnonymousVolumes = createContext<AnonymousVolume[]>([]);
 
 /** The agent's messages put commands between backticks. Those need a volume's real name. */
 export function Sentence({ text }: { text: string }) {
   const anonymous = useContext(AnonymousVolumes);
   const readable = (part: string) => part.replace(GENERATED, (name) => mountName(name, anonymous) ?? name);
-  const parts = text.split(/`(kith [^`]*)`/);
+  const parts = text.split(/`((?:kith |docker |--)[^`]*)`/);
   return <>{parts.map((part, index) => (index % 2 ? <code key={part}>{part}</code> : readable(part)))}</>;
 }
 

@@ -1,8 +1,8 @@
 import { Fragment } from "preact";
 import { hostLink, serviceLink } from "../route";
-import { isBehind, isDrilled } from "../status";
-import { listed } from "../text";
-import type { Cause, Host, Project, Service, State } from "../types";
+import { isBehind, isDrilled, isTold } from "../status";
+import { listed, sentence } from "../text";
+import type { Cause, Host, Project, ProtectedHost, Service, State, Symptom } from "../types";
 import { Folded, Note, Sentence, useFirst } from "../widgets";
 
 const MAX_NAMED = 4;
@@ -35,13 +35,18 @@ function HostFault({ host }: { host: Host }) {
 
 type Props = { state: State; projects: Project[] };
 
+const sentencesOf = (symptoms: Symptom[]) => symptoms.flatMap(({ text, output }) => (output ? [text, output] : text));
+
 function Message({ cause, state, projects }: Props & { cause: Cause }) {
   const host = state.hosts.find((one) => one.id === cause.host);
   const services = state.services.filter((service) => cause.services.includes(service.name));
   const exposed = projects
-    .filter((project) => isBehind(cause, project) && !services.some((service) => service.stack === project.name))
+    .filter(
+      (project) =>
+        !project.unit && isBehind(cause, project) && !services.some((service) => service.stack === project.name),
+    )
     .map((project) => project.name);
-  const [first = "", ...details] = cause.symptoms.flatMap(({ text, output }) => (output ? [text, output] : text));
+  const [first = "", ...details] = sentencesOf(cause.symptoms);
   return (
     <Note tone={services.some((service) => service.state === "down") ? "bad" : "warn"}>
       {host && <HostFault host={host} />}
@@ -55,6 +60,24 @@ function Message({ cause, state, projects }: Props & { cause: Cause }) {
         open={cause.symptoms.some(({ code }) => WITH_WAY_OUT.includes(code))}
         sentences={details}
       />
+    </Note>
+  );
+}
+
+/** What has happened to a protected host, what was lost, and what happens next. `cause`: the failure behind that. */
+function Story({ host, cause, state }: { host: ProtectedHost; cause?: Cause; state: State }) {
+  const text = sentence(host.story);
+  const lead = text.indexOf(". ") + 1 || text.length;
+  const services = state.services.filter((service) => cause?.services.includes(service.name));
+  const outage = host.state === "down" || host.projects.some((project) => project.fate === "left");
+  return (
+    <Note tone={outage ? "bad" : host.lost_host ? "warn" : "busy"}>
+      <b>
+        <Sentence text={text.slice(0, lead)} />
+      </b>
+      <Sentence text={text.slice(lead)} /> <Harmed services={services} state="down" />
+      <Harmed services={services} state="degraded" />
+      <Folded label="Details" open={false} sentences={sentencesOf(cause?.symptoms ?? [])} />
     </Note>
   );
 }
@@ -73,12 +96,26 @@ function isProgress(cause: Cause, projects: Project[]): boolean {
 }
 
 /** One message for each, with its consequences folded away. */
-export function Causes({ state, projects }: Props) {
-  // The headline names a host that does not answer.
-  const causes = state.causes.filter((cause) => cause.code !== "host_suspect" && !isProgress(cause, projects));
-  const [shown, more] = useFirst(causes, 8);
+export function Causes({ state, projects, guarded }: Props & { guarded: ProtectedHost[] }) {
+  const isNews = (symptom: Symptom) => !guarded.some((host) => isTold(symptom, host));
+  const causes = state.causes
+    // The headline names a host that does not answer.
+    .filter((cause) => cause.code !== "host_suspect" && !isProgress(cause, projects))
+    .map((cause) => ({ ...cause, symptoms: cause.symptoms.filter(isNews) }))
+    .filter((cause) => cause.host || cause.symptoms.length > 0);
+  const stories = guarded
+    .filter((host) => host.story && !isDrilled(host.service, projects))
+    .map((host) => {
+      const lost = state.hosts.filter((one) => one.name === host.lost_host);
+      return { host, cause: causes.find((cause) => lost.some((one) => one.id === cause.host)) };
+    });
+  const untold = causes.filter((cause) => !stories.some((story) => story.cause === cause));
+  const [shown, more] = useFirst(untold, 8);
   return (
     <>
+      {stories.map(({ host, cause }) => (
+        <Story key={host.name} host={host} cause={cause} state={state} />
+      ))}
       {shown.map((cause) => (
         <Message key={cause.key} cause={cause} state={state} projects={projects} />
       ))}

@@ -1,34 +1,57 @@
 import { HostActions } from "../actions";
 import { fresh, usePoll } from "../poll";
-import { hostLink, serviceLink } from "../route";
-import { fateStatus, hostStatus, isGone, taskStatus } from "../status";
+import { hostLink, projectLink, serviceLink } from "../route";
+import { fateStatus, hostStatus, isGone, memberStatus, taskStatus } from "../status";
 import { count, listed, taskName } from "../text";
-import type { Fate, Host, State, Task, Usage } from "../types";
+import type { Fate, Host, ProtectedHost, State, Task, Usage } from "../types";
 import { Badge, Card, Empty, Facts, Icon, Meters, Note, Progress, Sentence, useFirst } from "../widgets";
 
 const USAGE_EVERY_MS = 3000;
 const WORST_FIRST: Fate["kind"][] = ["waits", "moves_without_data", "unknown", "moves", "ends"];
 
-function TaskChips({ tasks, host }: { tasks: Task[]; host: Host }) {
-  const [shown, more] = useFirst(tasks, 60);
-  if (tasks.length === 0) return <p class="muted">No tasks.</p>;
+type Props = { state: State; guarded: ProtectedHost[] };
+
+/** The projects and the tasks that a host has. */
+function Chips({ tasks, host, state, guarded }: Props & { tasks: Task[]; host: Host }) {
+  const chips = [
+    ...guarded.flatMap(({ name, projects }) =>
+      projects
+        .filter((project) => project.host === host.name)
+        .map((project) => ({
+          key: `${name} ${project.name}`,
+          name: project.name,
+          link: projectLink(name, project.name),
+          ...memberStatus(project, state.hosts),
+        })),
+    ),
+    ...tasks.map((task) => ({
+      key: task.id,
+      name: taskName(task),
+      link: serviceLink(task.service),
+      ...taskStatus(task, host),
+    })),
+  ];
+  const [shown, more] = useFirst(chips, 60);
+  const homes = guarded.filter((one) => one.standbys.includes(host.name)).map((one) => one.home);
+  const standby = homes.length > 0 && <p class="muted">Standby for the projects of {listed(homes)}.</p>;
+  if (chips.length === 0) return standby || <p class="muted">No tasks.</p>;
   return (
-    <div class="chips">
-      {shown.map((task) => {
-        const { tone, word } = taskStatus(task, host);
-        return (
-          <a key={task.id} class={`chip ${tone}`} href={serviceLink(task.service)} title={word}>
+    <>
+      <div class="chips">
+        {shown.map(({ key, name, link, tone, word }) => (
+          <a key={key} class={`chip ${tone}`} href={link} title={word}>
             {tone !== "good" && <Icon name={tone} />}
-            {taskName(task)}
+            {name}
           </a>
-        );
-      })}
-      {more}
-    </div>
+        ))}
+        {more}
+      </div>
+      {standby}
+    </>
   );
 }
 
-export function Hosts({ state }: { state: State }) {
+export function Hosts({ state, guarded }: Props) {
   const usage = fresh(usePoll<Usage>("usage", USAGE_EVERY_MS));
   const tasks = new Map(state.hosts.map((host) => [host.id, [] as Task[]]));
   for (const task of state.tasks) tasks.get(task.host)?.push(task);
@@ -46,7 +69,7 @@ export function Hosts({ state }: { state: State }) {
           >
             <div class="body">
               {!isGone(host) && <Meters usage={usage?.[host.id]} bytes />}
-              <TaskChips host={host} tasks={tasks.get(host.id) ?? []} />
+              <Chips state={state} guarded={guarded} host={host} tasks={tasks.get(host.id) ?? []} />
               {host.path && (
                 <p class="muted">
                   From {state.self}: {host.path}
@@ -64,36 +87,63 @@ export function Hosts({ state }: { state: State }) {
   );
 }
 
-function LossSummary({ fates }: { fates: Fate[] }) {
-  const names = (kind: Fate["kind"]) => fates.filter((fate) => fate.kind === kind).map(taskName);
-  const [waiting, emptied, moving] = [names("waits"), names("moves_without_data"), names("moves")];
+type NamedFate = Fate & { name: string; link: string; noun: "task" | "project" };
+
+/** The forecast has one row for a protected host. It holds for the projects that would follow. */
+function namedFates(fates: Fate[], lost: Host, guarded: ProtectedHost[]): NamedFate[] {
+  const projects = guarded.flatMap((host) => {
+    const whole = fates.find((fate) => fate.service === host.service);
+    return host.projects.flatMap((project): NamedFate[] => {
+      if (project.host !== lost.name || project.state === "down" || !(whole || project.behind)) return [];
+      const follows = !project.behind && (!project.fate || project.fate === "protected");
+      const reason = `${project.behind ? "stays behind" : "has no copy that could take over"}, and waits for ${lost.name}`;
+      const fate: Fate =
+        whole && follows ? whole : { service: host.service, slot: null, kind: "waits", to: "", reason };
+      const rests = project.state === "stopped" && fate.kind === "moves" && { reason: "moves, and stays stopped" };
+      return [{ ...fate, ...rests, name: project.name, link: projectLink(host.name, project.name), noun: "project" }];
+    });
+  });
+  const tasks = fates
+    .filter((fate) => !guarded.some((host) => host.service === fate.service))
+    .map((fate): NamedFate => ({ ...fate, name: taskName(fate), link: serviceLink(fate.service), noun: "task" }));
+  return [...projects, ...tasks].sort((a, b) => WORST_FIRST.indexOf(a.kind) - WORST_FIRST.indexOf(b.kind));
+}
+
+function LossSummary({ fates }: { fates: NamedFate[] }) {
+  const names = (kind: Fate["kind"]) => fates.filter((fate) => fate.kind === kind).map((fate) => fate.name);
+  const [waiting, emptied] = [names("waits"), names("moves_without_data")];
+  const moving = ["project", "task"].flatMap((noun) => {
+    const number = fates.filter((fate) => fate.kind === "moves" && fate.noun === noun).length;
+    return number ? count(number, noun) : [];
+  });
   const unsure = names("unknown");
   const sentences = [
     waiting.length > 0 && `${listed(waiting, 5)} would stay down.`,
     emptied.length > 0 && `${listed(emptied, 5)} would start without data.`,
     unsure.length > 0 && `${listed(unsure, 5)} may not start.`,
-    moving.length > 0 && `${count(moving.length, "task")} would move.`,
+    moving.length > 0 && `${moving.join(" and ")} would move.`,
   ].filter(Boolean);
   return (
     <Note tone={waiting.length ? "bad" : emptied.length || unsure.length ? "warn" : "good"}>
-      {sentences.join(" ") || "No task would have to move."}
+      {sentences.join(" ") || "Nothing would have to move."}
     </Note>
   );
 }
 
-function WhatIf({ host }: { host: Host }) {
+function WhatIf({ host, state, guarded }: Props & { host: Host }) {
   const polled = usePoll<Fate[]>(`hosts/${host.id}/loss`, 2000);
-  const fates = [...(polled.data ?? [])].sort((a, b) => WORST_FIRST.indexOf(a.kind) - WORST_FIRST.indexOf(b.kind));
+  const known = polled.data && (!state.protects || guarded.length > 0);
+  const fates = known ? namedFates(polled.data ?? [], host, guarded) : [];
   return (
     <Card title={`What if ${host.name} dies?`}>
       <Progress of={polled} />
-      {polled.data && <LossSummary fates={fates} />}
+      {known && <LossSummary fates={fates} />}
       <ul class="rows">
         {fates.map((fate) => (
-          <li key={taskName(fate)} class="fate">
+          <li key={fate.link + fate.name} class="fate">
             <Badge status={fateStatus(fate)} />
             <p>
-              <a href={serviceLink(fate.service)}>{taskName(fate)}</a> <Sentence text={fate.reason} />
+              <a href={fate.link}>{fate.name}</a> <Sentence text={fate.reason} />
             </p>
           </li>
         ))}
@@ -102,7 +152,7 @@ function WhatIf({ host }: { host: Host }) {
   );
 }
 
-export function HostPage({ state, host }: { state: State; host: Host }) {
+export function HostPage({ state, host, guarded }: Props & { host: Host }) {
   const usage = fresh(usePoll<Usage>("usage", USAGE_EVERY_MS));
   return (
     <>
@@ -130,11 +180,16 @@ export function HostPage({ state, host }: { state: State; host: Host }) {
         </Card>
       ) : (
         <div class="split">
-          <WhatIf host={host} />
+          <WhatIf host={host} state={state} guarded={guarded} />
           <Card title="Load and tasks">
             <div class="body">
               <Meters usage={usage?.[host.id]} bytes />
-              <TaskChips host={host} tasks={state.tasks.filter((task) => task.host === host.id)} />
+              <Chips
+                state={state}
+                guarded={guarded}
+                host={host}
+                tasks={state.tasks.filter((task) => task.host === host.id)}
+              />
             </div>
           </Card>
         </div>

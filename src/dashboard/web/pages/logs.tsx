@@ -4,18 +4,18 @@ import { messageOf, request } from "../api";
 import { LogDecoder, type LogLine } from "../log_decoder";
 import { useVisible } from "../poll";
 import { clock } from "../text";
-import type { Host, Task } from "../types";
 import { Card, contains, Note, Search } from "../widgets";
 
 const MAX_LINES = 2000;
 const TAIL = 200;
 const DRAW_EVERY_MS = 150;
 const RETRY_MS = 2000;
+const ENDED = "The log has ended.";
 
 type Numbered = LogLine & { key: number };
 
 /** The newest lines, by time. Each connection starts afresh with the tail. Without `live` it holds none. */
-function useLog(service: string, live: boolean): { lines: Numbered[]; problem: string } {
+function useLog(path: string, live: boolean): { lines: Numbered[]; problem: string } {
   const [lines, setLines] = useState<Numbered[]>([]);
   const [problem, setProblem] = useState("");
   useEffect(() => {
@@ -36,8 +36,8 @@ function useLog(service: string, live: boolean): { lines: Numbered[]; problem: s
     }, DRAW_EVERY_MS);
     const follow = async () => {
       try {
-        const response = await request(`services/${service}/logs?tail=${TAIL}`, { signal: stop.signal });
-        const decoder = new LogDecoder(!response.headers.get("Content-Type")?.includes("raw-stream"));
+        const response = await request(`${path}${path.includes("?") ? "&" : "?"}tail=${TAIL}`, { signal: stop.signal });
+        const decoder = new LogDecoder();
         const reader = response.body?.getReader();
         kept = [];
         setProblem("");
@@ -46,7 +46,7 @@ function useLog(service: string, live: boolean): { lines: Numbered[]; problem: s
           if (kept.length > 2 * MAX_LINES) trim();
           changed = true;
         }
-        setProblem("The log has ended.");
+        setProblem(ENDED);
       } catch (error) {
         if (stop.signal.aborted) return;
         setProblem(messageOf(error));
@@ -59,27 +59,31 @@ function useLog(service: string, live: boolean): { lines: Numbered[]; problem: s
       clearInterval(draw);
       clearTimeout(retry);
     };
-  }, [service, live]);
+  }, [path, live]);
   return { lines, problem };
 }
 
-export function Logs({ service, tasks, hosts }: { service: string; tasks: Task[]; hosts: Host[] }) {
+type Props = {
+  title: string;
+  path: string;
+  /** What to call each task, by its id. */
+  sources?: Map<string, string>;
+  /** Its container does not run, so the end of its log is no news. */
+  ended?: boolean;
+};
+
+export function Logs({ title, path, sources, ended }: Props) {
   const [paused, setPaused] = useState(false);
   const [wanted, setWanted] = useState("");
   const visible = useVisible();
-  const { lines, problem } = useLog(service, visible && !paused);
+  const { lines, problem } = useLog(path, visible && !paused);
   const view = useRef<HTMLDivElement>(null);
   const atEnd = useRef(true);
   useLayoutEffect(() => {
     if (atEnd.current) view.current?.scrollTo(0, view.current.scrollHeight);
   });
 
-  const sources = new Map<string, string>();
-  for (const task of tasks) {
-    const host = hosts.find((one) => one.id === task.host)?.name ?? "";
-    sources.set(task.id, task.slot === null ? host : `${task.slot}@${host}`);
-  }
-  const source = (line: LogLine) => sources.get(line.task) ?? line.task.slice(0, 6);
+  const source = (line: LogLine) => sources?.get(line.task) ?? line.task.slice(0, 6);
   const shown = wanted ? lines.filter((line) => contains(`${source(line)} ${line.text}`, wanted)) : lines;
   const controls = (
     <div class="actions">
@@ -90,8 +94,8 @@ export function Logs({ service, tasks, hosts }: { service: string; tasks: Task[]
     </div>
   );
   return (
-    <Card title="Logs" aside={controls}>
-      {problem && !paused && <Note tone="warn">{problem} Reconnecting…</Note>}
+    <Card title={title} aside={controls}>
+      {problem && !paused && !(ended && problem === ENDED) && <Note tone="warn">{problem} Reconnecting…</Note>}
       <div
         class="log"
         role="log"

@@ -1,31 +1,43 @@
 import { useState } from "preact/hooks";
-import { fresh, usePoll } from "../poll";
+import { fresh, type Polled, usePoll } from "../poll";
 import { hostLink, serviceLink } from "../route";
-import { hostStatus, isGone, isSilent, protectionStatus, type Status, serviceStatus, verdict } from "../status";
+import { hostStatus, isGone, isSilent, memberProtection, protectionStatus, serviceStatus } from "../status";
 import { count, listed, shortName, withoutDigest } from "../text";
-import type { Host, Project, Risk, Risks, Service, State, Usage, Writer } from "../types";
+import type { Host, Project, ProtectedHost, Risk, Risks, Service, State, Usage, Writer } from "../types";
+import { UNKNOWN, verdict } from "../verdict";
 import { Badge, Card, contains, Empty, EventList, Icon, Meters, Note, Rollout, Search, Sentence } from "../widgets";
 import { Causes } from "./causes";
-import { MemberRow, ProjectHeader, Protection, useProjects } from "./project";
+import { ProjectHeader, Protection, useProjects } from "./project";
+import { HostCard } from "./protected_host";
 import { LastSnapshot, Runs, Safeguards } from "./unattended";
 
 const SEARCH_FROM = 12;
-const UNKNOWN: Status = { tone: "idle", word: "Status unknown" };
 const RISK_WORDS = { no: "no automatic failover", loses_data: "fails over without data", unknown: "may not fail over" };
 
-type Known = { state: State; projects: Project[]; risks: Risks };
+/** `projects` also has a row for each protected host, and for each of its projects. */
+type Known = { state: State; guarded?: ProtectedHost[]; projects: Project[]; risks: Risks };
 
-function Verdict({ state, projects, risks, writers, stale }: Known & { writers: Writer[]; stale: boolean }) {
-  const { tone, word } = stale ? UNKNOWN : verdict(state, projects, writers);
+function Verdict({ state, guarded, projects, risks, writers, stale }: Known & { writers: Writer[]; stale: boolean }) {
+  const { tone, word } = stale ? UNKNOWN : verdict(state, guarded, projects, writers);
   const members = state.hosts.filter((host) => host.state !== "left");
-  const all = projects.flatMap((project) => project.members ?? project);
-  const safe = all.filter((project) => protectionStatus(project, state.hosts).word === "protected").length;
+  const owned = (guarded ?? []).flatMap((host) => host.projects.map((project) => ({ host, project })));
+  const behind = owned.filter(({ project }) => project.behind).length;
+  const resting = owned.filter(({ project }) => project.state === "stopped").length;
+  const all = [
+    ...projects.filter((project) => !project.unit).map((project) => protectionStatus(project, state.hosts)),
+    ...owned
+      .filter(({ project }) => !project.behind && project.state !== "stopped")
+      .map(({ project, host }) => memberProtection(project, host, state.hosts)),
+  ];
+  const safe = all.filter((status) => status.word === "protected").length;
   const unsure = Object.values(risks).filter((risk) => risk.survival === "unknown").length;
   const fragile = Object.values(risks).filter((risk) => risk.survival !== "degraded").length - unsure;
   const stopped = state.services.filter((service) => service.state === "stopped").length;
   const details = [
     `${members.filter((host) => !isSilent(host)).length} of ${count(members.length, "host")} up`,
     safe > 0 && `${safe} of ${count(all.length, "project")} protected`,
+    resting > 0 && `${count(resting, "project")} stopped`,
+    behind > 0 && `${count(behind, "project")} ${behind === 1 ? "stays" : "stay"} behind`,
     stopped > 0 && `${count(stopped, "service")} stopped`,
     fragile > 0 && `${count(fragile, "service")} would not survive the loss of a host`,
     unsure > 0 && `${count(unsure, "service")} may not survive the loss of a host`,
@@ -82,10 +94,9 @@ function Stack({ title, services, project, state, risks }: StackProps) {
     <Card title={title} aside={project && <ProjectHeader project={project} state={state} />}>
       {guarded && <Protection project={project} state={state} />}
       <ul class="rows">
-        {project?.members?.map((one) => <MemberRow key={one.name} project={one} host={project} state={state} />) ??
-          services.map((service) => (
-            <ServiceRow key={service.id} service={service} state={state} risk={risks[service.id]} />
-          ))}
+        {services.map((service) => (
+          <ServiceRow key={service.id} service={service} state={state} risk={risks[service.id]} />
+        ))}
       </ul>
       <LastSnapshot stack={services[0]?.stack ?? ""} unattended={state.unattended} />
       {project && !guarded && services.some((service) => risks[service.id]) && (
@@ -99,7 +110,7 @@ function Stack({ title, services, project, state, risks }: StackProps) {
   );
 }
 
-function Stacks({ state, projects, risks }: Known) {
+function Stacks({ state, guarded = [], projects, risks }: Known) {
   const { services } = state;
   const [wanted, setWanted] = useState("");
   const stacks = new Map<string, Service[]>();
@@ -110,6 +121,9 @@ function Stacks({ state, projects, risks }: Known) {
   const names = [...stacks.keys()].sort((a, b) => Number(!a) - Number(!b) || a.localeCompare(b));
   return (
     <div class="column">
+      {guarded.map((host) => (
+        <HostCard key={host.name} host={host} projects={projects} state={state} />
+      ))}
       {(services.length >= SEARCH_FROM || wanted) && (
         <Search label="Find a service" value={wanted} onChange={setWanted} />
       )}
@@ -118,17 +132,19 @@ function Stacks({ state, projects, risks }: Known) {
           key={name}
           title={name || (names.length > 1 ? "Other services" : "Services")}
           services={stacks.get(name) ?? []}
-          project={projects.find((project) => project.name === name)}
+          project={projects.find((project) => project.name === name && !project.unit)}
           state={state}
           risks={risks}
         />
       ))}
-      {names.length === 0 && (
+      {names.length === 0 && (wanted || !state.protects) && (
         <Card title="Services">
           <Empty>
             <Sentence
               text={
-                wanted ? "No service matches." : "Run `kith protect` or `kith deploy` in the folder of a Compose file."
+                wanted
+                  ? "No service matches."
+                  : "Run `kith protect --all` on a Docker host, or `kith deploy` in the folder of a Compose file."
               }
             />
           </Empty>
@@ -157,33 +173,36 @@ function HostSummary({ hosts }: { hosts: Host[] }) {
   );
 }
 
-export function Overview({ state, stale }: { state: State; stale: boolean }) {
+type Props = { state: State; guarded: Polled<ProtectedHost[]>; stale: boolean };
+
+export function Overview({ state, guarded: polled, stale }: Props) {
   const survival = usePoll<Risks>("survival", 5000);
   const answer = useProjects(state);
   const writers = usePoll<{ writers: Writer[] }>("writers", 15_000).data?.writers ?? [];
   // Without these the headline could be wrongly green, and the rows would move under the pointer.
-  if (!stale && [answer, survival].some((one) => !one.data && !one.failure)) return <Empty>Loading…</Empty>;
-  const projects = (stale ? answer.data : fresh(answer)) ?? [];
+  if (!stale && [answer, survival, polled].some((one) => !one.data && !one.failure)) return <Empty>Loading…</Empty>;
+  const rows = (stale ? answer.data : fresh(answer)) ?? [];
+  const projects = rows.filter((project) => project.unit || project.services.length > 0);
+  const guarded = stale ? polled.data : fresh(polled);
+  const failure = polled.failure ?? answer.failure;
   // A protected project's card speaks for its services.
-  const guarded = new Set(projects.filter((project) => project.protection !== "off").map((project) => project.name));
+  const covered = new Set(projects.filter((project) => project.protection !== "off").map((project) => project.name));
   // Risks are older than the state, and say nothing about a service that has gone down since.
   const risks: Risks = {};
   for (const { id, running, stack } of state.services)
-    if (running > 0 && survival.data?.[id] && !guarded.has(stack)) risks[id] = survival.data[id];
+    if (running > 0 && survival.data?.[id] && !covered.has(stack)) risks[id] = survival.data[id];
   return (
     <>
-      <Verdict state={state} projects={projects} risks={risks} writers={writers} stale={stale} />
+      <Verdict state={state} guarded={guarded} projects={projects} risks={risks} writers={writers} stale={stale} />
       {writers.map(({ fault, text }) => (
         <Note key={text} tone={fault ? "bad" : "idle"}>
           <Sentence text={text} />
         </Note>
       ))}
-      <Causes state={state} projects={projects} />
-      {answer.failure && !stale && (
-        <Note tone="warn">The protection of projects is unknown. {answer.failure.message}</Note>
-      )}
+      <Causes state={state} guarded={guarded ?? []} projects={projects} />
+      {failure && !stale && <Note tone="warn">The protection of projects is unknown. {failure.message}</Note>}
       <div class="split">
-        <Stacks state={state} projects={projects} risks={risks} />
+        <Stacks state={state} guarded={guarded} projects={projects} risks={risks} />
         <div class="column">
           <HostSummary hosts={state.hosts} />
           <Safeguards unattended={state.unattended} />

@@ -10,27 +10,23 @@ import { listed, sizeOf, span } from "../text";
 import { Ago } from "../times";
 import type { Drill, Primaries, Project, State } from "../types";
 import { volumeName } from "../volume_names";
-import { Badge, Bar, Icon, Sentence } from "../widgets";
+import { AppLink, Badge, Bar, Sentence } from "../widgets";
 
 type Props = { project: Project; state: State };
 
-/** Those with services. This agent judges them, and each one's primary adds the figures that are not gossiped. */
+/** This agent judges them, and each one's primary adds the figures that are not gossiped. */
 export function useProjects(state: State): Polled<Project[]> {
   const own = usePoll<Project[]>("projects", 2000);
   const lacksFigures = ({ primary, lag_ms, protection }: Project) =>
-    primary && primary !== state.self && (lag_ms === null || protection === "syncing");
+    primary && primary !== state.self && protection !== "off" && (lag_ms === null || protection === "syncing");
   const primaries = fresh(usePoll<Primaries>(own.data?.some(lacksFigures) ? "primaries" : null, 3000));
   const completed = (project: Project): Project => {
     const answers = state.hosts.filter((host) => host.name === project.primary).map((host) => primaries?.[host.id]);
-    const there = answers.flatMap((one) => (Array.isArray(one) ? one : [])).find((one) => one.name === project.name);
+    const same = (one: Project) => one.name === project.name && (one.unit ?? "") === project.unit;
+    const there = answers.flatMap((one) => (Array.isArray(one) ? one : [])).find(same);
     return there ? { ...project, lag_ms: project.lag_ms ?? there.lag_ms, copying: there.copying } : project;
   };
-  const nested = (project: Project): Project =>
-    project.unit
-      ? { ...project, members: own.data?.filter((one) => one.unit === project.unit && one.services.length === 0) }
-      : project;
-  const cards = own.data?.filter((project) => project.services.length > 0);
-  return { ...own, data: cards?.map(completed).map(nested) };
+  return { ...own, data: own.data?.map(completed) };
 }
 
 export function ProjectHeader({ project, state }: Props) {
@@ -38,51 +34,18 @@ export function ProjectHeader({ project, state }: Props) {
   const link = appLink(project.address, services, state.hosts);
   return (
     <>
-      <span class="address">
-        {link ? (
-          <a href={link} target="_blank" rel="noreferrer" title={`Open ${project.name}`}>
-            {link.replace("http://", "")}
-            <Icon name="open" />
-          </a>
-        ) : (
-          project.address
-        )}
-      </span>
+      <span class="address">{link ? <AppLink url={link} /> : project.address}</span>
       <Badge status={protectionStatus(project, state.hosts)} />
     </>
   );
 }
 
-/** A project of a protected host. The card says what concerns all of them. */
-export function MemberRow({ project, host, state }: Props & { host: Project }) {
-  const shared = (text: string) =>
-    host.members?.every((one) => one.behind || one.objections.some((objection) => objection.text === text));
-  const note = project.behind || project.objections.find(({ text }) => !shared(text))?.text;
-  let status = protectionStatus(project, state.hosts);
-  if (project.behind) status = { tone: "idle", word: "stays behind" };
-  if (project.fate === "left") status = { tone: "bad", word: `left on ${project.data_on || "no host"}` };
-  const containers = project.containers?.map((name) =>
-    project.not_up?.[name] ? `${name} (${project.not_up[name]})` : name,
-  );
-  return (
-    <li class="member">
-      <div class="name">
-        <b>{project.name}</b>
-        <small>{containers?.join(", ")}</small>
-      </div>
-      <Badge status={status} />
-      {note && (
-        <p class="detail">
-          <Sentence text={note} />
-        </p>
-      )}
-    </li>
-  );
-}
-
-function DrillButton({ project, state }: Props) {
+/** `home`: of a protected host, all of whose projects take part. */
+export function DrillButton({ project, state, home }: Props & { home?: string }) {
   const [open, setOpen] = useState(false);
-  const { name, primary, standbys } = project;
+  const { primary, standbys } = project;
+  const name = home ? `the projects of ${home}` : project.name;
+  const standby = standbys.length === 1 ? standbys[0] : "a standby";
   const ready =
     ["protected", "manual"].includes(project.protection) &&
     project.drill?.result !== "running" &&
@@ -96,15 +59,16 @@ function DrillButton({ project, state }: Props) {
         <Confirm
           title={`Run a drill of ${name}?`}
           verb="Run drill"
-          run={() => post("drill", { name })}
+          run={() => post("drill", { name: project.name })}
           onClose={() => setOpen(false)}
         >
           <p>
-            {name} switches from {primary} to {standbys.length === 1 ? standbys[0] : "a standby"} with all of its data.
-            kith checks that it is healthy and answers there, and switches it back.
+            {home
+              ? `They switch from ${primary} to ${standby} with all of their data. kith checks that they are healthy and answer there, and switches them back.`
+              : `${name} switches from ${primary} to ${standby} with all of its data. kith checks that it is healthy and answers there, and switches it back.`}
           </p>
           <p>
-            <b>It restarts twice</b>, and does not answer meanwhile.
+            <b>{home ? "Every project" : "It"} restarts twice</b>, and does not answer meanwhile.
           </p>
           <p class="muted">The drill goes on if you close this page.</p>
         </Confirm>
@@ -113,7 +77,7 @@ function DrillButton({ project, state }: Props) {
   );
 }
 
-function DrillSteps({ drill }: { drill: Drill }) {
+export function DrillSteps({ drill }: { drill: Drill }) {
   const steps = Object.entries({
     leaving: `Switch to ${drill.to}`,
     checking_standby: "Check",
@@ -133,7 +97,7 @@ function DrillSteps({ drill }: { drill: Drill }) {
   );
 }
 
-function LastDrill({ drill }: { drill: Drill | null }) {
+export function LastDrill({ drill }: { drill: Drill | null }) {
   if (!drill || drill.result === "running") return <dd>{drill ? "running" : "never"}</dd>;
   const outages = [drill.outage_there_ms, drill.outage_back_ms].flatMap((ms) =>
     ms === null ? [] : `${(ms / 1000).toFixed(1)} s`,
@@ -146,7 +110,7 @@ function LastDrill({ drill }: { drill: Drill | null }) {
   );
 }
 
-function HostsOfRole({ names, state }: { names: string[]; state: State }) {
+export function HostsOfRole({ names, state }: { names: string[]; state: State }) {
   const well = (name: string) => isWell(name, state.hosts);
   return (
     <dd class={names.every(well) ? undefined : "bad"}>
@@ -155,17 +119,29 @@ function HostsOfRole({ names, state }: { names: string[]; state: State }) {
   );
 }
 
+export function FirstCopy({ copying }: { copying: NonNullable<Project["copying"]> }) {
+  return (
+    <div class="rollout">
+      <Bar part={copying.read_bytes / copying.total_bytes} tone="busy" />
+      Copied {sizeOf(copying.read_bytes, copying.total_bytes)}
+    </div>
+  );
+}
+
+export function DrillError({ drill }: { drill: Drill | null }) {
+  if (!drill?.error) return null;
+  return (
+    <p class="bad" role="alert">
+      The drill failed: <Sentence text={drill.error} />
+    </p>
+  );
+}
+
 /** What is under way, or what stands between the project and its protection. */
 function Situation({ project, state }: Props) {
   const { drill, copying, protection } = project;
   if (drill?.result === "running") return <DrillSteps drill={drill} />;
-  if (protection === "syncing" && copying)
-    return (
-      <div class="rollout">
-        <Bar part={copying.read_bytes / copying.total_bytes} tone="busy" />
-        Copied {sizeOf(copying.read_bytes, copying.total_bytes)}
-      </div>
-    );
+  if (protection === "syncing" && copying) return <FirstCopy copying={copying} />;
   if (protection === "protected" || protection === "stopped") return null;
   if (state.causes.some((cause) => isBehind(cause, project))) return null;
   return (
@@ -176,7 +152,7 @@ function Situation({ project, state }: Props) {
 }
 
 export function Protection({ project, state }: Props) {
-  const { drill, primary, standbys, lag_ms, excluded, shares_with } = project;
+  const { drill, primary, standbys, lag_ms, backlog, excluded, shares_with } = project;
   const linked = standbys.length > 0 && [primary, ...standbys].every((name) => isWell(name, state.hosts));
   return (
     <div class="protection">
@@ -202,11 +178,8 @@ export function Protection({ project, state }: Props) {
         <DrillButton project={project} state={state} />
       </div>
       <Situation project={project} state={state} />
-      {drill?.error && (
-        <p class="bad" role="alert">
-          The drill failed: <Sentence text={drill.error} />
-        </p>
-      )}
+      {backlog && !project.summary.includes(backlog.text) && <p class="muted">{backlog.text}.</p>}
+      <DrillError drill={drill} />
       {shares_with.length > 0 && <p class="muted">Fails over together with {listed(shares_with)}.</p>}
       {excluded.length > 0 && (
         <p class="muted">

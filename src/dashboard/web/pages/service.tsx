@@ -78,6 +78,14 @@ function Tasks({ state, service, history }: { state: State; service: Service; hi
   );
 }
 
+function logSources(tasks: Task[], hosts: Host[]): Map<string, string> {
+  const source = (task: Task) => {
+    const host = hosts.find((one) => one.id === task.host)?.name ?? "";
+    return task.slot === null ? host : `${task.slot}@${host}`;
+  };
+  return new Map(tasks.map((task) => [task.id, source(task)]));
+}
+
 export function ServicePage({ state, service, tab }: { state: State; service: Service; tab: string }) {
   const detail = usePoll<ServiceDetail>(`services/${service.id}`, 2000);
   const risk = usePoll<Risks>("survival", 5000).data?.[service.id];
@@ -128,7 +136,11 @@ export function ServicePage({ state, service, tab }: { state: State; service: Se
         ))}
       </nav>
       {tab === "logs" ? (
-        <Logs service={service.id} tasks={detail.data?.tasks ?? []} hosts={state.hosts} />
+        <Logs
+          title="Logs"
+          path={`services/${service.id}/logs`}
+          sources={logSources(detail.data?.tasks ?? [], state.hosts)}
+        />
       ) : tab === "spec" ? (
         <Card title="Spec">
           <Progress of={detail} />

@@ -2,14 +2,14 @@ import { usePoll } from "../poll";
 import { hostLink, serviceLink } from "../route";
 import { isWell, type Status } from "../status";
 import { shortName, size, span } from "../text";
-import type { Project, State, VolumeCopy, Volumes } from "../types";
-import { volumeName } from "../volume_names";
+import type { Project, ProtectedHost, State, VolumeList, VolumeRow } from "../types";
+import { isRecord, volumeName } from "../volume_names";
 import { Badge, Card, Empty, Note, Progress } from "../widgets";
 
 /** Measuring reads the files of every volume, so it is rare. */
 const SIZES_EVERY_MS = 600_000;
 
-function copyStatus(copy: VolumeCopy, alone: boolean): Status {
+function copyStatus(copy: VolumeRow, alone: boolean): Status {
   if (!copy.reachable) return { tone: "bad", word: "unreachable" };
   if (copy.role === "primary") return { tone: "good", word: "primary" };
   if (copy.role === "standby") return { tone: copy.lag_ms === null ? "warn" : "busy", word: "standby", icon: "shield" };
@@ -18,30 +18,39 @@ function copyStatus(copy: VolumeCopy, alone: boolean): Status {
   return { tone: "idle", word: copy.role === "old" ? "outdated" : alone ? "only copy" : "separate" };
 }
 
-function lag(copy: VolumeCopy): string {
+function lag(copy: VolumeRow): string {
   if (copy.role !== "standby" || !copy.reachable) return "";
   return copy.lag_ms === null ? "lag unknown" : `${span(copy.lag_ms)} behind`;
 }
 
-const keyOf = (copy: VolumeCopy) => `${copy.name} ${copy.node_id} ${copy.role}`;
+const keyOf = (copy: VolumeRow) => `${copy.name} ${copy.node_id} ${copy.role}`;
 
-type Volume = { name: string; label: string; stack: string; services: string[]; copies: VolumeCopy[] };
+type Volume = {
+  name: string;
+  label: string;
+  stack: string;
+  services: string[];
+  projects: string[];
+  copies: VolumeRow[];
+};
 
-function VolumeRow({ volume, sizes }: { volume: Volume; sizes: Map<string, string> }) {
-  const { name, label, stack, services, copies } = volume;
+function VolumeItem({ volume, sizes }: { volume: Volume; sizes: Map<string, string> }) {
+  const { name, label, stack, services, projects, copies } = volume;
   const containers = [...new Set(copies.flatMap((copy) => copy.containers))];
+  const others = projects.length > 1 || containers.length === 0 ? projects : containers;
+  const kept = copies.every((copy) => copy.role === "kept");
   return (
     <li class="volume">
       <div>
         <b title={name}>{label}</b>
         <small class="users">
-          {services.length + containers.length ? "Used by" : "Not in use"}
+          {services.length + others.length > 0 && !kept ? "Used by" : "Not in use"}
           {services.map((service) => (
             <a key={service} href={serviceLink(service)}>
               {shortName({ name: service, stack })}
             </a>
           ))}
-          <span>{containers.join(", ")}</span>
+          <span>{!kept && others.join(", ")}</span>
         </small>
       </div>
       <ul class="copies">
@@ -58,32 +67,41 @@ function VolumeRow({ volume, sizes }: { volume: Volume; sizes: Map<string, strin
 }
 
 /** By stack and label, those of no stack last. The state learns of a failed host before the survey does. */
-function volumesOf(all: VolumeCopy[], state: State, projects: Project[]): Volume[] {
-  const byName = new Map<string, VolumeCopy[]>();
+function volumesOf(all: VolumeRow[], state: State, projects: Project[], guarded: ProtectedHost[]): Volume[] {
+  const members = guarded.flatMap((host) => host.projects);
+  const byName = new Map<string, VolumeRow[]>();
   for (const copy of all) {
+    if (isRecord(copy.name) && !copy.orphan) continue;
     const reachable = copy.reachable && isWell(copy.node, state.hosts);
     byName.set(copy.name, [...(byName.get(copy.name) ?? []), { ...copy, reachable }]);
   }
   const volumes = [...byName].map(([name, copies]) => {
-    const services = [...new Set(copies.flatMap((copy) => copy.services))];
-    const stack = state.services.find((service) => services.includes(service.name))?.stack ?? "";
+    const users = state.services.filter((service) => copies.some((copy) => copy.services.includes(service.name)));
+    const services = users.map((service) => service.name);
+    const owners = [...new Set(copies.flatMap((copy) => copy.projects))];
+    const folderOf = (owner: string) => members.find((project) => project.name === owner)?.folder;
+    const stack =
+      owners.find((owner) => `${name}/`.startsWith(`${folderOf(owner)}/`)) ?? owners[0] ?? users[0]?.stack ?? "";
     const directory = projects.find((project) => project.name === stack)?.directory;
+    // A protected project's whole folder is one item, and `./` would say nothing.
+    const label = volumeName(name, state.anonymous, stack, owners.length > 0 ? "" : directory);
     copies.sort((a, b) => Number(b.role === "primary") - Number(a.role === "primary"));
-    return { name, label: volumeName(name, state.anonymous, stack, directory), stack, services, copies };
+    return { name, label, stack, services, projects: owners, copies };
   });
-  const rank = (volume: Volume) => Number(!volume.stack) + Number(volume.services.length === 0);
+  const rank = (volume: Volume) =>
+    Number(!volume.stack) + Number(volume.services.length + volume.projects.length === 0);
   return volumes.sort((a, b) => rank(a) - rank(b) || a.stack.localeCompare(b.stack) || a.label.localeCompare(b.label));
 }
 
-export function VolumesPage({ state }: { state: State }) {
+export function VolumesPage({ state, guarded }: { state: State; guarded: ProtectedHost[] }) {
   const projects = usePoll<Project[]>("projects", 30_000).data ?? [];
-  const polled = usePoll<Volumes>("volumes", 3000);
-  const measured = usePoll<Volumes>("volume-sizes", SIZES_EVERY_MS);
+  const polled = usePoll<VolumeList>("volumes", 3000);
+  const measured = usePoll<VolumeList>("volume-sizes", SIZES_EVERY_MS);
   const sizes = new Map<string, string>();
   for (const copy of measured.data?.volumes ?? [])
     if (copy.bytes !== null) sizes.set(keyOf(copy), `${copy.bytes_partial ? "over " : ""}${size(copy.bytes)}`);
 
-  const volumes = volumesOf(polled.data?.volumes ?? [], state, projects);
+  const volumes = volumesOf(polled.data?.volumes ?? [], state, projects, guarded);
   const stacks = [...new Set(volumes.map((volume) => volume.stack))];
   return (
     <>
@@ -104,7 +122,7 @@ export function VolumesPage({ state }: { state: State }) {
               {volumes
                 .filter((volume) => volume.stack === stack)
                 .map((volume) => (
-                  <VolumeRow key={volume.name} volume={volume} sizes={sizes} />
+                  <VolumeItem key={volume.name} volume={volume} sizes={sizes} />
                 ))}
             </ul>
           </Card>

@@ -1,0 +1,75 @@
+#include "dashboard/host_move.h"
+
+#include <algorithm>
+#include <utility>
+
+#include "api/lookup.h"
+#include "base/json_fields.h"
+#include "base/json_path.h"
+#include "base/listed.h"
+#include "base/size_text.h"
+#include "dashboard/shared_answers.h"
+#include "projects/operation.h"
+#include "projects/owners_words.h"
+#include "state/in_place.h"
+
+namespace kith {
+
+KITH_FIELDS(MovePreview, warnings, discards, version)
+
+std::string to_json(const MovePreview& preview) {
+  return dump(json_fields::write(preview));
+}
+
+MovePreview move_preview_from(const std::string& answer, const std::string& to) {
+  const Json json = parse_json(answer).value_or(Json());
+  std::string discarded = text_at(json, "discards");
+  std::map<std::string, std::string> stays;
+  std::vector<std::string> displaced;
+  json_fields::read(field(json, {"stays"}), stays);
+  json_fields::read(field(json, {"displaces"}), displaced);
+
+  MovePreview out{.discards = !discarded.empty()};
+  Json accepted = Json::array({to, discarded, displaced});
+  if (const Json& age = field(json, {"age_ms"}); out.discards && age.is_number_integer())
+    discarded += " The copy on " + to + " was last updated " +
+                 span_text(std::chrono::milliseconds(age.get<int64_t>())) + " ago.";
+  if (out.discards) out.warnings.push_back(in_owners_words(discarded));
+  for (const auto& [project, sentence] : stays) {
+    accepted.push_back(project);
+    out.warnings.push_back(in_owners_words(sentence) + ".");
+  }
+  if (!displaced.empty())
+    out.warnings.push_back(to + " has files of its own in " + listed(displaced) +
+                           ". The move sets them aside, and `kith conflicts` then lists them.");
+  out.version = etag_of(dump(accepted));
+  std::erase(out.version, '"');
+  return out;
+}
+
+void plan_host_move(const Cluster& cluster, AgentCalls& calls, const std::string& name,
+                    const std::string& to, std::function<void(Answer<HostMove>)> done) {
+  constexpr Duration kPreviewTimeout = std::chrono::seconds(10);
+  const std::string service = HostUnit{name}.service();
+  if (std::ranges::none_of(cluster.services_matching(service), [&](const ServiceEntry& one) {
+        return one.doc.name == service && one.doc.spec.labels.contains(kInPlaceLabel);
+      }))
+    return done(refuse(404, "'" + name + "' is not a protected host"));
+  const auto nodes = cluster.nodes();
+  const auto node = find_node(nodes, to);
+  if (!node) return done(tl::unexpected(node.error()));
+  const NodeView& target = (*node)->view;
+  const Operation move{.project = name,
+                       .kind = Operation::Kind::kMove,
+                       .patience = std::chrono::minutes(10),
+                       .move = {.to = target.id, .to_name = target.name}};
+  const std::string preview =
+      "/kith/v1/move/preview?slot=" + service + ".1&to=" + target.id.docker_id();
+  calls.ask(cluster.self(), {"GET", preview, {}, {}}, kPreviewTimeout,
+            [move, tell = std::move(done)](const Answer<std::string>& answer) {
+              if (!answer) return tell(tl::unexpected(answer.error()));
+              tell(HostMove{move_preview_from(*answer, move.move.to_name), to_json(move) + "\n"});
+            });
+}
+
+}  // namespace kith

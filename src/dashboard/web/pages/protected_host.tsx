@@ -1,0 +1,272 @@
+// The card of a host that is protected in place.
+
+import { useState } from "preact/hooks";
+import { post } from "../api";
+import { projectLinks } from "../app_link";
+import { Confirm } from "../dialog";
+import { fresh, usePoll } from "../poll";
+import { projectLink } from "../route";
+import {
+  containerStatus,
+  isAway,
+  isWell,
+  memberProtection,
+  memberStatus,
+  protectionStatus,
+  takesTasks,
+} from "../status";
+import { count, sentence, span, withoutDigest } from "../text";
+import { Ago } from "../times";
+import type { MovePreview, Project, ProtectedHost, ProtectedProject, State } from "../types";
+import { AppLink, Badge, Card, Icon, Note, Progress, Sentence } from "../widgets";
+import { DrillButton, DrillError, DrillSteps, FirstCopy, HostsOfRole, LastDrill } from "./project";
+import { LastSnapshot } from "./unattended";
+
+const LINKS_IN_ROW = 2;
+
+type Props = { host: ProtectedHost; state: State };
+/** `row`: the project in GET /kith/v1/projects, with the figures of its primary. */
+type MemberProps = Props & { project: ProtectedProject; row?: Project };
+
+export function memberRow(projects: Project[], host: ProtectedHost, { name }: ProtectedProject): Project | undefined {
+  return projects.find((row) => row.unit === host.name && row.name === name);
+}
+
+/** Null unless it is being copied now. That of a project which was left is the age of another copy. */
+export function lagOf({ host, state, project, row }: MemberProps): number | null {
+  const linked =
+    host.standbys.length > 0 && [host.runs_on, ...host.standbys].every((name) => isWell(name, state.hosts));
+  return linked && !project.behind && project.fate !== "left" ? (project.lag_ms ?? row?.lag_ms ?? null) : null;
+}
+
+export function MemberLinks({ host, state, project, most }: MemberProps & { most?: number }) {
+  return (
+    <span class="links">
+      {projectLinks(project, host, state.hosts)
+        .slice(0, most)
+        .map((url) => (
+          <AppLink key={url} url={url} />
+        ))}
+    </span>
+  );
+}
+
+/** Why it is not well, and how far its copy has come. */
+export function MemberNotes({ project, row }: MemberProps) {
+  const { findings, behind, backlog } = project;
+  // A finding about one that stays behind has its reason, and one about its lag has the backlog.
+  const untold = (text: string) => text && !findings.some((finding) => finding.text.includes(text));
+  const notes = [...findings.map((finding) => finding.text), ...[behind, backlog].filter(untold)];
+  return (
+    <>
+      {notes.length > 0 && (
+        <p class="detail">
+          <Sentence text={notes.map(sentence).join(" ")} />
+        </p>
+      )}
+      {project.fate === "first_copy" && row?.copying && <FirstCopy copying={row.copying} />}
+    </>
+  );
+}
+
+/** Those of a host that has failed since the answer are not known to run. */
+export function containersOf(project: ProtectedProject, state: State) {
+  const well = isWell(project.host, state.hosts);
+  const absent = project.state === "down" ? "not running" : "";
+  return project.containers.map((container) => ({
+    ...container,
+    label:
+      container.service && project.containers.filter((one) => one.service === container.service).length === 1
+        ? container.service
+        : container.name,
+    shown: containerStatus(well && container.state ? container : { ...container, state: absent }),
+  }));
+}
+
+function MemberRow(props: MemberProps) {
+  const { host, state, project } = props;
+  const status = memberStatus(project, state.hosts);
+  const protection = memberProtection(project, host, state.hosts);
+  const lag = lagOf(props);
+  // The card's header says what holds for all of them.
+  const own = host.risks.length === 0 || project.findings.length > 0 || project.behind;
+  return (
+    <li class="member">
+      <Badge status={status} />
+      <div class="name">
+        <a href={projectLink(host.name, project.name)}>{project.name}</a>
+        <MemberLinks {...props} most={LINKS_IN_ROW} />
+      </div>
+      <div class="safety">
+        {lag !== null && <small title="A power cut now would lose the writes of this time">{span(lag)} behind</small>}
+        {own && protection.word !== status.word && <Badge status={protection} />}
+      </div>
+      <ul class="containers">
+        {containersOf(project, state).map(({ name, label, image, shown, status }) => (
+          <li key={name} class={shown.tone} title={status}>
+            <a href={projectLink(host.name, project.name, name)}>
+              <Icon name={shown.tone} />
+              {label}
+            </a>
+            <span class="image">{withoutDigest(image)}</span>
+            <span class="health">{shown.word}</span>
+          </li>
+        ))}
+      </ul>
+      <MemberNotes {...props} />
+    </li>
+  );
+}
+
+function moveTargets(host: ProtectedHost, state: State): string[] {
+  return state.hosts.filter((one) => takesTasks(one) && one.name !== host.runs_on).map((one) => one.name);
+}
+
+function HostMoveDialog({
+  host,
+  state,
+  onBegun,
+  onClose,
+}: Props & { onBegun: (id: string) => void; onClose: () => void }) {
+  const targets = moveTargets(host, state);
+  const [chosen, setChosen] = useState(
+    [host.home, ...host.standbys, ...targets].find((name) => targets.includes(name)),
+  );
+  const path = `protected/${host.name}/move`;
+  const polled = usePoll<MovePreview>(chosen ? `${path}?${new URLSearchParams({ to: chosen })}` : null, 2000);
+  const preview = fresh(polled);
+  const run = async () => {
+    const [id = ""] = await post<string[]>(path, { to: chosen ?? "", version: preview?.version ?? "" });
+    onBegun(id);
+  };
+  return (
+    <Confirm
+      title={`Move the projects of ${host.home}`}
+      verb={preview?.discards ? "Discard those writes and move" : "Move"}
+      disabled={!preview}
+      run={run}
+      onClose={onClose}
+    >
+      <label>
+        To host
+        <select required value={chosen} onChange={(event) => setChosen(event.currentTarget.value)}>
+          {targets.map((name) => (
+            <option key={name} value={name}>
+              {name}
+            </option>
+          ))}
+        </select>
+      </label>
+      <Progress of={polled} />
+      {preview?.warnings.map((text, index) => (
+        <Note key={text} tone={preview.discards && index === 0 ? "bad" : "warn"}>
+          <Sentence text={text} />
+        </Note>
+      ))}
+      {preview && !preview.discards && isWell(host.runs_on, state.hosts) && (
+        <p>
+          kith copies their data, stops them on {host.runs_on}, and starts them on {chosen} with all of their writes.{" "}
+          <b>Every project restarts.</b>
+        </p>
+      )}
+      <p class="muted">The move goes on if you close this page.</p>
+    </Confirm>
+  );
+}
+
+/** What a failover would do now, and what stands in its way. */
+function Outlook({ host: { outlook, risks, last_failover } }: { host: ProtectedHost }) {
+  const sentences = [...(outlook ? [`Failover: ${outlook}`] : []), ...risks.map((risk) => risk.text)];
+  if (sentences.length === 0) return null;
+  return (
+    <p class={risks.length > 0 ? undefined : "muted"}>
+      <Sentence text={sentences.map(sentence).join(" ")} />
+      {last_failover && !last_failover.current && (
+        <>
+          {" "}
+          The last failover was <Ago ms={last_failover.at_ms} />.
+        </>
+      )}
+    </p>
+  );
+}
+
+/** `row`: the host in GET /kith/v1/projects, which has its drill and its last operation. */
+function Summary({ host, state, row, lags }: Props & { row?: Project; lags: number[] }) {
+  const [moving, setMoving] = useState(false);
+  const [begun, setBegun] = useState("");
+  const { home, runs_on, standbys, operation, excluded } = host;
+  const drill = row?.drill ?? null;
+  const drilling = drill?.result === "running";
+  const moveError = row?.operation?.id === begun && row.operation.error;
+  return (
+    <div class="protection">
+      <div class="figures">
+        <dl>
+          <div>
+            <dt>{host.state === "down" ? "Data on" : isAway(host) ? "Away on" : "At home on"}</dt>
+            <HostsOfRole names={runs_on ? [runs_on] : []} state={state} />
+          </div>
+          <div>
+            <dt>Standby</dt>
+            <HostsOfRole names={standbys} state={state} />
+          </div>
+          <div title="Of the project that is furthest behind">
+            <dt>Lag</dt>
+            <dd>{lags.length > 0 ? span(Math.max(...lags)) : "–"}</dd>
+          </div>
+          <div>
+            <dt>Last drill</dt>
+            <LastDrill drill={drill} />
+          </div>
+        </dl>
+        <div class="actions">
+          <button
+            type="button"
+            aria-label={`Move the projects of ${home}`}
+            disabled={drilling || moveTargets(host, state).length === 0}
+            onClick={() => setMoving(true)}
+          >
+            Move
+          </button>
+          {row && <DrillButton project={row} state={state} home={home} />}
+        </div>
+      </div>
+      {moving && <HostMoveDialog host={host} state={state} onBegun={setBegun} onClose={() => setMoving(false)} />}
+      {drill && drilling && <DrillSteps drill={drill} />}
+      {!drilling && operation && <p role="status">Under way: {operation}.</p>}
+      {!drilling && <Outlook host={host} />}
+      <DrillError drill={drill} />
+      {moveError && (
+        <p class="bad" role="alert">
+          The move failed: <Sentence text={moveError} />
+        </p>
+      )}
+      {excluded.length > 0 && <p class="muted">Not copied: {excluded.join(", ")}</p>}
+    </div>
+  );
+}
+
+export function HostCard({ host, state, projects }: Props & { projects: Project[] }) {
+  const row = projects.find((one) => one.name === host.name);
+  const members = host.projects.map((project) => ({ host, state, project, row: memberRow(projects, host, project) }));
+  const containers = host.projects.flatMap((project) => project.containers).length;
+  const whole = { protection: host.protection, primary: host.runs_on, standbys: host.standbys };
+  const aside = (
+    <>
+      <span class="address">{[count(containers, "container"), host.address].filter(Boolean).join(" · ")}</span>
+      <Badge status={protectionStatus({ ...whole, drill: row?.drill, copying: row?.copying }, state.hosts)} />
+    </>
+  );
+  return (
+    <Card title={`Projects of ${host.home}`} aside={aside}>
+      <Summary host={host} state={state} row={row} lags={members.flatMap((member) => lagOf(member) ?? [])} />
+      <ul class="rows">
+        {members.map((member) => (
+          <MemberRow key={member.project.name} {...member} />
+        ))}
+      </ul>
+      <LastSnapshot stack={host.name} unattended={state.unattended} />
+    </Card>
+  );
+}
