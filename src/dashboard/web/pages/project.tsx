@@ -6,7 +6,7 @@ import { appLink } from "../app_link";
 import { Confirm } from "../dialog";
 import { fresh, type Polled, usePoll } from "../poll";
 import { isBehind, isWell, protectionStatus } from "../status";
-import { listed, sizeOf, span } from "../text";
+import { listed, sentence, sizeOf, span } from "../text";
 import { Ago } from "../times";
 import type { Drill, Primaries, Project, State } from "../types";
 import { volumeName } from "../volume_names";
@@ -152,7 +152,7 @@ function Situation({ project, state }: Props) {
 }
 
 export function Protection({ project, state }: Props) {
-  const { drill, primary, standbys, lag_ms, backlog, excluded, shares_with } = project;
+  const { drill, primary, standbys, lag_ms, backlog, away, excluded, shares_with } = project;
   const linked = standbys.length > 0 && [primary, ...standbys].every((name) => isWell(name, state.hosts));
   return (
     <div class="protection">
@@ -178,7 +178,12 @@ export function Protection({ project, state }: Props) {
         <DrillButton project={project} state={state} />
       </div>
       <Situation project={project} state={state} />
-      {backlog && !project.summary.includes(backlog.text) && <p class="muted">{backlog.text}.</p>}
+      {away && drill?.result !== "running" && (
+        <p>
+          <Sentence text={sentence(away)} />
+        </p>
+      )}
+      {linked && backlog && !project.summary.includes(backlog.text) && <p class="muted">{backlog.text}.</p>}
       <DrillError drill={drill} />
       {shares_with.length > 0 && <p class="muted">Fails over together with {listed(shares_with)}.</p>}
       {excluded.length > 0 && (
