@@ -7,6 +7,7 @@
 #include "base/json.h"
 #include "dashboard/host_move.h"
 #include "dashboard/http_reply.h"
+#include "dashboard/page_json.h"
 
 namespace kith {
 namespace {
@@ -109,7 +110,10 @@ void Actions::drill(const ExchangePtr& exchange) {
 void Actions::post(const ExchangePtr& exchange, std::string target, std::string body) {
   calls_.ask(cluster_.self(), {"POST", std::move(target), {}, std::move(body)}, kActionTimeout,
              [this, exchange](const Answer<std::string>& answer) {
-               if (!answer) return send_refusal(exchange, answer.error());
+               if (!answer)
+                 return send_private(
+                     exchange, answer.error().status,
+                     with_owners_words(cluster_, message_json(answer.error().message)));
                changed_();
                send_private(exchange, 200, answer->empty() ? "{}" : *answer);
              });

@@ -1,6 +1,7 @@
 #include "dashboard/page_json.h"
 
 #include <algorithm>
+#include <array>
 #include <map>
 #include <set>
 
@@ -20,6 +21,7 @@
 #include "failover/forecast.h"
 #include "failover/policy.h"
 #include "projects/owners_words.h"
+#include "projects/project.h"
 #include "projects/readiness.h"
 #include "projects/service_view.h"
 #include "state/image_pin.h"
@@ -32,6 +34,26 @@ constexpr size_t kEventsInState = 8;
 
 std::string id_or_empty(const NodeId& node) {
   return node.none() ? std::string() : node.docker_id();
+}
+
+std::vector<std::string> units_among(std::span<const ServiceEntry> services) {
+  std::vector<std::string> out;
+  for (const ServiceEntry& service : services)
+    if (service.doc.spec.labels.contains(kInPlaceLabel)) out.push_back(stack_of(service.doc.spec));
+  return out;
+}
+
+Json reworded(Json json, std::span<const std::string> units) {
+  constexpr std::array kSentences = {"text", "error", "summary", "reason", "message"};
+  if (units.empty() || !json.is_structured()) return json;
+  for (const auto& entry : json.items()) {
+    Json& value = entry.value();
+    if (value.is_string() && std::ranges::count(kSentences, entry.key()) != 0)
+      value = in_owners_words(text_of(&value), units);
+    else
+      value = reworded(std::move(value), units);
+  }
+  return json;
 }
 
 Json host_row(const NodeEntry& node, const std::vector<LinkEntry>& links) {
@@ -145,10 +167,8 @@ bool is_minor_event(const ClusterEvent& event) {
 Json newest_events(const std::vector<ClusterEvent>& events, size_t most) {
   Json out = Json::array();
   for (auto one = events.rbegin(); one != events.rend() && out.size() < most; ++one)
-    out.push_back({{"at", one->at.ms},
-                   {"type", one->type},
-                   {"action", one->action},
-                   {"text", in_owners_words(one->text)}});
+    out.push_back(
+        {{"at", one->at.ms}, {"type", one->type}, {"action", one->action}, {"text", one->text}});
   return out;
 }
 
@@ -188,13 +208,9 @@ std::string state_json(Cluster& cluster, WallTime now) {
   JsonList service_rows;
   JsonList task_rows;
   JsonList anonymous_rows;
-  bool protects = false;
   for (size_t i = 0; i < services.size(); ++i) {
     const ServiceDoc& doc = services[i].doc;
-    if (doc.spec.labels.contains(kInPlaceLabel)) {
-      protects = true;
-      continue;
-    }
+    if (doc.spec.labels.contains(kInPlaceLabel)) continue;
     service_rows.add(service_row(services[i], seen.health[i], tasks, now));
     add_anonymous_rows(doc, seen.known_tasks(), anonymous_rows);
     for (const TaskRecord& task : tasks_of(doc, tasks))
@@ -203,13 +219,15 @@ std::string state_json(Cluster& cluster, WallTime now) {
   }
   std::vector<ClusterEvent> events = cluster.recent_events();
   std::erase_if(events, is_minor_event);
-  std::string out = dump({{"build", dashboard_build()},
-                          {"cluster", status.cluster},
-                          {"self", status.node_name},
-                          {"protects", protects},
-                          {"causes", cause_rows(seen.faults(unattended.symptoms), nodes)},
-                          {"unattended", to_json(unattended)},
-                          {"events", newest_events(events, kEventsInState)}});
+  const std::vector<std::string> units = units_among(services);
+  std::string out =
+      dump({{"build", dashboard_build()},
+            {"cluster", status.cluster},
+            {"self", status.node_name},
+            {"protects", !units.empty()},
+            {"causes", reworded(cause_rows(seen.faults(unattended.symptoms), nodes), units)},
+            {"unattended", to_json(unattended)},
+            {"events", reworded(newest_events(events, kEventsInState), units)}});
   out.pop_back();  // the long lists are never held as a tree
   return out + R"(,"hosts":)" + host_rows.finish() + R"(,"services":)" + service_rows.finish() +
          R"(,"tasks":)" + task_rows.finish() + R"(,"anonymous":)" + anonymous_rows.finish() + "}";
@@ -242,7 +260,8 @@ std::string usage_json(const HostLoad& load, Cluster& cluster) {
 }
 
 std::string events_json(const Cluster& cluster) {
-  return dump(newest_events(cluster.recent_events(), kMaxRecentEvents));
+  return dump(reworded(newest_events(cluster.recent_events(), kMaxRecentEvents),
+                       units_among(cluster.services())));
 }
 
 Answer<std::string> service_detail_json(const Cluster& cluster, const std::string& service) {
@@ -274,8 +293,16 @@ Answer<std::string> host_loss_json(Cluster& cluster, const std::string& host) {
              {"slot", fate.slot.node.none() ? Json(fate.slot.index) : Json()},
              {"kind", to_string(fate.kind)},
              {"to", id_or_empty(fate.replaced() ? fate.to : NodeId{})},
-             {"reason", in_owners_words(fate.reason.text())}});
-  return out.finish();
+             {"reason", fate.reason.text()}});
+  return with_owners_words(cluster, out.finish());
+}
+
+std::string with_owners_words(const Cluster& cluster, std::string json) {
+  constexpr size_t kMaxValues = 1'000'000;
+  const std::vector<std::string> units = units_among(cluster.services());
+  if (units.empty()) return json;
+  auto parsed = parse_json(json, kMaxValues);
+  return parsed ? dump(reworded(std::move(*parsed), units)) : json;
 }
 
 }  // namespace kith
