@@ -89,7 +89,7 @@ std::string discord_url(const Receiver& to) {
 
 json_read::Json webhook_body(const Message& message) {
   json_read::Json list = json_read::Json::array();
-  for (const auto& [id, one, status] : message.items)
+  for (const auto& [id, one, status, host_back] : message.items)
     list.push_back({{"key", id.key},
                     {"episode", id.episode},
                     {"revision", one.revision},
