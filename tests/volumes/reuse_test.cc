@@ -26,7 +26,11 @@ constexpr std::array kSnapshotTime = {timespec{1'000'000'000, 120'000'000},
 struct Library {
   Library() {
     for (const auto& [name, text] : snapshot) put(live + "/" + name, text);
-    // The kernel's clock for stamps is coarse.
+    await_next_stamp();
+  }
+
+  /// The kernel's clock for stamps is coarse.
+  void await_next_stamp() const {
     struct stat last {};
     struct stat now {};
     REQUIRE(stat((live + "/same").c_str(), &last) == 0);
@@ -190,6 +194,51 @@ TEST_CASE_FIXTURE(Library, "replacement: one path is swapped, and its undoing to
   CHECK(download("undo", "first").empty());
   (void)replace();
   CHECK(text("album/one") + text("rows") == (deleted ? "missingnewer" : "changednewer"));
+}
+
+TEST_CASE_FIXTURE(Library, "replacement: an undo leaves what was added beside the restored path") {
+  snapshot = {{"album/2026/list", "old"}};
+  job.trees[0].below = "album/2026/list";
+  fs::remove_all(live + "/album");
+  (void)download("first");
+  (void)replace();
+  std::string added;
+  SUBCASE("nothing") {}
+  SUBCASE("in its folder") added = "album/2026/july/wedding";
+  SUBCASE("in the folder above") added = "album/cover";
+  if (!added.empty()) put_file(live + "/" + added, "new");
+  (void)download("undo", "first");
+  (void)replace();
+  CHECK(text("album/2026/list") == "missing");
+  CHECK(name_exists(live + "/album") == !added.empty());
+  CHECK(name_exists(live + "/album/2026") == added.starts_with("album/2026"));
+  if (!added.empty()) CHECK(text(added) == "new");
+
+  put_file(live + "/album/2026/august", "newer");
+  (void)download("again", "undo");
+  (void)replace();
+  CHECK(text("album/2026/list") + text("album/2026/august") == "oldnewer");
+  if (!added.empty()) CHECK(text(added) == "new");
+}
+
+TEST_CASE_FIXTURE(Library, "replacement: a kept file does not change with another name in use") {
+  std::string kept_name = "twin";
+  std::string used = live + "/same";
+  SUBCASE("the file in use was not downloaded") {
+    if (!can_reuse()) return;
+  }
+  SUBCASE("one path is restored") job.trees[0].below = kept_name = "rows";
+  SUBCASE("the other name is outside the item") {
+    job.trees[0].bytes = 100;
+    put_file(used = trees.outside + "/same", "same");
+  }
+  fs::remove(live + "/" + kept_name);
+  fs::create_hard_link(used, live + "/" + kept_name);
+  await_next_stamp();
+  (void)download("first");
+  const std::vector<KeptCopy> kept = replace();
+  std::ofstream(used, std::ios::app) << " and more";
+  CHECK(read_file(kept.at(0).path + "/" + kept_name).value_or("missing") == "same");
 }
 
 TEST_CASE_FIXTURE(Library, "replacement: what snapshots leave out stays in place") {

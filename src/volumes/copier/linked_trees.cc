@@ -57,6 +57,23 @@ bool lies_in_any(std::string path, const std::set<std::string>& paths) {
   return !path.empty();
 }
 
+/// False if the disk has no room for that.
+Result<bool> replace_by_copy(int folder, const std::string& name) {
+  const std::string draft = std::string(kRestoreFolder) + "-copy";
+  const Fd file = open_file(folder, name);
+  struct stat info {};
+  if (!file || fstat(file.get(), &info) != 0) return errno_fault("open", name);
+  unlinkat(folder, draft.c_str(), 0);
+  if (usable_bytes(folder) < data_bytes(info)) return false;
+  Status done = copy_file(file.get(), folder, draft);
+  if (done && fsync(open_file(folder, draft).get()) != 0) done = errno_fault("sync", name);
+  if (done && renameat(folder, draft.c_str(), folder, name.c_str()) != 0)
+    done = errno_fault("replace", name);
+  if (done) return true;
+  unlinkat(folder, draft.c_str(), 0);
+  return done.error().code == ErrorCode::kTooLarge ? Result<bool>(false) : fail(done.error());
+}
+
 }  // namespace
 
 TextList::TextList(std::string path)
@@ -177,6 +194,46 @@ Status separate_kept(const Swap& swap, const std::set<std::string>& lost,
   const Status removed =
       each_text(shared, [&](const std::string& path) { return remove_beneath(top, path); });
   return removed && syncfs(top) != 0 ? errno_fault("sync", swap.aside) : removed;
+}
+
+Status copy_linked_files(const std::string& kept) {
+  struct stat info {};
+  if (lstat(kept.c_str(), &info) != 0) return vanished() ? Status{} : errno_fault("examine", kept);
+  if (!S_ISDIR(info.st_mode)) {
+    if (!S_ISREG(info.st_mode) || info.st_nlink == 1) return {};
+    const auto above = open_root(parent_of(kept));
+    const auto copied =
+        above ? replace_by_copy(above->get(), split_path(kept).second) : fail(above.error());
+    return copied ? sync_folder(parent_of(kept)) : fail(copied.error());
+  }
+  const auto root = open_tree(kept);
+  if (!root) return fail(root.error());
+  struct Linked {
+    nlink_t links = 0;
+    std::vector<std::string> names = {};
+  };
+  std::map<ino_t, Linked> files;
+  Status done = Finder(*root).walk([&](const std::string& path, const Name& name) {
+    if (!S_ISREG(name.info.st_mode) || name.info.st_nlink == 1) return Status{};
+    Linked& file = files[name.info.st_ino];
+    file.links = name.info.st_nlink;
+    file.names.push_back(path);
+    if (file.names.size() == file.links) files.erase(name.info.st_ino);
+    return Status{};
+  });
+  const int top = root->fd.get();
+  for (const auto& [inode, file] : files) {
+    bool copied = false;
+    if (done)
+      done = change_name(top, file.names.front(), [&](int folder, const std::string& name) {
+        const auto outcome = replace_by_copy(folder, name);
+        copied = outcome.value_or(false);
+        return outcome ? Status{} : fail(outcome.error());
+      });
+    for (size_t i = 1; done && copied && i < file.names.size(); ++i)
+      done = link_beneath(top, file.names.front(), top, file.names[i]);
+  }
+  return done && !files.empty() && syncfs(top) != 0 ? errno_fault("sync", kept) : done;
 }
 
 Status rebuild_replaced(const Swap& swap, const std::string& shared) {

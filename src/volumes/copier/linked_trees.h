@@ -44,6 +44,9 @@ class TextList {
 /// would change them, and lists them in `shared`. Those in `lost` stay.
 [[nodiscard]] Status separate_kept(const Swap& swap, const std::set<std::string>& lost,
                                    const std::string& shared);
+/// After that: gives the kept copy its own version of each file that also has a name outside it,
+/// as far as the disk has room.
+[[nodiscard]] Status copy_linked_files(const std::string& kept);
 /// Makes `swap.tree()` what an earlier restore has replaced: its kept copy, and the snapshot's
 /// version of the files in `shared`.
 [[nodiscard]] Status rebuild_replaced(const Swap& swap, const std::string& shared);

@@ -389,11 +389,11 @@ Status separate_all_kept(const RestoreNotes& notes, const Replacement& one) {
                         [&](const std::string& path) { return remove_beneath(kept.get(), path); });
           !removed)
         return removed;
-    if (swap.compared_ns == 0) continue;
     const auto lost = lost_paths(notes, swap);
-    if (Status done = lost ? separate_kept(swap, *lost, notes.shared(swap)) : fail(lost.error());
-        !done)
-      return done;
+    Status done = lost ? Status{} : fail(lost.error());
+    if (done && swap.compared_ns != 0) done = separate_kept(swap, *lost, notes.shared(swap));
+    if (done) done = copy_linked_files(swap.aside);
+    if (!done) return done;
     unlink(notes.placeholders(swap).c_str());
   }
   return {};

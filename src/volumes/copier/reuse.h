@@ -46,7 +46,8 @@ struct RestoreNotes {
 /// Completes the stages with links, durably. kUnavailable: they need another review.
 [[nodiscard]] Status link_stages(const RestoreNotes& notes, const Replacement& one,
                                  const RestoreNotes& undone);
-/// See `separate_kept`. The kept copies lose what was excluded too. It can be repeated.
+/// See `separate_kept` and `copy_linked_files`. The kept copies lose what was excluded too. It can
+/// be repeated.
 [[nodiscard]] Status separate_all_kept(const RestoreNotes& notes, const Replacement& one);
 
 }  // namespace kith::volumes

@@ -2,6 +2,7 @@
 
 #include <unistd.h>
 
+#include <algorithm>
 #include <cstdio>
 
 #include "base/escape.h"
@@ -72,6 +73,13 @@ std::string aside_name(const Swap& swap) {
   return swap.at.empty() ? swap.aside : swap.aside + "/" + swap.at;
 }
 
+bool holds_no_other(int folder, const std::string& name) {
+  const auto check = [&](const char* found) {
+    return found == name ? Status{} : fail("it has another name");
+  };
+  return each_name(folder, check).has_value();
+}
+
 bool moves_names(const Swap& swap) {
   return swap.inside && swap.at.empty();
 }
@@ -107,16 +115,20 @@ Result<std::string> Swap::find_at() const {
   if (!folder)
     return fail(ErrorCode::kInvalid,
                 item.text() + " is missing on this host. Restore all of it, or add --into FOLDER");
-  const std::string& path = undoes ? at : below;
-  for (size_t from = 0, end = 0; (end = path.find('/', from)) != std::string::npos;
+  size_t length = below.size();
+  for (size_t from = 0, end = 0; (end = below.find('/', from)) != std::string::npos;
        from = end + 1) {
-    *folder = open_folder(folder->get(), path.substr(from, end - from));
-    if (*folder) continue;
-    if (errno == ENOENT && !undoes) return path.substr(0, end);
-    return fail(ErrorCode::kInvalid, escape_controls(item.name + "/" + path.substr(0, end)) +
-                                         " is no longer a folder. Restore that path instead");
+    const bool may_swap = !undoes || end >= at.size();
+    *folder = open_folder(folder->get(), below.substr(from, end - from));
+    if (!*folder && errno == ENOENT && may_swap) return below.substr(0, std::min(length, end));
+    if (!*folder)
+      return fail(ErrorCode::kInvalid, escape_controls(item.name + "/" + below.substr(0, end)) +
+                                           " is no longer a folder. Restore that path instead");
+    const std::string next = below.substr(end + 1, below.find('/', end + 1) - end - 1);
+    length = may_swap && removes() && holds_no_other(folder->get(), next) ? std::min(length, end)
+                                                                          : below.size();
   }
-  return path;
+  return below.substr(0, length);
 }
 
 bool Swap::vacant() const {

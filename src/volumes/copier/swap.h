@@ -19,7 +19,8 @@ struct Swap {
   bool has_files = false;
   std::map<std::string, std::string> labels = {};
   std::string below = {};  ///< as in DataTree
-  /// What is renamed in the item: `below`, or the outermost missing folder above it. Empty: all.
+  /// What is renamed in the item: `below`, or the outermost missing folder above it. An undo takes
+  /// such a folder away again only if it holds nothing else. Empty: all.
   std::string at = {};
   std::string stored = {};  ///< as in DataTree
   /// The item's files are compared with the snapshot from this ctime on. 0: they are not.
