@@ -26,10 +26,16 @@ struct InviteOptions {
   std::string ttl = "1h";
 };
 
+struct UninstallOptions {
+  bool force = false;
+  bool purge = false;
+  bool yes = false;
+};
+
 /// The commands that set a host up. Each returns the exit status.
 struct SetupHooks {
   std::function<int(const InstallOptions&)> install;
-  std::function<int(bool force)> uninstall;
+  std::function<int(const UninstallOptions&)> uninstall;
   std::function<int(const std::string& config, const InviteOptions&)> invite;
   std::function<int(const InstallOptions&)> init_joined;
   std::function<int(const std::string& socket)> hand_over;

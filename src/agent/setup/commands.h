@@ -10,9 +10,9 @@ namespace kith::setup {
 
 /// Changes nothing unless every check passes, and undoes its changes if the agent does not start.
 int install(const InstallOptions& options);
-/// Keeps the configuration, data_dir and all volumes. Without `force`, it refuses while a project
-/// needs this host.
-int uninstall(bool force);
+/// Keeps the configuration, data_dir and the user's volumes. Without `force`, it refuses while a
+/// project needs this host.
+int uninstall(const UninstallOptions& options);
 /// Standard output gets the invitation and nothing else.
 int invite(const std::string& config_path, const InviteOptions& options);
 /// `kith init --join`. Standard output gets the configuration and nothing else.

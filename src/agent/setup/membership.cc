@@ -16,9 +16,11 @@
 #include "agent/setup/invitation.h"
 #include "agent/setup/layout.h"
 #include "agent/setup/preflight.h"
+#include "agent/setup/purge.h"
 #include "agent/setup/stranded_projects.h"
 #include "base/json_path.h"
 #include "cli/client.h"
+#include "cli/projects/project.h"
 #include "cli/seconds_text.h"
 #include "cli/terminal.h"
 
@@ -29,7 +31,8 @@ constexpr size_t kMaxInvitedSeeds = 4;
 constexpr const char* kStillStarting = "the agent is still starting; try again in a few seconds";
 
 int exit_status(const Status& status) {
-  if (!status) print_err("kith: %s\n", status.error().message.c_str());
+  if (!status && !status.error().message.empty())
+    print_err("kith: %s\n", status.error().message.c_str());
   return status ? 0 : 1;
 }
 
@@ -128,7 +131,8 @@ Status leave(const InitSystem& init, const std::string& socket) {
   return {};
 }
 
-Status remove_installation(bool force) {
+Status remove_installation(const UninstallOptions& options) {
+  const bool force = options.force;
   const auto host = take_host("uninstall");
   if (!host) return fail(host.error());
   const InitSystem& init = *host->init;
@@ -144,6 +148,14 @@ Status remove_installation(bool force) {
     if (const Status free = check_strands_no_project(AgentClient(config.api.socket)); !free)
       return fail(free.error().message +
                   "\nNothing was changed. To uninstall anyway, run `kith uninstall --force`");
+  std::optional<Purge> purge;
+  if (options.purge) {
+    auto planned = Purge::plan(config, running);
+    if (!planned) return fail(planned.error());
+    print(planned->text());
+    if (!kith::confirm("Uninstall kith?", options.yes)) return fail("");
+    purge = std::move(*planned);
+  }
   if (running)
     if (Status left = leave(init, config.api.socket); !left) return left;
   if (has_unit)
@@ -171,13 +183,13 @@ Status remove_installation(bool force) {
     print(
         "The agent was not running, so its containers were left alone: `docker ps --filter "
         "label=io.kith.task` lists them.\n");
-  print(std::string("All volumes, ") + kConfigPath + " and " + config.data_dir +
-        " are kept. `kith install` brings this host back.\n");
+  const Status purged = purge ? purge->carry_out() : Status{};
+  print(leftovers_text(config, purge ? &*purge : nullptr));
   if (force || !running)
     print(
         "A project that kith ran may have newer data on another host. Before you start one with "
         "Docker Compose, install kith again and run `kith eject` in its folder.\n");
-  return {};
+  return purged;
 }
 
 /// False too if the agent does not answer at once: it may be stopped because it hangs.
@@ -233,8 +245,8 @@ int invite(const std::string& config_path, const InviteOptions& options) {
   return exit_status(print_invitation(config_path, options));
 }
 
-int uninstall(bool force) {
-  return exit_status(remove_installation(force));
+int uninstall(const UninstallOptions& options) {
+  return exit_status(remove_installation(options));
 }
 
 int hand_over(const std::string& socket) {

@@ -11,6 +11,8 @@
 #include "cluster/cluster_copies.h"
 #include "cluster/cluster_storage.h"
 #include "cluster/cluster_view.h"
+#include "cluster/elsewhere.h"
+#include "cluster/host_calls.h"
 #include "failover/input.h"
 #include "failover/outside_writers.h"
 #include "failover/storage_hosts.h"
@@ -182,6 +184,36 @@ void StorageApi::writers(const ExchangePtr& exchange) {
   };
   if (owners.empty()) return answer({});
   survey({.items = {}, .users = true}, answer, *patience);
+}
+
+void StorageApi::elsewhere(const ExchangePtr& exchange) {
+  if (!admit(exchange)) return;
+  const auto answer = [this, exchange](const Survey::Outcome& outcome) {
+    const auto found = std::make_shared<Elsewhere>();
+    found->add_copies(cluster_.self(), cluster_.storage()->copies().records(), outcome.answers);
+    std::vector<NodeEntry> hosts = docker_hosts(cluster_);
+    std::erase_if(hosts, [&](const NodeEntry& one) {
+      return one.self || !outcome.answers.contains(one.view.id);
+    });
+    if (hosts.empty()) return exchange->send_json(200, to_json(*found));
+    const auto waiting = std::make_shared<size_t>(hosts.size());
+    for (const NodeEntry& host : hosts) {
+      const auto at = listings_.emplace(listings_.end());
+      *at = client_of_host(loop_, cluster_, host.view.id)
+                .request(json_request("GET", "/images/json"), {.timeout = Survey::kPatience},
+                         [this, at, exchange, found, waiting](const Result<HttpResponse>& listed) {
+                           found->add_images(body_or_error(listed).value_or(""));
+                           const HttpCall over = std::move(*at);
+                           listings_.erase(at);
+                           if (--*waiting == 0) exchange->send_json(200, to_json(*found));
+                         });
+    }
+  };
+  StorageQuestion question{.items = {}, .measure = true};
+  if (const auto& all = cluster_.storage()->copies().records(); all.contains(cluster_.self()))
+    for (const auto& [item, record] : all.at(cluster_.self())->copies)
+      if (record.copy.role == CopyRole::kStandby) question.items.push_back(item);
+  survey(question, answer);
 }
 
 StorageQuestion StorageApi::question_about(const std::string& name) const {

@@ -28,6 +28,8 @@ class StorageApi {
   void plan(const ExchangePtr& exchange);
   void plan_protection(const ExchangePtr& exchange);
   void writers(const ExchangePtr& exchange);
+  /// Answers with an Elsewhere.
+  void elsewhere(const ExchangePtr& exchange);
   /// `name`: empty for all.
   void list(const ExchangePtr& exchange, const std::string& name);
   /// `node`: a name or id; empty if there is only one copy.
@@ -47,6 +49,7 @@ class StorageApi {
   Forward forward_;
   std::list<std::unique_ptr<Survey>> surveys_;
   std::list<HttpCall> removals_;
+  std::list<HttpCall> listings_;  ///< of other hosts' images
 };
 
 }  // namespace kith

@@ -1,0 +1,292 @@
+#include "agent/setup/leftovers.h"
+
+#include <algorithm>
+#include <memory>
+
+#include "base/json_path.h"
+#include "base/listed.h"
+#include "base/size_text.h"
+#include "cluster/host_calls.h"
+#include "io/http.h"
+#include "io/standby_marker.h"
+#include "overlay/vxlan/engine_networks.h"
+#include "state/in_place.h"
+#include "volumes/copier/checkpoint_store.h"
+#include "volumes/copier/places.h"
+
+namespace kith::setup {
+namespace {
+
+constexpr const char* kComposeProjectLabel = "com.docker.compose.project";
+
+/// The copier's view of its copies, for the removals that outlast the search.
+struct CopyShelf {
+  CopyShelf(const Config& config, const std::string& folder, volumes::LedgerState state)
+      : engine(config.engine.docker_socket),
+        ledger(folder, std::move(state), [] {}),
+        places(folder, ledger, engine, config.data_dir) {}
+
+  volumes::Engine engine;
+  volumes::Ledger ledger;
+  volumes::Places places;
+};
+
+std::vector<std::string> names_in_folder(const std::string& folder) {
+  std::vector<std::string> out;
+  if (const auto open = volumes::open_root(folder))
+    (void)volumes::each_name(open->get(),
+                             [&](const char* name) { return out.emplace_back(name), Status{}; });
+  std::ranges::sort(out);
+  return out;
+}
+
+/// Of a definition. Empty for the anchor.
+std::string project_defined_by(const StorageItem& item) {
+  return item.name.substr(item.name.find('.') + 1);
+}
+
+class LeftoverSearch {
+ public:
+  LeftoverSearch(std::shared_ptr<CopyShelf> shelf, const Elsewhere* elsewhere)
+      : shelf_(std::move(shelf)), state_(shelf_->ledger.state()), elsewhere_(elsewhere) {}
+
+  Result<std::vector<Leftover>> run() {
+    add_standby_copies();
+    add_definitions();
+    add_kept_copies();
+    add_copiers_files();
+    const auto containers = list("/containers/json?all=1");
+    const auto images = containers ? list("/images/json") : containers;
+    const auto networks = images ? list("/networks") : images;
+    const auto named = networks ? list("/volumes") : networks;
+    if (!named) return fail(named.error());
+    add_tags(*images, *containers);
+    add_networks(*networks, *containers);
+    for (const Json& volume : field(*named, {"Volumes"}))
+      if (const std::string name = text_at(volume, "Name"); name.starts_with("kith-restic-"))
+        out_.push_back(
+            {"volume " + name + ", a cache for snapshots", {}, deletion("/volumes/" + name)});
+    return std::move(out_);
+  }
+
+ private:
+  [[nodiscard]] Result<Json> list(const std::string& target) const {
+    const auto body = shelf_->engine.ask("GET", target);
+    return body ? parse_json(*body, SIZE_MAX) : fail(body.error());
+  }
+
+  [[nodiscard]] std::function<Status()> deletion(const std::string& target) const {
+    return [shelf = shelf_, target] {
+      const auto done = shelf->engine.ask("DELETE", target);
+      return done || done.error().code == ErrorCode::kNotFound ? Status{} : fail(done.error());
+    };
+  }
+
+  [[nodiscard]] std::function<Status()> discarding(std::vector<StorageItem> items) const {
+    return [shelf = shelf_, discarded = std::move(items)] {
+      for (const StorageItem& item : discarded) {
+        if (Status done = shelf->places.discard(item); !done) return done;
+        shelf->places.remove_marker(item);
+      }
+      return Status{};
+    };
+  }
+
+  // --- The copier's
+  // -------------------------------------------------------------------------------
+
+  void add_standby_copies() {
+    const volumes::Places& places = shelf_->places;
+    for (const auto& [item, copy] : state_.copies) {
+      if (copy.role != CopyRole::kStandby || is_definition(item)) continue;
+      const std::string path = places.locate(item, copy);
+      const std::string marker = places.marker_path(item);
+      Leftover& one = out_.emplace_back(
+          Leftover{"the standby copy of " + item.text() + " in " +
+                   (path.empty() ? places.standby(item, copy) : path) +
+                   (is_standby_marker(marker) ? ", and the link " + marker : "")});
+      const auto size = elsewhere_ == nullptr ? fail("") : volumes::measure(path);
+      if (path.empty())
+        one.why = "it cannot be found. Its disk may not be mounted";
+      else if (path != places.standby(item, copy))
+        one.why = "this host's own programs may use it there";
+      else if (size)
+        one.why = elsewhere_->why_needed(item, copy, std::min(size->bytes, size->allocated),
+                                         size->written);
+      else
+        one.why = size.error().message;
+      if (size && one.why.empty()) one.remove = discarding({item});
+      keeps_standby_ = keeps_standby_ || (!one.remove && !copy.in_place);
+    }
+  }
+
+  /// Data is of little use without the containers that wrote it, so they stay while any does.
+  void add_definitions() {
+    std::vector<StorageItem> items;
+    std::vector<std::string> projects;
+    std::string why = keeps_standby_ && elsewhere_ != nullptr ? "standby copies stay too" : "";
+    for (const auto& [item, copy] : state_.copies) {
+      if (copy.role != CopyRole::kStandby || !is_definition(item)) continue;
+      items.push_back(item);
+      if (is_anchor(item)) continue;
+      projects.push_back(project_defined_by(item));
+      if (elsewhere_ != nullptr && why.empty()) why = elsewhere_->why_needed(item, copy, 0, {});
+    }
+    if (items.empty()) return;
+    Leftover& one = out_.emplace_back(
+        Leftover{"the settings and environment variables of the containers of " +
+                     (projects.empty() ? "another host" : listed(projects)) + ", in " +
+                     volumes::parent_of(state_.copies.at(items.front()).path) + "/" +
+                     std::string(kStandbyFolder) + "*",
+                 why});
+    guests_.insert(projects.begin(), projects.end());
+    if (elsewhere_ != nullptr && why.empty())
+      one.remove = discarding(std::move(items));
+    else
+      keeps_standby_ = true;
+  }
+
+  void add_kept_copies() {
+    for (const KeptCopy& kept : state_.kept)
+      if (volumes::name_exists(kept.path))
+        out_.push_back({"the kept copy of " + kept.item.text() + " in " + kept.path +
+                            (kept.bytes < 0 ? "" : ", " + size_text(kept.bytes)),
+                        "no other host has these files"});
+    for (const volumes::Replacement& one : state_.replacements)
+      for (const volumes::Swap& swap : one.swaps) {
+        if (!volumes::name_exists(swap.stage)) continue;
+        Leftover& stage = out_.emplace_back(
+            Leftover{"the download of a restore of " + swap.item.text() + " in " + swap.stage});
+        if (one.under_way())
+          stage.why = "that restore was interrupted, and only kith can put the old data back";
+        else
+          stage.remove = [swap] { return swap.remove_stage(); };
+      }
+  }
+
+  /// The ledger stays, since it says which host's data is the newer one.
+  void add_copiers_files() {
+    const std::string folder = shelf_->places.folder();
+    std::vector<std::string> working;
+    for (const std::string& name : names_in_folder(folder)) {
+      const std::string path = folder + "/" + name;
+      const auto is = [&](std::string_view prefix) { return name.starts_with(prefix); };
+      if (is(volumes::kCheckpointPrefix))
+        add_checkpoint(path);
+      else if (is("files-") && name.ends_with(".json"))
+        add_project_files(path);
+      else if (is("manifest-") || is("rounds-") || is("journal-") || is("restore-"))
+        working.push_back(path);
+      else if ((is("copy-") || is("kept-")) && !is_known(path))
+        out_.push_back({path, "kith has no record of whose data that is"});
+    }
+    if (working.empty()) return;
+    Leftover& one = out_.emplace_back(Leftover{"the copier's logs and file lists in " + folder});
+    if (keeps_standby_ ||
+        std::ranges::any_of(state_.replacements, &volumes::Replacement::under_way)) {
+      if (elsewhere_ != nullptr) one.why = "they may have the last writes of a copy that stays";
+      return;
+    }
+    one.remove = [shelf = shelf_, working]() -> Status {
+      // An earlier removal may have failed.
+      for (const auto& [item, copy] : shelf->ledger.state().copies)
+        if (copy.role == CopyRole::kStandby && !copy.in_place) return fail("a standby copy stays");
+      for (const std::string& path : working)
+        if (Status removed = volumes::remove_tree(path); !removed) return removed;
+      return {};
+    };
+  }
+
+  [[nodiscard]] bool is_known(const std::string& path) const {
+    return std::ranges::count(state_.kept, path, &KeptCopy::path) != 0 ||
+           std::ranges::any_of(state_.copies, [&](const auto& one) {
+             return one.second.role == CopyRole::kStandby &&
+                    shelf_->places.standby(one.first, one.second) == path;
+           });
+  }
+
+  void add_checkpoint(const std::string& folder) {
+    std::string places = folder;
+    for (const std::string& name : names_in_folder(folder))
+      if (const std::string entry = folder + "/" + name; volumes::folder_of_entry(entry) != entry)
+        places += " and " + volumes::folder_of_entry(entry);
+    out_.push_back({"the working copy of the last snapshot in " + places, {}, [folder] {
+                      const Status removed = volumes::remove_entries(folder, {});
+                      return removed ? volumes::remove_tree(folder) : removed;
+                    }});
+  }
+
+  /// `memory`: what volumes/project/file_sync has noted of a converted project.
+  void add_project_files(const std::string& memory) {
+    const Json noted = Json::parse(volumes::read_file(memory).value_or(""), nullptr, false);
+    if (field(noted, {"primary"}) == true) return;
+    for (const auto& file : field(noted, {"files"}).items())
+      if (volumes::name_exists(file.key()) && volumes::identity_of(file.key()).empty())
+        out_.push_back({"the project file " + file.key(), "you may have edited it here"});
+  }
+
+  // --- Docker's
+  // -----------------------------------------------------------------------------------
+
+  void add_tags(const Json& images, const Json& containers) {
+    for (const Json& image : images) {
+      const std::string id = text_at(image, "Id");
+      std::vector<std::string> tags = texts_at(image, "RepoTags");
+      const bool named = std::erase_if(tags, [](const std::string& tag) {
+                           return key_of_fetched_tag(tag).empty();
+                         }) != 0;
+      const bool used = std::any_of(containers.begin(), containers.end(),
+                                    [&](const Json& one) { return text_at(one, "ImageID") == id; });
+      for (const std::string& tag : tags) {
+        Leftover& one = out_.emplace_back(Leftover{"image tag " + tag});
+        // Docker deletes an image with its last tag.
+        if (named || (!used && elsewhere_ != nullptr && elsewhere_->images.contains(id)))
+          one.remove = deletion("/images/" + tag);
+        else if (elsewhere_ != nullptr)
+          one.why = used ? "a container uses it, and it has no other name"
+                         : "no other host has confirmed that it has this image";
+      }
+    }
+  }
+
+  /// Also those that a takeover has made for the projects of another host.
+  void add_networks(const Json& networks, const Json& containers) {
+    for (const Json& network : networks) {
+      const std::string name = text_at(network, "Name");
+      const Json& labels = field(network, {"Labels"});
+      const std::string project = text_at(labels, kComposeProjectLabel);
+      if (!labels.contains(kNetworkLabel) && !guests_.contains(project)) continue;
+      Leftover& one = out_.emplace_back(Leftover{"network " + name});
+      // kith's own containers leave with the agent, and Docker refuses while one is left.
+      if (std::any_of(containers.begin(), containers.end(), [&](const Json& container) {
+            return field(container, {"NetworkSettings", "Networks"}).contains(name) &&
+                   !field(container, {"Labels"}).contains("io.kith.task");
+          }))
+        one.why = "a container is on it";
+      else
+        one.remove = deletion("/networks/" + text_at(network, "Id"));
+    }
+  }
+
+  std::shared_ptr<CopyShelf> shelf_;
+  volumes::LedgerState state_;
+  const Elsewhere* elsewhere_;
+  std::set<std::string> guests_;  ///< the projects of which this host is a standby
+  bool keeps_standby_ = false;
+  std::vector<Leftover> out_;
+};
+
+}  // namespace
+
+Result<std::vector<Leftover>> find_leftovers(const Config& config, const Elsewhere* elsewhere) {
+  if (config.engine.docker_socket.empty()) return std::vector<Leftover>{};
+  const auto root = volumes::Engine(config.engine.docker_socket).root_dir();
+  if (!root) return fail(root.error());
+  const std::string folder = volumes::copies_folder(*root);
+  auto state = volumes::Ledger::read(folder);
+  if (!state) return fail(state.error());
+  return LeftoverSearch(std::make_shared<CopyShelf>(config, folder, std::move(*state)), elsewhere)
+      .run();
+}
+
+}  // namespace kith::setup

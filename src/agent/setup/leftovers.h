@@ -1,0 +1,26 @@
+#pragma once
+
+// What kith has put on a host beside its program, and what of that can go.
+
+#include <functional>
+#include <string>
+#include <vector>
+
+#include "agent/config.h"
+#include "cluster/elsewhere.h"
+
+namespace kith::setup {
+
+struct Leftover {
+  std::string what;      ///< with its path or name
+  std::string why = {};  ///< it has to stay; empty for what only `kith uninstall --purge` judges
+  /// Null: it stays. Call them in their order, and only while no copier runs.
+  std::function<Status()> remove = {};
+};
+
+/// It reads this host's Docker and the copier's ledger, and changes nothing. Without `elsewhere`,
+/// it measures no standby copy, and judges neither those nor images.
+[[nodiscard]] Result<std::vector<Leftover>> find_leftovers(const Config& config,
+                                                           const Elsewhere* elsewhere);
+
+}  // namespace kith::setup

@@ -1,0 +1,100 @@
+#include "agent/setup/purge.h"
+
+#include <unistd.h>
+
+#include <thread>
+
+#include "agent/setup/layout.h"
+#include "cli/client.h"
+#include "volumes/copier/places.h"
+
+namespace kith::setup {
+namespace {
+
+std::string leftover_line(const Leftover& one) {
+  return "- " + one.what + (one.why.empty() ? "" : " (" + one.why + ")") + "\n";
+}
+
+/// The copier ends a moment after the agent. Invalid if this host has never had one.
+Result<volumes::Fd> lock_out_copier(const Config& config) {
+  constexpr int kPolls = 150;
+  const auto root = volumes::Engine(config.engine.docker_socket).root_dir();
+  if (!root) return fail(root.error());
+  const std::string file = volumes::copies_folder(*root) + "/copier.lock";
+  if (!volumes::name_exists(file)) return volumes::Fd();
+  for (int i = 0; i < kPolls; ++i, std::this_thread::sleep_for(std::chrono::milliseconds(100)))
+    if (auto lock = volumes::lock_file(file)) return lock;
+  return fail("the copier is still running");
+}
+
+}  // namespace
+
+Result<Purge> Purge::plan(const Config& config, bool runs) {
+  Purge out;
+  out.config_ = config;
+  if (runs && !config.engine.docker_socket.empty()) {
+    const auto body = AgentClient(config.api.socket)
+                          .ask("GET", "/kith/v1/storage/elsewhere", {}, std::chrono::minutes(2));
+    if (!body && unknown_route(body.error()))
+      return fail("the running agent is too old for --purge. Upgrade it with `kith install`");
+    auto found = body ? elsewhere_from_json(*body) : fail(body.error());
+    if (!found) return fail(found.error());
+    out.elsewhere_ = std::move(*found);
+  }
+  const auto all = find_leftovers(config, &out.elsewhere_);
+  if (!all)
+    return fail("--purge cannot tell what kith has on this host: " + all.error().message +
+                ". Nothing was changed");
+  std::string goes;
+  std::string stays;
+  for (const Leftover& one : *all) {
+    (one.remove ? goes : stays) += leftover_line(one);
+    if (one.remove) out.named_.insert(one.what);
+  }
+  out.text_ =
+      (goes.empty() ? "There is nothing for --purge to remove.\n" : "--purge removes:\n" + goes) +
+      (stays.empty() ? "" : "It keeps:\n" + stays);
+  if (!runs && !stays.empty())
+    out.text_ += "The agent is not running, so no other host was asked what it has.\n";
+  return out;
+}
+
+Status Purge::carry_out() const {
+  if (named_.empty()) return {};
+  const auto lock = lock_out_copier(config_);
+  const auto all = lock ? find_leftovers(config_, &elsewhere_) : fail(lock.error());
+  if (!all) return fail("nothing was purged: " + all.error().message);
+  std::string failures;
+  for (const Leftover& one : *all)
+    if (one.remove && named_.contains(one.what))
+      if (const Status removed = one.remove(); !removed)
+        failures += "\n- " + one.what + ": " + removed.error().message;
+  return failures.empty() ? Status{} : fail("not all could be removed:" + failures);
+}
+
+std::string leftovers_text(const Config& config, const Purge* purge) {
+  std::string out = "This stays, and `kith install` brings the host back with it:\n";
+  if (!config.engine.docker_socket.empty())
+    out += "- your containers, volumes, folders and images\n";
+  if (access(kConfigPath, F_OK) == 0)
+    out += leftover_line({volumes::parent_of(kConfigPath), "it has the cluster's key"});
+  if (access(config.data_dir.c_str(), F_OK) == 0)
+    out += leftover_line({config.data_dir, "it has the cluster's state and secrets"});
+  const auto all = find_leftovers(config, purge == nullptr ? nullptr : &purge->elsewhere());
+  if (!all)
+    return out + "kith's copies, image tags and networks cannot be listed: " + all.error().message +
+           ". Copies lie in kith-copies in Docker's data-root, and in folders named "
+           ".kith-standby-* beside the protected ones.\n";
+  bool may_go = false;
+  for (const Leftover& one : *all) {
+    out += leftover_line(one);
+    may_go = may_go || one.why.empty();
+  }
+  if (purge == nullptr && may_go)
+    out +=
+        "To remove what other hosts have too, install kith again and run `kith uninstall "
+        "--purge`.\n";
+  return out;
+}
+
+}  // namespace kith::setup
