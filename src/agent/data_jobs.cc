@@ -6,6 +6,8 @@
 
 #include "failover/copy_sets.h"
 #include "node/node.h"
+#include "snapshots/definitions.h"
+#include "state/unit_service.h"
 #include "volumes/parents.h"
 
 namespace kith {
@@ -22,6 +24,25 @@ constexpr Duration kToReachStandbys = std::chrono::seconds(5);
 const PublishedCopy* own_copy_record(const Node& node, const StorageItem& item) {
   const auto doc = node.catalog().copies().find(node.self());
   return doc == node.catalog().copies().end() ? nullptr : doc->second->find(item);
+}
+
+/// The items whose copies must not be promoted without the restored data. In a unit that goes on
+/// running, the other projects stay protected meanwhile.
+std::vector<StorageItem> restored_with(const CopySet& set, const std::vector<StorageItem>& items,
+                                       const Catalog& catalog) {
+  const auto service = catalog.services().find(unit_or_empty(set.policy).service());
+  if (!set.has_fates() || service == catalog.services().end() || is_stopped(service->second->spec))
+    return set.items;
+  std::vector<StorageItem> out;
+  for (const PartFate& part : set.fates) {
+    const auto overlaps = [&](const StorageItem& own) {
+      return std::ranges::any_of(
+          items, [&](const StorageItem& item) { return lies_in(own, item) || lies_in(item, own); });
+    };
+    if (part.state != PartFate::State::kLeft && std::ranges::any_of(part.items, overlaps))
+      out.insert(out.end(), part.items.begin(), part.items.end());
+  }
+  return out;
 }
 
 }  // namespace
@@ -144,7 +165,8 @@ void DataJobs::replace(Replacing one) {
   DataJob job{.kind = DataJob::Kind::kReplace, .name = one.id};
   std::set<StorageItem> all(one.items.begin(), one.items.end());
   for (const CopySet* set : sets_of(one.items)) {
-    all.insert(set->items.begin(), set->items.end());
+    const Items affected = restored_with(*set, one.items, node_.catalog());
+    all.insert(affected.begin(), affected.end());
     job.highest.generation = std::max(job.highest.generation, set->highest.generation);
   }
   job.items = {all.begin(), all.end()};

@@ -11,7 +11,10 @@ namespace {
 
 const std::map<std::string, std::string>& examples() {
   static const std::map<std::string, std::string> kExamples = {
-      {"kith", "kith install\ncd /srv/blog && kith protect"},
+      {"kith",
+       "kith install    # on the first host; `kith invite` adds the others\n"
+       "docker -H unix:///run/kith/docker.sock service create -p 80:80 nginx    # as in Swarm\n"
+       "kith protect --all    # a standby for this host's Compose projects; nothing restarts"},
       {"kith agent", "kith agent --config /etc/kith/kith.yaml"},
       {"kith alerts", "echo https://ntfy.sh/TOPIC | kith alerts add phone\nkith alerts ls"},
       {"kith alerts add",
@@ -29,7 +32,8 @@ const std::map<std::string, std::string>& examples() {
       {"kith deploy",
        "kith deploy -f compose.yaml -f production.yaml shop\nkith deploy --dry-run --prune shop"},
       {"kith protect",
-       "kith protect --address 192.168.1.50\nkith protect --exclude ./cache --dry-run"},
+       "kith protect --all --address 192.168.1.50\nkith protect --all --skip backup --dry-run\n"
+       "kith protect --in-place -p blog"},
       {"kith diff", "kith diff -f compose.yaml shop"},
       {"kith dns", "kith dns web\nkith dns db --network shop_default"},
       {"kith doctor", "kith doctor\nkith doctor --verbose"},
@@ -42,7 +46,7 @@ const std::map<std::string, std::string>& examples() {
        "(umask 077; kith init --cluster home > kith.yaml)\nkith init --join - --output kith.yaml"},
       {"kith install", "kith install\nssh root@h1 kith invite --once | ./kith install --join -"},
       {"kith invite", "kith invite --once\nkith invite --once --ttl 24h"},
-      {"kith uninstall", "kith uninstall"},
+      {"kith uninstall", "kith uninstall\nkith uninstall --purge"},
       {"kith reset", "kith reset"},
       {"kith confirm", "kith confirm"},
       {"kith volume", "kith volume ls"},
@@ -66,9 +70,10 @@ const std::map<std::string, std::string>& examples() {
       {"kith down", "kith down"},
       {"kith drill", "kith drill\nkith drill blog"},
       {"kith operation", "kith operation\nkith operation follow\nkith operation cancel -p blog"},
-      {"kith eject", "kith eject\ndocker compose up -d"},
+      {"kith eject",
+       "kith eject --all\nkith eject && docker compose up -d    # a converted project"},
       {"kith move",
-       "kith move --stack shop nas\nkith move web.2 h3\n"
+       "kith move --all nuc\nkith move --stack shop nas\nkith move web.2 h3\n"
        "kith move --bind /srv/shop/uploads shop_app.1 nas"},
       {"kith node", "kith node ls"},
       {"kith node ls", "kith node ls"},
@@ -118,18 +123,18 @@ struct HelpSection {
 };
 
 std::vector<HelpSection> help_sections() {
-  return {{"Protect a project",
+  return {{"Protect a host",
            {"protect", "drill", "snapshot", "eject"},
            {"move", "operation", "volume"}},
-          {"Run a project",
-           {"deploy", "stop", "down", "logs", "exec", "run"},
-           {"start", "restart", "diff", "ps", "cp", "service", "schedule", "images"}},
+          {"Run services",
+           {"deploy", "stop", "logs", "exec"},
+           {"start", "restart", "down", "run", "diff", "ps", "cp", "service"}},
           {"Check the cluster",
            {"status", "doctor", "ui", "alerts"},
-           {"explain", "events", "conflicts", "dns"}},
+           {"explain", "events", "conflicts", "dns", "schedule"}},
           {"Manage hosts",
            {"install", "invite"},
-           {"node", "rebalance", "key", "leave", "uninstall", "agent", "init"}}};
+           {"node", "rebalance", "images", "key", "leave", "uninstall", "agent", "init"}}};
 }
 
 std::string words_of(const CommandHelp& command) {
@@ -307,6 +312,14 @@ class HelpFormat final : public CLI::Formatter {
                                          : type.substr(0, type.find(':'))) +
            (preset.empty() ? "" : "=" + preset);
   }
+  /// The program's own help begins with its example.
+  std::string make_description(const CLI::App* app) const override {
+    return Formatter::make_description(app) +
+           (app->get_parent() == nullptr ? app->get_footer() + "\n\n" : "");
+  }
+  std::string make_footer(const CLI::App* app) const override {
+    return app->get_parent() == nullptr ? "" : Formatter::make_footer(app);
+  }
   std::string make_subcommands(const CLI::App* app, CLI::AppFormatMode mode) const override {
     if (app->get_parent() != nullptr) return Formatter::make_subcommands(app, mode);
     std::map<std::string, std::string> commands;
@@ -363,8 +376,7 @@ std::string completions(const CommandHelp& root, const std::string& shell) {
 std::string manual_page(const CommandHelp& root) {
   std::string out =
       ".TH KITH 1 \"\" \"kith " KITH_VERSION
-      "\" \"User commands\"\n.SH NAME\nkith \\- keep Docker Compose projects running when a host "
-      "fails\n.SH "
+      "\" \"User commands\"\n.SH NAME\nkith \\- a Docker cluster without managers\n.SH "
       "SYNOPSIS\n.B kith\n[\\-\\-socket FILE] COMMAND ...\n.SH DESCRIPTION\nEvery host runs the "
       "same binary with the same configuration, and can manage the whole cluster. The agent serves "
       "Docker's API on its socket, so the docker client works with DOCKER_HOST set to it. The "

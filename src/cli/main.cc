@@ -57,6 +57,7 @@ struct Options {
   bool shutdown = false;
   InstallOptions install;
   InviteOptions invite;
+  UninstallOptions uninstall;
   bool dry_run = false;
   LogChoice logs;
   LifecycleChoice lifecycle;
@@ -276,9 +277,15 @@ class CommandLine {
         ->needs(once);
     invite->add_option("--config", options_.config, "The agent's configuration file")
         ->capture_default_str();
-    add(app_, "uninstall", "Move this host's tasks away and remove kith, keeping all data", [this] {
-      return hooks_.setup.uninstall(options_.force);
-    })->add_flag("-f,--force", options_.force, "Uninstall even if a project needs this host");
+    UninstallOptions& leaving = options_.uninstall;
+    CLI::App* uninstall =
+        add(app_, "uninstall", "Move this host's tasks away, remove kith, and list what stays",
+            [this, &leaving] { return hooks_.setup.uninstall(leaving); });
+    uninstall->add_flag("-f,--force", leaving.force, "Uninstall even if a project needs this host");
+    uninstall->add_flag(
+        "--purge", leaving.purge,
+        "Also remove kith's copies, image tags and networks, but no only or newest copy");
+    uninstall->add_flag("-y,--yes", leaving.yes, "Do not ask");
     CLI::App* reset =
         add(app_, "reset", "Make a cloned or foreign host a new, empty one, keeping volumes",
             [this] { return hooks_.setup.reset(options_.config, options_.force); });
@@ -427,22 +434,25 @@ class CommandLine {
   void protect_command() {
     Options& o = options_;
     ProtectChoice& flags = o.stack.protect;
-    CLI::App* protect = add(
-        app_, "protect", "Make this host's containers, or one project, survive its loss",
-        [&o, &flags] {
-          flags.asked = true;
-          if (flags.all || flags.in_place) return protect_in_place(o.agent(), o.stack);
-          if (!flags.standby.empty() || !flags.skip.empty() || flags.stay)
-            return fail_with("--standby, --skip and --stay need --all or --in-place");
-          if (!flags.return_after.empty())
-            return fail_with("--return-after needs --all or --in-place");
-          return flags.off ? end_protection(o.agent(), o.stack) : deploy_stack(o.agent(), o.stack);
-        });
+    CLI::App* protect =
+        add(app_, "protect", "Give this host's containers a standby host: `kith protect --all`",
+            [&o, &flags] {
+              flags.asked = true;
+              if (flags.all || flags.in_place) return protect_in_place(o.agent(), o.stack);
+              if (!flags.standby.empty() || !flags.skip.empty() || flags.stay)
+                return fail_with("--standby, --skip and --stay need --all or --in-place");
+              if (!flags.return_after.empty())
+                return fail_with("--return-after needs --all or --in-place");
+              return flags.off ? end_protection(o.agent(), o.stack)
+                               : protect_project(o.agent(), o.stack);
+            });
     file_options(protect);
     project_option(protect);
-    protect->add_flag("--all", flags.all, "Protect all containers of this host, as they run");
+    protect->add_flag("--all", flags.all,
+                      "Protect all containers of this host in place (recommended)");
     protect
-        ->add_flag("--in-place", flags.in_place, "The same for this project and those linked to it")
+        ->add_flag("--in-place", flags.in_place,
+                   "Only this project and those linked to it; otherwise it is converted")
         ->excludes("--all");
     protect->add_option("--standby", flags.standby, "In place: the host that takes over")
         ->type_name("HOST");
@@ -467,7 +477,9 @@ class CommandLine {
         ->allow_extra_args(false)
         ->type_name("PATH");
     protect
-        ->add_option("--failover", flags.failover, "auto is majority from three hosts, else manual")
+        ->add_option(
+            "--failover", flags.failover,
+            "The default, auto, is automatic with three or more hosts, and manual with two")
         ->check(CLI::IsMember({"auto", "majority", "eager", "manual"}));
     protect->add_flag("--off", flags.off, "End the protection")
         ->excludes("--address", "--exclude", "--include", "--failover", "--all", "--in-place");
@@ -853,10 +865,10 @@ class CommandLine {
 
   void move_commands() {
     Options& o = options_;
-    CLI::App* drill = add(app_, "drill", "Switch the project to its standby and back, and check it",
+    CLI::App* drill = add(app_, "drill", "Switch to the standby and back, and check the projects",
                           [&o] { return drill_project(o.agent(), o.stack); });
     CLI::App* eject = add(
-        app_, "eject", "Hand the project back to Docker Compose on this host",
+        app_, "eject", "End the protection, and hand the projects back to Docker Compose",
         [&o] { return (o.whole_host ? eject_host : eject_project)(o.agent(), o.stack, o.yes); });
     for (CLI::App* command : {drill, eject}) {
       file_options(command);
@@ -976,7 +988,7 @@ class CommandLine {
 
   const CliHooks& hooks_;
   Options options_;
-  CLI::App app_{"kith keeps Docker Compose projects running when a host fails", "kith"};
+  CLI::App app_{"kith is a Docker cluster without managers, for two to fifty hosts", "kith"};
   std::function<int()> run_ = [] { return 2; };
 };
 

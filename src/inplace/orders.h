@@ -31,10 +31,12 @@ struct UnitOrder {
   std::map<NodeId, std::set<std::string>> images = {};  ///< the keys that each peer has
   /// Projects that must not start here. True: another host has their data, so they stop too.
   std::map<std::string, bool> left = {};
-  std::set<std::string> held = {};      ///< projects whose data here cannot be used
-  std::set<std::string> outdated = {};  ///< of those that it has served: another host has since
-  bool at_home = false;                 ///< the protection began on this host
-  std::vector<Ipv4> floating = {};      ///< the addresses that go with the unit
+  std::set<std::string> held = {};       ///< projects whose data here cannot be used
+  std::set<std::string> outdated = {};   ///< of those that it has served: another host has since
+  bool at_home = false;                  ///< the protection began on this host
+  std::vector<Ipv4> floating = {};       ///< the addresses that go with the unit
+  std::set<std::string> restoring = {};  ///< projects that a restore keeps stopped
+  std::string restore = {};              ///< its ID
 
   bool operator==(const UnitOrder&) const = default;
   /// This host is to say which of the unit's projects it could run.

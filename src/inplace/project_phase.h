@@ -6,11 +6,12 @@ namespace kith::inplace {
 
 /// Of one project of a unit, on one host: docs/design/in-place.md. Only kOpen can start containers.
 enum class ProjectPhase : uint8_t {
-  kAway,      ///< this host does not lead the unit
-  kLeft,      ///< it does, and another host has the project's data
-  kHeld,      ///< the project's data or definition here cannot be used
-  kArriving,  ///< its definition describes the containers of another host
-  kReady,     ///< its containers are here, and wait for the permit
+  kAway,       ///< this host does not lead the unit
+  kLeft,       ///< it does, and another host has the project's data
+  kRestoring,  ///< its gate is shut, and a restore may replace its data and definition
+  kHeld,       ///< the project's data or definition here cannot be used
+  kArriving,   ///< its definition describes the containers of another host
+  kReady,      ///< its containers are here, and wait for the permit
   kOpen,
 };
 

@@ -6,6 +6,7 @@
 #include "base/defects.h"
 #include "failover/storage_groups.h"
 #include "inplace/arrival.h"
+#include "projects/operation.h"
 
 namespace kith::inplace {
 namespace {
@@ -39,6 +40,18 @@ std::string missing_source(Step& step, const UnitOrder& order, const std::string
   return {};
 }
 
+/// With the projects that use a namespace or the volumes of one of their containers.
+std::set<std::string> with_dependents(const DockerView& docker, const UnitOrder& order) {
+  std::set<std::string> out = order.restoring;
+  for (size_t before = 0; std::exchange(before, out.size()) != out.size();)
+    for (const auto& [id, partner] : docker.containers)
+      for (const auto& [other, seen] : docker.containers)
+        if (out.contains(partner.project) && seen.partners.contains(partner.name) &&
+            order.unit->projects.contains(seen.project))
+          out.insert(seen.project);
+  return out;
+}
+
 }  // namespace
 
 struct UnitKeeper::Turn {
@@ -51,6 +64,7 @@ struct UnitKeeper::Turn {
   UnitMarks& marks = step.sight.marks[name];
   UnitMemory memory = step.sight.memory.contains(name) ? step.sight.memory.at(name) : UnitMemory{};
   std::map<std::string, std::vector<const Observed*>> present = docker.projects();
+  std::set<std::string> restoring = with_dependents(docker, order);
   std::string author = {};  ///< of the definitions that describe the containers here
 
   [[nodiscard]] const HostUnit& unit() const { return *order.unit; }
@@ -69,6 +83,22 @@ struct UnitKeeper::Turn {
   }
   [[nodiscard]] bool has_containers(const std::string& project) const {
     return present.contains(project) && !present.at(project).empty();
+  }
+  /// Whether the container belongs to that project of the unit, or mounts its data.
+  [[nodiscard]] bool concerns(const std::string& project, const Observed& seen) const {
+    GateRule rule;
+    rule.add_data(project, unit().projects.at(project));
+    return seen.kind != Observed::Kind::kOfKith &&
+           (seen.project == project ||
+            (!unit().projects.contains(seen.project) && !rule.projects_of(seen).empty()));
+  }
+  [[nodiscard]] std::vector<const Observed*> running_on(const std::string& project) const {
+    std::vector<const Observed*> out;
+    for (const std::string& id : marks[Mark::kLive])
+      if (const Observed* seen = docker.find(id);
+          seen && seen->active() && concerns(project, *seen))
+        out.push_back(seen);
+    return out;
   }
 };
 
@@ -179,6 +209,11 @@ void UnitKeeper::classify(Turn& turn) {
     const bool served = turn.memory.served.projects.contains(name);
     if (order.left.contains(name) && (order.left.at(name) || !open)) {
       project = {kLeft};
+      continue;
+    }
+    // One that is open is recorded once more, so that an undo finds it as it ran.
+    if (turn.restoring.contains(name) && !open) {
+      project = {kRestoring};
       continue;
     }
     // Until the copier has taken a new definition on, only a file of this task counts.
@@ -382,6 +417,12 @@ void UnitKeeper::record(Turn& turn, Stops stops) {
     found.summary.starting = found.summary.starting && (unit.taking.contains(turn.item_of(name)) ||
                                                         project.phase == ProjectPhase::kArriving);
     found.summary.trouble = project.trouble.substr(0, kMaxProjectTrouble);
+    if (project.phase == ProjectPhase::kRestoring) {
+      if (turn.running_on(name).empty())
+        found.summary.trouble = kStoppedForRestore + turn.order.restore;
+      turn.step.clear(turn.item_of(name), {});
+      continue;
+    }
     // Without fates, a failover does without a project whose first copy has not ended.
     found.removed = (project.phase == ProjectPhase::kArriving && !turn.definition(name)) ||
                     defective(Defect::kUnseenProjectDropped);
@@ -489,10 +530,26 @@ void UnitKeeper::adopt(Turn& turn) {
   }
 }
 
+void UnitKeeper::shut_for_restore(Turn& turn, const std::string& name) {
+  // A dependent names its partners by their IDs, so it has to arrive together with them.
+  if (const Definition* definition = turn.definition(name); definition != nullptr &&
+                                                            !turn.order.restoring.contains(name) &&
+                                                            phase_of(name) == ProjectPhase::kOpen) {
+    Definition next = *definition;
+    next.author = "restore " + turn.order.restore;
+    turn.step.store(turn.item_of(name), std::move(next));
+  }
+  turn.mark(Mark::kOpen, name, false);
+}
+
 /// Gives each project that is ready its part of the permit, and takes it from the others.
 void UnitKeeper::open(Turn& turn) {
   const bool one_held = defective(Defect::kOneHoldsAll) && !turn.order.held.empty();
   for (auto& [name, project] : projects_) {
+    if (turn.restoring.contains(name)) {
+      shut_for_restore(turn, name);
+      continue;
+    }
     if (project.phase < ProjectPhase::kReady || one_held) {
       turn.mark(Mark::kOpen, name, defective(Defect::kGateOpenForAll));
       continue;
@@ -561,9 +618,14 @@ void UnitKeeper::owe_refused(Turn& turn) const {
 void UnitKeeper::start_owed(Turn& turn) {
   std::set<std::string> due;
   std::set<std::string> sound;
+  const auto awaits_restore = [&](const Observed& seen) {
+    return std::ranges::any_of(turn.restoring, [&](const std::string& name) {
+      return projects_.contains(name) && turn.concerns(name, seen);
+    });
+  };
   for (const std::string& id : turn.marks[Mark::kOwed])
     if (const Observed* seen = turn.docker.find(id);
-        seen != nullptr && turn.order.goal == Goal::kServe &&
+        seen != nullptr && turn.order.goal == Goal::kServe && !awaits_restore(*seen) &&
         (!projects_.contains(seen->project) || phase_of(seen->project) == ProjectPhase::kOpen))
       due.insert(id);
   for (const auto& [name, project] : projects_)
@@ -576,6 +638,12 @@ void UnitKeeper::start_owed(Turn& turn) {
 void UnitKeeper::serve(Turn& turn) {
   std::vector<const Observed*> strays;
   for (const auto& [name, project] : projects_) {
+    if (project.phase == ProjectPhase::kRestoring)
+      for (const Observed* seen : turn.running_on(name)) {
+        if (std::ranges::count(strays, seen) == 0) strays.push_back(seen);
+        // No definition brings an outside container back.
+        if (seen->recordable() && seen->project != name) turn.mark(Mark::kOwed, seen->id, true);
+      }
     if (project.phase != ProjectPhase::kLeft || defective(Defect::kGateOpenForAll)) continue;
     turn.mark(Mark::kOpen, name, false);
     for (const Observed* seen : turn.present[name])

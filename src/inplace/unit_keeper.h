@@ -63,6 +63,7 @@ class UnitKeeper {
   void examine(Turn& turn, const Observed& seen, Container& recorded, Reading& reading) const;
   void keep(Turn& turn, const std::string& name, Reading reading, Stops stops);
   void clear(Turn& turn, const std::string& name) const;
+  void shut_for_restore(Turn& turn, const std::string& name);
   void open(Turn& turn);
   void own(Turn& turn) const;
   void owe_refused(Turn& turn) const;

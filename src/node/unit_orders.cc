@@ -141,6 +141,11 @@ UnitOrder order_for(const UnitOrderInput& in, const CopySet& set) {
   else if (const auto own = catalog.copies().find(self); own != catalog.copies().end())
     order.placed = set.primary == self ? primaries_among(set.items, *own->second)
                                        : primaries_among(order.unit->items(), *own->second);
+  if (const auto restore = in.restores.find(order.unit->name);
+      restore != in.restores.end() && restore->second.holds()) {
+    order.restoring = restore->second.stops;
+    order.restore = restore->second.id;
+  }
   add_fates(in, set, order);
   add_images(in, peers, order);
   return order;
@@ -165,6 +170,14 @@ UnitOrder last_order_for(const UnitOrderInput& in, const std::string& unit) {
 }
 
 }  // namespace
+
+const RestoreRecords& LatestRestores::in(const DocStore& documents) {
+  if (std::vector<ActionRecord> now = action_records(documents, kRestoreAction); now != stored_) {
+    stored_ = std::move(now);
+    parsed_ = restore_records(stored_, {});
+  }
+  return parsed_;
+}
 
 std::map<std::string, UnitOrder> unit_orders(const UnitOrderInput& input) {
   std::map<std::string, UnitOrder> out;

@@ -4,6 +4,7 @@
 
 #include "inplace/orders.h"
 #include "node/store/catalog.h"
+#include "snapshots/restore_record.h"
 
 namespace kith {
 
@@ -14,6 +15,16 @@ struct UnitTask {
   Phase phase = Phase::kPreparing;
 };
 
+/// The latest restore of each project. It parses the records only when they have changed.
+class LatestRestores {
+ public:
+  [[nodiscard]] const RestoreRecords& in(const DocStore& documents);
+
+ private:
+  std::vector<ActionRecord> stored_;
+  RestoreRecords parsed_;
+};
+
 struct UnitOrderInput {
   const NodeId& self;
   const Catalog& catalog;
@@ -22,6 +33,7 @@ struct UnitOrderInput {
   const std::map<std::string, UnitTask>& tasks;                ///< by unit
   const std::map<std::string, std::set<std::string>>& served;  ///< as in HostReport
   const std::map<std::string, inplace::UnitOrder>& before;
+  const RestoreRecords& restores;
 };
 
 /// By unit. The task of a unit with the goal kRelease is to end without a stop of its containers.

@@ -42,7 +42,7 @@ std::string Operation::title() const {
                                  "deployment", "protection", "ejection"};
   const bool adopts = kind == Kind::kProtect && way_back.takes_over;
   return std::string("the ") + (adopts ? "adoption" : kNouns.at(static_cast<size_t>(kind))) +
-         " of " + project;
+         " of " + (restore.record.member.empty() ? project : restore.record.member);
 }
 
 std::string Operation::record_name() const {

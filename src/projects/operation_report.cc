@@ -42,7 +42,7 @@ Symptom left_restore(const RestoreRecord& record) {
                           : "";
   return {.code = "restore_unfinished",
           .subject = record.project,
-          .text = "The restore of " + record.project + " has not finished" + state + ". Run `" +
+          .text = "The restore of " + record.subject() + " has not finished" + state + ". Run `" +
                   record.command() + "` again, or add --abandon",
           .project = record.project,
           .urgency = record.holds() ? Urgency::kLasting : Urgency::kPassing};

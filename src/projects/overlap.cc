@@ -136,7 +136,7 @@ Status Operations::check(Activity activity, const std::string& project,
         overlap(record.holds() ? Present::kLeftHold : Present::kLeftDownload, activity) ==
             Overlap::kRefused)
       return fail(ErrorCode::kConflict,
-                  "the restore of " + name + " is unfinished" +
+                  "the restore of " + record.subject() + " is unfinished" +
                       (record.holds() ? ", so its data may not match its images. `" : ". `") +
                       record.command() + "` finishes that, and --abandon gives it up");
   }

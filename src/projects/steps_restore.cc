@@ -9,6 +9,7 @@
 #include "projects/lifecycle.h"
 #include "projects/places.h"
 #include "projects/plans.h"
+#include "projects/unit_status.h"
 #include "snapshots/definitions.h"
 #include "state/daily_labels.h"
 #include "state/data_jobs.h"
@@ -93,11 +94,13 @@ void note_kept(const Json& answer, Operation& operation) {
             "`, or delete it with `kith volume rm " + shell_word(name) + "`.\n";
   }
   const RestoreRecord& record = operation.restore.record;
+  if (note.empty()) return;
   if (partial)
     note += "A copy named replaced-files has only what differed from snapshot " + record.snapshot +
             ".\n";
-  if (record.path.empty()) note += "Each replaced project file is kept as FILE.kith-kept-ID.\n";
-  operation.add_note(note + "`kith snapshot restore " + record.project +
+  if (record.path.empty() && record.member.empty())
+    note += "Each replaced project file is kept as FILE.kith-kept-ID.\n";
+  operation.add_note(note + "`kith snapshot restore " + record.subject() +
                      " --undo` puts it back, until the next restore.");
 }
 
@@ -183,9 +186,11 @@ Next advance(const Download& /*step*/, Turn& turn) {
     return std::nullopt;
   };
   // A host that boots with this one may not be up yet.
-  return record_losses(call_each(turn, "download", order.record,
-                                 turn.resumed ? IfDown::kWait : IfDown::kFail, on_outcome),
-                       order);
+  Next next = call_each(turn, "download", order.record,
+                        turn.resumed ? IfDown::kWait : IfDown::kFail, on_outcome);
+  if (std::holds_alternative<Done>(next) && order.adds && !order.record.mixed)
+    order.record.stops.clear();
+  return record_losses(std::move(next), order);
 }
 
 Next advance(const SwapData& /*step*/, Turn& turn) {
@@ -234,8 +239,14 @@ Next advance(const Define& /*step*/, Turn& turn) {
   const std::vector<std::string> hosts = hosts_of(record);
   const std::string& host = hosts.empty() ? operation.restore.reader : hosts.front();
   // It may have failed over since, and its host would then refuse to define it again.
-  if (turn.resumed && !turn.answer && has_started(turn)) turn.memory.cursor = 1;
+  const bool whole = record.stops.empty();
+  if (whole && turn.resumed && !turn.answer && has_started(turn)) turn.memory.cursor = 1;
   const bool defined = turn.memory.cursor > 0;
+  if (defined && !turn.answer && !whole &&
+      !unit_or_empty(turn.project).projects.contains(record.member)) {
+    if (!turn.overdue(operation.patience)) return Wait{};
+    return Fail{"the restored " + record.member + " has not reached " + operation.owner_name};
+  }
   // Until this host has them, it would find nothing wrong with the stopped services.
   for (const std::string& name :
        defined && !turn.answer ? operation.services : std::vector<std::string>()) {
@@ -246,7 +257,11 @@ Next advance(const Define& /*step*/, Turn& turn) {
     if (!turn.overdue(operation.patience)) return Wait{};
     return Fail{"the restored " + name + " has not reached " + operation.owner_name};
   }
-  auto called = call_host(turn, defined ? "read" : "define", host, record, IfDown::kWait);
+  auto called = call_host(turn,
+                          !defined ? "define"
+                          : whole  ? "read"
+                                   : "claim",
+                          host, record, IfDown::kWait);
   if (auto* next = std::get_if<Next>(&called)) return std::move(*next);
   const Result<Json>& done = std::get<Result<Json>>(called);
   if (!done) return Fail{done.error().message};

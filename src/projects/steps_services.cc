@@ -75,10 +75,44 @@ bool has_other_risk(const ProjectStatus& status, const Project& project) {
          std::ranges::none_of(status.objections, of_service);
 }
 
+/// Of a protected host: a project that the operation does not concern.
+bool is_bystander(const Operation& operation, const std::string& name) {
+  const RestoreRecord& record = operation.restore.record;
+  return !record.member.empty() && name != record.member && !record.stops.contains(name);
+}
+
+/// Whatever is wrong with another project, it does not hold up the restore of this one.
+void drop_bystanders(const Turn& turn, ProjectStatus& host) {
+  const auto is_own = [&](const Objection& one) {
+    return std::ranges::any_of(host.members, [&](const ProjectStatus& member) {
+      return !is_bystander(turn.operation, member.name) &&
+             std::ranges::count(member.objections, one.text, &Objection::text) != 0;
+    });
+  };
+  if (turn.operation.restore.record.member.empty()) return;
+  std::erase_if(host.objections, std::not_fn(is_own));
+  if (host.state == ProjectState::kAtRisk &&
+      std::ranges::all_of(host.objections, &Objection::passing))
+    host.state = ProjectState::kSyncing;
+}
+
+/// The record of a restore has the keeper stop these, and the other projects go on.
+Next await_keeper(const Turn& turn) {
+  const RestoreRecord& record = turn.operation.restore.record;
+  for (const auto& [name, project] : unit_or_empty(turn.project).projects) {
+    if (!record.stops.contains(name) || project.trouble == kStoppedForRestore + record.id) continue;
+    if (!turn.overdue(turn.operation.patience)) return Wait{"stopping " + name};
+    return Fail{name + " has not stopped. `kith doctor` on its host may show why"};
+  }
+  return Done{};
+}
+
 /// The task of a protected host runs before its containers do.
 bool containers_start(const Turn& turn) {
   const Project& host = turn.project;
   return std::ranges::any_of(unit_or_empty(host).projects, [&](const auto& one) {
+    if (is_bystander(turn.operation, one.first)) return false;
+    if (one.second.trouble.starts_with(kStoppedForRestore)) return true;
     const Objections own = unit_project_objections(host, one.first, turn.view);
     return any_member_runs(host) && !own.empty() && own.front().code == "service_starting";
   });
@@ -108,6 +142,7 @@ const TaskRecord* unended_task(const ClusterView& view, const std::string& servi
 }
 
 Next advance(const Stop& /*step*/, Turn& turn) {
+  if (!turn.operation.restore.record.stops.empty()) return await_keeper(turn);
   if (auto next = retry_edit(turn)) return std::move(*next);
   // Services in no stack have nothing to do with each other, so the others keep running.
   const bool whole = turn.project.name != kClusterProject;
@@ -188,8 +223,9 @@ Next advance(const AwaitStandby& /*step*/, Turn& turn) {
   Memory& memory = turn.memory;
   if (memory.asked && turn.since(*memory.asked) < kJudgeAgain) return Wait{memory.refused};
   memory.asked = turn.view.now.mono;
-  const std::vector<ProjectStatus> all = project_statuses(turn.view);
+  std::vector<ProjectStatus> all = project_statuses(turn.view);
   const auto status = std::ranges::find(all, turn.project.name, &ProjectStatus::name);
+  if (status != all.end()) drop_bystanders(turn, *status);
   if (status == all.end() || status->objections.empty()) return Done{};
   const auto runs_tasks = [](const NodeEntry& node) { return node.view.runs_tasks; };
   if (status->standbys.empty() && std::ranges::count_if(turn.view.nodes, runs_tasks) < 2) {

@@ -51,6 +51,18 @@ bool awaits_first_copy(const HostUnit& unit, const std::string& name) {
          });
 }
 
+Objection restore_objection(const Project& host, const std::string& name, const ClusterView& view) {
+  const auto performs_it = [&](const Operation& one) {
+    return one.project == host.name && one.kind == Operation::Kind::kRestore &&
+           view.operations.live(one);
+  };
+  if (host.restore == nullptr || !host.restore->holds() ||
+      std::ranges::any_of(view.operations.all, performs_it))
+    return {kProjectStarting, name + " is being restored", true};
+  return {kContainerDown, name + " stays stopped, because its restore is unfinished. Run `" +
+                              host.restore->command() + "`, or add --abandon to that"};
+}
+
 /// Null without fates.
 const PartFate* part_of(const Project& host, const std::string& name) {
   return host.set->fate_of(host.unit->definition(name));
@@ -184,6 +196,9 @@ Objections unit_project_objections(const Project& host, const std::string& name,
   const UnitProject& project = host.unit->projects.at(name);
   const PartFate* part = part_of(host, name);
   const Objection starting{kProjectStarting, name + " is starting", true};
+  if (project.trouble.starts_with(kStoppedForRestore) &&
+      (part == nullptr || part->state != PartFate::State::kLeft))
+    return {restore_objection(host, name, view)};
   if (part != nullptr) {
     if (const auto outage = PartVerdict(host, *part, name, view).outage()) return {*outage};
     if (awaits_promotion(*host.set, *part))

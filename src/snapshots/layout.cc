@@ -9,6 +9,7 @@ namespace kith {
 namespace {
 
 constexpr std::string_view kLacksTag = "lacks-";  ///< before a project's name
+constexpr std::string_view kHasTag = "has-";
 
 /// With field names of its own, so that the copier's messages can change.
 struct StoredTree : DataTree {};
@@ -107,6 +108,8 @@ void gather(ResticSnapshot one, std::map<std::string, GatheredRun>& runs) {
   for (const auto& [tag, value] : one.tags)
     if (tag.starts_with(kLacksTag))
       known.snapshot.lacks.insert(unescaped_name(tag.substr(kLacksTag.size())));
+    else if (tag.starts_with(kHasTag))
+      known.snapshot.has.insert(unescaped_name(tag.substr(kHasTag.size())));
   if (part != 0) {
     known.parts.try_emplace(part, SnapshotPart{part, one.id, one.tags["node"], one.bytes});
     return;
@@ -161,11 +164,13 @@ SnapshotKind snapshot_kind_from(std::string_view word) {
 }
 
 std::string part_tags(const SnapshotRun& run, uint32_t index, std::string_view node, bool gaps,
-                      const std::set<std::string>& lacks) {
+                      const std::set<std::string>& lacks, const std::set<std::string>& has) {
   std::string out = run_tags(run) + ",part=" + std::to_string(index) +
                     ",node=" + escaped_name(node) + (gaps ? ",gaps=1" : "");
   for (const std::string& project : lacks)
     out += "," + std::string(kLacksTag) + escaped_name(project) + "=1";
+  for (const std::string& project : has)
+    out += "," + std::string(kHasTag) + escaped_name(project) + "=1";
   return out;
 }
 

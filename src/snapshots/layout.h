@@ -65,7 +65,8 @@ struct SnapshotRun {
 /// For `restic backup --tag`. `index` counts from 1. A marker is a second, tiny restic snapshot,
 /// which is written only once restic has ended the part with status 0.
 [[nodiscard]] std::string part_tags(const SnapshotRun& run, uint32_t index, std::string_view node,
-                                    bool gaps = false, const std::set<std::string>& lacks = {});
+                                    bool gaps = false, const std::set<std::string>& lacks = {},
+                                    const std::set<std::string>& has = {});
 [[nodiscard]] std::string marker_tags(const SnapshotRun& run, uint32_t index);
 
 struct SnapshotPart {
@@ -83,6 +84,7 @@ struct Snapshot {
   std::vector<std::string> markers = {};  ///< restic's IDs
   bool gaps = false;                      ///< it lacks something that was out of reach
   std::set<std::string> lacks = {};  ///< of a protected host: the projects that it does not have
+  std::set<std::string> has = {};    ///< and those that it has. 0.4.0 did not list them.
 };
 [[nodiscard]] std::string short_snapshot_id(std::string_view restic_id);
 /// From `restic snapshots --json`, oldest first. Leaves out what kith did not write in this format.

@@ -258,12 +258,22 @@ class DefinitionFitter {
     return highest;
   }
 
+  [[nodiscard]] bool keeps_running(const ServiceDoc& unit) const {
+    return !record_.stops.empty() && now_.services.contains(unit.name);
+  }
+
+  /// The snapshot's ID or template would replace the task of a unit that keeps running.
+  [[nodiscard]] const ServiceDoc& base_of(const ServiceDoc& old) const {
+    return keeps_running(old) ? now_.services.at(old.name) : old;
+  }
+
   /// The owner's present choices stay, and so do the projects that are not restored.
   [[nodiscard]] std::string fit_unit(const ServiceDoc& old, const HostUnit& then) const {
     const auto present = now_.services.contains(old.name)
                              ? host_unit_in(now_.services.at(old.name).spec.labels)
                              : std::nullopt;
     HostUnit unit = present ? *present : choices_of(then);
+    const bool goes_on = keeps_running(old);
     const std::vector<StorageItem> before = unit.items();
     std::vector<StorageItem> restored;
     for (const DataTree& tree : source_.parts.front().trees) restored.push_back(tree.item);
@@ -274,6 +284,7 @@ class DefinitionFitter {
       std::erase_if(unit.projects[name].files, [&](const StorageItem& file) {
         return !covers(before, file) && !covers(restored, file);
       });
+      if (goes_on) unit.projects[name].trouble = kStoppedForRestore + record_.id;
       unit.behind.erase(name);
       unit.behind_on.erase(name);
       unit.unfit.erase(name);
@@ -281,14 +292,14 @@ class DefinitionFitter {
       std::erase(unit.removed, name);
     }
     const NodeView* host = site_.node(record_.parts.front().host);
-    if (host != nullptr) unit.origin = host->id;
+    if (host != nullptr && !goes_on) unit.origin = host->id;
     // An item that no host has or takes counts as left elsewhere.
     for (const StorageItem& item : unit.items())
       if (unit.anchored && host != nullptr && std::ranges::count(before, item) == 0)
         unit.taking[item] = {host->id, generation_of(item), false};
     std::erase_if(unit.deleted, [&](const StorageItem& item) { return covers(restored, item); });
-    unit.restore = unit.task = record_.id;
-    Json spec = Json::parse(old.spec_json, nullptr, false);
+    if (!goes_on) unit.restore = unit.task = record_.id;
+    Json spec = Json::parse(base_of(old).spec_json, nullptr, false);
     spec["Labels"][kInPlaceLabel] = to_json(unit);
     return dump(spec);
   }
@@ -299,7 +310,7 @@ class DefinitionFitter {
                                 protection_ ? &*protection_ : nullptr, site_.witnessed);
     auto spec = json ? parse_service_spec(*json) : fail(json.error());
     if (!spec) return fail(spec.error());
-    ServiceDoc& doc = out_.services.emplace_back(old);
+    ServiceDoc& doc = out_.services.emplace_back(base_of(old));
     doc.spec_json = std::move(*json);
     doc.spec = std::move(*spec);
     if (doc.spec.constraints != old.spec.constraints)

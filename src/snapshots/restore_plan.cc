@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <tuple>
 
+#include "base/listed.h"
 #include "base/move_commands.h"
 #include "base/size_text.h"
 #include "failover/storage_groups.h"
@@ -62,6 +63,36 @@ bool name_within(const std::string& name, const std::string& outer) {
   return name.starts_with('/') ? path_within(clean_path(name), outer) : name == outer;
 }
 
+/// Empty if there is none.
+HostUnit unit_in(const ParsedDefinitions& definitions, const std::string& name) {
+  const auto service = definitions.services.find(HostUnit{name}.service());
+  return service == definitions.services.end() ? HostUnit{} : unit_or_empty(service->second.spec);
+}
+
+/// The named project, those that return with it, and those that mount what is replaced. Empty
+/// unless the unit runs, and all agents know how to stop single projects of it.
+std::set<std::string> projects_to_stop(const RestoreRecord& record, const RestoreSource& source,
+                                       const RestoreSite& site) {
+  const HostUnit present = unit_in(site.definitions, record.project);
+  const auto serves_it = [&](const CopySet& set) {
+    return std::ranges::count(set.items, present.anchor()) != 0 && !set.primary.none() &&
+           set.how != CopySet::Succession::kFailover;
+  };
+  if (record.member.empty() || !present.has_fates() || std::ranges::none_of(site.sets, serves_it) ||
+      is_stopped(site.definitions.services.at(present.service()).spec))
+    return {};
+  std::set<std::string> out = {record.member};
+  const HostUnit then = unit_in(source.definitions, record.project);
+  for (const auto& [name, project] : then.projects)
+    if (source.has_project(then, name)) out.insert(name);
+  for (const PartContents& part : source.parts)
+    for (const DataTree& tree : part.trees)
+      for (const auto& [name, project] : present.projects)
+        for (const StorageItem& item : project.items)
+          if (lies_in(item, tree.item) || lies_in(tree.item, item)) out.insert(name);
+  return out;
+}
+
 class RestorePlanner {
  public:
   RestorePlanner(RestoreRecord record, const RestoreSource& source, const RestoreSite& site,
@@ -81,11 +112,11 @@ class RestorePlanner {
     for (const ServiceDoc& service : fitted_.services) describe(service);
     if (!in_place_) describe_files();
     for (const std::string& name : out_.record.spared)
-      if (!name.starts_with(kDefinitionsLink))
+      if (!name.starts_with(kDefinitionsLink) && !neighbours_.contains(name))
         out_.lines.push_back("= " + name + " is not taken from this snapshot");
     for (const PartContents& part : source_.parts)
       for (const std::string& what : part.left_out)
-        fitted_.notes.insert("not in the snapshot: " + what);
+        if (!is_neighbours(what)) fitted_.notes.insert("not in the snapshot: " + what);
     for (const std::string& note : fitted_.notes) out_.lines.push_back("  " + note);
     return std::move(out_);
   }
@@ -128,6 +159,9 @@ class RestorePlanner {
       out_.lines.push_back("~ " + path + " on " + site_.node(part.host)->name);
     }
     if (out_.lines.empty()) return fail(ErrorCode::kNotFound, "the snapshot has no " + path);
+    if (const std::string stops = stop_note(); !stops.empty())
+      out_.lines.push_back("  " + stops +
+                           (out_.record.undoes.empty() ? ", unless that path is missing" : ""));
     return std::move(out_);
   }
 
@@ -323,11 +357,47 @@ class RestorePlanner {
 
   void describe(const HostUnit& unit) {
     in_place_ = true;
-    for (const auto& [name, project] : unit.projects)
-      if (source_.has_project(unit, name))
-        out_.lines.push_back("~ the containers of " + name + ", with the images that they had");
-    if (site_.definitions.services.contains(unit.service()))
-      fitted_.notes.insert("all projects of " + unit.name + " restart");
+    const HostUnit present = unit_in(site_.definitions, unit.name);
+    for (const auto& [name, project] : unit.projects) {
+      if (!source_.has_project(unit, name)) continue;
+      out_.lines.push_back((present.projects.contains(name) ? "~" : "+") +
+                           (" the containers of " + name) + ", with the images that they had");
+      if (present.skipped.contains(name) || present.behind.contains(name))
+        fitted_.notes.insert(name + " is not protected now, so kith does not stop it. If it has " +
+                             "containers, remove them first with `docker compose down`");
+    }
+    if (const std::string stops = stop_note(); !stops.empty()) fitted_.notes.insert(stops);
+    if (out_.record.member.empty()) return;
+    for (const auto& [name, project] : unit_in(source_.definitions, unit.name).projects) {
+      if (source_.has_project(unit, name)) continue;
+      neighbours_.insert(name);
+      for (const auto* items : {&project.items, &project.files})
+        for (const StorageItem& item : *items) neighbours_.insert(item.name);
+    }
+    // The files that only Compose reads belong to no project.
+    for (const UnitPart& part : unit_in(source_.definitions, unit.name).parts())
+      if (part.projects.empty())
+        for (const StorageItem& item : part.items) neighbours_.insert(item.name);
+  }
+
+  /// Empty if no container that runs has to stop.
+  [[nodiscard]] std::string stop_note() const {
+    const RestoreRecord& record = out_.record;
+    const HostUnit present = unit_in(site_.definitions, record.project);
+    if (record.stops.empty())
+      return present.projects.empty() ? "" : "all projects of " + record.project + " restart";
+    std::vector<std::string> names;
+    for (const std::string& name : record.stops)
+      if (present.projects.contains(name)) names.push_back(name);
+    if (names.empty()) return {};
+    return "only " + listed(names) + (names.size() == 1 ? " restarts" : " restart");
+  }
+
+  /// `what`: a line of PartContents::left_out, which begins with a project or an item and a colon.
+  [[nodiscard]] bool is_neighbours(const std::string& what) const {
+    const std::string subject = what.substr(0, what.find(": "));
+    return neighbours_.contains(subject) ||
+           neighbours_.contains(subject.substr(subject.find(' ') + 1));
   }
 
   void describe(const ServiceDoc& service) {
@@ -360,6 +430,7 @@ class RestorePlanner {
   const RestoreSite& site_;
   FittedDefinitions fitted_;
   bool in_place_ = false;
+  std::set<std::string> neighbours_;  ///< the projects that the user has not named, and their data
 };
 
 }  // namespace
@@ -453,6 +524,7 @@ Result<RestorePlan> plan_project_restore(RestoreRecord record, const RestoreSour
   }
   const RestoreSource rest = source.without_spared(record);
   record.decisions = decisions_about(rest, site);
+  record.stops = projects_to_stop(record, rest, site);
   auto fitted = fit_definitions(record, rest, site);
   if (!fitted) return fail(fitted.error());
   return RestorePlanner(std::move(record), rest, site, std::move(*fitted)).run();

@@ -23,7 +23,7 @@ bool RestoreRecord::continues_as(const RestoreRecord& planned) const {
 }
 
 std::string RestoreRecord::command() const {
-  const std::string start = "kith snapshot restore " + project;
+  const std::string start = "kith snapshot restore " + subject();
   if (!undoes.empty()) return start + " --undo";
   return start + " " + snapshot + (path.empty() ? "" : " --path " + shell_word(path)) +
          (skips ? " --skip-damaged" : "");

@@ -56,9 +56,12 @@ struct RestoreRecord {
   std::string undoes = {};  ///< the ID of the attempt whose replaced data and definitions return
   bool skips = false;       ///< damaged files and refused attributes do not stop it
   bool incomplete = false;  ///< it has met some
+  std::string member = {};  ///< of a protected host: the project that the user has named
+  /// The projects of that host that stay stopped while it `holds`. Empty: the whole unit stops.
+  std::set<std::string> stops = {};
   bool operator==(const RestoreRecord&) const = default;
 
-  /// No service of the project may start.
+  /// No service of the project may start, or none of `stops`.
   [[nodiscard]] bool holds() const {
     return phase == Phase::kStopping || phase == Phase::kReplacing ||
            (phase == Phase::kDownloading && mixed);
@@ -68,7 +71,14 @@ struct RestoreRecord {
   /// Whether what it has staged or replaced still serves that new plan.
   [[nodiscard]] bool continues_as(const RestoreRecord& planned) const;
   [[nodiscard]] std::string command() const;
+  /// What the user has named.
+  [[nodiscard]] const std::string& subject() const { return member.empty() ? project : member; }
 };
+
+/// With RestoreRecord::id, the UnitProject::trouble by which a keeper confirms that a project has
+/// stopped, and that it no longer writes that project's definition.
+constexpr const char* kStoppedForRestore = "it is stopped for restore ";
+
 [[nodiscard]] std::string to_json(const RestoreRecord& record);
 [[nodiscard]] Result<RestoreRecord> restore_record_from_json(std::string_view json);
 

@@ -86,7 +86,9 @@ TEST_CASE("help: every command has one screen, with an example that is understoo
 TEST_CASE("help: commands are grouped by task, protection first, and none is left out") {
   const std::string help = kith({"--help"}).out;
   INFO(help);
-  CHECK(help.find("\nProtect a project:\n") < help.find("\nRun a project:\n  deploy "));
+  CHECK(help.starts_with("kith is a Docker cluster without managers"));
+  CHECK(help.find("\n  kith protect --all ") < help.find("\nUsage:"));
+  CHECK(help.find("\nProtect a host:\n") < help.find("\nRun services:\n  deploy "));
   CHECK(help.find(
             "\nOther commands: backup, completions, confirm, man, reset, restore and version\n") !=
         std::string::npos);

@@ -27,6 +27,29 @@ TEST_CASE("restore: the command waits for the last record of a restore that has 
   CHECK(agent.run(undo).error.c_str() == Contains("/kith/v1/restores/last?node=1"));
 }
 
+Json host_snapshot(const std::string& id, const std::set<std::string>& has) {
+  return {{"id", id},     {"project", "host-nas"},
+          {"good", true}, {"own", true},
+          {"has", has},   {"parts", {{{"restic_id", id}, {"node", "nas"}}}}};
+}
+
+TEST_CASE("restore: a removed project is found in the last snapshot that has it") {
+  test::ScriptedAgent agent;
+  agent.answers["/kith/v1/restores"] = {{"restores", Json::object()}};
+  agent.answers["/kith/v1/restores/read"] = {{"members", {{"links", Json::array()}}}};
+  const auto error = [&](const char* name) {
+    return agent.run({"snapshot", "restore", name, "--dry-run"}).error;
+  };
+  for (const std::set<std::string>& tagged : {std::set<std::string>{"links", "vault"}, {}}) {
+    agent.answers["/kith/v1/snapshots"] = {host_snapshot("aa", {"links"}),
+                                           host_snapshot("bb", tagged),
+                                           host_snapshot("cc", {"vault"})};
+    // It gets as far as reading that one.
+    CHECK(error("links").c_str() == Contains("snapshot bb lacks links"));
+    CHECK(error("linsk").c_str() == Contains("no good snapshot of linsk. Did you mean links?"));
+  }
+}
+
 Json undo_that_is(Operation::State state) {
   const Operation undo{.project = "shop",
                        .kind = Operation::Kind::kRestore,

@@ -2,6 +2,7 @@
 
 #include "../sim/keeper_driver.h"
 #include "inplace/standby_verdict.h"
+#include "snapshots/restore_record.h"
 
 namespace kith::inplace::keeper_test {
 
@@ -389,6 +390,49 @@ TEST_CASE_FIXTURE(Home, "keeper: a project that is left or held stays shut and l
   order.left.clear();
   order.held.clear();
   wait(1s);
+  wait(1s);
+  CHECK(runs("blog"));
+}
+
+TEST_CASE_FIXTURE(Home, "keeper: a restore stops only its project, and leaves its definition") {
+  const std::string first = id("blog");
+  const WallTime wiki_started = docker.containers().at(id("wiki")).started;
+  order.restoring = {"blog"};
+  order.restore = "r1";
+  wait(10s);
+  CHECK(phase("blog") == ProjectPhase::kRestoring);
+  CHECK(found("blog").summary.trouble == kStoppedForRestore + order.restore);
+  CHECK_FALSE(found("blog").removed);
+  CHECK_FALSE(runs("blog"));
+  CHECK_FALSE(docker.start(first));
+  CHECK(wanted("blog"));
+  bool replaced = false;
+  SUBCASE("it is given up") {}
+  SUBCASE("it replaces the definition") {
+    other_host_updates("blog");
+    order.outdated.clear();
+    const Definition restored = disk.files.at(unit.definition("blog"));
+    wait(10s);
+    CHECK(disk.files.at(unit.definition("blog")) == restored);
+    replaced = true;
+  }
+  order.restoring.clear();
+  wait(1s);
+  CHECK(runs("blog"));
+  CHECK((id("blog") != first) == replaced);
+  CHECK(found("blog").summary.trouble.empty());
+  CHECK(runs("wiki"));
+  CHECK(docker.containers().at(id("wiki")).started == wiki_started);
+}
+
+TEST_CASE_FIXTURE(Home, "keeper: a project stays stopped for its restore through a reboot") {
+  order.restoring = {"blog"};
+  wait(1s);
+  reboot();
+  serve();
+  CHECK_FALSE(runs("blog"));
+  CHECK(runs("wiki"));
+  order.restoring.clear();
   wait(1s);
   CHECK(runs("blog"));
 }

@@ -207,8 +207,9 @@ void UnitHost::pass_by(Duration wait) {
 
 void UnitHost::refresh() {
   const Node& node = host_.node();
-  auto units = unit_orders({node.self(), node.catalog(), node.work().storage(), node.synced(),
-                            tasks(), agent_->report.served, agent_->orders.units});
+  auto units =
+      unit_orders({node.self(), node.catalog(), node.work().storage(), node.synced(), tasks(),
+                   agent_->report.served, agent_->orders.units, restores_.in(node.documents())});
   if (units != agent_->orders.units) {
     agent_->orders = {host_.name(), "/var/lib/docker", 1, std::move(units)};
     pass_by({});

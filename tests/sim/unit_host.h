@@ -98,6 +98,7 @@ class UnitHost final : private FakePlaces {
   const size_t index_;
   SimHost& host_;
   Rng rng_;
+  LatestRestores restores_;
   std::optional<Agent> agent_;
   uint64_t life_ = 0;  ///< of that agent
   uint64_t fetches_ = 0;

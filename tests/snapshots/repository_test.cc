@@ -136,11 +136,13 @@ TEST_CASE("retention: the last snapshot that has a project of a protected host s
            {}, {}, {"blog"}, {"blog"}, {"blog", "new"}, {"blog", "new"}}) {
     const std::string id = "0" + std::to_string(all.size());
     const SnapshotRun run = taken(id, kDay - std::ssize(all) * kHour).run;
-    const json listed = {restic_entry(id, part_tags(run, 1, "h1", !lacks.empty(), lacks)),
-                         restic_entry("ff", marker_tags(run, 1))};
+    const json listed = {
+        restic_entry(id, part_tags(run, 1, "h1", !lacks.empty(), lacks, {"my.wiki"})),
+        restic_entry("ff", marker_tags(run, 1))};
     all.push_back(read_snapshots(listed.dump()).value().at(0));
     all.back().markers.clear();
     CHECK(all.back().lacks == lacks);
+    CHECK(all.back().has == std::set<std::string>{"my.wiki"});
   }
   CHECK(expired(all, "last=1") == Ids{"04", "02", "00"});
 }

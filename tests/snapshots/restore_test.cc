@@ -156,6 +156,40 @@ TEST_CASE_FIXTURE(HostScene, "restore: an anchored unit takes the items that com
   CHECK(unit.projects.at("wiki") == now.projects.at("wiki"));
 }
 
+TEST_CASE_FIXTURE(HostScene, "restore: one project of a host names and stops no other") {
+  HostUnit now = then;
+  now.anchored = true;
+  now.origin = host('1');
+  now.task = "running";
+  record.member = "blog";
+  record.id = "r1";
+  record.spared = {"shop", then.definition("shop").name};
+  std::set<std::string> stops = {"blog"};
+  SUBCASE("it is there") {}
+  SUBCASE("it was removed") now.projects.erase("blog");
+  SUBCASE("another one mounts its data now") {
+    now.projects["news"] = {.items = {data_of("blog")}};
+    stops.insert("news");
+  }
+  SUBCASE("an agent is of 0.4.0") {
+    now.anchored = false;
+    stops.clear();
+  }
+  served_by_nuc(now);
+  site.definitions.services.begin()->second.id = id_of("protected again");
+  const RestorePlan planned = plan_project_restore(record, source, site).value();
+  record = planned.record;
+  CHECK(record.stops == stops);
+  for (const std::string& line : planned.lines) CHECK(line.find("shop") == std::string::npos);
+  CHECK(restored().projects.contains("blog"));
+  CHECK(restored().restore == (stops.empty() ? "r1" : ""));
+  if (stops.empty()) return;
+  CHECK(restored().task == now.task);
+  CHECK(restored().origin == now.origin);
+  CHECK(fitted().id == id_of("protected again"));
+  CHECK(*restore_record_from_json(to_json(record)) == record);
+}
+
 TEST_CASE_FIXTURE(HostScene, "restore: a project that was left on another host is refused alone") {
   then.anchored = true;
   served_by_nuc(then).fates = {

@@ -10,7 +10,6 @@
 #include "inplace/docker/gate.h"
 #include "inplace/docker/marks.h"
 #include "inplace/standby_verdict.h"
-#include "node/unit_orders.h"
 #include "state/host_facts.h"
 #include "volumes/copier/control.h"
 
@@ -187,7 +186,7 @@ void AgentInPlace::refresh() {
                                                                  : UnitTask::Phase::kServing};
   }
   auto units = unit_orders({node_.self(), node_.catalog(), node_.work().storage(), node_.synced(),
-                            tasks, report_.served, orders_.units});
+                            tasks, report_.served, orders_.units, restores_.in(node_.documents())});
   for (const auto& [unit, order] : units)
     if (order.goal == UnitGoal::kRelease && order.task.empty()) tasks_.release(unit);
   // It changes with a first round, which brings the first definitions.

@@ -7,6 +7,7 @@
 #include "inplace/docker/host_keeper.h"
 #include "io/worker.h"
 #include "node/node.h"
+#include "node/unit_orders.h"
 
 namespace kith {
 
@@ -55,6 +56,7 @@ class AgentInPlace {
   UnitTasks tasks_;
   UnitEditor editor_;
   inplace::HostKeeper keeper_;  ///< the worker's
+  LatestRestores restores_;
   inplace::HostOrders orders_;
   inplace::HostReport report_;
   std::optional<UnfitProjects> unfit_;  ///< as the node knows them

@@ -220,6 +220,8 @@ class SnapshotsApi::Impl {
             {"kind", to_string(one.run.kind)},
             {"good", one.good},
             {"gaps", one.gaps},
+            {"has", one.has},
+            {"lacks", one.lacks},
             {"own", one.run.series == series},
             {"bytes", bytes},
             {"parts", std::move(parts)}};
@@ -236,7 +238,7 @@ class SnapshotsApi::Impl {
       const std::string series = snapshot_control(cluster_.actions(kControlAction)).series;
       JsonList out;
       for (const Snapshot& one : *all)
-        if ((project.empty() || one.run.project == project) &&
+        if ((project.empty() || one.run.project == project || one.has.contains(project)) &&
             (one.good || parameter(exchange, "all") == "1"))
           out.add(snapshot_json(one, series));
       exchange->send_json(200, out.finish());

@@ -1,6 +1,9 @@
 #include "cli/projects/host_commands.h"
 
+#include <unistd.h>
+
 #include <algorithm>
+#include <array>
 #include <filesystem>
 #include <thread>
 
@@ -122,11 +125,14 @@ int refuse_protection(const Json& plan) {
   return fail_with(message);
 }
 
-void print_protected(const Json& host, const Json& plan) {
-  const size_t count = field(host, {"projects"}).size();
+/// `stranded`: how many of its projects are left or held.
+void print_protected(const Json& host, const Json& plan, size_t stranded) {
+  const size_t count = field(host, {"projects"}).size() - stranded;
   const std::string address = text_at(host, "address");
   const std::string standby = listed(strings_in(field(host, {"standbys"})));
-  const bool manual = text_at(host, "protection") == "manual";
+  const bool manual =
+      text_at(host, "protection") == "manual" ||
+      (!field(host, {"objections"}).empty() && text_at(host, "failover") == "manual");
   print(text_at(host, "primary") + ": " + counted(count, "project") +
         (count == 1 ? " is " : " are ") + (manual ? "copied" : "protected") +
         (address.empty() ? "" : " at " + address) + ". Standby " + standby + ".\n" +
@@ -183,6 +189,22 @@ Status check_none_left(const AgentClient& agent, const std::string& unit, const 
               ":" + lines);
 }
 
+/// A script, and an option that only a conversion has, mean what they meant in 0.4.0.
+bool offers_in_place(const StackChoice& choice) {
+  return isatty(STDIN_FILENO) != 0 && isatty(STDOUT_FILENO) != 0 && !choice.protect.yes &&
+         !choice.force && !choice.with_registry_auth && choice.protect.failover != "eager" &&
+         std::ranges::count(choice.files, "-") == 0;
+}
+
+/// Empty unless Docker Compose runs the project on this host, and kith has no services of it.
+std::string project_of_compose(const AgentClient& agent, const StackChoice& choice) {
+  const std::string name = running_project(agent, choice).value_or("");
+  if (name.empty() || !project_services(agent, name).value_or(Json()).empty()) return {};
+  const auto running =
+      list_by_label(agent, "/containers/json", "com.docker.compose.project=" + name);
+  return running.value_or(Json()).empty() ? "" : name;
+}
+
 }  // namespace
 
 std::string words_for(const std::string& unit, std::string text) {
@@ -234,14 +256,44 @@ int protect_in_place(const AgentClient& agent, const StackChoice& choice) {
   plan = ask_protection(agent, request);
   if (!plan) return fail_with(plan.error());
   if (!field(*plan, {"refusals"}).empty()) return refuse_protection(*plan);
-  const auto host =
-      await_protected(agent, text_at(*plan, "name"), std::chrono::seconds(choice.timeout_s));
-  if (!host) return fail_with(host.error());
+  const auto host = await_protected(agent, text_at(*plan, "name"),
+                                    std::chrono::seconds(choice.timeout_s), stranded_codes());
+  const auto members = host ? unit_members(agent, text_at(*plan, "name")) : fail(host.error());
+  if (!members) return fail_with(members.error());
+  std::set<std::string> stranded;
+  for (const Json& one : *members)
+    if (const std::string fate = text_at(one, "fate"); fate == "left" || fate == "held")
+      stranded.insert(text_at(one, "name"));
   if (const std::string state = text_at(*host, "protection");
-      state != "protected" && state != "manual")
+      stranded.contains(*project) || stranded.size() >= field(*host, {"projects"}).size() ||
+      (state != "protected" && state != "manual" && field(*host, {"objections"}).empty()))
     return fail_with(words_for(text_at(*plan, "name"), text_at(*host, "summary")));
-  print_protected(*host, *plan);
+  print_protected(*host, *plan, stranded.size());
+  warn_of_objections(*host);
   return 0;
+}
+
+int protect_project(const AgentClient& agent, const StackChoice& choice) {
+  const std::string name = offers_in_place(choice) ? project_of_compose(agent, choice) : "";
+  if (name.empty()) return deploy_stack(agent, choice);
+  print("Docker Compose runs " + name +
+        ". kith can protect it in two ways:\n"
+        "  In place (recommended): nothing restarts, and you keep using Docker Compose. `kith "
+        "protect --all`\n    does that for all projects of this host.\n"
+        "  Converted: it restarts once as services, and you manage it with `kith deploy` from then "
+        "on.\n"
+        "Protect it in place? [Y/n] ");
+  (void)std::fflush(stdout);
+  std::array<char, 64> line{};
+  const bool answered = std::fgets(line.data(), line.size(), stdin) != nullptr;
+  const int first = std::tolower(static_cast<unsigned char>(line[0]));
+  if (answered && first == 'n') return deploy_stack(agent, choice);
+  if (!answered || (first != 'y' && first != '\n'))
+    return fail_with("nothing was changed. Answer y or n, or add --in-place");
+  StackChoice in_place = choice;
+  in_place.name = name;
+  in_place.protect.in_place = true;
+  return protect_in_place(agent, in_place);
 }
 
 Result<Json> chosen_host(const AgentClient& agent, const StackChoice& choice) {

@@ -12,6 +12,9 @@ namespace kith {
 
 /// `kith protect --all` and `--in-place`
 int protect_in_place(const AgentClient& agent, const StackChoice& choice);
+/// Plain `kith protect`. It converts the project, unless the user at a terminal takes the offer to
+/// protect it in place.
+int protect_project(const AgentClient& agent, const StackChoice& choice);
 /// `kith eject --all`
 int eject_host(const AgentClient& agent, const StackChoice& choice, bool yes);
 /// `kith move --all`

@@ -225,7 +225,8 @@ Result<Json> project_state(const AgentClient& agent, const std::string& name) {
   return here;
 }
 
-Result<Json> await_protected(const AgentClient& agent, const std::string& name, Duration patience) {
+Result<Json> await_protected(const AgentClient& agent, const std::string& name, Duration patience,
+                             const std::set<std::string>& borne) {
   // Hosts learn of each other's changes within this, and retry what has failed.
   constexpr Duration kObjectionLasts = std::chrono::seconds(45);
   constexpr Duration kQuiet = std::chrono::seconds(2);
@@ -235,10 +236,18 @@ Result<Json> await_protected(const AgentClient& agent, const std::string& name, 
   Instant syncing_at = began;
   for (;; std::this_thread::sleep_for(std::chrono::milliseconds(300))) {
     auto project = project_state(agent, name);
-    if (!project || field(*project, {"objections"}).empty()) return progress.end(), project;
+    if (!project) return progress.end(), project;
+    const Json& objections = field(*project, {"objections"});
+    const auto is_borne = [&](const Json& one) { return borne.contains(text_at(one, "code")); };
+    if (std::all_of(objections.begin(), objections.end(), is_borne)) return progress.end(), project;
+    const auto passes = [&](const Json& one) {
+      return is_borne(one) || field(one, {"passing"}) == true;
+    };
     const Instant now = read_now().mono;
     const bool copying = !field(*project, {"copying"}).is_null();
-    const bool syncing = copying || text_at(*project, "protection") == "syncing";
+    const bool syncing =
+        copying || text_at(*project, "protection") == "syncing" ||
+        (!borne.empty() && std::all_of(objections.begin(), objections.end(), passes));
     if (syncing) syncing_at = now;
     if ((copying || now - (syncing ? began : syncing_at + 2 * kQuiet) >= kQuiet) &&
         progress.show(progress_line(*project), now) && copying)
@@ -252,6 +261,11 @@ Result<Json> await_protected(const AgentClient& agent, const std::string& name, 
                 (text_at(*project, "unit").empty() ? "`kith protect` again to wait for it"
                                                    : "`kith status` to see how far it is"));
   }
+}
+
+void warn_of_objections(const Json& state) {
+  for (const Json& one : field(state, {"objections"}))
+    print_err("warning: %s\n", text_at(one, "text").c_str());
 }
 
 bool confirm(const std::string& question, bool yes) {

@@ -3,6 +3,7 @@
 // What the commands in a project's folder share.
 
 #include <optional>
+#include <set>
 #include <string>
 #include <vector>
 
@@ -52,9 +53,17 @@ namespace kith {
 /// has neither services nor a setting.
 [[nodiscard]] Result<Json> project_state(const AgentClient& agent, const std::string& name);
 /// Shows the progress until the project has no objection, and returns its state. Fails with the
-/// objections once they last, or after `patience` without progress.
+/// objections once they last, or after `patience` without progress. Those with a code in `borne` do
+/// not count.
 [[nodiscard]] Result<Json> await_protected(const AgentClient& agent, const std::string& name,
-                                           Duration patience = std::chrono::minutes(5));
+                                           Duration patience = std::chrono::minutes(5),
+                                           const std::set<std::string>& borne = {});
+/// The codes of a protected host's objections about projects that are left or held.
+[[nodiscard]] inline std::set<std::string> stranded_codes() {
+  return {"project_left", "project_held", "files_unavailable"};
+}
+/// `state`: from `await_protected`.
+void warn_of_objections(const Json& state);
 
 /// Asks on standard input, unless `yes`. Says that nothing was changed if it returns false.
 [[nodiscard]] bool confirm(const std::string& question, bool yes);

@@ -46,18 +46,19 @@ class FilePrinter {
 
 Result<RestoreRecord> open_for_listing(SnapshotCatalog& catalog, const std::string& project,
                                        const std::string& id) {
-  const auto name = catalog.name_project(project);
+  auto name = catalog.name_project(project);
   Status known = name ? catalog.read_state() : fail(name.error());
   if (known) known = catalog.read_snapshots();
-  const auto snapshot = known ? catalog.choose(*name, id, true) : fail(known.error());
+  name = known ? catalog.name_by_snapshots(*name, id) : fail(known.error());
+  const auto snapshot = name ? catalog.choose(*name, id, true) : fail(name.error());
   if (!snapshot) return fail(snapshot.error());
   RestoreRecord record = attempt_at(*snapshot);
   const auto read = catalog.client.step("read", catalog.client.reader, record);
   const auto others = read ? catalog.neighbours_in(*read, record.snapshot) : fail(read.error());
   if (!others) return fail(others.error());
   record.spared = *others;
-  print_err("Snapshot %s of %s, from %s\n", record.snapshot.c_str(), record.project.c_str(),
-            text_at(*snapshot, "time").c_str());
+  print_err("Snapshot %s of %s, from %s\n", record.snapshot.c_str(),
+            catalog.client.subject(record.project).c_str(), text_at(*snapshot, "time").c_str());
   return record;
 }
 

@@ -5,6 +5,7 @@
 #include <random>
 
 #include "base/json_path.h"
+#include "base/suggest.h"
 #include "cli/projects/host_commands.h"
 #include "cli/projects/project.h"
 #include "cli/report.h"
@@ -21,6 +22,61 @@ Result<std::string> SnapshotCatalog::name_project(const std::string& project) {
   if (std::string unit = unit_or_project(client.agent, *name); unit != *name)
     client.member = std::exchange(*name, std::move(unit));
   return name;
+}
+
+std::string SnapshotCatalog::name_by_restore(const std::string& project) {
+  if (!client.member.empty() || !project_services(client.agent, project).value_or(Json()).empty())
+    return project;
+  for (const Json& record : field(state, {"restores"}))
+    if (text_at(record, "member") == project) {
+      client.member = project;
+      return text_at(record, "project");
+    }
+  return project;
+}
+
+Result<std::string> SnapshotCatalog::name_by_snapshots(const std::string& project,
+                                                       const std::string& id) {
+  // Each takes a few seconds. The default retention keeps fewer.
+  constexpr size_t kMostRead = 40;
+  if (!client.member.empty() || !project_services(client.agent, project).value_or(Json()).empty())
+    return project;
+  size_t reads = 0;
+  for (const bool own : {true, false})
+    for (auto one = snapshots.rbegin(); one != snapshots.rend(); ++one) {
+      if ((field(*one, {"own"}) == true) != own || field(*one, {"good"}) != true ||
+          (!id.empty() && id != "latest" && id != text_at(*one, "id")))
+        continue;
+      const std::string name = text_at(*one, "project");
+      if (name == project) return project;
+      // A snapshot of 0.4.0 names its projects only inside.
+      if (name.starts_with(unit_name_of({})) && field(*one, {"has"}).empty() &&
+          ++reads <= kMostRead) {
+        const auto read = client.step("read", client.reader, attempt_at(*one));
+        if (!read) return fail(read.error());
+        (*one)["has"] = Json::array();
+        for (const auto& member : field(*read, {"members"}).items())
+          (*one)["has"].push_back(member.key());
+      }
+      if (std::ranges::count(strings_in(field(*one, {"has"})), project) == 0) continue;
+      client.member = project;
+      last_with_member_ = text_at(*one, "id");
+      return name;
+    }
+  return project;
+}
+
+std::string SnapshotCatalog::near_name(const std::string& project) const {
+  std::set<std::string> names;
+  for (const Json& one : snapshots) {
+    names.insert(text_at(one, "project"));
+    for (const std::string& name : strings_in(field(one, {"has"}))) names.insert(name);
+  }
+  for (const Json& one : ask_list(client.agent, "/kith/v1/projects").value_or(Json()))
+    names.insert(text_at(one, "name"));
+  if (names.contains(project)) return {};
+  const std::string near = nearest(project, {names.begin(), names.end()});
+  return near.empty() ? "" : " Did you mean " + near + "?";
 }
 
 Status SnapshotCatalog::read_state() {
@@ -52,21 +108,25 @@ Result<Json> SnapshotCatalog::choose(const std::string& project, std::string id,
       return fail("name the project first, and then the snapshot: " + text_at(one, "project") +
                   " " + project);
     if (text_at(one, "project") != project) continue;
+    if (!last_with_member_.empty() && last_with_member_ != text_at(one, "id")) continue;
     if (id.empty() ? field(one, {"good"}) == true &&
                          (field(one, {"own"}) == true || field(chosen, {"own"}) != true)
                    : id == text_at(one, "id"))
       chosen = one;
   }
-  if (id.empty() && !with_gaps && field(chosen, {"gaps"}) == true)
-    return fail("the latest snapshot of " + project +
-                " lacks something that was out of reach. `kith snapshot restore " +
-                (client.member.empty() ? project : client.member) + " " + text_at(chosen, "id") +
-                "` shows what, and `kith snapshot ls` lists older ones");
+  const std::string subject = client.subject(project);
+  const std::vector<std::string> lacks = strings_in(field(chosen, {"lacks"}));
+  const bool of_others =
+      !client.member.empty() && !lacks.empty() && std::ranges::count(lacks, client.member) == 0;
+  if (id.empty() && !with_gaps && field(chosen, {"gaps"}) == true && !of_others)
+    return fail("the latest snapshot of " + subject +
+                " lacks something that was out of reach. `kith snapshot restore " + subject + " " +
+                text_at(chosen, "id") + "` shows what, and `kith snapshot ls` lists older ones");
   if (field(chosen, {"good"}) == true) return chosen;
   return fail((!chosen.is_null() ? "snapshot " + id + " is incomplete"
-               : id.empty()      ? "the repository has no good snapshot of " + project
-                                 : "the repository has no snapshot " + id + " of " + project) +
-              ". `kith snapshot ls` lists the good ones");
+               : id.empty()      ? "the repository has no good snapshot of " + subject
+                                 : "the repository has no snapshot " + id + " of " + subject) +
+              "." + near_name(subject) + " `kith snapshot ls` lists the good ones");
 }
 
 Result<std::set<std::string>> SnapshotCatalog::neighbours_in(const Json& read,

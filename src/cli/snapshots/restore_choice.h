@@ -16,6 +16,12 @@ class SnapshotCatalog {
 
   /// The name under which the project has its snapshots. `project` empty: that of this folder.
   [[nodiscard]] Result<std::string> name_project(const std::string& project);
+  /// After `read_state`: the same, if it is the project of a unit's latest restore.
+  [[nodiscard]] std::string name_by_restore(const std::string& project);
+  /// After `read_snapshots`: the same, if a protected host had that project, and has it no longer.
+  /// `id`: as for `choose`.
+  [[nodiscard]] Result<std::string> name_by_snapshots(const std::string& project,
+                                                      const std::string& id);
   [[nodiscard]] Status read_state();
   [[nodiscard]] Status read_snapshots();
   /// `id` empty or `latest`: the latest good one. `with_gaps`: even if that lacks something.
@@ -27,9 +33,15 @@ class SnapshotCatalog {
   /// The answer of the step `locate`.
   [[nodiscard]] Result<Json> locate(const RestoreRecord& record, const std::string& path) const;
 
+  /// ` Did you mean wiki?`, or nothing. It knows the projects of the cluster and of the snapshots.
+  [[nodiscard]] std::string near_name(const std::string& project) const;
+
   RestoreClient client;
   Json state;      ///< of GET /kith/v1/restores
   Json snapshots;  ///< oldest first
+
+ private:
+  std::string last_with_member_;  ///< the ID of the latest snapshot with a removed project
 };
 
 /// With a new ID.

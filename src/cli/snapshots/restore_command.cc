@@ -54,7 +54,8 @@ class RestoreCommand {
   Status begin() {
     if (!restores_.front().id.empty()) return {};
     if (!confirm(
-            choice_.path.empty()
+            !client_.member.empty() ? "The data that this replaces is kept. Continue?"
+            : choice_.path.empty()
                 ? "Services stop after the download. Replaced data and files are kept. Continue?"
                 : "If that path exists, it is replaced and kept, and the services restart. "
                   "Continue?",
@@ -91,6 +92,7 @@ class RestoreCommand {
       if (const RestoreRecord& record = one.restore.record;
           one.kind == Operation::Kind::kRestore && one.state == Operation::State::kRunning &&
           (choice_.snapshot.empty() || choice_.snapshot == record.snapshot) &&
+          (client_.member.empty() || record.member.empty() || client_.member == record.member) &&
           (record.undoes.empty() ? !choice_.undo && choice_.path == record.path : choice_.undo) &&
           !has_ended(agent_, one)) {
         print("Following " + one.title() + " that an earlier command has begun on " +
@@ -98,6 +100,16 @@ class RestoreCommand {
         restores_.push_back(std::move(one));
       }
     return !restores_.empty();
+  }
+
+  /// A removed project is not among its host's until its restore has come far enough.
+  void name_restored_project(std::string& project) {
+    const std::string member = client_.member;
+    const std::string unit = catalog_.name_by_restore(project);
+    if (choice_.undo || choice_.abandon || unfinished(unit))
+      project = unit;
+    else
+      client_.member = member;
   }
 
   /// Leaves `restores_` empty if nothing more is to be done.
@@ -108,15 +120,18 @@ class RestoreCommand {
         return fail("--host " + pair + ": write OLD=NEW, such as nas=nuc");
       renames_[pair.substr(0, mark)] = pair.substr(mark + 1);
     }
-    const auto project = catalog_.name_project(choice_.all ? kClusterProject : choice_.project);
+    auto project = catalog_.name_project(choice_.all ? kClusterProject : choice_.project);
     if (!project) return fail("name a project, or add --all. " + project.error().message);
     if (Status known = catalog_.read_state(); !known) return known;
+    if (!choice_.all) name_restored_project(*project);
     if (choice_.abandon) return abandon_restore(client_, *project);
     if (finds_running(*project)) return {};
     // A restore on another host may have ended, with its last record still on the way.
     await_late_news([&] { return !catalog_.read_state() || !any_unfinished(*project); });
     if (choice_.undo) return plan_undo(*project);
     if (Status open = open_repository(); !open) return open;
+    if (!choice_.all) project = catalog_.name_by_snapshots(*project, choice_.snapshot);
+    if (!project) return fail(project.error());
     const auto projects = choice_.all ? lacking_projects() : std::vector{*project};
     if (!projects) return fail(projects.error());
     std::map<std::string, Json> chosen;
@@ -216,6 +231,8 @@ class RestoreCommand {
 
   [[nodiscard]] Result<Json> choose_snapshot(const std::string& project) const {
     const bool continues = choice_.snapshot.empty() && choice_.into.empty() &&
+                           (latest_record(project).member.empty() ||
+                            latest_record(project).member == client_.member) &&
                            unfinished(project) && latest_record(project).undoes.empty() &&
                            latest_record(project).path.empty() == choice_.path.empty();
     return catalog_.choose(project, continues ? latest_record(project).snapshot : choice_.snapshot,
@@ -228,6 +245,7 @@ class RestoreCommand {
         renames_.empty() && unfinished(out.project) ? latest_record(out.project).renames : renames_;
     out.needs_images = !choice_.ignore_missing_images;
     out.skips = choice_.skip_damaged;
+    out.member = client_.member;
     return out;
   }
 
@@ -286,9 +304,11 @@ class RestoreCommand {
   [[nodiscard]] Result<RestoreRecord> undo_of(const RestoreRecord& latest) const {
     if (unfinished(latest.project) && !latest.undoes.empty()) return latest;
     if (latest.holds())
-      return fail("the restore of " + latest.project + " is unfinished. Run `" + latest.command() +
-                  "` first, or add --abandon to that");
-    if (part_host(latest).empty()) return fail(latest.project + " has no restore to undo");
+      return fail("the restore of " + latest.subject() + " is unfinished. Run `" +
+                  latest.command() + "` first, or add --abandon to that");
+    if (part_host(latest).empty())
+      return fail(client_.subject(latest.project) + " has no restore to undo." +
+                  catalog_.near_name(client_.subject(latest.project)));
     const auto answer = client_.step("last", part_host(latest), latest);
     if (!answer)
       if (const auto node = ask_json(agent_, "/nodes/" + part_host(latest));
@@ -312,13 +332,18 @@ class RestoreCommand {
                                .needs_images = !choice_.ignore_missing_images,
                                .kept = last->kept,
                                .path = last->path,
-                               .undoes = last->undoes};
+                               .undoes = last->undoes,
+                               .member = last->member};
     const auto read = client_.step("read", part_host(wanted), wanted);
-    const auto others = read ? catalog_.neighbours_in(*read, last->snapshot) : fail(read.error());
+    if (!read) return fail(read.error());
+    const auto others = client_.member == last->member
+                            ? std::set<std::string>{}
+                            : catalog_.neighbours_in(*read, last->snapshot);
     if (!others) return fail(others.error());
     if (!others->empty() && others->size() == field(*read, {"items"}).size())
       return fail("the last restore on " + project + " was not of " + client_.member +
-                  ". `kith snapshot restore " + project + " --undo` undoes it");
+                  ". `kith snapshot restore " + last->subject() + " --undo` undoes it");
+    client_.member = last->member;
     client_.reader = part_host(wanted);
     return add_restore(wanted, rfc3339(last->written));
   }

@@ -29,16 +29,36 @@ void print_added_services(const Json& places, const std::vector<std::string>& re
                  : " is taken down, and keeps its anonymous volumes\n"));
 }
 
+/// Of a protected host. One that is left or held does not count, unless the restore has it.
+std::set<std::string> restored_projects(const RestoreClient& client, const RestoreRecord& record) {
+  std::set<std::string> out = record.stops;
+  out.insert(record.subject());
+  if (!record.member.empty()) return out;
+  for (const Json& one : ask_list(client.agent, "/kith/v1/projects").value_or(Json()))
+    if (const std::string fate = text_at(one, "fate"); fate != "left" && fate != "held")
+      out.insert(text_at(one, "name"));
+  const Json read = client.step("read", client.reader, record).value_or(Json());
+  for (const auto& one : field(read, {"members"}).items()) out.insert(one.key());
+  return out;
+}
+
 /// The agent has waited for the standby, but asks no host for its networks and ports.
-bool report_protection(const RestoreClient& client, const std::string& project) {
-  const Json state = project_state(client.agent, project).value_or(Json());
+bool report_protection(const RestoreClient& client, const RestoreRecord& record) {
+  const Json state = project_state(client.agent, record.subject()).value_or(Json());
+  if (!text_at(state, "behind").empty()) return true;
   if (!text_at(state, "unit").empty())
-    if (const Status up = await_containers(client.agent, project); !up)
+    if (const Status up = await_containers(client.agent, record.project,
+                                           {.only = restored_projects(client, record)});
+        !up)
       return fail_with(up.error()), false;
   if (field(state, {"standbys"}).empty()) return true;
-  const auto ready = await_protected(client.agent, project, client.patience);
+  // An unhealthy container may have been so before, and its protection does not suffer.
+  const auto ready = await_protected(
+      client.agent, record.subject(), client.patience,
+      record.member.empty() ? stranded_codes() : std::set<std::string>{"container_failing"});
   if (!ready) return fail_with(ready.error()), false;
-  print(text_at(*ready, "summary") + "\n");
+  if (field(*ready, {"objections"}).empty()) print(text_at(*ready, "summary") + "\n");
+  warn_of_objections(*ready);
   return true;
 }
 
@@ -50,7 +70,7 @@ bool report_services(const RestoreClient& client, const Operation& ended) {
     if (const std::string name = text_at(service, "name");
         has_problem(service) && std::ranges::count(ended.services, name) != 0) {
       fail_with(name + " is " + text_at(service, "state") + " now. `kith service ps " + name +
-                "` shows why, and `kith snapshot restore " + ended.project +
+                "` shows why, and `kith snapshot restore " + ended.restore.record.subject() +
                 " --undo` reverses the restore");
       up = false;
     }
@@ -94,8 +114,10 @@ Result<Operation> plan_restore_of(const RestoreClient& client, RestoreRecord lat
       .project = wanted.project, .kind = Operation::Kind::kRestore, .patience = client.patience};
   if (const Status free = check_overlap(client.agent, out); !free) return fail(free.error());
   const bool whole = wanted.path.empty();
-  if (latest.holds() && latest.path != wanted.path && !whole)
-    return fail("the restore of " + out.project + " is unfinished. Run `" + latest.command() +
+  // The record of a restore is all that keeps single projects of a host stopped.
+  if (latest.holds() && ((latest.path != wanted.path && !whole) ||
+                         (!latest.stops.empty() && latest.member != wanted.member)))
+    return fail("the restore of " + latest.subject() + " is unfinished. Run `" + latest.command() +
                 "` first, or add --abandon to that");
   const std::string subject = wanted.undoes.empty() ? "snapshot " + wanted.snapshot + " of " + taken
                                                     : "what it had before the restore of " + taken;
@@ -113,7 +135,7 @@ Result<Operation> plan_restore_of(const RestoreClient& client, RestoreRecord lat
   order.record = latest;
   // It has run on the restored data since, so that must not be replaced again.
   if (latest.phase == kStarting && latest.continues_as(planned)) {
-    print(out.project + " was started on " + subject +
+    print(latest.subject() + " was started on " + subject +
           ". Only the final checks are left, and no data is replaced again. To restore it anew, "
           "run the command with --abandon first.\n");
     return out;
@@ -140,6 +162,8 @@ Result<Operation> plan_restore_of(const RestoreClient& client, RestoreRecord lat
   if (continues) {
     order.record.needs_images = placed->needs_images;
     order.record.skips = order.record.skips || placed->skips;
+    order.record.member = placed->member;
+    order.record.stops = placed->stops;
     order.spare_id = placed->id;
     return out;
   }
@@ -165,11 +189,11 @@ void pull_private_images(const RestoreClient& client, const RestoreRecord& recor
 
 bool report_restore(const RestoreClient& client, const Operation& ended) {
   const RestoreRecord& record = ended.restore.record;
-  const std::string& project = ended.project;
+  const std::string project = client.subject(ended.project);
   const Status outcome = outcome_of(ended);
   if (outcome) {
-    const bool covered = report_protection(client, project) && report_services(client, ended);
-    const std::string subject = record.path.empty() ? client.subject(project) : record.path;
+    const bool covered = report_protection(client, record) && report_services(client, ended);
+    const std::string subject = record.path.empty() ? project : record.path;
     if (record.incomplete)
       fail_with(subject + " is only partly restored to snapshot " + record.snapshot +
                 ". Each damaged file is as it was before, or missing, and a refused attribute is "
@@ -230,13 +254,18 @@ Status abandon_restore(const RestoreClient& client, const std::string& project) 
       return ended;
     intact = ending.restore.intact;
   } else if (!cancelled) {
-    return fail("no restore of " + project + " is unfinished");
+    return fail("no restore of " + client.subject(project) + " is unfinished");
   }
-  print(intact           ? project + " is as it was before the restore.\n"
-        : latest.holds() ? project +
+  const std::string subject = latest.subject();
+  print(intact ? subject + " is as it was before the restore.\n"
+        : latest.holds() && !latest.stops.empty()
+            ? subject +
+                  " starts on the data that it has now, which may be the snapshot's. `kith "
+                  "conflicts` lists the data that was replaced.\n"
+        : latest.holds() ? subject +
                                " stays stopped. Its data may be the snapshot's, and its images are "
                                "not. `kith conflicts` lists the data that was replaced.\n"
-                         : project + " keeps the snapshot's data and images.\n");
+                         : subject + " keeps the snapshot's data and images.\n");
   return {};
 }
 

@@ -9,6 +9,7 @@
 #include "cli/projects/host_commands.h"
 #include "cli/report.h"
 #include "cli/snapshots/recovery_file.h"
+#include "cli/snapshots/restore_choice.h"
 #include "cli/snapshots/snapshot_env.h"
 #include "cli/table.h"
 #include "cli/terminal.h"
@@ -128,6 +129,16 @@ void print_snapshot_setting(const Json& setting) {
                            : "`kith snapshot create` takes them now.\n"));
 }
 
+void explain_no_snapshot(const AgentClient& agent, const std::string& project) {
+  SnapshotCatalog catalog(agent, std::chrono::minutes(5));
+  if (!catalog.read_state() || !catalog.read_snapshots()) return;
+  const std::string unit = catalog.name_by_snapshots(project, {}).value_or(project);
+  print(unit == project
+            ? "There is no snapshot of " + project + "." + catalog.near_name(project) + "\n"
+            : project + " is in snapshots that `kith snapshot ls " + unit + "` lists.\n",
+        stderr);
+}
+
 }  // namespace
 
 int set_up_snapshots(const AgentClient& agent, const SnapshotSetup& options) {
@@ -230,6 +241,7 @@ int show_snapshots(const AgentClient& agent, const std::string& project, bool al
                listed(notes)});
   }
   print(table.text());
+  if (list->empty() && !project.empty()) explain_no_snapshot(agent, project);
   return 0;
 }
 

@@ -74,14 +74,18 @@ int verify_snapshots(const AgentClient& agent, const std::string& project,
   const auto setting = known ? ask_json(agent, "/kith/v1/snapshots/setting") : fail(known.error());
   if (!setting) return fail_with(setting.error());
   std::vector<std::string> projects;
-  if (!project.empty())
-    projects.push_back(catalog.name_project(project).value_or(project));
-  else
+  if (!project.empty()) {
+    const auto name =
+        catalog.name_by_snapshots(catalog.name_project(project).value_or(project), snapshot);
+    if (!name) return fail_with(name.error());
+    projects.push_back(*name);
+  } else {
     for (const Json& one : field(*setting, {"projects"}))
       if (const std::string name = text_at(one, "name"); catalog.choose(name, {}, true))
         projects.push_back(name);
       else
         print_err("warning: %s has no good snapshot to verify\n", name.c_str());
+  }
   int status = projects.empty() ? fail_with("nothing was verified. Run `kith snapshot create`") : 0;
   for (const std::string& name : projects)
     if (const Status passed = verify_one(catalog, name, snapshot, *bytes); !passed)

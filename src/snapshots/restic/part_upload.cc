@@ -244,9 +244,11 @@ void PartUpload::describe(const Checkpoint& checkpoint) {
   if (!plan.obstacle.empty()) return give_up(plan.obstacle);
   for (const ServiceEntry& service : snapshot_services(cluster_, order_.run.project))
     if (const auto unit = host_unit_in(service.doc.spec.labels))
-      for (const auto& [name, project] : unit->projects)
-        if (std::ranges::count(checkpoint.trees, unit->definition(name), &DataTree::item) == 0)
-          lacks_.insert(name);
+      for (const auto& [name, project] : unit->projects) {
+        const auto stored =
+            std::ranges::count(checkpoint.trees, unit->definition(name), &DataTree::item);
+        (stored == 0 ? lacks_ : has_).insert(name);
+      }
   // After `docker compose down -v` and `up`, the order names volumes that are gone.
   if (!lacks_.empty() && !checkpoint.gaps.empty() && !plan.parts.empty() &&
       plan.parts.front().items != planned_)
@@ -306,7 +308,7 @@ std::string PartUpload::script(bool after_lock) const {
       {"host", order_.index == 1 ? "kith" : "kith-" + std::to_string(order_.index)},
       {"time", restic_time(run.at)},
       {"before", restic_time({run.at.ms - 1000})},
-      {"tags", part_tags(run, order_.index, order_.part.host_name, order_.gaps, lacks_)},
+      {"tags", part_tags(run, order_.index, order_.part.host_name, order_.gaps, lacks_, has_)},
       {"marker_tags", marker_tags(run, order_.index)},
       {"patience", after_lock ? "10m" : "0s"},
       {"overlap", !after_lock && bytes <= kMaxOverlappedBytes ? "true" : "false"}};

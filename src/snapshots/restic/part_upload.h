@@ -89,6 +89,7 @@ class PartUpload {
   PartOrder order_;
   std::vector<StorageItem> planned_;  ///< its items, before any was excluded
   std::set<std::string> lacks_;       ///< as in Snapshot
+  std::set<std::string> has_;
   std::shared_ptr<UploadMemory> memory_;
   std::shared_ptr<RepositoryKeys> keys_;
   SnapshotSink sink_;

@@ -7,6 +7,7 @@
 #include "snapshots/definitions.h"
 #include "snapshots/restic/snapshot_state.h"
 #include "snapshots/restore_report.h"
+#include "state/unit_service.h"
 
 namespace kith {
 namespace {
@@ -70,6 +71,12 @@ void recall_note(Cluster& cluster, const std::string& project,
       });
 }
 
+bool protects(const Cluster& cluster, const RestoreRecord& record) {
+  return std::ranges::any_of(snapshot_services(cluster, record.project), [&](const auto& service) {
+    return unit_or_empty(service.doc.spec).projects.contains(record.member);
+  });
+}
+
 Result<std::string> text_to_undo(const UndoNote& note, const RestoreRecord& undo) {
   // It has replaced the data already, and this agent has restarted since.
   if (note.record.undoes == undo.undoes) return note.source;
@@ -127,6 +134,8 @@ std::string SourceReading::undo_note(const RestoreRecord& record) const {
     else if (record.project != kClusterProject &&
              snapshot_services(cluster_, record.project).empty())
       note.obstacle = record.project + " had no services before it";
+    else if (!record.member.empty() && !protects(cluster_, record))
+      note.obstacle = record.member + " was not among the host's projects before it";
   }
   BackupSnapshot fields;
   for (const auto& [key, body] : {std::pair{"record", to_json(record)},

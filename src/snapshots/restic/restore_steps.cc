@@ -45,7 +45,9 @@ std::vector<ImageRequest> images_for(const NodeView& host, const FittedDefinitio
                                      const RestoreSource& source) {
   std::vector<ImageRequest> out;
   for (const ServiceDoc& service : fitted.services) {
-    for (ImagePin& pin : unit_pins(service.spec.labels)) out.push_back({std::move(pin)});
+    // A project that is left on another host may have an image that no other host can give.
+    if (is_unit(service.spec))
+      for (ImagePin& pin : source.pins()) out.push_back({std::move(pin)});
     const auto request = image_request_of(service.spec_json);
     if (!request || is_unit(service.spec) || service.storage.origin != host.id ||
         !request->pin.applies_to(platform_text(host.engine.os, host.engine.architecture)))
@@ -83,7 +85,8 @@ class RestoreSteps::Impl {
     static const std::map<std::string, Step> kSteps = {
         {"read", &Impl::read},       {"locate", &Impl::locate}, {"plan", &Impl::survey},
         {"export", &Impl::into},     {"pull", &Impl::pull},     {"download", &Impl::download},
-        {"replace", &Impl::replace}, {"define", &Impl::define}, {"verify", &Impl::verify}};
+        {"replace", &Impl::replace}, {"define", &Impl::define}, {"verify", &Impl::verify},
+        {"claim", &Impl::claim}};
     idle_.start(kRestoreIdle);
     if (name == "record") return write(reply, record);
     if (name == "cancel") return cancel(reply, record);
@@ -428,6 +431,16 @@ class RestoreSteps::Impl {
                           [reply](const Result<std::string>& done) { answer_done(reply, done); });
         });
     return {};
+  }
+
+  /// As `read`, once this host has taken on what a running unit has got back. Until then its keeper
+  /// would take a project without containers for one that the owner has removed.
+  Status claim(const Call& call) {
+    for (const ServiceEntry& service : snapshot_services(cluster_, call.record.project))
+      for (const auto& [item, taking] : unit_or_empty(service.doc.spec).taking)
+        if (std::ranges::count(call.source->parts.front().trees, item, &DataTree::item) != 0)
+          return fail(ErrorCode::kUnavailable, "the copier has not taken on the restored data yet");
+    return read(call);
   }
 
   /// Answers whether the data was `replaced`. If not, it never will be by this attempt.

@@ -4,10 +4,13 @@
 #include <unistd.h>
 
 #include <algorithm>
+#include <nlohmann/json.hpp>
 
 #include "io/loop.h"
 #include "io/standby_marker.h"
 #include "state/host_paths.h"
+#include "state/in_place.h"
+#include "state/json_read.h"
 #include "volumes/copier/kept.h"
 #include "volumes/copier/linked_trees.h"
 #include "volumes/copier/reuse.h"
@@ -274,6 +277,19 @@ Status check_filled(const Swap& swap, bool has_losses) {
                                        " are missing in " + swap.tree() + ". Restore again");
 }
 
+/// A restored definition describes the containers of no host, so each keeper has to create them.
+Status disown_definition(const Swap& swap, const std::string& id) {
+  const std::string path = swap.tree() + "/containers.json";
+  if (!is_definition(swap.item) || !name_exists(path)) return {};
+  const auto text = read_file(path);
+  if (!text) return fail(text.error());
+  auto definition = json_read::parse_object(*text);
+  if (!definition)
+    return fail(ErrorCode::kInvalid, "the snapshot's record of the containers is unreadable");
+  (*definition)["author"] = "restore " + id;
+  return replace_file(path, json_read::write(*definition));
+}
+
 /// Chooses `swap.at`.
 Status check_swappable(const CopyHost& host, const DataJob& job, Swap& swap) {
   if (Status settled = host.ledger.check_settled(swap.item); !settled) return settled;
@@ -374,8 +390,10 @@ Status swap_all(CopyHost& host, const DataJob& job, Replacement one) {
     if (Status possible = check_swappable(host, job, swap); !possible) return possible;
   const RestoreNotes notes = notes_of(host, one.id);
   if (Status linked = link_stages(notes, one, notes_of(host, one.undoes)); !linked) return linked;
-  for (const Swap& swap : one.swaps)
+  for (const Swap& swap : one.swaps) {
     if (Status filled = check_filled(swap, name_exists(notes.lost(swap))); !filled) return filled;
+    if (Status marked = disown_definition(swap, one.id); !marked) return marked;
+  }
   std::vector<KeptCopy> kept;
   for (Swap& swap : one.swaps)
     if (Status ready = prepare_swap(host, swap, kept); !ready) return ready;

@@ -1,0 +1,99 @@
+"""One project of a protected host is restored while the others run, and kith is taken off a standby."""
+
+import os
+
+import bare_host
+import outside
+import versions
+from cases import case
+from homelab import Homelab, running, service, site, starts
+from lab import wait_for
+
+HOME = {"agents": False, "patient": True, "seconds": 1200}
+
+
+def without(prefix, containers):
+    return {name: one for name, one in containers.items() if not name.startswith(prefix)}
+
+
+@case(hosts=2, **HOME, images=("restic",), needs=(outside.programs, versions.compose))
+def a_project_is_restored_by_its_name_while_the_others_run(lab):
+    home, server = Homelab(lab), outside.RestServer(lab)
+    nas, nuc = home.primary, home.standby
+    home.up("vault", {"app": site(8001)})
+    home.release("links:latest", 1)
+    home.up("links", {"app": site(8002, image="links", volumes=["./data:/data", "rows:/rows"])}, volumes={"rows": {}})
+    home.up("vpn", {"app": service(container_name="vpn", ports=["8003:8003"])})
+    home.up("torrent", {"app": site(8003, network_mode="container:vpn")})
+    nas.docker("exec", "links-app-1", "touch", "/rows/saved")
+    home.protect()
+    home.run(nas, f"kith snapshot setup --env-file {server.env_file()} --at @yearly && kith snapshot create")
+    others = without("links", starts(nas))
+
+    def links(host):
+        return host.docker("exec", "links-app-1", "sh", "-c", "echo $VERSION; ls /rows").split()
+
+    home.release("links:latest", 2)
+    home.compose("links", "up -d")
+    nas.docker("exec", "links-app-1", "touch", "/rows/later")
+    said = home.run(nuc, "kith snapshot restore links --yes")
+    assert "only links restarts" in said and not any(name in said for name in ("vault", "vpn", "host-h1")), said
+    assert links(nas) == ["1", "saved"]
+    home.run(nas, "kith snapshot restore links --undo --yes")
+    assert links(nas) == ["2", "later", "saved"]
+
+    home.compose("links", "down -v && cd .. && rm -r links")
+    wait_for(lambda: "links" not in home.projects(nas), 60, "the project has left")
+    home.write("vault/data/index.html", "newer")
+    home.run(nas, "kith snapshot create")
+    assert "Did you mean links?" in home.refused(nas, "kith snapshot restore linsk --yes")
+    assert "links/data/index.html" in home.run(nas, "kith snapshot files links")
+    home.run(nas, "kith snapshot restore links --yes")
+    assert links(nas) == ["1", "saved"]
+    assert without("links", starts(nas)) == others
+    assert "was not among the host's projects" in home.refused(nas, "kith snapshot restore links --undo --yes")
+
+    # A project in the network namespace of a restored container has to follow it.
+    home.run(nas, "kith snapshot restore vpn --yes")
+    home.wait_page(8003, "torrent ok")
+    assert starts(nas)["vault-app-1"] == others["vault-app-1"]
+
+    home.wait_protected(nas, "links")
+    home.run(nas, "kith move --all h2")
+    assert links(nuc) == ["1", "saved"]
+    home.wait_page(8001, "newer")
+
+
+@case(hosts=2, **HOME, systemd=True, needs=(versions.compose,))
+def a_purge_removes_only_what_another_host_has(lab):
+    home = Homelab(lab)
+    nas, nuc = home.primary, home.standby
+    home.release("vault:latest", 1)
+    for name in ("vault", "diary"):
+        home.write(f"{name}/.env", f"TOKEN=only-for-{name}\n")
+        home.up(name, {"app": service(image="vault", environment=["TOKEN"], volumes=["./data:/data", "rows:/rows"])}, volumes={"rows": {}})
+        nas.docker("exec", f"{name}-app-1", "sh", "-c", "echo $TOKEN > /rows/token")
+    before = starts(nas)
+    said = home.run(nas, "cd vault; script -qec 'kith protect' /dev/null", "\ny\n")
+    assert "Protect it in place?" in said and starts(nas) == before, said
+    assert home.projects(nas)["vault"]["unit"]
+    home.run(nas, "kith protect --all --yes && kith move --all h2 && kith move --all h1")
+    home.wait_protected(nas)
+    home.run(nas, "kith eject --all --yes")
+    wait_for(lambda: not nuc.docker("ps", "-aq"), 60, "the standby has removed its containers")
+    home.compose("diary", "down -v && cd .. && mv diary gone")
+
+    def holders(name):
+        places = f"{home.folder} {nuc.engine.get('/info')['DockerRootDir']}/kith-copies /var/lib/kith/definitions"
+        return home.run(nuc, f"grep -rl only-for-{name} {places} || true").split()
+
+    assert "nothing was changed" in home.refused(nuc, "kith uninstall --purge </dev/null")
+    assert holders("vault")
+    said = home.run(nuc, "kith uninstall --purge --yes").split("kith is uninstalled")[1]
+    assert not [path for path in holders("vault") if "/definitions/" not in path and "/rounds-" not in path], said
+    assert {os.path.basename(path) for path in holders("diary")} >= {".env", "token"}, said
+    assert ".kith-standby-diary" in said and "copy-diary_rows" in said and "/var/lib/kith" in said, said
+    assert "-kith-" not in nuc.docker("images") and "vault_default" not in nuc.docker("network", "ls")
+
+    assert ".kith-standby-diary" in home.run(nuc, f"{bare_host.HOME}/kith install && kith uninstall")
+    assert running(nas) == {"vault-app-1"}
