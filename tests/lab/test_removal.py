@@ -64,7 +64,7 @@ def a_project_is_restored_by_its_name_while_the_others_run(lab):
     home.wait_page(8001, "newer")
 
 
-@case(hosts=2, **HOME, systemd=True, needs=(versions.compose,))
+@case(hosts=3, **HOME, systemd=True, disk_mb=4000, needs=(versions.compose,))
 def a_purge_removes_only_what_another_host_has(lab):
     home = Homelab(lab)
     nas, nuc = home.primary, home.standby
