@@ -12,10 +12,6 @@ from lab import wait_for
 HOME = {"agents": False, "patient": True, "seconds": 1200}
 
 
-def without(prefix, containers):
-    return {name: one for name, one in containers.items() if not name.startswith(prefix)}
-
-
 @case(hosts=2, **HOME, images=("restic",), needs=(outside.programs, versions.compose))
 def a_project_is_restored_by_its_name_while_the_others_run(lab):
     home, server = Homelab(lab), outside.RestServer(lab)
@@ -28,7 +24,10 @@ def a_project_is_restored_by_its_name_while_the_others_run(lab):
     nas.docker("exec", "links-app-1", "touch", "/rows/saved")
     home.protect()
     home.run(nas, f"kith snapshot setup --env-file {server.env_file()} --at @yearly && kith snapshot create")
-    others = without("links", starts(nas))
+    before = starts(nas)
+
+    def restarted():
+        return [name for name in ("vault-app-1", "vpn", "torrent-app-1") if starts(nas)[name] != before[name]]
 
     def links(host):
         return host.docker("exec", "links-app-1", "sh", "-c", "echo $VERSION; ls /rows").split()
@@ -37,10 +36,10 @@ def a_project_is_restored_by_its_name_while_the_others_run(lab):
     home.compose("links", "up -d")
     nas.docker("exec", "links-app-1", "touch", "/rows/later")
     said = home.run(nuc, "kith snapshot restore links --yes")
-    assert "only links restarts" in said and not any(name in said for name in ("vault", "vpn", "host-h1")), said
-    assert links(nas) == ["1", "saved"]
+    assert "only links restarts" in said and not any(name in said for name in ("vault", "vpn", "torrent")), said
+    assert links(nas) == ["1", "saved"] and not restarted(), restarted()
     home.run(nas, "kith snapshot restore links --undo --yes")
-    assert links(nas) == ["2", "later", "saved"]
+    assert links(nas) == ["2", "later", "saved"] and not restarted(), restarted()
 
     home.compose("links", "down -v && cd .. && rm -r links")
     wait_for(lambda: "links" not in home.projects(nas), 60, "the project has left")
@@ -49,14 +48,13 @@ def a_project_is_restored_by_its_name_while_the_others_run(lab):
     assert "Did you mean links?" in home.refused(nas, "kith snapshot restore linsk --yes")
     assert "links/data/index.html" in home.run(nas, "kith snapshot files links")
     home.run(nas, "kith snapshot restore links --yes")
-    assert links(nas) == ["1", "saved"]
-    assert without("links", starts(nas)) == others
+    assert links(nas) == ["1", "saved"] and not restarted(), restarted()
     assert "was not among the host's projects" in home.refused(nas, "kith snapshot restore links --undo --yes")
 
     # A project in the network namespace of a restored container has to follow it.
     home.run(nas, "kith snapshot restore vpn --yes")
     home.wait_page(8003, "torrent ok")
-    assert starts(nas)["vault-app-1"] == others["vault-app-1"]
+    assert restarted() == ["vpn", "torrent-app-1"]
 
     home.wait_protected(nas, "links")
     home.run(nas, "kith move --all h2")
