@@ -309,7 +309,7 @@ class Oracle:
 
     @contextlib.contextmanager
     def full_disk(self, top: str, spare_mb: int = 0) -> Iterator[None]:
-        """The standby's disk for that top."""
+        """The standby's disk for that top. `spare_mb`: what kith may still use, since it leaves a twentieth of the disk to others."""
         filler = self.standby.path((self.standby.data_drive if top == "folder" else self.standby.drive).mount_point) / "filler"
         with open(filler, "wb") as file:
             size = 0
@@ -319,7 +319,7 @@ class Oracle:
                         os.posix_fallocate(file.fileno(), size, piece)
                         size += piece
             if spare_mb:
-                file.truncate(size - spare_mb * MB)
+                file.truncate(size - spare_mb * MB - shutil.disk_usage(filler).total // 20)
         self.say(f"has filled the standby's disk for the {top}")
         yield
         filler.unlink()

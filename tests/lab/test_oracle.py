@@ -90,14 +90,14 @@ def every_image_is_a_state_on_btrfs(lab):
 def a_copy_that_has_made_room_is_not_promoted_until_it_is_a_state_again(lab):
     """One import replaces another, and the standby has no room for both."""
     oracle = Oracle(lab)
-    oracle.begin_import("folder")
-    oracle.writing.stop()
-    slow_link(oracle.standby, None)
     oracle.home.protect()
-    oracle.primary.kith_docker("service", "update", "--label-add", "io.kith.volume-max-lag=15s", f"{UNIT}_containers", timeout=120)
+    # This may restart the container, so the workload begins afterwards.
+    oracle.primary.kith_docker("service", "update", "--no-resolve-image", "--label-add=io.kith.volume-max-lag=15s", f"{UNIT}_containers",
+                               timeout=120)
+    oracle.go_on()
+    oracle.begin_import("folder")
     oracle.watch()
     oracle.catch_up()
-    oracle.writing.stop()
     with oracle.full_disk("folder", spare_mb=IMPORT_MB // 2):
         oracle.begin_import("folder")
         oracle.wait(lambda: not oracle.is_whole(), "the standby gives up its copy")
