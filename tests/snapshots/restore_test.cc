@@ -102,7 +102,10 @@ struct HostScene : Scene {
   }
   static StorageItem data_of(const std::string& name) { return {StorageItem::Kind::kVolume, name}; }
   static ServiceDoc service_of(const HostUnit& unit) {
-    return service(unit.name, {{"Labels", {{kInPlaceLabel, to_json(unit)}}}});
+    ServiceDoc doc = service(
+        unit.name, {{"Name", unit.service()}, {"Labels", {{kInPlaceLabel, to_json(unit)}}}});
+    doc.name = unit.service();
+    return doc;
   }
   CopySet& served_by_nuc(const HostUnit& unit) {
     site.definitions.services = {{service_of(unit).name, service_of(unit)}};
