@@ -181,7 +181,10 @@ test("the headline counts the projects of a protected host, and is green only wh
   const away = { runs_on: "nuc", standbys: ["nas"] };
   const lost = { hosts: hostsWith({ nas: "dead" }), causes: [{ host: "nas" }] };
   const behind = { state: "", protection: "off", behind: "It mounts /" };
-  const drill = (result) => [{ name: NAS.name, unit: NAS.name, services: [NAS.service], drill: { result } }];
+  const drill = (result) => [
+    { name: NAS.name, unit: NAS.name, services: [NAS.service], drill: { result } },
+    { name: "wiki", unit: NAS.name, services: [], drill: { result } },
+  ];
   assert.equal(of({}), "good: All 2 projects are up");
   assert.equal(of({}, {}, { services: [{ state: "up" }] }), "good: 2 projects and 1 service are up");
   assert.equal(of({ state: "degraded" }), "warn: 1 of 2 projects is degraded");

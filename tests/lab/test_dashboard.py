@@ -450,6 +450,7 @@ def see_projects_at_home(home, browser):
     shoot_for_owner(browser, "project")
     browser.click("nav a", "Volumes")
     wait_for(lambda: browser.texts("h2")[:3] == ["films", "photos", "wiki"], 60, "the data by project")
+    browser.wait_text(".volume", "/wiki Used by wiki primary nas")
     browser.wait_text(".volume", "db Used by photos-db-1 primary nas")
     shoot_for_owner(browser, "volumes")
     open_host(browser, "nas")

@@ -73,7 +73,8 @@ export function verdict(
       services.filter((service) => !isDrilled(service.name, except)).map((service) => service.state),
     );
   const status = running([]);
-  const drilled = projects.filter((project) => project.drill?.result === "running");
+  // Each project of a protected host repeats the host's drill, and has no service.
+  const drilled = projects.filter((project) => project.drill?.result === "running" && project.services.length > 0);
   if (drilled.length && ["good", "idle"].includes(running(drilled).tone) && !hosts.some(isSilent)) {
     const home = drilled.length === 1 && guarded?.find((host) => host.name === drilled[0]?.name)?.home;
     return { tone: "busy", word: `${home ? `The projects of ${home} are` : subject(drilled, "project")} in a drill` };

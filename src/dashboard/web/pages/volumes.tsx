@@ -85,6 +85,13 @@ function volumesOf(all: VolumeRow[], state: State, projects: Project[], guarded:
     const directory = projects.find((project) => project.name === stack)?.directory;
     // A protected project's whole folder is one item, and `./` would say nothing.
     const label = volumeName(name, state.anonymous, stack, owners.length > 0 ? "" : directory);
+    // The agent lists a folder on its primary only if a container writes to that very path, not to one inside it.
+    const holder = members.find((project) => owners.includes(project.name) && project.data.includes(name))?.host;
+    const host = state.hosts.find((one) => one.name === holder && one.state !== "left");
+    if (host && copies[0] && !copies.some((copy) => copy.node === host.name || copy.role === "primary")) {
+      const reachable = isWell(host.name, state.hosts);
+      copies.push({ ...copies[0], node: host.name, node_id: host.id, reachable, role: "primary" });
+    }
     copies.sort((a, b) => Number(b.role === "primary") - Number(a.role === "primary"));
     return { name, label, stack, services, projects: owners, copies };
   });
