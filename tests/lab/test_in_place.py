@@ -370,7 +370,7 @@ def a_download_is_shown_on_every_host_and_costs_its_reader_no_row(lab):
     lab[0].write_config(volumes={"bandwidth_mbit": 16})
     home = Homelab(lab)
     nas, nuc = home.primary, home.standby
-    home.run(nas, "mkdir -p media/downloads; echo old > media/old")
+    home.write("media/old", "an old film")
     rows = "httpd -p 8001 -h /data; while :; do echo x >> /data/count; usleep 200000; done &"
     home.up("films", {"app": service(rows, ports=["8001:8001"], volumes=["./data:/data", "../media:/media:ro"])})
     home.up("torrent", {"app": service(volumes=["../media/downloads:/downloads"])})
