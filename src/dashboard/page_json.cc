@@ -159,9 +159,11 @@ void add_anonymous_rows(const ServiceDoc& doc, std::span<const TaskRecord> tasks
     for (const auto& [target, name] : task.anonymous_names) add(name, task.slot.index, target);
 }
 
-/// The first page has no room for these. kith keeps its own records in configs and secrets.
+/// The first page has no room for these. kith keeps its own records in configs and secrets, and
+/// in the service of a protected host.
 bool is_minor_event(const ClusterEvent& event) {
-  return event.type == "config" || event.type == "secret" || event.action == "starting";
+  return event.type == "config" || event.type == "secret" || event.action == "starting" ||
+         (event.type == "service" && event.action == "update" && is_unit_service(event.name));
 }
 
 Json newest_events(const std::vector<ClusterEvent>& events, size_t most) {

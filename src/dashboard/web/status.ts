@@ -150,7 +150,8 @@ export function memberProtection(project: ProtectedProject, host: ProtectedHost,
 /** Its state is empty if Docker has not answered, or no longer has it. */
 export function containerStatus({ state, health }: ProtectedContainer): Status {
   if (state === "restarting" || state === "dead") return { tone: "bad", word: state };
-  if (state !== "running") return { tone: "idle", word: state === "exited" ? "stopped" : state || "unknown" };
+  if (state !== "running")
+    return { tone: "idle", word: state === "exited" || state === "created" ? "stopped" : state || "unknown" };
   if (health === "unhealthy") return { tone: "bad", word: health };
   return { tone: health === "starting" ? "busy" : "good", word: health || state };
 }

@@ -119,7 +119,7 @@ export function HostsOfRole({ names, state }: { names: string[]; state: State })
   );
 }
 
-export function FirstCopy({ copying }: { copying: NonNullable<Project["copying"]> }) {
+function FirstCopy({ copying }: { copying: NonNullable<Project["copying"]> }) {
   return (
     <div class="rollout">
       <Bar part={copying.read_bytes / copying.total_bytes} tone="busy" />

@@ -18,8 +18,8 @@ import {
 import { count, sentence, span, withoutDigest } from "../text";
 import { Ago } from "../times";
 import type { MovePreview, Project, ProtectedHost, ProtectedProject, State } from "../types";
-import { AppLink, Badge, Card, Icon, Note, Progress, Sentence } from "../widgets";
-import { DrillButton, DrillError, DrillSteps, FirstCopy, HostsOfRole, LastDrill } from "./project";
+import { AppLink, Badge, Bar, Card, Icon, Note, Progress, Sentence } from "../widgets";
+import { DrillButton, DrillError, DrillSteps, HostsOfRole, LastDrill } from "./project";
 import { LastSnapshot } from "./unattended";
 
 const LINKS_IN_ROW = 2;
@@ -64,7 +64,9 @@ export function MemberNotes({ project, row }: MemberProps) {
           <Sentence text={notes.map(sentence).join(" ")} />
         </p>
       )}
-      {project.fate === "first_copy" && row?.copying && <FirstCopy copying={row.copying} />}
+      {project.fate === "first_copy" && row?.copying && (
+        <Bar part={row.copying.read_bytes / row.copying.total_bytes} tone="busy" />
+      )}
     </>
   );
 }
