@@ -76,6 +76,13 @@ std::string users_of(const VolumeRow& volume) {
   return out;
 }
 
+/// All projects may share a file such as `.env`.
+std::string projects_cell(const VolumeRow& volume) {
+  if (volume.projects.empty()) return "-";
+  return volume.projects.size() > 2 ? counted(volume.projects.size(), "project")
+                                    : listed(volume.projects);
+}
+
 std::string host_of(const VolumeRow& volume) {
   if (!volume.reachable)
     return volume.node + (volume.node_removed ? " (removed)" : " (not reached)");
@@ -105,8 +112,8 @@ void print_volumes(std::vector<VolumeRow> volumes) {
   };
   std::erase_if(volumes, [&](const VolumeRow& one) { return is_record(one) && !one.orphan; });
   std::ranges::sort(volumes, {}, [&](const VolumeRow& one) {
-    return std::tuple(one.projects.empty(), is_record(one), one.projects, one.type == "bind",
-                      one.name, one.node, one.node_id);
+    return std::tuple(one.projects.empty(), one.projects.size() > 1, is_record(one), one.projects,
+                      one.type == "bind", one.name, one.node, one.node_id);
   });
   const bool by_project = !volumes.empty() && !volumes.front().projects.empty();
   const auto with_project = [&](std::vector<std::string> row, const std::string& project) {
@@ -119,7 +126,7 @@ void print_volumes(std::vector<VolumeRow> volumes) {
     table.add(with_project(
         {one.name, host_of(one), size_of(one), one.modified ? age_of(one.modified_ms) : "",
          users_of(one), verified_of(one), role_of(one)},
-        one.projects.empty() ? "-" : listed(one.projects)));
+        projects_cell(one)));
   print(table.text());
 }
 

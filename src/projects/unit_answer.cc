@@ -124,7 +124,9 @@ class HostDescription {
     if (status_.state == ProjectState::kStopped) return "stopped";
     const bool runs = health_.running != 0 && set_.phase != CopySet::Phase::kHandingOver;
     if (!runs && switches()) return "moving";
-    if (status_.state == ProjectState::kDown) return "down";
+    if (status_.state == ProjectState::kDown ||
+        (!runs && !set_.owner().none() && !is_well(set_.owner())))
+      return "down";
     return health_.running != 0 ? "up" : "starting";
   }
 
@@ -150,7 +152,7 @@ class HostDescription {
     const UnitProject& summary = unit_.projects.at(member.name);
     out.folder = summary.folder;
     if (member.lag) out.lag_ms = std::chrono::ceil<std::chrono::milliseconds>(*member.lag).count();
-    if (member.backlog) out.backlog = member.backlog.text();
+    if (member.backlog && out_.state != "moving") out.backlog = member.backlog.text();
     for (const std::string& name : summary.containers) out.containers.push_back({name});
     for (const auto& [name, ailment] : member.not_up)
       if (ailment == to_string(Ailment::kStopped)) out.stopped.push_back(name);

@@ -52,7 +52,9 @@ def the_reports_tell_of_a_failover_and_the_return(lab):
     assert not [one for one in seen if re.search(r"(wiki|blog) +down|do not run", one)]
     home.wait_protected(nas)
     assert "The last failover was" in said(home, nas, "status")
-    assert re.search(r"^wiki +\S+/stacks/wiki@\w+ +h1 .* set aside$", said(home, nas, "volume ls"), re.M)
+    volumes = said(home, nas, "volume ls")
+    for row in (r"wiki +h1 .* primary", r"wiki +h2 .* standby, .*", r"wiki@\w+ +h1 .* set aside"):
+        assert re.search(rf"^wiki +\S+/stacks/{row}$", volumes, re.M), volumes
     conflicts = said(home, nas, "conflicts")
     assert "It is data of wiki" in conflicts, conflicts
 

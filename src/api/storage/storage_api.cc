@@ -244,7 +244,13 @@ void StorageApi::remove(const ExchangePtr& exchange, const std::string& name,
   if (!admit(exchange)) return;
   survey({.items = {item_named(name)}, .users = true},
          [this, exchange, item = item_named(name), node, force](const Survey::Outcome& outcome) {
-           const std::vector<VolumeCopy> copies = volume_copies(cluster_, outcome);
+           std::vector<VolumeCopy> copies = volume_copies(cluster_, outcome);
+           // kith never removes a protected host's own folder, so its name means the standby's
+           // copy.
+           std::erase_if(copies, [](const VolumeCopy& one) {
+             return one.role == "primary" && one.item.kind == StorageItem::Kind::kPath &&
+                    !one.projects.empty();
+           });
            const auto copy = choose_copy(copies, item, node);
            if (!copy) return exchange->send_error(copy.error().status, copy.error().message);
            const bool only_copy = std::ranges::count(copies, item, &VolumeCopy::item) == 1;

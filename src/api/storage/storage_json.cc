@@ -97,6 +97,18 @@ std::optional<Duration> lag_of(const VolumeCopy& copy, const Survey::Outcome& su
   return found;
 }
 
+/// Whether that host has the newest copy of a protected host's folder. No task has mounted one, so
+/// no survey lists it.
+bool is_protected_folder(const StorageItem& item, const NodeId& node, const StoragePlan& plan) {
+  return item.kind == Kind::kPath && !is_definition(item) &&
+         std::ranges::any_of(plan.copy_sets, [&](const CopySet& set) {
+           if (!set.policy.unit) return false;
+           return std::ranges::binary_search(set.elsewhere, item)
+                      ? set.fate_of(item)->host == node
+                      : set.primary == node && std::ranges::binary_search(set.items, item);
+         });
+}
+
 /// Adds what copiers have outside Docker's volumes, and the roles of the rest.
 void add_copies(ClusterCopies& copies, const Names& names, const Survey::Outcome& survey,
                 std::vector<VolumeCopy>& out) {
@@ -127,6 +139,11 @@ void add_copies(ClusterCopies& copies, const Names& names, const Survey::Outcome
             copy->role = set.primary == node ? "primary" : "old";
           else if (std::ranges::binary_search(set.elsewhere, item))
             copy->role = set.fate_of(item)->host == node ? "primary" : "old";
+      } else if (is_protected_folder(item, node, copies.plan())) {
+        VolumeCopy& primary = out.emplace_back(there);
+        primary.item = item;
+        primary.verified = record.copy.verified;
+        primary.role = "primary";
       }
     }
     for (const KeptCopy& kept : doc->kept) {
