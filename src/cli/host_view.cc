@@ -66,8 +66,13 @@ bool is_told_by(std::span<const ProtectedHost> hosts, const std::string& warning
       return in_owners_words(warning).ends_with(
           risk.text.substr(risk.text.find(' ', risk.text.find(' ') + 1) + 1));
     };
+    const auto shows_it = [words = in_owners_words(warning)](const ProtectedProject& project) {
+      return std::ranges::any_of(project.findings,
+                                 [&](const HostFinding& one) { return words.ends_with(one.text); });
+    };
     const bool about_it = warning.find(host.service) != std::string::npos;
     return about_it && (host.state == "moving" || std::ranges::any_of(host.risks, has_it) ||
+                        std::ranges::any_of(host.projects, shows_it) ||
                         (host.state == "down" && !warning.starts_with("data of ")));
   });
 }

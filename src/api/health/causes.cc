@@ -10,6 +10,7 @@
 
 #include "failover/policy.h"
 #include "projects/service_view.h"
+#include "report/copy_warning.h"
 #include "state/protection.h"
 
 namespace kith {
@@ -330,12 +331,14 @@ class CauseFinder {
       const Reason* reason = nullptr;
       if (problem != in_.status.problems.end() && warning.ends_with(problem->text()))
         reason = &*problem++;
-      if (symptom != in_.status.symptoms.end() && symptom->text == warning)
-        add(*symptom++);
-      else if (reason != nullptr)
+      if (symptom != in_.status.symptoms.end() && symptom->text == warning) {
+        if (symptom->code != kProjectCopyWarning) add(*symptom);
+        ++symptom;
+      } else if (reason != nullptr) {
         add_reason(*reason, warning);
-      else
+      } else {
         add({.code = "warning", .subject = {}, .text = warning, .local = true});
+      }
     }
   }
 

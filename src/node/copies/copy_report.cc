@@ -10,6 +10,7 @@
 #include "node/copies/ignored_data.h"
 #include "node/copies/primary_role.h"
 #include "node/store/work.h"
+#include "report/copy_warning.h"
 #include "state/copy_standing.h"
 #include "state/damaged_copy.h"
 #include "state/data_jobs.h"
@@ -100,6 +101,14 @@ void report_set(const Context& ctx, const CopySet& set, const CopierFacts& facts
     if (const auto trouble = doc->troubles.find(set.name());
         trouble != doc->troubles.end() && !ctx.work.hidden(node))
       warn({ReasonCode::kCopierTrouble, set.slot(), doc->name, {trouble->second}});
+  for (const PartFate& part : set.fates)
+    for (const auto& [node, doc] : ctx.catalog.copies())
+      if (const auto trouble = doc->troubles.find(part.items.front().name);
+          trouble != doc->troubles.end() && !ctx.work.hidden(node) && !part.projects.empty()) {
+        const Reason reason{ReasonCode::kCopierTrouble, {}, doc->name, {trouble->second}};
+        report.warn(kProjectCopyWarning, set.name(), "data of " + set.name() + ": " + reason.text(),
+                    doc->name);
+      }
   if (set.items.empty()) return;
   for (const auto& [node, doc] : ctx.catalog.copies())
     for (const IgnoredData& data : doc->ignored)
