@@ -5,6 +5,7 @@ import time
 from pathlib import Path
 
 from cases import case
+from copies import warnings
 from homelab import UNIT, Homelab, service, site
 from polling import wait_for
 from test_alerts import Phone
@@ -107,6 +108,7 @@ def a_standby_with_room_for_the_data_gives_up_its_old_copy_after_an_alert_and_ca
     fill(home.file(nas, "camera/data/a-tuesday"), 20, 5 * MB)
     lab.heal(nuc.name)
     wait_for(lambda: "`kith volume rm --force --node h2 " in status(nas), 120, "status names the fix", every=0.5)
+    assert "`kith volume rm --force --node h2 " in warnings(nas)
     lab.on_switch("tc", "qdisc", "replace", "dev", nuc.port, "root", *"tbf rate 50mbit burst 64k latency 100ms".split())
     home.write("wiki/data/index.html", str(begun := time.time()))
     wait_for(lambda: home.file(nuc, ".kith-standby-wiki/copy/data/index.html").read_text() == str(begun), 30, "the wiki is copied")
