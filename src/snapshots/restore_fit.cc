@@ -263,7 +263,7 @@ class DefinitionFitter {
   }
 
   /// The snapshot's ID or template would replace the task of a unit that keeps running.
-  [[nodiscard]] const ServiceDoc& base_of(const ServiceDoc& old) const {
+  [[nodiscard]] ServiceDoc base_of(const ServiceDoc& old) const {
     return keeps_running(old) ? now_.services.at(old.name) : old;
   }
 

@@ -256,7 +256,7 @@ Status abandon_restore(const RestoreClient& client, const std::string& project) 
   } else if (!cancelled) {
     return fail("no restore of " + client.subject(project) + " is unfinished");
   }
-  const std::string subject = latest.subject();
+  const std::string& subject = latest.subject();
   print(intact ? subject + " is as it was before the restore.\n"
         : latest.holds() && !latest.stops.empty()
             ? subject +

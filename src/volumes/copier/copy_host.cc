@@ -13,7 +13,7 @@ Items identity_of_set(const Items& items) {
 }
 
 /// The items that the set has now.
-const Items& Links::present(const Items& items, const NodeId& peer) const {
+Items Links::present(const Items& items, const NodeId& peer) const {
   const auto anchor = std::ranges::find_if(items, is_anchor);
   if (anchor != items.end())
     for (const auto& [key, link] : links_)

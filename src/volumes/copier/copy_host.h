@@ -74,7 +74,7 @@ class Links {
     void add_up();
   };
 
-  [[nodiscard]] const Items& present(const Items& items, const NodeId& peer) const;
+  [[nodiscard]] Items present(const Items& items, const NodeId& peer) const;
 
   mutable std::mutex mutex_;
   CopyOrders orders_;
