@@ -56,7 +56,8 @@ Status Keeper::save(const std::string& path, const Manifest::Known& known, int b
     return {};
   }
   if (!removed || rule_ == WithoutRoom::kSkip) room_ -= bytes;
-  kept_.bytes += bytes;
+  // A round stores only a record that has changed, and a file of holes has no bytes.
+  kept_.bytes += std::max<int64_t>(bytes, known.entry.size == 0 ? 0 : 1);
   return at_path(origin, (removed ? link_file : copy_file)(base, into_.get(), origin));
 }
 
