@@ -164,22 +164,25 @@ bool UnitChecker::in_trouble(const Wish& wish) const {
   });
 }
 
-bool UnitChecker::has_settled(const Wish& wish, size_t serving) const {
+std::string_view UnitChecker::unsettled(const Wish& wish, size_t serving) const {
   const CopySet* set = fleet_.hosts[serving]->set();
-  if (set == nullptr || wish.doubtful || wish.skipped || !all_well()) return false;
+  if (wish.doubtful || wish.skipped) return "its owner has yet to act";
+  if (set == nullptr || !all_well()) return "a host is away";
   const std::string& project = wish.file.project;
   for (const auto& other : fleet_.hosts)
-    if (other->set() == nullptr || *other->set()->policy.unit != *set->policy.unit) return false;
+    if (other->set() == nullptr || *other->set()->policy.unit != *set->policy.unit)
+      return "the hosts' lists differ";
   if (!set->policy.unit->projects.contains(project))
-    return wish.state == Wish::State::kRemoved && wish.host == serving;
+    return wish.state == Wish::State::kRemoved && wish.host == serving ? "" : "it is not listed";
   const StorageItem item = fleet_.names.definition(project);
   const PartFate* fate = set->fate_of(item);
   if (set->has_fates() ? fate == nullptr || fate->state != PartFate::State::kProtected
                        : !set->policy.unit->joining.empty())
-    return false;
-  return std::ranges::any_of(set->record.standbys, [&](const auto& standby) {
-    const auto host = world_.index_of(standby.first);
-    if (!host || !copiers_.disk(*host).standbys.contains(item)) return false;
+    return "it is not protected";
+  std::string_view why = "it has no standby copy";
+  for (const auto& [standby, state] : set->record.standbys) {
+    const auto host = world_.index_of(standby);
+    if (!host || !copiers_.disk(*host).standbys.contains(item)) continue;
     const auto* copy = fleet_.definition_in(&copiers_.disk(*host).standbys.at(item));
     // A volume that was emptied has a first copy again.
     const auto is_replaced = [&](const auto& mount) {
@@ -190,10 +193,17 @@ bool UnitChecker::has_settled(const Wish& wish, size_t serving) const {
              (own.at(mount.first).root != folder->root ||
               own.at(mount.first).content != theirs.at(mount.first).content);
     };
-    return copy != nullptr && describes(*copy, wish) &&
-           std::ranges::none_of(wish.file.mounts, is_replaced) &&
-           (wish.state != Wish::State::kUp || docker(*host).images.contains(wish.file.image().key));
-  });
+    if (copy == nullptr || !describes(*copy, wish))
+      why = "the standby has another definition";
+    else if (std::ranges::any_of(wish.file.mounts, is_replaced))
+      why = "the standby has data that was replaced";
+    else if (wish.state == Wish::State::kUp &&
+             !docker(*host).images.contains(wish.file.image().key))
+      why = "the standby lacks its image";
+    else
+      return {};
+  }
+  return why;
 }
 
 std::string UnitChecker::unfinished() const {
@@ -408,7 +418,7 @@ void UnitChecker::follow(Wish& wish, size_t serving) {
     for (const auto& [item, writes] : wish.file.mounts)
       if (wish.state != Wish::State::kRemoved && !gave_up(item)) check_content(serving, item);
   }
-  if (!wish.settled) wish.settled = has_settled(wish, serving);
+  if (!wish.settled) wish.settled = unsettled(wish, serving).empty();
   wish.has_joined = wish.has_joined || wish.settled;
   const CopySet* set = at.set();
   if (set == nullptr || wish.state == Wish::State::kRemoved || !wish.has_joined) return;

@@ -40,6 +40,8 @@ class UnitChecker final : public Checker {
   [[nodiscard]] bool runs(const Wish& wish, size_t host) const;
   /// Why the unit is not at home, protected, and as its owner wants it. Empty if it is.
   [[nodiscard]] std::string unfinished() const;
+  /// Why a standby does not have the project as its owner has left it. Empty if one has.
+  [[nodiscard]] std::string_view unsettled(const Wish& wish, size_t serving) const;
 
   // What the owner does.
   void power_fails(size_t host);
@@ -93,7 +95,6 @@ class UnitChecker final : public Checker {
   [[nodiscard]] bool has_newest(const Wish& wish, size_t host) const;
   [[nodiscard]] bool can_start(const Wish& wish, size_t host) const;
   [[nodiscard]] bool in_trouble(const Wish& wish) const;
-  [[nodiscard]] bool has_settled(const Wish& wish, size_t serving) const;
   [[nodiscard]] const std::string& name(size_t host) const { return world_.host(host).name(); }
   [[nodiscard]] FakeDocker& docker(size_t host) const { return fleet_.hosts[host]->docker; }
 

@@ -297,6 +297,20 @@ void FakeCopiers::report(size_t host) {
       [facts](Node& node, Now now, NodeEffects& out) { node.copier(facts, now, out); });
 }
 
+void FakeCopiers::tell_state() const {
+  for (size_t host = 0; host < world_.size(); ++host) {
+    const std::string name = world_.host(host).name();
+    for (const auto& [item, copy] : disks_[host].ledger)
+      world_.tell(name + " has " + item.text() +
+                  (copy.role == CopyRole::kPrimary ? " as the primary" : "") + ", of generation " +
+                  std::to_string(copy.rank.generation) + (copy.whole() ? "" : ", not whole") +
+                  (disks_[host].in_place(item) == nullptr ? "" : ", in place"));
+    for (const CopyLink& link : processes_[host].told.links)
+      if (!link.error.empty() || (link.sends && !link.caught_up))
+        world_.tell(name + " does not copy " + link.items.back().text() + ": " + link.error);
+  }
+}
+
 // --- Places ------------------------------------------------------------------------------------
 
 bool FakeCopiers::in_use(size_t host, const StorageItem& item) const {

@@ -73,6 +73,8 @@ class FakeCopiers final : public Checker {
 
   void now_and_then(World& world) override;
   void kill(size_t host);
+  /// Adds each copy, and each connection that is behind, to the history.
+  void tell_state() const;
   [[nodiscard]] const Disk& disk(size_t host) const { return disks_[host]; }
   void set_read_only(size_t host, bool read_only) { disks_[host].read_only = read_only; }
   /// The copier finds that the owner has put other content in the place of a primary copy.

@@ -23,12 +23,6 @@ StorageItem volume_of(const std::string& project, const std::string& key) {
   return {StorageItem::Kind::kVolume, project + "_" + key};
 }
 
-/// kith has yet to bring back a container that was pruned, so there is nothing to stop or remove.
-bool awaits_creation(FakeDocker& docker) {
-  return std::ranges::any_of(docker.marks[inplace::UnitMarks::Kind::kOwed],
-                             [&](const auto& id) { return !docker.containers().contains(id); });
-}
-
 }  // namespace
 
 FakeUnit& FakeUnit::add_to(World& world, FakeCopiers& copiers, const std::string& max_lag) {
@@ -67,7 +61,7 @@ void FakeUnit::now_and_then(World& world) {
   for (const bool removed : {true, false})
     for (auto& [project, wish] : wishes_)
       if (wish.doubtful && (wish.state == WishState::kRemoved) == removed &&
-          (wish.state == WishState::kUp || !awaits_creation(host(wish.host).docker)))
+          (wish.state == WishState::kUp || !awaits_creation()))
         command(project, "the last command is repeated", [](Wish&, size_t) {});
 }
 
@@ -119,11 +113,17 @@ void FakeUnit::tell_state() {
       if (const CopySet* set = host(at).set(); set && set->policy.unit->projects.contains(project))
         text += name + " lists it " + set->policy.unit->projects.at(project).trouble;
     }
+    if (const auto serving = checker_->server(); serving && !wish.settled)
+      text += "; " + std::string(checker_->unsettled(wish, *serving));
     if (!text.empty())
       world_.tell(project + ": wish " + std::to_string(static_cast<int>(wish.state)) + " on " +
                   world_.host(wish.host).name() + (wish.settled ? ", settled" : "") +
                   (wish.doubtful ? ", doubtful" : "") + text);
   }
+  for (size_t at = 0; at < 2; ++at)
+    if (const CopySet* set = host(at).set())
+      world_.tell(world_.host(at).name() + " has the list " + to_json(*set->policy.unit));
+  copiers_.tell_state();
 }
 
 std::string FakeUnit::any_project(Rng& rng) const {
@@ -158,6 +158,14 @@ std::optional<size_t> FakeUnit::place_of(const Wish& wish) {
       !unit.behind_on.contains(project))
     return *at == 0 ? at : std::nullopt;
   return unit.projects.contains(project) || wish.host == *at ? at : std::nullopt;
+}
+
+bool FakeUnit::awaits_creation() {
+  const auto at = checker_->server();
+  if (!at) return false;
+  FakeDocker& docker = host(*at).docker;
+  return std::ranges::any_of(docker.marks[inplace::UnitMarks::Kind::kOwed],
+                             [&](const auto& id) { return !docker.containers().contains(id); });
 }
 
 void FakeUnit::delete_data(size_t at, const StorageItem& item) {
@@ -259,7 +267,7 @@ bool FakeUnit::set_state(const std::string& project, WishState state) {
   constexpr std::array<const char*, 4> kTexts = {"up", "stop", "down", "it is removed"};
   if (!wishes_.contains(project)) return false;
   const Wish& before = wishes_.at(project);
-  if (state != WishState::kUp && awaits_creation(host(before.host).docker)) return false;
+  if (state != WishState::kUp && awaits_creation()) return false;
   if ((state == WishState::kRemoved ? project == kFirstProject || before.skipped
                                     : before.systemd && state != WishState::kUp) ||
       (state != WishState::kUp && state < before.state) ||
@@ -282,7 +290,7 @@ bool FakeUnit::rename(const std::string& project, bool moves_folder) {
   if (!wishes_.contains(project) || project == kFirstProject) return false;
   const Wish old = wishes_.at(project);
   const auto at = place_of(old);
-  if (!at || old.skipped || awaits_creation(host(*at).docker)) return false;
+  if (!at || old.skipped || awaits_creation()) return false;
   const uint64_t number = ++last_number_;
   const std::string name = "r" + std::to_string(number);
   ComposeFile file{name, old.file.folder, number};

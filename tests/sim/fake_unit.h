@@ -73,6 +73,8 @@ class FakeUnit final : public Checker {
  private:
   /// The host that takes a command on it now.
   [[nodiscard]] std::optional<size_t> place_of(const Wish& wish);
+  /// kith has yet to bring back a container that was pruned, so there is nothing to stop or remove.
+  [[nodiscard]] bool awaits_creation();
   /// Changes the wish, and brings Docker into that state.
   bool command(const std::string& project, const std::string& text,
                const std::function<void(Wish&, size_t at)>& change);

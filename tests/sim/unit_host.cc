@@ -22,6 +22,22 @@ constexpr std::array<const char*, 8> kGoalNames = {"apart", "stand by", "hold", 
 constexpr std::array<const char*, 6> kFateNames = {"protected", "first copy", "too old",
                                                    "unfit",     "held",       "left"};
 
+std::string changed_items(const HostUnit& before, const HostUnit& next) {
+  std::string out;
+  const auto add_missing = [&](const HostUnit& in, const HostUnit& other, const char* sign) {
+    for (const auto& [name, project] : in.projects) {
+      const auto same = other.projects.find(name);
+      if (same == other.projects.end()) out += sign + name;
+      for (const StorageItem& item : project.items)
+        if (same != other.projects.end() && !same->second.items.contains(item))
+          out += sign + name + ":" + item.name;
+    }
+  };
+  add_missing(next, before, " +");
+  add_missing(before, next, " -");
+  return out;
+}
+
 }  // namespace
 
 const inplace::Definition* UnitHost::Fleet::definition_in(const Folder* folder) const {
@@ -321,6 +337,8 @@ void UnitHost::update(const HostUnit& before, const HostUnit& wanted, const Prot
   if (!next) return done(fail(next.error()));
   if (*next == before && setting == nullptr) return done({});
   editing(before, *next);
+  if (const std::string text = changed_items(before, *next); !text.empty())
+    world_.tell(host_.name() + " edits the list:" + text);
   for (const auto& [name, project] : next->projects) {
     if (before.projects.contains(name)) continue;
     const StorageItem folder = next->definition(name);
