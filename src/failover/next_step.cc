@@ -105,11 +105,16 @@ Step claim_data(const CopySet& set, const LocalFacts& facts) {
               .rank = {set.highest.decisions, set.highest.generation + 1}};
   if (moves) job.rank.decisions = std::min(job.rank.decisions, set.transfer->decisions - 1);
   // A primary with standbys stays what it is: it may have been lost, or handed over.
-  if (!set.primary.none())
-    std::erase_if(job.items, [&](const StorageItem& item) {
-      return std::ranges::binary_search(set.items, item) && facts.own(item) != nullptr &&
-             facts.own(item)->role != CopyRole::kStandby;
-    });
+  const auto stays = [&](const StorageItem& item) {
+    const Copy* copy = facts.own(item);
+    if (!std::ranges::binary_search(set.items, item) || copy == nullptr) return false;
+    // It was handed over in an earlier turn, has left the set there, and joins again.
+    if (copy->role == CopyRole::kClosed && set.record.copy.role == CopyRole::kPrimary &&
+        copy->rank.generation < set.record.copy.rank.generation)
+      return false;
+    return copy->role != CopyRole::kStandby;
+  };
+  if (!set.primary.none()) std::erase_if(job.items, stays);
   return {Step::Kind::kClaim, std::move(job)};
 }
 
