@@ -228,8 +228,12 @@ UnitCandidates wanted_by(const HostUnit& unit, const UnitCandidates& all,
       const auto is_linked = [&, &own = one](const auto& other) {
         return are_linked(own, other.second);
       };
-      if (unit.projects.contains(name) || (one.lasts && one.created > guest_since &&
-                                           (asked || std::ranges::any_of(out, is_linked))))
+      // A failover has brought it back, while the host that was lost has recorded its removal.
+      const bool is_guest =
+          one.created > guest_since ||
+          (one.created != WallTime{} && std::ranges::count(unit.removed, name) != 0);
+      if (unit.projects.contains(name) ||
+          (one.lasts && is_guest && (asked || std::ranges::any_of(out, is_linked))))
         out.emplace(name, one);
     }
   return out;

@@ -137,6 +137,9 @@ TEST_CASE("unit: a standby's own projects do not join the unit that it serves") 
   };
   CHECK(names(WallTime{10}) == "added unrelated vault ");
   CHECK(names(std::nullopt) == "added own unrelated vault ");
+  unit.removed = {"own"};  // by the lost host, after the failover had taken it along
+  CHECK(names(WallTime{10}) == "added own unrelated vault ");
+  unit.removed = {};
   unit.all = false;
   CHECK(names(WallTime{10}) == "added vault ");
   CHECK(names(std::nullopt) == "added own vault ");
