@@ -22,6 +22,8 @@ namespace {
 /// After the old host has stopped the projects. From then on, a move that has not ended is an
 /// outage like any other.
 constexpr int64_t kLongestSwitchMs = 120'000;
+/// A longer loss is that of the project with the oldest copy.
+constexpr int64_t kOneRoundMs = 2000;
 
 std::string span_of_ms(int64_t ms) {
   return span_text(std::chrono::milliseconds(ms));
@@ -213,7 +215,9 @@ class HostDescription {
 
   /// `Its 10 projects` after a sentence about their home, and otherwise `The 10 projects of nas`.
   [[nodiscard]] std::string subject(bool after_home) const {
-    const size_t count = unit_.projects.size();
+    const bool all_run =
+        std::ranges::count(out_.projects, "stopped", &ProtectedProject::state) == 0;
+    const size_t count = all_run ? unit_.projects.size() : 0;
     const std::string projects = (count > 1 ? std::to_string(count) + " " : "") + "projects";
     return after_home ? "Its " + projects : "The " + projects + " of " + out_.home;
   }
@@ -281,7 +285,8 @@ class HostDescription {
     if (left.size() < unit_.projects.size()) {
       out += those + " run on " + out_.runs_on;
       if (const LastFailover* last = failover(); last != nullptr && last->lost_ms)
-        out += ", with data from " + span_of_ms(std::max<int64_t>(*last->lost_ms, 1)) + " before" +
+        out += std::string(", with data from ") + (*last->lost_ms > kOneRoundMs ? "at most " : "") +
+               span_of_ms(std::max<int64_t>(*last->lost_ms, 1)) + " before" +
                (last->from == out_.home ? "" : " " + last->from + " failed");
       out += ". ";
     }

@@ -61,7 +61,7 @@ std::optional<Duration> Backlog::time_left() const {
 std::string Backlog::text() const {
   const CauseWords& words = kCauseWords.at(static_cast<size_t>(cause));
   std::string out(words.sentence);
-  if (bytes_left > 0) out += ". " + size_text(bytes_left) + " are left";
+  if (bytes_left > 0) out += ". " + size_text(bytes_left) + " remain to be copied";
   if (const auto time = time_left())
     out += ", which take about " + span_text(*time) + " at " + size_text(bytes_per_second) + "/s";
   return words.fix.empty() ? out : out + ". " + std::string(words.fix);

@@ -66,6 +66,22 @@ TEST_CASE_FIXTURE(LeftAgent, "left project: a start on its copy says what is los
   CHECK(has(run({"start", "--on-copy", "mail"}).error, "Name it with `-p mail`"));
 }
 
+TEST_CASE_FIXTURE(LeftAgent, "left project: protect warns of it, and fails only for that one") {
+  answers["/kith/v1/hosts/protect"] = {
+      {"name", "host-nas"}, {"primary", "nuc"}, {"standby", "nas"}};
+  answers["/kith/v1/hosts"][0].update({{"protection", "down"},
+                                       {"summary", kLeft},
+                                       {"objections", member("mail", true)["objections"]}});
+  const Said all = run({"protect", "--all", "--yes"});
+  CHECK_MESSAGE(all.status == 0, all.error);
+  CHECK(has(all.out, "nuc: 1 project is protected"));
+  CHECK(has(all.error, std::string("warning: ") + kLeft));
+  const Said own = run({"protect", "--in-place", "-p", "mail", "--yes"});
+  CHECK(own.status == 1);
+  CHECK(has(own.error, kLeft));
+  CHECK_FALSE(has(own.out, "is protected"));
+}
+
 /// A current agent, whose protected host has twelve projects and snapshots.
 struct HostAgent : test::ScriptedAgent {
   ProtectedHost host{.name = "host-nas",
@@ -126,9 +142,10 @@ TEST_CASE_FIXTURE(HostAgent, "protected host: status has at most 25 lines, and s
   }
   SUBCASE("syncing") {
     for (ProtectedProject& one : host.projects) one.findings = {{"first_copy", "it copies", true}};
-    host.projects[7].backlog = "2 GB are left, which take about 3 min";
+    host.projects[7].backlog = "2 GB remain to be copied, which take about 3 min";
     host.projects[7].findings = {{"standby_lags", "the copy lags"}};
-    once = {"WARNING: photos is at risk", "the copy lags. 2 GB are left, which take about 3 min"};
+    once = {"WARNING: photos is at risk",
+            "the copy lags. 2 GB remain to be copied, which take about 3 min"};
   }
   SUBCASE("failed over") {
     fail_over();

@@ -511,7 +511,7 @@ def leave_a_project_in_its_first_copy(home, browser):
     home.write("videos/data/film", "")
     home.file(home.primary, "videos/data/film").write_bytes(os.urandom(150 << 20))
     home.up("videos", {"app": homelab.site(8004, image="videos/app:3.1")})
-    backlog = re.compile(r"videos .* first copy .* MB are left, which take about")
+    backlog = re.compile(r"videos .* first copy .* MB remain to be copied, which take about")
     wait_for(lambda: any(map(backlog.search, browser.texts(".member"))), 180, "the bytes and the time that are left", every=0.5)
     browser.wait_text(".member", "s behind protected")
     shoot_for_owner(browser, "syncing")

@@ -526,6 +526,15 @@ TEST_CASE_FIXTURE(Owner, "owner: a failover is told with its time, its loss and 
     CHECK(told().story == Contains("mail was left behind, and does not run. The other projects"));
     CHECK(told().projects.at(0).state == "down");
   }
+  SUBCASE("one project had an old copy") {
+    records.front().body =
+        to_json(FailoverRecord{service.doc.id, 5, "nas", now.wall.ms - 60'000, 40'000});
+    CHECK(told().story == Contains("with data from at most 40 s before"));
+  }
+  SUBCASE("a project is stopped") {
+    unit->projects["wiki"].not_up["wiki"] = Ailment::kStopped;
+    CHECK(told().story == Contains("Its projects run on nuc"));
+  }
   SUBCASE("the record is of an earlier turn") {
     docs[kNuc].copies[unit->anchor()].copy.lineage.branches.front().id = 6;
     CHECK(told().story.find("with data from") == std::string::npos);
