@@ -33,7 +33,7 @@ MAY_INCLUDE = {
     "dashboard": {"base", "io", "gossip", "state", "placement", "failover", "engine", "report", "projects", "cluster", "api"},
     "compose": {"base"},
     "volumes": {"base", "io", "gossip", "state"},
-    "cli": {"base", "io", "projects", "cluster", "api", "compose", "inplace", "volumes"} | UNATTENDED,
+    "cli": {"base", "io", "report", "projects", "cluster", "api", "compose", "inplace", "volumes"} | UNATTENDED,
     "agent": EVERYTHING | {"cli", "dashboard", "inplace", "node", "volumes"},
 }
 # What a feature's driver may include beside what its core may.

@@ -12,8 +12,8 @@
 #include "base/json.h"
 
 #define KITH_FIELD(name) visit(#name, self.name);
-/// In the namespace of `Type`. A field is a string, a bool, an integer or another such struct, or
-/// an optional, a vector or a map by strings of those.
+/// In the namespace of `Type`. A field is a string, a bool, an integer, Json or another such
+/// struct, or an optional, a vector or a map by strings of those.
 #define KITH_FIELDS(Type, ...)                                         \
   template <class Self, class Visit>                                   \
   void each_field(const Type*, Self& self, const Visit& visit) {       \
@@ -30,7 +30,8 @@ constexpr bool kIs<Template<Arguments...>, Template> = true;
 /// An empty optional is null.
 template <class T>
 [[nodiscard]] Json write(const T& value) {
-  if constexpr (std::is_integral_v<T> || std::is_same_v<T, std::string>) {
+  if constexpr (std::is_integral_v<T> || std::is_same_v<T, std::string> ||
+                std::is_same_v<T, Json>) {
     return value;
   } else if constexpr (kIs<T, std::optional>) {
     return value ? json_fields::write(*value) : Json();
@@ -51,11 +52,25 @@ template <class T>
   }
 }
 
+/// Of a struct whose empty optionals have no key.
+template <class T>
+[[nodiscard]] Json write_present(const T& value) {
+  Json out = Json::object();
+  each_field(&value, value, [&]<class Field>(const char* key, const Field& one) {
+    if constexpr (kIs<Field, std::optional>)
+      if (!one) return;
+    out[key] = json_fields::write(one);
+  });
+  return out;
+}
+
 /// The writer may be of another version. So an unknown key is skipped, and a field keeps its value
 /// if its key is missing or has another type.
 template <class T>
 void read(const Json& json, T& value) {
-  if constexpr (std::is_same_v<T, bool>) {
+  if constexpr (std::is_same_v<T, Json>) {
+    value = json;
+  } else if constexpr (std::is_same_v<T, bool>) {
     if (json.is_boolean()) value = json.get<bool>();
   } else if constexpr (std::is_integral_v<T>) {
     if (json.is_number_integer()) value = json.get<T>();

@@ -14,17 +14,16 @@
 namespace kith {
 namespace {
 
-bool is_host_failure(const Json& fault) {
-  const std::string code = text_at(fault, "code");
-  return code == "host_down" || code == "host_left" || code == "docker_down";
+bool is_host_failure(const FaultAnswer& fault) {
+  return fault.code == "host_down" || fault.code == "host_left" || fault.code == "docker_down";
 }
 
-bool lists(const Json& object, const char* key, const std::string& name) {
-  return std::ranges::count(strings_in(field(object, {key})), name) != 0;
+bool lists(const std::vector<std::string>& names, const std::string& name) {
+  return std::ranges::count(names, name) != 0;
 }
 
 template <class Test>
-const Json* first_cause(const std::vector<Json>& causes, const Test& test) {
+const FaultAnswer* first_cause(const std::vector<FaultAnswer>& causes, const Test& test) {
   const auto at = std::ranges::find_if(causes, test);
   return at == causes.end() ? nullptr : &*at;
 }
@@ -53,36 +52,33 @@ bool is_fault_in_place(const Json& objection) {
 CauseView::CauseView(const Json& faults, const Json& projects, const Json& services,
                      std::vector<ProtectedHost> hosts, Format format)
     : format_(format), hosts_(std::move(hosts)) {
-  for (const Json& fault : faults)
+  for (const FaultAnswer& fault : answers_from<FaultAnswer>(faults))
     // A host that has returned keeps its key while its copies catch up.
-    if (is_host_failure(fault) ||
-        (text_at(fault, "key").starts_with("host/") && field(fault, {"projects"}).size() > 1))
+    if (is_host_failure(fault) || (fault.key.starts_with("host/") && fault.projects.size() > 1))
       causes_.push_back(fault);
     else
-      for (const Json& symptom : field(fault, {"symptoms"}))
-        other_symptoms_ += text_at(symptom, "text") + "\n";
+      for (const SymptomAnswer& symptom : fault.symptoms) other_symptoms_ += symptom.text + "\n";
   Table table({"PROJECT", "STATE", "PROTECTION", "HOST", "STANDBY", "NOTE"});
   for (const Json& project : projects) table.add(row_of(project, services));
   if (!projects.empty()) shown_ = table_ = table.indented();
   for (const ProtectedHost& host : hosts_) shown_ += host.story + host_table(host, format);
 }
 
-std::string CauseView::headline(const Json& cause, bool fix) const {
+std::string CauseView::headline(const FaultAnswer& cause, bool fix) const {
   std::string out;
-  std::vector<std::string> projects = strings_in(field(cause, {"projects"}));
+  std::vector<std::string> projects = cause.projects;
   for (const ProtectedHost& host : hosts_)
-    if (is_host_failure(cause) && host.lost_host == text_at(cause, "host")) {
+    if (is_host_failure(cause) && host.lost_host == cause.host) {
       add_sentence(out, host.story);
       std::erase_if(projects, [&](const auto& name) {
         return host_with({&host, 1}, name) != nullptr;
       });
     }
-  if (out.empty()) out = text_at(cause, "title");
+  if (out.empty()) out = cause.title;
   if (!projects.empty())
     add_sentence(out, "This affects " + (projects.size() > 3 ? counted(projects.size(), "project")
                                                              : listed(projects)));
-  if (const Json& symptoms = field(cause, {"symptoms"}); fix && !symptoms.empty())
-    add_sentence(out, text_at(symptoms.front(), "text"));
+  if (fix && !cause.symptoms.empty()) add_sentence(out, cause.symptoms.front().text);
   return in_owners_words(out, unit_names(hosts_));
 }
 
@@ -90,32 +86,30 @@ bool CauseView::tells(const ProtectedHost& host) const {
   return !host.lost_host.empty() && of_failed_host(host.lost_host) != nullptr;
 }
 
-const Json* CauseView::of_failed_host(const std::string& name) const {
-  return first_cause(causes_, [&](const Json& one) {
-    return is_host_failure(one) && text_at(one, "host") == name;
-  });
+const FaultAnswer* CauseView::of_failed_host(const std::string& name) const {
+  return first_cause(
+      causes_, [&](const FaultAnswer& one) { return is_host_failure(one) && one.host == name; });
 }
 
-const Json* CauseView::of_service(const std::string& name) const {
-  return first_cause(causes_, [&](const Json& one) { return lists(one, "services", name); });
+const FaultAnswer* CauseView::of_service(const std::string& name) const {
+  return first_cause(causes_, [&](const FaultAnswer& one) { return lists(one.services, name); });
 }
 
-const Json* CauseView::of_warning(const std::string& warning) const {
-  const auto is_it = [&](const Json& symptom) {
-    const std::string service = text_at(symptom, "service");
-    const std::string words = text_at(symptom, "text");
+const FaultAnswer* CauseView::of_warning(const std::string& warning) const {
+  const auto is_it = [&](const SymptomAnswer& symptom) {
+    const std::string& service = symptom.service;
+    const std::string& words = symptom.text;
     // The members of a group share the symptom of their wait.
     return !service.empty() &&
            warning.ends_with(words.starts_with(service) ? words.substr(service.size()) : words);
   };
-  return first_cause(causes_, [&](const Json& one) {
-    return std::ranges::any_of(field(one, {"symptoms"}), is_it);
-  });
+  return first_cause(
+      causes_, [&](const FaultAnswer& one) { return std::ranges::any_of(one.symptoms, is_it); });
 }
 
-const Json* CauseView::of_risk(const std::string& project, const std::string& risk) const {
+const FaultAnswer* CauseView::of_risk(const std::string& project, const std::string& risk) const {
   if (other_symptoms_.find(risk) != std::string::npos) return nullptr;
-  return first_cause(causes_, [&](const Json& one) { return lists(one, "projects", project); });
+  return first_cause(causes_, [&](const FaultAnswer& one) { return lists(one.projects, project); });
 }
 
 bool CauseView::adds_command(const std::string& sentence) {
@@ -138,7 +132,7 @@ std::vector<std::string> CauseView::row_of(const Json& project, const Json& serv
   std::string trouble;
   for (const Json& service : services) {
     const std::string name = text_at(service, "name");
-    if (!lists(project, "services", name) &&
+    if (!lists(strings_in(field(project, {"services"})), name) &&
         (field(project, {"containers"}).empty() ||
          text_at(project, "unit") != text_at(service, "stack")))
       continue;
@@ -184,11 +178,11 @@ std::string CauseView::note_on(const Json& project, const std::string& trouble) 
     const std::string code = text_at(objection, "code");
     if (code == "service_down" || code == "service_degraded") continue;  // the service says why
     if (code == "project_behind") continue;
-    const Json* cause = of_risk(name, text_at(objection, "text"));
+    const FaultAnswer* cause = of_risk(name, text_at(objection, "text"));
     if (cause == nullptr || !is_host_failure(*cause))
       add(text_at(objection, "text"));
     else if (trouble.empty())
-      add(text_at(*cause, "title"));
+      add(cause->title);
   }
   std::vector<std::string> stopped;
   for (const auto& container : field(project, {"not_up"}).items())

@@ -8,6 +8,7 @@
 #include "base/json.h"
 #include "cli/commands.h"
 #include "projects/protected_host.h"
+#include "report/answers.h"
 
 namespace kith {
 
@@ -20,19 +21,20 @@ class CauseView {
   CauseView(const Json& faults, const Json& projects, const Json& services,
             std::vector<ProtectedHost> hosts, Format format);
 
-  [[nodiscard]] const std::vector<Json>& causes() const { return causes_; }
+  [[nodiscard]] const std::vector<FaultAnswer>& causes() const { return causes_; }
   /// What has happened, what it affects, and, if wanted, the fix.
-  [[nodiscard]] std::string headline(const Json& cause, bool fix = true) const;
+  [[nodiscard]] std::string headline(const FaultAnswer& cause, bool fix = true) const;
   /// Whether its story is in the headline of a cause.
   [[nodiscard]] bool tells(const ProtectedHost& host) const;
   /// Empty if there is no project. It ends with a blank line.
   [[nodiscard]] const std::string& project_table() const { return table_; }
 
-  [[nodiscard]] const Json* of_failed_host(const std::string& name) const;
-  [[nodiscard]] const Json* of_service(const std::string& name) const;
-  [[nodiscard]] const Json* of_warning(const std::string& warning) const;
+  [[nodiscard]] const FaultAnswer* of_failed_host(const std::string& name) const;
+  [[nodiscard]] const FaultAnswer* of_service(const std::string& name) const;
+  [[nodiscard]] const FaultAnswer* of_warning(const std::string& warning) const;
   /// `risk`: an objection or a forecast.
-  [[nodiscard]] const Json* of_risk(const std::string& project, const std::string& risk) const;
+  [[nodiscard]] const FaultAnswer* of_risk(const std::string& project,
+                                           const std::string& risk) const;
 
   /// Whether a consequence suggests a command that is not shown yet. From now on, it is.
   bool adds_command(const std::string& sentence);
@@ -45,7 +47,7 @@ class CauseView {
 
   Format format_;
   std::vector<ProtectedHost> hosts_;
-  std::vector<Json> causes_;
+  std::vector<FaultAnswer> causes_;
   std::string other_symptoms_;
   std::string table_;
   std::string shown_;

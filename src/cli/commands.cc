@@ -18,6 +18,7 @@
 #include "io/http.h"
 #include "io/loop.h"
 #include "projects/owners_words.h"
+#include "report/answers.h"
 
 namespace kith {
 namespace {
@@ -231,9 +232,9 @@ int show_events(const AgentClient& agent, bool follow, const std::string& since,
   const auto show = [&](std::string_view line) {
     if (format == Format::kJson) {
       print(std::string(line) + "\n");
-    } else if (const auto event = parse_json(line)) {
-      print(text(*event, "at") + "  " +
-            one_line(in_owners_words(text(*event, "text"), units), 1000, format) + "\n");
+    } else if (const auto json = parse_json(line)) {
+      const auto event = answer_from<EventAnswer>(*json);
+      print(event.at + "  " + one_line(in_owners_words(event.text, units), 1000, format) + "\n");
     }
     std::fflush(stdout);
   };

@@ -12,6 +12,7 @@
 #include "cli/spec_diff.h"
 #include "cli/terminal.h"
 #include "io/http.h"
+#include "report/answers.h"
 
 namespace kith {
 namespace {
@@ -26,8 +27,12 @@ std::string conflict_path(const std::string& id) {
   return "/kith/v1/conflicts/" + percent_encode(id);
 }
 
-bool is_kept_copy(const Json& conflict) {
-  return text_at(conflict, "key").starts_with("volume/");
+Result<ConflictAnswer> ask_conflict(const AgentClient& agent, const std::string& id) {
+  return ask_json(agent, conflict_path(id)).map(answer_from<ConflictAnswer>);
+}
+
+bool is_kept_copy(const ConflictAnswer& conflict) {
+  return conflict.key.starts_with("volume/");
 }
 
 void print_detail(const std::string& text) {
@@ -42,12 +47,12 @@ Json users_part(Json document) {
   return document;
 }
 
-void print_differences(const Json& conflict, Format format) {
-  const Json& current = field(conflict, {"current"});
-  if (field(conflict, {"removal"}) == true)
+void print_differences(const ConflictAnswer& conflict, Format format) {
+  const Json current = conflict.current.value_or(Json());
+  if (conflict.removal.value_or(false))
     return print_detail(current.is_null() ? "That change removed it, and it is removed now."
                                           : "That change removed it, but it exists now.");
-  const Json& lost = field(conflict, {"lost"});
+  const Json& lost = conflict.lost;
   if (!lost.is_object()) return print_detail("This version of kith cannot show that change.");
   const auto lines = spec_diff(users_part(current), users_part(lost));
   if (lines.empty())
@@ -86,40 +91,35 @@ std::vector<std::string> owners_of(const std::string& item, std::span<const Prot
   return out;
 }
 
-void print_kept_copy(const Json& conflict, std::span<const ProtectedHost> hosts) {
-  const Json& kept = field(conflict, {"lost"});
-  const auto number = [&](const char* key) {
-    const Json& value = field(kept, {key});
-    return value.is_number_integer() ? value.get<int64_t>() : -1;
-  };
-  const std::string host = text_at(conflict, "lost_author");
-  const std::string name = as_argument(text_at(kept, "name"));
-  const std::string form = text_at(kept, "form");
-  print_detail(host + " set " + (number("bytes") < 0 ? "this copy" : size_text(number("bytes"))) +
-               " aside at " + text_at(conflict, "lost_at") + ", in " + text_at(kept, "path") + ".");
-  if (const auto projects = owners_of(text_at(kept, "volume"), hosts); !projects.empty())
+void print_kept_copy(const ConflictAnswer& conflict, std::span<const ProtectedHost> hosts) {
+  const auto kept = answer_from<KeptCopyAnswer>(conflict.lost);
+  const std::string& host = conflict.lost_author;
+  const std::string name = as_argument(kept.name);
+  const std::string& form = kept.form;
+  print_detail(host + " set " + (kept.bytes ? size_text(*kept.bytes) : "this copy") + " aside at " +
+               conflict.lost_at + ", in " + kept.path + ".");
+  if (const auto projects = owners_of(kept.volume, hosts); !projects.empty())
     print_detail("It is data of " + listed(projects) +
-                 (text_at(conflict, "won_author").empty()
+                 (conflict.won_author.empty()
                       ? "."
-                      : ". The copy in use is on " + text_at(conflict, "won_author") + "."));
+                      : ". The copy in use is on " + conflict.won_author + "."));
   if (form == "differences" || form == "good_files") {
-    const Json& names = field(kept, {"names"});
-    print_detail("Files that differ: " + std::to_string(number("files")));
-    for (const Json& file : names) print_detail("  " + text_of(&file));
-    if (std::cmp_less(names.size(), number("files"))) print_detail("  and more in that folder");
+    print_detail("Files that differ: " + std::to_string(kept.files));
+    for (const std::string& file : kept.names) print_detail("  " + file);
+    if (kept.names.size() < kept.files) print_detail("  and more in that folder");
   }
-  if (field(kept, {"partial"}) == true)
+  if (kept.partial)
     print_detail("The disk had no room for all old files, so this copy is partial.");
-  if (text_at(kept, "id").starts_with("earlier-"))
+  if (kept.id.starts_with("earlier-"))
     print_detail("This is the content from before that change. kith deletes it within 7 days.");
   if (form != "good_files")
     return print_detail("Read it there with `kith volume export " + name +
                         "`, or delete it with `kith volume rm " + name + "`.");
-  if (field(kept, {"power_cut"}) == true)
+  if (kept.power_cut)
     print_detail(
         "For a database's files this is normal. Do not restore them if it passes its integrity "
         "check.");
-  const std::string primary = text_at(conflict, "won_author");
+  const std::string& primary = conflict.won_author;
   print_detail(
       "These are the standby's earlier versions. Check the disk of that time's primary, and the "
       "files" +
@@ -128,23 +128,23 @@ void print_kept_copy(const Json& conflict, std::span<const ProtectedHost> hosts)
                (primary == host
                     ? "kith volume export " + name
                     : "ssh " + as_argument(host) + " kith volume export " + as_argument(name)) +
-               " | kith volume repair " + as_argument(text_at(kept, "volume")));
+               " | kith volume repair " + as_argument(kept.volume));
 
   print_detail("Then delete them with `kith volume rm " + name + "`.");
 }
 
 /// kith cannot tell whether the object was removed.
-void print_doubt(const Json& conflict) {
-  const std::string key = text_at(conflict, "key");
-  const std::string id = text_at(conflict, "id");
+void print_doubt(const ConflictAnswer& conflict) {
+  const std::string& key = conflict.key;
+  const std::string id = conflict.id.value_or("");
   const size_t slash = key.find('/');
   const std::string kind = key.substr(0, slash);
   const std::string remove = "`docker " + kind + " rm " + as_argument(key.substr(slash + 1)) + "`";
-  const bool here = text_at(conflict, "doubt") == "kept_here";
-  print_detail("It was last changed on " + text_at(conflict, "lost_author") + " at " +
-               text_at(conflict, "lost_at") + ", and is " +
+  const bool here = conflict.doubt == "kept_here";
+  print_detail("It was last changed on " + conflict.lost_author + " at " + conflict.lost_at +
+               ", and is " +
                (here ? "still in force on this host." : "not in force on this host."));
-  if (field(conflict, {"restorable"}) == true)
+  if (conflict.restorable.value_or(false))
     print_detail("To keep it on every host, run `kith conflicts restore " + id + "`.");
   print_detail(here ? "To remove it, run " + remove + " on this host."
                     : "To drop it, run `kith conflicts dismiss " + id +
@@ -152,29 +152,30 @@ void print_doubt(const Json& conflict) {
   if (kind == "service") print_detail(kRemovalDeletes);
 }
 
-void print_conflict(const AgentClient& agent, const Json& conflict,
+void print_conflict(const AgentClient& agent, const ConflictAnswer& conflict,
                     std::span<const ProtectedHost> hosts, Format format) {
-  const std::string id = text_at(conflict, "id");  // an agent of 0.1.0 gives none
-  const std::string author = text_at(conflict, "lost_author");
-  const std::string at = text_at(conflict, "lost_at");
-  print(one_line((id.empty() ? "" : id + "  ") + text_at(conflict, "key") + ": " +
-                     text_at(conflict, "reason"),
-                 0, Format::kFullTable) +
+  const std::string id = conflict.id.value_or("");  // an agent of 0.1.0 gives none
+  const std::string& author = conflict.lost_author;
+  const std::string& at = conflict.lost_at;
+  std::string subject = conflict.key;
+  if (subject.starts_with("volume//")) subject.replace(0, subject.find('/') + 1, "folder ");
+  print(one_line((id.empty() ? "" : id + "  ") + subject + ": " + conflict.reason, 0,
+                 Format::kFullTable) +
         "\n");
   if (is_kept_copy(conflict)) return print_kept_copy(conflict, hosts);
-  if (conflict.contains("doubt")) return print_doubt(conflict);
-  const std::string winner = text_at(conflict, "won_author");
+  if (conflict.doubt) return print_doubt(conflict);
+  const std::string& winner = conflict.won_author;
   print_detail("The change made on " + author + " at " + at +
                (winner.empty() ? " was not applied."
                                : " was overwritten by one made on " + winner + " at " +
-                                     text_at(conflict, "won_at") + "."));
+                                     conflict.won_at + "."));
   if (id.empty()) return;
-  const auto details = ask_json(agent, conflict_path(id));
+  const auto details = ask_conflict(agent, id);
   if (details)
     print_differences(*details, format);
   else
     print_detail(details.error().message);
-  if (field(conflict, {"restorable"}) == true)
+  if (conflict.restorable.value_or(false))
     print_detail("Apply that change again with `kith conflicts restore " + id + "`.");
   print_detail("Keep the current version with `kith conflicts dismiss " + id + "`.");
 }
@@ -214,12 +215,12 @@ int list_conflicts(const AgentClient& agent, Format format) {
   const auto conflicts = ask_list(agent, "/kith/v1/conflicts");
   if (!conflicts) return fail_with(conflicts.error());
   if (format == Format::kJson) return report_json(*conflicts);
-  if (conflicts->empty()) print("No conflicts.\n");
+  const auto all = answers_from<ConflictAnswer>(*conflicts);
+  if (all.empty()) print("No conflicts.\n");
   std::vector<ProtectedHost> hosts;
-  if (std::any_of(conflicts->begin(), conflicts->end(), is_kept_copy))
-    hosts = ask_protected_hosts(agent).value_or(hosts);
-  for (const Json& conflict : *conflicts) {
-    if (&conflict != &conflicts->front()) print("\n");
+  if (std::ranges::any_of(all, is_kept_copy)) hosts = ask_protected_hosts(agent).value_or(hosts);
+  for (const ConflictAnswer& conflict : all) {
+    if (&conflict != &all.front()) print("\n");
     print_conflict(agent, conflict, hosts, format);
   }
   return 0;
@@ -227,17 +228,17 @@ int list_conflicts(const AgentClient& agent, Format format) {
 
 int restore_overwritten(const AgentClient& agent, const std::string& id) {
   if (id.empty()) return fail_with({ErrorCode::kInvalid, "name a conflict by its ID"});
-  const auto conflict = ask_json(agent, conflict_path(id));
+  const auto conflict = ask_conflict(agent, id);
   if (!conflict) return fail_with(conflict.error());
   const auto nodes = ask_list(agent, "/kith/v1/nodes");
   if (!nodes) return fail_with(nodes.error());
-  const std::string full_id = text_at(*conflict, "id");
+  const std::string full_id = conflict->id.value_or(id);
   if (const auto done = agent.ask("POST", conflict_path(full_id) + "/restore"); !done)
     return fail_with(done.error());
-  print(one_line("Restored " + text_at(*conflict, "key") + " as it was changed on " +
-                     text_at(*conflict, "lost_author") + ".",
-                 0, Format::kFullTable) +
-        "\n");
+  print(
+      one_line("Restored " + conflict->key + " as it was changed on " + conflict->lost_author + ".",
+               0, Format::kFullTable) +
+      "\n");
   std::vector<std::string> missed;
   if (const auto found = dismiss_everywhere(agent, *nodes, full_id, missed); !found)
     return fail_with(found.error());
@@ -253,14 +254,14 @@ int dismiss_overwritten(const AgentClient& agent, std::vector<std::string> ids, 
   const auto nodes = ask_list(agent, "/kith/v1/nodes");
   if (!nodes) return fail_with(nodes.error());
   if (all)
-    for (const Json& conflict : *conflicts)
-      if (!is_kept_copy(conflict) && text_at(conflict, "doubt") != "kept_here")
-        ids.push_back(text_at(conflict, "id"));
+    for (const ConflictAnswer& conflict : answers_from<ConflictAnswer>(*conflicts))
+      if (!is_kept_copy(conflict) && conflict.doubt != "kept_here")
+        ids.push_back(conflict.id.value_or(""));
   int worst = 0;
   std::vector<std::string> missed;
   for (std::string& id : ids) {
     // A prefix could mean another conflict on another node.
-    if (const auto known = ask_json(agent, conflict_path(id))) id = text_at(*known, "id");
+    if (const auto known = ask_conflict(agent, id)) id = known->id.value_or(id);
     const auto found = dismiss_everywhere(agent, *nodes, id, missed);
     if (found && *found)
       print(id + "\n");

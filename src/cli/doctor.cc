@@ -392,7 +392,7 @@ std::vector<Check> checks(const AgentClient& agent, std::vector<ProtectedHost>& 
   return out;
 }
 
-const Json* cause_of(const Check& one, const CauseView& view) {
+const FaultAnswer* cause_of(const Check& one, const CauseView& view) {
   if (one.good && !one.note) return nullptr;
   if (one.what == "warning") return view.of_warning(one.found);
   if (one.what == "service") return view.of_service(one.subject);
@@ -421,14 +421,14 @@ void print_check(const char* verdict, const std::string& what, const std::string
 
 /// Prints each cause with its consequences, and removes those from `all`.
 void print_causes(std::vector<Check>& all, CauseView& view, const Json& services, bool verbose) {
-  for (const Json& cause : view.causes()) {
+  for (const FaultAnswer& cause : view.causes()) {
     const auto follows = [&](const Check& one) { return cause_of(one, view) == &cause; };
     std::vector<Check> own;
     for (const Check& one : all)
       if (follows(one)) own.insert(one.what == "node" ? own.begin() : own.end(), one);
     std::erase_if(all, follows);
     // The check of a dead host has the fuller advice.
-    const bool dead = !own.empty() && text(cause, "code") == "host_down";
+    const bool dead = !own.empty() && cause.code == "host_down";
     const std::string headline = view.headline(cause, !dead);
     print_check(std::ranges::all_of(own, &Check::good) ? "note" : "FAULT", "host", headline);
     for (const Check& one : own)

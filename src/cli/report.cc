@@ -8,6 +8,7 @@
 #include "cli/terminal.h"
 #include "io/loop.h"
 #include "projects/owners_words.h"
+#include "report/answers.h"
 
 namespace kith {
 
@@ -29,10 +30,11 @@ Result<Json> ask_unattended(const AgentClient& agent) {
 
 std::string problem_text(const Json& problem) {
   constexpr size_t kOutputWidth = 300;
-  std::string output = text_at(problem, "output");
+  const auto symptom = answer_from<SymptomAnswer>(problem);
+  std::string output = symptom.output;
   output.erase(output.find_last_not_of(" \r\n") + 1);
   output.erase(0, output.rfind('\n') + 1);
-  return text_at(problem, "text") +
+  return symptom.text +
          (output.empty() ? "" : " (" + one_line(output, kOutputWidth, Format::kTable) + ")");
 }
 

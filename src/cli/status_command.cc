@@ -244,7 +244,7 @@ void print_warnings(const Json& status, const Json& projects, std::span<const Pr
   };
   std::vector<std::string> warnings = strings_in(field(status, {"warnings"}));
   std::erase_if(warnings, [&](const std::string& one) { return is_told_by(hosts, one); });
-  for (const Json& cause : view.causes()) {
+  for (const FaultAnswer& cause : view.causes()) {
     add(view.headline(cause));
     for (const std::string& warning : warnings)
       if (view.of_warning(warning) == &cause && (verbose || view.adds_command(warning)))

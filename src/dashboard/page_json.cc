@@ -24,6 +24,7 @@
 #include "projects/project.h"
 #include "projects/readiness.h"
 #include "projects/service_view.h"
+#include "report/answers.h"
 #include "state/image_pin.h"
 #include "state/in_place.h"
 
@@ -133,9 +134,11 @@ Json cause_rows(std::span<const Fault> faults, std::span<const NodeEntry> nodes)
   for (const NodeEntry& node : nodes)
     if (has_failed(node.view)) failed[host_fault_key(node.view, nodes)] = node.view.id;
   Json out = Json::array();
-  for (const Fault& fault : faults)
-    out.emplace_back(to_json(fault))["host"] =
-        id_or_empty(failed[fault.key.substr(0, fault.key.find('@'))]);
+  for (const Fault& fault : faults) {
+    FaultAnswer row = answer_of(fault);
+    row.host = id_or_empty(failed[fault.key.substr(0, fault.key.find('@'))]);
+    out.push_back(answer_json(row));
+  }
   return out;
 }
 
@@ -169,8 +172,7 @@ bool is_minor_event(const ClusterEvent& event) {
 Json newest_events(const std::vector<ClusterEvent>& events, size_t most) {
   Json out = Json::array();
   for (auto one = events.rbegin(); one != events.rend() && out.size() < most; ++one)
-    out.push_back(
-        {{"at", one->at.ms}, {"type", one->type}, {"action", one->action}, {"text", one->text}});
+    out.push_back(answer_json(EventRow{one->at.ms, one->type, one->action, one->text}));
   return out;
 }
 

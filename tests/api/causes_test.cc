@@ -7,6 +7,7 @@
 #include "api/health/faults.h"
 #include "base/json.h"
 #include "fake_cluster.h"
+#include "report/answers.h"
 
 namespace kith::test::causes {
 namespace {
@@ -255,7 +256,7 @@ TEST_CASE("faults: crash loops and rollbacks are urgent, and their errors are no
       const auto fault = std::ranges::find(faults, key, &kith::Fault::key);
       REQUIRE(fault != faults.end());
       CHECK(fault->urgency == Urgency::kAtOnce);
-      CHECK((dump(to_json(*fault)).find("hunter2") == std::string::npos) ==
+      CHECK((dump(answer_json(answer_of(*fault))).find("hunter2") == std::string::npos) ==
             (audience == Audience::kPublic));
     }
   }

@@ -7,13 +7,14 @@ from pathlib import Path
 
 SOURCE = Path(__file__).resolve().parents[2] / "src"
 TYPES = SOURCE / "dashboard" / "web" / "types.ts"
-# Their structs have KITH_FIELDS in the .cc file of the same name, and a type of the same name in types.ts.
-HEADERS = ("projects/protected_host.h", "api/storage/volume_list.h", "dashboard/host_move.h")
+# Their structs have KITH_FIELDS in the .cc file of the same name, and a type in types.ts.
+HEADERS = ("projects/protected_host.h", "api/storage/volume_list.h", "dashboard/host_move.h", "report/answers.h")
+RENAMED = {"FaultAnswer": "Cause", "SymptomAnswer": "Symptom", "EventRow": "ClusterEvent"}
+ONLY_FOR_COMMANDS = {"EventAnswer", "ConflictAnswer", "KeptCopyAnswer"}
 # The other answers are written key by key in these files.
 WRITERS = {
-    "Host Service Task ClusterEvent AnonymousVolume State Risk ServiceDetail Fate Share": ["dashboard/page_json.cc"],
+    "Host Service Task AnonymousVolume State Risk ServiceDetail Fate Share": ["dashboard/page_json.cc"],
     "HostUsage": ["dashboard/page_json.cc", "dashboard/host_survey.cc"],
-    "Cause Symptom": ["api/health/faults.cc"],
     "Unattended Snapshot Schedule Run": ["api/health/unattended.cc", "api/schedules/schedule_status.cc"],
     "Project": ["projects/protection.cc", "api/projects/project_json.cc"],
     "Drill": ["projects/drill_record.cc"],
@@ -43,7 +44,9 @@ def in_typescript(cxx):
         return f"{in_typescript(inner[1])}[]"
     if inner := re.fullmatch(r"std::map<std::string, (.*)>", cxx):
         return f"Record<string, {in_typescript(inner[1])}>"
-    return "number" if re.fullmatch(r"u?int\d*(_t)?|size_t", cxx) else {"std::string": "string", "bool": "boolean"}.get(cxx, cxx)
+    if re.fullmatch(r"u?int\d*(_t)?|size_t", cxx):
+        return "number"
+    return {"std::string": "string", "bool": "boolean", **RENAMED}.get(cxx, cxx)
 
 
 def agent_types():
@@ -53,7 +56,7 @@ def agent_types():
         bodies = dict(re.findall(r"^struct (\w+) \{(.*?)^\};", without_comments((SOURCE / header).read_text()), re.DOTALL | re.MULTILINE))
         for name, keys in re.findall(r"KITH_FIELDS\((\w+),([^)]*)\)", (SOURCE / header).with_suffix(".cc").read_text()):
             members = re.findall(r"^  (\w[\w:<>, ]*) (\w+)(?: =[^;]*)?;", bodies[name], re.MULTILINE)
-            out[name] = {key: in_typescript(cxx) for cxx, key in members}, set(re.findall(r"\w+", keys))
+            out[RENAMED.get(name, name)] = {key: in_typescript(cxx) for cxx, key in members}, set(re.findall(r"\w+", keys))
     return out
 
 
@@ -61,7 +64,7 @@ def differences(text):
     """The client may leave out a key that it does not read."""
     client, agent = client_types(text), agent_types()
     writers = {name: files for names, files in WRITERS.items() for name in names.split()}
-    out = [f"{name} is not in types.ts" for name in [*agent, *writers] if name not in client]
+    out = [f"{name} is not in types.ts" for name in [*agent, *writers] if name not in {*client, *ONLY_FOR_COMMANDS}]
     for name, body in client.items():
         if name in agent:
             for key, shape in (field.split(": ") for field in body.split("; ")):
@@ -89,6 +92,7 @@ class Types(unittest.TestCase):
                 ("  runs_on: string;", "  run_on: string;", "ProtectedHost.run_on is string in types.ts, and missing in C++"),
                 ("LastFailover | null;", "LastFailover;", "ProtectedHost.last_failover is LastFailover in types.ts"),
                 ("discards: boolean", "discards: string", "MovePreview.discards is string in types.ts, and boolean in C++"),
+                ("symptoms: Symptom[];", "symptoms: string[];", "Cause.symptoms is string[] in types.ts, and Symptom[] in C++"),
                 ("  protects:", "  protect:", "State.protect is not written in dashboard/page_json.cc"),
                 ("export type Primaries", "export type New = { a: string };\nexport type Primaries", "New has no source")]:
             (found,) = differences(TYPES.read_text().replace(right, wrong))

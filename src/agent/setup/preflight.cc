@@ -13,6 +13,7 @@
 #include "base/json_path.h"
 #include "cli/client.h"
 #include "io/address.h"
+#include "report/answers.h"
 #include "volumes/tree/files.h"
 
 namespace kith::setup {
@@ -91,11 +92,9 @@ std::optional<ClusterKey> stored_key(const std::string& data_dir) {
 std::map<std::string, std::string> symptoms_of(const AgentClient& agent) {
   std::map<std::string, std::string> all;
   const auto answer = agent.ask("GET", "/kith/v1/faults", {}, std::chrono::seconds(10));
-  const Json faults = Json::parse(answer.value_or(""), nullptr, false);
-  if (!faults.is_array()) return all;
-  for (const Json& fault : faults)
-    for (const Json& symptom : field(fault, {"symptoms"}))
-      all[text_at(symptom, "code")] = text_at(symptom, "text");
+  for (const FaultAnswer& fault :
+       answers_from<FaultAnswer>(Json::parse(answer.value_or(""), nullptr, false)))
+    for (const SymptomAnswer& symptom : fault.symptoms) all[symptom.code] = symptom.text;
   return all;
 }
 

@@ -6,11 +6,11 @@
 #include "api/health/causes.h"
 #include "api/health/unattended.h"
 #include "api/native/public_view.h"
-#include "base/json.h"
 #include "cluster/cluster_storage.h"
 #include "cluster/cluster_view.h"
 #include "failover/policy.h"
 #include "projects/protection_checks.h"
+#include "report/answers.h"
 #include "state/daily_labels.h"
 
 namespace kith {
@@ -93,27 +93,22 @@ std::vector<Fault> current_faults(Cluster& cluster, Audience audience, WallTime 
   return faults;
 }
 
-Json to_json(const Symptom& symptom) {
-  return {{"code", symptom.code},
-          {"text", symptom.text},
-          {"output", symptom.output},
-          {"service", symptom.service},
-          {"project", symptom.project}};
+SymptomAnswer answer_of(const Symptom& symptom) {
+  return {symptom.code, symptom.text, symptom.output, symptom.service, symptom.project};
 }
 
-Json to_json(const Fault& fault) {
-  constexpr std::array<std::string_view, 3> kWords = {"passing", "lasting", "at_once"};
-  Json symptoms = Json::array();
-  for (const Symptom& symptom : fault.symptoms) symptoms.push_back(to_json(symptom));
-  return {{"key", fault.key},
-          {"code", fault.code},
-          {"title", fault.title},
-          {"host", fault.host},
-          {"services", fault.services},
-          {"projects", fault.projects},
-          {"local", fault.local},
-          {"urgency", kWords.at(static_cast<size_t>(fault.urgency))},
-          {"symptoms", std::move(symptoms)}};
+FaultAnswer answer_of(const Fault& fault) {
+  constexpr std::array kWords = {"passing", "lasting", "at_once"};
+  FaultAnswer out{.key = fault.key,
+                  .code = fault.code,
+                  .title = fault.title,
+                  .host = fault.host,
+                  .services = fault.services,
+                  .projects = fault.projects,
+                  .local = fault.local,
+                  .urgency = kWords.at(static_cast<size_t>(fault.urgency))};
+  for (const Symptom& symptom : fault.symptoms) out.symptoms.push_back(answer_of(symptom));
+  return out;
 }
 
 }  // namespace kith

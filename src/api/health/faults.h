@@ -7,12 +7,14 @@
 #include <span>
 #include <vector>
 
-#include "base/json_fwd.h"
 #include "cluster/cluster.h"
 #include "projects/readiness.h"
 #include "report/fault.h"
 
 namespace kith {
+
+struct FaultAnswer;
+struct SymptomAnswer;
 
 enum class Audience : uint8_t {
   kAdmin,
@@ -44,7 +46,7 @@ struct Examination {
 [[nodiscard]] std::vector<Fault> current_faults(Cluster& cluster, Audience audience, WallTime now,
                                                 std::span<const Symptom> probed = {});
 
-[[nodiscard]] Json to_json(const Symptom& symptom);
-[[nodiscard]] Json to_json(const Fault& fault);
+[[nodiscard]] SymptomAnswer answer_of(const Symptom& symptom);
+[[nodiscard]] FaultAnswer answer_of(const Fault& fault);
 
 }  // namespace kith

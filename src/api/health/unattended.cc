@@ -8,6 +8,7 @@
 #include "base/time_text.h"
 #include "cluster/cluster_view.h"
 #include "projects/operation_report.h"
+#include "report/answers.h"
 
 namespace kith {
 namespace {
@@ -60,7 +61,8 @@ Json to_json(const Unattended& state) {
     out["snapshots"].emplace_back(last_snapshot_json(project))["project"] = name;
   for (const ScheduleStatus& schedule : state.schedules)
     out["schedules"].push_back(to_json(schedule));
-  for (const Symptom& symptom : state.symptoms) out["problems"].push_back(to_json(symptom));
+  for (const Symptom& symptom : state.symptoms)
+    out["problems"].push_back(answer_json(answer_of(symptom)));
   return out;
 }
 

@@ -23,6 +23,7 @@
 #include "cluster/cluster_storage.h"
 #include "cluster/cluster_view.h"
 #include "projects/protection_checks.h"
+#include "report/answers.h"
 
 namespace kith {
 namespace {
@@ -199,7 +200,7 @@ void NativeApi::faults(const Call& call) {
   refresh_evidence(cluster_, [this, exchange = call.exchange] {
     JsonList out;
     for (const Fault& fault : current_faults(cluster_, Audience::kAdmin, read_now().wall))
-      out.add(to_json(fault));
+      out.add(answer_json(answer_of(fault)));
     exchange->send_json(200, out.finish());
   });
 }

@@ -11,6 +11,7 @@
 #include "base/time_text.h"
 #include "projects/protection.h"
 #include "projects/service_view.h"
+#include "report/answers.h"
 #include "state/kinds.h"
 #include "state/voters_doc.h"
 
@@ -60,22 +61,21 @@ Json lost_document(const std::string& key, const std::string& body) {
   return std::move(*document);
 }
 
-Json conflict_fields(const ConflictEntry& one, bool id) {
-  Json out = {{"key", one.key},
-              {"reason", one.reason},
-              {"lost_at", rfc3339(one.lost_at)},
-              {"lost_author", one.lost_author},
-              {"won_at", rfc3339(one.won_at)},
-              {"won_author", one.won_author},
-              {"lost", lost_document(one.key, one.lost_body)}};
-  if (id) {
-    out["id"] = conflict_id(one);
-    out["removal"] = one.lost_body.empty();
-    if (one.doubt != Doubt::kNone)
-      out["doubt"] = one.doubt == Doubt::kHeldBack ? "held_back" : "kept_here";
-    out["restorable"] =
-        !one.lost_body.empty() && !one.key.starts_with("volume/") && kind_of(one.key).in_backups;
-  }
+ConflictAnswer conflict_answer(const ConflictEntry& one, bool id) {
+  ConflictAnswer out{.key = one.key,
+                     .reason = one.reason,
+                     .lost_at = rfc3339(one.lost_at),
+                     .lost_author = one.lost_author,
+                     .won_at = rfc3339(one.won_at),
+                     .won_author = one.won_author,
+                     .lost = lost_document(one.key, one.lost_body)};
+  if (!id) return out;
+  out.id = conflict_id(one);
+  out.removal = one.lost_body.empty();
+  if (one.doubt != Doubt::kNone)
+    out.doubt = one.doubt == Doubt::kHeldBack ? "held_back" : "kept_here";
+  out.restorable =
+      !one.lost_body.empty() && !one.key.starts_with("volume/") && kind_of(one.key).in_backups;
   return out;
 }
 
@@ -299,14 +299,14 @@ std::string name_json(const NameReport& report) {
 
 std::string conflicts_json(std::span<const ConflictEntry> conflicts, bool ids) {
   JsonList out;
-  for (const ConflictEntry& one : conflicts) out.add(conflict_fields(one, ids));
+  for (const ConflictEntry& one : conflicts) out.add(answer_json(conflict_answer(one, ids)));
   return out.finish();
 }
 
 std::string conflict_json(const ConflictEntry& conflict, const std::string& current) {
-  Json out = conflict_fields(conflict, true);
-  out["current"] = current.empty() ? Json() : lost_document(conflict.key, current);
-  return dump(out);
+  ConflictAnswer out = conflict_answer(conflict, true);
+  out.current.emplace(current.empty() ? Json() : lost_document(conflict.key, current));
+  return dump(answer_json(out));
 }
 
 std::string keys_json(std::span<const KeyEntry> keys) {
@@ -329,14 +329,8 @@ std::string key_json(const std::string& id) {
 }
 
 std::string native_event_json(const ClusterEvent& event) {
-  return dump(Json{{"at", rfc3339(event.at)},
-                   {"at_ms", event.at.ms},
-                   {"type", event.type},
-                   {"action", event.action},
-                   {"id", event.id},
-                   {"name", event.name},
-                   {"text", event.text},
-                   {"attributes", map_of(event.attributes)}});
+  return dump(answer_json(EventAnswer{rfc3339(event.at), event.at.ms, event.type, event.action,
+                                      event.id, event.name, event.text, event.attributes}));
 }
 
 }  // namespace kith

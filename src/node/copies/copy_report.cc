@@ -10,6 +10,7 @@
 #include "node/copies/ignored_data.h"
 #include "node/copies/primary_role.h"
 #include "node/store/work.h"
+#include "report/answers.h"
 #include "report/copy_warning.h"
 #include "state/copy_standing.h"
 #include "state/damaged_copy.h"
@@ -243,24 +244,19 @@ const char* reason_of(const KeptCopy& kept) {
   return kept.diverged ? "written on both sides" : "in the way of a copy";
 }
 
-std::string quoted(const std::string& text) {
-  std::string out = "\"";
-  for (const char c : escape_controls(text))
-    out += c == '"' || c == '\\' ? std::string{'\\', c} : std::string{c};
-  return out + "\"";
-}
-
 std::string kept_json(const KeptCopy& kept) {
   constexpr std::array kForms = {"whole", "differences", "good_files"};
-  std::string names;
-  for (const std::string& name : kept.names) names += (names.empty() ? "" : ",") + quoted(name);
-  return "{\"id\":" + quoted(kept.id) + ",\"name\":" + quoted(kept.name()) +
-         ",\"path\":" + quoted(kept.path) + ",\"volume\":" + quoted(kept.item.name) +
-         ",\"form\":\"" + kForms.at(static_cast<size_t>(kept.form)) +
-         "\",\"bytes\":" + (kept.bytes < 0 ? "null" : std::to_string(kept.bytes)) +
-         ",\"files\":" + std::to_string(kept.files) + ",\"names\":[" + names +
-         "],\"partial\":" + (kept.partial ? "true" : "false") + ",\"power_cut\":" +
-         (kept.form == KeptCopy::Form::kGoodFiles && kept.diverged ? "true" : "false") + "}";
+  KeptCopyAnswer out{.id = escape_controls(kept.id),
+                     .name = escape_controls(kept.name()),
+                     .path = escape_controls(kept.path),
+                     .volume = escape_controls(kept.item.name),
+                     .form = kForms.at(static_cast<size_t>(kept.form)),
+                     .files = kept.files,
+                     .partial = kept.partial,
+                     .power_cut = kept.form == KeptCopy::Form::kGoodFiles && kept.diverged};
+  if (kept.bytes >= 0) out.bytes = kept.bytes;
+  for (const std::string& name : kept.names) out.names.push_back(escape_controls(name));
+  return dump(answer_json(out));
 }
 
 }  // namespace
