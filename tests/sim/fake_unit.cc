@@ -71,12 +71,15 @@ void FakeUnit::replace_missing_data() {
   if (!at || host(*at).set() == nullptr) return;
   for (const PartFate& part : host(*at).set()->fates)
     for (const StorageItem& item : part.items) {
-      const auto has_deleted = [&](const std::string& project) {
-        return wishes_.at(project).doubtful && wishes_.at(project).deleted.contains(item);
-      };
-      if (part.state == PartFate::State::kHeld && std::ranges::any_of(part.projects, has_deleted) &&
-          !copiers_.disk(*at).lacks_disk_of(item))
-        copiers_.create(*at, item);
+      if (part.state != PartFate::State::kHeld || copiers_.disk(*at).lacks_disk_of(item)) continue;
+      for (const std::string& project : part.projects)
+        // A disk that went just after the deletion has come back without the folder.
+        if (Wish& wish = wishes_.at(project);
+            wish.deleted.contains(item) &&
+            (wish.doubtful || (!wish.settled && item.name.starts_with(kUsbDisk)))) {
+          copiers_.create(*at, item);
+          wish.doubtful = true;
+        }
     }
 }
 
