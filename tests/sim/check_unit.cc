@@ -492,9 +492,14 @@ void UnitChecker::now_and_then(World& world) {
       cut = cut || !world.connected(host, other);
     }
     const bool stopped = !at.agent_up() && !docker(host).shutting_down;
-    if (cut || stopped || (!knows_faults && world.was_disturbed()) ||
-        (docker(host).has_permit() && 2 * agents <= world.size()))
-      note_disorder(host);
+    // No voter learns what it writes now. A container writes as it stops, after the permit.
+    const bool unheard =
+        2 * agents <= world.size() &&
+        (docker(host).has_permit() ||
+         std::ranges::any_of(docker(host).containers(), [&](const auto& one) {
+           return docker(host).works(one.second) && wishes_.at(one.second.project).has_joined;
+         }));
+    if (cut || stopped || unheard || (!knows_faults && world.was_disturbed())) note_disorder(host);
   }
   if (now < next_step_) return;
   next_step_ = now + kUnitLook;

@@ -176,6 +176,11 @@ void FakeUnit::delete_data(size_t at, const StorageItem& item) {
   copiers_.remove(at, item);
   if (item.kind == StorageItem::Kind::kVolume) copiers_.remove_marker(at, item);
   host(at).docker.events.changed();
+  // A volume that was made there during a failover, and that kith has never had, would join later.
+  if (const size_t other = 1 - at; item.kind == StorageItem::Kind::kVolume &&
+                                   !copiers_.disk(other).ledger.contains(item) &&
+                                   !host(other).docker.mounts(item))
+    copiers_.remove(other, item);
 }
 
 void FakeUnit::apply(Wish& wish, size_t at) {
