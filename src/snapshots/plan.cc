@@ -279,6 +279,22 @@ class SnapshotPlanner {
           wish(host, item, {SnapshotMode::kInstant, true, true});
     }
     if (!has_project && !lacks.empty()) object(lacks);
+    name_unprotected(unit);
+  }
+
+  /// The owner may take the host's snapshot for one of everything on it.
+  void name_unprotected(const HostUnit& unit) {
+    for (const auto& [project, why] : unit.behind)
+      out_.left_out.push_back(project + ": it stays behind, so it is not protected");
+    for (const std::string& project : unit.skipped)
+      out_.left_out.push_back(project + ": `kith protect` skips it");
+    for (const auto& [names, why] : {std::pair(&unit.excluded, "`kith protect` excludes it"),
+                                     {&unit.shares, "it is on a network share"}})
+      for (const std::string& source : *names)
+        if (Coverage{}.role_of(source, true) != MountRole::kHosts)
+          left_out_[{
+              source.starts_with('/') ? StorageItem::Kind::kPath : StorageItem::Kind::kVolume,
+              source}] = why;
   }
 
   /// Why the primary cannot give that part's data; empty if it can.

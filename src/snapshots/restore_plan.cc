@@ -368,14 +368,17 @@ class RestorePlanner {
     }
     if (const std::string stops = stop_note(); !stops.empty()) fitted_.notes.insert(stops);
     if (out_.record.member.empty()) return;
-    for (const auto& [name, project] : unit_in(source_.definitions, unit.name).projects) {
+    const HostUnit stored = unit_in(source_.definitions, unit.name);
+    for (const auto& [name, project] : stored.projects) {
       if (source_.has_project(unit, name)) continue;
       neighbours_.insert(name);
       for (const auto* items : {&project.items, &project.files})
         for (const StorageItem& item : *items) neighbours_.insert(item.name);
     }
+    for (const auto& [name, why] : stored.behind) neighbours_.insert(name);
+    neighbours_.insert(stored.skipped.begin(), stored.skipped.end());
     // The files that only Compose reads belong to no project.
-    for (const UnitPart& part : unit_in(source_.definitions, unit.name).parts())
+    for (const UnitPart& part : stored.parts())
       if (part.projects.empty())
         for (const StorageItem& item : part.items) neighbours_.insert(item.name);
   }

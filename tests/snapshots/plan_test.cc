@@ -139,6 +139,24 @@ TEST_CASE_FIXTURE(Project, "plan: a project that is left or held is a gap in its
   CHECK(plan_snapshot(view).obstacle == "shop: its disk is missing");
 }
 
+TEST_CASE_FIXTURE(Project, "plan: a host's snapshot names all that is not protected") {
+  HostUnit unit{.name = "host-h1", .anchored = true};
+  unit.projects["blog"].items = {{StorageItem::Kind::kPath, "/blog"}};
+  unit.behind["house"] = "It uses a device";
+  unit.skipped = {"test"};
+  unit.excluded = {"/dev/ttyUSB0", "/srv/films", "blog_cache"};
+  unit.shares = {"/mnt/nfs"};
+  add(unit.service(), {}).spec.labels[kInPlaceLabel] = to_json(unit);
+  places.copy_sets.emplace_back(CopySet{CopySet::Phase::kServing, {{unit.service(), 1, {}}}})
+      .primary = nodes[0].id;
+  CHECK(plan_snapshot(view).left_out ==
+        std::vector<std::string>{
+            "house: it stays behind, so it is not protected", "test: `kith protect` skips it",
+            "volume blog_cache: `kith protect` excludes it", "/mnt/nfs: it is on a network share",
+            "/srv/films: `kith protect` excludes it"});
+  CHECK_FALSE(plan_snapshot(view).gaps);
+}
+
 TEST_CASE_FIXTURE(Project, "plan: a stopped slot has the anonymous volume of its last host") {
   add("db", {}).homes[1] = nodes[1].id;
   for (const NodeView& node : nodes) view.found.push_back({{"v", "db", 1, "/data"}, "db", node.id});
