@@ -82,6 +82,12 @@ std::string left_projects_text(const CopySet& set) {
          " not run";
 }
 
+std::string unprotected_text(const std::vector<std::string>& names) {
+  return listed(names) +
+         (names.size() == 1 ? " is down, because it is" : " are down, because they are") +
+         " not protected";
+}
+
 std::string part_name(const PartFate& part) {
   std::vector<std::string> names(part.projects.begin(), part.projects.end());
   if (names.empty())

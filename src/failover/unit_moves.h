@@ -28,6 +28,8 @@ struct MoveOutlook {
 [[nodiscard]] std::vector<std::string> left_projects(const CopySet& set);
 /// `a and b were left behind, and do not run`; empty if there are none.
 [[nodiscard]] std::string left_projects_text(const CopySet& set);
+/// The same for projects that stay behind on a host that has failed.
+[[nodiscard]] std::string unprotected_text(const std::vector<std::string>& names);
 
 /// Its projects, or its files if it has none.
 [[nodiscard]] std::string part_name(const PartFate& part);

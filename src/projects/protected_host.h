@@ -48,7 +48,8 @@ struct HostFinding {
 struct ProtectedProject {
   std::string name;
   std::string folder = {};
-  /// `up`, `degraded`, `starting`, `moving`, `stopped` or `down`; empty if it stays behind.
+  /// `up`, `degraded`, `starting`, `moving`, `stopped` or `down`. Of one that stays behind, it is
+  /// `down` while its host has failed, and empty otherwise.
   std::string state = {};
   /// `protected`, `manual`, `syncing`, `at_risk`, `stopped`, `down`; `off` if it stays behind.
   std::string protection = {};

@@ -150,7 +150,13 @@ class HostDescription {
       if (one.code != kProjectStarting)
         out.findings.push_back({one.code, words(one.text), one.passing});
     }
-    if (!protects) return out;
+    if (!protects) {
+      const auto runs_it = [&](const NodeEntry& node) {
+        return node.view.name == out.host && !has_failed(node.view);
+      };
+      if (!out.behind.empty() && std::ranges::none_of(view_.nodes, runs_it)) out.state = "down";
+      return out;
+    }
     const UnitProject& summary = unit_.projects.at(member.name);
     out.folder = summary.folder;
     if (member.lag) out.lag_ms = std::chrono::ceil<std::chrono::milliseconds>(*member.lag).count();
@@ -290,10 +296,18 @@ class HostDescription {
                (last->from == out_.home ? "" : " " + last->from + " failed");
       out += ". ";
     }
+    std::vector<std::string> down;
+    for (const ProtectedProject& one : out_.projects)
+      if (!one.behind.empty() && one.state == "down") down.push_back(one.name);
+    out += way_back(node, back);
+    return down.empty() ? out : out + ". " + unprotected_text(down);
+  }
+
+  [[nodiscard]] std::string way_back(const NodeEntry* node, bool back) {
     if (node == nullptr)
-      return out + "To make " + out_.runs_on + " their home, run " +
+      return "To make " + out_.runs_on + " their home, run " +
              move_command("--home " + out_.runs_on);
-    return out + way_home(node->view, back);
+    return way_home(node->view, back);
   }
 
   [[nodiscard]] std::string way_home(const NodeView& node, bool back) {

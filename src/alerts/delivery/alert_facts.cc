@@ -3,6 +3,7 @@
 #include <algorithm>
 
 #include "base/listed.h"
+#include "base/size_text.h"
 #include "cluster/cluster_copies.h"
 #include "cluster/cluster_storage.h"
 #include "failover/forecast.h"
@@ -11,7 +12,9 @@
 #include "failover/unit_moves.h"
 #include "projects/owners_words.h"
 #include "projects/project.h"
+#include "projects/unit_history.h"
 #include "state/protection.h"
+#include "state/unit_service.h"
 
 namespace kith {
 namespace {
@@ -68,16 +71,35 @@ void shorten_title(Fault& fault) {
   fault.title.erase(end);
 }
 
+/// As the new primary of a protected host has recorded it. Empty if that is not known.
+std::string recorded_loss(Cluster& cluster, const CopySet& set) {
+  for (const ActionRecord& record : cluster.actions(kUnitActions))
+    if (record.name == FailoverRecord::name(unit_or_empty(set.policy).name) &&
+        record.host == set.primary)
+      if (const FailoverRecord one = failover_record_in(record);
+          one.branch == set.record.copy.lineage.branch() && one.lost_ms)
+        return span_text(std::chrono::milliseconds(std::max<int64_t>(*one.lost_ms, 1)));
+  return {};
+}
+
+/// `loss`: the time whose writes may be missing, if it is known.
 alerts::Event failover_event(const Cluster& cluster, const CopySet& set,
                              const std::string& generation, const std::string& from,
-                             const std::string& to) {
+                             const std::string& to, const std::string& loss) {
   std::set<std::string> names;
   for (const ServiceEntry& service : cluster.services())
     if (std::ranges::count(set.members, service.doc.name, &SlotKey::service) != 0)
       names.insert(project_or_service(service.doc));
-  std::string details = return_text(set, from);
+  std::string details = (loss.empty() ? "The last writes" : "Writes of the last " + loss) + " on " +
+                        from + " may be missing.";
+  if (const std::string back = return_text(set, from); !back.empty()) details += " " + back;
   if (const std::string left = left_projects_text(set); !left.empty())
-    details += (details.empty() ? "" : " ") + left + ". `kith status` shows the choices.";
+    details += " " + left + ". `kith status` shows the choices.";
+  const HostUnit& unit = unit_or_empty(set.policy);
+  std::vector<std::string> unprotected;
+  for (const auto& [name, why] : unit.behind)
+    if (!unit.behind_on.contains(name) && is_home_of(set, {}, from)) unprotected.push_back(name);
+  if (!unprotected.empty()) details += " " + unprotected_text(unprotected) + ".";
   // The seed outlasts a change of the set's members, and differs for new data under an old name.
   return {.key = "failover/" + std::to_string(set.record.copy.lineage.seed) + "." + generation,
           .code = alerts::kFailover,
@@ -140,7 +162,8 @@ std::vector<alerts::Event> events_to_send(Cluster& cluster, WallTime since) {
     // A reinstalled host takes over from its own former identity.
     if (names.contains(old->node) && names[old->node] != names[set.primary])
       out.push_back(failover_event(cluster, set, std::to_string(set.record.copy.rank.generation),
-                                   names[old->node], names[set.primary]));
+                                   names[old->node], names[set.primary],
+                                   recorded_loss(cluster, set)));
   }
   return out;
 }
@@ -151,12 +174,8 @@ std::optional<alerts::Event> failover_in(const ClusterEvent& event, Cluster& clu
   const auto set = std::ranges::find(sets, event.name, &CopySet::name);
   if (set == sets.end()) return std::nullopt;
   const auto& about = event.attributes;
-  alerts::Event out =
-      failover_event(cluster, *set, about.at("generation"), about.at("from"), about.at("node"));
-  if (about.contains("at_risk"))
-    out.details = "Writes of the last " + about.at("at_risk") + " on " + out.host +
-                  " may be missing." + (out.details.empty() ? "" : " " + out.details);
-  return out;
+  return failover_event(cluster, *set, about.at("generation"), about.at("from"), about.at("node"),
+                        about.contains("at_risk") ? about.at("at_risk") : "");
 }
 
 }  // namespace kith
