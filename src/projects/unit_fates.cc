@@ -237,7 +237,9 @@ Backlog PartVerdict::backlog() const {
   Backlog out;
   if (part_.state == FateState::kLeft) return out;
   for (const auto& [node, state] : set_.record.standbys)
-    if (const Backlog one = standing_on(node, own_).backlog; is_worse(one, out)) out = one;
+    if (const Backlog one = standing_on(node, own_).backlog;
+        view_.reaches(node) && is_worse(one, out))
+      out = one;
   return out;
 }
 

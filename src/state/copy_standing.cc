@@ -32,9 +32,18 @@ CopyStanding CopyWitness::standing(const std::vector<StorageItem>& items) const 
     if (link.current_at != Instant::min())
       out.lag = std::max(out.lag, std::optional(now.mono - link.current_at));
   }
+  // Until the first round after its start, a standby knows only when idle data last changed.
+  const auto is_vouched_for = [&](const StorageItem& item) {
+    const PublishedCopy* source = of_primary == nullptr ? nullptr : of_primary->find(item);
+    return source != nullptr && source->standbys.contains(self) &&
+           source->standbys.at(self) == StandbyState::kCurrent &&
+           std::ranges::none_of(facts->links, [&](const CopyLink& link) {
+             return link.current_at != Instant::min() && std::ranges::count(link.items, item) != 0;
+           });
+  };
   if (facts != nullptr && standby == self)
     for (const StorageItem& item : items)
-      out.lag = std::max(out.lag, own_copy_lag(*facts, item, now));
+      if (!is_vouched_for(item)) out.lag = std::max(out.lag, own_copy_lag(*facts, item, now));
   if (!sends && of_primary != nullptr)
     for (const PublishedBacklog& one : of_primary->backlogs) {
       if (one.standby != standby || std::ranges::count(items, one.item) == 0) continue;

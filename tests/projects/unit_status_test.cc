@@ -189,6 +189,26 @@ TEST_CASE_FIXTURE(Home,
   CHECK(all.backlog == mail_link().backlog);
 }
 
+TEST_CASE_FIXTURE(Home, "unit status: a standby that has just started takes idle data for no lag") {
+  copier.links.clear();
+  for (const StorageItem& item : set.items) {
+    copier.copies[item] = docs[kNuc].copies[item].copy;
+    copier.copies[item].taken = {now.wall.ms - 240'000};
+  }
+  ClusterView seen = view();
+  seen.self = kNuc;
+  CHECK(project_statuses(seen).at(0).members.at(0).summary() == "is protected");
+  docs[kNas].copies[data_of("mail")].standbys[kNuc] = StandbyState::kLagging;
+  CHECK(project_statuses(seen).at(0).members.at(0).summary() == Contains("lags by 4 min"));
+}
+
+TEST_CASE_FIXTURE(Home, "unit status: a standby that is down is no project's backlog") {
+  mail_link().backlog = {Backlog::Cause::kFault};
+  CHECK(host().members.at(0).backlog == mail_link().backlog);
+  nodes.back().view.liveness = Liveness::kDead;
+  CHECK_FALSE(host().members.at(0).backlog);
+}
+
 TEST_CASE_FIXTURE(Home, "unit status: a copy that gives way for room says so before and after") {
   PublishedCopy& theirs = docs[kNuc].copies.at(data_of("mail"));
   theirs.wants_room = true;
@@ -530,6 +550,13 @@ TEST_CASE_FIXTURE(Owner, "owner: a failover is told with its time, its loss and 
     records.front().body =
         to_json(FailoverRecord{service.doc.id, 5, "nas", now.wall.ms - 60'000, 40'000});
     CHECK(told().story == Contains("with data from at most 40 s before"));
+  }
+  SUBCASE("a project has stayed behind") {
+    unit->behind["house"] = "It uses a device";
+    CHECK(told().story.ends_with("nas is back. house is down, because it is not protected"));
+    CHECK(told().projects.back().state == "down");
+    nodes.front().view.liveness = Liveness::kAlive;
+    CHECK(told().projects.back().state.empty());
   }
   SUBCASE("a project is stopped") {
     unit->projects["wiki"].not_up["wiki"] = Ailment::kStopped;
