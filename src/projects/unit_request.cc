@@ -291,17 +291,19 @@ UnitDecision UnitProposal::decide(const ClusterView& view, const SurveyOutcome& 
 
 std::string UnitProposal::json_of(const UnitDecision& decision, const ClusterView& view) const {
   const HostUnit& unit = decision.plan.unit;
+  const auto bytes_of = [&](const std::string& name) {
+    return decision.plan.bytes.contains(name) ? decision.plan.bytes.at(name) : -1;
+  };
   Json projects = Json::array();
   std::map<std::string, std::set<std::string>> neighbours;
   for (const auto& [name, project] : unit.projects) {
     Json items = Json::array();
     for (const StorageItem& item : project.items) items.push_back(item.name);
-    const auto bytes = decision.plan.bytes.find(name);
     projects.push_back(
         {{"name", name},
          {"containers", project.containers},
          {"items", std::move(items)},
-         {"bytes", bytes == decision.plan.bytes.end() ? -1 : bytes->second},
+         {"bytes", bytes_of(name)},
          {"unmounted", found_.contains(name) ? Json(found_.at(name).unmounted) : Json::object()},
          {"unfit", unfit_on(unit, {.items = {}, .projects = {name}},
                             &copies_on(view, decision.plan.standby))},
@@ -313,7 +315,13 @@ std::string UnitProposal::json_of(const UnitDecision& decision, const ClusterVie
   }
   Json behind = Json::array();
   for (const auto& [name, why] : unit.behind)
-    behind.push_back({{"name", name}, {"reason", why}, {"neighbours", neighbours[name]}});
+    behind.push_back(
+        {{"name", name},
+         {"reason", why},
+         {"neighbours", neighbours[name]},
+         {"containers",
+          found_.contains(name) ? Json(found_.at(name).summary.containers) : Json::array()},
+         {"bytes", bytes_of(name)}});
   std::set<Caveat> caveats;
   // One that stays behind joins after its fix, without another plan.
   for (const auto& [name, candidate] : found_)

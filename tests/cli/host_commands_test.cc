@@ -67,14 +67,19 @@ TEST_CASE_FIXTURE(LeftAgent, "left project: a start on its copy says what is los
 }
 
 TEST_CASE_FIXTURE(LeftAgent, "left project: protect warns of it, and fails only for that one") {
-  answers["/kith/v1/hosts/protect"] = {
-      {"name", "host-nas"}, {"primary", "nuc"}, {"standby", "nas"}};
+  const Json house = {{"name", "house"}, {"containers", {"house-app-1"}}, {"bytes", 4000}};
+  answers["/kith/v1/hosts/protect"] = {{"name", "host-nas"},
+                                       {"primary", "nuc"},
+                                       {"standby", "nas"},
+                                       {"projects", Json::array({member("wiki", false)})},
+                                       {"behind", Json::array({house})}};
   answers["/kith/v1/hosts"][0].update({{"protection", "down"},
                                        {"summary", kLeft},
                                        {"objections", member("mail", true)["objections"]}});
   const Said all = run({"protect", "--all", "--yes"});
   CHECK_MESSAGE(all.status == 0, all.error);
   CHECK(has(all.out, "nuc: 1 project is protected"));
+  CHECK_MESSAGE(has(all.out, "kB   nothing, because it stays behind"), all.out);
   CHECK(has(all.error, std::string("warning: ") + kLeft));
   const Said own = run({"protect", "--in-place", "-p", "mail", "--yes"});
   CHECK(own.status == 1);
@@ -200,6 +205,17 @@ TEST_CASE_FIXTURE(HostAgent, "protected host: ps and logs take the owner's names
   CHECK(has(ask({"logs", "-p", "wiki", "apq"}).error, "Did you mean app?"));
   CHECK(has(ask({"explain", "valut"}).error, "Did you mean vault?"));
   CHECK(has(ask({"explain", "vault"}).out, "vault "));
+}
+
+TEST_CASE_FIXTURE(HostAgent, "protected host: a move names what is not protected") {
+  answers["/kith/v1/hosts"] = Json::array({{{"name", host.name}, {"primary", "nas"}}});
+  host.projects[3].behind = "It uses a device";
+  host.excluded = {"/srv/films"};
+  const std::string said = ask({"move", "--all", "nuc"}).out;
+  CHECK_MESSAGE(has(said, "house stays behind on nas, because it is not protected"), said);
+  CHECK(has(said, "find what nuc has there: /srv/films"));
+  host.runs_on = "nuc";
+  CHECK_FALSE(has(ask({"move", "--all", "nas"}).out, "stays behind"));
 }
 
 TEST_CASE_FIXTURE(HostAgent, "protected host: volumes are listed by project, without records") {

@@ -88,15 +88,20 @@ void print_host_plan(const Json& plan) {
   const std::string primary = text_at(plan, "primary");
   const std::string standby = text_at(plan, "standby");
   Table table({"PROJECT", "CONTAINERS", "SIZE", "COPIED"});
-  for (const Json& project : field(plan, {"projects"})) {
+  const auto add_row = [&](const Json& project, const std::string& copied) {
     const auto bytes = project.value("bytes", int64_t{-1});
+    table.add({text_at(project, "name"), std::to_string(field(project, {"containers"}).size()),
+               bytes < 0 ? "-" : size_text(bytes), copied});
+  };
+  for (const Json& project : field(plan, {"projects"})) {
     std::vector<std::string> items = strings_in(field(project, {"items"}));
     for (std::string& item : items)
       if (constexpr size_t kDockersName = 64; item.size() == kDockersName && from_hex(item))
         item = "an anonymous volume";
-    table.add({text_at(project, "name"), std::to_string(field(project, {"containers"}).size()),
-               bytes < 0 ? "-" : size_text(bytes), items.empty() ? "no data" : listed(items)});
+    add_row(project, items.empty() ? "no data" : listed(items));
   }
+  for (const Json& project : field(plan, {"behind"}))
+    if (project.contains("bytes")) add_row(project, "nothing, because it stays behind");
   std::string text = field(plan, {"projects"}).empty() ? "" : table.text() + "\n";
   text += behind_lines(plan);
   for (const Json& project : field(plan, {"projects"}))
@@ -187,6 +192,19 @@ Status check_none_left(const AgentClient& agent, const std::string& unit, const 
   if (lines.empty()) return {};
   return fail("the protection goes on, because not all projects have their newest data on " + here +
               ":" + lines);
+}
+
+/// What a move to that node does not take along, because it is not protected.
+void print_unprotected(const AgentClient& agent, const std::string& unit, const std::string& node) {
+  const auto hosts = ask_protected_hosts(agent).value_or(std::vector<ProtectedHost>{});
+  const ProtectedHost* host = host_with(hosts, unit);
+  if (host == nullptr || host->runs_on == node) return;
+  for (const ProtectedProject& one : host->projects)
+    if (!one.behind.empty() && one.host != node)
+      print(one.name + " stays behind on " + one.host + ", because it is not protected.\n");
+  if (!host->excluded.empty() && node != host->home)
+    print("Not copied, so the projects find what " + node +
+          " has there: " + listed(host->excluded) + ".\n");
 }
 
 /// A script, and an option that only a conversion has, mean what they meant in 0.4.0.
@@ -379,6 +397,7 @@ int move_host(const AgentClient& agent, const StackChoice& choice, const std::st
   const Json preview = ask_json(agent, "/kith/v1/move/preview?slot=" + HostUnit{name}.service() +
                                            ".1&to=" + percent_encode(node))
                            .value_or(Json());
+  print_unprotected(agent, name, node);
   if (const int status = move_stack(agent, name, node, home, yes)) return status;
   const Status up = await_containers(agent, name, {.staying = staying_projects(preview)});
   return up ? 0 : fail_with(up.error());

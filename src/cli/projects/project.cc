@@ -67,11 +67,14 @@ class CopyProgress {
   Instant log_at_ = Instant::min();
 };
 
-std::string progress_line(const Json& project) {
+/// `most`: the largest total so far. A project's bytes leave the total when its copy has ended.
+std::string progress_line(const Json& project, int64_t& most) {
   const Json& copy = field(project, {"copying"});
   if (copy.is_null()) return "Waiting: " + text_at(field(project, {"objections"}).front(), "text");
-  return "Copying  " + size_text(copy.value("read_bytes", int64_t{0})) + " of " +
-         size_text(copy.value("total_bytes", int64_t{0}));
+  const auto total = copy.value("total_bytes", int64_t{0});
+  most = std::max(most, total);
+  return "Copying  " + size_text(most - total + copy.value("read_bytes", int64_t{0})) + " of " +
+         size_text(most);
 }
 
 /// Nothing if there is none, or if the cluster also has a service of that name.
@@ -231,6 +234,7 @@ Result<Json> await_protected(const AgentClient& agent, const std::string& name, 
   constexpr Duration kObjectionLasts = std::chrono::seconds(45);
   constexpr Duration kQuiet = std::chrono::seconds(2);
   CopyProgress progress;
+  int64_t most_bytes = 0;
   const Instant began = read_now().mono;
   Instant changed_at = began;
   Instant syncing_at = began;
@@ -250,7 +254,7 @@ Result<Json> await_protected(const AgentClient& agent, const std::string& name, 
         (!borne.empty() && std::all_of(objections.begin(), objections.end(), passes));
     if (syncing) syncing_at = now;
     if ((copying || now - (syncing ? began : syncing_at + 2 * kQuiet) >= kQuiet) &&
-        progress.show(progress_line(*project), now) && copying)
+        progress.show(progress_line(*project, most_bytes), now) && copying)
       changed_at = now;
     if (now - changed_at < patience && now - syncing_at < kObjectionLasts) continue;
     progress.end();
