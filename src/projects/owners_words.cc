@@ -73,7 +73,12 @@ std::string in_plural(std::string rest) {
 std::string prose_for(std::string text, const std::string& unit) {
   const std::string service = HostUnit{unit}.service();
   const std::string records = HostUnit{unit}.definition("").name;
-  substitute(text, records, "kith's record of ");
+  for (size_t at = 0; (at = text.find(records, at)) != std::string::npos;) {
+    // The anchor's name is that prefix alone.
+    const size_t end = at + records.size();
+    const bool of_project = end < text.size() && joins_names(text[end]);
+    text.replace(at, records.size(), of_project ? "kith's record of " : "kith's own records");
+  }
   for (const std::string& name :
        {service + ".1", "service " + service, "service/" + service, service})
     substitute(text, name, unit);

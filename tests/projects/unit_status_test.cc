@@ -635,6 +635,9 @@ TEST_CASE("owner: sentences about a protected host's service name its projects")
   const std::vector<std::string> units = {"host-nas"};
   CHECK(in_owners_words("host-nas is at risk. See /srv/host-nas", units) ==
         "nas's projects are at risk. See /srv/host-nas");
+  const HostUnit unit{"host-nas"};
+  CHECK(in_owners_words(unit.anchor().name + " and " + unit.definition("wiki").name, units) ==
+        "kith's own records and kith's record of wiki");
 }
 
 }  // namespace kith::unit_status_test
