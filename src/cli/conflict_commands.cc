@@ -28,7 +28,9 @@ std::string conflict_path(const std::string& id) {
 }
 
 Result<ConflictAnswer> ask_conflict(const AgentClient& agent, const std::string& id) {
-  return ask_json(agent, conflict_path(id)).map(answer_from<ConflictAnswer>);
+  const auto answer = ask_json(agent, conflict_path(id));
+  if (!answer) return fail(answer.error());
+  return answer_from<ConflictAnswer>(*answer);
 }
 
 bool is_kept_copy(const ConflictAnswer& conflict) {
