@@ -649,7 +649,7 @@ void FakeCopiers::unmark_dropped(size_t host, const CopyJob& job) {
     const auto receives = [&](const ReceiveOrder& order) {
       return std::ranges::count(order.items, item) != 0;
     };
-    return disk.ledger.contains(item) && disk.ledger.at(item).whole() &&
+    return disk.ledger.contains(item) && disk.ledger.at(item).role == CopyRole::kStandby &&
            std::ranges::none_of(processes_[host].orders.receives, receives) &&
            std::ranges::count(job.elsewhere, item) + std::ranges::count(job.items, item) == 0;
   });
