@@ -112,6 +112,13 @@ class DefinitionFitter {
       out_.notes.insert("network " + old.name + " keeps its present options, which differ");
   }
 
+  /// No host could hold it, so the restore would wait for it until its timeout.
+  [[nodiscard]] bool is_of_another_lan(const std::string& address) const {
+    const auto floating = Ipv4::parse(address);
+    return floating && !site_.subnets.empty() &&
+           std::ranges::none_of(site_.subnets, [&](auto& one) { return one.contains(*floating); });
+  }
+
   /// A present setting stays, except for the lists of project files and services, which come back
   /// too.
   void fit_protection(const std::string& key) {
@@ -127,8 +134,13 @@ class DefinitionFitter {
       const NodeView* standby = successor(old->standby);
       protection_->standby = standby == nullptr ? "" : standby->name;
       if (!site_.witnessed && old->failover == "majority") protection_->failover = "auto";
-      out_.notes.insert("it is protected again" +
-                        (old->address.empty() ? "" : ", at " + old->address));
+      std::string note = old->address.empty() ? "" : ", at " + old->address;
+      if (is_of_another_lan(old->address)) {
+        protection_->address.clear();
+        note = ", without " + old->address +
+               ", which is in no host's subnet. Choose another with --address of `kith protect`";
+      }
+      out_.notes.insert("it is protected again" + note);
     }
     protection_->directory = old->directory;
     protection_->files = old->files;

@@ -56,6 +56,7 @@ struct RestoreSite {
   std::map<NodeId, std::shared_ptr<const CopiesDoc>> copies = {};
   bool witnessed = false;     ///< see StackSettings
   StorageSurvey survey = {};  ///< for a plan: what the hosts have of the data that is only read
+  std::vector<Ipv4Prefix> subnets = {};  ///< of the hosts' own addresses
 
   /// By name or ID, one that is up before one that is not. Null if there is none.
   [[nodiscard]] const NodeView* node(const std::string& name) const;

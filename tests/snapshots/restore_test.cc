@@ -159,6 +159,25 @@ TEST_CASE_FIXTURE(HostScene, "restore: an anchored unit takes the items that com
   CHECK(unit.projects.at("wiki") == now.projects.at("wiki"));
 }
 
+TEST_CASE_FIXTURE(HostScene, "restore: a cluster on another LAN does without the old address") {
+  const Protection setting{.directory = {}, .address = "10.0.0.50", .home = "old"};
+  DataDoc config = secret(protection_config_name(then.name));
+  config.kind = DataKind::kConfig;
+  config.labels[kProtectionLabel] = to_json(setting);
+  source.definitions.data[data_key(config.kind, config.name)] = config;
+  ServiceDoc& unit = source.definitions.services.begin()->second;
+  unit.spec_json = with_protection(unit.spec_json, &setting, false).value();
+  REQUIRE(plan() == "nas");
+  CHECK(fitted().spec.floating.size() == 1);
+  site.subnets = {*Ipv4Prefix::parse("192.168.1.0/24")};
+  CHECK(fitted().spec.floating.empty());
+  CHECK(fit_definitions(record, source, site)
+            ->notes.begin()
+            ->starts_with("it is protected again, without 10.0.0.50"));
+  site.subnets.push_back(*Ipv4Prefix::parse("10.0.0.0/24"));
+  CHECK(fitted().spec.floating.size() == 1);
+}
+
 TEST_CASE_FIXTURE(HostScene, "restore: one project of a host names and stops no other") {
   HostUnit now = then;
   now.anchored = true;

@@ -32,7 +32,11 @@ Result<RestoreSite> restore_site(Cluster& cluster, const std::string& project) {
   auto definitions = ParsedDefinitions::parse(cluster.backup().contents());
   if (!definitions) return fail(definitions.error());
   RestoreSite site{cluster.self(), std::move(*definitions)};
-  for (const NodeEntry& node : cluster.nodes()) site.nodes.push_back(node.view);
+  for (const NodeEntry& node : cluster.nodes()) {
+    site.nodes.push_back(node.view);
+    if (node.info)
+      for (const LanAddress& own : node.info->addresses) site.subnets.push_back(own.subnet());
+  }
   site.sets = cluster.storage()->copies().plan().copy_sets;
   site.storage = cluster.storage()->remembered();
   site.copies = cluster.storage()->copies().records();
