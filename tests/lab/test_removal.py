@@ -1,6 +1,7 @@
 """One project of a protected host is restored while the others run, and kith is taken off a standby."""
 
 import os
+import re
 
 import bare_host
 import outside
@@ -95,3 +96,5 @@ def a_purge_removes_only_what_another_host_has(lab):
 
     assert ".kith-standby-diary" in home.run(nuc, f"{bare_host.HOME}/kith install && kith uninstall")
     assert running(nas) == {"vault-app-1"}
+    home.run(nuc, re.search(r"^  (rm -rf .*)", said, re.M)[1])
+    assert holders("vault") + holders("diary") == []

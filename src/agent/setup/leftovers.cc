@@ -45,6 +45,12 @@ std::string project_defined_by(const StorageItem& item) {
   return item.name.substr(item.name.find('.') + 1);
 }
 
+/// The copy of a folder lies in a hidden folder of its own.
+std::string hiding_place(const std::string& standby) {
+  const std::string outer = volumes::parent_of(standby);
+  return outer.substr(outer.rfind('/') + 1).starts_with(kStandbyFolder) ? outer : standby;
+}
+
 class LeftoverSearch {
  public:
   LeftoverSearch(std::shared_ptr<CopyShelf> shelf, const Elsewhere* elsewhere)
@@ -116,6 +122,9 @@ class LeftoverSearch {
       else
         one.why = size.error().message;
       if (size && one.why.empty()) one.remove = discarding({item});
+      if (path == places.standby(item, copy)) one.paths = {hiding_place(path)};
+      if (!one.paths.empty() && item.kind == StorageItem::Kind::kPath && is_standby_marker(marker))
+        one.paths.push_back(marker);
       keeps_standby_ = keeps_standby_ || (!one.remove && !copy.in_place);
     }
   }
@@ -139,6 +148,8 @@ class LeftoverSearch {
                      volumes::parent_of(state_.copies.at(items.front()).path) + "/" +
                      std::string(kStandbyFolder) + "*",
                  why});
+    for (const StorageItem& item : items)
+      one.paths.push_back(hiding_place(shelf_->places.standby(item, state_.copies.at(item))));
     guests_.insert(projects.begin(), projects.end());
     if (elsewhere_ != nullptr && why.empty())
       one.remove = discarding(std::move(items));
@@ -151,7 +162,9 @@ class LeftoverSearch {
       if (volumes::name_exists(kept.path))
         out_.push_back({"the kept copy of " + kept.item.text() + " in " + kept.path +
                             (kept.bytes < 0 ? "" : ", " + size_text(kept.bytes)),
-                        "no other host has these files"});
+                        "no other host has these files",
+                        {},
+                        {kept.path}});
     for (const volumes::Replacement& one : state_.replacements)
       for (const volumes::Swap& swap : one.swaps) {
         if (!volumes::name_exists(swap.stage)) continue;
@@ -181,7 +194,8 @@ class LeftoverSearch {
         out_.push_back({path, "kith has no record of whose data that is"});
     }
     if (working.empty()) return;
-    Leftover& one = out_.emplace_back(Leftover{"the copier's logs and file lists in " + folder});
+    Leftover& one = out_.emplace_back(
+        Leftover{"the copier's logs and file lists in " + folder, {}, {}, working});
     if (keeps_standby_ ||
         std::ranges::any_of(state_.replacements, &volumes::Replacement::under_way)) {
       if (elsewhere_ != nullptr) one.why = "they may have the last writes of a copy that stays";

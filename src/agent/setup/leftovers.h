@@ -16,6 +16,7 @@ struct Leftover {
   std::string why = {};  ///< it has to stay; empty for what only `kith uninstall --purge` judges
   /// Null: it stays. Call them in their order, and only while no copier runs.
   std::function<Status()> remove = {};
+  std::vector<std::string> paths = {};  ///< of a copy that nothing but kith uses
 };
 
 /// It reads this host's Docker and the copier's ledger, and changes nothing. Without `elsewhere`,

@@ -5,6 +5,7 @@
 #include <thread>
 
 #include "agent/setup/layout.h"
+#include "base/shell_word.h"
 #include "cli/client.h"
 #include "volumes/copier/places.h"
 
@@ -86,10 +87,17 @@ std::string leftovers_text(const Config& config, const Purge* purge) {
            ". Copies lie in kith-copies in Docker's data-root, and in folders named "
            ".kith-standby-* beside the protected ones.\n";
   bool may_go = false;
+  std::string paths;
   for (const Leftover& one : *all) {
     out += leftover_line(one);
     may_go = may_go || one.why.empty();
+    for (const std::string& path : one.paths) paths += " " + shell_word(path);
   }
+  if (purge != nullptr && !paths.empty())
+    out +=
+        "The copies in this list may be the only ones, and can hold passwords. If you do not need "
+        "them, run as root:\n  rm -rf" +
+        paths + "\n";
   if (purge == nullptr && may_go)
     out +=
         "To remove what other hosts have too, install kith again and run `kith uninstall "
