@@ -257,6 +257,8 @@ def start_on_copy(world: World) -> bool:
                                   runs=containers_of(world.serving)[project.name][project.container]["State"]["Running"])
     assert earlier.version <= project.version, container
     forget_media(world, project, earlier)
+    if not world.file(world.serving, f"{project.name}/compose.yaml").exists():  # the command has said that the folder starts empty
+        world.write(f"{project.name}/compose.yaml", earlier.compose_file(), world.serving)
     impose(world, world.twin, earlier, world.state(world.serving, earlier))
     world.owned[project.name] = earlier
     world.left.remove(project.name)
