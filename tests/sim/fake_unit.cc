@@ -372,6 +372,8 @@ void FakeUnit::toggle_skip(const std::string& project) {
   if (!skipped && !wish.skipped &&
       (!wish.settled || wish.systemd || checker_->part_of(project).size() != 1))
     return;
+  // The command that skips it has yet to end.
+  if (wish.skipped && !skipped && world_.now() < wish.changed_at + 5s) return;
   world_.tell("n1: " + project + (wish.skipped ? " is included" : " is skipped"));
   if (wish.skipped) {
     // It counts as skipped until the unit shows that it is not.
@@ -380,6 +382,7 @@ void FakeUnit::toggle_skip(const std::string& project) {
     return;
   }
   wish.skipped = true;
+  wish.changed_at = world_.now();
   wish.settled = wish.has_joined = false;
   protect({.skip = {project}});
 }

@@ -189,6 +189,30 @@ TEST_CASE("fates: by the old rules, a volume that was deleted away from home can
   sound(world);
 }
 
+TEST_CASE("fates: a move whose last round stalls starts the projects again, and ends later") {
+  use_fake_crypto();
+  World world{1, kHostsOfALife};
+  FakeUnit& unit = FakeUnit::add_to(world, add_copiers(world));
+  world.host(2).witness = true;
+  world.start_all();
+  within(world, 30s, "the hosts meet", [&] { return world.converged(); });
+  unit.add({.name = "base"});
+  unit.add({.name = "slow"});
+  world.run_for(3s);
+  unit.protect({.stay = true});
+  within(world, 60s, "it is protected", [&] { return unit.checker().unfinished().empty(); });
+  const auto runs_on = [&](size_t host) {
+    return unit.checker().runs(unit.wishes().at("base"), host);
+  };
+  unit.move_to(1);
+  world.run_for(500ms);
+  unit.slow_down("slow", 100s);
+  within(world, 10s, "it stops", [&] { return !runs_on(0); });
+  within(world, 55s, "it runs at home again", [&] { return runs_on(0); });
+  within(world, 180s, "it moves", [&] { return runs_on(1); });
+  sound(world);
+}
+
 TEST_CASE("fates: a primary begins a term only after its standby has been down for a lease") {
   use_fake_crypto();
   World world{1, kHostsOfALife};

@@ -411,10 +411,14 @@ void PrimaryRole::plan_handover(const CopySet& set, const CopierFacts& facts, co
   // A host that leaves would stop anyway, so for it a doubtful standby is worth a try.
   const bool fit =
       !set.unfit.contains(to) && (!carries(set) || start_doubt(ctx_.catalog.info(to)) == nullptr);
+  // One project's last round must not keep all of them down. They start again, and the move waits.
+  const bool stalls =
+      carries(set) && set.has_fates() && hand_over_ != 0 && !ctx_.life.handover &&
+      std::max(idle_since_, handover_not_before_) <= ctx_.now.mono - kLastWritesLimit;
   // A standby's link is about to end if the move takes more than the set's items.
   const bool works = heard_ && facts.up && link != nullptr && link->error.empty() && all_work &&
                      (!carries(set) || (whole != nullptr && whole->items == set.all_items())) &&
-                     runs_tasks(to, true) && fit;
+                     runs_tasks(to, true) && fit && !stalls;
   if (!successor_.none() && (to != successor_ || !works)) {
     if (to == successor_) {
       handover_not_before_ = ctx_.now.mono + handover_retry_;
@@ -422,7 +426,7 @@ void PrimaryRole::plan_handover(const CopySet& set, const CopierFacts& facts, co
     }
     successor_ = {};
   } else if (works && link->caught_up && all_ready && ctx_.now.mono >= handover_not_before_) {
-    successor_ = to;
+    if (std::exchange(successor_, to).none()) handover_not_before_ = ctx_.now.mono;
   }
   const bool ordered = std::exchange(hand_over_, 0) != 0;
   if (!successor_.none() && set.phase == CopySet::Phase::kHandingOver && !tasks.any &&
