@@ -40,7 +40,7 @@ Json pin_json(const std::optional<ImagePin>& pin) {
   return pin ? parse_json(to_json(*pin)).value_or(Json()) : Json();
 }
 
-Json answer_of(const ResolvedImage& image) {
+Json resolution_json(const ResolvedImage& image) {
   Json out = {{"pin", pin_json(image.pin)},
               {"before", pin_json(image.before)},
               {"moved", image.moved()},
@@ -71,7 +71,7 @@ void answer_resolve(const ExchangePtr& exchange, Cluster& cluster, ImageResolver
                                           const Result<ResolvedImage>& resolved) {
     if (!resolved)
       return exchange->send_error(to_api_error(resolved.error()).status, resolved.error().message);
-    Json answer = answer_of(*resolved);
+    Json answer = resolution_json(*resolved);
     if (!may_pin) answer.update({{"pin", nullptr}, {"moved", false}});
     exchange->send_json(200, dump(answer));
   });
