@@ -1,6 +1,7 @@
 #include <doctest/doctest.h>
 
 #include "failover/homecoming.h"
+#include "failover/next_step.h"
 #include "projects/unit_plan.h"
 
 namespace kith {
@@ -143,6 +144,25 @@ TEST_CASE("unit: a standby's own projects do not join the unit that it serves") 
   unit.all = false;
   CHECK(names(WallTime{10}) == "added vault ");
   CHECK(names(std::nullopt) == "added own vault ");
+}
+
+TEST_CASE("unit: by the old rules, a volume that an earlier turn has handed over can join again") {
+  const StorageItem data = folder("/srv/a");
+  const StorageItem log = folder("/srv/log");
+  CopierFacts copier{.up = true};
+  copier.copies[data] = {.role = CopyRole::kPrimary, .rank = {0, 14}};
+  copier.copies[log] = {.role = CopyRole::kClosed, .rank = {0, 12}};
+  CopySet set;
+  set.phase = CopySet::Phase::kServing;
+  set.primary = host_id('1');
+  set.items = {data, log};
+  set.record.copy = copier.copies[data];
+  const auto claimed = [&] {
+    return next_step(set, {set.primary, copier, true, Quorum::kMajority, true}).job.items;
+  };
+  CHECK(claimed() == std::vector{log});
+  copier.copies[log].rank.generation = 14;  // a handover of this turn
+  CHECK(claimed().empty());
 }
 
 TEST_CASE("homecoming: it follows a failover and not a move, and waits longer each time") {

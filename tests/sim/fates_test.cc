@@ -154,41 +154,6 @@ TEST_CASE(
   sound(world);
 }
 
-TEST_CASE("fates: by the old rules, a volume that was deleted away from home can join again") {
-  use_fake_crypto();
-  World world{1, kHostsOfALife};
-  FakeUnit& unit = FakeUnit::add_to(world, add_copiers(world));
-  world.host(2).witness = true;
-  std::erase(world.host(2).capabilities.features, kProjectFatesFeature);
-  world.start_all();
-  within(world, 30s, "the hosts meet", [&] { return world.converged(); });
-  unit.add({.name = "base"});
-  world.run_for(3s);
-  unit.protect({.stay = true});
-  const auto settles = [&](size_t host) {
-    within(world, 90s, "its standby has it", [&] {
-      return unit.checker().server() == host && unit.wishes().at("base").settled &&
-             unit.checker().runs(unit.wishes().at("base"), host);
-    });
-  };
-  settles(0);
-  REQUIRE(unit.toggle_volume("base", "log"));
-  settles(0);
-  unit.shut_down(0);
-  within(world, 80s, "the home is off", [&] { return !world.host(0).up(); });
-  settles(1);
-  REQUIRE(unit.toggle_volume("base", "log"));
-  world.run_for(5s);
-  unit.boot(0);
-  settles(1);
-  unit.move_to(0);
-  settles(0);
-  world.run_for(5s);
-  REQUIRE(unit.update("base"));
-  settles(0);
-  sound(world);
-}
-
 TEST_CASE("fates: a move whose last round stalls starts the projects again, and ends later") {
   use_fake_crypto();
   World world{1, kHostsOfALife};
