@@ -40,6 +40,18 @@ std::string missing_source(Step& step, const UnitOrder& order, const std::string
   return {};
 }
 
+/// The copier finds a missing disk only under an item. A project can mount a path that is none yet.
+std::string missing_disk(Step& step, const UnitOrder& order, const Definition& definition) {
+  for (const Container& one : definition.containers)
+    for (const auto& [item, writes] : one.mounts)
+      if (one.wanted && item.kind == StorageItem::Kind::kPath && order.unit->has_fates() &&
+          !covers(order.placed, item) && !is_left_out(*order.unit, item) &&
+          Coverage{}.role_of(item.name, writes) == MountRole::kData &&
+          step.path(item.name).kind == PathFacts::Kind::kMissing && step.path(item.name).unmounted)
+        return item.name + " is not there, because its disk is not mounted";
+  return {};
+}
+
 /// With the projects that use a namespace or the volumes of one of their containers.
 std::set<std::string> with_dependents(const DockerView& docker, const UnitOrder& order) {
   std::set<std::string> out = order.restoring;
@@ -226,9 +238,13 @@ void UnitKeeper::classify(Turn& turn) {
     const bool unreadable = counts && !*stored &&
                             (stored->error().code != ErrorCode::kNotFound ||
                              turn.step.path(item.name).kind != PathFacts::Kind::kFolder);
+    const std::string lacks = definition != nullptr && !open && definition->author == turn.author
+                                  ? missing_disk(turn.step, order, *definition)
+                                  : "";
     if (turn.step.asks()) continue;
-    if (unreadable) project.trouble = stored->error().message;
-    if (unreadable || (order.held.contains(name) && !open)) {
+    if (unreadable || !lacks.empty())
+      project.trouble = unreadable ? stored->error().message : lacks;
+    if (unreadable || !lacks.empty() || (order.held.contains(name) && !open)) {
       project.become(kHeld);
     } else if (definition != nullptr ? definition->author != turn.author
                                      : served && !open && order.outdated.contains(name)) {

@@ -449,6 +449,20 @@ TEST_CASE_FIXTURE(Home,
   CHECK(docker.marks[UnitMarks::Kind::kFresh].empty());
 }
 
+TEST_CASE_FIXTURE(Home, "keeper: a project waits for the disk of a folder that is no item yet") {
+  unit.projects.at("blog").items.clear();
+  const PathFacts mounted = std::exchange(disk.paths.at("/srv/blog"), {.unmounted = true});
+  reboot();
+  serve();
+  CHECK(runs("wiki"));
+  CHECK_FALSE(runs("blog"));
+  CHECK(found("blog").summary.trouble.ends_with("its disk is not mounted"));
+  disk.paths.at("/srv/blog") = mounted;
+  wait(6s);
+  wait(1s);
+  CHECK(runs("blog"));
+}
+
 TEST_CASE_FIXTURE(Home, "keeper: a project that is down outlasts its missing disk") {
   docker.compose_down("blog");
   wait(kStopCountsAfter);
