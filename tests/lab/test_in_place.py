@@ -387,7 +387,8 @@ def a_download_is_shown_on_every_host_and_costs_its_reader_no_row(lab):
 
     for host in lab:
         wait_for(lambda: shows_the_backlog(host), 40, f"{host.name} shows the backlog", every=1)
-    wait_for(lambda: re.search("torrent.*New files.*MB remain to be copied, which take", nas.cli("status", check=False).stdout), 40, "status", every=1)
+    backlog = "torrent.*New files.*MB remain to be copied, which take"
+    wait_for(lambda: re.search(backlog, nas.cli("status", check=False).stdout), 40, "status", every=1)
     written = home.get(8001, "/count").count("x")
     asked = time.monotonic()
     wait_for(lambda: home.projects(nas)["films"]["lag_ms"] < 1000 * (time.monotonic() - asked), 10, "the rows are copied")
