@@ -79,7 +79,7 @@ TEST_CASE_FIXTURE(LeftAgent, "left project: protect warns of it, and fails only 
   const Said all = run({"protect", "--all", "--yes"});
   CHECK_MESSAGE(all.status == 0, all.error);
   CHECK(has(all.out, "nuc: 1 project is protected"));
-  CHECK_MESSAGE(has(all.out, "kB   nothing, because it stays behind"), all.out);
+  CHECK_MESSAGE(has(all.out, "4.0 kB    nothing, because it stays behind"), all.out);
   CHECK(has(all.error, std::string("warning: ") + kLeft));
   const Said own = run({"protect", "--in-place", "-p", "mail", "--yes"});
   CHECK(own.status == 1);
