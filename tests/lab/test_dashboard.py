@@ -490,7 +490,8 @@ def drill_the_host(browser):
 def fail_over_and_move_home(home, browser):
     home.cut_power(home.primary)
     browser.wait_text("h1", "All 2 projects are up on nuc, but nas is down", 180)
-    browser.wait_text(".note", "Its 3 projects run on nuc, with data from")
+    browser.wait_text(".note", "Its projects run on nuc, with data from")  # uncounted, because one is stopped
+    browser.wait_text(".note", "metrics is down, because it is not protected")
     browser.wait_text(".note", "after nas is back")
     browser.wait_text(".member", "server photos/server:2.4 healthy", 60)
     shoot_for_owner(browser, "failed-over")
