@@ -85,30 +85,32 @@ struct Transfer {
 }  // namespace
 
 TEST_CASE_FIXTURE(Transfer, "transfers: an import that is interrupted five times is sent once") {
-  if (!start()) return;
-  put_file(a->volume + "/dump", text(kImport));
+  // Each cut may lose the message of 256 kB that is on its way, which must be small beside this.
+  constexpr int64_t kLarge = 40 * kMiB;
+  if (!start(256)) return;
+  put_file(a->volume + "/dump", text(kLarge));
   put_file(a->volume + "/download", text(kMiB + 5));
   copy();
   const Description before = describe(b->path());
   SUBCASE("many files") {
-    put_files(a->volume + "/card", 120, kImport / 120);
+    put_files(a->volume + "/card", 120, kLarge / 120);
   }
   SUBCASE("one file") {
-    put_file(a->volume + "/film", text(kImport));
+    put_file(a->volume + "/film", text(kLarge));
   }
   SUBCASE("a file that grows") {
-    put_file(a->volume + "/download", text(kImport), kMiB + 5);
+    put_file(a->volume + "/download", text(kLarge), kMiB + 5);
   }
   SUBCASE("a file that is rewritten") {
-    put_file(a->volume + "/dump", text(kImport));
+    put_file(a->volume + "/dump", text(kLarge));
   }
   sent = 0;
   for (int i = 0; i < 5; ++i) {
-    interrupt_after(kImport / 8);
+    interrupt_after(kLarge / 8);
     REQUIRE(difference(before, describe(b->path())) == "");
   }
   copy();
-  CHECK(sent < kImport * 105 / 100);
+  CHECK(sent < kLarge * 105 / 100);
   CHECK_FALSE(fs::exists(stage()));
 }
 
