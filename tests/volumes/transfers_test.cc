@@ -1,6 +1,7 @@
 // Large rounds: their interruptions, their room on the standby, and their share of the link.
 
 #include <doctest/doctest.h>
+#include <fcntl.h>
 
 #include <deque>
 #include <filesystem>
