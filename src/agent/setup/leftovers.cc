@@ -194,10 +194,12 @@ class LeftoverSearch {
         out_.push_back({path, "kith has no record of whose data that is"});
     }
     if (working.empty()) return;
-    Leftover& one = out_.emplace_back(
-        Leftover{"the copier's logs and file lists in " + folder, {}, {}, working});
-    if (keeps_standby_ ||
-        std::ranges::any_of(state_.replacements, &volumes::Replacement::under_way)) {
+    Leftover& one = out_.emplace_back(Leftover{"the copier's logs and file lists in " + folder});
+    // kith needs them to put back the data of an interrupted restore.
+    const bool restoring =
+        std::ranges::any_of(state_.replacements, &volumes::Replacement::under_way);
+    if (!restoring) one.paths = working;
+    if (keeps_standby_ || restoring) {
       if (elsewhere_ != nullptr) one.why = "they may have the last writes of a copy that stays";
       return;
     }
