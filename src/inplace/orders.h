@@ -37,6 +37,7 @@ struct UnitOrder {
   std::vector<Ipv4> floating = {};       ///< the addresses that go with the unit
   std::set<std::string> restoring = {};  ///< projects that a restore keeps stopped
   std::string restore = {};              ///< its ID
+  std::set<std::string> leaving = {};    ///< skipped projects that a standby would still take over
 
   bool operator==(const UnitOrder&) const = default;
   /// This host is to say which of the unit's projects it could run.

@@ -582,7 +582,8 @@ void UnitKeeper::open(Turn& turn) {
 }
 
 /// The gate knows the containers of each project that is recorded here. It forgets those of a
-/// project that has left the unit only if this host has its newest data.
+/// project that has left the unit only if this host has its newest data, and no standby would
+/// start it too. A new task shows the latter, since its lease is from after the edit.
 void UnitKeeper::own(Turn& turn) const {
   GateRule next{name_};
   for (const auto& [name, summary] : turn.unit().projects)
@@ -590,11 +591,15 @@ void UnitKeeper::own(Turn& turn) const {
         definition != nullptr && definition->author == turn.author)
       next.add(name, definition->folder.empty(), summary);
   const GateRule& before = turn.memory.served;
+  const auto is_leaving = [&](const std::string& name) {
+    return turn.order.leaving.contains(name) && turn.marks[Mark::kOpen].contains(name);
+  };
   for (const std::string& name : before.projects) {
     const bool listed = turn.unit().projects.contains(name);
     const bool outdated =
         turn.order.outdated.contains(name) && !turn.marks[Mark::kOpen].contains(name);
-    if (!next.projects.contains(name) && turn.has_containers(name) && (listed || outdated))
+    if (!next.projects.contains(name) &&
+        (is_leaving(name) || (turn.has_containers(name) && (listed || outdated))))
       next.add(name, before.names.contains(name), {});
   }
   for (const StorageItem& item : turn.unit().items())
@@ -602,7 +607,7 @@ void UnitKeeper::own(Turn& turn) const {
   turn.memory.served = std::move(next);
   turn.commit(turn.memory);
   for (const std::string& name : std::set(turn.marks[Mark::kOpen]))
-    if (!projects_.contains(name)) turn.mark(Mark::kOpen, name, false);
+    if (!projects_.contains(name) && !is_leaving(name)) turn.mark(Mark::kOpen, name, false);
 }
 
 /// Docker does not repeat a start that the gate has refused.
@@ -703,7 +708,8 @@ void UnitKeeper::stop(Turn& turn) {
   for (const std::string& id : turn.marks[Mark::kLive])
     if (const Observed* seen = turn.docker.find(id); seen != nullptr && seen->active()) {
       running.push_back(seen);
-      if (seen->recordable() && !turn.memory.served.projects.contains(seen->project))
+      if (seen->recordable() && (!turn.memory.served.projects.contains(seen->project) ||
+                                 (turn.order.unit && turn.unit().skipped.contains(seen->project))))
         turn.memory.held.insert(id);
     }
   turn.commit(turn.memory);

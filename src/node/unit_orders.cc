@@ -80,6 +80,15 @@ void add_fates(const UnitOrderInput& in, const CopySet& set, UnitOrder& order) {
   }
 }
 
+/// A standby calls its copy of a definition current only while its own list has the project.
+void add_leaving(const UnitOrderInput& in, UnitOrder& order) {
+  for (const std::string& project : order.unit->skipped)
+    for (const auto& [node, doc] : in.catalog.copies())
+      if (const PublishedCopy* theirs = doc->find(order.unit->definition(project));
+          node != in.self && theirs != nullptr && theirs->standbys.contains(node))
+        order.leaving.insert(project);
+}
+
 void add_images(const UnitOrderInput& in, const std::set<NodeId>& peers, UnitOrder& order) {
   const auto before = in.before.find(order.unit->name);
   for (const NodeId& peer : peers) {
@@ -147,6 +156,7 @@ UnitOrder order_for(const UnitOrderInput& in, const CopySet& set) {
     order.restore = restore->second.id;
   }
   add_fates(in, set, order);
+  if (set.fails_over()) add_leaving(in, order);
   add_images(in, peers, order);
   return order;
 }

@@ -140,6 +140,37 @@ TEST_CASE_FIXTURE(Home, "keeper: containers are removed only for the owner's del
   CHECK_FALSE(id("wiki").empty());
 }
 
+TEST_CASE_FIXTURE(Home, "keeper: a skipped project stays behind the gate until the standby knows") {
+  const auto gated = [&] { return docker.memory.at(unit.name).served.projects.contains("blog"); };
+  unit.projects.erase("blog");
+  unit.skipped = order.leaving = {"blog"};
+  wait(1s);
+  REQUIRE(gated());
+  REQUIRE(runs("blog"));
+  SUBCASE("it learns of the edit") {
+    order.leaving.clear();
+    wait(1s);
+    CHECK_FALSE(gated());
+    pass(Goal::kStop);
+    CHECK(runs("blog"));
+  }
+  SUBCASE("the lease is lost first") {
+    pass(Goal::kStop);
+    CHECK_FALSE(runs("blog"));
+    CHECK_FALSE(docker.start(id("blog")));
+    SUBCASE("and the standby has run it") {
+      order.outdated = {"blog"};
+      serve();
+      CHECK_FALSE(runs("blog"));
+    }
+    SUBCASE("and comes back") {
+      serve();
+      CHECK_FALSE(gated());
+      CHECK(runs("blog"));
+    }
+  }
+}
+
 TEST_CASE_FIXTURE(Home, "keeper: a container that runs is never removed or replaced") {
   const std::string before = id("blog");
   docker.remove_permit();
