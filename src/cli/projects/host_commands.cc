@@ -207,6 +207,29 @@ void print_unprotected(const AgentClient& agent, const std::string& unit, const 
           " has there: " + listed(host->excluded) + ".\n");
 }
 
+/// Whether that node's own agent knows the unit. Nothing if it does not answer.
+std::optional<bool> knows_unit(const AgentClient& agent, const std::string& node,
+                               const std::string& unit) {
+  const auto answer = agent.ask("GET", "/kith/v1/hosts?verdict=0&node=" + percent_encode(node), {},
+                                std::chrono::seconds(2));
+  if (!answer) return std::nullopt;
+  const Json hosts = Json::parse(*answer, nullptr, false);
+  return std::any_of(hosts.begin(), hosts.end(),
+                     [&](const Json& host) { return text_at(host, "name") == unit; });
+}
+
+/// A standby that misses the end of a protection would take the projects over.
+Status await_unprotected(const AgentClient& agent, const std::string& standby,
+                         const std::string& unit) {
+  const Instant until = read_now().mono + std::chrono::seconds(15);
+  for (; knows_unit(agent, standby, unit) != false; std::this_thread::sleep_for(kHostPoll))
+    if (read_now().mono >= until)
+      return fail("the protection has ended here, but " + standby +
+                  " has not confirmed that, and may start the projects on its copy. Check `docker "
+                  "ps` there, and the network between the hosts");
+  return {};
+}
+
 /// A script, and an option that only a conversion has, mean what they meant in 0.4.0.
 bool offers_in_place(const StackChoice& choice) {
   return isatty(STDIN_FILENO) != 0 && isatty(STDOUT_FILENO) != 0 && !choice.protect.yes &&
@@ -437,10 +460,17 @@ int eject_host(const AgentClient& agent, const StackChoice& choice, bool yes) {
     if (text_at(one, "fate") == "held")
       print("warning: " + text_at(one, "name") + " does not run, because its data on " + here +
             " cannot be used. Start it with Docker once that is repaired.\n");
+  // One that is down hears of it from the others before it can get the lease.
+  std::vector<std::string> standbys =
+      strings_in(field(project_state(agent, name).value_or(Json()), {"standbys"}));
+  std::erase_if(standbys, [&](const std::string& node) { return !knows_unit(agent, node, name); });
   if (const auto removed = agent.ask("DELETE", "/services/" + HostUnit{name}.service()); !removed)
     return fail_with(removed.error());
   if (const Status removed = remove_protection(agent, name); !removed)
     return fail_with(removed.error());
+  for (const std::string& node : standbys)
+    if (const Status heard = await_unprotected(agent, node, name); !heard)
+      return fail_with(heard.error());
   print("They are plain Docker containers on " + here +
         " again. `kith volume ls` lists the copies that the standby still has.\n");
   return 0;
