@@ -405,6 +405,11 @@ UnitChanges changes_of(const HostUnit& unit, const UnitCandidates& found, const 
                                       : on->second == view.self && !present.contains(one.first);
   });
   std::erase_if(out.next.accepted, [&](auto& name) { return !out.next.behind.contains(name); });
+  for (const auto& [name, candidate] : out.added)
+    if (const UnitProject& its = candidate.summary;
+        at_home && unit.anchored && unit.behind.contains(name) && !candidate.unseen)
+      out.next.behind_data[name] = {
+          .folder = its.folder, .items = its.items, .files = its.files, .read_only = its.read_only};
   for (auto& [name, candidate] : out.added) refuse_left_data(*host.set, unit, name, candidate);
   std::erase_if(out.added, [&](const auto& one) {
     const auto& [name, candidate] = one;
@@ -463,6 +468,8 @@ HostUnit settled_unit(const HostUnit& before, HostUnit next, const Project& host
   });
   std::erase_if(next.unfit, [&](const auto& one) { return !next.projects.contains(one.first); });
   std::erase_if(next.behind_on, [&](const auto& one) { return !next.behind.contains(one.first); });
+  std::erase_if(next.behind_data,
+                [&](const auto& one) { return !next.behind.contains(one.first); });
   std::erase_if(next.removed, [&](const std::string& name) {
     return next.projects.contains(name) || next.behind.contains(name);
   });

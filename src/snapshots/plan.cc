@@ -4,6 +4,7 @@
 
 #include "base/listed.h"
 #include "base/path_pattern.h"
+#include "failover/part_fates.h"
 #include "failover/storage_hosts.h"
 #include "snapshots/json.h"
 #include "snapshots/label.h"
@@ -279,13 +280,44 @@ class SnapshotPlanner {
           wish(host, item, {SnapshotMode::kInstant, true, true});
     }
     if (!has_project && !lacks.empty()) object(lacks);
+    add_behind(unit, set != nullptr && is_home_of(*set, host, name(host)));
     name_unprotected(unit);
+  }
+
+  /// Such a project has no definition, so a snapshot holds only its files.
+  void add_behind(const HostUnit& unit, bool at_home) {
+    std::set<StorageItem> written;
+    std::set<StorageItem> all;
+    for (const auto& [name, why] : unit.behind) {
+      const auto data = unit.behind_data.find(name);
+      if (data == unit.behind_data.end()) {
+        out_.left_out.push_back(name + ": it stays behind, so it is not protected");
+      } else if (!at_home) {
+        add_gap(name + ": it has stayed behind on another host");
+      } else {
+        for (const auto* items : {&data->second.items, &data->second.files})
+          all.insert(items->begin(), items->end());
+        for (const StorageItem& item : data->second.items)
+          if (data->second.waits_for(item)) written.insert(item);
+      }
+    }
+    const std::vector<StorageItem> copied = unit.items();
+    std::erase_if(all, [&](const StorageItem& item) {
+      const auto is_inside = [&](const StorageItem& one) { return lies_in(one, item); };
+      if (covers(copied, item)) return true;
+      if (std::ranges::any_of(copied, is_inside))
+        left_out_[item] = "it holds protected data, and its project stays behind";
+      else if (path_within(view_.repository_folder, item.name))
+        left_out_[item] = "it holds the repository";
+      else if (!written.contains(item) && std::ranges::any_of(written, is_inside))
+        left_out_[item] = "it is read-only; the writable mounts in it are stored";
+      return left_out_.contains(item);
+    });
+    for (const StorageItem& item : outermost(all)) behind_[item] = written.contains(item);
   }
 
   /// The owner may take the host's snapshot for one of everything on it.
   void name_unprotected(const HostUnit& unit) {
-    for (const auto& [project, why] : unit.behind)
-      out_.left_out.push_back(project + ": it stays behind, so it is not protected");
     for (const std::string& project : unit.skipped)
       out_.left_out.push_back(project + ": `kith protect` skips it");
     for (const auto& [names, why] : {std::pair(&unit.excluded, "`kith protect` excludes it"),
@@ -370,6 +402,10 @@ class SnapshotPlanner {
       if (one.second.writes)
         std::erase_if(part.read_only,
                       [&](const StorageItem& outer) { return covers({outer}, one.first); });
+    for (const auto& [item, written] : behind_) {
+      (written ? part.if_local : part.if_small).push_back(item);
+      part.read_only.push_back(item);
+    }
     for (const SlotVolume& volume : anonymous_[host])
       if (covers(part.items, {StorageItem::Kind::kVolume, volume.name}))
         part.anonymous.push_back(volume);
@@ -394,6 +430,7 @@ class SnapshotPlanner {
   std::map<NodeId, std::vector<SlotVolume>> anonymous_;
   std::map<StorageItem, std::set<NodeId>> read_only_;
   std::map<StorageItem, std::string> left_out_;  ///< unless a part turns out to hold it
+  std::map<StorageItem, bool> behind_;  ///< whether it is written; a unit has only one part
   std::vector<MountUse> uses_;
   std::set<std::string> excluded_;
   SnapshotPlan out_;

@@ -21,8 +21,9 @@ struct PlannedPart {
   std::vector<StorageItem> live = {};       ///< of `items`
   std::vector<StorageItem> if_small = {};   ///< beside `items`: read-only mounts
   std::vector<SlotVolume> anonymous = {};   ///< of `items`
-  std::vector<StorageItem> read_only = {};  ///< of `items` and `if_small`
+  std::vector<StorageItem> read_only = {};  ///< of all: a restore spares these where they exist
   std::vector<std::string> excluded = {};   ///< by the labels: see exclusions.h
+  std::vector<StorageItem> if_local = {};   ///< beside `items`: of the projects that stay behind
 };
 
 /// An anonymous volume that a host's engine has.

@@ -299,6 +299,7 @@ class DefinitionFitter {
       if (goes_on) unit.projects[name].trouble = kStoppedForRestore + record_.id;
       unit.behind.erase(name);
       unit.behind_on.erase(name);
+      unit.behind_data.erase(name);
       unit.unfit.erase(name);
       unit.skipped.erase(name);
       std::erase(unit.removed, name);

@@ -69,6 +69,35 @@ HostUnit unit_in(const ParsedDefinitions& definitions, const std::string& name) 
   return service == definitions.services.end() ? HostUnit{} : unit_or_empty(service->second.spec);
 }
 
+/// kith cannot stop a project that stays behind, so its data goes only to a cluster that lacks
+/// both the unit and that data.
+Status spare_unprotected(RestoreRecord& record, const RestoreSource& source,
+                         const RestoreSite& site) {
+  const HostUnit then = unit_in(source.definitions, record.project);
+  const HostUnit present = unit_in(site.definitions, record.project);
+  const auto refuse = [](const std::string& what) {
+    return fail(ErrorCode::kConflict,
+                what + ", so kith does not replace its data. Add --into FOLDER to get the files");
+  };
+  if (then.behind_data.empty()) return {};
+  if (record.path.empty() && then.behind_data.contains(record.member))
+    return refuse(record.member + " was not protected at that time");
+  for (const DataTree& tree : source.parts.front().trees) {
+    if (!source.only_reads(tree.item) || covers(then.items(), tree.item)) continue;
+    const auto lacks_it = [&](const auto& host) {
+      const auto there = host.second.items.find(tree.item);
+      return there != host.second.items.end() && (there->second.presence == Presence::kMissing ||
+                                                  there->second.presence == Presence::kEmpty);
+    };
+    if (!record.path.empty() && !covers(present.items(), tree.item))
+      return refuse(record.path + " belongs to a project that is not protected");
+    if (record.path.empty() && (!present.projects.empty() || site.survey.empty() ||
+                                !std::ranges::all_of(site.survey, lacks_it)))
+      record.spared.insert(tree.item.name);
+  }
+  return {};
+}
+
 /// The named project, those that return with it, and those that mount what is replaced. Empty
 /// unless the unit runs, and all agents know how to stop single projects of it.
 std::set<std::string> projects_to_stop(const RestoreRecord& record, const RestoreSource& source,
@@ -367,6 +396,13 @@ class RestorePlanner {
                              "containers, remove them first with `docker compose down`");
     }
     if (const std::string stops = stop_note(); !stops.empty()) fitted_.notes.insert(stops);
+    for (const auto& [name, project] : unit.behind_data)
+      for (const DataTree& tree : source_.parts.front().trees)
+        if (project.has_data_in(tree.item) && !covers(unit.items(), tree.item))
+          fitted_.notes.insert(
+              name + " was not protected, so only its data is restored. Start it " +
+              (project.folder.empty() ? "with `docker run`"
+                                      : "with `docker compose up -d` in " + project.folder));
     if (out_.record.member.empty()) return;
     const HostUnit stored = unit_in(source_.definitions, unit.name);
     for (const auto& [name, project] : stored.projects) {
@@ -376,6 +412,9 @@ class RestorePlanner {
         for (const StorageItem& item : *items) neighbours_.insert(item.name);
     }
     for (const auto& [name, why] : stored.behind) neighbours_.insert(name);
+    for (const auto& [name, project] : stored.behind_data)
+      for (const auto* items : {&project.items, &project.files})
+        for (const StorageItem& item : *items) neighbours_.insert(item.name);
     neighbours_.insert(stored.skipped.begin(), stored.skipped.end());
     // The files that only Compose reads belong to no project.
     for (const UnitPart& part : stored.parts())
@@ -524,6 +563,7 @@ Result<RestorePlan> plan_project_restore(RestoreRecord record, const RestoreSour
   if (record.undoes.empty()) {
     for (RestorePart& part : record.parts) part.host.clear();
     if (record.path.empty()) spare_foreign_folders(record, source, site);
+    if (Status safe = spare_unprotected(record, source, site); !safe) return fail(safe.error());
   }
   const RestoreSource rest = source.without_spared(record);
   record.decisions = decisions_about(rest, site);

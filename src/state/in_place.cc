@@ -58,7 +58,7 @@ KITH_JSON(UnitProject, folder, containers, ports, sites, items, files, images, w
 KITH_JSON(Taking, host, after, on_copy)
 KITH_JSON(HostUnit, name, origin, all, stay, chosen, skipped, excluded, accepted, projects, behind,
           shares, joining, task, restore, anchored, return_after, unchecked, taking, unfit,
-          behind_on, removed, deleted)
+          behind_on, removed, deleted, behind_data)
 KITH_JSON(Clearance, serial, peers, items)
 
 std::string_view to_string(Ailment ailment) {
@@ -109,6 +109,10 @@ std::vector<StorageItem> outermost(const std::set<StorageItem>& items) {
 bool UnitProject::waits_for(const StorageItem& item) const {
   // Its folder has its Compose file and its configuration.
   return !read_only.contains(item) || (!folder.empty() && path_within(item.name, folder));
+}
+
+bool UnitProject::has_data_in(const StorageItem& outer) const {
+  return std::ranges::any_of(items, [&](const StorageItem& item) { return lies_in(item, outer); });
 }
 
 StorageItem HostUnit::definition(const std::string& project) const {

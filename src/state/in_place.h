@@ -78,6 +78,8 @@ struct UnitProject {
   /// Whether its definition and the data that it writes must be copied at one instant with that one
   /// of its `items`.
   [[nodiscard]] bool waits_for(const StorageItem& item) const;
+  /// Whether any of its `items` lies in that one.
+  [[nodiscard]] bool has_data_in(const StorageItem& outer) const;
 };
 
 /// A host is to have the primary copy of an item, and has not published that yet.
@@ -133,6 +135,8 @@ struct HostUnit {
   std::string task = {};               ///< under which it has found that
   /// The latest restore. No definition from before it describes the containers of any host.
   std::string restore = {};
+  /// For snapshots: the folder and the data of each of `behind` that is on the home.
+  std::map<std::string, UnitProject> behind_data = {};
   bool operator==(const HostUnit&) const = default;
 
   [[nodiscard]] std::string service() const { return name + "_containers"; }

@@ -539,6 +539,40 @@ def a_snapshot_undoes_an_update_and_outlives_every_host(lab):
     assert shapes(nuc) == shape
 
 
+@case(**HOME | {"needs": (versions.compose, outside.programs), "seconds": 900}, hosts=2, images=("restic",), patient=True)
+def a_project_that_stays_behind_is_backed_up(lab):
+    home, server = Homelab(lab), outside.RestServer(lab)
+    nas = home.primary
+    nas.run("sh", "-ec", 'mkdir -p "$0"; ln -s /dev/null "$0/stick"', home.folder)
+    home.up("wiki", {"app": site(8001)})
+    home.up("house", {"app": site(8002, devices=[f"{home.folder}/stick:/dev/stick"], volumes=["./data:/data", "rooms:/rooms"])},
+            volumes={"rooms": {}})
+    nas.docker("exec", "house-app-1", "sh", "-c", "echo kitchen > /rooms/first")
+    assert "Stays behind: house" in home.protect()
+    said = home.run(nas, f"kith snapshot setup --env-file {server.env_file()} --at @yearly && kith snapshot create wiki")
+    assert "stays behind" not in said, said
+    assert "compose.yaml" in home.run(nas, "kith snapshot files house")
+
+    home.write("house/data/index.html", "later")
+    before = starts(nas)
+    assert "--into" in home.refused(nas, "kith snapshot restore house --yes")
+    assert "--into" in home.refused(nas, f"kith snapshot restore {UNIT} --yes --path {home.folder}/house/data")
+    home.run(nas, "kith snapshot restore house --yes --into saved")
+    assert home.run(nas, "cat saved/volumes/house_rooms/first; find saved -name wiki").split() == ["kitchen"]
+    assert starts(nas) == before
+    home.run(nas, f"kith snapshot restore {UNIT} --yes")
+    assert home.file(nas, "house/data/index.html").read_text() == "later"
+
+    lab.replace(*lab)
+    home = Homelab(lab)
+    nas = home.primary
+    said = home.run(nas, f"kith snapshot restore --all --yes --env-file {server.env_file()}")
+    assert f"`docker compose up -d` in {home.folder}/house" in said, said
+    nas.run("ln", "-s", "/dev/null", f"{home.folder}/stick")
+    home.compose("house", "up -d")
+    assert nas.docker("exec", "house-app-1", "cat", "/rooms/first", "/data/index.html").split() == ["kitchen", "house", "ok"]
+
+
 @case(**HOME | {"needs": (versions.compose, outside.programs), "seconds": 900}, images=("restic",))
 def a_host_that_returns_does_not_stop_the_standby(lab):
     home, server = Homelab(lab), outside.RestServer(lab)

@@ -157,6 +157,34 @@ TEST_CASE_FIXTURE(Project, "plan: a host's snapshot names all that is not protec
   CHECK_FALSE(plan_snapshot(view).gaps);
 }
 
+TEST_CASE_FIXTURE(Project, "plan: the home stores the data of a project that stays behind") {
+  using Items = std::vector<StorageItem>;
+  const auto path = [](const char* name) { return StorageItem{StorageItem::Kind::kPath, name}; };
+  HostUnit unit{.name = "host-h1", .anchored = true};
+  unit.projects["blog"].items = {path("/srv/blog")};
+  unit.behind["house"] = "It uses a device";
+  unit.behind_data["house"] = {
+      .folder = "/house",
+      .items = {path("/house"), path("/house/db"), path("/films"), path("/srv/blog/feed")},
+      .read_only = {path("/films")}};
+  add(unit.service(), {}).spec.labels[kInPlaceLabel] = to_json(unit);
+  CopySet& set =
+      places.copy_sets.emplace_back(CopySet{CopySet::Phase::kServing, {{unit.service(), 1, {}}}});
+  set.policy.unit = std::make_shared<const HostUnit>(unit);
+  set.primary = nodes[0].id;
+  SnapshotPlan plan = plan_snapshot(view);
+  CHECK(plan.parts.at(0).if_local == Items{path("/house")});
+  CHECK(plan.parts.at(0).if_small == Items{path("/films")});
+  CHECK(plan.parts.at(0).read_only == Items{path("/films"), path("/house")});
+  CHECK(plan.left_out.empty());
+
+  set.primary = nodes[1].id;
+  plan = plan_snapshot(view);
+  CHECK(plan.parts.at(0).if_local.empty());
+  CHECK(plan.left_out == std::vector<std::string>{"house: it has stayed behind on another host"});
+  CHECK(plan.gaps);
+}
+
 TEST_CASE_FIXTURE(Project, "plan: a stopped slot has the anonymous volume of its last host") {
   add("db", {}).homes[1] = nodes[1].id;
   for (const NodeView& node : nodes) view.found.push_back({{"v", "db", 1, "/data"}, "db", node.id});

@@ -212,6 +212,42 @@ TEST_CASE_FIXTURE(HostScene, "restore: one project of a host names and stops no 
   CHECK(*restore_record_from_json(to_json(record)) == record);
 }
 
+TEST_CASE_FIXTURE(HostScene, "restore: the data of a project that stays behind replaces nothing") {
+  const StorageItem data = data_of("house");
+  then.behind["house"] = "It uses a device";
+  then.behind_data["house"].items = {data};
+  source.definitions.services.begin()->second = service_of(then);
+  source.parts[0].trees.push_back({data});
+  source.parts[0].read_only = {data};
+  site.survey[host('1')].items[data].presence = Presence::kMissing;
+  site.survey[host('2')].items[data].presence = Presence::kEmpty;
+  const auto spares = [&] { return plan().size() == 3 && record.spared.contains("house"); };
+  SUBCASE("a new cluster gets it") {
+    CHECK(plan() == "nas");
+    CHECK(record.spared.empty());
+  }
+  SUBCASE("a host has data there") {
+    site.survey[host('2')].items[data].presence = Presence::kData;
+    CHECK(spares());
+  }
+  SUBCASE("no host has answered") {
+    site.survey.clear();
+    CHECK(spares());
+  }
+  SUBCASE("the unit exists") {
+    served_by_nuc(then);
+    CHECK(spares());
+  }
+  SUBCASE("the user names it") {
+    record.member = "house";
+    CHECK(plan().ends_with("Add --into FOLDER to get the files"));
+  }
+  SUBCASE("the user names a path of it") {
+    record.path = "house/notes";
+    CHECK(plan().ends_with("Add --into FOLDER to get the files"));
+  }
+}
+
 TEST_CASE_FIXTURE(HostScene, "restore: a project that was left on another host is refused alone") {
   then.anchored = true;
   served_by_nuc(then).fates = {

@@ -158,7 +158,7 @@ void PartUpload::exclude(const std::vector<std::string>& patterns) {
   PlannedPart& part = order_.part;
   if (order_.index == 1 && !patterns.empty() && !part.items.empty())
     contents_.left_out.push_back("what matches " + listed(patterns) + ": --exclude");
-  for (auto* items : {&part.items, &part.if_small})
+  for (auto* items : {&part.items, &part.if_small, &part.if_local})
     std::erase_if(*items, [&](const StorageItem& item) {
       ItemExclusion exclusion = exclusion_of(item, patterns, part.excluded);
       checkpoint_.excluded[item] = std::move(exclusion.below);
@@ -169,26 +169,42 @@ void PartUpload::exclude(const std::vector<std::string>& patterns) {
 }
 
 void PartUpload::measure() {
-  if (order_.part.if_small.empty()) return list_keys();
-  cluster_.storage()->probe(
-      {.items = order_.part.if_small, .measure = true},
-      guard_([this](Result<StorageAnswer> answer) {
-        if (!answer) return give_up(answer.error().message);
-        for (const StorageItem& item : order_.part.if_small) {
-          const StorageFacts& facts = answer->items[item];
-          const bool there = facts.presence == Presence::kData ||
-                             facts.presence == Presence::kFile ||
-                             facts.presence == Presence::kEmpty;
-          if (there && !facts.partial && facts.bytes <= kMaxReadOnlyBytes)
-            order_.part.items.push_back(item);
-          else
-            contents_.left_out.push_back(
-                item.text() + ": it is read-only, and " +
-                (there ? "larger than " + size_text(kMaxReadOnlyBytes) : "cannot be measured") +
-                "; io.kith.snapshot=live includes it");
-        }
-        list_keys();
-      }));
+  StorageQuestion question{.items = order_.part.if_small, .measure = !order_.part.if_small.empty()};
+  std::ranges::copy(order_.part.if_local, std::back_inserter(question.items));
+  if (question.items.empty()) return list_keys();
+  cluster_.storage()->probe(question, guard_([this](Result<StorageAnswer> answer) {
+                              if (!answer) return give_up(answer.error().message);
+                              add_measured(*answer);
+                              list_keys();
+                            }));
+}
+
+void PartUpload::add_measured(StorageAnswer& answer) {
+  const auto is_there = [](const StorageFacts& facts) {
+    return facts.presence == Presence::kData || facts.presence == Presence::kFile ||
+           facts.presence == Presence::kEmpty;
+  };
+  const bool has_labels = !order_.run.project.starts_with(unit_name_of({}));
+  for (const StorageItem& item : order_.part.if_small)
+    if (const StorageFacts& facts = answer.items[item];
+        is_there(facts) && !facts.partial && facts.bytes <= kMaxReadOnlyBytes)
+      order_.part.items.push_back(item);
+    else
+      contents_.left_out.push_back(
+          item.text() + ": it is read-only, and " +
+          (is_there(facts) ? "larger than " + size_text(kMaxReadOnlyBytes) : "cannot be measured") +
+          (has_labels ? "; io.kith.snapshot=live includes it" : ""));
+  for (const StorageItem& item : order_.part.if_local) {
+    const StorageFacts& facts = answer.items[item];
+    if (is_there(facts)) {
+      order_.part.items.push_back(item);
+    } else if (facts.presence == Presence::kShared) {
+      contents_.left_out.push_back(item.text() + ": it is on a network share");
+    } else {
+      contents_.left_out.push_back(item.text() + ": it is missing, or does not answer");
+      order_.gaps = true;
+    }
+  }
 }
 
 /// The repository's server may be a project too, and its data must not be stored in itself.
@@ -243,12 +259,19 @@ void PartUpload::describe(const Checkpoint& checkpoint) {
   const SnapshotPlan plan = snapshot_plan(cluster_, order_.run.project, repository_);
   if (!plan.obstacle.empty()) return give_up(plan.obstacle);
   for (const ServiceEntry& service : snapshot_services(cluster_, order_.run.project))
-    if (const auto unit = host_unit_in(service.doc.spec.labels))
+    if (const auto unit = host_unit_in(service.doc.spec.labels)) {
       for (const auto& [name, project] : unit->projects) {
         const auto stored =
             std::ranges::count(checkpoint.trees, unit->definition(name), &DataTree::item);
         (stored == 0 ? lacks_ : has_).insert(name);
       }
+      for (const auto& behind : unit->behind_data) {
+        const auto is_its = [&](const DataTree& one) {
+          return behind.second.has_data_in(one.item);
+        };
+        (std::ranges::any_of(checkpoint.trees, is_its) ? has_ : lacks_).insert(behind.first);
+      }
+    }
   // After `docker compose down -v` and `up`, the order names volumes that are gone.
   if (!lacks_.empty() && !checkpoint.gaps.empty() && !plan.parts.empty() &&
       plan.parts.front().items != planned_)

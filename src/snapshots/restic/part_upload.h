@@ -66,6 +66,7 @@ class PartUpload {
   // The steps, in order.
   void exclude(const std::vector<std::string>& patterns);
   void measure();
+  void add_measured(StorageAnswer& answer);
   void list_keys();
   void take_checkpoint();
   void describe(const Checkpoint& checkpoint);

@@ -202,6 +202,9 @@ class RestoreSteps::Impl {
       for (const auto& [member, project] : unit.projects)
         if (call.record.undoes.empty() && !call.source->has_project(unit, member))
           members.erase(member);
+      for (const auto& [member, project] : unit.behind_data)
+        for (const DataTree& tree : call.source->parts.front().trees)
+          if (project.has_data_in(tree.item)) members[member].push_back(tree.item.name);
       if (!is_stopped(service.spec)) running.push_back(name);
     }
     Json items = Json::array();
