@@ -172,7 +172,7 @@ Step give_way(const CopySet& set, const LocalFacts& facts) {
       std::cmp_greater_equal(std::ranges::count_if(set.record.standbys, current) + 1,
                              set.policy.count);
   CopyJob deleted{.kind = CopyJob::Kind::kSetAside, .items = {}};
-  if (set.has_fates())
+  if (set.policy.unit)
     for (const StorageItem& item : set.policy.unit->deleted)
       if (facts.own(item) != nullptr && facts.own(item)->role != CopyRole::kStandby)
         deleted.items.push_back(item);

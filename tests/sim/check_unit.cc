@@ -518,7 +518,10 @@ void UnitChecker::now_and_then(World& world) {
   for (auto& [project, wish] : wishes_) {
     if (wish.state == Wish::State::kRemoved && wish.settled) continue;
     if (serving) follow(wish, *serving);
-    if (copiers_.disk(wish.host).lacks_disk_of({StorageItem::Kind::kPath, wish.file.folder}))
+    const FakeCopiers::Disk& disk = copiers_.disk(wish.host);
+    if (disk.lacks_disk_of({StorageItem::Kind::kPath, wish.file.folder}) ||
+        std::ranges::any_of(wish.file.mounts,
+                            [&](const auto& mount) { return disk.lacks_disk_of(mount.first); }))
       accepts_loss(project);
     if (knows_faults) check_progress(wish, serving);
   }
