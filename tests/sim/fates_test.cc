@@ -212,6 +212,39 @@ Checker::Counts judged_in(RunShape shape, uint64_t seeds) {
   return judged;
 }
 
+TEST_CASE("fates: a deleted volume does not come back at home, also beside an agent of 0.4.0") {
+  use_fake_crypto();
+  World world{1, kHostsOfALife};
+  FakeCopiers& copiers = add_copiers(world);
+  FakeUnit& unit = FakeUnit::add_to(world, copiers);
+  world.host(2).witness = true;
+  std::erase(world.host(2).capabilities.features, kProjectFatesFeature);
+  world.start_all();
+  within(world, 30s, "the hosts meet", [&] { return world.converged(); });
+  unit.add({.name = "base"});
+  const auto comes_to = [&](size_t host) {
+    within(world, 90s, "it runs there",
+           [&] { return unit.checker().runs(unit.wishes().at("base"), host); });
+    world.run_for(20s);
+  };
+  world.run_for(3s);
+  unit.protect({.stay = true});
+  comes_to(0);
+  REQUIRE(unit.toggle_volume("base", "log"));
+  comes_to(0);
+  const StorageItem log{StorageItem::Kind::kVolume, "base_log"};
+  REQUIRE(copiers.disk(0).in_place(log) != nullptr);
+  unit.cut_power(0);
+  comes_to(1);
+  REQUIRE(unit.toggle_volume("base", "log"));
+  unit.boot(0);
+  comes_to(1);
+  unit.move_to(0);
+  comes_to(0);
+  CHECK(copiers.disk(0).in_place(log) == nullptr);
+  sound(world);
+}
+
 TEST_CASE("fates: under faults, a protected host never has an older definition on newer data") {
   using enum FaultKind;
   RunShape shape;
