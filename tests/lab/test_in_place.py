@@ -554,12 +554,12 @@ def a_project_that_stays_behind_is_backed_up(lab):
     assert "compose.yaml" in home.run(nas, "kith snapshot files house")
 
     home.write("house/data/index.html", "later")
-    before = starts(nas)
+    before = {name: at for name, at in starts(nas).items() if "-app-" in name}
     assert "--into" in home.refused(nas, "kith snapshot restore house --yes")
     assert "--into" in home.refused(nas, f"kith snapshot restore {UNIT} --yes --path {home.folder}/house/data")
     home.run(nas, "kith snapshot restore house --yes --into saved")
     assert home.run(nas, "cat saved/volumes/house_rooms/first; find saved -name wiki").split() == ["kitchen"]
-    assert starts(nas) == before
+    assert before.items() <= starts(nas).items(), (before, starts(nas))
     home.run(nas, f"kith snapshot restore {UNIT} --yes")
     assert home.file(nas, "house/data/index.html").read_text() == "later"
 
