@@ -100,7 +100,11 @@ void untie_split_parts(HostUnit& unit, const CopySet& set, const ClusterView& vi
       };
       const PublishedCopy* own = copies_on(view, view.self).find(item);
       const bool has_own = !is_here(item) && own != nullptr && own->copy.role == CopyRole::kPrimary;
-      if (!has_own && !unit.joining.contains(item) && std::ranges::none_of(unit.projects, has_it))
+      // A definition arrives with all its data. So the owner has deleted this here, and the list
+      // has it from an edit that has won over the removal.
+      const bool deleted = own == nullptr && !unit.taking.contains(item);
+      if (!has_own && !deleted && !unit.joining.contains(item) &&
+          std::ranges::none_of(unit.projects, has_it))
         continue;
       for (auto& [name, project] : unit.projects)
         if (is_here(unit.definition(name)) != is_here(item))

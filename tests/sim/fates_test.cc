@@ -154,6 +154,35 @@ TEST_CASE(
   sound(world);
 }
 
+TEST_CASE("fates: a removed project leaves the list, although a failover has undone that edit") {
+  use_fake_crypto();
+  World world{1, kHostsOfALife};
+  FakeUnit& unit = FakeUnit::add_to(world, add_copiers(world), "20s");
+  world.host(2).witness = true;
+  world.start_all();
+  within(world, 30s, "the hosts meet", [&] { return world.converged(); });
+  unit.add({.name = "base"});
+  unit.add({.name = "wiki"});
+  world.run_for(3s);
+  unit.protect({.stay = true});
+  within(world, 60s, "it is protected", [&] { return unit.checker().unfinished().empty(); });
+  unit.shut_down(0);
+  world.run_for(90s);
+  REQUIRE(unit.set_state("wiki", Wish::State::kRemoved));
+  unit.boot(0);
+  world.run_for(2s);
+  world.net().partition({1}, kHostsOfALife);
+  within(world, 60s, "the home takes over", [&] { return unit.host(0).docker.has_permit(); });
+  world.run_for(5s);
+  world.net().rejoin({1}, kHostsOfALife);
+  world.run_for(20s);
+  const auto is_listed = [&] { return unit.host(0).set()->policy.unit->projects.contains("wiki"); };
+  REQUIRE(is_listed());
+  unit.move_to(1);
+  within(world, 60s, "it leaves the list", std::not_fn(is_listed));
+  sound(world);
+}
+
 TEST_CASE("fates: a move whose last round stalls starts the projects again, and ends later") {
   use_fake_crypto();
   World world{1, kHostsOfALife};
