@@ -40,15 +40,23 @@ std::string missing_source(Step& step, const UnitOrder& order, const std::string
   return {};
 }
 
-/// The copier finds a missing disk only under an item. A project can mount a path that is none yet.
-std::string missing_disk(Step& step, const UnitOrder& order, const Definition& definition) {
-  for (const Container& one : definition.containers)
-    for (const auto& [item, writes] : one.mounts)
-      if (one.wanted && item.kind == StorageItem::Kind::kPath && order.unit->has_fates() &&
-          !covers(order.placed, item) && !is_left_out(*order.unit, item) &&
-          Coverage{}.role_of(item.name, writes) == MountRole::kData &&
-          step.path(item.name).kind == PathFacts::Kind::kMissing && step.path(item.name).unmounted)
-        return item.name + " is not there, because its disk is not mounted";
+/// The copier finds a missing disk only under an item. A project can mount a path that is none yet,
+/// and a new one may have no definition to go by.
+std::string missing_disk(Step& step, const UnitOrder& order, const Definition* definition,
+                         std::span<const Observed* const> present) {
+  std::map<StorageItem, bool> mounts;
+  if (definition != nullptr) {
+    for (const Container& one : definition->containers)
+      if (one.wanted) mounts.insert(one.mounts.begin(), one.mounts.end());
+  } else {
+    for (const Observed* seen : present) mounts.insert(seen->mounts.begin(), seen->mounts.end());
+  }
+  for (const auto& [item, writes] : mounts)
+    if (item.kind == StorageItem::Kind::kPath && order.unit->has_fates() &&
+        !covers(order.placed, item) && !is_left_out(*order.unit, item) &&
+        Coverage{}.role_of(item.name, writes) == MountRole::kData &&
+        step.path(item.name).kind == PathFacts::Kind::kMissing && step.path(item.name).unmounted)
+      return item.name + " is not there, because its disk is not mounted";
   return {};
 }
 
@@ -238,9 +246,10 @@ void UnitKeeper::classify(Turn& turn) {
     const bool unreadable = counts && !*stored &&
                             (stored->error().code != ErrorCode::kNotFound ||
                              turn.step.path(item.name).kind != PathFacts::Kind::kFolder);
-    const std::string lacks = definition != nullptr && !open && definition->author == turn.author
-                                  ? missing_disk(turn.step, order, *definition)
-                                  : "";
+    const std::string lacks =
+        !open && (definition != nullptr ? definition->author == turn.author : served)
+            ? missing_disk(turn.step, order, definition, turn.present[name])
+            : "";
     if (turn.step.asks()) continue;
     if (unreadable || !lacks.empty())
       project.trouble = unreadable ? stored->error().message : lacks;
@@ -621,8 +630,12 @@ void UnitKeeper::owe_refused(Turn& turn) const {
                                  : definition->author == turn.author && definition->find(seen.id);
   };
   for (const std::string& id : std::set(turn.marks[Mark::kRefused])) {
-    if (const Observed* seen = turn.docker.find(id); seen != nullptr && may_start(*seen))
-      turn.mark(Mark::kOwed, id, true);
+    const Observed* seen = turn.docker.find(id);
+    // Nothing else says that it is meant to run.
+    if (seen != nullptr && phase_of(seen->project) == ProjectPhase::kHeld &&
+        turn.definition(seen->project) == nullptr)
+      continue;
+    if (seen != nullptr && may_start(*seen)) turn.mark(Mark::kOwed, id, true);
     turn.mark(Mark::kRefused, id, false);
   }
   for (const std::string& id : std::set(turn.marks[Mark::kOwed])) {

@@ -483,6 +483,12 @@ TEST_CASE_FIXTURE(Home,
 TEST_CASE_FIXTURE(Home, "keeper: a project waits for the disk of a folder that is no item yet") {
   unit.projects.at("blog").items.clear();
   const PathFacts mounted = std::exchange(disk.paths.at("/srv/blog"), {.unmounted = true});
+  SUBCASE("it is recorded") {}
+  SUBCASE("it has no definition yet") {
+    const std::string place = unit.definition("blog").name;
+    disk.files.erase(unit.definition("blog"));
+    disk.paths[place] = {PathFacts::Kind::kFolder, place, place};
+  }
   reboot();
   serve();
   CHECK(runs("wiki"));
