@@ -112,6 +112,16 @@ struct UnitKeeper::Turn {
            (seen.project == project ||
             (!unit().projects.contains(seen.project) && !rule.projects_of(seen).empty()));
   }
+  /// Whether a shutdown has removed a fresh container unseen, and it may have replaced a recorded
+  /// one. The data is then newer than the definition.
+  [[nodiscard]] bool is_lost_update(const std::string& fresh) const {
+    const size_t dot = fresh.find('.');
+    const std::string id = fresh.substr(0, dot);
+    const Definition* known = definition(fresh.substr(dot + 1));
+    const auto is_gone = [&](const Container& one) { return one.wanted && !docker.find(one.id); };
+    return known != nullptr && docker.find(id) == nullptr && known->find(id) == nullptr &&
+           std::ranges::any_of(known->containers, is_gone) && step.shutting_down();
+  }
   [[nodiscard]] std::vector<const Observed*> running_on(const std::string& project) const {
     std::vector<const Observed*> out;
     for (const std::string& id : marks[Mark::kLive])
@@ -431,6 +441,9 @@ void UnitKeeper::record(Turn& turn, Stops stops) {
       project.trouble = on_copy_obstacle(turn.step, turn.orders, turn.order, name);
     else if (const Definition* definition = turn.definition(name))
       for (const Container& one : definition->containers) (void)turn.can_run(one);
+  // One that stays on the list stops its project's rounds, so that project waits for this host.
+  std::set<std::string> recorded = turn.marks[Mark::kFresh];
+  std::erase_if(recorded, [&](const std::string& file) { return turn.is_lost_update(file); });
   if (turn.step.asks()) return;
   verdict_.trials = turn.step.sight.trials.take_due();
 
@@ -461,8 +474,7 @@ void UnitKeeper::record(Turn& turn, Stops stops) {
     else
       found_[name] = std::move(reading.candidate);
   }
-  for (const std::string& file : std::set(turn.marks[Mark::kFresh]))
-    turn.mark(Mark::kFresh, file, false);
+  for (const std::string& file : recorded) turn.mark(Mark::kFresh, file, false);
   std::erase_if(examined_, [&](const auto& one) { return turn.docker.find(one.first) == nullptr; });
 }
 

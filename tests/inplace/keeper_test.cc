@@ -371,6 +371,19 @@ TEST_CASE_FIXTURE(Home, "keeper: a standby needs the image of what a shutdown ha
   CHECK(is_cleared());
 }
 
+TEST_CASE_FIXTURE(Home, "keeper: an update that a shutdown has removed unseen gets no round") {
+  const auto& fresh = docker.marks[UnitMarks::Kind::kFresh];
+  REQUIRE(docker.compose_up({"blog", "/srv/blog", 2, {{folder("/srv/blog"), true}}}));
+  const std::string mark = id("blog") + ".blog";
+  Names expected;
+  SUBCASE("it was recorded first") wait(1s);
+  SUBCASE("it was not") expected = {mark};
+  docker.shutting_down = true;
+  docker.compose_down("blog");
+  wait(1s);
+  CHECK(fresh == expected);
+}
+
 TEST_CASE_FIXTURE(Home, "keeper: a removal between a start and a move counts") {
   reboot();
   serve();
