@@ -183,6 +183,48 @@ TEST_CASE("fates: a removed project leaves the list, although a failover has und
   sound(world);
 }
 
+/// One project, and a lag limit of 20 s.
+struct ProtectedPair {
+  ProtectedPair() {
+    use_fake_crypto();
+    world.host(2).witness = true;
+    world.start_all();
+    within(world, 30s, "the hosts meet", [&] { return world.converged(); });
+    unit.add({.name = "base"});
+    world.run_for(3s);
+    unit.protect({.stay = true});
+    within(world, 60s, "it is protected", [&] { return unit.checker().unfinished().empty(); });
+    world.run_for(30s);
+  }
+
+  World world{1, kHostsOfALife};
+  FakeUnit& unit = FakeUnit::add_to(world, add_copiers(world), "20s");
+};
+
+TEST_CASE_FIXTURE(ProtectedPair, "fates: a home that was cut off does not start on its old copy") {
+  world.net().partition({0}, kHostsOfALife);
+  within(world, 30s, "the standby serves", [&] { return unit.host(1).docker.has_permit(); });
+  world.run_for(30s);
+  unit.shut_down(1);
+  within(world, 10s, "it stops", [&] { return !unit.host(1).docker.has_permit(); });
+  world.run_for(1s);
+  world.net().rejoin({0}, kHostsOfALife);
+  const NodeId home = world.host(0).id();
+  for (; unit.host(0).set()->primary == home; world.run_for(10ms))
+    REQUIRE_FALSE(unit.host(0).docker.has_permit());
+  sound(world);
+}
+
+TEST_CASE_FIXTURE(ProtectedPair, "fates: a restart of the agent does not prolong the lag limit") {
+  unit.cut_power(1);
+  world.run_for(15s);
+  world.host(0).kill_agent();
+  world.start(0);
+  world.run_for(10s);
+  CHECK(unit.host(0).set()->record.standbys.at(world.host(1).id()) == StandbyState::kStale);
+  sound(world);
+}
+
 TEST_CASE("fates: a move whose last round stalls starts the projects again, and ends later") {
   use_fake_crypto();
   World world{1, kHostsOfALife};

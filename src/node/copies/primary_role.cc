@@ -68,12 +68,14 @@ PrimaryRole::PrimaryRole(const Context& ctx, const CopySet& set, bool promoted,
   for (const auto& [node, state] : set.record.standbys) {
     Standby& standby = standbys_[node] = new_standby(set, node, state);
     standby.lead.as_at_boot = state == StandbyState::kCurrent;
+    standby.lead.lagged_before = !promoted && state == StandbyState::kLagging;
     for (const StorageItem& item : set.items)
       if (const PublishedCopy* own = published_by(ctx, ctx.self(), item);
           !promoted && set.fate_of(item) && own != nullptr && own->standbys.contains(node))
         standby.items[item] = {.state = own->standbys.at(node),
                                .current_at = since_,
-                               .as_at_boot = own->standbys.at(node) == StandbyState::kCurrent};
+                               .as_at_boot = own->standbys.at(node) == StandbyState::kCurrent,
+                               .lagged_before = own->standbys.at(node) == StandbyState::kLagging};
   }
   for (const StorageItem& item : set.items)
     if (const PublishedCopy* record = published_by(ctx, ctx.self(), item))
@@ -191,6 +193,7 @@ void PrimaryRole::follow_link(const CopySet& set, const NodeId& node, const Copi
                         (link->current_at > replaced.since ||
                          has_content(item == nullptr ? set.lead() : std::vector{*item}, node));
   if (measured) standby.current_at = link->current_at;
+  standby.lagged_before = standby.lagged_before && !measured;
   standby.ready = measured && link->caught_up && link->error.empty();
   // The owner may change the data of a stopped service, until the host begins to shut down.
   const Instant edits_end =
@@ -209,7 +212,7 @@ void PrimaryRole::follow_link(const CopySet& set, const NodeId& node, const Copi
            is_reachable(host);
   };
   const bool stale =
-      lag > set.policy.max_lag ||
+      lag > set.policy.max_lag || (standby.lagged_before && has_run_ && set.leased()) ||
       (lag > set.policy.max_lag / 2 && set.leased() && lag > set.policy.interval + kFewRounds &&
        std::ranges::any_of(ctx_.work.nodes(), cannot_store));
   const StandbyState state =
@@ -234,6 +237,12 @@ void PrimaryRole::listen_for_rivals(const CopySet& set, const Tasks& tasks) {
            (in_company && now - in_company_since_ >= kToHear) ||
            std::ranges::all_of(standbys_, [](const auto& one) { return one.second.greeted; }) ||
            (set.leased() && in_majority);
+  // A successor that has stopped leaves the lease free, and that can come before its record does.
+  if (set.leased() && has_run_ && (tasks.frozen || (!in_company && !tasks.running)))
+    cut_off_at_ = now;
+  const auto confirms = [&](const auto& one) { return one.second.lead.current_at > cut_off_at_; };
+  catches_up_ = set.alone != ctx_.self() && cut_off_at_ > now - kToHear &&
+                !std::ranges::all_of(standbys_, confirms);
 }
 
 NodeId PrimaryRole::spare(const CopySet& set) const {

@@ -33,7 +33,7 @@ class PrimaryRole {
   void describe(const CopySet& set, const StorageItem& item, PublishedCopy& record,
                 bool gave_up) const;
 
-  [[nodiscard]] bool may_start() const { return heard_ && successor_.none(); }
+  [[nodiscard]] bool may_start() const { return heard_ && !catches_up_ && successor_.none(); }
   [[nodiscard]] bool stopping() const { return !successor_.none(); }
   /// The standby that it would hand over to; none if no standby could run the set now.
   [[nodiscard]] NodeId fit_standby(const CopySet& set) const;
@@ -57,6 +57,8 @@ class PrimaryRole {
     bool failing = false;
     /// It was current before this agent started, and neither a task nor the copier has run since.
     bool as_at_boot = false;
+    /// It lagged before this agent started, by an unknown time, and has had no round since.
+    bool lagged_before = false;
 
     [[nodiscard]] bool lacks_writes() const { return !has_all && !as_at_boot; }
   };
@@ -104,9 +106,11 @@ class PrimaryRole {
   bool has_run_ = false;
   bool frozen_ = false;
   Instant in_company_since_ = kNever;
-  NodeId successor_;               ///< its tasks stop for a handover to this host
-  uint64_t hand_over_ = 0;         ///< see SendOrder
-  std::set<StorageItem> staying_;  ///< here, while the others are handed over
+  Instant cut_off_at_ = Instant::min();  ///< the last time, after its tasks had run
+  bool catches_up_ = false;              ///< with what the others have done meanwhile
+  NodeId successor_;                     ///< its tasks stop for a handover to this host
+  uint64_t hand_over_ = 0;               ///< see SendOrder
+  std::set<StorageItem> staying_;        ///< here, while the others are handed over
   Instant handover_not_before_ = Instant::min();
   Duration handover_retry_ = std::chrono::seconds(5);
 };
