@@ -351,13 +351,19 @@ void UnitChecker::check_content(size_t host, const StorageItem& item) {
     return;
   }
   const auto missing = std::ranges::mismatch(content.writes, found).in1;
-  const Duration lost = missing == content.writes.end() ? Duration{}
-                                                        : writes_.at(content.writes.back()).served -
-                                                              writes_.at(*missing).served;
+  Duration lost = missing == content.writes.end()
+                      ? Duration{}
+                      : writes_.at(content.writes.back()).served - writes_.at(*missing).served;
+  // A failover can undo the start on a copy. It then loses only what was written on that since.
+  if (!found.empty() && found == content.given_up)
+    lost = std::min(lost, served_ - content.on_copy_since);
   const std::string loss =
       name(host) + " uses " + item.text() + " without " +
       std::to_string(content.writes.end() - missing) + " writes of " + name(from) + ", and with " +
       std::to_string(found.size() - size_t(missing - content.writes.begin())) + " others";
+  content.given_up =
+      content.given_up_at >= content.changed_at ? content.writes : decltype(content.writes){};
+  content.on_copy_since = served_;
   content.writes = found;
   if (content.given_up_at >= content.changed_at || (!knows_faults && world_.was_disturbed()))
     return count("accepted losses");

@@ -70,6 +70,8 @@ class UnitChecker final : public Checker {
     Instant changed_at = Instant::min();
     Instant given_up_at = Instant::min();  ///< by its owner, or with its disk
     bool left = false;                     ///< a failover has done without it
+    std::vector<uint64_t> given_up = {};   ///< the writes that its owner last gave up for a copy
+    Duration on_copy_since = {};           ///< as `served_`
   };
   struct Progress {
     Instant healthy_since = kNever;

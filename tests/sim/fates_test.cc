@@ -156,7 +156,7 @@ TEST_CASE(
 
 TEST_CASE("fates: a removed project leaves the list, although a failover has undone that edit") {
   use_fake_crypto();
-  World world{1, kHostsOfALife};
+  World world;
   FakeUnit& unit = FakeUnit::add_to(world, add_copiers(world), "20s");
   world.host(2).witness = true;
   world.start_all();
@@ -185,7 +185,7 @@ TEST_CASE("fates: a removed project leaves the list, although a failover has und
 
 /// One project, and a lag limit of 20 s.
 struct ProtectedPair {
-  ProtectedPair() {
+  explicit ProtectedPair(uint64_t seed = 1) : world(seed, kHostsOfALife) {
     use_fake_crypto();
     world.host(2).witness = true;
     world.start_all();
@@ -201,18 +201,22 @@ struct ProtectedPair {
   FakeUnit& unit = FakeUnit::add_to(world, add_copiers(world), "20s");
 };
 
-TEST_CASE_FIXTURE(ProtectedPair, "fates: a home that was cut off does not start on its old copy") {
-  world.net().partition({0}, kHostsOfALife);
-  within(world, 30s, "the standby serves", [&] { return unit.host(1).docker.has_permit(); });
-  world.run_for(30s);
-  unit.shut_down(1);
-  within(world, 10s, "it stops", [&] { return !unit.host(1).docker.has_permit(); });
-  world.run_for(1s);
-  world.net().rejoin({0}, kHostsOfALife);
-  const NodeId home = world.host(0).id();
-  for (; unit.host(0).set()->primary == home; world.run_for(10ms))
-    REQUIRE_FALSE(unit.host(0).docker.has_permit());
-  sound(world);
+TEST_CASE("fates: a home that was cut off does not start on its old copy") {
+  // In some runs the lease is faster than the standby's record.
+  for (uint64_t seed = 1; seed <= 8; ++seed) {
+    ProtectedPair pair(seed);
+    auto& [world, unit] = pair;
+    world.net().partition({0}, kHostsOfALife);
+    within(world, 30s, "the standby serves", [&] { return pair.unit.host(1).docker.has_permit(); });
+    world.run_for(30s);
+    unit.shut_down(1);
+    within(world, 10s, "it stops", [&] { return !pair.unit.host(1).docker.has_permit(); });
+    world.run_for(1s + seed * 330ms);
+    world.net().rejoin({0}, kHostsOfALife);
+    for (; unit.host(0).set()->primary == world.host(0).id(); world.run_for(10ms))
+      REQUIRE_FALSE(unit.host(0).docker.gate_open());
+    sound(world);
+  }
 }
 
 TEST_CASE_FIXTURE(ProtectedPair, "fates: a restart of the agent does not prolong the lag limit") {
