@@ -156,7 +156,7 @@ TEST_CASE(
 
 TEST_CASE("fates: a removed project leaves the list, although a failover has undone that edit") {
   use_fake_crypto();
-  World world;
+  World world{1, kHostsOfALife};
   FakeUnit& unit = FakeUnit::add_to(world, add_copiers(world), "20s");
   world.host(2).witness = true;
   world.start_all();
@@ -197,7 +197,7 @@ struct ProtectedPair {
     world.run_for(30s);
   }
 
-  World world{1, kHostsOfALife};
+  World world;
   FakeUnit& unit = FakeUnit::add_to(world, add_copiers(world), "20s");
 };
 
