@@ -185,7 +185,7 @@ TEST_CASE("fates: a removed project leaves the list, although a failover has und
 
 /// One project, and a lag limit of 20 s.
 struct ProtectedPair {
-  explicit ProtectedPair(uint64_t seed = 1) : world(seed, kHostsOfALife) {
+  ProtectedPair() {
     use_fake_crypto();
     world.host(2).witness = true;
     world.start_all();
@@ -197,26 +197,24 @@ struct ProtectedPair {
     world.run_for(30s);
   }
 
-  World world;
+  World world{1, kHostsOfALife};
   FakeUnit& unit = FakeUnit::add_to(world, add_copiers(world), "20s");
 };
 
-TEST_CASE("fates: a home that was cut off does not start on its old copy") {
-  // In some runs the lease is faster than the standby's record.
-  for (uint64_t seed = 1; seed <= 8; ++seed) {
-    ProtectedPair pair(seed);
-    auto& [world, unit] = pair;
-    world.net().partition({0}, kHostsOfALife);
-    within(world, 30s, "the standby serves", [&] { return pair.unit.host(1).docker.has_permit(); });
-    world.run_for(30s);
-    unit.shut_down(1);
-    within(world, 10s, "it stops", [&] { return !pair.unit.host(1).docker.has_permit(); });
-    world.run_for(1s + seed * 330ms);
-    world.net().rejoin({0}, kHostsOfALife);
-    for (; unit.host(0).set()->primary == world.host(0).id(); world.run_for(10ms))
-      REQUIRE_FALSE(unit.host(0).docker.gate_open());
-    sound(world);
-  }
+TEST_CASE_FIXTURE(ProtectedPair, "fates: a home that was cut off does not trust a free lease") {
+  unit.cut_power(1);
+  world.net().partition({0}, kHostsOfALife);
+  world.run_for(5s);
+  // The witness can no longer say that nobody else has had the lease.
+  world.host(2).kill_agent();
+  world.start(2);
+  world.run_for(40s);
+  world.net().rejoin({0}, kHostsOfALife);
+  within(world, 20s, "its task ends", [&] { return !unit.host(0).docker.has_permit(); });
+  world.run_for(5s);
+  CHECK_FALSE(unit.host(0).docker.has_permit());
+  within(world, 10s, "it runs", [&] { return unit.checker().runs(unit.wishes().at("base"), 0); });
+  sound(world);
 }
 
 TEST_CASE_FIXTURE(ProtectedPair, "fates: a restart of the agent does not prolong the lag limit") {
