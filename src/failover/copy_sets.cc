@@ -389,8 +389,11 @@ class CopyPlanner {
     if (started_alone(*primary_)) return !runs_on(*primary_);
     const Copy& rival = rivalry.rival->copy;
     const Copy& winner = rivalry.winner->copy;
+    // The winner may have begun its term just as it was cut off, before the rival's promotion.
+    const bool unheard_term = term_in(rival.rank.decisions) + 1 == term_in(winner.rank.decisions) &&
+                              rival.rank.generation > winner.rank.generation;
     const bool later = term_in(rival.rank.decisions) == term_in(winner.rank.decisions) ||
-                       took_over_from(rival, winner);
+                       unheard_term || took_over_from(rival, winner);
     // Only one of two tasks has the lease, and a record can be from before a boot. So this only
     // spares the rival's task, and its host raises its rank if that task is not frozen.
     const bool succeeded = runs_on(*primary_) && took_over_from(winner, rival);

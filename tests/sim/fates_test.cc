@@ -183,9 +183,10 @@ TEST_CASE("fates: a removed project leaves the list, although a failover has und
   sound(world);
 }
 
-/// One project, and a lag limit of 20 s.
+/// With one project.
 struct ProtectedPair {
-  ProtectedPair() {
+  explicit ProtectedPair(const std::string& max_lag = "20s")
+      : unit(FakeUnit::add_to(world, add_copiers(world), max_lag)) {
     use_fake_crypto();
     world.host(2).witness = true;
     world.start_all();
@@ -198,7 +199,10 @@ struct ProtectedPair {
   }
 
   World world{1, kHostsOfALife};
-  FakeUnit& unit = FakeUnit::add_to(world, add_copiers(world), "20s");
+  FakeUnit& unit;
+};
+struct PatientPair : ProtectedPair {
+  PatientPair() : ProtectedPair("10m") {}
 };
 
 TEST_CASE_FIXTURE(ProtectedPair, "fates: a home that was cut off does not trust a free lease") {
@@ -214,6 +218,25 @@ TEST_CASE_FIXTURE(ProtectedPair, "fates: a home that was cut off does not trust 
   world.run_for(5s);
   CHECK_FALSE(unit.host(0).docker.has_permit());
   within(world, 10s, "it runs", [&] { return unit.checker().runs(unit.wishes().at("base"), 0); });
+  sound(world);
+}
+
+TEST_CASE_FIXTURE(PatientPair, "fates: a term that nobody has heard of loses to the successor") {
+  unit.shut_down(0);
+  // The home gets no round of the new history.
+  while (unit.host(1).set()->primary != world.host(1).id()) world.run_for(1ms);
+  unit.cut_power(0);
+  const auto& on_standby = world.host(1).node().work();
+  within(world, 60s, "the home is off", [&] { return on_standby.hidden(world.host(0).id()); });
+  world.run_for(19900ms);
+  world.net().partition({1}, kHostsOfALife);
+  unit.boot(0);
+  within(world, 240s, "the home takes over", [&] { return unit.host(0).docker.gate_open(); });
+  REQUIRE(term_in(unit.host(1).set()->record.copy.rank.decisions) == 1);
+  world.run_for(5s);
+  world.net().rejoin({1}, kHostsOfALife);
+  world.run_for(10s);
+  CHECK(unit.host(0).docker.gate_open());
   sound(world);
 }
 
