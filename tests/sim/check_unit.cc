@@ -529,6 +529,13 @@ void UnitChecker::now_and_then(World& world) {
         std::ranges::any_of(wish.file.mounts,
                             [&](const auto& mount) { return disk.lacks_disk_of(mount.first); }))
       accepts_loss(project);
+    // A host that gives up edits the list no more, so its last removal is lost as by a power cut.
+    if (const CopySet* set = fleet_.hosts[wish.host]->set();
+        set != nullptr && set->phase == CopySet::Phase::kFencing && !wish.settled &&
+        wish.state == Wish::State::kRemoved && wish.changed_at > now - kRemovalIsRecorded) {
+      doubt(wish, now);
+      accepts_loss(project);
+    }
     if (knows_faults) check_progress(wish, serving);
   }
 }
