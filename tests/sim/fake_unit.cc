@@ -382,6 +382,7 @@ void FakeUnit::toggle_skip(const std::string& project) {
     return;
   }
   wish.skipped = true;
+  wish.host = 0;  // it stays there, wherever its last Docker command was given
   wish.changed_at = world_.now();
   wish.settled = wish.has_joined = false;
   protect({.skip = {project}});
