@@ -9,6 +9,14 @@ constexpr Duration kMisfitRests = std::chrono::minutes(10);
 /// For a project that is protected otherwise.
 constexpr Duration kUnfitRests = std::chrono::seconds(20);
 
+std::set<StorageItem> items_with_copies(const std::vector<NodeId>& nodes, const ClusterView& view) {
+  std::set<StorageItem> out;
+  for (const StorageView::Host& host : view.placement->storage.hosts)
+    if (host.copies != nullptr && std::ranges::count(nodes, host.id) != 0)
+      for (const auto& [item, record] : host.copies->copies) out.insert(item);
+  return out;
+}
+
 }  // namespace
 
 std::optional<UnitFollower::Inquiry> UnitFollower::begin(const HostUnit& unit,
@@ -35,6 +43,7 @@ std::optional<UnitFollower::Inquiry> UnitFollower::begin(const HostUnit& unit,
   Inquiry out{changes_of(asking, found, project, view, since)};
   out.changes.next.task = task;
   for (const auto& [node, state] : project.set->record.standbys) out.standbys.push_back(node);
+  out.copies = items_with_copies(out.standbys, view);
   out.reached = std::ranges::any_of(out.standbys, [&](auto& node) { return view.reaches(node); });
   std::erase_if(misfits_, [&](const auto& one) {
     return view.now.mono >= one.second.until || one.second.reached != out.reached ||
@@ -49,10 +58,14 @@ std::optional<UnitFollower::Inquiry> UnitFollower::begin(const HostUnit& unit,
 
 Result<HostUnit> UnitFollower::decide(const Inquiry& inquiry, const SurveyOutcome& outcome,
                                       const ClusterView& view) {
-  const auto& [changes, standbys, reached] = inquiry;
+  const auto& [changes, standbys, reached, copies] = inquiry;
   if (!outcome.answers.contains(view.self) ||
       !may_follow_changes(project_named(view, changes.next.name), view))
     return fail(ErrorCode::kConflict, "it is changing hosts");
+  // A host that has just returned sets its old copies aside. Its answer may still show their data,
+  // which would now count as its own.
+  if (!std::ranges::includes(items_with_copies(standbys, view), copies))
+    return fail(ErrorCode::kConflict, "the standby's copies have changed meanwhile");
   HostUnit next = plan_unit(changes.next, changes.added, standbys, view, outcome).unit;
   // A standby that has just come back may not have answered yet.
   const bool answered =

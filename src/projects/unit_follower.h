@@ -10,7 +10,8 @@ class UnitFollower {
   struct Inquiry {
     UnitChanges changes;  ///< if it has no `added`, `next` is the result and no host is asked
     std::vector<NodeId> standbys = {};
-    bool reached = false;  ///< one of them is up
+    bool reached = false;               ///< one of them is up
+    std::set<StorageItem> copies = {};  ///< that they had before they were asked
 
     [[nodiscard]] StorageQuestion question() const {
       return unit_question(changes.next, changes.added);
