@@ -35,8 +35,7 @@ Duration Homecoming::memory(Duration first_wait) {
                             1s * (kLongestWait / 1s * seconds * seconds / (usual * usual)));
 }
 
-void Homecoming::update(const CopySet& set, const TransferDoc* last_move, const NodeId& home,
-                        Instant now) {
+void Homecoming::update(const CopySet& set, bool on_purpose, const NodeId& home, Instant now) {
   const Duration chosen = unit_or_empty(set.policy).return_after;
   first_wait_ = chosen == Duration{} ? kFirstWait : std::clamp(chosen, kShortestWait, kLongestWait);
   if (std::exchange(primary_, set.primary) != set.primary) tried_ = false;
@@ -49,7 +48,7 @@ void Homecoming::update(const CopySet& set, const TransferDoc* last_move, const 
   urgent_ = std::ranges::none_of(set.fates, runs) && std::ranges::any_of(set.fates, waits_at_home);
   const auto standby = set.record.standbys.find(home);
   const bool fit =
-      !moved_on_purpose(set, last_move) && set.phase == CopySet::Phase::kServing &&
+      !on_purpose && set.phase == CopySet::Phase::kServing &&
       std::ranges::count(set.candidates, home) != 0 && !set.obstacles.contains(home) &&
       (standby == set.record.standbys.end() || standby->second == StandbyState::kCurrent);
   if (fit_since_ == kNever && last_return_ < now - memory(first_wait_)) returns_ = 0;
@@ -75,11 +74,20 @@ void Homecoming::begun(Instant now) {
   ++returns_;
 }
 
-bool moved_on_purpose(const CopySet& set, const TransferDoc* last_move) {
+bool moved_on_purpose(const CopySet& set, const TransferDoc* last_move, const CopiesDoc& primary) {
   const Copy& copy = set.record.copy;
-  // A restore counts as a command too, and chooses no host.
+  // A restore counts as a command too, and chooses no host. That of one project raises the rank of
+  // the others later.
+  const auto is_last_command = [&](const Copy& one) {
+    return one.restored != 0 && commands_in(one.restored) == commands_in(copy.rank.decisions);
+  };
   const bool restored =
-      copy.restored != 0 && commands_in(copy.restored) == commands_in(copy.rank.decisions);
+      is_last_command(copy) || std::ranges::any_of(primary.copies, [&](const auto& one) {
+        const bool own =
+            std::ranges::binary_search(set.items, one.first) ||
+            (set.policy.unit && one.first.name.starts_with(set.policy.unit->anchor().name));
+        return own && is_last_command(one.second.copy);
+      });
   return last_move != nullptr && last_move->to == set.primary &&
          last_move->mode == TransferDoc::Mode::kCarry && last_move->refused.empty() &&
          (restored || commands_in(last_move->decisions) == commands_in(copy.rank.decisions));

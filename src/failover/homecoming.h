@@ -19,8 +19,8 @@ class Homecoming {
   [[nodiscard]] static Duration memory(Duration first_wait);
 
   /// On the primary. `home`: none while that host cannot take tasks, or `way_home_obstacle`
-  /// objects. `last_move`: null if there was none.
-  void update(const CopySet& set, const TransferDoc* last_move, const NodeId& home, Instant now);
+  /// objects. `on_purpose`: see `moved_on_purpose`.
+  void update(const CopySet& set, bool on_purpose, const NodeId& home, Instant now);
   [[nodiscard]] Instant due() const;
   /// From the home's being fit until `due`.
   [[nodiscard]] Duration wait() const;
@@ -37,8 +37,10 @@ class Homecoming {
   bool tried_ = false;  ///< since `primary_` has been the primary
 };
 
-/// The owner has moved the set to its primary, so it does not go home by itself.
-[[nodiscard]] bool moved_on_purpose(const CopySet& set, const TransferDoc* last_move);
+/// The owner has moved the set to its primary, so it does not go home by itself. `last_move`: null
+/// if there was none. `primary`: that host's copies.
+[[nodiscard]] bool moved_on_purpose(const CopySet& set, const TransferDoc* last_move,
+                                    const CopiesDoc& primary);
 
 /// Why a unit with fates does not go to its home by itself now, as a clause; empty if it may.
 /// `theirs`: the home's.

@@ -312,7 +312,8 @@ class HostDescription {
 
   [[nodiscard]] std::string way_home(const NodeView& node, bool back) {
     const CopiesDoc& theirs = copies_on(view_, node.id);
-    const bool stays = unit_.stay || moved_on_purpose(set_, view_.last_move(set_.slot()));
+    const bool stays = unit_.stay || moved_on_purpose(set_, view_.last_move(set_.slot()),
+                                                      copies_on(view_, set_.primary));
     const std::string wait =
         plan_.wait_ms != 0 ? span_of_ms(plan_.wait_ms)
                            : span_text(unit_.return_after == Duration{} ? Homecoming::kFirstWait

@@ -282,7 +282,8 @@ std::string unit_away(const Project& host, const NodeView& home, const ClusterVi
   if (const std::string refusal = unfit_part(set, &theirs); !refusal.empty())
     return out + ". They cannot return, because " + refusal;
   if (const std::string why = way_home_obstacle(set, home, theirs);
-      !why.empty() && !host.unit->stay && !moved_on_purpose(set, view.last_move(set.slot())))
+      !why.empty() && !host.unit->stay &&
+      !moved_on_purpose(set, view.last_move(set.slot()), copies_on(view, set.primary)))
     out += ". Their return waits, because " + why;
   return out + ". To bring them back now, run `kith move --all -p " + host.name + " " + home.name +
          "`";

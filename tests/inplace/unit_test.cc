@@ -173,9 +173,10 @@ TEST_CASE("homecoming: it follows a failover and not a move, and waits longer ea
   set.candidates = {home};
   set.record.standbys[home] = StandbyState::kCopying;
   Homecoming timing;
+  CopiesDoc copies;
   const Instant start = Instant(100h);
   const auto wait_at = [&](Duration time, const TransferDoc* move = nullptr) {
-    timing.update(set, move, home, start + time);
+    timing.update(set, moved_on_purpose(set, move, copies), home, start + time);
     return timing.due() == kNever ? -1 : (timing.due() - start - time) / 1min;
   };
   CHECK(wait_at(0min) == -1);
@@ -191,6 +192,10 @@ TEST_CASE("homecoming: it follows a failover and not a move, and waits longer ea
   CHECK(wait_at(3h, &move) == 10);
   set.record.copy.restored = set.record.copy.rank.decisions;
   CHECK(wait_at(4h, &move) == -1);
+  // One project is restored, and the anchor follows its rank.
+  set.items = {folder("/srv/a")};
+  copies.copies[folder("/srv/a")].copy.restored = ++set.record.copy.rank.decisions;
+  CHECK(wait_at(5h, &move) == -1);
   move.mode = TransferDoc::Mode::kPromote;
   CHECK(wait_at(30h, &move) == 5);
 }

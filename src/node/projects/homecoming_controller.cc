@@ -50,8 +50,12 @@ void HomecomingController::reconcile(Now now) {
       (void)ctx_.edits.submit(EndTransfer{move->second->slot, move->second->decisions,
                                           "the projects have failed over to their home since"});
     }
-    guest.timing.update(set, move == ctx_.catalog.transfers().end() ? nullptr : move->second.get(),
-                        guest.home, now.mono);
+    const auto copies = ctx_.catalog.copies().find(set.primary);
+    const bool on_purpose =
+        copies != ctx_.catalog.copies().end() &&
+        moved_on_purpose(set, move == ctx_.catalog.transfers().end() ? nullptr : move->second.get(),
+                         *copies->second);
+    guest.timing.update(set, on_purpose, guest.home, now.mono);
     publish(set, guest, now);
   }
 }
