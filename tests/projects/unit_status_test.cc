@@ -442,13 +442,13 @@ TEST_CASE_FIXTURE(Home, "homecoming: it is at once if all projects wait at home,
   serve_on(kNuc, kNas);
   make_mail(Fate::kLeft);
   Homecoming timing;
-  timing.update(set, nullptr, kNas, now.mono);
+  timing.update(set, false, kNas, now.mono);
   CHECK(timing.due() == now.mono + 5min);
   set.fates.pop_back();
-  timing.update(set, nullptr, kNas, now.mono);
+  timing.update(set, false, kNas, now.mono);
   CHECK(timing.due() == now.mono);
   timing.begun(now.mono);
-  timing.update(set, nullptr, kNas, now.mono);
+  timing.update(set, false, kNas, now.mono);
   CHECK(timing.due() == now.mono + 10min);
 }
 
@@ -457,11 +457,11 @@ TEST_CASE_FIXTURE(Home, "homecoming: a short first wait stays short") {
   unit->return_after = 10s;
   Homecoming timing;
   for (const int seconds : {10, 20, 40, 80, 96, 96}) {
-    timing.update(set, nullptr, kNas, now.mono);
+    timing.update(set, false, kNas, now.mono);
     CHECK(timing.due() == now.mono + 1s * seconds);
     timing.begun(now.mono = timing.due());
   }
-  timing.update(set, nullptr, kNas, now.mono + 97s);
+  timing.update(set, false, kNas, now.mono + 97s);
   CHECK(timing.due() == now.mono + 107s);
   CHECK(Homecoming::memory(5min) == 24h);
   CHECK(Homecoming::memory(24h) == 24h);
