@@ -240,6 +240,19 @@ TEST_CASE_FIXTURE(PatientPair, "fates: a term that nobody has heard of loses to 
   sound(world);
 }
 
+TEST_CASE_FIXTURE(ProtectedPair, "fates: an answer from before a copy has gone decides nothing") {
+  const ClusterView view = world.host(0).node().view(world.host(0).now());
+  const HostUnit listed = *unit.host(0).set()->policy.unit;
+  UnitFollower follower;
+  auto inquiry = follower.begin(listed, {}, listed.task, {}, view).value();
+  REQUIRE(inquiry.copies.contains(listed.definition("base")));
+  SurveyOutcome outcome;
+  outcome.answers[view.self] = {};
+  CHECK(follower.decide(inquiry, outcome, view));
+  inquiry.copies.insert({StorageItem::Kind::kPath, "/srv/removed"});
+  CHECK(follower.decide(inquiry, outcome, view).error().code == ErrorCode::kConflict);
+}
+
 TEST_CASE_FIXTURE(ProtectedPair, "fates: a restart of the agent does not prolong the lag limit") {
   unit.cut_power(1);
   world.run_for(15s);
