@@ -3,6 +3,7 @@
 #include <algorithm>
 
 #include "base/json_path.h"
+#include "base/listed.h"
 #include "base/shell_word.h"
 #include "failover/copy_sets.h"
 #include "failover/homecoming.h"
@@ -264,12 +265,18 @@ UnitDecision UnitProposal::decide(const ClusterView& view, const SurveyOutcome& 
   if (out.plan.standby.none() || !survey.answers.contains(view.self)) {
     for (const auto& [node, why] : survey.silent)
       out.refusals.push_back(view.name_of(node) + " " + why + ". Run `kith doctor` there");
+    std::vector<std::string> others;
+    for (const NodeEntry& node : view.nodes)
+      if (!node.self && node.view.engine.present) others.push_back(node.view.name);
     if (!request_.standby.empty())
       out.refusals.push_back(
           "--standby " + request_.standby +
           (is_new ? " is no other host whose Docker is up and takes tasks. See `kith node ls`"
                   : " is not the standby that is up. To change it, run `kith eject --all` first"));
-    else if (survey.silent.empty())
+    else if (survey.silent.empty() && !others.empty())
+      out.refusals.push_back(
+          "No standby is up and takes tasks. `kith node ls` shows the state of " + listed(others));
+    else if (survey.silent.empty() && is_new)  // a restore can leave a protected host alone
       out.refusals.emplace_back(
           "A standby needs a second host with Docker. Run `kith invite` here, and `kith install "
           "--join -` there");

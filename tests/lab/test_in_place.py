@@ -573,6 +573,30 @@ def a_project_that_stays_behind_is_backed_up(lab):
     assert nas.docker("exec", "house-app-1", "cat", "/rooms/first", "/data/index.html").split() == ["kitchen", "house", "ok"]
 
 
+@case(**HOME | {"needs": (versions.compose, outside.programs)}, images=("restic",))
+def a_host_that_is_restored_alone_gets_another_address_and_later_a_standby(lab):
+    home, server = Homelab(lab), outside.RestServer(lab)
+    home.up("wiki", {"app": site(8001)})
+    home.protect()
+    home.run(home.primary, f"kith snapshot setup --env-file {server.env_file()} --at @yearly && kith snapshot create wiki")
+    home.primary.kith_docker("node", "update", "--availability", "drain", "h2")
+    said = home.refused(home.primary, "kith protect --all --dry-run")
+    assert "No standby is up" in said and "h2" in said, said
+
+    nas, nuc, _ = lab.replace(*lab)
+    home = Homelab(lab, agents=False)
+    lab.start_agents([nas], timeout=60)
+    home.run(nas, f"kith snapshot restore --all --yes --env-file {server.env_file()}")
+    before, address = starts(nas), f"{lab.subnet}.77"
+    said = home.run(nas, f"kith protect --all --yes --address {address}")
+    assert "no standby" in said and "are protected" not in said, said
+    home.wait_page(8001, "wiki ok", address=address)
+    assert starts(nas)["wiki-app-1"] == before["wiki-app-1"]
+
+    lab.start_agents([nuc], timeout=60)
+    home.wait_protected(nas, "wiki")
+
+
 @case(**HOME | {"needs": (versions.compose, outside.programs), "seconds": 900}, images=("restic",))
 def a_host_that_returns_does_not_stop_the_standby(lab):
     home, server = Homelab(lab), outside.RestServer(lab)

@@ -114,7 +114,11 @@ void print_host_plan(const Json& plan) {
     if (const auto names = strings_in(field(plan, {key})); !names.empty())
       text += title + listed(names) + ".\n";
   for (const Json& one : field(plan, {"warnings"})) text += text_at(one, "message") + ".\n";
-  if (field(plan, {"refusals"}).empty()) {
+  if (field(plan, {"refusals"}).empty() && standby.empty()) {
+    text +=
+        "These projects have no standby until a second host with Docker joins. Run `kith invite` "
+        "for that. Nothing restarts.\n";
+  } else if (field(plan, {"refusals"}).empty()) {
     text += "Docker keeps running these containers on " + primary + ", and " + standby +
             " is their standby. Nothing restarts.\n" + unmounted_line(plan) +
             "Both hosts get the script " + inplace::kGatePath +
@@ -292,11 +296,17 @@ int protect_in_place(const AgentClient& agent, const StackChoice& choice) {
   print_host_plan(*plan);
   if (!field(*plan, {"refusals"}).empty()) return refuse_protection(*plan);
   if (choice.dry_run) return 0;
-  if (!confirm("Protect them?", flags.yes)) return 1;
+  const bool alone = text_at(*plan, "standby").empty();
+  if (!confirm(alone ? "Change their settings?" : "Protect them?", flags.yes)) return 1;
   request.dry_run = false;
   plan = ask_protection(agent, request);
   if (!plan) return fail_with(plan.error());
   if (!field(*plan, {"refusals"}).empty()) return refuse_protection(*plan);
+  if (alone) {
+    const Status up = await_containers(agent, text_at(*plan, "name"), {});
+    if (up) print("The settings are changed.\n");
+    return up ? 0 : fail_with(up.error());
+  }
   const auto host = await_protected(agent, text_at(*plan, "name"),
                                     std::chrono::seconds(choice.timeout_s), stranded_codes());
   const auto members = host ? unit_members(agent, text_at(*plan, "name")) : fail(host.error());
