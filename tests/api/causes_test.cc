@@ -131,6 +131,29 @@ TEST_CASE("causes: a missing disk is one, and not the fault of its host's dead i
   CHECK(found[1].services == Names{"films", "music"});
 }
 
+TEST_CASE("causes: a dead host whose name a new one has is to be removed, not repaired") {
+  Trouble t;
+  t.nas().liveness = Liveness::kDead;
+  const std::string removal = "`kith node rm " + t.nas().id.docker_id() + "`";
+  CHECK(t.found().at(0).symptoms.at(0).text.starts_with("Check the power"));
+  t.add_host("nas");
+  CHECK(t.found().at(0).symptoms.at(0).text.find(removal) != std::string::npos);
+}
+
+TEST_CASE("causes: what a copier reports for several projects is one") {
+  Trouble t;
+  const auto reports = [&](const char* project, const char* host) {
+    t.others.push_back({"copier_trouble", project, "no space", {}, host, {}, project});
+  };
+  reports("blog", "nas");
+  const Names first = t.keys();
+  reports("wiki", "nas");
+  CHECK(t.keys() == first);
+  CHECK(t.found().at(0).projects == Names{"blog", "wiki"});
+  reports("pihole", "nuc");
+  CHECK(t.keys().size() == 2);
+}
+
 TEST_CASE("causes: a stopped Docker is one, a witness is none, and a host that left if missed") {
   Trouble t;
   t.nodes[2].view.engine.present = t.nodes[2].view.engine.up = false;

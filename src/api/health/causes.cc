@@ -29,8 +29,15 @@ void add_once(std::vector<std::string>& names, const std::string& name) {
   if (!name.empty() && std::ranges::count(names, name) == 0) names.push_back(name);
 }
 
+/// It is gone, and a host that is up has its name.
+bool is_replaced(const NodeView& host, std::span<const NodeEntry> nodes) {
+  return !is_reachable(host) && std::ranges::any_of(nodes, [&](const NodeEntry& other) {
+    return other.view.name == host.name && is_reachable(other.view);
+  });
+}
+
 /// Nothing if the host is well. The symptom of a failed host is its fix.
-std::optional<Fault> fault_of_host(const NodeView& host) {
+std::optional<Fault> fault_of_host(const NodeView& host, std::span<const NodeEntry> nodes) {
   const std::string& name = host.name;
   const auto fault = [&](const char* code, const std::string& title, const std::string& fix,
                          Urgency urgency = Urgency::kLasting) {
@@ -46,6 +53,10 @@ std::optional<Fault> fault_of_host(const NodeView& host) {
                  .host = name,
                  .urgency = urgency};
   };
+  if (host.liveness == Liveness::kDead && is_replaced(host, nodes))
+    return fault(
+        "host_down", "The earlier " + name + " is down",
+        "If the new " + name + " replaces it, run `kith node rm " + host.id.docker_id() + "`.");
   if (host.liveness == Liveness::kDead)
     return fault("host_down", name + " is down",
                  "Check the power, the network and the agent of " + name + ".");
@@ -106,7 +117,7 @@ class CauseFinder {
 
   void add_hosts() {
     for (const NodeEntry& node : in_.nodes) {
-      std::optional<Fault> fault = fault_of_host(node.view);
+      std::optional<Fault> fault = fault_of_host(node.view, in_.nodes);
       if (!fault) continue;
       fault->key = host_fault_key(node.view, in_.nodes);
       const size_t at = fault_at(fault->key);
@@ -144,6 +155,9 @@ class CauseFinder {
       if (const Found host = lost_host()) return *host;
     if (!symptom.host.empty() && std::ranges::count(kOfReturningHost, symptom.code) != 0)
       return fault_at("host/" + symptom.host, symptom.host);
+    // One full disk stops the copies of all projects of a protected host, one after the other.
+    if (symptom.code == "copier_trouble" && !symptom.project.empty())
+      return fault_at(symptom.code + "/" + symptom.host);
     return fault_at(own_key, symptom.local ? in_.status.node_name : "", symptom.local);
   }
 
@@ -386,11 +400,7 @@ std::vector<Fault> find_causes(const Evidence& evidence) {
 }
 
 std::string host_fault_key(const NodeView& host, std::span<const NodeEntry> nodes) {
-  const bool replaced =
-      !is_reachable(host) && std::ranges::any_of(nodes, [&](const NodeEntry& other) {
-        return other.view.name == host.name && is_reachable(other.view);
-      });
-  return "host/" + (replaced ? host.id.docker_id() : host.name);
+  return "host/" + (is_replaced(host, nodes) ? host.id.docker_id() : host.name);
 }
 
 }  // namespace kith
