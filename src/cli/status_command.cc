@@ -17,6 +17,7 @@
 #include "cli/terminal.h"
 #include "io/loop.h"
 #include "projects/owners_words.h"
+#include "snapshots/definitions.h"
 
 namespace kith {
 namespace {
@@ -164,7 +165,9 @@ void print_snapshots(const Json& unattended, std::span<const std::string> units,
   for (const Json& one : all) {
     if (brief && field(one, {"left_out"}).empty()) continue;
     rows = true;
-    const std::string note = note_on(one);
+    std::string note = note_on(one);
+    if (note.empty() && text_at(one, "project") == kClusterProject)
+      note = "what belongs to no project";
     table.add({one_line(in_owners_words(text_at(one, "project"), units), kReasonWidth, format),
                from_now(taken(one), "never"), text_at(one, "id"), from_now(field(one, {"next"})),
                verified_text(field(one, {"verified"})), one_line(note, kReasonWidth, format)});
