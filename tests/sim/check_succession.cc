@@ -35,6 +35,8 @@ class SuccessionChecker final : public Checker {
       for (const CopySet& set : world.host(host).node().work().storage().copy_sets) {
         if (!serves(world.host(host), set)) continue;
         const TurnKey key{host, world.host(host).lives(), set.name()};
+        if (!set.heir.none() && world.host(host).node().work().hidden(set.heir))
+          missed_[{host, set.heir}] = world.now();
         const auto known = before.find(key);
         if (known == before.end() && set.evicts(world.host(host).id())) continue;
         turns_[key] = known == before.end() ? world.now() : known->second;
@@ -65,6 +67,8 @@ class SuccessionChecker final : public Checker {
   using TurnKey = std::tuple<size_t, uint64_t, std::string>;  ///< a host, its agent and a set
   /// Its agent knows by then that a container runs.
   static constexpr Duration kToBeKnown = std::chrono::seconds(1);
+  /// From the decision to the signal: a task first leaves the load balancers, for a second.
+  static constexpr Duration kToStop = std::chrono::milliseconds(1100);
   /// A command from this long before a turn may have been given without knowledge of it, or with.
   static constexpr Duration kConcurrentCommand = std::chrono::seconds(30);
 
@@ -110,7 +114,10 @@ class SuccessionChecker final : public Checker {
                        const std::string& stop) {
     if (!set.heir.none()) {
       // One that is down may have promoted its copy.
-      return expect(world, "successors", at.node().work().hidden(set.heir), [&] {
+      const auto missed = missed_.find({at.index(), set.heir});
+      const bool down = at.node().work().hidden(set.heir) ||
+                        (missed != missed_.end() && world.now() - missed->second <= kToStop);
+      return expect(world, "successors", down, [&] {
         return stop + at.node().catalog().name_of(set.heir) + ", which has not promoted its copy";
       });
     }
@@ -126,6 +133,7 @@ class SuccessionChecker final : public Checker {
   }
 
   const FakeCopiers& copiers_;
+  std::map<std::pair<size_t, NodeId>, Instant> missed_;  ///< when a host last held its heir down
   std::map<TurnKey, Instant> turns_;  ///< since when each has served without a break
   std::set<size_t> started_alone_;
   std::set<std::tuple<std::string, NodeId, uint64_t>> commands_;
