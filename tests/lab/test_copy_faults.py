@@ -79,8 +79,8 @@ def a_standby_stays_whole_and_nothing_stays_frozen_after_a_fault_at_each_step(la
     standby = wait_standby(lab["h1"])
     primary, container = db.place()
     state, folder = freezer_state(primary, container), standby.path(copies_folder(standby))
-    # More than a round holds in memory, so that each step lasts long enough to be hit.
-    primary.docker("exec", "-d", container, "sh", "-c", "while :; do dd if=/dev/urandom of=/data/noise bs=64k count=48 conv=notrunc; done")
+    # More than the 32 MB that a round holds in memory, so that it needs a journal, and each step lasts long enough to be hit.
+    primary.docker("exec", "-d", container, "sh", "-c", "while :; do dd if=/dev/urandom of=/data/noise bs=64k count=640 conv=notrunc; done")
 
     def journal(suffix):
         return any(path.suffix == suffix for path in folder.glob("journal-*"))
