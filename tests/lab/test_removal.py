@@ -9,6 +9,7 @@ import versions
 from cases import case
 from homelab import Homelab, running, service, site, starts
 from lab import wait_for
+from relay import KillsUponAnswer
 
 HOME = {"agents": False, "patient": True, "seconds": 1200}
 
@@ -98,3 +99,18 @@ def a_purge_removes_only_what_another_host_has(lab):
     assert running(nas) == {"vault-app-1"}
     home.run(nuc, re.search(r"^  (rm -rf .*)", said, re.M)[1])
     assert holders("vault") + holders("diary") == []
+
+
+@case(hosts=3, **HOME, needs=(versions.compose,))
+def an_eject_fails_if_the_standby_does_not_confirm_it(lab):
+    home = Homelab(lab)
+    nas, nuc = home.primary, home.standby
+    home.up("wiki", {"app": site(8001)})
+    home.protect()
+    before = starts(nas)
+    with KillsUponAnswer(nas, rb"DELETE \S*/services/", kill=lambda: lab.cut(nuc.name)) as relay:
+        said = home.refused(nas, f"KITH_SOCKET={relay.socket} kith eject --all --yes")
+    assert "h2 has not confirmed" in said and "plain Docker containers" not in said, said
+    lab.heal(nuc.name)
+    wait_for(lambda: not nuc.kith.get("/kith/v1/hosts") and not nuc.docker("ps", "-aq"), 120, "the standby has ended the protection")
+    assert starts(nas) == before and running(nas) == {"wiki-app-1"}
