@@ -99,6 +99,11 @@ def a_purge_removes_only_what_another_host_has(lab):
     assert running(nas) == {"vault-app-1"}
     home.run(nuc, re.search(r"^  (rm -rf .*)", said, re.M)[1])
     assert holders("vault") + holders("diary") == []
+    rest = re.findall(r"^  (rm -rf .*)", said, re.M)[1]
+    assert rest.split()[2:4] == ["/etc/kith", "/var/lib/kith"], said
+    root = nuc.engine.get("/info")["DockerRootDir"]
+    nuc.run("sh", "-c", "while umount /var/lib/kith; do :; done")  # the lab's mounts
+    assert home.run(nuc, f"{rest}; find /etc /var/lib /run {root} -maxdepth 1 -name '*kith*'") == ""
 
 
 @case(hosts=3, **HOME, needs=(versions.compose,))

@@ -14,6 +14,7 @@
 namespace kith::setup {
 
 constexpr const char* kConfigPath = "/etc/kith/kith.yaml";
+constexpr const char* kInstallLock = "/run/kith-install.lock";
 constexpr const char* kDefaultPrefix = "/usr/local";
 
 enum class Init : uint8_t { kSystemd, kOpenRc };

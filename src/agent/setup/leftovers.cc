@@ -248,6 +248,10 @@ class LeftoverSearch {
     for (const Json& image : images) {
       const std::string id = text_at(image, "Id");
       std::vector<std::string> tags = texts_at(image, "RepoTags");
+      for (const std::string& tag : tags)
+        if (tag.starts_with("restic/restic:"))
+          out_.push_back(
+              {"image " + tag, "you may use it too. `docker rmi " + tag + "` removes it"});
       const bool named = std::erase_if(tags, [](const std::string& tag) {
                            return key_of_fetched_tag(tag).empty();
                          }) != 0;

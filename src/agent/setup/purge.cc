@@ -28,6 +28,18 @@ Result<volumes::Fd> lock_out_copier(const Config& config) {
   return fail("the copier is still running");
 }
 
+/// Those that exist. A host needs them to come back as the same node.
+std::vector<Leftover> own_folders(const Config& config) {
+  std::vector<Leftover> out = {{volumes::parent_of(kConfigPath), "it has the cluster's key"},
+                               {config.data_dir, "it has the cluster's state and secrets"}};
+  if (!config.engine.docker_socket.empty())
+    if (const auto root = volumes::Engine(config.engine.docker_socket).root_dir())
+      out.push_back({volumes::copies_folder(*root), "it says which host's data is the newest"});
+  for (const char* path : {"/run/kith", kInstallLock}) out.push_back({path, "until the next boot"});
+  std::erase_if(out, [](const Leftover& one) { return access(one.what.c_str(), F_OK) != 0; });
+  return out;
+}
+
 }  // namespace
 
 Result<Purge> Purge::plan(const Config& config, bool runs) {
@@ -77,10 +89,13 @@ std::string leftovers_text(const Config& config, const Purge* purge) {
   std::string out = "This stays, and `kith install` brings the host back with it:\n";
   if (!config.engine.docker_socket.empty())
     out += "- your containers, volumes, folders and images\n";
-  if (access(kConfigPath, F_OK) == 0)
-    out += leftover_line({volumes::parent_of(kConfigPath), "it has the cluster's key"});
-  if (access(config.data_dir.c_str(), F_OK) == 0)
-    out += leftover_line({config.data_dir, "it has the cluster's state and secrets"});
+  std::string own;
+  for (const Leftover& one : own_folders(config)) {
+    out += leftover_line(one);
+    // The owner may have chosen a data_dir that has other files too.
+    if (volumes::split_path(one.what).second.find("kith") != std::string::npos)
+      own += " " + shell_word(one.what);
+  }
   const auto all = find_leftovers(config, purge == nullptr ? nullptr : &purge->elsewhere());
   if (!all)
     return out + "kith's copies, image tags and networks cannot be listed: " + all.error().message +
@@ -98,6 +113,10 @@ std::string leftovers_text(const Config& config, const Purge* purge) {
         "The copies in this list may be the only ones, and can hold passwords. If you do not need "
         "them, run as root:\n  rm -rf" +
         paths + "\n";
+  if (purge != nullptr && !own.empty())
+    out += std::string("If this host leaves for good") +
+           (all->empty() ? "" : ", and you need no copy in this list") +
+           ", run as root:\n  rm -rf" + own + "\n";
   if (purge == nullptr && may_go)
     out +=
         "To remove what other hosts have too, install kith again and run `kith uninstall "
