@@ -69,7 +69,7 @@ void Starter::describe(const Observed& container, UnitProject& project) const {
   if (at == watched_.end() || is_up(container)) return;
   const bool started = at->second.state == Watch::State::kStarted;
   const std::string subject = "container " + container.name;
-  const std::string advice = ". See `docker logs " + container.name + "`";
+  const std::string advice = ". See `kith logs " + container.name + "`";
   if (!at->second.error.empty())
     project.trouble = subject + " cannot start: " + at->second.error;
   else if (started && container.state != Observed::State::kRunning)

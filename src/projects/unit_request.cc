@@ -18,6 +18,20 @@ namespace {
 /// Of a unit's JSON. It must fit a service's document, in which its quotes are escaped.
 constexpr size_t kMaxUnitSize = size_t{50} * 1024;
 
+/// On a home that has replaced the first. A project that stayed behind, and is missing when the
+/// others arrive, was lost with the old machine. It stays listed until its owner gives it up.
+void note_lost_projects(HostUnit& unit, const UnitCandidates& present, const ClusterView& view) {
+  const bool arrives = std::ranges::none_of(view.tasks, [&](const TaskRecord& task) {
+    return task.id == unit.task && task.node == view.self;
+  });
+  for (const auto& [name, why] : unit.behind)
+    if (present.contains(name) && unit.behind_on.contains(name) &&
+        unit.behind_on.at(name) == unit.origin)
+      unit.behind_on.erase(name);
+    else if (arrives && !present.contains(name) && unit.behind_on.emplace(name, unit.origin).second)
+      unit.accepted.erase(name);
+}
+
 /// Docker forwards such a port only at the address that it is bound to.
 std::optional<UnitWarning> bound_ports_warning(const HostUnit& unit, const std::string& floating) {
   UnitWarning out{"bound_port", {}, {}};
@@ -410,10 +424,11 @@ UnitChanges changes_of(const HostUnit& unit, const UnitCandidates& found, const 
   }
   UnitChanges out{std::move(next),
                   wanted_by(asking, present, at_home ? std::nullopt : std::optional(since))};
+  if (at_home && unit.origin != view.self) note_lost_projects(out.next, present, view);
   std::erase_if(out.next.behind, [&](const auto& one) {
-    const auto on = unit.behind_on.find(one.first);
-    return on == unit.behind_on.end() ? at_home && !out.added.contains(one.first)
-                                      : on->second == view.self && !present.contains(one.first);
+    const auto on = out.next.behind_on.find(one.first);
+    return on == out.next.behind_on.end() ? at_home && !out.added.contains(one.first)
+                                          : on->second == view.self && !present.contains(one.first);
   });
   std::erase_if(out.next.accepted, [&](auto& name) { return !out.next.behind.contains(name); });
   for (const auto& [name, candidate] : out.added)

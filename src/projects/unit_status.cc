@@ -22,7 +22,7 @@ std::vector<std::string> failing_containers(const UnitProject& project) {
     if (ailment != Ailment::kStopped)
       out.push_back("container " + name +
                     (ailment == Ailment::kRestarting ? " keeps restarting" : " is unhealthy") +
-                    ". See `docker logs " + name + "`");
+                    ". See `kith logs " + name + "`");
   return out;
 }
 
@@ -36,6 +36,13 @@ bool is_reported(const Project& host, const ClusterView& view) {
 
 std::string stays_behind(const HostUnit& unit, const std::string& name, const ClusterView& view) {
   const auto on = unit.behind_on.find(name);
+  if (on != unit.behind_on.end() && on->second == unit.origin && !view.reaches(unit.origin))
+    return name + " was only on the host that was replaced. If a snapshot has it, `kith snapshot " +
+           "restore " + name + " --into " + name + "-restored` gets its files. To give it up, " +
+           "run `kith protect " +
+           (unit.all || unit.projects.empty() ? "--all"
+                                              : "--in-place -p " + unit.projects.begin()->first) +
+           "`";
   return name + (on == unit.behind_on.end() ? "" : " on " + view.name_of(on->second)) +
          " would stay behind in a failover. " + unit.behind.at(name) +
          ". To accept that, run `kith protect " + (unit.all ? "--all" : "--in-place -p " + name) +

@@ -54,11 +54,15 @@ class Terminal:
         self.transcript: list[str] = []
         self.installed = False
         for host in lab:
-            plugins = Path(host.dir, "home/.docker/cli-plugins")
-            plugins.mkdir(parents=True)
-            (plugins / "docker-compose").symlink_to(compose or versions.compose())
-            if not lab.systemd:
-                Path(host.dir, "home/kith").symlink_to(Path(host.binary).absolute())
+            self.furnish(host, compose)
+
+    def furnish(self, host: Host, compose: Path | None = None) -> None:
+        """Also for a host that has replaced another."""
+        plugins = Path(host.dir, "home/.docker/cli-plugins")
+        plugins.mkdir(parents=True)
+        (plugins / "docker-compose").symlink_to(compose or versions.compose())
+        if not self.lab.systemd:
+            Path(host.dir, "home/kith").symlink_to(Path(host.binary).absolute())
 
     def file(self, host: Host, name: str) -> Path:
         return host.path(f"{self.folder}/{name}")

@@ -573,6 +573,40 @@ def a_project_that_stays_behind_is_backed_up(lab):
     assert nas.docker("exec", "house-app-1", "cat", "/rooms/first", "/data/index.html").split() == ["kitchen", "house", "ok"]
 
 
+@case(**HOME | {"needs": (versions.compose, outside.programs), "seconds": 900}, images=("restic",))
+def a_project_that_stayed_behind_is_not_forgotten_with_its_host(lab):
+    home, server = Homelab(lab), outside.RestServer(lab)
+    nas, nuc = home.primary, home.standby
+    stick = ("sh", "-ec", 'mkdir -p "$0"; ln -s /dev/null "$0/stick"', home.folder)
+    nas.run(*stick)
+    home.up("wiki", {"app": site(8001)})
+    for name, port in (("house", 8002), ("garage", 8003)):
+        home.up(name, {"app": site(port, devices=[f"{home.folder}/stick:/dev/stick"])})
+    home.protect("--return-after 5s")
+    home.run(nas, f"kith snapshot setup --env-file {server.env_file()} --at @yearly && kith snapshot create wiki")
+
+    nas, = lab.replace(nas)
+    wait_for(lambda: running(nuc) == {"wiki-app-1"}, 120, "nuc takes over")
+    home.furnish(nas)
+    mount_own_folder(nas)
+    nas.start_agent()
+    home.run(nuc, "kith node rm h1")
+    home.wait_protected(nas, "wiki", timeout=300)
+    said = wait_for(lambda: "was replaced" in (status := nas.cli("status", check=False).stdout) and status, 60, "status names them")
+    assert home.projects(nas).keys() == {"wiki", "house", "garage"}, said
+
+    assert "lacks" in home.refused(nas, "kith snapshot create wiki")
+    home.run(nas, re.search(r"`(kith snapshot restore house .*?)`", said)[1] + " --yes")
+    nas.run(*stick)
+    home.run(nas, f"cp -a house-restored/folders{home.folder}/house .")
+    home.compose("house", "up -d", nas)
+    wait_for(lambda: "house would stay behind" in nas.cli("status", check=False).stdout, 90, "house is on the new host")
+    assert nas.docker("exec", "house-app-1", "cat", "/data/index.html") == "house ok"
+    assert "garage was only on" in nas.cli("status", check=False).stdout
+    home.run(nas, "kith protect --all --yes && kith snapshot create wiki")
+    assert home.projects(nas).keys() == {"wiki", "house"}
+
+
 @case(**HOME | {"needs": (versions.compose, outside.programs)}, images=("restic",))
 def a_host_that_is_restored_alone_gets_another_address_and_later_a_standby(lab):
     home, server = Homelab(lab), outside.RestServer(lab)
