@@ -23,6 +23,23 @@ Objection copier_trouble(const std::string& host, const std::string& text) {
   return {std::string(reason.name()), reason.text(), false, host};
 }
 
+/// For a host that has no copy. The answer's age counts as lag, so an old answer says nothing.
+std::optional<Duration> lag_by_evidence(const ClusterView& view, const NodeId& primary,
+                                        const NodeId& standby, std::span<const StorageItem> items) {
+  constexpr Duration kRecent = std::chrono::seconds(3);
+  const HostAnswer* told = view.evidence ? view.evidence(primary) : nullptr;
+  if (told == nullptr || told->answered < view.now.mono - kRecent) return std::nullopt;
+  std::optional<Duration> out;
+  for (const StorageItem& item : items) {
+    const auto copy = std::ranges::find_if(told->answer.lags, [&](const CopyLag& one) {
+      return one.node == standby && one.item == item;
+    });
+    if (copy == told->answer.lags.end()) return std::nullopt;
+    out = std::max(out, std::optional(copy->lag + (view.now.mono - told->answered)));
+  }
+  return out;
+}
+
 }  // namespace
 
 std::string_view to_string(PartFate::State state) {
@@ -227,9 +244,11 @@ std::optional<Duration> PartVerdict::lag() const {
   if (part_.state == FateState::kLeft)
     return view_.self == set_.primary ? standing_on(view_.self, part_.items).lag : std::nullopt;
   std::optional<Duration> out;
-  if (part_.state != FateState::kFirstCopy)
-    for (const auto& [node, state] : set_.record.standbys)
-      out = std::max(out, standing_on(node, own_).lag);
+  if (part_.state == FateState::kFirstCopy) return out;
+  for (const auto& [node, state] : set_.record.standbys) {
+    const std::optional<Duration> known = standing_on(node, own_).lag;
+    out = std::max(out, known ? known : lag_by_evidence(view_, set_.primary, node, own_));
+  }
   return out;
 }
 

@@ -27,6 +27,7 @@ def the_reports_tell_of_a_failover_and_the_return(lab):
     home.protect("--return-after 20s")
     home.wait_protected(nas)
     assert "2 of h1, with 3 containers, on h1" in said(home, pi, "status")
+    wait_for(lambda: re.search(r"wiki +up +protected +\d", said(home, pi, "status")), 30, "the witness shows the lag", every=1)
     assert re.search(r"wiki-app-1 +lab:1 +h1 +Up .*8001->8001/tcp +wiki", said(home, pi, "ps"))
     for host in (nas, pi):
         assert re.search(r"wiki-cron-1 +\| tick", said(home, host, "logs --since 1h wiki"))

@@ -189,6 +189,24 @@ TEST_CASE_FIXTURE(Home,
   CHECK(all.backlog == mail_link().backlog);
 }
 
+TEST_CASE_FIXTURE(Home, "unit status: a host without a copy has the lag from a recent answer") {
+  answer.answer.lags = copy_lags(copier, kNas, now);
+  ClusterView seen = view();
+  seen.self = test::make_node(10, "pi").view.id;
+  seen.copier = nullptr;
+  const auto lag_of = [&](size_t member) {
+    return project_statuses(seen).at(0).members.at(member).lag;
+  };
+  CHECK(lag_of(0) == 1s);
+  answer.answered = now.mono - 2s;
+  CHECK(lag_of(0) == 3s);
+  std::erase_if(answer.answer.lags, [](const CopyLag& one) { return one.item == data_of("mail"); });
+  CHECK(!lag_of(0));
+  CHECK(lag_of(1) == 3s);
+  answer.answered = now.mono - 10s;
+  CHECK(!lag_of(1));
+}
+
 TEST_CASE_FIXTURE(Home, "unit status: a standby that has just started takes idle data for no lag") {
   copier.links.clear();
   for (const StorageItem& item : set.items) {
