@@ -180,10 +180,12 @@ Result<std::string> take_snapshot(const AgentClient& agent, const std::string& p
   using enum SnapshotNews::State;
   const bool terminal = isatty(STDOUT_FILENO) != 0;
   SnapshotNews last;
+  bool repeated = false;
   const Status followed = agent.follow(
       "/kith/v1/snapshots?project=" + percent_encode(project) + "&kind=" + kind,
       [&](std::string_view line) {
         const SnapshotNews before = std::exchange(last, SnapshotNews::read(line));
+        repeated = repeated || last.again;
         if (!last.ends() && !last.error.empty() && last.error != before.error)
           print(project + (last.again ? " begins again: " : " waits: ") + last.error + ".\n");
         if (terminal) {
@@ -200,7 +202,7 @@ Result<std::string> take_snapshot(const AgentClient& agent, const std::string& p
     return fail("no snapshot of " + project +
                 " was taken: " + (followed ? last.error : followed.error().message));
   print("Snapshot " + last.id + " of " + project + " holds " + size_text(last.total) + "; " +
-        size_text(last.uploaded) + " uploaded.\n");
+        size_text(last.uploaded) + " uploaded" + (repeated ? " in the last attempt.\n" : ".\n"));
   for (const std::string& what : last.left_out) print("Left out: " + what + "\n");
   if (last.gaps)
     return fail("snapshot " + last.id + " lacks data or an image that the project needs");
