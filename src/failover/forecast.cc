@@ -82,11 +82,13 @@ Reason HostLoss::outvoted(const ServiceDoc& doc) const {
   const SlotKey slot{doc.name, 1, {}};
   if (voters == input_.voters.end()) return {ReasonCode::kVotersDown, slot, {}, {""}};
   size_t up = 0;
+  bool removed = false;
   std::vector<std::string> down;  // already, and not only in this forecast
   std::vector<std::string> silent;
   for (const NodeId& voter : voters->second) {
     const auto node = find_node(view_, voter);
     if (node && !is_reachable(input_.view.nodes[*node])) down.push_back(view_.nodes[*node].name);
+    removed = removed || !node;
     if (!node || !is_reachable(view_.nodes[*node])) continue;
     if (const auto host = std::ranges::find(input_.storage.hosts, voter, &StorageView::Host::id);
         host != input_.storage.hosts.end() && host->info != nullptr &&
@@ -100,7 +102,9 @@ Reason HostLoss::outvoted(const ServiceDoc& doc) const {
     return {ReasonCode::kVotersDown,
             slot,
             {},
-            {down.empty() ? "" : ". Bring " + listed(down) + " back"}};
+            {!down.empty() ? ". Bring " + listed(down) + " back"
+             : removed     ? ". A removed host still counts for about a minute"
+                           : ""}};
   if (2 * (up - silent.size()) <= voters->second.size())
     return {ReasonCode::kVoterRestarted, slot, silent.front()};
   return {};
