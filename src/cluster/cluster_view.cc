@@ -39,8 +39,13 @@ ClusterView cluster_view(Cluster& cluster) {
 void refresh_evidence(Cluster& cluster, std::function<void()> done, Duration age) {
   if (cluster.storage() == nullptr || cluster.storage()->copies().plan().copy_sets.empty())
     return done();
-  const std::set<NodeId> hosts = checked_hosts(cluster_view(cluster));
-  cluster.storage()->evidence().refresh(hosts, age, std::move(done));
+  const ClusterView view = cluster_view(cluster);
+  std::vector<NodeId> primaries;
+  for (const CopySet& set : view.copy_sets())
+    if (set.policy.unit) primaries.push_back(set.primary);
+  HostEvidence& evidence = cluster.storage()->evidence();
+  evidence.set_primaries(std::move(primaries));
+  evidence.refresh(checked_hosts(view), age, std::move(done));
 }
 
 }  // namespace kith

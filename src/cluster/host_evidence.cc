@@ -35,6 +35,11 @@ void HostEvidence::refresh(const std::set<NodeId>& hosts, Duration age,
   release();
 }
 
+void HostEvidence::set_primaries(std::vector<NodeId> primaries) {
+  if (primaries != primaries_) hosts_.clear();
+  primaries_ = std::move(primaries);
+}
+
 void HostEvidence::release() {
   const Instant now = read_now().mono;
   Instant until = now;

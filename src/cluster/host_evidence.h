@@ -21,6 +21,9 @@ class HostEvidence {
   /// called when they have answered or are late, possibly from within this call. An `age` of zero
   /// voids the earlier answers.
   void refresh(const std::set<NodeId>& hosts, Duration age, std::function<void()> done);
+  /// Forgets all answers if these differ from the last call's. A host that has just become a
+  /// standby gave its answer while it still ran the containers.
+  void set_primaries(std::vector<NodeId> primaries);
   /// Null if it was never asked.
   [[nodiscard]] const HostAnswer* find(const NodeId& host) const;
 
@@ -41,6 +44,7 @@ class HostEvidence {
   Loop& loop_;
   Cluster& cluster_;
   Timer timer_;
+  std::vector<NodeId> primaries_;
   std::map<NodeId, Entry> hosts_;
   std::vector<std::function<void()>> waiting_;
 };

@@ -7,8 +7,10 @@ import time
 from pathlib import Path
 
 import outside
+import versions
 from cases import case, create
 from copies import wait_standby
+from homelab import Homelab, site
 from lab import wait_for
 from notebook import Notebook
 from outside import Ntfy
@@ -276,6 +278,19 @@ def gotify_discord_telegram_and_healthchecks_take_their_own_urls(lab):
     (services.dir / "token").write_text("deleted")
     wait_for(lambda: receivers(host)["watch"]["answer"] == "OK (not found)", 60, "the deleted check is noticed", every=1)
     assert "Heartbeats cannot be delivered to watch: Healthchecks knows no such check" in host.cli("status", check=False).stdout
+
+
+@case(hosts=3, agents=False, patient=True, needs=(outside.programs, versions.compose), seconds=700)
+def the_drill_and_the_moves_of_a_protected_host_are_silent(lab):
+    home = Homelab(lab)
+    home.up("wiki", {"app": site(8001)})
+    home.protect()
+    phone = Phone(home.witness, "20s")
+    home.run(home.primary, "kith drill")
+    for target in ("h2", "h1", "h2"):
+        lab.each(lambda host: host.cli("status", check=False))  # each host learns who runs the containers just before that changes
+        home.run(home.witness, f"kith move --all --yes {target}")
+        phone.expect_silence()
 
 
 @case(hosts=3, agents=False, long=True, needs=(outside.programs,), seconds=900)

@@ -56,9 +56,9 @@ void AlertDriver::tick() {
   if (!facts.site.reaches(cluster_.self())) return;  // it is joining or leaving
   facts.has_curl = curl_installed();
   if (!std::ranges::all_of(facts.site.receivers, &alerts::Receiver::is_heartbeat)) {
-    // The answers serve the next tick.
+    // The answers serve the next tick. One of them alone must not carry a fault through the delay.
     refresh_evidence(
-        cluster_, [] {}, std::min<Duration>(facts.site.delay(), std::chrono::minutes(1)));
+        cluster_, [] {}, std::min<Duration>(facts.site.delay() / 2, std::chrono::minutes(1)));
     facts.faults =
         faults_to_send(cluster_, faults_(now.wall, writers_.symptoms(cluster_, now.mono)));
     facts.events = events_to_send(cluster_, alerts_set_up(cluster_, now.wall));

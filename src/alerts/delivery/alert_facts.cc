@@ -40,7 +40,7 @@ void reword_for_owner(const Cluster& cluster, std::vector<Fault>& faults) {
 /// Empty unless the set is a protected host that has left its home, and will go back.
 std::string return_text(const CopySet& set, const std::string& from) {
   if (!set.policy.unit || set.policy.unit->stay || !is_home_of(set, {}, from)) return {};
-  return "They return automatically after " + from + " is back. `kith status` says when.";
+  return "The projects return automatically after " + from + " is back. `kith status` says when.";
 }
 
 /// The protected projects that run, and would not survive the loss of one more host.
