@@ -312,8 +312,10 @@ std::vector<Symptom> unit_symptoms(const Project& host, const ClusterView& view)
     const PartFate* part = part_of(host, name);
     if (const auto failing = failing_containers(project);
         !failing.empty() && is_reported(host, view) && (part == nullptr || runs_on_primary(*part)))
-      out.push_back(
-          {.code = kContainerFailing, .subject = name, .text = failing.front(), .project = name});
+      out.push_back({.code = kContainerFailing,
+                     .subject = name,
+                     .text = name + " is degraded, because " + failing.front(),
+                     .project = name});
   }
   for (const auto& [name, why] : unit.behind)
     if (!unit.accepted.contains(name))

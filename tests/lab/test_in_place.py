@@ -412,7 +412,7 @@ def a_crash_loop_and_a_failover_are_reported_and_a_stop_is_no_fault(lab):
     home.run(nas, "touch wiki/data/broken; docker restart wiki-db-1")
     wait_for(lambda: "wiki-db-1 keeps restarting" in home.refused(nuc, "kith doctor"), 60, "doctor names the crash loop", every=1)
     assert re.search(r"wiki +degraded +protected", nuc.cli("status", check=False).stdout)
-    phone.expect("wiki-db-1 keeps restarting")
+    phone.expect("] wiki is degraded, because container wiki-db-1 keeps restarting")
     home.run(nas, "rm wiki/data/broken; docker restart wiki-db-1")
     wait_for(lambda: not nas.kith.get("/kith/v1/faults"), 60, "the fault ends")
     phone.expect("wiki")
