@@ -34,18 +34,24 @@ Message::Status status_for(const std::string& receiver, const Incident& one) {
   return one.reminder && one.known_to(receiver) ? kReminder : kFiring;
 }
 
-std::string headline(const Message::Item& item) {
-  if (item.host_back) return item.incident.host + " is back";
+std::string headline(const Site& site, const Message::Item& item) {
+  const std::string& host = item.incident.host;
+  if (item.host_back) return host + " is back";
+  // It can fail again before the message about its recovery is sent.
+  if (item.status == Message::Status::kResolved && item.incident.code == kHostDown &&
+      std::ranges::count(site.hosts, host, &Host::name) != 0)
+    return host + " was back, but is down again";
   if (item.status == Message::Status::kReminder) return "Reminder: " + item.incident.title;
   if (item.status == Message::Status::kResolved) return "Resolved: " + item.incident.title;
   return item.incident.title;
 }
 
-std::string paragraph(const Receiver& to, const Message::Item& item, bool host_well) {
+std::string paragraph(const Site& site, const Receiver& to, const Message::Item& item,
+                      bool host_well) {
   const Incident& one = item.incident;
   const bool resolved = item.status == Message::Status::kResolved;
   const bool event = item.status == Message::Status::kEvent;
-  std::string out = headline(item) + "\n";
+  std::string out = headline(site, item) + "\n";
   if (!one.details.empty() && !resolved) out += one.details + "\n";
   if (!one.details.empty() && resolved && !one.known_to(to.name))
     out += "It ended before this alert could be delivered. The alert said:\n" + one.details + "\n";
@@ -138,19 +144,19 @@ Message compose(const Site& site, const Receiver& to, const Incidents& incidents
   // A phone shows only the title, which must not read as if all were well.
   const bool unfinished = owed.front().host_back && !(lasting + wrong).empty();
   Message out = titled(site, owed.front().status,
-                       headline(owed.front()) + (unfinished ? ", but not all is well" : ""));
+                       headline(site, owed.front()) + (unfinished ? ", but not all is well" : ""));
   out.others_open = !(lasting + wrong).empty();
   const std::string end = context("Still open:", lasting) + context("Still wrong:", wrong) +
                           context("Recovering:", recovering) + signature(site);
   const auto full = [&](const Message::Item& item) {
-    return paragraph(to, item,
+    return paragraph(site, to, item,
                      site.reaches(item.incident.host) && !unwell.contains(item.incident.host));
   };
   const bool chat = to.format == Format::kSlack || to.format == Format::kDiscord;
   size_t room = (chat ? kMaxChatText : kMaxText) - end.size();
   // Headlines take precedence over all details but the first, so that one cause stays one message.
   const auto brief = [&](const Message::Item& item) {
-    return item.id == owed.front().id ? full(item) : headline(item) + "\n\n";
+    return item.id == owed.front().id ? full(item) : headline(site, item) + "\n\n";
   };
   for (const Message::Item& item : owed) {
     if (!out.items.empty() && brief(item).size() > room) break;

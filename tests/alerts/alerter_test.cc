@@ -46,6 +46,23 @@ TEST_CASE("alerts: a host that is back is announced with what is still wrong") {
   CHECK(world.got["phone"].at(1).text.find("Still wrong: [web is broken]") != std::string::npos);
 }
 
+TEST_CASE("alerts: a recovery that is sent late does not call a host that is down resolved") {
+  World world(3);
+  world.cut_power(0);
+  world.run(5min);
+  world.start(0);
+  world.hosts[0].uplink = world.hosts[1].uplink = world.hosts[2].uplink = false;
+  world.run(2min);
+  world.cut_power(0);
+  world.hosts[1].uplink = world.hosts[2].uplink = true;
+  world.run(30min);
+  REQUIRE(world.got["phone"].size() > 1);
+  std::string said;
+  for (const Message& one : world.got["phone"]) said += one.text;
+  CHECK(said.find("h0 was back, but is down again") != std::string::npos);
+  CHECK(said.find("Resolved: h0") == std::string::npos);
+}
+
 TEST_CASE("alerts: a sender that dies during its request is replaced, and repeats nothing") {
   World world(3);
   world.faults = {fault_named("web")};
