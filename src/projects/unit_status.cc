@@ -37,9 +37,9 @@ bool is_reported(const Project& host, const ClusterView& view) {
 std::string stays_behind(const HostUnit& unit, const std::string& name, const ClusterView& view) {
   const auto on = unit.behind_on.find(name);
   if (on != unit.behind_on.end() && on->second == unit.origin && !view.reaches(unit.origin))
-    return name + " was only on the host that was replaced. If a snapshot has it, `kith snapshot " +
-           "restore " + name + " --into " + name + "-restored` gets its files. To give it up, " +
-           "run `kith protect " +
+    return name + " was only on the host that was replaced. If a snapshot has it, " +
+           "`kith snapshot restore " + name + " --into " + name +
+           "-restored` gets its files. To give it up, " + "run `kith protect " +
            (unit.all || unit.projects.empty() ? "--all"
                                               : "--in-place -p " + unit.projects.begin()->first) +
            "`";
