@@ -28,6 +28,11 @@ class Runners(unittest.TestCase):
         self.assertIn("no suite has 'typo'", done.stderr)
         self.assertIn("unit tests", done.stderr)
 
+    def test_a_benchmark_without_a_parser_answers_help(self):
+        done = subprocess.run([lint.ROOT / "run", "bench", "idle", "--help"], capture_output=True, text=True, timeout=30)
+        self.assertEqual(done.returncode, 0)
+        self.assertIn("./run bench idle [--seconds N]", done.stdout)
+
     def test_a_skipped_case_is_not_a_pass(self):
         self.assertEqual(counts("echo 'SKIPPED: why'; echo '[doctest] test cases: 3 | 3 passed | 0 failed'"), (2, 0, ["why"]))
 
