@@ -21,7 +21,7 @@ SPINNING = "echo $((n+=1)) 1<> /data/large; usleep 2000"
 
 def busy_service(host, megabytes, step, *options):
     host.docker("run", "--rm", "--network=none", "-v", "db:/data", host.lab.image,
-                "sh", "-c", f"head -c {megabytes}m /dev/zero > /data/large")
+                "dd", "if=/dev/zero", "of=/data/large", "bs=1M", f"count={megabytes}")  # BusyBox's head copies byte by byte
     create(host, "db", 1, "sh", "-c", f"trap exit TERM; while :; do {step}; done",
            options=("--no-resolve-image", "--mount=source=db,target=/data", *LABELS, *options))
     wait_for(lambda: host.engine.running("db"), 60, "it runs")
