@@ -201,15 +201,30 @@ def postgres_is_upgraded_by_dump_and_import_and_the_standby_serves_the_new_datab
     assert sql(standby, "show server_version_num").startswith(postgres_major.MAJOR)
 
 
-@case(hosts=3, agents=False, patient=True, seconds=300)
-def a_writer_of_a_subfolder_of_a_replaced_folder_is_not_called_protected(lab):
-    home, _, _ = lab
+@case(hosts=3, agents=False, patient=True, seconds=400)
+def a_writer_of_a_subfolder_is_copied_while_it_stays_in_the_replaced_folder(lab):
+    home, standby, _ = lab
     book = Notebook(lab)
     service = idler(lab)
     put(home, f"{book.folder}/compose.yaml", json.dumps({"services": {"db": {**service, "volumes": ["./data/db:/data"]},
                                                                       "tool": {**service, "volumes": ["./data:/all"]}}}))
-    suggestions.run(home, "mkdir -p data/db; echo years > data/db/rows; kith protect --yes; kith stop tool;"
-                          "cp -a data next; mv data before; mv next data", book.folder, limit=200)
-    wait_for(lambda: "while book_db writes to a folder in it" in book.state(home)["summary"], 40, "status names the writer", every=1)
+
+    def shell(host, script):
+        return suggestions.run(host, script, book.folder, limit=200).strip()
+
+    def copied():
+        book.wait_protected(home)
+        book.wait_protected(home)  # the next round shows that the last one has been applied
+        return shell(standby, f"kith volume export {book.folder}/data 2>/dev/null | tar xO ./db/rows")
+
+    shell(home, "mkdir -p data/db; echo years > data/db/rows; kith protect --yes; kith stop tool;"
+                "cp -a data next; mv data before; mv next data; kith exec -T db sh -c 'echo mounted > /data/rows'")
+    assert (found := copied()) == "mounted", found
     book.run(home, "kith restart db")
-    book.wait_protected(home)
+    assert (found := copied()) == "years", found
+
+    shell(home, "mkdir -p next/db; echo third > next/db/rows; mv data/db away; mv data second; mv next data")
+    wait_for(lambda: "while book_db writes to a folder in it" in book.state(home)["summary"], 40, "status names the writer", every=1)
+    assert book.state(home)["protection"] != "protected"
+    book.run(home, "kith restart db")
+    assert (found := copied()) == "third", found
