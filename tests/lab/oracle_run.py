@@ -226,10 +226,10 @@ class Oracle:
         slow_link(self.standby, SLOW_MBIT)
         self._counted = self._received()
 
-    def begin_import(self, top: str = "") -> str:
+    def begin_import(self, top: str = "", remove_last: bool = False) -> str:
         top = top or self.dice.choice(TOPS)
         self.slow_down()
-        self.write(self.workload.import_files(top, IMPORT_MB))
+        self.write(self.workload.import_files(top, IMPORT_MB, remove_last))
         self.say(f"imports {IMPORT_MB} MB into the {top}")
         return top
 

@@ -202,11 +202,12 @@ class Workload:
             recordings = [path for path in self.tree.below(folder) if path.endswith(".mp4") and stat.S_ISREG(self.tree.names[path].mode)]
             yield from (("unlink", path) for path in recordings[:-RECORDINGS])
 
-    def import_files(self, top: str, megabytes: int) -> Calls:
+    def import_files(self, top: str, megabytes: int, remove_last: bool = False) -> Calls:
         """They replace all large files that are not held. Later steps change them like any others, also while they are being sent."""
-        for path, node in sorted(self.tree.names.items()):
-            if len(node.data) >= MB and node not in self.tree.handles.values():
-                yield "unlink", path
+        removals = [("unlink", path) for path, node in sorted(self.tree.names.items())
+                    if len(node.data) >= MB and node not in self.tree.handles.values()]
+        if not remove_last:
+            yield from removals
         folder = f"{top}/import{next(self._numbers)}"
         yield "mkdir", folder
         while megabytes:
@@ -217,3 +218,5 @@ class Workload:
                                                              for part in range(parts)])
             if self.dice.random() < 0.5:
                 yield "utime", path, self.dice.randrange(OLD_NS // 2, OLD_NS)
+        if remove_last:
+            yield from removals

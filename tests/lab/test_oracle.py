@@ -88,18 +88,22 @@ def every_image_is_a_state_on_btrfs(lab):
 
 @case(**ORACLE, needs=NEEDS)
 def a_copy_that_has_made_room_is_not_promoted_until_it_is_a_state_again(lab):
-    """One import replaces another, and the standby has no room for both."""
+    """An import replaces a larger one, and the standby has no room for both.
+
+    A copy is given up only if the result fits with a reserve. The first import is larger by that reserve, and by more than the
+    random steps add meanwhile.
+    """
     oracle = Oracle(lab)
     oracle.home.protect()
     # This may restart the container, so the workload begins afterwards.
     oracle.primary.kith_docker("service", "update", "--no-resolve-image", "--label-add=io.kith.volume-max-lag=15s", f"{UNIT}_containers",
                                timeout=120)
     oracle.go_on()
-    oracle.begin_import("folder")
+    oracle.write(oracle.workload.import_files("folder", 4 * IMPORT_MB))
     oracle.watch()
     oracle.catch_up()
     with oracle.full_disk("folder", spare_mb=IMPORT_MB // 2):
-        oracle.begin_import("folder")
+        oracle.begin_import("folder", remove_last=True)  # a round with the removals alone would make room
         oracle.wait(lambda: not oracle.is_whole(), "the standby gives up its copy")
         oracle.slow_down()
         oracle.transfer(0.2)
