@@ -70,6 +70,13 @@ Answer<const NetworkEntry*> find_network(const std::vector<NetworkEntry>& networ
       [](const NetworkEntry& n) { return shown_name(n.doc); });
 }
 
+bool abbreviates_network(const std::vector<NetworkEntry>& networks, std::string_view key) {
+  constexpr size_t kShortId = 12;
+  const auto found = find_network(networks, key);
+  if (!found) return found.error().status != 404;
+  return key.size() < kShortId && (*found)->doc.id != key && shown_name((*found)->doc) != key;
+}
+
 Answer<const DataEntry*> find_data(const std::vector<DataEntry>& data, DataKind kind,
                                    std::string_view key) {
   return find_one(

@@ -26,6 +26,9 @@ namespace kith {
 [[nodiscard]] const std::string& shown_name(const NetworkDoc& network);
 [[nodiscard]] Answer<const NetworkEntry*> find_network(const std::vector<NetworkEntry>& networks,
                                                        std::string_view key);
+/// `key` is only the first few characters of an ID. A local network with that name comes first.
+[[nodiscard]] bool abbreviates_network(const std::vector<NetworkEntry>& networks,
+                                       std::string_view key);
 /// `kind` for the words.
 [[nodiscard]] Answer<const DataEntry*> find_data(const std::vector<DataEntry>& data, DataKind kind,
                                                  std::string_view key);

@@ -347,7 +347,8 @@ NamedNetworks name_networks(std::string_view spec_json, const std::vector<Networ
   if (!task.contains("Networks") || !task["Networks"].is_array()) return out;
   for (Json& network : task["Networks"]) {
     const std::string target = text_of(member(network, "Target"));
-    if (const auto entry = find_network(networks, target))
+    if (const auto entry = find_network(networks, target);
+        entry && !abbreviates_network(networks, target))
       network["Target"] = (*entry)->doc.id;
     else
       out.local.push_back(target);
@@ -399,6 +400,16 @@ std::optional<std::string> with_network_names(std::string_view filters,
         wanted.push_back(network.doc.name);
     }
   return dump(*out);
+}
+
+std::set<std::string> abbreviated_networks(std::string_view body,
+                                           const std::vector<NetworkEntry>& networks) {
+  const Json json = parse_json(body).value_or(Json());
+  std::set<std::string> out = {text_of(member(at(json, "HostConfig"), "NetworkMode"))};
+  for (const auto& endpoint : at(at(json, "NetworkingConfig"), "EndpointsConfig").items())
+    out.insert(endpoint.key());
+  std::erase_if(out, [&](const std::string& key) { return !abbreviates_network(networks, key); });
+  return out;
 }
 
 Answer<std::vector<AttachWish>> wished_networks(std::string_view body,

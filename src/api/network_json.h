@@ -1,6 +1,7 @@
 #pragma once
 
 #include <optional>
+#include <set>
 #include <string>
 #include <string_view>
 #include <vector>
@@ -41,7 +42,7 @@ struct LocalNetwork {
 /// A refusal is in Docker's words where it has any; what kith has not is refused by name.
 [[nodiscard]] Answer<NewNetwork> parse_new_network(std::string_view body);
 
-/// A spec with the ids of the overlay networks that it names; in `local` the names that are none's.
+/// A spec with the ids of the overlay networks that it names; in `local` what may name a local one.
 struct NamedNetworks {
   std::string spec_json;
   std::vector<std::string> local;
@@ -61,6 +62,9 @@ struct NamedNetworks {
 [[nodiscard]] std::optional<std::string> with_network_names(
     std::string_view filters, const std::vector<NetworkEntry>& networks);
 
+/// The networks in the body of a /containers/create for which `abbreviates_network` holds.
+[[nodiscard]] std::set<std::string> abbreviated_networks(std::string_view body,
+                                                         const std::vector<NetworkEntry>& networks);
 /// What the body of a /containers/create (or /networks/{id}/connect, with `connect_to`) asks for of
 /// overlay networks; empty: nothing. 403 for one that is not attachable.
 [[nodiscard]] Answer<std::vector<AttachWish>> wished_networks(

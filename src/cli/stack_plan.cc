@@ -10,6 +10,7 @@
 #include "base/advice.h"
 #include "base/json_path.h"
 #include "base/network_hints.h"
+#include "cli/named_network.h"
 #include "cli/projects/stack_data.h"
 #include "cli/projects/stack_images.h"
 #include "cli/schedule_commands.h"
@@ -87,7 +88,7 @@ class Planner {
 
   Status network_change(const StackNetwork& network) {
     if (network.name == "host" || network.name == "none" || network.name == "bridge") return {};
-    const auto found = find("/networks/" + percent_encode(network.name) + "?scope=swarm");
+    const auto found = network_named(agent_, network.name, "?scope=swarm");
     if (!found) return fail(found.error());
     Change change{.kind = ChangeKind::kKeep,
                   .what = "network",

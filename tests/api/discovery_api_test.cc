@@ -45,6 +45,7 @@ struct Discovery {
   TempDir dir;
   Loop loop;
   CountingCluster cluster{loop, dir.path("engine")};
+  std::string local_network = "bridge";
   std::map<std::string, Json> containers;  ///< what the engines answer, by ID
   Json local_list = Json::array();
   std::vector<ContainerRecord> standalone;
@@ -91,7 +92,8 @@ struct Discovery {
     if (path == "/events") return (engine_events = exchange)->begin(200, {});
     if (path == "/containers/json") return exchange->send_json(200, dump(local_list));
     if (path == "/networks") return exchange->send_json(200, R"([{"Name":"bridge"}])");
-    if (path == "/networks/bridge") return exchange->send_json(200, R"({"Name":"bridge"})");
+    if (path == "/networks/" + local_network)
+      return exchange->send_json(200, dump({{"Name", local_network}}));
     const auto found = containers.find(path_segments(path).at(1));
     if (found == containers.end()) return exchange->send_error(404, "no such object");
     exchange->send_json(200, dump(found->second));
@@ -260,6 +262,14 @@ TEST_CASE("cluster socket: lists are filtered") {
   CHECK(newest[0]["Id"] == "c1");
   CHECK(bench.get("/networks").size() == 2);
   CHECK(bench.get("/networks/bridge")["Name"] == "bridge");
+}
+
+TEST_CASE("cluster socket: a local network's name comes before the start of an overlay's ID") {
+  Discovery bench;
+  const std::string start = bench.cluster.networks().at(0).doc.id.substr(0, 2);
+  CHECK(bench.get("/networks/" + start)["Name"] == "app");
+  bench.local_network = start;
+  CHECK(bench.get("/networks/" + start)["Name"] == start);
 }
 
 TEST_CASE("cluster socket: events follow health, stops and the loss of a host") {

@@ -262,6 +262,7 @@ void DiscoveryApi::inspect_network(const Call& call) {
   const std::string& key = call.path.at(1);
   const std::vector<NetworkEntry> overlays = cluster_.networks();
   const auto overlay = find_network(overlays, key);
+  Answer<std::string> shown;
   if (overlay) {
     NetworkEntry network = **overlay;
     network.containers.clear();
@@ -270,12 +271,20 @@ void DiscoveryApi::inspect_network(const Call& call) {
         network.containers.push_back({id, container.name,
                                       Ipv4::parse(on->second.address).value_or(Ipv4{}),
                                       Mac::parse(on->second.mac).value_or(Mac{})});
-    return reply(call.exchange, network_json(network, true));
+    shown = network_json(network, true);
+  } else {
+    shown = tl::unexpected(overlay.error());
   }
-  if (overlay.error().status != 404 || !is_network_name(key))
-    return reply(call.exchange, overlay.error());
-  engine_.ask("/networks/" + key, [exchange = call.exchange](const Result<HttpResponse>& local) {
+  const auto show = [exchange = call.exchange, shown] {
+    return shown ? reply(exchange, *shown) : reply(exchange, shown.error());
+  };
+  const bool abbreviates = abbreviates_network(overlays, key);
+  if ((overlay && !abbreviates) || !is_network_name(key)) return show();
+  engine_.ask("/networks/" + key, [exchange = call.exchange, key, abbreviates,
+                                   show](const Result<HttpResponse>& local) {
     if (!local) return reply(exchange, to_api_error(local.error()));
+    if (abbreviates && text_of(member(parse_json(local->body).value_or(Json()), "Name")) != key)
+      return show();
     exchange->send(local->status, engine_headers(), local->body);
   });
 }

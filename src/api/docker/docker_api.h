@@ -81,6 +81,7 @@ class DockerApi {
   void remove_data(const Call& call, const DataEntry& entry);
   // docker_networks.cc: overlay networks.
   bool route_networks(const Call& call);
+  bool route_overlay(const Call& call);
   void list_networks(const Call& call);
   void create_network(const Call& call);
   void inspect_network(const Call& call, const NetworkEntry& network);
@@ -91,7 +92,8 @@ class DockerApi {
   [[nodiscard]] bool create_container(const Call& call);
   [[nodiscard]] bool show_containers(const Call& call);
   void attach_and_forward(const ExchangePtr& exchange, std::string body,
-                          std::vector<AttachWish> wishes, bool connect, ForwardOptions options);
+                          std::vector<NetworkEntry> networks, std::vector<AttachWish> wishes,
+                          bool connect, ForwardOptions options);
   void settle_networks(const ExchangePtr& exchange, const std::string& spec_json,
                        std::function<void(std::string)> then);
   void settle_local(const ExchangePtr& exchange, NamedNetworks named,

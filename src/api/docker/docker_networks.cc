@@ -94,6 +94,22 @@ void prune_local(EngineMemory& engine, const Filters& filters,
 }  // namespace
 
 bool DockerApi::route_networks(const Call& call) {
+  const std::string name(call.segment(1));
+  if (cluster_.engine_socket().empty() || !abbreviates_network(cluster_.networks(), name))
+    return route_overlay(call);
+  engine_.ask("/networks/" + percent_encode(name),
+              [this, call, name](const Result<HttpResponse>& answer) {
+                if (!answer) return reply(call.exchange, to_api_error(answer.error()));
+                const auto own = own_network(answer);
+                const bool local = own && text_of(member(*own, "Name")) == name;
+                if (local && call.path.size() == 2 && call.get() && call.query("scope") == "swarm")
+                  return swarm_network(call);
+                if (local || !route_overlay(call)) forward(call.exchange, {});
+              });
+  return true;
+}
+
+bool DockerApi::route_overlay(const Call& call) {
   const std::string scope = call.query("scope");
   const bool swarm_scope = scope == "swarm";
   const auto all = cluster_.networks();
@@ -248,16 +264,18 @@ void DockerApi::prune_networks(const Call& call) {
 }
 
 void DockerApi::attach_and_forward(const ExchangePtr& exchange, std::string body,
+                                   std::vector<NetworkEntry> networks,
                                    std::vector<AttachWish> wishes, bool connect,
                                    ForwardOptions options) {
-  cluster_.attach(std::move(wishes), [this, exchange, body = std::move(body), connect,
-                                      options = std::move(options)](
-                                         const Result<std::vector<Attachment>>& given) mutable {
-    if (!given) return reply(exchange, {403, given.error().message});
-    options.body = with_attachments(body, cluster_.networks(), *given, connect,
-                                    requested_version(exchange->request().path, cluster_));
-    forward(exchange, std::move(options));
-  });
+  cluster_.attach(
+      std::move(wishes),
+      [this, exchange, body = std::move(body), networks = std::move(networks), connect,
+       options = std::move(options)](const Result<std::vector<Attachment>>& given) mutable {
+        if (!given) return reply(exchange, {403, given.error().message});
+        options.body = with_attachments(body, networks, *given, connect,
+                                        requested_version(exchange->request().path, cluster_));
+        forward(exchange, std::move(options));
+      });
 }
 
 void DockerApi::connect_network(const Call& call, const NetworkEntry& network) {
@@ -267,23 +285,42 @@ void DockerApi::connect_network(const Call& call, const NetworkEntry& network) {
     ForwardOptions options;
     options.target =
         engine_target(call.exchange->request().target, call.segment(1), network.doc.name);
-    attach_and_forward(call.exchange, std::move(body), std::move(*wishes), true,
-                       std::move(options));
+    attach_and_forward(call.exchange, std::move(body), cluster_.networks(), std::move(*wishes),
+                       true, std::move(options));
   });
 }
 
 /// False: none of its networks is the cluster's, and its body was not read.
 bool DockerApi::create_container(const Call& call) {
   if (cluster_.networks().empty()) return false;
-  collect(call, [this, exchange = call.exchange](std::string body) {
-    auto wishes = wished_networks(body, cluster_.networks());
+  const auto create = [this, exchange = call.exchange](std::string body,
+                                                       std::vector<NetworkEntry> networks) {
+    auto wishes = wished_networks(body, networks);
     if (!wishes) return reply(exchange, wishes.error());
     ForwardOptions options;
     if (wishes->empty()) {
       options.body = std::move(body);
       return forward(exchange, std::move(options));
     }
-    attach_and_forward(exchange, std::move(body), std::move(*wishes), false, std::move(options));
+    attach_and_forward(exchange, std::move(body), std::move(networks), std::move(*wishes), false,
+                       std::move(options));
+  };
+  collect(call, [this, exchange = call.exchange, create](std::string body) {
+    const auto keys = abbreviated_networks(body, cluster_.networks());
+    if (keys.empty() || cluster_.engine_socket().empty())
+      return create(std::move(body), cluster_.networks());
+    engine_.ask(
+        "/networks", [this, exchange, create, keys, body](const Result<HttpResponse>& answer) {
+          if (!answer) return reply(exchange, to_api_error(answer.error()));
+          if (answer->status != 200)
+            return reply(exchange, {answer->status, message_in(answer->body)});
+          auto networks = cluster_.networks();
+          for (const Json& local : parse_json(answer->body).value_or(Json()))
+            if (const std::string name = text_of(member(local, "Name")); keys.contains(name))
+              std::erase_if(networks,
+                            [&](const NetworkEntry& one) { return one.doc.id.starts_with(name); });
+          create(body, std::move(networks));
+        });
   });
   return true;
 }
@@ -321,21 +358,26 @@ void DockerApi::settle_networks(const ExchangePtr& exchange, const std::string& 
 /// One of `named.local` after the other.
 void DockerApi::settle_local(const ExchangePtr& exchange, NamedNetworks named,
                              std::function<void(std::string)> then) {
-  if (named.local.empty() || cluster_.engine_socket().empty())
-    return then(std::move(named.spec_json));
+  if (named.local.empty()) return then(std::move(named.spec_json));
   const std::string name = named.local.back();
   named.local.pop_back();
-  engine_.ask("/networks/" + percent_encode(name),
-              [this, exchange, name, named = std::move(named),
-               then = std::move(then)](const Result<HttpResponse>& answer) mutable {
-                const auto network = own_network(answer);
-                if (answer && answer->status < 500 && !network)
-                  return reply(exchange, {500, "network " + name + " not found"});
-                if (network)
-                  named.spec_json =
-                      with_target(named.spec_json, name, text_of(member(*network, "Name")));
-                settle_local(exchange, std::move(named), std::move(then));
-              });
+  auto settle = [this, exchange, name, named = std::move(named),
+                 then = std::move(then)](const Result<HttpResponse>& answer) mutable {
+    const auto network = own_network(answer);
+    const std::string local = network ? text_of(member(*network, "Name")) : "";
+    const auto overlays = cluster_.networks();
+    if (const auto overlay = find_network(overlays, name); overlay && local != name)
+      named.spec_json = with_target(named.spec_json, name, (*overlay)->doc.id);
+    else if (network)
+      named.spec_json = with_target(named.spec_json, name, local);
+    else if (answer && answer->status < 500)
+      return reply(exchange, {500, "network " + name + " not found"});
+    settle_local(exchange, std::move(named), std::move(then));
+  };
+  if (cluster_.engine_socket().empty())
+    settle(fail("no engine"));
+  else
+    engine_.ask("/networks/" + percent_encode(name), std::move(settle));
 }
 
 // What `docker service create --network NAME` asks. A local network's id differs from host to

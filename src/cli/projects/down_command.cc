@@ -4,6 +4,7 @@
 #include <thread>
 
 #include "base/json_path.h"
+#include "cli/named_network.h"
 #include "cli/projects/deployed_project.h"
 #include "cli/projects/project.h"
 #include "cli/report.h"
@@ -38,8 +39,8 @@ Status remove_stack_networks(const AgentClient& agent, const std::string& name) 
   }
   const Instant end = read_now().mono + kDockerRemoves;
   const auto lingers = [&](const std::string& network) {
-    const auto found = ask_json(agent, "/networks/" + percent_encode(network));
-    return found && !field(*found, {"Labels"}).contains("com.docker.compose.network");
+    const Json found = network_named(agent, network).value_or(Json());
+    return !found.is_null() && !field(found, {"Labels"}).contains("com.docker.compose.network");
   };
   for (const std::string& network : removed)
     while (lingers(network)) {

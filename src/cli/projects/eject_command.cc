@@ -7,6 +7,7 @@
 
 #include "base/json_path.h"
 #include "base/listed.h"
+#include "cli/named_network.h"
 #include "cli/projects/eject_images.h"
 #include "cli/projects/eject_plan.h"
 #include "cli/projects/host_commands.h"
@@ -48,8 +49,9 @@ Operation ejection_of(const AgentClient& agent, const EjectPlan& plan,
       out.way_back.stopped.push_back(service.name);
   }
   for (const compose::StackNetwork& network : stack.networks)
-    if (const auto found = ask_json(agent, "/networks/" + percent_encode(network.name));
-        !network.external && (!found || field(*found, {"Labels", kStackNameLabel}) == plan.name))
+    if (const Json found = network_named(agent, network.name).value_or(Json());
+        !network.external &&
+        (found.is_null() || field(found, {"Labels", kStackNameLabel}) == plan.name))
       out.way_back.networks[network.name];
   return out;
 }

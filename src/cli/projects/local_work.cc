@@ -1,6 +1,7 @@
 #include "cli/projects/local_work.h"
 
 #include "base/json_path.h"
+#include "cli/named_network.h"
 #include "cli/projects/adopted_volumes.h"
 #include "cli/projects/old_containers.h"
 #include "io/http.h"
@@ -30,8 +31,8 @@ Status check_released(const AgentClient& agent, const op::LocalWork& work) {
     if (const Status gone = check_no_container(agent, service); !gone)
       return fail(ErrorCode::kUnavailable, gone.error().message);
   for (const auto& [name, creation] : work.way_back.networks) {
-    const auto found = inspect_if_there(agent, "/networks/" + percent_encode(name));
-    if (!found) return fail(found.error());
+    const auto found = network_named(agent, name);
+    if (!found) return fail(ErrorCode::kUnavailable, found.error().message);
     if (!found->is_null() && !field(*found, {"Labels"}).contains("com.docker.compose.network"))
       return fail(ErrorCode::kUnavailable, "network " + name + " is still on this host");
   }
@@ -67,7 +68,7 @@ Result<std::string> give_back(const AgentClient& agent, const WayBack& way_back)
   std::string lines;
   std::string left;
   for (const auto& [name, creation] : way_back.networks)
-    if (inspect_if_there(agent, "/networks/" + percent_encode(name)).value_or(Json()).is_null())
+    if (network_named(agent, name).value_or(Json()).is_null())
       if (const Status made = tell_docker(agent, "/networks/create", creation); !made)
         left += "cannot restore network " + name + ": " + made.error().message + ". ";
   for (const OldContainer& container : way_back.containers)

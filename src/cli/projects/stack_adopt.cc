@@ -8,6 +8,7 @@
 #include "base/json_path.h"
 #include "base/listed.h"
 #include "base/size_text.h"
+#include "cli/named_network.h"
 #include "cli/projects/adopted_volumes.h"
 #include "cli/projects/project.h"
 #include "cli/terminal.h"
@@ -176,7 +177,7 @@ Status ComposeProject::find_networks(const compose::Stack& stack, const std::str
     if (wanted == stack.networks.end() || wanted->external || text_at(one, "Scope") != "local")
       continue;
     // Compose was run after the deployment, and the overlay exists beside its bridge.
-    if (const auto overlay = ask_json(*agent_, "/networks/" + percent_encode(wanted->name));
+    if (const auto overlay = network_named(*agent_, wanted->name);
         overlay && text_at(*overlay, "Driver") == "overlay")
       continue;
     auto inspected = ask_json(*agent_, "/networks/" + text_at(one, "Id"));

@@ -177,8 +177,9 @@ Status check_container_names(const AgentClient& agent, const ComposeProject& pro
     const Json holder =
         ask_json(agent, "/containers/" + percent_encode(name) + "/json").value_or(Json());
     const std::string theirs = text_of(&field(holder, {"Config", "Labels", kStackNameLabel}));
-    if (field(holder, {"State", "Running"}) != true || theirs == stack.name ||
-        project.successors().contains(text_at(holder, "Id")))
+    // Docker also matches the start of an ID.
+    if (text_at(holder, "Name") != "/" + name || field(holder, {"State", "Running"}) != true ||
+        theirs == stack.name || project.successors().contains(text_at(holder, "Id")))
       continue;
     const std::string root = "/proc/" + text(holder["State"], "Pid") + "/root";
     if (const std::string data = common_data(service.spec, field(holder, {"Mounts"}), root);

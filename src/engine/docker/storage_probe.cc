@@ -222,15 +222,21 @@ void StorageProbe::next_step(Job& job) {
   get(job, (volume ? "/volumes/" : "/networks/") + percent_encode(item.name),
       [this, &job, item, volume](const HttpResponse& answer) {
         if (answer.status == 200 && volume) return take_volume(job, item, answer.body);
+        // Docker also matches the start of an ID, so it may answer for `db` with another network.
+        constexpr size_t kShortId = 12;
+        const bool found =
+            answer.status == 200 &&
+            (item.name.size() >= kShortId ||
+             text(at(Json::parse(answer.body, nullptr, false), "Name")) == item.name);
         // A failing volume plugin, say: the other items are still worth knowing.
-        job.answer.items[item].presence = answer.status == 200   ? Presence::kData
+        job.answer.items[item].presence = found                  ? Presence::kData
                                           : answer.status >= 500 ? Presence::kSlow
                                                                  : Presence::kMissing;
         if (!volume || !job.question.measure || root_dir_.empty()) return;
         ++job.open;
         paths_.look(root_dir_ + "/volumes/" + item.name, job.measure_until,
-                    [this, &job, item](const StorageFacts& found) {
-                      job.answer.items[item].disk = found.disk;
+                    [this, &job, item](const StorageFacts& facts) {
+                      job.answer.items[item].disk = facts.disk;
                       finish_if_done(job);
                     });
       });
