@@ -97,6 +97,14 @@ std::string held_container_name(const Json& spec) {
   return labels.contains(kDownLabel) ? "" : text_at(labels, "io.kith.container-name");
 }
 
+/// A lookup also matches the start of an ID. A task has its service's `container_name` only as an
+/// alias, which the agent resolves.
+bool matched_only_by_id(const Json& container, const std::string& name, const Json& services) {
+  const std::string service = text_of(&field(container, {"Config", "Labels", "io.kith.service"}));
+  return text_at(container, "Id").starts_with(name) && text_at(container, "Name") != "/" + name &&
+         held_container_name(deployed_spec(services, service)) != name;
+}
+
 /// `stack` is empty for a container outside kith.
 Status container_name_taken(const compose::StackService& service, const std::string& stack,
                             const std::string& data) {
@@ -177,9 +185,9 @@ Status check_container_names(const AgentClient& agent, const ComposeProject& pro
     const Json holder =
         ask_json(agent, "/containers/" + percent_encode(name) + "/json").value_or(Json());
     const std::string theirs = text_of(&field(holder, {"Config", "Labels", kStackNameLabel}));
-    // Docker also matches the start of an ID.
-    if (text_at(holder, "Name") != "/" + name || field(holder, {"State", "Running"}) != true ||
-        theirs == stack.name || project.successors().contains(text_at(holder, "Id")))
+    if (matched_only_by_id(holder, name, *services) ||
+        field(holder, {"State", "Running"}) != true || theirs == stack.name ||
+        project.successors().contains(text_at(holder, "Id")))
       continue;
     const std::string root = "/proc/" + text(holder["State"], "Pid") + "/root";
     if (const std::string data = common_data(service.spec, field(holder, {"Mounts"}), root);
