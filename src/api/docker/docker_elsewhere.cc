@@ -66,9 +66,11 @@ bool DockerApi::route_by_compose_name(const Call& call) {
   const auto found = find_compose_container(services, tasks, name, cluster_.self());
   if (found && *found == nullptr) return false;
   const Answer<TaskRecord> task = found.map([](const TaskRecord* one) { return *one; });
-  const auto route = [this, call, task](const Result<HttpResponse>& answer) {
-    const bool exists = answer && answer->status == 200;
-    const Json own = exists ? Json::parse(answer->body, nullptr, false) : Json();
+  const auto route = [this, call, task, name](const Result<HttpResponse>& answer) {
+    const Json own =
+        answer && answer->status == 200 ? Json::parse(answer->body, nullptr, false) : Json();
+    // Docker also answers for `db` with a container whose ID starts with those letters.
+    const bool exists = text_of(member(own, "Name")) == "/" + name;
     const Json* state = member(own, "State");
     const Json* running = state == nullptr ? nullptr : member(*state, "Running");
     if (exists && (call.segment(2) == "start" || (running != nullptr && *running == true))) {

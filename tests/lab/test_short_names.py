@@ -1,4 +1,4 @@
-"""A network's name comes before the start of another network's ID, as in Docker."""
+"""The name of a network or container comes before the start of another's ID, as in Docker."""
 
 import json
 
@@ -50,3 +50,16 @@ def a_local_network_is_not_taken_for_an_overlay_whose_id_starts_with_its_name(la
     assert inspected() == "wide"
     h1.kith_docker("network", "create", name)
     assert joined("after") == [{name}] * 2
+
+
+@case(hosts=1, seconds=180)
+def a_container_name_is_not_taken_for_the_start_of_another_containers_id(lab):
+    (h1,) = lab
+    other = h1.docker("run", "-d", "--env=WHO=other", lab.image).strip()
+    name = other[:6]
+    assert h1.kith_docker("exec", name, "sh", "-c", "echo $WHO") == "other\n"
+
+    deploy(h1, "s", {"db": {"container_name": name, "environment": ["WHO=task"]}})
+    assert h1.kith_docker("exec", name, "sh", "-c", "echo $WHO") == "task\n"
+    h1.kith_docker("kill", name)
+    assert h1.engine.get(f"/containers/{other}/json")["State"]["Running"]
