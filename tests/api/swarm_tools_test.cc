@@ -120,4 +120,32 @@ TEST_CASE("swarm tools: the ingress network is removed and created under any nam
   }
 }
 
+TEST_CASE("swarm tools: the start of an overlay's ID counts only once Docker denies that name") {
+  Bench bench;
+  REQUIRE(bench.ask("POST", "/networks/create", R"({"Driver":"overlay","Name":"app"})").status ==
+          201);
+  const std::string id = bench.cluster.networks().at(0).doc.id;
+  const std::string start = id.substr(0, 2);
+  const auto create = [&](const std::string& name, const std::string& network) {
+    Json spec = *parse_json(kSpec);
+    spec["Name"] = name;
+    spec["TaskTemplate"]["Networks"] = Json::array({{{"Target", network}}});
+    return bench.ask("POST", "/services/create", dump(spec)).status;
+  };
+  HttpResponse& local = bench.engine->scripted["/networks/" + start];
+  local.status = 404;
+  REQUIRE(create("first", start) == 201);
+  CHECK(bench.get("/services/first")["Spec"]["TaskTemplate"]["Networks"][0]["Target"] == id);
+
+  SUBCASE("Docker fails") {
+    local.status = 500;
+  }
+  SUBCASE("Docker is down") {
+    bench.engine.reset();
+  }
+  CHECK(create("second", start) >= 500);
+  CHECK(bench.ask("GET", "/networks/" + start).status >= 500);
+  CHECK(create("third", "app") == 201);
+}
+
 }  // namespace kith::test::swarm_tools_test

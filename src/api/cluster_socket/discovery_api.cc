@@ -283,7 +283,8 @@ void DiscoveryApi::inspect_network(const Call& call) {
   engine_.ask("/networks/" + key, [exchange = call.exchange, key, abbreviates,
                                    show](const Result<HttpResponse>& local) {
     if (!local) return reply(exchange, to_api_error(local.error()));
-    if (abbreviates && text_of(member(parse_json(local->body).value_or(Json()), "Name")) != key)
+    if (abbreviates && local->status < 500 &&
+        text_of(member(parse_json(local->body).value_or(Json()), "Name")) != key)
       return show();
     exchange->send(local->status, engine_headers(), local->body);
   });

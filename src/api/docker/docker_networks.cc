@@ -43,6 +43,13 @@ std::optional<Json> own_network(const Result<HttpResponse>& answer) {
   return std::move(*network);
 }
 
+/// Why the engine's answer does not tell whether a network exists.
+std::optional<ApiError> failed_lookup(const Result<HttpResponse>& answer) {
+  if (!answer) return to_api_error(answer.error());
+  if (answer->status >= 500) return ApiError{answer->status, message_in(answer->body)};
+  return std::nullopt;
+}
+
 /// One after the other, the last first; those in use stay. `then` is told the names of those that
 /// went.
 void remove_unused(Cluster& cluster, std::vector<NetworkEntry> networks,
@@ -99,7 +106,8 @@ bool DockerApi::route_networks(const Call& call) {
     return route_overlay(call);
   engine_.ask("/networks/" + percent_encode(name),
               [this, call, name](const Result<HttpResponse>& answer) {
-                if (!answer) return reply(call.exchange, to_api_error(answer.error()));
+                if (const auto failure = failed_lookup(answer))
+                  return reply(call.exchange, *failure);
                 const auto own = own_network(answer);
                 const bool local = own && text_of(member(*own, "Name")) == name;
                 if (local && call.path.size() == 2 && call.get() && call.query("scope") == "swarm")
@@ -366,7 +374,11 @@ void DockerApi::settle_local(const ExchangePtr& exchange, NamedNetworks named,
     const auto network = own_network(answer);
     const std::string local = network ? text_of(member(*network, "Name")) : "";
     const auto overlays = cluster_.networks();
-    if (const auto overlay = find_network(overlays, name); overlay && local != name)
+    const auto overlay = find_network(overlays, name);
+    // Only Docker knows whether a local network has that name.
+    if (overlay && !cluster_.engine_socket().empty())
+      if (const auto failure = failed_lookup(answer)) return reply(exchange, *failure);
+    if (overlay && local != name)
       named.spec_json = with_target(named.spec_json, name, (*overlay)->doc.id);
     else if (network)
       named.spec_json = with_target(named.spec_json, name, local);
