@@ -157,9 +157,9 @@ def uninstalling_strands_no_project(lab):
         return done.stderr
 
     suggestions.follow(home, refusal(home), "kith move")
-    shell(home, "kith uninstall")
+    assert "Moving this host's tasks" in shell(home, "kith uninstall")
     assert "no majority" in (said := refusal(third))
     suggestions.follow(third, said, "kith protect --off", answer="y")
     assert "`kith eject`" in suggestions.follow(third, said, "--force")
     suggestions.follow(standby, refusal(standby, "its folder"), "kith eject", folder, answer="y")
-    shell(standby, f"kith uninstall; test -e {folder}/data/kept")
+    assert "No other host can take tasks" in shell(standby, f"kith uninstall; test -e {folder}/data/kept")

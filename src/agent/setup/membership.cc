@@ -116,10 +116,23 @@ void print_warning(const Result<Json>& left) {
     print("warning: " + why + ".\n", stderr);
 }
 
+bool others_take_tasks(const Json& nodes) {
+  return std::any_of(nodes.begin(), nodes.end(), [](const Json& node) {
+    const std::string state = text_of(member(node, "state"));
+    return !node.value("self", false) && !text_of(member(node, "engine")).empty() &&
+           (state == "ready" || state == "suspect" || state == "held down") &&
+           text_of(member(node, "availability")) == "active";
+  });
+}
+
 /// Without an agent here, the other hosts would start second replicas of what kept running.
 Status leave(const InitSystem& init, const std::string& socket) {
-  print("Moving this host's tasks to the other hosts, for a minute at most.\n");
-  const auto answer = AgentClient(socket).ask("POST", "/kith/v1/leave", {}, AgentClient::kForEver);
+  const AgentClient agent(socket);
+  const auto nodes = ask_list(agent, "/kith/v1/nodes");
+  print(nodes && !others_take_tasks(*nodes)
+            ? "Leaving the cluster. No other host can take tasks, so any that run here stop.\n"
+            : "Moving this host's tasks to the other hosts, for a minute at most.\n");
+  const auto answer = agent.ask("POST", "/kith/v1/leave", {}, AgentClient::kForEver);
   if (!answer)
     return fail(answer.error().message + "; to uninstall without moving tasks, run " +
                 init.command("stop") + " first");
@@ -219,13 +232,7 @@ Status hand_over_at_shutdown(const std::string& socket) {
   }
   const auto nodes = ask_list(agent, "/kith/v1/nodes");
   if (!nodes) return fail(nodes.error());
-  const auto takes_tasks = [](const Json& node) {
-    const std::string state = text_of(member(node, "state"));
-    return !node.value("self", false) && !text_of(member(node, "engine")).empty() &&
-           (state == "ready" || state == "suspect" || state == "held down") &&
-           text_of(member(node, "availability")) == "active";
-  };
-  if (std::none_of(nodes->begin(), nodes->end(), takes_tasks) && !has_copy_sets(agent)) {
+  if (!others_take_tasks(*nodes) && !has_copy_sets(agent)) {
     print("No other host can take tasks, so they stay.\n");
     return {};
   }
