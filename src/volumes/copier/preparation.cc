@@ -34,6 +34,7 @@ class Preparation {
       : host_(host),
         item_(offer.items[index]),
         source_(offer.copies[index]),
+        restored_(std::ranges::max_element(offer.copies, {}, &Copy::restored)->restored),
         exact_(offer.exact),
         parents_(offer.parents),
         order_(host.links.source_of(item_)),
@@ -155,12 +156,13 @@ class Preparation {
   int64_t growth = 0;
 
  private:
-  /// The owner of a unit has deleted it, and has made another of that name.
+  /// The owner of a unit has deleted it, and has restored it or made another of that name.
   [[nodiscard]] bool made_anew() const {
     return own_->role == CopyRole::kStandby && own_->lineage.seed != source_.lineage.seed &&
-           std::ranges::any_of(order_.parts, [&](const LinkPart& part) {
-             return part.joining && std::ranges::count(part.items, item_) != 0;
-           });
+           (own_->rank.decisions < restored_ ||
+            std::ranges::any_of(order_.parts, [&](const LinkPart& part) {
+              return part.joining && std::ranges::count(part.items, item_) != 0;
+            }));
   }
 
   /// It has become read-only since it was withdrawn.
@@ -272,6 +274,8 @@ class Preparation {
   CopyHost& host_;
   const StorageItem& item_;
   const Copy& source_;
+  /// Of any offered copy: a volume that was deleted before its restore has no record of it.
+  uint64_t restored_;
   bool exact_;
   const ParentFolders& parents_;
   const ReceiveOrder order_;
