@@ -34,6 +34,12 @@ def a_project_is_restored_by_its_name_while_the_others_run(lab):
     def links(host):
         return host.docker("exec", "links-app-1", "sh", "-c", "echo $VERSION; ls /rows").split()
 
+    home.run(nas, "kith snapshot restore links --into one; kith snapshot restore host-h1 --into all")
+    own, every = (set(home.run(nas, f"ls {folder}/images").split()) for folder in ("one", "all"))
+    assert len(own) == 1 and own < every, (own, every)
+    loaded = home.run(nas, "docker load -qi one/images/*").split()[-1]
+    assert nas.docker("run", "--rm", loaded, "sh", "-c", "echo $VERSION") == "1\n"
+
     home.release("links:latest", 2)
     home.compose("links", "up -d")
     nas.docker("exec", "links-app-1", "touch", "/rows/later")
@@ -59,6 +65,7 @@ def a_project_is_restored_by_its_name_while_the_others_run(lab):
     assert restarted() == ["vpn", "torrent-app-1"]
 
     home.wait_protected(nas, "links")
+    assert "both sides" not in (said := home.run(nuc, "kith conflicts")), said
     home.run(nas, "kith move --all h2")
     assert links(nuc) == ["1", "saved"]
     home.wait_page(8001, "newer")

@@ -165,7 +165,6 @@ class RestoreCommand {
     const auto read = client_.step("read", client_.reader, record);
     const auto others = read ? catalog_.neighbours_in(*read, record.snapshot) : fail(read.error());
     if (!others) return fail(others.error());
-    read_ = *read;
     of_neighbours_ = *others;
     for (const Json& item : field(*read, {"items"}))
       items_.push_back({record.project, text_at(item, "from"), text_at(item, "name"),
@@ -282,9 +281,11 @@ class RestoreCommand {
     if (Status known = check_kept(); !known) return known;
     record.spared = of_neighbours_;
     record.spared.insert(choice_.keep.begin(), choice_.keep.end());
-    int64_t bytes = count_at(read_, "image_bytes");
+    const auto rest = client_.step("read", client_.reader, record);
+    if (!rest) return fail(rest.error());
+    int64_t bytes = count_at(*rest, "image_bytes");
     int64_t files = 0;
-    for (const Json& item : field(read_, {"items"}))
+    for (const Json& item : field(*rest, {"items"}))
       if (!record.spared.contains(text_at(item, "name")))
         bytes += count_at(item, "bytes"), files += count_at(item, "files");
     if (!choice_.path.empty()) {
@@ -366,7 +367,6 @@ class RestoreCommand {
   SnapshotCatalog catalog_;
   RestoreClient& client_ = catalog_.client;
   std::map<std::string, std::string> renames_;
-  Json read_;  ///< the last answer to that step
   std::vector<SnapshotItem> items_;
   std::set<std::string> of_neighbours_;  ///< the items of a unit's other projects
   std::set<std::pair<std::string, std::string>>

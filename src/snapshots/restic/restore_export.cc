@@ -55,6 +55,11 @@ void RestoreExport::add_part(size_t part, ResticJob& job) {
     for (const std::string& name : record.spared)
       options +=
           pattern_option("--exclude", (name.starts_with('/') ? "/folders" : "/volumes/") + name);
+    // The source lacks the spared projects of a protected host, and so their images.
+    const std::vector<ImagePin> needed = snapshot_.source->pins();
+    for (const std::string& key : snapshot_.source->parts[part].images)
+      if (!record.spared.empty() && std::ranges::count(needed, key, &ImagePin::key) == 0)
+        options += pattern_option("--exclude", "/" + snapshot_image_path(key));
     job.script += restore_line(part, {}, target, options);
     for (const char* name :
          {kContentsFile, kDefinitionsFile, "volumes", "folders", "files", "images"})
