@@ -127,6 +127,8 @@ def a_removed_or_banned_host_joins_again_as_a_new_node(lab):
         identity = host.kith.get("/info")["Swarm"]["NodeID"]
         assert identity not in identities and sorted(first.nodes()) == ["h1", "h2"]
         identities.add(identity)
+        # A node is also listed as down until its Docker is known to answer.
+        wait_for(lambda: "h2" in first.workers(), 20, "h2 is ready")
 
     first.kith_docker("node", "rm", "--force", "h2", timeout=90)
     wait_for(lambda: host.unit_property("ActiveState") == "inactive", 30, "the agent has left")
