@@ -61,5 +61,12 @@ def a_container_name_is_not_taken_for_the_start_of_another_containers_id(lab):
 
     deploy(h1, "s", {"db": {"container_name": name, "environment": ["WHO=task"]}})
     assert h1.kith_docker("exec", name, "sh", "-c", "echo $WHO") == "task\n"
+    h1.kith_docker("rm", "--force", name, check=False)
+    assert other in h1.docker("ps", "-q", "--no-trunc")
+    assert "No such container" in h1.kith_docker("rename", name, "renamed", check=False).stderr
+    for command in (("rm", name), ("rename", name, "renamed")):
+        h1.docker("create", f"--name={name}", lab.image)
+        h1.kith_docker(*command)
+        assert name not in h1.docker("ps", "-a", "--format={{.Names}}").split()
     h1.kith_docker("kill", name)
     assert h1.engine.get(f"/containers/{other}/json")["State"]["Running"]

@@ -54,7 +54,9 @@ bool DockerApi::route_elsewhere(const Call& call) {
 bool DockerApi::route_by_compose_name(const Call& call) {
   constexpr size_t kIdLength = 64;
   const std::string name(call.segment(1));
-  if (call.path.size() < 3 || name.size() == kIdLength || call.segment(2) == "rename") return false;
+  const bool local_only =
+      call.path.size() == 2 ? call.method() == "DELETE" : call.segment(2) == "rename";
+  if ((call.path.size() < 3 && !local_only) || name.size() == kIdLength) return false;
   const auto tasks = cluster_.tasks_matching([&](const TaskRecord& one, const ServiceSpec* spec) {
     return spec != nullptr && has_compose_name(*spec, one, name);
   });
@@ -66,11 +68,17 @@ bool DockerApi::route_by_compose_name(const Call& call) {
   const auto found = find_compose_container(services, tasks, name, cluster_.self());
   if (found && *found == nullptr) return false;
   const Answer<TaskRecord> task = found.map([](const TaskRecord* one) { return *one; });
-  const auto route = [this, call, task, name](const Result<HttpResponse>& answer) {
+  const auto route = [this, call, task, name, local_only](const Result<HttpResponse>& answer) {
     const Json own =
         answer && answer->status == 200 ? Json::parse(answer->body, nullptr, false) : Json();
     // Docker also answers for `db` with a container whose ID starts with those letters.
     const bool exists = text_of(member(own, "Name")) == "/" + name;
+    if (local_only) {
+      if (!answer) return reply(call.exchange, to_api_error(answer.error()));
+      if (answer->status == 200 && !exists)
+        return reply(call.exchange, {404, "No such container: " + name});
+      return forward(call.exchange);
+    }
     const Json* state = member(own, "State");
     const Json* running = state == nullptr ? nullptr : member(*state, "Running");
     if (exists && (call.segment(2) == "start" || (running != nullptr && *running == true))) {
