@@ -16,6 +16,11 @@ constexpr std::string_view kLostPrefix = "lost/";
 /// Between two calls of forget_excess.
 constexpr size_t kMaxExcessTombstones = 10'000;
 constexpr std::string_view kServicePrefix = "service/";
+constexpr size_t kIdBytes = 8;
+
+void append_id(Bytes& out, uint64_t id) {
+  for (size_t i = 0; i < kIdBytes; ++i) out.push_back(static_cast<uint8_t>(id >> (56 - 8 * i)));
+}
 
 /// A host's clock as far as it can be true; one from beyond would use up the stamps.
 WallTime believable(WallTime wall) {
@@ -67,8 +72,8 @@ Document next_version(std::string_view key, const Document* parent, Stamp stamp,
 }  // namespace
 
 std::string lost_key(uint64_t id) {
-  std::array<uint8_t, 8> bytes{};
-  for (size_t i = 0; i < bytes.size(); ++i) bytes[i] = static_cast<uint8_t>(id >> (56 - 8 * i));
+  Bytes bytes;
+  append_id(bytes, id);
   return std::string(kLostPrefix) + to_hex(bytes);
 }
 
@@ -95,6 +100,12 @@ void DocStore::restore(std::vector<Document> documents, std::vector<Conflict> co
     if (conflicts_.size() == kMaxConflicts) break;
     conflicts_.try_emplace(conflict.id(), std::move(conflict));
   }
+}
+
+void DocStore::restore_dismissed(ByteView stored) {
+  dismissed_.assign(std::min(stored.size() / kIdBytes, kMaxDismissed), 0);
+  for (size_t i = 0; i < dismissed_.size() * kIdBytes; ++i)
+    dismissed_[i / kIdBytes] = dismissed_[i / kIdBytes] << 8 | stored[i];
 }
 
 Result<DocVersion> DocStore::put(std::string_view key, std::string body, Now now,
@@ -329,6 +340,8 @@ bool DocStore::make_room(const Conflict& conflict, std::vector<uint64_t>& replac
 bool DocStore::add_conflict(Conflict conflict, DocEffects& out) {
   const uint64_t id = conflict.id();
   if (conflicts_.count(id) != 0 || !kind_of(conflict.lost.key).keeps_conflicts) return false;
+  if (conflict.reason == ConflictReason::kConcurrentEdit && std::ranges::count(dismissed_, id) != 0)
+    return false;
   std::vector<uint64_t> replaced;
   for (const auto& [other_id, other] : conflicts_) {
     if (other.lost.key != conflict.lost.key) continue;
@@ -369,7 +382,16 @@ void DocStore::settle_by(const Document& document, DocEffects& out) {
 }
 
 bool DocStore::dismiss(uint64_t conflict_id, DocEffects& out) {
-  if (conflicts_.count(conflict_id) == 0) return false;
+  const auto conflict = conflicts_.find(conflict_id);
+  if (conflict == conflicts_.end()) return false;
+  // What is held back may be the only copy, and stays listed while another host has it in force.
+  if (conflict->second.reason == ConflictReason::kConcurrentEdit) {
+    if (dismissed_.size() == kMaxDismissed) dismissed_.erase(dismissed_.begin());
+    dismissed_.push_back(conflict_id);
+    Bytes row;
+    for (const uint64_t id : dismissed_) append_id(row, id);
+    out.batch.meta[std::string(kDismissedMeta)] = std::move(row);
+  }
   settle(conflict_id, out);
   return true;
 }

@@ -26,6 +26,8 @@ constexpr size_t kMaxTombstones = 200'000;  ///< beyond it the oldest are forgot
 /// After this time, agents before 0.5.0 forget a tombstone.
 constexpr std::chrono::milliseconds kOldTombstoneAge = std::chrono::hours(30 * 24);
 constexpr std::string_view kWatermarksMeta = "watermarks";
+constexpr std::string_view kDismissedMeta = "dismissed";
+constexpr size_t kMaxDismissed = 1024;                   ///< beyond it the oldest are forgotten
 constexpr size_t kMaxDocumentBytes = 128 * 1024 * 1024;  ///< of all keys and bodies
 constexpr size_t kMaxConflicts = 256;
 constexpr size_t kMaxConflictBytes = 32 * 1024 * 1024;  ///< of the losers' bodies
@@ -142,6 +144,8 @@ class DocStore {
   /// After `restore`: the meta row kWatermarksMeta. Without one, the horizon is the watermark of
   /// the hosts that the documents up to it name, and the next change stores that.
   void restore_watermarks(ByteView stored);
+  /// After `restore`: the meta row kDismissedMeta.
+  void restore_dismissed(ByteView stored);
 
   /// Makes the next version of a document: later by at least 1 ms than what it edits, whatever the
   /// clock says. kTooLarge: the record, or has_room. On error nothing has changed.
@@ -181,7 +185,8 @@ class DocStore {
   /// Ends an open refusal: a user's document moves to the conflicts, or stays if they are full. One
   /// that agents write is dropped.
   void hold_back(const std::string& key, Now now, DocEffects& out);
-  /// Forgets a conflict. False if there is none of that id.
+  /// Forgets a conflict. An overwritten change is not listed again when a rumor or a host that was
+  /// away brings it once more. False if there is none of that id.
   bool dismiss(uint64_t conflict_id, DocEffects& out);
 
   /// A live document; null if there is none. Valid until the next change of the store.
@@ -280,6 +285,7 @@ class DocStore {
   Tombstones tombstones_;
   std::map<std::string, RolloutId, std::less<>> rollouts_;  // the present one, by service
   std::map<uint64_t, Conflict> conflicts_;                  // by id
+  std::vector<uint64_t> dismissed_;                         // ids of conflicts, the oldest first
   Watermarks watermarks_;
   bool watermarks_unsaved_ = false;
   Stamp forgotten_;  // the latest tombstone that forget_excess has erased

@@ -7,7 +7,7 @@ from pathlib import Path
 
 import outside
 import suggestions
-from cases import case, create, down, wait_each_once
+from cases import case, create, down, views_agree, wait_each_once
 from downloads import cached, unpack_debian
 from lab import wait_for
 from test_alerts import Phone, add
@@ -95,10 +95,33 @@ def a_conflict_is_shown_and_ends_by_a_restore_a_dismissal_or_a_removal(lab):
     first.stop_agent()
     first.start_agent()
     for host in lab:
-        wait_for(lambda: host.cli("doctor", check=False).returncode == 0, 20, f"doctor passes on {host.name}", every=0.3)
+        wait_for(lambda: host.cli("doctor"), 20, f"doctor passes on {host.name}", every=0.3)
         assert list(conflicts(host)) == ["service/removed"] and environment(host, "dismissed") == ["SIDE=h2"]
     first.cli("conflicts", "restore", ids["service/removed"])
     assert environment(first, "removed") == ["SIDE=h1"] and [host.cli("conflicts") for host in lab] == ["No conflicts.\n"] * 2
+
+
+@case(hosts=3)
+def a_dismissed_conflict_does_not_return_with_a_host_that_was_away(lab):
+    first, second, away = lab
+    create(first, "web", 0)
+    wait_for(lambda: all(host.services() == ["web"] for host in lab), 10)
+    lab.cut("h2")
+    first.kith_docker("service", "update", "-d", "--no-resolve-image", "--env-add", "SIDE=h1", "web")
+    wait_for(lambda: environment(away, "web") == ["SIDE=h1"], 10, "h3 has the change that will be overwritten")
+    away.stop_agent()
+    second.kith_docker("service", "update", "-d", "--no-resolve-image", "--env-add", "SIDE=h2", "web")
+    lab.heal("h2")
+    wait_for(lambda: conflicts(first) and conflicts(second) and views_agree([first, second]), 30, "both list it", every=0.3)
+    first.cli("conflicts", "dismiss", "--all")
+    first.stop_agent()
+    first.start_agent()
+
+    away.start_agent()
+    wait_for(lambda: views_agree(list(lab)) and conflicts(away), 30, "h3 has lost its version", every=0.3)
+    away.kith_docker("secret", "create", "later", "-", text="sent after the overwritten change")
+    wait_for(lambda: views_agree(list(lab)), 10, "the others have heard h3")
+    assert (conflicts(first), conflicts(second)) == ({}, {})
 
 
 @case(hosts=3)

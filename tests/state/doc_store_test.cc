@@ -207,6 +207,33 @@ TEST_CASE("doc store: two edits that knew nothing of each other leave one winner
   CHECK(b.conflicts().empty());
 }
 
+TEST_CASE("doc store: a dismissed change is not listed again, also after a restart") {
+  DocStore loser = make();
+  DocStore store = make();
+  std::vector<Document> lost;
+  DocEffects out;
+  for (size_t i = 0; i <= kMaxDismissed; ++i) {
+    const std::string key = "service/web" + std::to_string(i);
+    lost.push_back(put(loser, key, "left", 0, 1));
+    put(store, key, "right", 5, 2);
+    REQUIRE(merge(store, lost.back(), 10) == MergeOutcome::kConflict);
+    REQUIRE(store.dismiss(store.conflicts().at(0)->id(), out));
+  }
+  DocStore restarted = make();
+  restarted.restore(everything(store), {}, {});
+  restarted.restore_dismissed(out.batch.meta[std::string(kDismissedMeta)]);
+  for (DocStore* one : {&store, &restarted}) {
+    DocEffects again;
+    CHECK(one->merge(lost[1], at(20), again) == MergeOutcome::kStale);
+    CHECK(one->merge(lost.back(), at(20), again) == MergeOutcome::kStale);
+    CHECK(one->conflicts().empty());
+    CHECK(again.news.empty());
+    CHECK(merge(*one, lost.front(), 20) == MergeOutcome::kConflict);  // beyond the limit
+  }
+  // A later change on the losing side is another conflict.
+  CHECK(merge(store, put(loser, lost[1].key, "more", 1, 1), 30) == MergeOutcome::kConflict);
+}
+
 TEST_CASE("doc store: a host's record of its copies is derived again, and is no conflict") {
   DocStore before_boot = make();
   DocStore after_boot = make();

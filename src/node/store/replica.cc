@@ -50,6 +50,9 @@ Replica::Replica(Context& ctx, NodeSetup& setup, const Keys& keys)
   const auto watermarks = setup.loaded.meta.find(std::string(kWatermarksMeta));
   const bool valid = watermarks != setup.loaded.meta.end() && setup.loaded.unreadable.empty();
   docs_.restore_watermarks(valid ? ByteView(watermarks->second) : ByteView());
+  if (const auto dismissed = setup.loaded.meta.find(std::string(kDismissedMeta));
+      dismissed != setup.loaded.meta.end())
+    docs_.restore_dismissed(dismissed->second);
   for (const Document* mark : docs_.list(kRemovedPrefix))
     if (const auto node = node_of_removed_key(mark->key)) marked_.insert(*node);
   for (const Document* document : docs_.list("")) catalog_.document_changed(docs_, document->key);
