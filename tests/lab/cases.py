@@ -43,7 +43,7 @@ def case(hosts=3, agents=True, long=False, alone=False, seconds=120, needs=(), *
 
     `long=True`: only in the long run. A body with a parameter `long` is told which run it is in. `lab`: what else Lab takes.
     `alone=True`: with no other lab beside it; for what hangs on fractions of a second, or would disturb another.
-    `needs`: functions that download or build something. They run before the time limit starts; Unavailable skips the test.
+    `needs`: functions that download or build something. They run before the first test starts; Unavailable skips the test.
     """
     return lambda body: Case(body, hosts, agents, long, alone, seconds, needs, lab)
 

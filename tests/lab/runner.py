@@ -111,9 +111,17 @@ def attempt(one, long, seed, answer):
     answer.send(Outcome(verdict, why, said.getvalue(), time.monotonic() - begun))
 
 
+def prepare_all(cases):
+    """Beside running labs a compiler gets little processor time, and each test that waits for it holds the place of another."""
+    image_tar()
+    for prepare in dict.fromkeys(need for one in cases for need in one.needs):
+        with contextlib.suppress(Exception):  # each test that needs it fails or is skipped
+            prepare()
+
+
 def outcomes(cases, jobs, long, seed):
     """Yields (case, Outcome) as they end. Those that run alone come last, so that no core waits for them."""
-    image_tar()  # built once for all
+    prepare_all(cases)
     forks = multiprocessing.get_context("fork")
     waiting = collections.deque(sorted(cases, key=lambda one: one.alone))
     running = {}

@@ -65,7 +65,7 @@ QUICK = (
     "lab: a host has no way out",
     "lab: a power cut",
     "lab: the cache",
-    "lab: the runner rejects",
+    "lab: the runner",
     "logs: a container is reached from every host",
     "logs: logs are rotated",
     "logs: logs of all hosts come whole",

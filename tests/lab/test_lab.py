@@ -12,11 +12,12 @@ import time
 import unittest
 
 import cleanup
+import runner
 import versions
 from bare_host import shut_down
 from cases import case
 from copies import mount_small_disk
-from downloads import cached, output_of
+from downloads import Unavailable, cached, output_of
 from host_init import NAME_SERVER
 from lab import HERE, wait_for
 from linux import loop_devices, start_time
@@ -288,6 +289,21 @@ def the_runner_rejects_a_name_that_matches_no_test(lab):
     for selection in ("--quick", "--other-engines"):
         done = _runner("--list", selection)
         assert done.returncode == 0 and "a web stack" in done.stdout, done
+
+
+@case(hosts=0, agents=False)
+def the_runner_prepares_for_every_test_before_it_starts_one(lab):
+    built = os.path.join(lab.dir, "built")
+
+    def missing():
+        raise Unavailable("no mirror")
+
+    def early(_):
+        assert os.path.isdir(built)
+
+    needs = ((), (missing,), (lambda: os.makedirs(built, exist_ok=True),))
+    ended = runner.outcomes([case(hosts=0, agents=False, needs=one)(early) for one in needs], jobs=1, long=False, seed=1)
+    assert [(one.verdict, one.why) for _, one in ended] == [("ok", None), ("skipped", "no mirror"), ("ok", None)]
 
 
 KILLED_WITH_SYSTEMD = """
