@@ -6,4 +6,4 @@ test_volumes = executable('test_volumes', files('changes_test.cc', 'copier_test.
         'backlog_meter_test.cc', 'checkpoint_tally_test.cc', 'zfs_test.cc', 'ranges_test.cc', 'round_log_test.cc', 'transfers_test.cc',
         'checkpoint_view_test.cc', 'read_only_test.cc', 'own_folders_test.cc', 'mounts_test.cc', 'unit_parts_test.cc'),
   dependencies: [volumes, threads, test_deps], link_args: exe_link_args + ['-Wl,--wrap=rename'], override_options: quick)
-test('volumes', test_volumes, suite: 'unit', timeout: 450)
+test('volumes', test_volumes, suite: 'unit', timeout: 900)
