@@ -11,7 +11,7 @@ import statistics
 import sys
 
 from sides import Lab, number, wait_for
-from test_dns import keep_asking  # noqa: E402
+from network.test_dns import keep_asking  # noqa: E402
 
 GOAL_MS = 300
 

@@ -14,7 +14,7 @@ import sys
 import time
 
 from sides import Lab, balance, create, number, ratio, remove, sides, summary, wait_for
-from test_pull import AT, Registry, big_image
+from services.test_pull import AT, Registry, big_image
 
 REPLICAS = 10
 LARGE = f"{AT}/large"

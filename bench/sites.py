@@ -17,7 +17,7 @@ from sides import Kith, Lab, number, wait_for
 from host import Host
 from overlay import MEGABYTES, compare, container_space, serve
 from routers import Router
-from test_overlay import address_of
+from network.test_overlay import address_of
 from traffic import Client
 from tunnels import add_network, add_web, links, outage, start_sites, wait_answer, wait_route
 

@@ -28,7 +28,7 @@ from host import Host
 from idle import sent_bytes
 from owner import DISK_MB, Owner
 from patroni import Patroni
-from test_takeover import start_with_witness
+from storage.test_takeover import start_with_witness
 from visitors import WordPress
 
 Figures = dict[str, float]

@@ -9,10 +9,10 @@ from pathlib import Path
 
 sys.path.insert(0, str(Path(__file__).parent / "lab"))
 
-import chaos_checks as checks  # noqa: E402
+from random_runs import chaos_checks as checks  # noqa: E402
 import suggestions  # noqa: E402
-from chaos_events import KINDS, plan  # noqa: E402
-from chaos_history import (PROTECTED, SERVICES, Attempt, Command, Event, History, Operation, Sighting, Snapshot, Status,  # noqa: E402
+from random_runs.chaos_events import KINDS, plan  # noqa: E402
+from random_runs.chaos_history import (PROTECTED, SERVICES, Attempt, Command, Event, History, Operation, Sighting, Snapshot, Status,  # noqa: E402
                            Stored, Usage, Write)
 from polling import wait_for  # noqa: E402
 

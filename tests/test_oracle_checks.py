@@ -9,9 +9,9 @@ from pathlib import Path
 
 sys.path.insert(0, str(Path(__file__).parent / "lab"))
 
-from oracle_model import History, read_tree  # noqa: E402
-from oracle_workload import TOPS, Workload  # noqa: E402
-from oracle_writer import Writer  # noqa: E402
+from random_runs.oracle_model import History, read_tree  # noqa: E402
+from random_runs.oracle_workload import TOPS, Workload  # noqa: E402
+from random_runs.oracle_writer import Writer  # noqa: E402
 
 OLD = 10**18
 

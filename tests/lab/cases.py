@@ -23,9 +23,9 @@ class Case:
         self.alone = alone
         self.seconds = seconds
         self.needs = needs
-        self.module = body.__module__
+        self.area, _, self.module = body.__module__.rpartition(".")
         self.line = body.__code__.co_firstlineno
-        self.full_name = f"{body.__module__.removeprefix('test_')}: {body.__name__.replace('_', ' ')}"
+        self.full_name = f"{self.module.removeprefix('test_')}: {body.__name__.replace('_', ' ')}"
         self.wants_long = "long" in inspect.signature(body).parameters
 
     def on_engine(self, engine):

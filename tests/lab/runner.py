@@ -18,6 +18,7 @@ import signal
 import sys
 import time
 import traceback
+from pathlib import Path
 
 import selections
 import versions
@@ -43,10 +44,9 @@ def _alarm(*_):
 
 def find():
     cases = []
-    for name in sorted(os.listdir(HERE)):
-        if name.startswith("test_") and name.endswith(".py"):
-            module = importlib.import_module(name[:-3])
-            cases += [value for _, value in inspect.getmembers(module) if isinstance(value, Case)]
+    for path in Path(HERE).glob("*/test_*.py"):
+        module = importlib.import_module(f"{path.parent.name}.{path.stem}")
+        cases += [value for _, value in inspect.getmembers(module) if isinstance(value, Case)]
     cases.sort(key=lambda one: (one.module, one.line))
     return cases
 

@@ -1,0 +1,213 @@
+"""Ordinary trouble on real hosts, judged by what a user sees. tests/lab/README.md describes it.
+
+    ./run chaos [--seed N] [--events N] [--hosts 2 | --in-place] [--busy-file] [--only KIND,...] [--skip KIND,...] [--plan]
+    ./run chaos --in-place --life [--seed N] [--steps N] [--only KIND,...] [--skip KIND,...]
+    ./run chaos --in-place --options [--seed N] [--seeds N] [--only OPTION,...] [--skip OPTION,...] [--plan]
+
+A seed also picks how the hosts differ, unless --equal-hosts is given.
+"""
+
+import argparse
+import contextlib
+import dataclasses
+import json
+import random
+import shutil
+import sys
+import traceback
+from collections.abc import Callable
+from pathlib import Path
+
+import images
+import outside
+import release
+import unlike
+import versions
+from random_runs import life, option_run
+from random_runs.chaos_checks import CHECKS
+from random_runs.chaos_client import Users
+from random_runs.chaos_events import KINDS, plan
+from random_runs.chaos_history import PROTECTED, History, Usage
+from random_runs.chaos_scene import Scene, Step, recovers
+from random_runs.chaos_snapshots import Snapshots
+from random_runs.chaos_workload import DISK_MB, IMAGES, NO_ANSWER, Cluster
+from downloads import Unavailable
+from host import REPO
+from lab import Lab
+from random_runs.life_steps import STEPS
+from runner import positive
+
+LOGS = Path(REPO, "build", "logs", "chaos")
+
+
+def describe(step: Step) -> str:
+    return (f"{step.kind} ({step.host})" + (f" for {step.seconds} s" if step.seconds else "")
+            + ("" if step.hurried_s is None else f", {step.hurried_s} s after the event before"))
+
+
+def run_steps(cluster: Cluster, users: Users, steps: list[Step]) -> None:
+    """Ends early if the cluster does not recover, because further events would show nothing."""
+    history = cluster.history
+    for number, (step, following) in enumerate(zip(steps, [*steps[1:], None]), 1):
+        history.say(f"{number}. {describe(step)}")
+        pause = following.hurried_s if following else None
+        scene = Scene(cluster, users, step, next_is_hurried=pause is not None)
+        try:
+            scene.perform(KINDS[step.kind])
+            if pause is not None:
+                scene.last(pause)
+            elif recovers(users):
+                scene.read_on()
+        finally:
+            history.events[-1].after = cluster.containers()
+        if history.unhealed:
+            return
+
+
+def usage(cluster: Cluster) -> dict[str, Usage]:
+    found = {}
+    for host in cluster.hosts:
+        with contextlib.suppress(*NO_ANSWER):  # then the cluster has not recovered, which is reported
+            found[host.name] = cluster.usage(host)
+    return found
+
+
+def record(cluster: Cluster, steps: list[Step]) -> None:
+    history, users, snapshots = cluster.history, Users(cluster), Snapshots(cluster)
+    if steps[0].kind == "upgrade":
+        for host in cluster.hosts:
+            host.binary = release.last_binary()
+    cluster.start()
+    history.say("deployed")
+    with users.at_work():
+        snapshots.set_up()
+        if not recovers(users):
+            raise RuntimeError(f"before the first event: {'; '.join(history.unhealed)}")
+        history.first_usage = {host.name: cluster.usage(host) for host in cluster.hosts}
+        run_steps(cluster, users, steps)
+        if not history.unhealed:
+            snapshots.take_last()
+    history.last_usage = usage(cluster)
+    history.stored = {service: cluster.stored(service) for service in PROTECTED}
+    snapshots.read_all()
+
+
+def judge(history: History) -> list[bool]:
+    verdicts = {name: check(history) for name, check in CHECKS.items()}
+    for name, verdict in verdicts.items():
+        print(f"{'ok' if verdict.passed else 'FAILED':7} {name} ({verdict.judged})")
+        for finding in verdict.findings:
+            print(f"        {finding.text}")
+    return [verdict.passed for verdict in verdicts.values()]
+
+
+def keep_logs(cluster: Cluster, folder: Path) -> None:
+    shutil.rmtree(folder, ignore_errors=True)
+    cluster.lab.save_logs(folder)
+    (folder / "history.json").write_text(json.dumps(dataclasses.asdict(cluster.history), indent=1))
+    if cluster.command_log.exists():
+        shutil.copy(cluster.command_log, folder)
+    for host in cluster.hosts:
+        if host.init and host.kith.answers():
+            answers = (host.cli(*command.split(), check=False) for command in ("status --verbose", "volume ls", "conflicts"))
+            (folder / f"{host.name}-status.txt").write_text("\n".join(one.stdout + one.stderr for one in answers))
+    print(f"the logs are in {folder}")
+
+
+def run(steps: list[Step], hosts: int, logs: Path, in_place: bool, busy_file: bool, traits: list[unlike.Traits]) -> list[bool]:
+    """Whether each check passed. A run that breaks off counts as one failure."""
+    outside.programs()
+    versions.compose()
+    for name in IMAGES:
+        images.archive(name)
+    if steps[0].kind == "upgrade":
+        release.last_binary()  # built before the clock starts
+    with Lab(hosts, systemd=True, disk_mb=DISK_MB, data_disk_mb=DISK_MB, traits=traits) as lab:
+        cluster = Cluster(lab, History(lab.names, majority=hosts > 2, in_place=in_place, busy_file=busy_file))
+        print(f"second 0 is {cluster.history.began}", flush=True)
+        try:
+            record(cluster, steps)
+            results = judge(cluster.history)
+        except (Exception, SystemExit):  # an interrupted run keeps its logs too
+            print(f"FAILED  the run broke off\n{traceback.format_exc()}")
+            results = [False]
+        if not all(results):
+            keep_logs(cluster, logs)
+    if left := lab.leaks():
+        print(f"FAILED  left behind: {'; '.join(left)}")
+        results.append(False)
+    return results
+
+
+def choose(parser: argparse.ArgumentParser, asked: argparse.Namespace, known: list[str], what: str = "kind of event") -> list[str]:
+    if unknown := [name for name in (*asked.only, *asked.skip) if name not in known]:
+        parser.error(f"'{unknown[0]}' is no {what}; choose from {', '.join(known)}")
+    chosen = [kind for kind in known if kind in (asked.only or known) and kind not in asked.skip]
+    if not chosen:
+        parser.error(f"--skip leaves no {what}")
+    return chosen
+
+
+def kinds(text: str) -> list[str]:
+    return text.split(",")
+
+
+def conclude(run: Callable[[], list[bool]]) -> int:
+    try:
+        results = run()
+    except Unavailable as reason:
+        print(f"FAILED  {reason}")
+        results = [False]
+    print(f"{results.count(True)} passed, {results.count(False)} failed")
+    return 0 if all(results) else 1
+
+
+def main() -> int:
+    parser = argparse.ArgumentParser(prog="./run chaos", description="Ordinary trouble on real hosts, judged by what a user sees.",
+                                     epilog=f"Kinds: {', '.join(KINDS)}. With --life: {', '.join(STEPS)}.")
+    parser.add_argument("--seed", type=int, default=random.SystemRandom().randrange(10**6), metavar="N", help="default: a random one")
+    parser.add_argument("--events", "--steps", type=positive, metavar="N", help="default: 12, or 60 with --life")
+    parser.add_argument("--hosts", type=int, choices=(2, 3), default=3, help="with 2 there is no witness, and failover is eager")
+    parser.add_argument("--in-place", action="store_true", help="Compose runs the projects, under `kith protect --all`")
+    parser.add_argument("--life", action="store_true", help="with --in-place: a long life of one host, compared with a plain twin")
+    parser.add_argument("--options", action="store_true", help="with --in-place: 20 projects with Docker's options fail over and return")
+    parser.add_argument("--seeds", type=positive, default=1, metavar="N", help="with --options: so many seeds from --seed on, side by side")
+    parser.add_argument("--equal-hosts", action="store_true", help="by default, the seed picks how the hosts differ")
+    parser.add_argument("--busy-file", action="store_true", help="the main project also keeps writing to a file of 24 MB")
+    parser.add_argument("--only", type=kinds, default=[], metavar="KIND,...", help="draw only these kinds")
+    parser.add_argument("--skip", type=kinds, default=[], metavar="KIND,...", help="do not draw these kinds")
+    parser.add_argument("--plan", action="store_true", help="print the events and end")
+    asked = parser.parse_args()
+    if asked.in_place and asked.hosts == 2:
+        parser.error("--in-place needs three hosts, because two do not fail over by themselves")
+    if asked.options:
+        if not asked.in_place or asked.life or asked.busy_file or asked.events:
+            parser.error("--options needs --in-place, and takes none of --life, --busy-file and --events")
+        wish = option_run.Wish(choose(parser, asked, option_run.option_names(), "option"), bool(asked.only), asked.equal_hosts)
+        seeds = range(asked.seed, asked.seed + asked.seeds)
+        if asked.plan:
+            print("\n".join(option_run.describe(seed, wish) for seed in seeds))
+            return 0
+        return conclude(lambda: option_run.run(seeds, wish, LOGS))
+    if asked.seeds > 1:
+        parser.error("--seeds needs --options")
+    if asked.life:
+        if not asked.in_place or asked.busy_file or asked.plan:
+            parser.error("--life needs --in-place, and takes neither --busy-file nor --plan")
+        chosen, count = choose(parser, asked, list(STEPS)), asked.events or 60
+        print(f"seed {asked.seed}, {count} steps", flush=True)
+        return conclude(lambda: life.run(asked.seed, count, chosen, LOGS / f"seed-{asked.seed}-life", asked.equal_hosts))
+    if asked.in_place:
+        asked.skip.append("upgrade")  # the last release cannot protect in place
+    steps = plan(asked.seed, asked.events or 12, [f"h{number + 1}" for number in range(asked.hosts)], choose(parser, asked, list(KINDS)))
+    traits = [] if asked.equal_hosts else unlike.pair(asked.seed, own_project=False)  # each host has projects of its own anyway
+    print(f"seed {asked.seed}, {asked.hosts} hosts, {len(steps)} events\n{unlike.describe(traits)}", flush=True)
+    if asked.plan:
+        print("\n".join(f"{number}. {describe(step)}" for number, step in enumerate(steps, 1)))
+        return 0
+    logs = LOGS / f"seed-{asked.seed}-hosts-{asked.hosts}"
+    return conclude(lambda: run(steps, asked.hosts, logs, asked.in_place, asked.busy_file, traits))
+
+
+if __name__ == "__main__":
+    sys.exit(main())
