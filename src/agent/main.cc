@@ -29,7 +29,7 @@
 extern "C" int __nss_configure_lookup(const char* database, const char* services);
 
 namespace kith {
-extern const char* const kCommit;  // commit.cc.in
+extern const char kCommit[];  // commit.cc.in
 }
 
 namespace {
