@@ -9,12 +9,12 @@ from pathlib import Path
 
 sys.path.insert(0, str(Path(__file__).parent / "lab"))
 
-from random_runs import chaos_checks as checks  # noqa: E402
 import suggestions  # noqa: E402
-from random_runs.chaos_events import KINDS, plan  # noqa: E402
-from random_runs.chaos_history import (PROTECTED, SERVICES, Attempt, Command, Event, History, Operation, Sighting, Snapshot, Status,  # noqa: E402
-                           Stored, Usage, Write)
 from polling import wait_for  # noqa: E402
+from random_runs import chaos_checks as checks  # noqa: E402
+from random_runs.chaos_events import KINDS, plan  # noqa: E402
+from random_runs.chaos_history import (PROTECTED, SERVICES, Attempt, Command, Event, History, Operation, Sighting, Snapshot,  # noqa: E402
+                                       Status, Stored, Usage, Write)
 
 HOSTS = ["h1", "h2", "h3"]
 ALL_UP = dict.fromkeys(SERVICES, "up")

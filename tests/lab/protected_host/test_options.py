@@ -1,9 +1,9 @@
 """One seed of `./run chaos --in-place --options`."""
 
-from random_runs import option_run
 import unlike
 import versions
 from cases import case
+from random_runs import option_run
 
 SEED = 2  # its standby has fewer cores, another image store, card, log driver and pool, and a project of its own
 

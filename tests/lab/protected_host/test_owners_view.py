@@ -6,8 +6,8 @@ import suggestions
 import versions
 from cases import case
 from homelab import Homelab, running, service, site
-from random_runs.life_world import INTERNAL
 from polling import wait_for
+from random_runs.life_world import INTERNAL
 
 
 def said(home, host, command):

@@ -23,6 +23,9 @@ import outside
 import release
 import unlike
 import versions
+from downloads import Unavailable
+from host import REPO
+from lab import Lab
 from random_runs import life, option_run
 from random_runs.chaos_checks import CHECKS
 from random_runs.chaos_client import Users
@@ -31,9 +34,6 @@ from random_runs.chaos_history import PROTECTED, History, Usage
 from random_runs.chaos_scene import Scene, Step, recovers
 from random_runs.chaos_snapshots import Snapshots
 from random_runs.chaos_workload import DISK_MB, IMAGES, NO_ANSWER, Cluster
-from downloads import Unavailable
-from host import REPO
-from lab import Lab
 from random_runs.life_steps import STEPS
 from runner import positive
 

@@ -9,12 +9,12 @@ import threading
 from collections.abc import Callable, Iterator
 from typing import Any
 
-from random_runs.chaos_checks import outages
-from random_runs.chaos_history import PROJECTS, PROTECTED, PROXY, ROUTES, SERVICES, STACK, Attempt, Status, Write
-from random_runs.chaos_workload import FOLDER, NO_ANSWER, UPLOADS, WIKI_DATA, Cluster, short_name
 from docker_http import Engine
 from linux import socket_in
 from operations import ACTIVE
+from random_runs.chaos_checks import outages
+from random_runs.chaos_history import PROJECTS, PROTECTED, PROXY, ROUTES, SERVICES, STACK, Attempt, Status, Write
+from random_runs.chaos_workload import FOLDER, NO_ANSWER, UPLOADS, WIKI_DATA, Cluster, short_name
 from systemd_host import SystemdHost
 
 LAN_EVERY_S, LOCAL_EVERY_S, STATUS_EVERY_S = 1, 3, 2

@@ -6,14 +6,13 @@ import os
 import random
 from collections.abc import Callable, Iterator, Sequence
 
-from random_runs import chaos_operations
-from random_runs import chaos_owner
-from random_runs.chaos_history import PROJECTS, PROTECTED, ROUTES, STACK
-from random_runs.chaos_scene import COLD_S, STAYS_OFF, TAKEOVER_S, UNFIT_S, Kind, Loss, Scene, Step
-from random_runs.chaos_workload import ALBUM_FILES, FOLDER, UPLOADS
 from copies import full
 from drives import Drive
 from polling import wait_for
+from random_runs import chaos_operations, chaos_owner
+from random_runs.chaos_history import PROJECTS, PROTECTED, ROUTES, STACK
+from random_runs.chaos_scene import COLD_S, STAYS_OFF, TAKEOVER_S, UNFIT_S, Kind, Loss, Scene, Step
+from random_runs.chaos_workload import ALBUM_FILES, FOLDER, UPLOADS
 from systemd_host import DATA_FOLDER, SystemdHost
 
 MOST_HURRIED_S = 10

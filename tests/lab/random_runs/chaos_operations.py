@@ -8,13 +8,13 @@ import subprocess
 from collections.abc import Iterator
 from typing import Any
 
-from random_runs.chaos_history import PROJECTS, SERVICES, STACK, Operation
-from random_runs.chaos_scene import RECOVERY_S, Kind, Scene, recovers
-from random_runs.chaos_workload import COMMAND_S
 from folders import put
 from operations import ACTIVE, operations
 from owner import project_state, wait_protected
 from polling import wait_for
+from random_runs.chaos_history import PROJECTS, SERVICES, STACK, Operation
+from random_runs.chaos_scene import RECOVERY_S, Kind, Scene, recovers
+from random_runs.chaos_workload import COMMAND_S
 from systemd_host import DATA_FOLDER, SystemdHost
 
 VICTIMS = ("", "command", "command", "agent", "agent")

@@ -4,10 +4,10 @@ import contextlib
 import functools
 from collections.abc import Callable
 
+from owner import wait_protected
 from random_runs.chaos_history import PROJECTS, PROTECTED, PROXY, STACK
 from random_runs.chaos_scene import STAYS_OFF, Kind, Scene, recovers
 from random_runs.chaos_workload import BUILD_SITE, FOLDER, OVERRIDE, UPLOADS, WIKI_DATA
-from owner import wait_protected
 from systemd_host import DATA_FOLDER
 from systemd_init import SPARE_FOLDER
 

@@ -9,11 +9,11 @@ from collections.abc import Callable
 from typing import NamedTuple
 
 import suggestions
+from polling import wait_for
 from random_runs.chaos_checks import suggested
 from random_runs.chaos_client import VOTER_SILENT_S, Users
 from random_runs.chaos_history import PROJECTS, ROUTES, Event
 from random_runs.chaos_workload import COMMAND_S, Cluster
-from polling import wait_for
 from systemd_host import SystemdHost
 
 # How long the client may fail. tests/lab/README.md names the sources.

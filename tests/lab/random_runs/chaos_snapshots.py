@@ -9,11 +9,11 @@ from pathlib import Path
 from typing import Any
 
 import images
-from random_runs.chaos_history import STACK, Snapshot, Stored
-from random_runs.chaos_workload import UPLOADS, Cluster, read_stored
 from host import CommandFailed
 from outside import RestServer
 from polling import wait_for
+from random_runs.chaos_history import STACK, Snapshot, Stored
+from random_runs.chaos_workload import UPLOADS, Cluster, read_stored
 
 NEXT_DUE_S = 210  # one that began during the last event may still have to fail
 # In the snapshot, and in the container that reads it.

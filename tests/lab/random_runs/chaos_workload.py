@@ -15,12 +15,12 @@ from typing import Any
 import bare_host
 import suggestions
 import versions
-from random_runs.chaos_history import PROJECTS, SERVICES, STACK, Command, History, Stored, Usage
 from docker_http import ApiError, Engine
 from folders import put
 from host import CommandFailed
 from lab import Lab
 from polling import wait_for
+from random_runs.chaos_history import PROJECTS, SERVICES, STACK, Command, History, Stored, Usage
 from systemd_host import DATA_FOLDER, SystemdHost
 
 SOURCE = Path(__file__).parent / "chaos_stack"

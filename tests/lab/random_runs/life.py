@@ -10,9 +10,9 @@ import suggestions
 import unlike
 import versions
 from lab import Lab
+from owner import DISK_MB
 from random_runs.life_steps import FEWEST, STEPS, add, give_up_the_standby, pull_restic, settle_at_home
 from random_runs.life_world import World
-from owner import DISK_MB
 
 LOG_LINES = 30
 ENGINES = [name for name in unlike.ENGINES if name != "20.10"]  # its prune also deletes named volumes, unlike the twin's

@@ -13,14 +13,14 @@ from typing import Any
 
 import suggestions
 import versions
-from random_runs.chaos_events import COPIER_PORT
 from docker_http import ApiError
 from homelab import UNIT, Homelab, Json, fenced, running
 from host import CommandFailed, Host
 from lab import Lab
-from random_runs.life_twin import Project, State, containers_of, state_of
 from outside import RestServer
 from polling import wait_for
+from random_runs.chaos_events import COPIER_PORT
+from random_runs.life_twin import Project, State, containers_of, state_of
 
 PATIENCE_S = int(os.environ.get("KITH_LIFE_PATIENCE", 240))  # several runs may share two cores
 RETURN_AFTER_S, LONGEST_RETURN_S = 5, 24  # returns in quick succession double the wait

@@ -23,10 +23,10 @@ from docker_http import ApiError
 from homelab import UNIT, Homelab, inspect_all, running
 from host import CommandFailed, Host
 from lab import Lab, image_tar
+from polling import wait_for
 from random_runs.option_projects import Project, deal
 from random_runs.option_settings import Settings, Translation, containers_of, differences, own_project, settings_of, subnets_of
 from random_runs.option_table import COMMAND, DATA, IMAGE, MOUNTED_IMAGE, TOOL_IMAGE, Json, Scene, options
-from polling import wait_for
 from runner import MOST_JOBS
 from unlike import Traits
 

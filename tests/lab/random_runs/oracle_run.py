@@ -22,10 +22,10 @@ from downloads import cached, output_of
 from homelab import UNIT, Homelab, running, service
 from host import Host
 from lab import Lab
-from random_runs.oracle_model import History, Node, State, read_tree
-from random_runs.oracle_workload import MB, TOPS, Calls, Workload
 from outside import RestServer
 from polling import wait_for
+from random_runs.oracle_model import History, Node, State, read_tree
+from random_runs.oracle_workload import MB, TOPS, Calls, Workload
 
 PROJECT, CONTAINER, VOLUME, IMAGE = "files", "files-app-1", "files_rows", "oracle"
 HERE = str(Path(__file__).parent)
