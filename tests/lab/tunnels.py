@@ -1,14 +1,16 @@
 """What the tests of encryption and of NAT share."""
 
+import contextlib
 import json
 import shutil
 import time
 from collections.abc import Iterable
 from typing import Any
 
-from cases import create, wait_networks
+from cases import Skip, create, wait_networks
 from downloads import Unavailable
 from host import Host
+from lab import Lab
 from lan import container
 from polling import wait_for
 from traffic import Client, ask_once
@@ -95,3 +97,9 @@ def transfer_is_whole(sender: Host, source: str, receiver: Host, target: str, na
     sent = sender.docker("exec", source, "sh", "-c", f"head -c {megabytes << 20} /dev/urandom > /tmp/big; md5sum < /tmp/big")
     sender.docker("exec", "-d", source, "nc", "-ll", "-p", "5000", "-e", "cat", "/tmp/big")
     wait_for(lambda: receiver.docker("exec", target, "sh", "-c", f"timeout 25 nc {name} 5000 | md5sum") == sent, 40, "it arrives whole")
+
+
+def require_no_kernel_wireguard(lab: Lab) -> None:
+    with contextlib.suppress(RuntimeError):
+        lab.on_switch("ip", "link", "add", "probe", "type", "wireguard")
+        raise Skip("this kernel has WireGuard, so every host can encrypt")

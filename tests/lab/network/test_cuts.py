@@ -8,9 +8,9 @@ import time
 
 from cases import case, create, down, wait_each_once, wait_networks
 from lab import HERE, wait_for
+from lan import own_address, web
 from names import REFUSED
-from network.test_dns import box
-from network.test_ports import own_address, web
+from overlays import box
 from traffic import in_container
 
 NAMES = os.path.join(HERE, "names.py")

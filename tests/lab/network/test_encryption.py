@@ -5,17 +5,16 @@ import shutil
 
 import probes
 import release
-from cases import Accusations, Skip, case, containers, create
+from cases import Accusations, case, containers, create
+from held_connections import HOLD, answered, hold, tcp_dropped
 from host import REPO
 from lan import container, deploy, on
+from overlays import SERVER, address_of
 from polling import wait_for
-from network.test_overlay import SERVER, address_of
-from network.test_ports import HOLD
-from network.test_shortcut import answered, hold, tcp_dropped
 from storage.test_storage import waits
 from traffic import Client, ask_once
-from tunnels import (MARKER, NEEDLES, add_network, add_web, faults, links, transfer_is_whole, wait_answer, wait_fault, wait_healthy,
-                     wait_route, wireguard_go)
+from tunnels import (MARKER, NEEDLES, add_network, add_web, faults, links, require_no_kernel_wireguard, transfer_is_whole, wait_answer,
+                     wait_fault, wait_healthy, wait_route, wireguard_go)
 from wire import capture, inject
 
 NEEDS = (wireguard_go,)
@@ -51,12 +50,6 @@ def requests_every_way(host, inside, name, address, port):
     with contextlib.ExitStack() as stack:
         ways = ((address, 80, inside), (name, 80, inside), (host.address, port, None), ("127.0.0.1", port, None))
         yield [stack.enter_context(Client(host, *way, every=0.05, patience=2)) for way in ways]
-
-
-def require_no_kernel_wireguard(lab):
-    with contextlib.suppress(RuntimeError):
-        lab.on_switch("ip", "link", "add", "probe", "type", "wireguard")
-        raise Skip("this kernel has WireGuard, so every host can encrypt")
 
 
 @case(hosts=2, br_netfilter=True, needs=NEEDS, seconds=240)

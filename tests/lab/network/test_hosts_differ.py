@@ -5,9 +5,8 @@ import re
 
 from cases import case, create, wait_each_once, wait_settled
 from lab import wait_for
-from lan import deploy
-from network.test_overlay import all_reach, boxes, ours, run_box, sum_over
-from network.test_ports import answers_everywhere, own_address, wait_led_to_each, web
+from lan import answers_everywhere, deploy, own_address, wait_led_to_each, web
+from overlays import all_reach, boxes, ours, run_box, sum_over
 from traffic import ask_once
 
 SUBNET = "10.99.0.0/16"

@@ -5,8 +5,8 @@ import re
 
 from cases import case, create, down, wait_each_once, wait_settled
 from lab import wait_for
-from network.test_overlay import all_reach, boxes, inspect, ours, sum_over
-from network.test_ports import own_address, web
+from lan import own_address, web
+from overlays import all_reach, boxes, inspect, ours, sum_over
 from traffic import ask_once
 
 

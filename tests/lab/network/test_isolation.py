@@ -7,11 +7,10 @@ import sys
 
 import release
 from cases import case
-from lan import container, deploy, fetch, holders, on
+from lan import PROTOCOLS, answered, both, container, deploy, fetch, holders, on
+from overlays import address_of
 from polling import wait_for
 from probes import ask, serve
-from network.test_overlay import address_of
-from network.test_published import PROTOCOLS, answered, both
 from traffic import in_container
 from tunnels import faults, wireguard_go
 

@@ -5,8 +5,8 @@ import sys
 
 from cases import case, create
 from lan import container, deploy, fetch, host_name, on
+from lookups import DNS, knows_elsewhere, look_up
 from polling import wait_for
-from network.test_dns import DNS, knows_elsewhere, look_up
 from traffic import ask_once
 
 

@@ -3,37 +3,13 @@
 import json
 import re
 import signal
-import subprocess
 import sys
 from concurrent import futures
 
 from cases import case, down, wait_each_once, wait_known, wait_networks
 from lab import wait_for
+from overlays import SERVER, address_of, all_reach, boxes, inside, inspect, ours, pings, run_box, sum_over
 
-SERVER = "nc -ll -p 7000 -e cat"  # busybox: each connection is served by a process of its own
-RECEIVE = """
-import hashlib, socket
-peer, sender = socket.create_server(("", 7001)).accept()
-total = hashlib.md5()
-while piece := peer.recv(65536):
-    total.update(piece)
-print(sender[0], total.hexdigest())
-"""
-SEND = """
-import hashlib, os, socket, sys, time
-while True:
-    try:
-        peer = socket.create_connection((sys.argv[1], 7001), 5)
-        break
-    except ConnectionRefusedError:
-        time.sleep(0.05)
-total = hashlib.md5()
-for _ in range(int(sys.argv[2])):
-    piece = os.urandom(1 << 16)
-    total.update(piece)
-    peer.sendall(piece)
-print(peer.getsockname()[0], total.hexdigest())
-"""
 UDP_ECHO = """
 import socket
 here = socket.socket(socket.AF_INET, socket.SOCK_DGRAM)
@@ -49,57 +25,6 @@ here.settimeout(2)
 here.sendto(b"x" * int(sys.argv[2]), (sys.argv[1], 7002))
 print(here.recv(65536).decode())
 """
-
-
-def inspect(host, network):
-    return json.loads(host.kith_docker("network", "inspect", network))[0]
-
-
-def address_of(host, container, network):
-    networks = lambda: json.loads(host.docker("inspect", container))[0]["NetworkSettings"]["Networks"]
-    wait_for(lambda: networks().get(network, {}).get("IPAddress"), 5, f"{container} is on {network}")
-    shown = networks()[network]
-    assert shown["MacAddress"] == "02:42:" + ":".join(f"{int(part):02x}" for part in shown["IPAddress"].split(".")), shown
-    return shown["IPAddress"]
-
-
-def run_box(host, network, name="box", *options, command=("sleep", "2147483647")):
-    host.kith_docker("run", "-d", "--name", name, "--network", network, *options, host.lab.image, *command)
-    return address_of(host, name, network)
-
-
-def inside(host, container, *argv):
-    """What runs a command of the host's in the container's network."""
-    return ["nsenter", "-t", host.docker("inspect", "-f", "{{.State.Pid}}", container).strip(), "-n", *argv]
-
-
-def boxes(lab, network, *options):
-    """One container a host; their addresses by host name."""
-    wait_networks(lab, network)
-    return {host.name: run_box(host, network, f"box-{network}", *options) for host in lab}
-
-
-def pings(host, network, address, size=56, count=1):
-    done = host.docker("exec", f"box-{network}", "ping", "-c", str(count), "-W", "1", "-s", str(size), address, check=False)
-    return done.returncode == 0
-
-
-def all_reach(lab, network, addresses, size=56):
-    return [(host.name, name) for host in lab for name, address in addresses.items()
-            if not pings(host, network, address, size)] == []
-
-
-def ours(host):
-    """What is of the overlay's in this host's kernel and engine."""
-    links = [line.split()[1].rstrip(":") for line in host.run("ip", "-o", "link").splitlines()]
-    return [name for name in links if name.startswith(("kbr", "kvx"))] + host.docker("network", "ls", "-q", "--filter", "label=io.kith.network").split()
-
-
-def sum_over(lab, source, target, address, pieces):
-    """Sends so many pieces of 64 KB from a container of one host to one of another; True if all came as it was, and from whom it was."""
-    receiver = lab[target].spawn(*inside(lab[target], "box-app", sys.executable, "-c", RECEIVE), stdout=subprocess.PIPE, text=True)
-    sent = lab[source].run(*inside(lab[source], "box-app", sys.executable, "-c", SEND, address, str(pieces)), timeout=120)
-    return receiver.communicate(timeout=30)[0] == sent and sent.split()[0] == address_of(lab[source], "box-app", "app")
 
 
 @case(hosts=5, seconds=240)

@@ -1,6 +1,5 @@
 """Ports of every host and service addresses, with a client that connects every 20 ms."""
 
-import collections
 import contextlib
 import json
 import os
@@ -10,58 +9,16 @@ import sys
 import time
 
 from cases import case, create, down, wait_each_once, wait_known, wait_settled
+from held_connections import HOLD
 from lab import wait_for
-from network.test_overlay import SERVER, ours
+from lan import answers_everywhere, no_rules_left, nothing_left, own_address, wait_led_to_each, web
+from overlays import SERVER, ours
 from traffic import Client, ask_once, in_container
-
-
-# Asks only when it is told to.
-HOLD = """
-import socket, sys
-peer = socket.create_connection((sys.argv[1], 7000), 5)
-print("open", flush=True)
-sys.stdin.read()
-peer.sendall(b"still there?\\n")
-print("answered" if peer.recv(4096) == b"still there?\\n" else "not answered")
-"""
-
-
-def web(host, name, replicas, *options):
-    return create(host, name, replicas, "/lab/web", options=("--stop-grace-period", "2s", *options))
 
 
 def containers_of(lab, service):
     """{short id: host} of the service's running containers."""
     return {container["Id"][:12]: host for host in lab for container in host.engine.containers(service)}
-
-
-def own_address(host, service, network):
-    """Of the service, on this network; it has one on the ingress as well if it publishes a port."""
-    known = json.loads(host.kith_docker("network", "inspect", network))[0]["Id"]
-    addresses = json.loads(host.kith_docker("service", "inspect", service))[0]["Endpoint"]["VirtualIPs"]
-    return next(one["Addr"].split("/")[0] for one in addresses if one["NetworkID"] == known)
-
-
-def answers_everywhere(lab, port, hosts=None):
-    """Whether each host's port leads to a container at its address from each host, and at 127.0.0.1."""
-    for host in hosts or lab:
-        for client in hosts or lab:
-            assert ask_once(client, host.address, port, patience=1), f"{client.name} -> {host.address}:{port}"
-        assert ask_once(host, "127.0.0.1", port, patience=1), f"{host.name} -> 127.0.0.1:{port}"
-    return True
-
-
-def wait_led_to_each(host, address, inside, replicas):
-    """One that has just begun is not sent to while there are others."""
-    heard = collections.Counter()
-
-    def each():
-        heard[ask_once(host, address, 80, inside, patience=1)] += 1
-        silent = set(replicas) - set(heard)
-        assert not silent, f"never {sorted(silent)}; answers (None: nobody's): {dict(heard)}"
-        return True
-
-    wait_for(each, 30, f"the address leads to each replica on {host.name}")
 
 
 def no_failure(*clients, slowest=None):
@@ -126,18 +83,6 @@ def a_stack_publishes_ports_of_every_host(lab):
     assert "port '8080' is already in use by service 'site_web'" in again.stderr, again.stderr
     again = h2.cli("deploy", "--detach", "-f", path, "other", check=False)
     assert again.returncode and "port '8080' is already in use by service 'site_web'" in again.stderr, again.stderr
-
-
-def no_rules_left(host):
-    rules = host.run("nft", "list", "ruleset")
-    assert "kith" not in rules.lower(), rules[-2000:]
-    return True
-
-
-def nothing_left(host):
-    links = host.run("ip", "-o", "link")
-    assert ": kv" not in links and ": kb" not in links, links
-    return no_rules_left(host)
 
 
 def planned_changes(lab, clients_of):

@@ -7,8 +7,8 @@ import time
 
 from cases import Skip, case, create, wait_each_once
 from lab import wait_for
-from network.test_overlay import ours
-from network.test_ports import answers_everywhere, nothing_left, own_address, web
+from lan import answers_everywhere, nothing_left, own_address, web
+from overlays import ours
 from traffic import Client, ask_once
 
 SOON = 2.0  # seconds from when it was undone

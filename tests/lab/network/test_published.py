@@ -3,19 +3,8 @@
 import itertools
 
 from cases import case
-from lan import container, deploy, on
-from polling import wait_for
+from lan import PROTOCOLS, answered, both, container, deploy, on
 from probes import ask, serve
-
-PROTOCOLS = ("tcp", "udp")
-
-
-def both(*ports):
-    return [f"{port}/{protocol}" for port in ports for protocol in PROTOCOLS]
-
-
-def answered(client, protocol, address, port):
-    return wait_for(lambda: ask(client, protocol, address, port), 15, f"{address} port {port}/{protocol} answers {client.name}")
 
 
 def replies_and_client_addresses(lab):

@@ -1,14 +1,10 @@
 """`overlay.shortcut: on`: TCP between containers of two hosts, past the hosts' firewalls."""
 
-import contextlib
-import subprocess
-import sys
-
 from cases import case, create, wait_each_once
+from held_connections import HOLD, answered, hold, tcp_dropped
 from lab import wait_for
-from network.test_overlay import SERVER, run_box
-from network.test_ports import HOLD, own_address
-from traffic import in_container
+from lan import own_address
+from overlays import SERVER, run_box
 
 # Until the other end is gone.
 LISTEN = """
@@ -22,33 +18,6 @@ except ConnectionResetError:
     pass
 print("ended")
 """
-
-
-def hold(host, program, address, inside="box"):
-    held = host.spawn(*in_container(host, inside), sys.executable, "-c", program, address, stdin=subprocess.PIPE, stdout=subprocess.PIPE,
-                      stderr=subprocess.DEVNULL, text=True)
-    assert held.stdout.readline() == "open\n", f"no connection to {address}"
-    return held
-
-
-@contextlib.contextmanager
-def tcp_dropped(lab):
-    """The firewalls of all hosts let no TCP between containers pass."""
-    rule = ("FORWARD", "-p", "tcp", "-j", "DROP")
-    for host in lab:
-        host.run("iptables", "-w", "-I", *rule)
-    yield
-    for host in lab:
-        host.run("iptables", "-w", "-D", *rule)
-
-
-def answered(held):
-    try:
-        return held.communicate("", timeout=10)[0] == "answered\n"
-    except subprocess.TimeoutExpired:
-        held.kill()
-        held.communicate()
-        return False
 
 
 @case(hosts=2, agents=False, seconds=180, br_netfilter=True)

@@ -9,12 +9,11 @@ from cases import Accusations, case, create, slots
 from lan import container, deploy, on
 from polling import wait_for
 from routers import Router
-from network.test_encryption import require_no_kernel_wireguard
 from services.test_pull import big_image
 from storage.test_storage import fill, reads, with_mount
 from traffic import Client, ask_once
-from tunnels import (NEEDLES, add_network, add_web, faults, links, outage, start_sites, transfer_is_whole, wait_answer, wait_fault,
-                     wait_healthy, wait_route, wireguard_go)
+from tunnels import (NEEDLES, add_network, add_web, faults, links, outage, require_no_kernel_wireguard, start_sites, transfer_is_whole,
+                     wait_answer, wait_fault, wait_healthy, wait_route, wireguard_go)
 from wire import capture, handshake_from_the_future
 
 NEEDS = (wireguard_go,)

@@ -8,10 +8,9 @@ import threading
 
 from cases import case, containers, views_agree, wait_known
 from lab import wait_for
-from lan import container, deploy, fetch, on
+from lan import container, deploy, fetch, on, web
+from overlays import ours
 from systemd_host import SystemdHost
-from network.test_overlay import ours
-from network.test_ports import web
 from traffic import ask_once
 
 # What Docker 29 writes for a bridge network with `firewall-backend: nftables`. It flushes and refills a chain to change it.

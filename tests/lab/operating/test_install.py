@@ -10,7 +10,7 @@ from cases import case, containers, create, down, slots, wait_each_once, wait_kn
 from copies import wait_standby
 from host import REPO
 from lab import wait_for
-from network.test_ports import web
+from lan import web
 from traffic import Client, ask_once
 
 STACK = """

@@ -13,10 +13,9 @@ from copies import kept, mount_small_disk, rows, volume_path
 from databases import Postgres
 from folders import own_folders, put
 from lab import wait_for
-from network.test_encryption import require_no_kernel_wireguard
 from operating.test_operating import conflicts
 from storage.test_storage import fill, reads, remove, waits, with_mount
-from tunnels import add_network, wait_fault, wireguard_go
+from tunnels import add_network, require_no_kernel_wireguard, wait_fault, wireguard_go
 
 IMAGES = (functools.partial(images.archive, "postgres"),)
 

@@ -8,8 +8,8 @@ from copies import kept, metric, volume_path, wait_commits_copied, wait_standby,
 from databases import Postgres, Sqlite
 from folders import own_folders
 from lab import wait_for
+from lan import web
 from storage.test_moves import IMAGES
-from network.test_ports import web
 from traffic import ask_once
 
 MAJORITY = ("volume-copies=2", "failover=majority")
