@@ -26,9 +26,9 @@ from copies import wait_standby
 from folders import own_folders, put
 from host import Host
 from idle import sent_bytes
+from majority import start_with_witness
 from owner import DISK_MB, Owner
 from patroni import Patroni
-from storage.test_takeover import start_with_witness
 from visitors import WordPress
 
 Figures = dict[str, float]

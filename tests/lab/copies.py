@@ -2,8 +2,10 @@
 
 import contextlib
 import json
+import mmap
 import os
 import re
+import signal
 import subprocess
 import time
 from collections.abc import Iterator
@@ -18,6 +20,10 @@ if TYPE_CHECKING:
 
 Json = dict[str, Any]
 COPIER_PORT = 7120
+COPIES = ("volume-copies=2", "volume-interval=1s")
+LABELS = tuple(f"--label=io.kith.{label}" for label in COPIES)
+PHOTO = "wedding\n" * 1024
+FOLDER = (*LABELS, "--label=io.kith.volume-binds=/data", "--label=io.kith.failover=eager")
 
 
 def rows(viewer: Host, name: str) -> list[Json]:
@@ -132,3 +138,15 @@ def slow_link(host: Host, megabits: int | None) -> None:
 def reset_connections(host: Host, port: int = COPIER_PORT) -> None:
     """Those that this host has opened to that port."""
     assert host.run("ss", "-HKt", "state", "established", "dport", str(port)), "none is open, or the kernel cannot reset one"
+
+
+def break_sector(host: Host, folder: str) -> None:
+    host.run("sync", "-f", folder)
+    with open(f"{host.dir}/disk.img", "r+b") as file, mmap.mmap(file.fileno(), 0) as disk:
+        at = disk.find(PHOTO.encode())
+        assert at > 0
+        disk[at:at + 512] = bytes(512)
+
+
+def kill_copier(host: Host) -> None:
+    os.kill(copier_pid(host), signal.SIGKILL)

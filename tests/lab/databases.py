@@ -1,14 +1,18 @@
 """PostgreSQL, MariaDB and SQLite as the service `db`, with a client that notes when each commit was acknowledged."""
 
 import contextlib
+import functools
 import subprocess
 import threading
 import time
 from collections.abc import Iterator
 
+import images
 from copies import unfenced
 from host import Host
 from lab import Lab, wait_for
+
+IMAGES = (functools.partial(images.archive, "postgres"),)
 
 
 class Client:

@@ -6,7 +6,7 @@ import suggestions
 from cases import case, down
 from folders import own_folders, put
 from lab import wait_for
-from storage.test_blackout import boot
+from majority import boot
 
 NAMES = ("blog", "books", "chat", "files", "git", "mail", "music", "notes", "photos", "recipes", "vault", "wiki")
 SCREEN = 25

@@ -11,7 +11,7 @@ from host import REPO
 from lan import container, deploy, on
 from overlays import SERVER, address_of
 from polling import wait_for
-from storage.test_storage import waits
+from service_data import waits
 from traffic import Client, ask_once
 from tunnels import (MARKER, NEEDLES, add_network, add_web, faults, links, require_no_kernel_wireguard, transfer_is_whole, wait_answer,
                      wait_fault, wait_healthy, wait_route, wireguard_go)

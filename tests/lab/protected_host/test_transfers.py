@@ -5,11 +5,10 @@ import time
 from pathlib import Path
 
 from cases import case
-from copies import warnings
+from copies import kill_copier, warnings
 from homelab import UNIT, Homelab, service, site
-from polling import wait_for
 from operating.test_alerts import Phone
-from storage.test_copy_faults import kill_copier
+from polling import wait_for
 from protected_host.test_home import HOME
 
 MB = 1 << 20

@@ -17,7 +17,7 @@ from lab import wait_for
 from operations import wait_idle
 from outside import RestServer
 from owner import project_state, wait_protected
-from snapshots.test_snapshots import NEVER, WITH_RESTIC, finish, listed, restics, slow_upload, snapshot, start, unpack
+from snapshot_commands import NEVER, WITH_RESTIC, finish, listed, restics, slow_upload, snapshot, start, unpack
 
 # It appends to three places in turn, so at any instant each has as many lines as the next, or one more.
 COMPOSE = """\

@@ -5,7 +5,6 @@ import json
 import os
 import re
 import sqlite3
-import subprocess
 import tarfile
 from pathlib import Path
 
@@ -15,38 +14,7 @@ from folders import own_folders, put
 from lab import wait_for
 from notebook import Notebook
 from outside import RestServer
-
-WITH_RESTIC = {"images": ("restic",), "needs": (outside.programs,)}
-NEVER = ("--at", "0 0 29 2 *")
-
-
-def start(host, *args):
-    """On the host, so that it sees the host's folders."""
-    socket = host.api_socket if host.lab.systemd else host.kith_socket
-    return host.spawn(os.path.abspath(host.binary), "snapshot", *args, env=host.client_env(KITH_SOCKET=socket), text=True,
-                      stdout=subprocess.PIPE, stderr=subprocess.STDOUT)
-
-
-def finish(command, status=0):
-    said = command.communicate(timeout=240)[0]
-    assert command.returncode == status, said
-    return said
-
-
-def snapshot(host, *args, status=0):
-    return finish(start(host, *args), status)
-
-
-def slow_upload(server, host, project):
-    server.slow(50_000)
-    received, command = server.received_bytes(), start(host, "create", project)
-    wait_for(lambda: server.received_bytes() > received + 200_000 or command.poll() is not None, 90, "the upload is under way", every=0.3)
-    assert command.poll() is None, command.stdout.read()
-    return command
-
-
-def listed(host, *args):
-    return json.loads(snapshot(host, "ls", "--format", "json", *args))
+from snapshot_commands import NEVER, WITH_RESTIC, finish, listed, restics, slow_upload, snapshot, start, unpack
 
 
 def setting(host):
@@ -55,16 +23,6 @@ def setting(host):
 
 def faults(host):
     return {fault["code"] for fault in host.kith.get("/kith/v1/faults")}
-
-
-def restics(host):
-    return [one["Id"] for one in host.engine.get("/containers/json", all=1, filters={"label": ["io.kith.restic"]})]
-
-
-def unpack(server, project, part):
-    target = server.dir / part["restic_id"]
-    server.restic("restore", f"{part['restic_id']}:/kith/{project}", "--target", target)
-    return target
 
 
 def serve(host, name, *options):

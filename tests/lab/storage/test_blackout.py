@@ -3,21 +3,10 @@
 import suggestions
 from cases import case
 from copies import warnings
-from folders import mount_own_folder
 from lab import wait_for
+from majority import MAJORITY, boot, protect, rows_after_takeover, start_with_witness
 from notebook import Notebook
-from storage.test_takeover import MAJORITY, protect, rows_after_takeover, start_with_witness
 from traffic import ask_once
-
-
-def boot(*hosts):
-    for host in hosts:
-        host.power_on()
-        mount_own_folder(host)
-        for other in host.lab.others(host.name):
-            if other.init:
-                other.run("ip", "neighbour", "flush", "to", host.address)
-        host.start_agent(timeout=60, **({"engine": {"docker": "none"}} if host.name == "h3" else {}))
 
 
 def suggested_start(host):

@@ -7,16 +7,12 @@ import time
 from pathlib import Path
 
 from cases import case, down
-from copies import (copier_pid, copies_folder, kept, metric, on_host, rows, unfenced, volume_path, wait_commits_copied,
+from copies import (COPIES, LABELS, copier_pid, copies_folder, kept, metric, on_host, rows, unfenced, volume_path, wait_commits_copied,
                     wait_standby, warnings)
-from databases import Postgres, Sqlite
+from databases import IMAGES, Postgres, Sqlite
 from folders import own_folders, put
 from lab import wait_for
-from storage.test_moves import IMAGES
-from storage.test_storage import fill, reads, remove, with_mount
-
-COPIES = ("volume-copies=2", "volume-interval=1s")
-LABELS = tuple(f"--label=io.kith.{label}" for label in COPIES)
+from service_data import fill, reads, remove, with_mount
 
 
 def survives_power_cuts(lab, db, cuts):

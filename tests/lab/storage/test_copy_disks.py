@@ -1,23 +1,18 @@
 """Standby copies on the disks that people have: other file systems, bad sectors, little room, power cuts."""
 
-import mmap
 import os
 import re
 import subprocess
 import time
 
+from agents import health
 from cases import case, down
-from copies import kept, metric, mount_small_disk, on_host, rows, volume_path, wait_commits_copied, wait_standby, warnings
-from databases import MariaDb, Postgres, Sqlite
+from copies import (COPIES, FOLDER, LABELS, PHOTO, break_sector, kept, metric, mount_small_disk, on_host, rows, volume_path,
+                    wait_commits_copied, wait_standby, warnings)
+from databases import IMAGES, MariaDb, Postgres, Sqlite
 from folders import own_folders, put
 from lab import wait_for
-from storage.test_copies import COPIES, LABELS
-from storage.test_moves import IMAGES
-from storage.test_storage import fill, reads, with_mount
-from storage.test_takeover import health
-
-PHOTO = "wedding\n" * 1024
-FOLDER = (*LABELS, "--label=io.kith.volume-binds=/data", "--label=io.kith.failover=eager")
+from service_data import fill, reads, with_mount
 
 
 def protect_folder(lab, kinds, prepare="true"):
@@ -30,14 +25,6 @@ def protect_folder(lab, kinds, prepare="true"):
     with_mount(lab["h1"], "db", f"type=bind,source={disk}/data", *FOLDER)
     wait_standby(lab["h1"], f"{disk}/data")
     return f"{disk}/data", f"{disk}/.kith-standby-data/copy"
-
-
-def break_sector(host, folder):
-    host.run("sync", "-f", folder)
-    with open(f"{host.dir}/disk.img", "r+b") as file, mmap.mmap(file.fileno(), 0) as disk:
-        at = disk.find(PHOTO.encode())
-        assert at > 0
-        disk[at:at + 512] = bytes(512)
 
 
 def restores_a_bad_sector(lab, kind):

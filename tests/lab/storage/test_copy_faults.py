@@ -11,23 +11,17 @@ import time
 
 import suggestions
 from cases import case, down
-from copies import (copier_pid, copies_folder, freezer_state, full, is_frozen, kept, metric, mount_small_disk, on_host, rows,
-                    volume_path, wait_standby, warnings)
-from databases import Sqlite
+from copies import (COPIES, LABELS, copies_folder, freezer_state, full, is_frozen, kept, kill_copier, metric, mount_small_disk, on_host,
+                    rows, volume_path, wait_standby, warnings)
+from databases import IMAGES, Sqlite
 from folders import own_folders, put
 from lab import wait_for
-from storage.test_copies import COPIES, LABELS
-from storage.test_moves import IMAGES
-from storage.test_storage import fill, reads, waits, with_mount
+from service_data import fill, reads, waits, with_mount
 
 
 def kill_agent(host):
     host.kill_agent()
     host.start_agent()
-
-
-def kill_copier(host):
-    os.kill(copier_pid(host), signal.SIGKILL)
 
 
 def cut_link(host):

@@ -6,7 +6,7 @@ whoever starts a copy where none may be is seen.
 
 from cases import case, create, down, wait_known
 from lab import wait_for
-from storage.test_majority import BACK_WITHIN, Log
+from majority import BACK_WITHIN, Log
 
 DATABASE = ("trap 'exit 0' TERM; n=$(tail -n 1 /shared/log | cut -d ' ' -f 3); "
             "while :; do n=$((n+1)); echo $(hostname) $ON $n >> /shared/log; sleep 0.05; done")

@@ -5,9 +5,9 @@ from bare_host import shut_down
 from cases import case
 from copies import volume_path, wait_standby
 from homelab import Homelab, fenced, service
+from majority import start_with_witness
 from owner import DISK_MB
 from polling import wait_for
-from storage.test_takeover import start_with_witness
 
 
 def stops_slowly(name, signal):

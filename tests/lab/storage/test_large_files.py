@@ -7,13 +7,11 @@ import time
 
 import outside
 from cases import case, create
-from copies import metric, mount_small_disk, volume_path, wait_standby, warnings
+from copies import FOLDER, LABELS, PHOTO, break_sector, metric, mount_small_disk, volume_path, wait_standby, warnings
 from folders import own_folders
 from lab import wait_for
-from suggestions import follow
 from operating.test_alerts import Phone
-from storage.test_copies import LABELS
-from storage.test_copy_disks import FOLDER, PHOTO, break_sector
+from suggestions import follow
 
 STEADY = "echo $RANDOM | dd of=/data/large bs=4k seek=$((1000 + RANDOM % 50)) conv=notrunc status=none; echo $RANDOM 1<> /data/small"
 SPINNING = "echo $((n+=1)) 1<> /data/large; usleep 2000"

@@ -12,40 +12,9 @@ import time
 
 from cases import case, create
 from lab import wait_for
+from majority import BACK_WITHIN, Log, guard_of
 
-BACK_WITHIN = 30  # as promised: 20 s of the last lease, by a clock that may be slow by 1 s, two tries of up to 3 s, and a start
 WRITER = "trap '' TERM; while :; do read up _ < /proc/uptime; echo $(hostname) $ON $up >> /shared/log; sleep 0.05; done"
-
-
-class Log:
-    """Who wrote, from the shared file."""
-
-    def __init__(self, lab):
-        self.folder = os.path.join(lab.dir, "shared")
-        self.path = os.path.join(self.folder, "log")
-        os.makedirs(self.folder)
-        open(self.path, "x").close()  # every host has the data from the start
-
-    def lines(self):
-        if not os.path.exists(self.path):
-            return []
-        with open(self.path) as file:
-            return [line.split() for line in file if line.endswith("\n")]
-
-    def last(self):
-        """(container, host) of who wrote last."""
-        lines = self.lines()
-        return (lines[-1][0], lines[-1][1]) if lines else (None, None)
-
-    def check(self):
-        """The number of writers; each wrote before the next did."""
-        lines = self.lines()
-        order = []
-        for container, host, up in lines:
-            if not order or order[-1][0] != container:
-                assert all(one[0] != container for one in order), f"{container} on {host} writes again at {up}, after {order[-3:]}"
-                order.append((container, host, up))
-        return len(order)
 
 
 def serve(lab, host):
@@ -190,19 +159,6 @@ def the_policy_changes_with_one_restart(lab):
     container = change("--label-rm=io.kith.failover", 4)
     wait_for(lambda: not guarded(home, container), 10, "it needs no lease")
     assert home.engine.running("db") == 1 and log.check() == 4
-
-
-def guard_of(host):
-    """The process id of its guard; None: it has none."""
-    wanted = ["kith", "guard", host.data_dir, ""]
-    for pid in filter(str.isdigit, os.listdir("/proc")):
-        try:
-            with open(f"/proc/{pid}/cmdline") as file:
-                if file.read().split("\0") == wanted:
-                    return int(pid)
-        except (FileNotFoundError, ProcessLookupError):
-            pass
-    return None
 
 
 def guarded(host, container):

@@ -9,10 +9,9 @@ from pathlib import Path
 
 import suggestions
 from cases import case, create, wait_known
-from copies import volume_path, wait_standby, warnings
+from copies import LABELS, volume_path, wait_standby, warnings
 from lab import wait_for
-from storage.test_copies import LABELS
-from storage.test_storage import fill, reads
+from service_data import fill, reads
 
 PHASES = ("copying", "stopping", "switching")
 # A task that does not stop while /tmp/hold exists.

@@ -1,23 +1,19 @@
 """`kith move` carries a slot's data."""
 
-import functools
 import os
 import re
 import subprocess
 
-import images
 import release
 import suggestions
 from cases import case, wait_known
 from copies import kept, mount_small_disk, rows, volume_path
-from databases import Postgres
+from databases import IMAGES, Postgres
 from folders import own_folders, put
 from lab import wait_for
 from operating.test_operating import conflicts
-from storage.test_storage import fill, reads, remove, waits, with_mount
+from service_data import fill, reads, remove, waits, with_mount
 from tunnels import add_network, require_no_kernel_wireguard, wait_fault, wireguard_go
-
-IMAGES = (functools.partial(images.archive, "postgres"),)
 
 
 def refused(host, *arguments):

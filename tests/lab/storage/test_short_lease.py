@@ -9,8 +9,7 @@ import time
 from cases import case
 from copies import freezer_state, is_frozen, kept, volume_path, wait_standby
 from lab import wait_for
-from storage.test_majority import guard_of
-from storage.test_takeover import start_with_witness
+from majority import guard_of, start_with_witness
 
 ADDRESS = "10.77.0.53"
 WRITER = "trap exit TERM; echo >> /data/$0.starts; while :; do cat /proc/uptime >> /data/$0.log; usleep 100000; done"

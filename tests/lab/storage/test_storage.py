@@ -7,38 +7,7 @@ import release
 from cases import case, create, wait_each_once
 from folders import own_folders, put
 from lab import wait_for
-
-
-def fill(host, volume, text="years"):
-    host.docker("run", "--rm", "--network", "none", "-v", f"{volume}:/data", host.lab.image, "sh", "-c", f"echo {text} > /data/rows")
-
-
-def with_mount(host, name, mount, *options, replicas=1):
-    mount = mount if "target=" in mount else f"{mount},target=/data"
-    create(host, name, replicas, options=("--no-resolve-image", "--mount", mount, *options))
-
-
-def reads(lab, service, path="/data/rows", hosts=None):
-    """(host, what its only container reads), once it runs."""
-    def found():
-        return [(host, one["Id"]) for host in hosts or lab for one in host.engine.containers(service)]
-
-    (host, container), = wait_for(found, 60, f"{service} runs", every=0.2)
-    return host.name, host.docker("exec", container, "cat", path, check=False).stdout.strip()
-
-
-def waits(host, service, why):
-    def said():
-        text = host.kith_docker("service", "ps", "--no-trunc", "--format", "{{.Error}}", service)
-        assert why in text, text
-        return text
-
-    return wait_for(said, 30, f"{service} says why it waits", every=0.3)
-
-
-def remove(lab, service, hosts=None):
-    lab["h1"].kith_docker("service", "rm", service)
-    wait_for(lambda: not any(host.engine.containers(service, running=False) for host in hosts or lab), 30, f"{service} is gone")
+from service_data import fill, reads, remove, waits, with_mount
 
 
 def volumes(host, *options):

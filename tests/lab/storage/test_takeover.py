@@ -2,50 +2,23 @@
 
 import time
 
+from agents import health
 from bare_host import shut_down
 from cases import case
 from copies import kept, metric, volume_path, wait_commits_copied, wait_standby, warnings
-from databases import Postgres, Sqlite
+from databases import IMAGES, Postgres, Sqlite
 from folders import own_folders
 from lab import wait_for
 from lan import web
-from storage.test_moves import IMAGES
+from majority import MAJORITY, inside, protect, rows_after_takeover, start_with_witness
 from traffic import ask_once
 
-MAJORITY = ("volume-copies=2", "failover=majority")
 RARE_ROUNDS = "volume-interval=2m"  # so that only a last round can bring a late write
 EAGER = ("volume-copies=2", "failover=eager", "volume-delay=8s", "volume-interval=1s")
 
 
-def start_with_witness(lab):
-    lab["h3"].write_config(engine={"docker": "none"})
-    lab.start_agents(ready=False)
-    wait_for(lambda: all(len(host.ready_nodes()) == 3 and len(host.workers()) == 2 for host in lab), 60, "all are one cluster")
-
-
-def protect(host, *labels, options=()):
-    """The service `db`, whose data starts on that host. Returns its standby."""
-    host.docker("run", "--rm", "--network", "none", "-v", "db:/data", host.lab.image, "sh", "-c", "echo years > /data/rows")
-    host.kith_docker("service", "create", "-d", "--no-resolve-image", "--name", "db", "--mount", "src=db,dst=/data",
-                     *(f"--label=io.kith.{label}" for label in labels), *options, host.lab.image)
-    return wait_standby(host, lag=60, timeout=90)
-
-
-def inside(host, script):
-    return host.docker("exec", host.engine.containers("db")[0]["Id"], "sh", "-ec", script).split()
-
-
 def write(host, word):
     inside(host, f"echo {word} >> /data/rows; sync /data/rows")
-
-
-def rows_after_takeover(host, seconds):
-    wait_for(lambda: host.engine.running("db"), seconds, f"db runs on {host.name}", every=0.3)
-    return inside(host, "cat /data/rows")
-
-
-def health(viewer):
-    return viewer.kith.get("/kith/v1/health")[0]
 
 
 @case(hosts=3, agents=False, seconds=300, needs=IMAGES, disk_mb=600)
