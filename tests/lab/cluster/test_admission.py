@@ -9,8 +9,8 @@ from subprocess import PIPE
 
 from bare_host import attempt, shell, strip
 from cases import case, create, down, wait_each_once
+from installation import form_cluster, refused
 from lab import wait_for
-from operating.test_install import form_cluster, refused
 
 EX_CONFIG = 78
 JOIN = "./kith install --join -"

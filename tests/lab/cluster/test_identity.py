@@ -7,8 +7,8 @@ import shutil
 import suggestions
 from bare_host import attempt, shell, strip
 from cases import case, create
+from installation import refused
 from lab import wait_for
-from operating.test_install import refused
 from traffic import ask_once
 
 EX_CONFIG = 78

@@ -7,9 +7,9 @@ import versions
 from bare_host import attempt, shell, strip
 from cases import case
 from folders import own_folders, put
+from installation import form_cluster
 from lab import wait_for
-from conversion.test_daily import Terminal, service
-from operating.test_install import form_cluster
+from project_shell import Terminal, service
 
 
 def terminal(host, folder, services=None):

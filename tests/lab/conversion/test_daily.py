@@ -1,20 +1,9 @@
 """The daily commands in a project's folder do what Docker Compose's do, from any host."""
 
-import json
-import os
-import subprocess
-
-import versions
 from cases import case
-from folders import own_folders, put
+from folders import own_folders
 from lab import wait_for
-
-
-def service(name, **more):
-    """It notes each start and stop in /data/events, if it has that folder."""
-    script = (f"mkdir -p /data; trap 'echo stop {name} >> /data/events; exit' TERM; echo start {name} >> /data/events; "
-              f"echo hello from {name}; touch /tmp/up; sleep 9999 & wait")
-    return {"image": "lab:1", "restart": "unless-stopped", "command": ["sh", "-c", script]} | more
+from project_shell import Terminal, service
 
 
 def shop():
@@ -23,36 +12,6 @@ def shop():
             "web": service("web", volumes=["./data:/data"], environment={"WHO": "web", "MODE": "file"}, secrets=["word"],
                            depends_on={"db": {"condition": "service_healthy"}}),
             "tool": {"image": "lab:1", "profiles": ["tools"], "entrypoint": ["echo", "tool"], "volumes": ["./data:/data"]}}
-
-
-class Terminal:
-    """A shell in the project's folder on one host. `compose` is Docker Compose on that host's own engine."""
-
-    def __init__(self, host):
-        self.host, self.folder = host, f"{host.lab.dir}/srv/shop"
-
-    def write(self, services):
-        put(self.host, f"{self.folder}/compose.yaml", json.dumps({"services": services, "secrets": {"word": {"file": "word"}}}))
-        put(self.host, f"{self.folder}/word", "sesame")
-
-    def begin(self, script):
-        host = self.host
-        return host.spawn("env", f"KITH_SOCKET={host.kith_socket}", f"DOCKER_HOST=unix://{host.docker_socket}",
-                          f"PATH={host.lab.client.parent}:{os.environ['PATH']}", f"KITH={os.path.abspath(host.binary)}", "sh", "-ec",
-                          f'kith() {{ $KITH "$@"; }}; compose() {{ {versions.compose()} "$@"; }}; '
-                          f'cd {self.folder} 2>/dev/null || cd /; {script}',
-                          stdin=subprocess.DEVNULL, stdout=subprocess.PIPE, stderr=subprocess.PIPE, text=True)
-
-    def attempt(self, script):
-        process = self.begin(script)
-        out, errors = process.communicate(timeout=200)
-        return process.returncode, out, errors
-
-    def __call__(self, script, status=0):
-        """Standard output, and after a failure the errors too."""
-        code, out, errors = self.attempt(script)
-        assert code == status, f"`{script}` on {self.host.name} exited with {code}:\n{out}{errors}"
-        return out + (errors if status else "")
 
 
 # With the exit status and output of both tools. `@` stands for the tool.

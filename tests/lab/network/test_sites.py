@@ -8,9 +8,9 @@ from bare_host import shell, strip
 from cases import Accusations, case, create, slots
 from lan import container, deploy, on
 from polling import wait_for
+from registry import big_image
 from routers import Router
 from service_data import fill, reads, with_mount
-from services.test_pull import big_image
 from traffic import Client, ask_once
 from tunnels import (NEEDLES, add_network, add_web, faults, links, outage, require_no_kernel_wireguard, start_sites, transfer_is_whole,
                      wait_answer, wait_fault, wait_healthy, wait_route, wireguard_go)

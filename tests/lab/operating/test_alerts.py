@@ -3,7 +3,6 @@
 import contextlib
 import json
 import sys
-import time
 from pathlib import Path
 
 import outside
@@ -14,23 +13,11 @@ from homelab import Homelab, site
 from lab import wait_for
 from notebook import Notebook
 from outside import Ntfy
-
-SECRET = "sesame5e1f"  # the topic, a header and a task's command
-TURN_S = 35  # by then a second host would have sent too
-
-
-def add(host, name, address, *options, check=True):
-    file = Path(host.dir, "receiver")
-    file.write_text(address)
-    return host.cli("alerts", "add", name, str(file), *options, check=check, timeout=120)
+from phone import SECRET, Phone, add
 
 
 def receivers(host):
     return {one["name"]: one for one in json.loads(host.cli("alerts", "ls", "--format", "json"))}
-
-
-def is_test(message):
-    return message["message"].startswith("This is a test")
 
 
 class Services(outside.Server):
@@ -45,32 +32,6 @@ class Services(outside.Server):
 
     def accepted(self, service):
         return [one for one in map(json.loads, (self.dir / "accepted").read_text().splitlines()) if one["service"] == service]
-
-
-class Phone:
-    """Reads each message of the receiver `phone` once, except the hosts' tests."""
-
-    def __init__(self, host, delay):
-        self.ntfy, self.read = Ntfy(host.lab), 0
-        add(host, "phone", f"{self.ntfy.url(SECRET)}\nX-Token: {SECRET}\n", "--delay", delay)
-        assert self.testers() and not self.unread()
-
-    def testers(self):
-        return sorted(one["message"].split("Sent by ")[1].split()[0] for one in self.ntfy.messages(SECRET) if is_test(one))
-
-    def unread(self):
-        return [f"{one['title']}\n{one['message']}" for one in self.ntfy.messages(SECRET) if not is_test(one)][self.read:]
-
-    def expect(self, *words):
-        message = wait_for(self.unread, 240, f"a message with {words}", every=1)[0]
-        self.read += 1
-        assert all(word in message for word in words) and SECRET not in message, message
-        return message
-
-    def expect_silence(self):
-        until = time.monotonic() + TURN_S
-        wait_for(lambda: self.unread() or time.monotonic() > until, 2 * TURN_S, every=1)
-        assert not self.unread(), self.unread()
 
 
 def command_lines(host):

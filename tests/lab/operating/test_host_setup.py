@@ -1,12 +1,7 @@
 """Hosts with a late network, an untested Docker or an nftables firewall: kith works, or `kith doctor` names the cause and the fix."""
 
-import contextlib
-import http.server
-import json
-import socketserver
-import threading
-
 from cases import case, containers, views_agree, wait_known
+from engine_mock import mock_engine
 from lab import wait_for
 from lan import container, deploy, fetch, on, web
 from overlays import ours
@@ -114,28 +109,6 @@ def doctor_names_an_nftables_firewall_and_its_fix_works(lab):
     wait_for(lambda: answers() and "nftables" not in host.cli("doctor"), 10, "the suggested rules open the port", every=0.3)
     host.run("nft", "flush chain inet filter forward; add rule inet filter forward ct status dnat accept")
     wait_for(lambda: answers() and doctor_says(host, "note", "inet filter forward"), 10, "another working rule is no fault", every=0.3)
-
-
-@contextlib.contextmanager
-def mock_engine(path, api, info):
-    """An engine without containers or networks."""
-    class Handler(http.server.BaseHTTPRequestHandler):
-        def do_GET(self):
-            self.send_response_only(200)
-            self.send_header("Api-Version", api)
-            self.end_headers()
-            if "/events" in self.path:
-                self.rfile.read()
-            else:
-                self.wfile.write(json.dumps(info if self.path.endswith(("/info", "/version")) else []).encode())
-
-    with socketserver.ThreadingUnixStreamServer(path, Handler) as server:
-        server.daemon_threads = True
-        threading.Thread(target=server.serve_forever, daemon=True).start()
-        try:
-            yield
-        finally:
-            server.shutdown()
 
 
 @case(hosts=1, agents=False)

@@ -7,11 +7,12 @@ from pathlib import Path
 
 import outside
 import suggestions
+from agents import conflicts
 from cases import case, create, down, views_agree, wait_each_once
 from downloads import cached, unpack_debian
+from engine_mock import mock_engine
 from lab import wait_for
-from operating.test_alerts import Phone, add
-from operating.test_host_setup import mock_engine
+from phone import Phone, add
 
 HERE = Path(__file__).resolve().parent
 ALERTS = HERE.parents[2] / "config" / "kith-alerts.yaml"
@@ -23,10 +24,6 @@ def promtool():
 
 def health(host):
     return {one["name"]: one for one in json.loads(host.cli("status", "--format", "json"))["service_health"]}
-
-
-def conflicts(host):
-    return {one["key"]: one["id"] for one in json.loads(host.cli("conflicts", "--format", "json"))}
 
 
 def environment(host, service):

@@ -7,9 +7,9 @@ from bare_host import attempt, installed, link_socket, make_witness_image, provi
 from cases import case, containers, create
 from copies import wait_standby
 from host import REPO
+from installation import refused
 from lab import wait_for
 from openrc_host import openrc
-from operating.test_install import refused
 
 PREFIX = "/var/opt/kith"
 JOIN = "./kith install --join -"

@@ -12,8 +12,8 @@ from bare_host import strip
 from cases import Skip, case, create, slots, views_agree, wait_known
 from downloads import cached, output_of
 from host import REPO
+from installation import fail_a_stack_over, form_cluster
 from lab import wait_for
-from operating.test_install import fail_a_stack_over, form_cluster
 
 sys.path.append(f"{REPO}/packaging")
 

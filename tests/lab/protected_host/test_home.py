@@ -9,12 +9,12 @@ import suggestions
 import versions
 from cases import case, down
 from folders import mount_own_folder
+from home_projects import HOME, store, take_port, wait_fates, wait_running
 from homelab import GATE, UNIT, Homelab, inspect_all, running, service, site, starts
 from lab import image_tar
 from owner import DISK_MB, wait_protected
 from polling import wait_for
 
-HOME = {"agents": False, "needs": (versions.compose,), "seconds": 900}
 SYSTEMD = HOME | {"systemd": True, "disk_mb": DISK_MB}
 SOON = "--return-after 10s"
 # An empty FUSE share. It answers INIT, GETATTR and STATFS, and finds no name.
@@ -34,36 +34,8 @@ while True:
 """
 
 
-def wait_fates(home, host, timeout=120, **expected):
-    """Each value is a fate, or several of them."""
-    def reached():
-        listed = home.projects(host)
-        assert all(listed[name]["fate"] in fate.split() for name, fate in expected.items()), \
-            {name: (listed[name]["fate"], listed[name]["summary"]) for name in expected}
-        return listed
-
-    return wait_for(reached, timeout, f"{host.name} shows the fates {expected}", every=0.5)
-
-
-def wait_running(host, *projects, timeout=180):
-    """These, and nothing else."""
-    def reached():
-        assert running(host) == {f"{name}-app-1" for name in projects}, running(host)
-        return True
-
-    wait_for(reached, timeout, f"{host.name} runs {projects}", every=0.5)
-
-
-def store(host, project, text, path="/data/index.html"):
-    host.docker_exec(f"{project}-app-1", "sh", "-c", 'printf %s "$0" > "$1"', text, path)
-
-
 def stored(host, project, path="/data/index.html"):
     return host.docker_exec(f"{project}-app-1", "cat", path)
-
-
-def take_port(host, port):
-    return host.spawn("busybox", "httpd", "-f", "-p", str(port), "-h", "/tmp")
 
 
 def shut_down(home, host):

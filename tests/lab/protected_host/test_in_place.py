@@ -14,8 +14,8 @@ from cases import case
 from copies import mount_small_disk
 from folders import mount_own_folder
 from homelab import GATE, UNIT, Homelab, fenced, inspect_all, running, service, shapes, site, starts
+from phone import Phone
 from polling import wait_for
-from operating.test_alerts import Phone
 
 HOME = {"agents": False, "needs": (versions.compose,), "seconds": 500}
 COUNTER = "while :; do echo x >> /data/count; usleep 20000; done &"

@@ -8,10 +8,10 @@ from pathlib import Path
 
 import outside
 from cases import case
+from home_projects import HOME, wait_fates, wait_running
 from homelab import Homelab, running, service, site
+from phone import Phone
 from polling import wait_for
-from operating.test_alerts import Phone
-from protected_host.test_home import HOME, wait_fates, wait_running
 
 LABEL = "io.kith.rehearsal"
 SECRET = "sesame77aa"

@@ -6,10 +6,10 @@ from pathlib import Path
 
 from cases import case
 from copies import kill_copier, warnings
+from home_projects import HOME
 from homelab import UNIT, Homelab, service, site
-from operating.test_alerts import Phone
+from phone import Phone
 from polling import wait_for
-from protected_host.test_home import HOME
 
 MB = 1 << 20
 

@@ -10,7 +10,7 @@ from compose_sides import Compose, Kith, add_clients, prepare
 from docker_http import ApiError
 from host import REPO, CommandFailed
 from lab import wait_for
-from services.test_pull import AT, Registry
+from registry import AT, Registry
 
 RECOVERY_S = 120
 

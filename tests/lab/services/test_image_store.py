@@ -4,7 +4,7 @@ from cases import case
 from copies import mount_small_disk
 from lab import image_tar, wait_for
 from lan import deploy, on
-from services.test_pull import AT, Registry, big_image
+from registry import AT, Registry, big_image
 
 
 @case(hosts=1, engine="28-containerd")

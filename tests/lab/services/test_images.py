@@ -1,65 +1,21 @@
 """One image per service version: pinned at a deploy, fetched before a failover, and removed when no spec needs it."""
 
-import io
-import json
 import os
 import shutil
-import tarfile
 
 import release
 import versions
+from agents import switch
+from app_versions import APP, build, deploy, push, running, stack_file, wait_version
 from cases import case, containers
-from lab import image_tar, wait_for
-from services.test_pull import AT, Registry, big_image
-from upgrades.test_upgrade import switch
-
-APP = f"{AT}/app:latest"
-
-
-def build(host, version, name=APP):
-    """The lab's image with the file /version."""
-    buffer = io.BytesIO(image_tar())
-    with tarfile.open(fileobj=buffer, mode="a") as tar:
-        entry = tarfile.TarInfo("version")
-        entry.size = len(version)
-        tar.addfile(entry, io.BytesIO(version.encode()))
-    host.import_image(buffer.getvalue(), name)
-
-
-def push(host, version, name=APP):
-    build(host, version, name)
-    wait_for(lambda: host.docker("push", name), 30, f"push of {name}", every=0.2)
-
-
-def running(hosts, service):
-    """The version of each running task."""
-    return [host.docker("exec", one["Id"], "cat", "/version", check=False).stdout
-            for host in hosts for one in host.engine.containers(service)]
-
-
-def wait_version(hosts, service, version, replicas=1):
-    wait_for(lambda: running(hosts, service) == [version] * replicas, 60, f"{service} runs {version}", every=0.3)
+from lab import wait_for
+from registry import AT, Registry, big_image
 
 
 def tags(host):
     """The tags of the application's images, without the key in those that kith fetched."""
     names = [tag for image in host.engine.get("/images/json") for tag in image["RepoTags"] or () if tag.startswith(f"{AT}/app:")]
     return sorted(name.rsplit(":", 1)[1][:-17] if "-kith-" in name else name.rsplit(":", 1)[1] for name in names)
-
-
-def stack_file(lab, **service):
-    path = os.path.join(lab.dir, "stack.yaml")
-    with open(path, "w") as file:
-        json.dump({"version": "3.8", "services": {"app": {"image": APP, **service}}}, file)
-    return path
-
-
-def deploy(host, path, *options):
-    """What `kith deploy` prints."""
-    os.environ["DOCKER_CONFIG"] = host.client_env()["DOCKER_CONFIG"]
-    done = host.cli("deploy", "-f", path, *options, "own", timeout=90, check=False)
-    assert done.returncode == 0, done
-    return done.stdout + done.stderr
 
 
 @case(hosts=2, seconds=180)

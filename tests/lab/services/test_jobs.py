@@ -6,7 +6,7 @@ import re
 
 from cases import case, down
 from lab import wait_for
-from services.test_stacks import kith
+from stacks import kith
 
 
 class Job:

@@ -1,77 +1,10 @@
 """Images from a real registry: absent ones are pulled by each host, local ones ask nobody."""
 
-import base64
-import io
 import json
-import os
-import shutil
-import tarfile
 
-from cases import Skip, case, create, wait_each_once
-from lab import image_tar, wait_for
-
-USER, PASSWORD = "lab", "lab-password"
-HTPASSWD = "lab:$2b$04$AI4dVGJtr4CG7i7z1.2wpurnR3KYY4sAPtBs2cKoyPNXlxv0.65T2\n"
-AT = "127.0.0.1:5000"  # the engine asks a registry on loopback without TLS
-
-
-class Registry:
-    """One store, served on each host's own loopback."""
-
-    def __init__(self, lab):
-        program = shutil.which("docker-registry")
-        if not program:
-            raise Skip("there is no docker-registry")
-        self.lab, self.dir = lab, os.path.join(lab.dir, "registry")
-        os.makedirs(self.dir)
-        with open(os.path.join(self.dir, "htpasswd"), "w") as file:
-            file.write(HTPASSWD)
-        config = {"version": "0.1", "log": {"level": "info", "accesslog": {"disabled": False}}, "http": {"addr": AT},
-                  "storage": {"filesystem": {"rootdirectory": os.path.join(self.dir, "data")}},
-                  "auth": {"htpasswd": {"realm": "lab", "path": os.path.join(self.dir, "htpasswd")}}}
-        path = os.path.join(self.dir, "config.json")
-        with open(path, "w") as file:
-            json.dump(config, file)
-        for host in lab:
-            with open(self.log(host), "wb") as log:
-                host.spawn(program, "serve", path, stdout=log, stderr=log)
-        # As `docker login` leaves it.
-        os.makedirs(os.path.join(lab.dir, "docker-config"), exist_ok=True)
-        plain = base64.b64encode(f"{USER}:{PASSWORD}".encode()).decode()
-        with open(os.path.join(lab.dir, "docker-config", "config.json"), "w") as file:
-            json.dump({"auths": {AT: {"auth": plain}}}, file)
-
-    def log(self, host):
-        return os.path.join(self.dir, f"{host.name}.log")
-
-    def asked(self, host, what="/v2/"):
-        """Whether the host's registry was asked for anything like that."""
-        return self.count(host, what) > 0
-
-    def count(self, host, what):
-        with open(self.log(host), errors="replace") as log:
-            return log.read().count(what)
-
-    def push(self, host, name):
-        """Puts an image that no engine has."""
-        host.import_image(image_tar(), name)
-        wait_for(lambda: host.docker("push", name), 30, f"push of {name}", every=0.2)
-        host.docker("rmi", name)
-
-
-def big_image(size):
-    """The lab's image, and that much that cannot be compressed."""
-    buffer = io.BytesIO(image_tar())
-    with tarfile.open(fileobj=buffer, mode="a") as tar:
-        entry = tarfile.TarInfo("data/noise")
-        entry.size = size
-        tar.addfile(entry, io.BytesIO(os.urandom(size)))
-    return buffer.getvalue()
-
-
-def errors(host, service):
-    out = host.kith_docker("service", "ps", service, "--no-trunc", "--format", "{{.CurrentState}} {{.Error}}")
-    return out.lower()
+from cases import case, create, wait_each_once
+from lab import wait_for
+from registry import AT, PASSWORD, Registry, big_image, errors
 
 
 @case(hosts=3)

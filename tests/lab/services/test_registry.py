@@ -1,9 +1,9 @@
 """A registry that is slow, unreachable or private costs no more than it does under Compose."""
 
+from app_versions import APP, build, deploy, push, running, stack_file, wait_version
 from cases import case, containers
 from lan import on
-from services.test_images import APP, build, deploy, push, running, stack_file, wait_version
-from services.test_pull import AT, Registry, errors
+from registry import AT, Registry, errors
 
 SERVICE = {"restart": "always", "stop_grace_period": "1s", "deploy": {"update_config": {"monitor": "1s"}}}
 

@@ -9,12 +9,10 @@ import subprocess
 import tarfile
 
 from cases import case, secrets_in_memory, views_agree
-from host import REPO, kith_binary
 from lab import image_tar, wait_for
+from stacks import IMAGE, STACKS, kith
 
-STACKS = os.path.join(REPO, "config", "stacks")
 QUICK = ["monitoring", "nextcloud", "syncthing", "vaultwarden"]
-IMAGE = "stack:1"
 # What health checks and commands of the stacks call: here each says that all is well.
 TOOLS = ("curl", "docker-entrypoint.sh", "healthcheck.sh", "pg_isready", "redis-cli", "wget")
 
@@ -45,27 +43,6 @@ def import_image(lab):
 def may_have_all_rights(host):
     """Whether this machine lets containers have them: inside another container it does not."""
     return host.docker("run", "--rm", "--privileged", host.lab.image, "true", check=False).returncode == 0
-
-
-def environment(lab, host):
-    """Every image is the lab's, every device one that is there, every directory below the lab's own."""
-    folder = os.path.join(lab.dir, "data")
-    password = os.path.join(folder, "password.txt")
-    out = {"KITH_SOCKET": host.kith_socket, "DATA": folder, "MEDIA": f"{folder}/media", "ROOT": f"{folder}/root", "PASSWORD_FILE": password,
-           "GPU": "/dev/null", "CORAL": "/dev/null", "ZIGBEE": "/dev/null", "TUN": "/dev/null", "KMSG": "/dev/null",
-           "SHARE_TYPE": "tmpfs", "SHARE_OPTIONS": "size=1m", "SHARE_DEVICE": "tmpfs", "NEXTCLOUD_CRON": "/lab/term", "PROPAGATION": "rprivate",
-           "FLOATING_IP": f"{lab.subnet}.200", "PRIVILEGED": str(getattr(lab, "privileged", False)).lower()}
-    for path in glob.glob(os.path.join(STACKS, "*.yaml")):
-        with open(path) as file:
-            out |= {line.split("${")[1].split(":-")[0]: IMAGE for line in file if "image: ${" in line}
-    return os.environ | out
-
-
-def kith(lab, host, *argv, folder=STACKS, text=None, check=True, timeout=120):
-    done = subprocess.run([kith_binary(), *argv], capture_output=True, text=True, cwd=folder, env=environment(lab, host), timeout=timeout,
-                          input=text or "")
-    assert not check or done.returncode == 0, f"kith {' '.join(argv)}: {done.returncode}\n{done.stdout}{done.stderr}"
-    return done
 
 
 def services(host, stack):

@@ -13,7 +13,7 @@ from host import CommandFailed
 from lab import wait_for
 from outside import RestServer
 from owner import Terminal
-from services.test_pull import AT, Registry
+from registry import AT, Registry
 
 RESTIC = {"agents": False, "patient": True, "images": ("restic",), "needs": (outside.programs, versions.compose), "seconds": 1200}
 RESTORE = "kith snapshot restore --yes"

@@ -10,7 +10,7 @@ from cases import case, create
 from copies import FOLDER, LABELS, PHOTO, break_sector, metric, mount_small_disk, volume_path, wait_standby, warnings
 from folders import own_folders
 from lab import wait_for
-from operating.test_alerts import Phone
+from phone import Phone
 from suggestions import follow
 
 STEADY = "echo $RANDOM | dd of=/data/large bs=4k seek=$((1000 + RANDOM % 50)) conv=notrunc status=none; echo $RANDOM 1<> /data/small"

@@ -6,12 +6,12 @@ import subprocess
 
 import release
 import suggestions
+from agents import conflicts
 from cases import case, wait_known
 from copies import kept, mount_small_disk, rows, volume_path
 from databases import IMAGES, Postgres
 from folders import own_folders, put
 from lab import wait_for
-from operating.test_operating import conflicts
 from service_data import fill, reads, remove, waits, with_mount
 from tunnels import add_network, require_no_kernel_wireguard, wait_fault, wireguard_go
 

@@ -13,15 +13,16 @@ import release
 import release_project
 import suggestions
 import versions
+from agents import switch
 from cases import case, containers, create, down, views_agree, wait_each_once, wait_known, wait_settled
 from copies import copies_folder, kept, volume_path, wait_standby
+from home_projects import store, take_port, wait_fates, wait_running
 from homelab import Homelab, site, starts
 from lab import wait_for
 from lan import deploy, on
 from outside import RestServer
 from owner import project_state, wait_protected
 from release_project import Diary, DiaryInPlace
-from protected_host.test_home import store, take_port, wait_fates, wait_running
 from traffic import Client, ask_once
 
 VOTER_SILENCE_S = 20  # a restarted agent grants no lease for this long
@@ -39,12 +40,6 @@ def inside(host, service, script):
 
 def warnings(host):
     return "\n".join(host.kith.get("/kith/v1/status")["warnings"])
-
-
-def switch(host, binary):
-    assert host.stop_agent() == 0
-    host.binary = binary
-    host.start_agent()
 
 
 def restore_on_a_new_node(host, backup, expected):
