@@ -10,8 +10,8 @@ import json
 import statistics
 import sys
 
+from sides import Lab, number, wait_for
 from lookups import keep_asking  # noqa: E402
-from sides import Lab, number, wait_for  # noqa: E402
 
 GOAL_MS = 300
 

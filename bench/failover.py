@@ -13,8 +13,8 @@ import statistics
 import sys
 import time
 
-from registry import AT, Registry, big_image
 from sides import Lab, balance, create, number, ratio, remove, sides, summary, wait_for
+from registry import AT, Registry, big_image
 
 REPLICAS = 10
 LARGE = f"{AT}/large"

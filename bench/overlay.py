@@ -19,10 +19,10 @@ import sys
 import time
 from contextlib import ExitStack
 
+from sides import Kith, Lab, Swarm, number, wait_for
 from lan import own_address  # noqa: E402
-from loopback import end_with_bench  # noqa: E402
+from loopback import end_with_bench
 from overlays import address_of, run_box  # noqa: E402
-from sides import Kith, Lab, Swarm, number, wait_for  # noqa: E402
 from traffic import Client, ask_once  # noqa: E402
 
 PROGRAMS = os.path.join(os.path.dirname(os.path.dirname(os.path.abspath(__file__))), "build/tests/overlay")

@@ -13,11 +13,11 @@ import subprocess
 import sys
 from collections.abc import Callable
 
+from sides import Kith, Lab, number, wait_for
 from host import Host
 from overlay import MEGABYTES, compare, container_space, serve
 from overlays import address_of
 from routers import Router
-from sides import Kith, Lab, number, wait_for
 from traffic import Client
 from tunnels import add_network, add_web, links, outage, start_sites, wait_answer, wait_route
 
