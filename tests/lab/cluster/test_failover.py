@@ -38,7 +38,7 @@ def ten_replicas_run_elsewhere_within_seconds(lab, long):
     print(f"        cut -> all running elsewhere: {', '.join(f'{one:.2f}' for one in times)} s", flush=True)
 
 
-@case(hosts=5, seconds=200)
+@case(hosts=5, seconds=200, long=True)
 def a_healed_host_ends_its_surplus_and_gets_work_back(lab):
     create(lab["h1"], "web", REPLICAS)
     wait_each_once(lab, "web", REPLICAS, 30)
@@ -80,7 +80,7 @@ def a_host_without_power_is_like_one_without_a_link(lab):
     wait_each_once(lab, "web", 6, 30)
 
 
-@case(hosts=5, seconds=240, alone=True)
+@case(hosts=5, seconds=240, alone=True, long=True)
 def lost_packets_kill_nobody(lab, long):
     create(lab["h1"], "web", REPLICAS)
     wait_each_once(lab, "web", REPLICAS, 30)
@@ -94,7 +94,7 @@ def lost_packets_kill_nobody(lab, long):
     assert each_once(lab, "web", REPLICAS)
 
 
-@case(hosts=5, seconds=120)
+@case(hosts=5, seconds=120, long=True)
 def a_host_that_is_deaf_to_one_other_stays(lab):
     create(lab["h1"], "web", REPLICAS)
     wait_each_once(lab, "web", REPLICAS, 30)

@@ -50,7 +50,7 @@ def a_starved_host_is_not_dead_and_accuses_nobody(lab, long):
     assert each_once(lab, "web", 6)
 
 
-@case(hosts=5, seconds=150)
+@case(hosts=5, seconds=150, long=True)
 def three_seconds_frozen_is_taken_over_once_at_most(lab):
     create(lab["h1"], "web", 10)
     wait_each_once(lab, "web", 10, 30)

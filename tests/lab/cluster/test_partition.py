@@ -20,7 +20,7 @@ def conflicts(host):
     return json.loads(host.cli("conflicts", "--format", "json"))
 
 
-@case(hosts=5, seconds=180)
+@case(hosts=5, seconds=180, long=True)
 def changes_of_both_sides_are_kept(lab):
     left, right = [lab[name] for name in LEFT], [lab[name] for name in RIGHT]
     for name in ("keep", "gone"):
@@ -67,7 +67,7 @@ def one_name_on_both_sides_is_one_service_and_a_conflict(lab):
     wait_each_once(lab, "edited", 2, 15)
 
 
-@case(hosts=5, seconds=240)
+@case(hosts=5, seconds=240, long=True)
 def a_long_partition_still_merges(lab, long):
     create(lab["h1"], "web", 5)
     wait_each_once(lab, "web", 5, 20)

@@ -116,7 +116,7 @@ def a_bad_update_pauses_and_is_resumed(lab):
     assert "Env" not in spec and "exit 7" not in " ".join(spec["Args"]), spec
 
 
-@case(hosts=3, seconds=120)
+@case(hosts=3, seconds=120, long=True)
 def a_resumed_update_does_not_sit_out_the_back_off(lab):
     def paused_after(failures):
         failed = [task for task in lab["h1"].tasks("web") if task["Status"]["State"] == "failed"]
