@@ -39,13 +39,13 @@ def survives_power_cuts(lab, db, cuts):
 
 
 @case(hosts=2, seconds=600, needs=IMAGES, disk_mb=2000)
-def postgresql_survives_ten_power_cuts(lab):
-    survives_power_cuts(lab, Postgres(lab, *COPIES), 10)
+def postgresql_survives_ten_power_cuts(lab, long):
+    survives_power_cuts(lab, Postgres(lab, *COPIES), 10 if long else 3)
 
 
 @case(hosts=2, seconds=600, needs=IMAGES, disk_mb=1000)
-def sqlite_survives_ten_power_cuts(lab):
-    survives_power_cuts(lab, Sqlite(lab, *COPIES), 10)
+def sqlite_survives_ten_power_cuts(lab, long):
+    survives_power_cuts(lab, Sqlite(lab, *COPIES), 10 if long else 3)
 
 
 @case(hosts=2, seconds=300, needs=IMAGES, disk_mb=1000)
