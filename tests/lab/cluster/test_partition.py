@@ -122,7 +122,7 @@ def idle_host_returns(lab, home, idle):
     wait_for(lambda: views_agree(list(lab)) and not lab.running("redis"), 30, "it is removed")
 
 
-@case(hosts=2)
+@case(hosts=2, long=True)
 def an_idle_host_returns_and_replaces_no_task(lab):
     idle_host_returns(lab, *lab)
 
