@@ -67,12 +67,13 @@ def spawn_in(init_pid, argv, cgroup_procs=None, **popen):
         return subprocess.Popen(enter + argv, **popen)
 
 
-def socket_in(init_pid, kind=socket.SOCK_STREAM):
-    """A socket in the network namespace of process `init_pid`."""
-    with open("/proc/thread-self/ns/net") as own, open(f"/proc/{init_pid}/ns/net") as there:
+def socket_in(init_pid, kind=socket.SOCK_STREAM, family=socket.AF_INET, process=None):
+    """A socket in the network namespace of process `init_pid`, or of `process`, which is a pid as that host sees it."""
+    folder = f"/proc/{init_pid}" if process is None else f"/proc/{init_pid}/root/proc/{process}"
+    with open("/proc/thread-self/ns/net") as own, open(f"{folder}/ns/net") as there:
         _check(_libc.setns(there.fileno(), CLONE_NEWNET), "setns")
         try:
-            return socket.socket(type=kind)
+            return socket.socket(family, kind)
         finally:
             _check(_libc.setns(own.fileno(), CLONE_NEWNET), "setns back")
 

@@ -1,4 +1,4 @@
-"""Small servers and clients for TCP and UDP. The functions run this file on a lab host, or in one of its containers."""
+"""Small servers and clients for TCP and UDP. Those that keep running start this file on a lab host, or in one of its containers."""
 
 import contextlib
 import json
@@ -12,7 +12,8 @@ from collections.abc import Iterator
 from typing import Any, NamedTuple
 
 from dns import addresses, question
-from traffic import in_container
+from linux import socket_in
+from traffic import in_container, pid_of
 
 PROGRAM = (sys.executable, os.path.abspath(__file__))
 
@@ -36,7 +37,14 @@ def serve(host: Any, container: str | None, name: str, *ports: int) -> None:
 
 def ask(host: Any, protocol: str, address: str, port: int, inside: str | None = None, seconds: float = 1) -> Answer | None:
     """The socket is connected, so an answer counts only if it comes from the address that was asked."""
-    words = host.run(*in_container(host, inside), *PROGRAM, protocol, address, str(port), str(seconds)).split()
+    kind = socket.SOCK_DGRAM if protocol == "udp" else socket.SOCK_STREAM
+    family = socket.AF_INET6 if ":" in address else socket.AF_INET
+    words = []
+    with socket_in(host.init.pid, kind, family, pid_of(host, inside)) as peer, contextlib.suppress(OSError):
+        peer.settimeout(seconds)
+        peer.connect((address, port))
+        peer.send(b"?")
+        words = peer.recv(256).decode().split()
     return Answer(words[0], words[1], int(words[2])) if words else None
 
 
@@ -71,15 +79,6 @@ def _serve(name: str, ports: list[str]) -> None:
             with connection, contextlib.suppress(OSError):
                 connection.recv(64)
                 connection.send(f"{name} {client[0]} {port}".encode())
-
-
-def _ask(protocol: str, address: str, port: int, seconds: float) -> None:
-    family = socket.AF_INET6 if ":" in address else socket.AF_INET
-    with socket.socket(family, socket.SOCK_DGRAM if protocol == "udp" else socket.SOCK_STREAM) as peer, contextlib.suppress(OSError):
-        peer.settimeout(seconds)
-        peer.connect((address, port))
-        peer.send(b"?")
-        print(peer.recv(256).decode())
 
 
 def _poll_dns(server: str, name: str) -> None:
@@ -123,7 +122,5 @@ def _poll_dns(server: str, name: str) -> None:
 if __name__ == "__main__":
     if sys.argv[1] == "serve":
         _serve(sys.argv[2], sys.argv[3:])
-    elif sys.argv[1] == "dns":
-        _poll_dns(sys.argv[2], sys.argv[3])
     else:
-        _ask(sys.argv[1], sys.argv[2], int(sys.argv[3]), float(sys.argv[4]))
+        _poll_dns(sys.argv[2], sys.argv[3])

@@ -22,6 +22,7 @@ import sys
 import time
 
 from dns import addresses, question
+from linux import socket_in
 
 EVERY = 0.02
 PATIENCE = 5.0
@@ -66,18 +67,36 @@ class Client:
 Attempt = collections.namedtuple("Attempt", "begun seconds answer fault")
 
 
+def pid_of(host, container):
+    return None if container is None else host.engine.get(f"/containers/{container}/json")["State"]["Pid"]
+
+
 def in_container(host, container):
-    if container is None:
-        return []
-    pid = host.engine.get(f"/containers/{container}/json")["State"]["Pid"]
-    return ["nsenter", f"--net=/proc/{pid}/ns/net"]
+    return [] if container is None else ["nsenter", f"--net=/proc/{pid_of(host, container)}/ns/net"]
 
 
 def ask_once(host, address, port, inside=None, patience=PATIENCE):
     """What answered, or None."""
-    with Client(host, address, port, inside, every=3600, patience=patience) as client:
-        pass
-    return None if client.failures else client.attempts[0].answer
+    pid = pid_of(host, inside)
+    deadline = time.monotonic() + patience
+
+    def in_time(peer):
+        peer.settimeout(max(0.001, deadline - time.monotonic()))
+        return peer
+
+    # Outside the `try`: a container that does not run is a fault of the test, and no refusal.
+    with socket_in(host.init.pid, process=pid) as server, socket_in(host.init.pid, socket.SOCK_DGRAM, process=pid) as resolver:
+        try:
+            if is_name(address):
+                resolver.sendto(question(1, address), RESOLVER)
+                if not (found := addresses(in_time(resolver).recv(4096))):
+                    return None
+                address = random.choice(found)
+            in_time(server).connect((address, port))
+            server.send(QUESTION)
+            return body_of(b"".join(iter(lambda: in_time(server).recv(4096), b"")))
+        except OSError:
+            return None
 
 
 def body_of(answer):
