@@ -117,6 +117,15 @@ struct Library {
 
 using Names = std::set<std::string>;
 
+/// Runs the test case once for each pair.
+std::pair<std::string, std::string> each_pair(const Names& firsts, const Names& seconds) {
+  std::pair<std::string, std::string> out;
+  for (const std::string& first : firsts)
+    for (const std::string& second : seconds)
+      SUBCASE((first + ", " + second).c_str()) out = {first, second};
+  return out;
+}
+
 TEST_CASE_FIXTURE(Library, "reuse: only what differs is staged, and the kept copy shares no file") {
   if (!can_reuse()) return;
   put(live + "/rows", "new");
@@ -239,6 +248,81 @@ TEST_CASE_FIXTURE(Library, "replacement: a kept file does not change with anothe
   const std::vector<KeptCopy> kept = replace();
   std::ofstream(used, std::ios::app) << " and more";
   CHECK(read_file(kept.at(0).path + "/" + kept_name).value_or("missing") == "same");
+}
+
+TEST_CASE_FIXTURE(Library, "replacement: an undo joins the names that were one file") {
+  if (!can_reuse()) return;
+  // The snapshot has another file at one of these names, and lacks the other.
+  const auto [twin, since] = each_pair({"rows", "twin"}, {"untouched", "written", "no room"});
+  fs::remove(live + "/" + twin);
+  fs::create_hard_link(live + "/same", live + "/" + twin);
+  await_next_stamp();
+  CHECK_FALSE(download("first").contains("same"));
+  const std::vector<KeptCopy> kept = replace();
+  const std::string restored = text(twin);
+  if (since == "no room") {
+    fs::remove(kept.at(0).path + "/" + twin);
+    fs::create_hard_link(live + "/same", kept.at(0).path + "/" + twin);
+  }
+  if (since != "untouched") std::ofstream(live + "/same", std::ios::app) << " and more";
+  const std::string later = text("same");
+  await_next_stamp();
+  (void)download("undo", "first");
+  (void)replace();
+  CHECK(text("same") + text(twin) == "samesame");
+  CHECK(fs::equivalent(live + "/same", live + "/" + twin));
+  CHECK(fs::hard_link_count(live + "/same") == 2);
+
+  (void)download("again", "undo");
+  (void)replace();
+  CHECK(text("same") + text(twin) == later + restored);
+  CHECK(fs::hard_link_count(live + "/same") == 1);
+}
+
+TEST_CASE_FIXTURE(Library, "replacement: a link that was made after a restore outlasts two undos") {
+  if (!can_reuse()) return;
+  fs::remove(live + "/rows");
+  fs::create_hard_link(live + "/same", live + "/rows");
+  await_next_stamp();
+  (void)download("first");
+  (void)replace();
+  // Both trees of the undo then have this file at a path where the snapshot has another.
+  fs::remove(live + "/rows");
+  fs::create_hard_link(live + "/same", live + "/rows");
+  for (const auto& [id, undone] : {std::pair("undo", "first"), std::pair("again", "undo")}) {
+    await_next_stamp();
+    (void)download(id, undone);
+    (void)replace();
+    CHECK(text("same") + text("rows") == "samesame");
+    CHECK(fs::equivalent(live + "/same", live + "/rows"));
+  }
+}
+
+TEST_CASE_FIXTURE(Library, "replacement: an undo joins a name that stayed, unless it has changed") {
+  if (!can_reuse()) return;
+  if (geteuid() != 0) return test::skipped("only root can open a file by its handle");
+  job.trees[0].bytes = 100;
+  const auto [place, change] =
+      each_pair({"beside the path", "outside the item", "excluded"}, {"none", "mode", "content"});
+  const std::string other = (place == "outside the item" ? trees.outside : live) + "/twin";
+  if (place == "beside the path") job.trees[0].below = "rows";
+  if (place == "excluded") job.trees[0].excluded = {"**/twin"};
+  put(live + "/rows", "new");
+  fs::create_hard_link(live + "/rows", other);
+  (void)download("first");
+  (void)replace();
+  CHECK(text("rows") == "old");
+  if (change == "mode") chmod(other.c_str(), 0600);
+  if (change == "content") {
+    std::ofstream(other) << "NEW";
+    utimensat(AT_FDCWD, other.c_str(), kSnapshotTime.data(), 0);
+  }
+  const std::string stays = read_file(other).value();
+  (void)download("undo", "first");
+  (void)replace();
+  CHECK(text("rows") + read_file(other).value() == "new" + stays);
+  CHECK(fs::status(live + "/rows").permissions() == fs::perms(0644));
+  CHECK(fs::equivalent(live + "/rows", other) == (change == "none"));
 }
 
 TEST_CASE_FIXTURE(Library, "replacement: what snapshots leave out stays in place") {

@@ -74,6 +74,88 @@ Result<bool> replace_by_copy(int folder, const std::string& name) {
   return done.error().code == ErrorCode::kTooLarge ? Result<bool>(false) : fail(done.error());
 }
 
+bool has_inode(int top, const std::string& path, const struct stat& file) {
+  struct stat info {};
+  return stat_beneath(top, path, info) && info.st_ino == file.st_ino && info.st_dev == file.st_dev;
+}
+
+Status link_open_file(int file, int to, const std::string& path) {
+  const std::string draft = std::string(kRestoreFolder) + "-link";
+  // The rename would do nothing, and leave the draft.
+  if (struct stat info{}; fstat(file, &info) == 0 && has_inode(to, path, info)) return {};
+  return change_name(to, path, [&](int folder, const std::string& name) -> Status {
+    unlinkat(folder, draft.c_str(), 0);
+    if (Status linked = link_file(file, folder, draft); !linked) return linked;
+    return renameat(folder, draft.c_str(), folder, name.c_str()) == 0 ? Status{}
+                                                                      : errno_fault("link", name);
+  });
+}
+
+/// In content and metadata. False if either cannot be read.
+bool are_equal(int one, int other) {
+  struct stat left {};
+  struct stat right {};
+  if (fstat(one, &left) != 0 || fstat(other, &right) != 0 || !S_ISREG(left.st_mode)) return false;
+  if (left.st_ino == right.st_ino && left.st_dev == right.st_dev) return true;
+  const auto entry = read_entry({one}, left);
+  if (!entry || *entry != read_entry({other}, right).value_or(Entry{})) return false;
+  Bytes ours(kMaxOpData);
+  Bytes theirs(kMaxOpData);
+  for (uint64_t at = 0; at < entry->size; at += ours.size())
+    if (!read_at(one, ours, at) || !read_at(other, theirs, at) || ours != theirs) return false;
+  return true;
+}
+
+/// Finds a file again under whichever name it still has: open_by_handle_at(2).
+class FileHandle {
+ public:
+  /// Empty if the file system has no handles.
+  static std::string text_of(const Name& name) {
+    FileHandle out;
+    int mount = 0;
+    out.head()->handle_bytes = MAX_HANDLE_SZ;
+    if (name_to_handle_at(name.parent, name.name.c_str(), out.head(), &mount, 0) != 0) return {};
+    return to_hex(ByteView(out.bytes_).first(sizeof(file_handle) + out.head()->handle_bytes));
+  }
+
+  /// `disk`: any folder of its file system.
+  static Fd open(int disk, const std::string& text) {
+    FileHandle in;
+    const Bytes bytes = from_hex(text).value_or(Bytes());
+    std::copy_n(bytes.begin(), std::min(bytes.size(), in.bytes_.size()), in.bytes_.begin());
+    return Fd(open_by_handle_at(disk, in.head(), O_RDONLY | O_NONBLOCK | O_CLOEXEC));
+  }
+
+ private:
+  file_handle* head() { return reinterpret_cast<file_handle*>(bytes_.data()); }
+
+  alignas(file_handle) std::array<uint8_t, sizeof(file_handle) + MAX_HANDLE_SZ> bytes_{};
+};
+
+/// An entry of `links` is `+INODE:HANDLE PATH` if the path is in `shared`, and else begins with
+/// `-`.
+Status list_kept(const Swap& swap, const Root& kept, const std::set<std::string>& lost,
+                 const std::string& shared, const std::string& links) {
+  const auto present = swap.compared_ns != 0 ? open_root(swap.place) : Fd();
+  if (!present) return fail(present.error());
+  const Fd snapshot = open_folder(AT_FDCWD, swap.download());
+  TextList in_use(shared);
+  TextList linked(links);
+  Status done = Finder(kept).walk([&](const std::string& path, const Name& name) {
+    if (!S_ISREG(name.info.st_mode) || name.info.st_nlink == 1) return Status{};
+    // An undo can also put a file in use that the snapshot has in another version.
+    const bool reused = has_inode(present->get(), path, name.info) && !lies_in_any(path, lost) &&
+                        (!swap.undoes || has_inode(snapshot.get(), path, name.info));
+    if (reused) in_use.add(path);
+    if (!reused || name.info.st_nlink > (swap.undoes ? 3 : 2))
+      linked.add((reused ? "+" : "-") + std::to_string(name.info.st_ino) + ":" +
+                 FileHandle::text_of(name) + " " + path);
+    return Status{};
+  });
+  if (done) done = linked.commit();
+  return done ? in_use.commit() : done;
+}
+
 }  // namespace
 
 TextList::TextList(std::string path)
@@ -112,15 +194,8 @@ Status remove_beneath(int top, const std::string& path) {
 }
 
 Status link_beneath(int from, const std::string& source, int to, const std::string& path) {
-  const std::string draft = std::string(kRestoreFolder) + "-link";
   const Fd file = open_file_beneath(from, source);
-  if (!file) return errno_fault("open", "/" + source);
-  return change_name(to, path, [&](int folder, const std::string& name) -> Status {
-    unlinkat(folder, draft.c_str(), 0);
-    if (Status linked = link_file(file.get(), folder, draft); !linked) return linked;
-    return renameat(folder, draft.c_str(), folder, name.c_str()) == 0 ? Status{}
-                                                                      : errno_fault("link", name);
-  });
+  return file ? link_open_file(file.get(), to, path) : errno_fault("open", "/" + source);
 }
 
 Status link_present(const Swap& swap, const std::set<std::string>& lost) {
@@ -171,25 +246,12 @@ Status link_excluded(const Swap& swap, const std::string& list) {
   return done ? linked.commit() : done;
 }
 
-Status separate_kept(const Swap& swap, const std::set<std::string>& lost,
-                     const std::string& shared) {
+Status separate_kept(const Swap& swap, const std::set<std::string>& lost, const std::string& shared,
+                     const std::string& links) {
   const auto kept = open_tree(swap.aside);
   if (!kept) return kept.error().code == ErrorCode::kNotFound ? Status{} : fail(kept.error());
-  if (!name_exists(shared)) {
-    const auto present = open_root(swap.place);
-    if (!present) return fail(present.error());
-    TextList list(shared);
-    Status listed = Finder(*kept).walk([&](const std::string& path, const Name& name) {
-      struct stat used {};
-      if (S_ISREG(name.info.st_mode) && name.info.st_nlink > 1 &&
-          stat_beneath(present->get(), path, used) && used.st_ino == name.info.st_ino &&
-          !lies_in_any(path, lost))
-        list.add(path);
-      return Status{};
-    });
-    if (listed) listed = list.commit();
-    if (!listed) return listed;
-  }
+  if (!name_exists(shared))
+    if (Status listed = list_kept(swap, *kept, lost, shared, links); !listed) return listed;
   const int top = kept->fd.get();
   const Status removed =
       each_text(shared, [&](const std::string& path) { return remove_beneath(top, path); });
@@ -254,6 +316,39 @@ Status rebuild_replaced(const Swap& swap, const std::string& shared) {
   return each_text(shared, [&](const std::string& path) {
     return link_beneath(snapshot->get(), path, tree->get(), path);
   });
+}
+
+Status rejoin_links(const Swap& swap, const std::string& links) {
+  if (!name_exists(links)) return {};
+  struct Linked {
+    bool reused = false;  ///< the first name then has the snapshot's version
+    std::vector<std::string> names = {};
+  };
+  std::map<std::string, Linked> files;
+  const Fd tree = open_folder(AT_FDCWD, swap.tree());
+  Status done = each_text(links, [&](const std::string& text) {
+    const size_t space = text.find(' ');
+    Linked& file = files[text.substr(1, space - 1)];
+    file.names.push_back(text.substr(space + 1));
+    if (text.starts_with('+') && !std::exchange(file.reused, true))
+      std::swap(file.names.front(), file.names.back());
+    return Status{};
+  });
+  for (const auto& [key, file] : files) {
+    const std::string& path = file.names.front();
+    const Fd first = open_file_beneath(tree.get(), path);
+    const Fd original = FileHandle::open(tree.get(), key.substr(key.find(':') + 1));
+    if (done && are_equal(original.get(), first.get()))
+      done = link_open_file(original.get(), tree.get(), path);
+    // A name that there was no room to copy has had the services' writes.
+    struct stat written {};
+    const bool repairs = file.reused && fstat(original.get(), &written) == 0;
+    for (const std::string& other : std::span(file.names).subspan(1))
+      if (done && ((repairs && has_inode(tree.get(), other, written)) ||
+                   are_equal(first.get(), open_file_beneath(tree.get(), other).get())))
+        done = link_beneath(tree.get(), path, tree.get(), other);
+  }
+  return done;
 }
 
 }  // namespace kith::volumes

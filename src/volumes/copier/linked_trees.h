@@ -41,14 +41,18 @@ class TextList {
 /// The same for what snapshots leave out, if the stage has the folder above. Lists that in `list`.
 [[nodiscard]] Status link_excluded(const Swap& swap, const std::string& list);
 /// After the swap: takes the files that are in use out of the kept copy, where the services' writes
-/// would change them, and lists them in `shared`. Those in `lost` stay.
+/// would change them, and lists them in `shared`. Those in `lost` stay. Before that, it lists the
+/// files that had several names in `links`.
 [[nodiscard]] Status separate_kept(const Swap& swap, const std::set<std::string>& lost,
-                                   const std::string& shared);
+                                   const std::string& shared, const std::string& links);
 /// After that: gives the kept copy its own version of each file that also has a name outside it,
 /// as far as the disk has room.
 [[nodiscard]] Status copy_linked_files(const std::string& kept);
 /// Makes `swap.tree()` what an earlier restore has replaced: its kept copy, and the snapshot's
 /// version of the files in `shared`.
 [[nodiscard]] Status rebuild_replaced(const Swap& swap, const std::string& shared);
+/// After that: makes one file of the names in `links` that were one. That is the old file itself,
+/// if it still has a name elsewhere and is unchanged.
+[[nodiscard]] Status rejoin_links(const Swap& swap, const std::string& links);
 
 }  // namespace kith::volumes

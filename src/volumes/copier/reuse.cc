@@ -372,6 +372,7 @@ Status link_stages(const RestoreNotes& notes, const Replacement& one, const Rest
     if (done) done = Placeholders(notes, swap).link();
     if (done)
       done = swap.undoes ? rebuild_replaced(swap, undone.shared(swap)) : link_present(swap, *lost);
+    if (done && swap.undoes) done = rejoin_links(swap, undone.links(swap));
     if (done && !swap.excluded.empty()) done = link_excluded(swap, notes.excluded(swap));
     if (!done) return fail(done.error().code, swap.item.text() + ": " + done.error().message);
     if (syncfs(open_folder(AT_FDCWD, swap.stage).get()) != 0)
@@ -391,7 +392,7 @@ Status separate_all_kept(const RestoreNotes& notes, const Replacement& one) {
         return removed;
     const auto lost = lost_paths(notes, swap);
     Status done = lost ? Status{} : fail(lost.error());
-    if (done && swap.compared_ns != 0) done = separate_kept(swap, *lost, notes.shared(swap));
+    if (done) done = separate_kept(swap, *lost, notes.shared(swap), notes.links(swap));
     if (done) done = copy_linked_files(swap.aside);
     if (!done) return done;
     unlink(notes.placeholders(swap).c_str());

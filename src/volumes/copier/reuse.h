@@ -23,6 +23,7 @@ struct RestoreNotes {
   [[nodiscard]] std::string placeholders(const Swap& swap) const { return of(swap, "/reused-"); }
   [[nodiscard]] std::string lost(const Swap& swap) const { return of(swap, "/lost-"); }
   [[nodiscard]] std::string shared(const Swap& swap) const { return of(swap, "/shared-"); }
+  [[nodiscard]] std::string links(const Swap& swap) const { return of(swap, "/links-"); }
   [[nodiscard]] std::string excluded(const Swap& swap) const { return of(swap, "/excluded-"); }
 
  private:

@@ -152,6 +152,25 @@ def one_path_comes_back_and_nothing_else_changes(lab):
 
 
 @case(hosts=1, **RESTIC)
+def an_undo_brings_back_hard_links(lab):
+    photos = Photos(lab)
+    photos.sh("cd library; mkdir post; head -c 20M /dev/urandom > film; echo one > post/letter")
+    photos.deploy()
+    photos.sh("kith snapshot create photos")
+    photos.sh("cd library; ln film favourite; echo two > post/letter; ln post/letter pinned")
+    film, favourite, letter, pinned = (photos.path(f"library/{name}") for name in ("film", "favourite", "post/letter", "pinned"))
+    content = film.read_bytes()
+
+    photos.sh(f"{RESTORE}; echo later | dd of=library/film conv=notrunc; {RESTORE} --undo")
+    assert film.samefile(favourite) and film.read_bytes() == content and letter.samefile(pinned)
+
+    photos.sh(f"{RESTORE} --path library/post")
+    assert (letter.read_text(), pinned.read_text()) == ("one\n", "two\n")
+    photos.sh(f"{RESTORE} --undo")
+    assert letter.samefile(pinned) and letter.read_text() == "two\n" and letter.stat().st_nlink == 2
+
+
+@case(hosts=1, **RESTIC)
 def damage_is_named_and_stays_a_fault_until_a_snapshot_is_whole(lab):
     photos = Photos(lab)
     server, letter = photos.server, photos.path("library/letter")
