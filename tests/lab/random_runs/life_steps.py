@@ -12,7 +12,7 @@ import images
 import suggestions
 import versions
 from homelab import UNIT
-from host import Host
+from host import CommandFailed, Host
 from random_runs.life_twin import PROJECT_LABEL, Project, containers_of, impose
 from random_runs.life_world import LONGEST_RETURN_S, PATIENCE_S, READS, World
 from systemd_host import SystemdHost
@@ -166,13 +166,32 @@ def remove(world: World) -> bool:
     return True
 
 
+def run_prune(world: World, host: Host) -> None:
+    """With the containerd store, Docker's prune fails if a container is being removed (moby/moby#52012). The owner runs it again.
+
+    That excuses only a container of the owner's projects, and only if it is then gone.
+    """
+    began = int(time.time())
+    try:
+        world.run(host, PRUNE)
+    except CommandFailed as failure:
+        if not (named := re.search(r"rw layer snapshot not found for container (\w+)", str(failure.out))):
+            raise
+        events = f"docker events --since {began} --until 0s -f container={named[1]} -f event=destroy --format json"
+        labels = world.until(lambda: [json.loads(line)["Actor"]["Attributes"] for line in world.run(host, events).splitlines()],
+                             f"container {named[1]}, which has no layer, is removed")[0]
+        assert PROJECT_LABEL in labels, f"kith's own container {labels['name']} has made the owner's prune fail on {host.name}"
+        world.say(f"    it has met the removal of {labels['name']}, and runs again")
+        world.run(host, PRUNE)
+
+
 def prune(world: World) -> bool:
     """On the host that does not serve, it must cost nothing."""
     host = world.dice.choice(world.data_hosts)
     if host is world.idle and world.left:
         return False
     world.say(f"    on {host.name}")
-    world.run(host, PRUNE)
+    run_prune(world, host)
     if host is world.serving:
         world.pruned_while_left = set(world.left)
         for project in world.here():
@@ -379,7 +398,7 @@ def boot(world: World) -> bool:
         power_on(world, host)
     if world.dice.random() < 0.3 and not world.left:
         world.say("    its nightly prune runs")
-        world.run(host, PRUNE)
+        run_prune(world, host)
     world.changed_at = time.monotonic()
     if host is world.primary:
         come_home(world)
