@@ -3,8 +3,10 @@
 #include "bench.h"
 #include "node/leases/lease_controller.h"
 #include "node/networks/network_controller.h"
+#include "node/projects/files_controller.h"
 #include "node/rollouts/rollout_controller.h"
 #include "node/storage/home_controller.h"
+#include "node/store/failover_input.h"
 #include "node/tasks/task_controller.h"
 
 using namespace kith;
@@ -174,6 +176,27 @@ TEST_CASE("home controller: pins a slot to the host where it runs") {
   bench.core.store.publish(task_key(task.node, task.id), encode(task), bench.core.now);
   bench.run();
   CHECK(bench.service("db").homes == std::map<uint32_t, NodeId>{{1, bench.ctx.self()}});
+}
+
+TEST_CASE("files controller: a host that follows the files is in doubt until it has the latest") {
+  Bench bench;
+  auto& files = bench.add<FilesController>(bench.tasks);
+  REQUIRE(bench.ask(
+      CreateService{spec_of("app_web", "", R"(,"Labels":{"com.docker.stack.namespace":"app"})")}));
+  REQUIRE(bench.ask(PublishFiles{{.project = "app", .read = {"/app/compose.yaml"}}}));
+  const uint64_t version = bundle_in(*bench.ctx.catalog.data().at(bundle_key("app")))->version;
+  const auto doubt = [&] {
+    return failover_input(bench.ctx).files_doubt({"app_web", 1, {}}, bench.ctx.self());
+  };
+  CHECK_FALSE(doubt());
+
+  CopierFacts facts{true};
+  facts.files["app"].state = {.version = version + 1, .joined = true, .ready = true};
+  files.handle(facts);
+  CHECK(doubt().name() == "storage_unchecked");
+  facts.files["app"].state.version = version;
+  files.handle(facts);
+  CHECK_FALSE(doubt());
 }
 
 TEST_CASE("disk queue: staged rows wait behind an edit, and are written again after a failure") {

@@ -220,19 +220,22 @@ Result<Reason> FilesController::hold_start(StartTask& start) {
   return report->second.state.ready ? Reason{} : hold(report->second.state.trouble);
 }
 
-/// A host that has no copy of the slot's data gets the files with the task.
+/// A host that has neither the files nor a copy of the slot's data gets the files with the task.
 Reason FilesController::doubt(const SlotKey& slot, const NodeId& host) const {
-  if (!mounts_.contains(slot.service)) return {};
+  const FileBundle* bundle = bundle_of(slot.service);
+  const bool mounts = mounts_.contains(slot.service);
+  if (!mounts && bundle == nullptr) return {};
   const std::string name = ctx_.catalog.name_of(host);
   const auto because = [&](const std::string& why) {
     return why.empty() ? Reason{} : Reason{ReasonCode::kFilesNotCurrent, slot, name, {why}};
   };
-  if (lacks_mounts(slot.service)) return because(kFilesUnpublished);
-  const FileBundle* bundle = bundle_of(slot.service);
+  if (mounts && lacks_mounts(slot.service)) return because(kFilesUnpublished);
   const ProjectFilesState* state = state_on(host, bundle->project);
-  if (state != nullptr && state->version == bundle->version) return because(state->trouble);
+  if (state != nullptr && state->version == bundle->version)
+    return mounts ? because(state->trouble) : Reason{};
   const CopySet* set = ctx_.work.storage().copy_set_of(slot);
-  if (set == nullptr || !set->record.standbys.contains(host)) return {};
+  if (state == nullptr && (!mounts || set == nullptr || !set->record.standbys.contains(host)))
+    return {};
   return {ReasonCode::kStorageUnchecked, slot, name};
 }
 
