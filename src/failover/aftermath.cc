@@ -48,8 +48,14 @@ void Aftermath::judge(const ServiceDoc& doc, TaskFate& fate) {
   const SlotTarget* target = assignment_.find(fate.slot);
   if (target != nullptr && !target->all_refused) fate.to = target->target;
   const CopySet* copies = copies_of(fate.slot);
-  if (target != nullptr && target->seated && copies == nullptr)
-    return (void)is(kMoves, reason(Code::kAlreadyRuns, fate, fate.to));
+  if (target != nullptr && target->seated && copies == nullptr) {
+    // That task's record may be from before its host failed.
+    if (const auto node = find_node(view_, fate.to); node && !view_.nodes[*node].runs_tasks)
+      is(kUnsure, reason(Code::kStandbyInDoubt, fate, fate.to, {"its Docker is down"}));
+    else if (!before_.files_doubt || !is(kUnsure, before_.files_doubt(fate.slot, fate.to)))
+      is(kMoves, reason(Code::kAlreadyRuns, fate, fate.to));
+    return;
+  }
   if (is(kWaits, stays_down(doc, fate)) || is(kMovesWithoutData, data_lost(doc, fate)) ||
       is(kUnsure, doubt(doc, fate)))
     return;

@@ -232,6 +232,21 @@ bool has_current_tasks(const Context& ctx, const NodeInfo& info, Epoch epoch) {
   });
 }
 
+/// Its host is dead, or has returned and not looked at it yet while another host has taken over.
+bool is_lost(const Context& ctx, const TaskIndex::Entry& said) {
+  const TaskRecord& task = *said.record;
+  if (!present(task)) return false;
+  if (ctx.work.hidden(task.node)) return true;
+  const Member* member = ctx.members.find(task.node);
+  if (member == nullptr || said.epoch >= member->epoch) return false;
+  for (const TaskIndex::Entry& entry : ctx.catalog.tasks_by_slot()->of(task.slot))
+    if (const TaskRecord& next = *entry.record; next.node != task.node && present(next) &&
+                                                !next.moving && outranks(next, task) &&
+                                                !ctx.work.hidden(next.node))
+      return true;
+  return false;
+}
+
 /// Both sides have made the ingress network by themselves, with the same settings.
 bool is_same_ingress(const Context& ctx, const Conflict& conflict) {
   const Document* now = ctx.store.docs().find(conflict.lost.key);
@@ -419,8 +434,7 @@ std::vector<TaskRecord> tasks_matching(const Context& ctx, const TaskTest& wante
     const TaskRecord& record = *entry.record;
     while (service != all.end() && service->first < record.slot.service) ++service;
     const bool known = service != all.end() && service->second->id == record.service_id;
-    if (wanted(record, known ? &service->second->spec : nullptr) &&
-        !(present(record) && ctx.work.hidden(record.node)))
+    if (wanted(record, known ? &service->second->spec : nullptr) && !is_lost(ctx, entry))
       out.push_back(as_shown(record));
   });
   return in_listing_order(std::move(out), {});
@@ -437,10 +451,9 @@ std::vector<TaskRecord> tasks(const Context& ctx, bool lost, const std::string& 
   std::vector<TaskRecord> out;
   std::set<SlotKey> held;
   const auto add = [&](const TaskIndex::Entry& task) {
-    const bool here = present(*task.record);
-    const bool hidden = here && ctx.work.hidden(task.record->node);
+    const bool hidden = is_lost(ctx, task);
     if (hidden && !lost) return;
-    if (here && !hidden) held.insert(held.end(), task.record->slot);
+    if (present(*task.record) && !hidden) held.insert(held.end(), task.record->slot);
     out.push_back(as_shown(*task.record));
     if (hidden) out.back().desired = TaskState::kShutdown;
   };

@@ -58,10 +58,11 @@ class ReplicaJudge {
   ReplicaHealth run() {
     const TaskRecord* coming = nullptr;
     for (const TaskRecord* task : tasks_) {
-      if (healthy(*task))
-        out_.serving = task;
-      else if (present(*task) && (coming == nullptr || task->failures > coming->failures))
+      if (healthy(*task)) {
+        if (out_.serving == nullptr || !docker_down(*task)) out_.serving = task;
+      } else if (present(*task) && (coming == nullptr || task->failures > coming->failures)) {
         coming = task;
+      }
     }
     if (out_.serving != nullptr) judge_running(*out_.serving);
     if (out_.serving != nullptr && out_.reason.empty()) judge_outdated(*out_.serving);
@@ -74,9 +75,13 @@ class ReplicaJudge {
   }
 
  private:
+  [[nodiscard]] bool docker_down(const TaskRecord& task) const {
+    const auto node = nodes_.find(task.node);
+    return node != nodes_.end() && node->second->engine.present && !node->second->engine.up;
+  }
+
   void judge_running(const TaskRecord& task) {
-    if (const auto node = nodes_.find(task.node);
-        node != nodes_.end() && node->second->engine.present && !node->second->engine.up) {
+    if (docker_down(task)) {
       out_.serving = nullptr;
       return say(ServiceProblem::kWaiting, task, "may not be running: Docker is down" + on(task));
     }

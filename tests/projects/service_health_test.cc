@@ -313,6 +313,18 @@ TEST_CASE("health: a task on a host whose Docker is down does not count as runni
   CHECK(world.first().state == ServiceState::kDown);
 }
 
+TEST_CASE("health: an earlier task on a host whose Docker is down neither serves nor stands by") {
+  World world;
+  const ServiceDoc& doc = world.add("web", {1});
+  world.tasks.push_back(test::make_task(doc, 1, world.id(0)));
+  world.nodes[0].view.engine.up = world.nodes[0].view.runs_tasks = false;
+  const ServiceHealth health = world.first();
+  CHECK(health.state == ServiceState::kUp);
+  CHECK(health.hosts == std::vector<std::string>{"bee"});
+  CHECK(health.forecast.sentence() ==
+        "If bee fails, web.1 may not work on ant: its Docker is down.");
+}
+
 TEST_CASE("health: a service is not up before a host that has booted has listed its containers") {
   World world;
   world.add("web", {0});

@@ -142,6 +142,32 @@ def compose_cannot_start_on_a_standby_and_kith_can(lab):
     assert not app.file(first, "data").is_symlink() and not first.docker("volume", "ls", "-q").strip()
 
 
+@case(hosts=2, seconds=300)
+def a_host_that_returns_before_its_docker_protects_nothing_until_its_files_are_current(lab):
+    first, second = lab
+    app = Project(lab)
+    app.create(first, {"web": {"volumes": ["./data:/data", "./web.conf:/web.conf:ro"]}}, {"web.conf": "one"})
+    app.run(first, "kith protect --yes")
+    first.power_off()
+    wait_for(lambda: second.nodes()["h1"] == "down", 60)
+    app.run(second, "kith move --stack app h2; echo two > web.conf; kith deploy")
+
+    first.power_on(mount_own_folder)
+    first.stop_docker()
+    first.start_agent()
+    wait_for(lambda: "Docker is down on h1" in second.cli("status", check=False).stdout, 60, "h1 is back without Docker", every=0.5)
+    status = second.cli("status", check=False).stdout
+    assert "1 service would not survive" in status and "may not be running" not in status, status
+    tasks = second.kith.get("/tasks")
+    assert [task["DesiredState"] for task in tasks].count("running") == 1, tasks
+
+    first.start_docker()
+    app.wait(second, "manual")
+    assert app.file(first, "web.conf").read_text() == "two\n"
+    app.run(first, "echo three > web.conf; kith deploy")
+    assert app.inside(second, "cat /web.conf") == "three"
+
+
 @case(hosts=2, patient=True, seconds=300)
 def a_project_folder_can_be_data_and_excluded_data_loses_its_marker(lab):
     first, second = lab
