@@ -8,6 +8,7 @@ import fcntl
 import json
 import os
 import re
+import shlex
 import shutil
 import subprocess
 import tempfile
@@ -34,9 +35,18 @@ PATCH, PATCH_AT = b"new ", 20_000
 REPLICAS = {"web": 3, "notes": 1, "leader": 1}
 
 
+def draft_compilers(source: str) -> dict[str, str]:
+    """The environment in which the tree at `source` is compiled fastest without optimisation."""
+    if not shutil.which("clang++-19"):
+        return {}
+    launcher = [f"{REPO}/packaging/compile_unit.py", *(["ccache"] if shutil.which("ccache") else [])]
+    return {"CC": "clang-19", "CXX": shlex.join([*launcher, "clang++-19"]), "CCACHE_BASEDIR": source, "CCACHE_NOHASHDIR": "1"}
+
+
 def binary(version: str = FIRST, optimised: bool = False) -> Path:
     """Built from this repository's history on first use. `optimised`: as it was released, for benchmarks, which takes much longer."""
-    draft = () if optimised else ("-Dbuildtype=plain", "-Doptimization=0")
+    # The launcher's precompiled header replaces those that 0.2.0 makes for each library.
+    draft = () if optimised else ("-Dbuildtype=plain", "-Doptimization=0", "-Db_pch=false", "-Dunity_size=48")
 
     def build(folder: Path) -> None:
         with tempfile.TemporaryDirectory(dir=folder) as source:
@@ -44,7 +54,7 @@ def binary(version: str = FIRST, optimised: bool = False) -> Path:
             output_of("tar", "-C", source, "-xf", f"{source}/source.tar")
             # 0.1.0 has its unity builds only under sanitizers.
             output_of("sed", "-i", "s/^unity = sanitized ?/unity = true ?/", f"{source}/meson.build")
-            compilers = {"CC": "clang-19", "CXX": "clang++-19"} if draft and shutil.which("clang++-19") else {}  # faster than g++
+            compilers = draft_compilers(source) if draft else {}
             jobs = os.environ.get("KITH_JOBS") or str(len(os.sched_getaffinity(0)))
             for command in (("meson", "setup", "build", *draft, "-Dwerror=false", "-Dwarning_level=0"),
                             ("ninja", "-C", "build", "-j", jobs, "src/kith")):
