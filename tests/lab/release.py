@@ -24,8 +24,8 @@ from lab import Lab, image_tar, wait_for
 from lan import deploy, on
 from specs import as_stored
 
-COMMITS = {"0.1.0": "5d57d9a", "0.2.0": "e449aaf", "0.3.0": "c4a09e0b", "0.4.0": "81b93323"}
-FIRST, SECOND, THIRD, *_, LAST = COMMITS
+COMMITS = {"0.1.0": "5d57d9a", "0.2.0": "e449aaf", "0.3.0": "c4a09e0b", "0.4.0": "81b93323", "0.5.0": "c34e7ce1"}
+FIRST, SECOND, THIRD, FOURTH, *_, LAST = COMMITS
 SAMPLES = Path(REPO) / "tests" / "formats"
 SECRET = "sample secret"
 PORT, PROJECT_PORT, LOOPBACK_PORT = 8080, 8081, 8082
@@ -70,6 +70,10 @@ def second_binary() -> Path:
 
 def third_binary() -> Path:
     return binary(THIRD)
+
+
+def fourth_binary() -> Path:
+    return binary(FOURTH)
 
 
 def last_binary() -> Path:

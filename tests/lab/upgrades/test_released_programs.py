@@ -1,4 +1,4 @@
-"""Programs that were written for the last release, against this version."""
+"""Programs that were written for a release, against this version."""
 
 import json
 import os
@@ -24,6 +24,7 @@ REPORTS = ("status", "node ls", "service ls", "service ps web", "ps -p mail", "v
            "schedule ls", "conflicts", "explain web.1", "doctor")
 # Their keys are data: which counters, events and tasks there are differs between two moments.
 OPEN_MAPS = ("counters", "attributes", "Labels")
+NEEDS = (versions.compose, outside.programs, lambda: images.archive("restic"))
 
 
 def shape(value, path):
@@ -80,10 +81,8 @@ def use(lab, binary):
     wait_protected(other, "mail")
 
 
-@case(agents=False, patient=True, seconds=1500, **release_project.LAB,
-      needs=(release.last_binary, versions.compose, outside.programs, lambda: images.archive("restic")))
-def every_key_and_metric_of_the_last_release_is_there_and_its_command_line_works(lab):
-    old = release.last_binary()
+def compare_with(lab, version):
+    old = release.binary(version)
     release_project.start_cluster(lab, old)
     home, other, witness = lab
     diary, server = DiaryInPlace(), RestServer(lab)
@@ -104,7 +103,17 @@ def every_key_and_metric_of_the_last_release_is_there_and_its_command_line_works
         host.binary = None
         host.start_agent()  # installs the binary
         host.systemctl("restart", "kith", timeout=120)
-        wait_for(lambda: host.kith.get("/kith/v1/status")["version"] != release.LAST, 60, "the new agent answers")
+        wait_for(lambda: host.kith.get("/kith/v1/status")["version"] != version, 60, "the new agent answers")
     use(lab, old)
     for binary in (old, home.binary):
         assert missing(before, answers(lab, binary)) == [], binary
+
+
+@case(agents=False, patient=True, needs=(release.fourth_binary, *NEEDS), seconds=1500, **release_project.LAB)
+def every_key_and_metric_of_the_fourth_release_is_there_and_its_command_line_works(lab):
+    compare_with(lab, release.FOURTH)
+
+
+@case(agents=False, patient=True, needs=(release.last_binary, *NEEDS), seconds=1500, **release_project.LAB)
+def every_key_and_metric_of_the_last_release_is_there_and_its_command_line_works(lab):
+    compare_with(lab, release.LAST)

@@ -159,6 +159,11 @@ def a_cluster_of_the_third_release_is_upgraded_host_by_host_under_traffic(lab):
     upgrade_with_copies(lab, release.THIRD)
 
 
+@case(hosts=3, agents=False, br_netfilter=True, patient=True, needs=(release.fourth_binary,), seconds=600)
+def a_cluster_of_the_fourth_release_is_upgraded_host_by_host_under_traffic(lab):
+    upgrade_with_copies(lab, release.FOURTH)
+
+
 @case(hosts=3, agents=False, br_netfilter=True, patient=True, needs=(release.last_binary,), seconds=600)
 def a_cluster_of_the_last_release_is_upgraded_host_by_host_under_traffic(lab):
     upgrade_with_copies(lab, release.LAST)
@@ -223,10 +228,9 @@ def busy_protected_projects_are_upgraded_in_place_then_fail_over_and_restore_an_
     diary.check(lab["h2"], "old")
 
 
-@case(agents=False, patient=True, needs=(release.last_binary, versions.compose, *RESTIC), seconds=1200, **release_project.LAB)
-def a_busy_protected_host_is_upgraded_then_fails_over_goes_home_and_restores_an_old_snapshot(lab):
+def upgrade_a_busy_host(lab, version):
     home, diary = lab["h1"], DiaryInPlace()
-    snapshot = upgrade_busy_projects(lab, release.LAST, diary)
+    snapshot = upgrade_busy_projects(lab, version, diary)
     diary.write(lab["h2"], "away")
     suggestions.run(home, "kith move --all h1", limit=400)
     diary.check(home, "away")
@@ -234,11 +238,21 @@ def a_busy_protected_host_is_upgraded_then_fails_over_goes_home_and_restores_an_
     diary.check(home, "old")
 
 
-@case(agents=False, needs=(release.last_binary, versions.compose), seconds=1200)
+@case(agents=False, patient=True, needs=(release.fourth_binary, versions.compose, *RESTIC), seconds=1200, **release_project.LAB)
+def a_busy_protected_host_of_the_fourth_release_is_upgraded_then_fails_over_goes_home_and_restores_an_old_snapshot(lab):
+    upgrade_a_busy_host(lab, release.FOURTH)
+
+
+@case(agents=False, patient=True, needs=(release.last_binary, versions.compose, *RESTIC), seconds=1200, **release_project.LAB)
+def a_busy_protected_host_of_the_last_release_is_upgraded_then_fails_over_goes_home_and_restores_an_old_snapshot(lab):
+    upgrade_a_busy_host(lab, release.LAST)
+
+
+@case(agents=False, needs=(release.fourth_binary, versions.compose), seconds=1200)
 def hosts_of_two_versions_protect_each_other_and_get_fates_with_the_last_upgrade(lab):
     old, new, witness = lab
     for host in lab:
-        host.binary = release.last_binary()
+        host.binary = release.fourth_binary()
     home = Homelab(lab)
 
     def upgrade(host):
