@@ -12,6 +12,7 @@ import shlex
 import shutil
 import subprocess
 import tempfile
+from collections.abc import Callable
 from pathlib import Path
 from typing import Any
 
@@ -78,6 +79,11 @@ def fourth_binary() -> Path:
 
 def last_binary() -> Path:
     return binary(LAST)
+
+
+# A test lists one of these in `needs` for each release that it runs.
+BUILDERS: dict[Callable[[], Path], str] = {binary: FIRST, second_binary: SECOND, third_binary: THIRD, fourth_binary: FOURTH,
+                                           last_binary: LAST}
 
 
 def start_cluster(lab: Lab, version: str) -> None:

@@ -235,7 +235,7 @@ def ports_work_during_an_upgrade_that_isolates_running_containers(lab):
     h1, h2 = hosts
     move_outside(client, hosts)
     for host in hosts:
-        host.binary = release.binary("0.2.0")
+        host.binary = release.second_binary()
     lab.start_agents(hosts)
     ports, inside = {h1: 5001, h2: 5002}, {}
     for host, port in ports.items():

@@ -48,14 +48,10 @@ def check_restored(book, host):
     assert "restore of book" not in status, status
 
 
-def driving_binary():
-    return release.binary("0.3.0")
-
-
 def kill_agent_after(book, host, step):
     """The command of 0.3.0 drives the steps itself, so its restore stays unfinished."""
     with KillsUponAnswer(host, step) as relay:
-        command = book.start(host, RESTORE, relay.socket, driving_binary())
+        command = book.start(host, RESTORE, relay.socket, release.third_binary())
         output = command.communicate(timeout=400)[0]
     assert (command.returncode, relay.status) == (1, 200) and "is unfinished" in output, output
     host.agent.wait()
@@ -129,7 +125,7 @@ def a_new_cluster_fails_over_like_the_old_one(lab):
     check_restored(book, standby)
 
 
-@case(hosts=3, **RESTIC | {"needs": (outside.programs, driving_binary)})
+@case(hosts=3, **RESTIC | {"needs": (outside.programs, release.third_binary)})
 def an_unfinished_restore_is_abandoned_or_continued(lab):
     home, standby, witness = lab
     book, server, first = protected_with_snapshot(lab)
