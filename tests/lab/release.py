@@ -16,6 +16,7 @@ from collections.abc import Callable
 from pathlib import Path
 from typing import Any
 
+import release_fates
 import release_project
 from cases import create, views_agree, wait_each_once
 from copies import copies_folder, volume_path, wait_standby
@@ -196,6 +197,7 @@ def write_samples(folder: Path) -> None:
         shutil.copytree(host.data_dir, folder / "data_dir", ignore=shutil.ignore_patterns("lock", "guard.*", "*.sock"))
     release_project.write_samples(folder / "protected", last_binary(), release_project.Diary())
     release_project.write_samples(folder / "in-place", last_binary(), release_project.DiaryInPlace())
+    release_fates.write_samples(folder / "fates", last_binary())
     print(f"wrote {os.path.relpath(folder)}")
 
 

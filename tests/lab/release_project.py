@@ -45,13 +45,16 @@ PLACES = ("/named/notes", "/folder/notes", "/single", "/anonymous/notes")
 class Diary:
     protect_command = "kith protect"
 
-    def __init__(self, name: str = NAME) -> None:
-        self.name, self.folder = name, f"{DATA_FOLDER}/{name}"
+    def __init__(self, name: str = NAME, parent: str = DATA_FOLDER) -> None:
+        self.name, self.folder = name, f"{parent}/{name}"
 
-    def protect(self, host: SystemdHost, port: int = 8080, address: str = ADDRESS) -> None:
+    def put_files(self, host: SystemdHost, port: int) -> None:
         files = {"compose.yaml": COMPOSE, ".env": f"PORT={port}\n", "app.env": "WORD=env\n", "app.conf": "conf\n", "single.db": ""}
         for name, text in files.items():
             put(host, f"{self.folder}/{name}", text)
+
+    def protect(self, host: SystemdHost, port: int = 8080, address: str = ADDRESS) -> None:
+        self.put_files(host, port)
         self.run(host, f"{self.protect_command} --yes --address {address} --exclude {BUSYBOX}")
 
     def containers(self, host: SystemdHost) -> list[dict[str, Any]]:
@@ -126,6 +129,23 @@ def _identities(host: SystemdHost) -> dict[str, str]:
     return {path: ".".join(str(int(part)) for part in numbers.split(".")) for numbers, path in (line.split(" ", 1) for line in lines)}
 
 
+def save_samples(folder: Path, lab: Lab, server: RestServer, facts: dict[str, Any]) -> None:
+    """Leaves the agents frozen. `facts` go to expected.json."""
+    facts = facts | {"key": lab.key, "identities": {}}
+    (folder / "image.tar.gz").write_bytes(gzip.compress(lab["h1"].engine.raw("GET", f"/images/{IMAGE}/get")[1]))
+    lab.each(lambda host: host.systemctl("kill", "--signal=STOP", "kith", "kith-copier"))  # an orderly stop would move the project
+    for host in lab:
+        archive = f"{lab.dir}/{host.name}.tar.gz"
+        host.run("tar", "--format=posix", "--xattrs", "--ignore-failed-read", "--exclude=backingFsBlockDev", "--exclude=*-shm",
+                 "-czf", archive, *STORED, GATE)
+        shutil.copy(archive, folder)
+    for host in lab.others("h3"):
+        ledger = host.path(f"{COPIES}/ledger.json").read_text()
+        facts["identities"][host.name] = {path: identity for path, identity in _identities(host).items() if identity in ledger}
+    shutil.make_archive(str(folder / "repository"), "gztar", server.folder())
+    (folder / "expected.json").write_text(json.dumps(facts, indent=1, sort_keys=True) + "\n")
+
+
 def write_samples(folder: Path, binary: Path, diary: Diary) -> None:
     """The snapshot has the note "old", and both copies have "new"."""
     folder.mkdir()
@@ -138,19 +158,7 @@ def write_samples(folder: Path, binary: Path, diary: Diary) -> None:
         shutil.copyfile(f"{lab.dir}/recovery.json", folder / "recovery.json")
         diary.run(home, f"echo http://{server.address}/sample | kith alerts add phone --no-test --format ntfy -; kith drill")
         diary.write(home, "new")
-        facts = {"key": lab.key, "snapshot": snapshot, "settings": settings(home), "identities": {}}
-        (folder / "image.tar.gz").write_bytes(gzip.compress(home.engine.raw("GET", f"/images/{IMAGE}/get")[1]))
-        lab.each(lambda host: host.systemctl("kill", "--signal=STOP", "kith", "kith-copier"))  # an orderly stop would move the project
-        for host in lab:
-            archive = f"{lab.dir}/{host.name}.tar.gz"
-            host.run("tar", "--format=posix", "--xattrs", "--ignore-failed-read", "--exclude=backingFsBlockDev", "--exclude=*-shm",
-                     "-czf", archive, *STORED, GATE)
-            shutil.copy(archive, folder)
-        for host in lab.others("h3"):
-            ledger = host.path(f"{COPIES}/ledger.json").read_text()
-            facts["identities"][host.name] = {path: identity for path, identity in _identities(host).items() if identity in ledger}
-        shutil.make_archive(str(folder / "repository"), "gztar", server.folder())
-        (folder / "expected.json").write_text(json.dumps(facts, indent=1, sort_keys=True) + "\n")
+        save_samples(folder, lab, server, {"snapshot": snapshot, "settings": settings(home)})
 
 
 def install_samples(folder: Path, lab: Lab, server: RestServer) -> dict[str, Any]:

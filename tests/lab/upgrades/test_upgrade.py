@@ -10,6 +10,7 @@ from pathlib import Path
 import images
 import outside
 import release
+import release_fates
 import release_project
 import suggestions
 import versions
@@ -23,6 +24,7 @@ from lan import deploy, on
 from outside import RestServer
 from owner import project_state, wait_protected
 from release_project import Diary, DiaryInPlace
+from systemd_host import DATA_FOLDER
 from traffic import Client, ask_once
 
 VOTER_SILENCE_S = 20  # a restarted agent grants no lease for this long
@@ -384,6 +386,17 @@ def the_sample_files_of_the_fourth_release_open_with_a_standby_and_its_log_of_ro
     open_with_a_standby(lab, "0.4.0")
 
 
+@case(hosts=3, agents=False, seconds=240)
+def the_sample_files_of_the_fifth_release_open_with_a_standby_and_its_log_of_rounds(lab):
+    open_with_a_standby(lab, "0.5.0")
+
+
+def check_all_was_read(lab):
+    for host in lab:
+        for fault in ("cannot read", "cannot be read", "damaged"):
+            assert fault not in warnings(host) + host.log(), (host.name, fault)
+
+
 def open_with_a_protected_project(lab, version):
     home, standby, witness = lab
     diary, server = Diary(), RestServer(lab)
@@ -409,8 +422,7 @@ def open_with_a_protected_project(lab, version):
     diary.check(standby, "old")
     for host in lab:
         assert host is witness or host.path(f"{diary.folder}/compose.yaml").read_text() == release_project.COMPOSE
-        for fault in ("cannot read", "cannot be read", "damaged"):
-            assert fault not in warnings(host) + host.log(), (host.name, fault)
+    check_all_was_read(lab)
 
 
 @case(agents=False, patient=True, needs=RESTIC, seconds=900, **release_project.LAB)
@@ -423,10 +435,14 @@ def the_sample_files_of_the_fourth_release_open_with_a_protected_project_and_its
     open_with_a_protected_project(lab, "0.4.0")
 
 
-@case(agents=False, patient=True, needs=(versions.compose, *RESTIC), seconds=900, **release_project.LAB)
-def the_sample_files_of_the_fourth_release_open_with_a_protected_host_its_gate_and_its_snapshot(lab):
+@case(agents=False, patient=True, needs=RESTIC, seconds=900, **release_project.LAB)
+def the_sample_files_of_the_fifth_release_open_with_a_protected_project_and_its_snapshot(lab):
+    open_with_a_protected_project(lab, "0.5.0")
+
+
+def open_with_a_protected_host(lab, version):
     home, standby, witness = lab
-    samples, diary, server = release.SAMPLES / "0.4.0" / "in-place", DiaryInPlace(), RestServer(lab)
+    samples, diary, server = release.SAMPLES / version / "in-place", DiaryInPlace(), RestServer(lab)
     expected = release_project.install_samples(samples, lab, server)
 
     def gate_refuses(host):
@@ -449,11 +465,65 @@ def the_sample_files_of_the_fourth_release_open_with_a_protected_host_its_gate_a
     diary.run(home, f"kith snapshot setup --env-file {server.env_file()}")  # pins this machine's image of restic
     diary.run(home, f"kith snapshot restore {diary.name} {expected['snapshot']} --yes")
     diary.check(home, "old")
-    for host in lab:
-        for fault in ("cannot read", "cannot be read", "damaged"):
-            assert fault not in warnings(host) + host.log(), (host.name, fault)
+    check_all_was_read(lab)
 
     lab.replace(*lab)
     release_project.start_cluster(lab, None)
     suggestions.run(lab["h1"], f"kith snapshot restore --all --yes --recovery-file {samples}/recovery.json", limit=400)
     diary.check(lab["h1"], "old")
+
+
+@case(agents=False, patient=True, needs=(versions.compose, *RESTIC), seconds=900, **release_project.LAB)
+def the_sample_files_of_the_fourth_release_open_with_a_protected_host_its_gate_and_its_snapshot(lab):
+    open_with_a_protected_host(lab, "0.4.0")
+
+
+@case(agents=False, patient=True, needs=(versions.compose, *RESTIC), seconds=900, **release_project.LAB)
+def the_sample_files_of_the_fifth_release_open_with_a_protected_host_its_gate_and_its_snapshot(lab):
+    open_with_a_protected_host(lab, "0.5.0")
+
+
+@case(agents=False, patient=True, needs=RESTIC, seconds=900, **release_project.LAB)
+def the_sample_files_of_the_fifth_release_open_with_a_left_project_and_a_mount_of_a_parent_folder(lab):
+    home, standby, _ = lab
+    server, moved, left = RestServer(lab), release_fates.MOVED, release_fates.LEFT
+    expected = release_project.install_samples(release.SAMPLES / "0.5.0" / "fates", lab, server)
+
+    def inodes():
+        """Of the notes in the projects' folders and their copies. A new first copy would change them."""
+        return [sorted(host.run("find", DATA_FOLDER, "-name", "notes", "-printf", "%i\\n").split()) for host in (home, standby)]
+
+    def shows_the_stored_fates(host):
+        assert release_fates.fates(host) == expected["fates"], release_fates.fates(host)
+        return True
+
+    before = inodes()
+    assert [len(found) for found in before] == [len(moved) + 1] * 2, before
+    lab.start_agents(ready=False)
+    for project in moved:
+        project.check(standby, "away")
+        wait_protected(standby, project.name)
+    release_fates.check_parent(standby, "away")
+    for host in lab:
+        wait_for(lambda: shows_the_stored_fates(host), 60, f"{host.name} shows the stored fates", every=1)
+        assert release_fates.lasting(release_project.settings(host)) == release_fates.lasting(expected["settings"])
+    assert left.containers(home) == left.containers(standby) == []
+    assert inodes() == before and kept(standby) == []
+
+    for project in moved:
+        project.write(standby, "back")
+    suggestions.run(home, "kith move --all h1", limit=400)
+    left.check(home, "late")
+    for project in moved:
+        project.check(home, "back")
+    release_fates.check_parent(home, "back")
+    for project in (*moved, left):
+        wait_protected(home, project.name)
+    assert kept(home) == []
+
+    diary = release_fates.INNER[0]
+    diary.run(home, f"kith snapshot setup --env-file {server.env_file()}")  # pins this machine's image of restic
+    diary.run(home, f"kith snapshot restore {diary.name} {expected['snapshot']} --yes")
+    diary.check(home, "old")
+    left.check(home, "late")
+    check_all_was_read(lab)

@@ -1,0 +1,106 @@
+"""A protected host after a failover, with a left project and a mount of a parent folder, as releases since 0.5.0 store it.
+
+h2 runs diary and wiki, whose folders lie in PARENT, and backup, which reads PARENT. h1 is their home and their standby.
+mail is left on h1, and h2 has an older copy of it.
+
+    Note   Where it is
+    old    the snapshot
+    new    mail's copy on h2
+    late   mail's data on h1
+    away   the other projects' data on h2, and its copy on h1
+"""
+
+import json
+from pathlib import Path
+from typing import Any
+
+import release_project
+import versions
+from folders import put
+from home_projects import take_port
+from lab import Lab, wait_for
+from outside import RestServer
+from owner import project_state
+from release_project import ADDRESS, BUSYBOX, PLACES, DiaryInPlace
+from systemd_host import DATA_FOLDER, SystemdHost
+
+PARENT = f"{DATA_FOLDER}/apps"
+INNER = (DiaryInPlace("diary", PARENT), DiaryInPlace("wiki", PARENT))
+READER, LEFT = DiaryInPlace("backup"), DiaryInPlace("mail")
+MOVED = (*INNER, READER)
+PORTS = {project: port for port, project in enumerate((*MOVED, LEFT), 8080)}
+LOOSE_FILE, LOOSE_TEXT = "readme", "of no project"
+UNIT_LABEL = "io.kith.in-place"
+
+
+def fates(host: SystemdHost) -> dict[str, Any]:
+    """By project."""
+    return {one["name"]: {key: one[key] for key in ("fate", "data_on", "primary", "home", "directory")}
+            for one in host.kith.get("/kith/v1/projects")}
+
+
+def lasting(settings: dict[str, Any]) -> dict[str, Any]:
+    """Without the ID of the unit's task, which is new after each boot."""
+    (service, spec), = settings["services"].items()
+    unit = json.loads(spec["Labels"][UNIT_LABEL]) | {"task": ""}
+    return settings | {"services": {service: spec | {"Labels": spec["Labels"] | {UNIT_LABEL: unit}}}}
+
+
+def check_parent(host: SystemdHost, note: str) -> None:
+    """Through the reader's mount."""
+    assert READER.inside(host, "ls -A /apps").split() == sorted([LOOSE_FILE, *(project.name for project in INNER)])
+    assert READER.inside(host, f"cat /apps/{LOOSE_FILE}") == LOOSE_TEXT
+    for project in INNER:
+        assert READER.inside(host, f"cd /apps/{project.name}; cat folder/notes single.db").split() == [note] * 2, project.name
+
+
+def _protect(home: SystemdHost) -> None:
+    home.lab.add_plugin(versions.compose())
+    put(home, f"{PARENT}/{LOOSE_FILE}", LOOSE_TEXT)
+    put(home, f"{READER.folder}/compose.override.yaml", json.dumps({"services": {"app": {"volumes": [f"{PARENT}:/apps:ro"]}}}))
+    for project, port in PORTS.items():
+        project.put_files(home, port)
+        project.run(home, "docker compose --progress quiet up -d")
+    READER.run(home, f"kith protect --all --yes --address {ADDRESS} --exclude {BUSYBOX} --return-after 24h")
+
+
+def _fail_over(home: SystemdHost, standby: SystemdHost) -> None:
+    """A program on the standby has the port of LEFT meanwhile. The home gets writes that its copier has not seen."""
+    container, = LEFT.containers(home)
+    mounts = home.engine.get(f"/containers/{container['Id']}/json")["Mounts"]
+    files = [mount["Source"] + place.removeprefix(mount["Destination"])
+             for mount in mounts for place in PLACES if place.startswith(mount["Destination"])]
+    program = take_port(standby, PORTS[LEFT])
+    wait_for(lambda: all(project_state(host, LEFT.name)["fate"] == "unfit" for host in home.lab), 120, "mail is unfit", every=1)
+    for host in home.lab:
+        host.drive.sync()  # Docker does not sync the layers of an image
+    home.power_off()
+    for project in MOVED:
+        project.check(standby, "new")
+    program.terminate()
+    program.wait()
+    home.power_on()
+    for file in files:
+        put(home, file, "late\n")
+    home.start_agent(timeout=60)
+
+
+def write_samples(folder: Path, binary: Path) -> None:
+    folder.mkdir()
+    with Lab(**release_project.LAB, patient=True) as lab:
+        release_project.start_cluster(lab, binary)
+        home, standby, server = lab["h1"], lab["h2"], RestServer(lab)
+        _protect(home)
+        for project in PORTS:
+            project.write(home, "old")
+        snapshot = READER.snapshot(home, server)
+        for project in PORTS:
+            project.write(home, "new")
+        _fail_over(home, standby)
+        for project in MOVED:
+            project.write(standby, "away")
+        check_parent(standby, "away")
+        wait_for(lambda: all(fates(host) == fates(standby) for host in lab), 60, "the hosts show the same fates", every=1)
+        assert project_state(standby, LEFT.name)["fate"] == "left"
+        facts = {"snapshot": snapshot, "settings": release_project.settings(standby), "fates": fates(standby)}
+        release_project.save_samples(folder, lab, server, facts)
