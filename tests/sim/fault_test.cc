@@ -160,14 +160,21 @@ TEST_CASE("sim: all agents killed at once and started again restart nothing") {
 
 TEST_CASE("sim: frozen for 0.8 s, fifty times: nobody is called dead, and it accuses nobody") {
   auto world = web_on_five(140);
+  std::string frozen_before;  // its suspicion may still be on the way
   for (int i = 0; i < 50; ++i) {
     const size_t host = world->rng().below(5);
+    const size_t earlier = world->said().size();
     world->freeze_for(host, 800ms);
     world->run_for(std::chrono::milliseconds(1000 + world->rng().below(2000)));
+    for (size_t at = earlier; at < world->said().size(); ++at) {
+      const ClusterEvent& event = world->said()[at].event;
+      INFO(event.text);
+      if (event.action == "suspect")
+        CHECK((event.name == world->host(host).name() || event.name == frozen_before));
+    }
+    frozen_before = world->host(host).name();
   }
   CHECK(world->count("dead") == 0);
-  for (const World::Said& said : world->said())
-    if (said.event.action == "suspect") INFO(said.event.text);
   CHECK(world->runs_exactly("web", 10));
   sound(*world);
 }
