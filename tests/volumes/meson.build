@@ -6,4 +6,11 @@ test_volumes = executable('test_volumes', files('changes_test.cc', 'copier_test.
         'backlog_meter_test.cc', 'checkpoint_tally_test.cc', 'zfs_test.cc', 'ranges_test.cc', 'round_log_test.cc', 'transfers_test.cc',
         'checkpoint_view_test.cc', 'read_only_test.cc', 'own_folders_test.cc', 'mounts_test.cc', 'unit_parts_test.cc'),
   dependencies: [volumes, threads, test_deps], link_args: exe_link_args + ['-Wl,--wrap=rename'], override_options: quick)
-test('volumes', test_volumes, suite: 'unit', timeout: 900)
+# They mostly wait, so four runs share them. The last has every file that the others lack.
+named = []
+foreach name, sources : {'copier': '*/copier_test.cc,*/reading_test.cc', 'transfers': '*/transfers_test.cc,*/unit_parts_test.cc',
+                         'mounts': '*/read_only_test.cc,*/data_jobs_test.cc,*/mounts_test.cc,*/journal_test.cc'}
+  test('volumes_' + name, test_volumes, args: '--source-file=' + sources, suite: ['unit', 'waiting'], timeout: 450)
+  named += sources
+endforeach
+test('volumes', test_volumes, args: '--source-file-exclude=' + ','.join(named), suite: ['unit', 'waiting'], timeout: 450)
