@@ -7,6 +7,8 @@ import time
 
 from cases import Watch, case, create, each_once, slots, wait_each_once, wait_settled
 from lab import wait_for
+from lan import answers_everywhere, web
+from traffic import ask_once
 
 REPLICAS = 10
 
@@ -17,6 +19,26 @@ def cut_and_count(lab, victim):
     lab.cut(victim)
     wait_for(lambda: lab.running("web", survivors) >= REPLICAS, 30, f"{REPLICAS} replicas without {victim}", every=0.02)
     return time.monotonic() - begun
+
+
+@case(hosts=3, seconds=240)
+def a_service_on_an_overlay_answers_again_after_a_cut_cable(lab):
+    def serves(hosts):
+        replicas = {one["Id"][:12]: host for host in hosts for one in host.engine.containers("web")}
+        assert len(replicas) == 3, replicas
+        for replica, host in replicas.items():
+            assert {ask_once(host, "tasks.web", 80, replica, patience=1) for _ in range(40)} == replicas.keys(), host.name
+            assert ask_once(host, "web", 80, replica, patience=1) in replicas
+        return answers_everywhere(lab, 8080, hosts)
+
+    lab["h1"].kith_docker("network", "create", "-d", "overlay", "app")
+    web(lab["h1"], "web", 3, "--network", "app", "-p", "8080:80")
+    wait_settled(lab, "web", 3, 60)
+    wait_for(lambda: serves(list(lab)), 30, "each replica reaches the others", every=0.2)
+    lab.cut("h1")
+    wait_for(lambda: serves(lab.others("h1")), 30, "three replicas answer on two hosts", every=0.2)
+    lab.heal("h1")
+    wait_for(lambda: lab["h1"].engine.running("web") == 1 and serves(list(lab)), 60, "the host has its replica back", every=0.2)
 
 
 @case(hosts=5, seconds=300)
