@@ -28,9 +28,13 @@ class Case:
         self.full_name = f"{self.module.removeprefix('test_')}: {body.__name__.replace('_', ' ')}"
         self.wants_long = "long" in inspect.signature(body).parameters
 
-    def on_engine(self, engine):
+    def with_lab(self, **lab):
         other = copy.copy(self)
-        other.lab = self.lab | {"engine": engine}
+        other.lab = self.lab | lab
+        return other
+
+    def on_engine(self, engine):
+        other = self.with_lab(engine=engine)
         other.full_name = f"{self.full_name} [{engine}]"
         return other
 

@@ -8,7 +8,7 @@ from homelab import Homelab, running
 from host import Host
 from polling import wait_for
 
-HOME = {"agents": False, "needs": (versions.compose,), "seconds": 900}
+HOME = {"agents": False, "witness": True, "needs": (versions.compose,), "seconds": 900}
 
 
 def wait_fates(home: Homelab, host: Host, timeout: float = 120, **expected: str) -> dict[str, Any]:

@@ -21,6 +21,7 @@ from polling import wait_for
 REPO = os.path.dirname(os.path.dirname(os.path.dirname(os.path.abspath(__file__))))
 HOST_PROGRAMS = os.path.join(REPO, "tests", "lab", "bin")  # first on the PATH of every host
 ROUND_FREEZE_S = 5  # a container that stays frozen for longer is a fault
+LEAN_OPTIONS = ("--seccomp-profile", "unconfined", "--ip6tables=false")
 
 
 class CommandFailed(Exception):
@@ -56,6 +57,7 @@ class Host:
         self.kith = Engine(self.kith_socket)
         self.init = self.dockerd = self.agent = self.wireguard = None
         self.router = None  # a routers.Router that it is behind
+        self.has_docker = not (lab.witness and index == 3)
         self.docker_options = []  # more of dockerd's, from its next start on
         self.traits = lab.traits[index - 1] if index <= len(lab.traits) else unlike.Traits()
         self.daemon = versions.engine(self.traits.engine) if self.traits.engine else lab.daemon  # from dockerd's next start on
@@ -103,7 +105,8 @@ class Host:
         # Older engines load the module themselves, but take the folder that hides it for the module.
         if self.lab.br_netfilter or not self.daemon.at_least(27, 3):
             self.load_br_netfilter()
-        self.start_docker()
+        if self.has_docker:
+            self.start_docker()
 
     def plug_in(self):
         """A new cable, to the switch or to the host's router."""
@@ -207,7 +210,8 @@ class Host:
 
     def _docker_command(self):
         parent = ["--cgroup-parent", self.lab.cgroups.docker_parent(self.name)] if self.lab.cgroup_driver == "cgroupfs" else []
-        command = [*self.daemon.command(), "--config-file", self.lab.daemon_config,
+        lean = LEAN_OPTIONS if self.lab.lean and self.daemon.at_least(27) else ()
+        command = [*self.daemon.command(), *lean, "--config-file", self.lab.daemon_config,
                    "--data-root", self.docker_root, "--exec-root", "/run/docker", "--pidfile", "/run/docker.pid",
                    "-H", f"unix://{self.docker_socket}", "-H", "unix:///run/docker.sock",
                    "--exec-opt", f"native.cgroupdriver={self.lab.cgroup_driver}", *parent,

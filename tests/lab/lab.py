@@ -100,7 +100,7 @@ def end_in_order_on_signals():
 class Lab(Faults):
     def __init__(self, hosts=5, names=None, subnet="10.77.0", ipv6=False, engine=None, client=None, br_netfilter=False,
                  images=(), systemd=False, patient=False, disk_mb=0, data_disk_mb=0, cgroup_driver="cgroupfs", openrc=(),
-                 traits=(), file_system="ext4"):
+                 traits=(), file_system="ext4", lean=False, witness=False):
         """`ipv6`: the hosts have IPv6 addresses only. `br_netfilter`: the module is loaded at boot.
 
         `engine`, `client`: exactly these versions (versions.py) instead of the run's. Raises Unavailable if a download fails.
@@ -112,6 +112,8 @@ class Lab(Faults):
         `file_system`: of those disks: "ext4", "xfs" or "btrfs".
         `cgroup_driver`: Docker's; "systemd" needs hosts that boot it.
         `traits`: how the first hosts differ (unlike.py), or a function that returns that.
+        `lean`: Docker has no seccomp profile and no IPv6 rules, which makes each boot and each container's start cheaper.
+        `witness`: the third host has no Docker.
         """
         self.traits = traits() if callable(traits) else traits
         unlike.prepare(self.traits)
@@ -119,6 +121,7 @@ class Lab(Faults):
         self.disk_mb, self.data_disk_mb = disk_mb, data_disk_mb
         self.file_system = file_system
         self.patient = patient
+        self.lean, self.witness = lean, witness
         self.daemon = versions.engine(engine) if engine else versions.default_engine()
         self.client = versions.client(client) if client else versions.default_client()
         self.br_netfilter = br_netfilter
@@ -187,8 +190,9 @@ class Lab(Faults):
             self.hosts[name] = kind(self, name, self.names.index(name) + 1)
         made = [self[name] for name in names]
         self.each(lambda host: host.power_on(), made)
-        self.each(lambda host: host.import_image(image_tar()), made)
-        self.each(lambda host: [host.add_image(name) for name in self.images], made)
+        with_docker = [host for host in made if host.has_docker]
+        self.each(lambda host: host.import_image(image_tar()), with_docker)
+        self.each(lambda host: [host.add_image(name) for name in self.images], with_docker)
         self.each(lambda host: host.traits.own_project and unlike.start_own_project(host, image_tar()), made)
         return made
 

@@ -17,7 +17,7 @@ from homelab import GATE, UNIT, Homelab, fenced, inspect_all, running, service, 
 from phone import Phone
 from polling import wait_for
 
-HOME = {"agents": False, "needs": (versions.compose,), "seconds": 500}
+HOME = {"agents": False, "witness": True, "needs": (versions.compose,), "seconds": 500}
 COUNTER = "while :; do echo x >> /data/count; usleep 20000; done &"
 
 

@@ -6,7 +6,7 @@ from cases import case
 from homelab import Homelab, site
 from polling import wait_for
 
-HOME = {"agents": False, "needs": (versions.compose,), "seconds": 500}
+HOME = {"agents": False, "witness": True, "needs": (versions.compose,), "seconds": 500}
 
 
 def protected_proxy(lab):

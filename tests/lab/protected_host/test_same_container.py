@@ -9,7 +9,7 @@ from cases import case
 from homelab import GATE, Homelab, running, service, site, starts
 from polling import wait_for
 
-HOME = {"agents": False, "needs": (versions.compose,), "seconds": 500}
+HOME = {"agents": False, "witness": True, "needs": (versions.compose,), "seconds": 500}
 MACS = ("02:11:22:33:44:55", "02:11:22:33:44:66")
 SOCKET = "/var/run/docker.sock:/var/run/docker.sock"
 INLINE = {"configs": {"login": {"content": "required"}}, "secrets": {"key": {"environment": "KEY"}}}
