@@ -1,9 +1,12 @@
 #!/usr/bin/env python3
 """Runs every test program of a build directory, and adds up their cases.
 
-One runs on each core, but those with `is_parallel: false` run alone. A case that prints `SKIPPED: reason` counts as skipped.
+One runs on each core, with those of the suite `waiting` beside them. Those with `is_parallel: false` run alone.
+A case that prints `SKIPPED: reason` counts as skipped.
 
-    tests/units.py BUILD_DIR [--patience FACTOR] [--only NAME,...] [--but NAME,...]
+    tests/units.py BUILD_DIR [--patience FACTOR] [--only NAME,...] [--but NAME,...] [--quick] [--resume]
+
+--quick gives the random tests fewer seeds. --resume leaves out the programs that have passed as they are now.
 """
 
 import concurrent.futures
@@ -13,8 +16,15 @@ import re
 import subprocess
 import sys
 import time
+from pathlib import Path
+
+import passes
 
 DOCTEST = re.compile(r"\[doctest\] test cases:\s*(\d+) \|\s*(\d+) passed \|\s*(\d+) failed")
+# What a compiled test may read besides its programs. A script may read the sources too.
+DATA = (":!*.cc", ":!*.h", ":!tests/lab/*.py")
+MOST_WAITING = 4
+FEWER_SEEDS = {}
 SHOWN = 6000  # characters of each end of what a failed program printed
 
 
@@ -43,10 +53,32 @@ def run(test, patience):
     return test["name"], status, max(0, passed - len(skips)), failed, skips, time.monotonic() - begun, output
 
 
-def results(tests, patience):
-    with concurrent.futures.ThreadPoolExecutor(os.cpu_count()) as pool:
-        yield from pool.map(lambda test: run(test, patience), [test for test in tests if test["is_parallel"]])
+def results(tests, patience, run=run):
+    with concurrent.futures.ThreadPoolExecutor(os.cpu_count()) as cores, concurrent.futures.ThreadPoolExecutor(MOST_WAITING) as beside:
+        begun = [(beside if "kith:waiting" in test.get("suite", ()) else cores).submit(run, test, patience)
+                 for test in tests if test["is_parallel"]]
+        yield from (one.result() for one in concurrent.futures.as_completed(begun))
     yield from (run(test, patience) for test in tests if not test["is_parallel"])
+
+
+def pass_of(test, files):
+    """`files`: those of each target of the build, by its id."""
+    programs = [test["cmd"][0], *(name for target in test["depends"] for name in files[target])]
+    seeds = {name: value for name, value in os.environ.items() if name.startswith("KITH_") and name != "KITH_JOBS"}
+    data = passes.of_tree() if any(word.endswith(".py") for word in test["cmd"]) else passes.of_tree(*DATA)
+    return passes.Pass("units", test["name"], test["cmd"], test["env"], seeds, data, sorted(passes.of_file(Path(name)) for name in programs))
+
+
+def run_and_note(test, patience):
+    test["pass"].forget()
+    result = _, _, passed, failed, skips, *_ = run(test, patience)
+    if not failed and not skips:
+        test["pass"].note(passed)
+    return result
+
+
+def introspect(build, what):
+    return json.loads(subprocess.run(["meson", "introspect", build, what], check=True, capture_output=True).stdout)
 
 
 def option(argv, name, fallback=""):
@@ -57,14 +89,22 @@ def main(argv):
     build = argv[0]
     patience = float(option(argv, "--patience", 1.0))
     only, but = (list(filter(None, option(argv, name).split(","))) for name in ("--only", "--but"))
-    tests = json.loads(subprocess.run(["meson", "introspect", build, "--tests"], check=True, capture_output=True).stdout)
+    tests = introspect(build, "--tests")
     unknown = {*only, *but} - {test["name"] for test in tests}
     assert not unknown, f"no such tests: {unknown}"
     tests = [test for test in tests if (not only or test["name"] in only) and test["name"] not in but]
     tests.sort(key=lambda test: -test["priority"])
+    files = {target["id"]: target["filename"] for target in introspect(build, "--targets")}
+    for test in tests:
+        if "--quick" in argv and test["name"] in FEWER_SEEDS:
+            test["env"] = (test["env"] or {}) | FEWER_SEEDS[test["name"]]
+        test["pass"] = pass_of(test, files)
     total_passed = total_failed = total_skipped = 0
+    if "--resume" in argv and (total_passed := sum(test["pass"].count() for test in tests)):
+        print(f"{total_passed} passed in an earlier run")
+        tests = [test for test in tests if not test["pass"].count()]
     failures = []
-    for name, status, passed, failed, skips, seconds, output in results(tests, patience):
+    for name, status, passed, failed, skips, seconds, output in results(tests, patience, run_and_note):
         print(f"{name:20} {passed:5} passed {failed:3} failed {seconds:7.1f} s", flush=True)
         for reason in skips:
             print(f"skipped {name}: {reason}")

@@ -5,11 +5,13 @@ import io
 import json
 import os
 import re
+import shutil
 import signal
 import subprocess
 import sys
 import time
 import unittest
+from pathlib import Path
 
 import cleanup
 import runner
@@ -18,6 +20,7 @@ from bare_host import shut_down
 from cases import case
 from copies import mount_small_disk
 from downloads import Unavailable, cached, output_of
+from host import kith_binary
 from host_init import NAME_SERVER
 from lab import HERE, wait_for
 from linux import loop_devices, start_time
@@ -304,6 +307,69 @@ def the_runner_prepares_for_every_test_before_it_starts_one(lab):
     needs = ((), (missing,), (lambda: os.makedirs(built, exist_ok=True),))
     ended = runner.outcomes([case(hosts=0, agents=False, needs=one)(early) for one in needs], jobs=1, long=False, seed=1)
     assert [(one.verdict, one.why) for _, one in ended] == [("ok", None), ("skipped", "no mirror"), ("ok", None)]
+
+
+SLOW_AND_QUICK = """
+import os, sys
+import runner
+from cases import case
+from lab import wait_for
+
+def note(name):
+    with open(os.environ["NOTES"], "a") as notes:
+        print(name, file=notes)
+
+@case(hosts=0, agents=False)
+def quick(lab):
+    note("quick")
+
+@case(hosts=0, agents=False)
+def slow(lab):
+    note("slow")
+    wait_for(lambda: not os.path.exists(os.environ["HOLD"]), 100)
+    assert os.path.isfile(os.environ["KITH_BINARY"])
+
+runner.find = lambda: [quick, slow]
+runner.leaner = list
+runner.SHARED_INPUTS = ("config",)
+sys.exit(runner.main())
+"""
+
+
+@case(hosts=0, agents=False)
+def a_killed_runner_goes_on_and_a_change_of_the_binary_or_the_test_runs_it_again(lab):
+    script, binary, notes, hold = (Path(lab.dir, name) for name in ("tests.py", "kith", "notes", "hold"))
+    script.write_text(SLOW_AND_QUICK)
+    shutil.copy(kith_binary(), binary)
+
+    def begin():
+        notes.write_text("")
+        env = {"PYTHONPATH": HERE, "KITH_BINARY": str(binary), "KITH_PASSES": lab.dir, "NOTES": str(notes), "HOLD": str(hold)}
+        return subprocess.Popen([sys.executable, script, "--resume", "--jobs", "1"], env=os.environ | env, stdout=subprocess.PIPE, text=True,
+                                start_new_session=True)
+
+    def resumed(process=None):
+        said = (process or begin()).communicate()[0]
+        assert "\n2 passed, 0 failed" in said, said
+        return notes.read_text().split()
+
+    hold.touch()
+    with begin() as killed:
+        wait_for(lambda: "slow" in notes.read_text(), 60, "the second test has begun")
+        os.killpg(killed.pid, signal.SIGKILL)
+    second = begin()
+    wait_for(lambda: "slow" in notes.read_text(), 60, "the second test has begun again")
+    binary.unlink()  # as the linker does
+    hold.unlink()
+    assert resumed(second) == ["slow"]
+
+    built = Path(kith_binary()).read_bytes()
+    shutil.copy(kith_binary(), binary)
+    assert resumed() == []
+    binary.write_bytes(built + b"changed")
+    assert resumed() == ["quick", "slow"]
+    script.write_text(SLOW_AND_QUICK + "# changed")
+    assert resumed() == ["quick", "slow"]
 
 
 KILLED_WITH_SYSTEMD = """

@@ -27,7 +27,7 @@ from polling import wait_for
 from random_runs.option_projects import Project, deal
 from random_runs.option_settings import Settings, Translation, containers_of, differences, own_project, settings_of, subnets_of
 from random_runs.option_table import COMMAND, DATA, IMAGE, MOUNTED_IMAGE, TOOL_IMAGE, Json, Scene, options
-from runner import MOST_JOBS
+from runner import MOST_HOSTS
 from unlike import Traits
 
 PATIENCE_S = int(os.environ.get("KITH_OPTIONS_PATIENCE", 60))  # a wait ends once nothing has changed for so long
@@ -419,5 +419,5 @@ def run(seeds: Sequence[int], wish: Wish, logs: Path) -> list[bool]:
         unlike.prepare(hosts_of(seed, wish))
     if len(seeds) == 1:
         return [run_seed(seeds[0], wish, logs)]
-    with ProcessPoolExecutor(min(len(os.sched_getaffinity(0)) + 1, MOST_JOBS), multiprocessing.get_context("fork")) as pool:
+    with ProcessPoolExecutor(min(len(os.sched_getaffinity(0)) + 1, MOST_HOSTS // 3), multiprocessing.get_context("fork")) as pool:
         return list(pool.map(partial(_quietly, wish=wish, logs=logs), seeds))
