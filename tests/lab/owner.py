@@ -91,7 +91,8 @@ class Terminal:
         """On three hosts with systemd. The third becomes a witness."""
         first, second, witness, *_ = self.lab
         self.lab.each(bare_host.strip)
-        witness.stop_docker()
+        if witness.has_docker:
+            witness.stop_docker()
         # No default route tells the LAN from a VPN here.
         install = {host: f"{bare_host.HOME}/kith install" + f" --address {host.address}" * host.traits.vpn for host in self.lab}
         self.run(first, install[first])
