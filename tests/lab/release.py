@@ -54,8 +54,8 @@ def binary(version: str = FIRST, optimised: bool = False) -> Path:
         with tempfile.TemporaryDirectory(dir=folder) as source:
             output_of("git", "-c", f"safe.directory={REPO}", "-C", REPO, "archive", "-o", f"{source}/source.tar", COMMITS[version])
             output_of("tar", "-C", source, "-xf", f"{source}/source.tar")
-            # 0.1.0 has its unity builds only under sanitizers.
-            output_of("sed", "-i", "s/^unity = sanitized ?/unity = true ?/", f"{source}/meson.build")
+            # 0.1.0 has its unity builds only under sanitizers. 0.2.0 has a flag that the launcher would part from its -Xclang.
+            output_of("sed", "-i", "s/^unity = sanitized ?/unity = true ?/; /-fno-pch-timestamp/d", f"{source}/meson.build")
             compilers = draft_compilers(source) if draft else {}
             jobs = os.environ.get("KITH_JOBS") or str(len(os.sched_getaffinity(0)))
             for command in (("meson", "setup", "build", *draft, "-Dwerror=false", "-Dwarning_level=0"),
