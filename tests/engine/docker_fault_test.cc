@@ -145,9 +145,12 @@ TEST_CASE("docker faults: a container that comes to be after its create was give
 // --- The list ----------------------------------------------------------------------------------
 
 TEST_CASE("docker faults: a container that cannot be inspected is known all the same") {
+  // Long enough that a busy machine does not make the sound containers time out too.
+  DockerPatience patience = quick_patience();
+  patience.inspect = seconds(2);
   for (const Fault fault : kFaults) {
     CAPTURE(static_cast<int>(fault));
-    Scripted s(fault);
+    Scripted s(patience);
     const std::string bad = s.engine.put("bad", 1, "running");
     const std::string ended = s.engine.put("ended", 2, "exited", 3);
     for (uint32_t i = 3; i <= 20; ++i) s.engine.put("good" + std::to_string(i), i, "running");

@@ -35,10 +35,11 @@ struct Scripted {
   ScriptedEngine engine{loop};
   Watched host;
 
-  explicit Scripted(Fault fault = Fault::kNone)
-      : host(loop, engine.socket(), fault == Fault::kNever ? short_patience() : quick_patience()) {
+  explicit Scripted(const DockerPatience& patience) : host(loop, engine.socket(), patience) {
     host.is_up();
   }
+  explicit Scripted(Fault fault = Fault::kNone)
+      : Scripted(fault == Fault::kNever ? short_patience() : quick_patience()) {}
 
   /// Makes the host read the engine's version and settings again.
   void reconnect() {
