@@ -97,6 +97,13 @@ TEST_CASE("constraint: a malformed one is invalid and is named") {
             .code == ErrorCode::kTooLarge);
 }
 
+TEST_CASE("constraint: the first that a node does not meet is named") {
+  const NodeView node = sample();
+  CHECK_FALSE(first_unmet({"node.labels.disk==ssd", "no operator"}, node));
+  CHECK(first_unmet({"node.labels.disk==ssd", "node.hostname==nas", "node.id==x"}, node) ==
+        "node.hostname==nas");
+}
+
 TEST_CASE("constraint: a spread descriptor reads a label, and absent is empty") {
   const NodeView node = sample();
   CHECK(spread_value("node.labels.Zone", node) == "attic");
