@@ -69,5 +69,5 @@ class Pass:
 
 
 if __name__ == "__main__":
-    chosen = [os.environ.get(name) for name in ("KITH_LAB_ENGINE", "KITH_LAB_CLIENT")]
+    chosen = [os.environ.get(name) for name in ("KITH_LAB_ENGINE", "KITH_LAB_ENGINE_DIR", "KITH_LAB_CLIENT")]
     print(Pass("suites", sys.argv[1], of_tree(), chosen, [of_file(Path(name)) for name in sys.argv[2:]]).path)

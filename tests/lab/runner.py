@@ -197,7 +197,7 @@ def choose_versions(engine, client):
         if value:
             os.environ[variable] = value
     daemon, program = versions.default_engine(), versions.default_client()
-    store = " with the containerd image store" if daemon.containerd_store else ""
+    store = " with the containerd image store" * daemon.containerd_store + " with nftables" * daemon.nftables
     print(f"default engine {daemon.version}{store}, client {versions.version_of(program)}", flush=True)
     for reason in versions.fallbacks:
         print(f"skipped {reason}", flush=True)

@@ -1,7 +1,7 @@
 """The Docker engines and clients that the lab can run.
 
 A test names its versions with `Lab(engine=..., client=...)`. Otherwise KITH_LAB_ENGINE and KITH_LAB_CLIENT choose them.
-"system" is whatever is first on PATH.
+"system" is whatever is first on PATH. "folder" is the engine in KITH_LAB_ENGINE_DIR, for versions that no package has.
 """
 
 import dataclasses
@@ -17,7 +17,7 @@ from typing import TypeVar
 
 from downloads import Unavailable, cached, conda_program, output_of, unpack_debian
 
-ENGINES = ("20.10", "26", "28", "28-containerd", "system")
+ENGINES = ("20.10", "26", "28", "28-containerd", "system", "folder", "folder-containerd", "folder-nftables", "folder-containerd-nftables")
 CLIENTS = ("20.10", "26", "28", "29", "system")
 DEFAULT_ENGINE = "28"
 DEFAULT_CLIENT = "29"
@@ -36,18 +36,18 @@ class Daemon:
 
     program: Path
     version: str
-    containerd_store: bool = False  # with the API floor 1.44: the defaults of a fresh installation of Docker 29.0
+    containerd_store: bool = False  # before 29, also with the API floor 1.44: the defaults of a fresh installation of Docker 29.0
+    nftables: bool = False  # the firewall back end that Docker 29 offers instead of iptables
 
     def at_least(self, *version: int) -> bool:
         return tuple(map(int, self.version.split("."))) >= version
 
     def command(self) -> list[str]:
-        if self.containerd_store:
-            return [str(self.program), "--storage-driver", "overlayfs", "--feature", "containerd-snapshotter=true"]
-        return [str(self.program), "--storage-driver", "overlay2"]
+        store = ["overlayfs", "--feature", "containerd-snapshotter=true"] if self.containerd_store else ["overlay2"]
+        return [str(self.program), "--storage-driver", *store, *(["--firewall-backend", "nftables"] if self.nftables else [])]
 
     def environment(self) -> dict[str, str]:
-        floor = {"DOCKER_MIN_API_VERSION": "1.44"} if self.containerd_store else {}
+        floor = {"DOCKER_MIN_API_VERSION": "1.44"} if self.containerd_store and not self.at_least(29) else {}
         return {"PATH": f"/usr/local/sbin:{self.program.parent}:{os.environ['PATH']}", **floor}
 
 
@@ -94,13 +94,28 @@ def _from_debian(version: str, packages: tuple[str, ...], programs: tuple[str, .
     return cached(f"{programs[0]}-{version}", (suite, packages, programs), build) / programs[0]
 
 
+def _from_folder() -> Path:
+    folder = os.environ.get("KITH_LAB_ENGINE_DIR")
+    if not folder:
+        raise Unavailable(f"KITH_LAB_ENGINE_DIR is not set; name a folder that has {', '.join(ENGINE_PROGRAMS)}")
+    if missing := [name for name in ENGINE_PROGRAMS if not os.access(Path(folder, name), os.X_OK)]:
+        raise SystemExit(f"KITH_LAB_ENGINE_DIR: {folder} lacks {', '.join(missing)}; copy or link them there")
+    return Path(folder).absolute() / "dockerd"
+
+
 def engine(name: str) -> Daemon:
     """Exactly that engine, or Unavailable."""
     if name not in ENGINES:
         raise SystemExit(f"the lab has no engine '{name}'; choose from {', '.join(ENGINES)}")
-    version, _, store = name.partition("-")
-    program = _installed("dockerd") if name == "system" else _from_debian(version, ("docker.io", "containerd", "runc"), ENGINE_PROGRAMS)
-    return Daemon(program, version_of(program), containerd_store=bool(store))
+    source, *settings = name.split("-")
+    if source in DEBIAN_SUITES:
+        program = _from_debian(source, ("docker.io", "containerd", "runc"), ENGINE_PROGRAMS)
+    else:
+        program = _from_folder() if source == "folder" else _installed("dockerd")
+    daemon = Daemon(program, version_of(program), containerd_store="containerd" in settings, nftables="nftables" in settings)
+    if daemon.nftables and not daemon.at_least(29):
+        raise SystemExit(f"the engine '{name}' needs Docker 29 or later, and {program} is {daemon.version}")
+    return daemon
 
 
 def client(name: str) -> Path:
@@ -143,7 +158,13 @@ def _or_system(find: Callable[[str], Choice], name: str) -> Choice:
 
 
 def default_engine() -> Daemon:
-    return _or_system(engine, os.environ.get("KITH_LAB_ENGINE") or DEFAULT_ENGINE)
+    name = os.environ.get("KITH_LAB_ENGINE") or DEFAULT_ENGINE
+    if not name.startswith("folder"):
+        return _or_system(engine, name)
+    try:
+        return engine(name)
+    except Unavailable as error:
+        raise SystemExit(str(error)) from None
 
 
 def default_client() -> Path:

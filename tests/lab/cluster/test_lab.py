@@ -232,7 +232,9 @@ def a_host_runs_the_chosen_versions(lab):
     server = host.engine.get("/version")
     assert server["Version"].startswith(lab.daemon.version), server
     assert host.docker("version", "--format", "{{.Client.Version}}").startswith(versions.version_of(lab.client))
-    if lab.daemon.containerd_store:
+    if lab.daemon.at_least(29):
+        assert host.engine.get("/info")["FirewallBackend"]["Driver"] == ("nftables" if lab.daemon.nftables else "iptables")
+    elif lab.daemon.containerd_store:
         assert server["MinAPIVersion"] == "1.44", server
     assert ("io.containerd.snapshotter" in str(host.engine.get("/info")["DriverStatus"])) == lab.daemon.containerd_store
     setting = ("cat", "/proc/sys/net/bridge/bridge-nf-call-iptables")
