@@ -69,9 +69,9 @@ std::vector<std::string> texts_of(const Value& list) {
   return out;
 }
 
-/// Pins store this hash, so its input must never change. Engines differ in which empty fields they
-/// print, and in the fields that they add to a health check.
-std::string content_of(const Value& image) {
+/// Pins store this hash, so those of older releases must still match. Engines differ in which empty
+/// fields they print, and in the fields that they add to a health check.
+std::string content_of(const Value& image, bool former) {
   const Value layers = image["RootFS"]["Layers"];
   if (!layers.present()) return {};
   Json parts = {{"Layers", *layers.json()}};
@@ -85,6 +85,12 @@ std::string content_of(const Value& image) {
     add(image["Config"], key);
   for (const char* key : {"Test", "Interval", "Timeout", "StartPeriod", "Retries"})
     add(image["Config"]["Healthcheck"], key);
+  // The classic store of Docker 29 prints the port 80 as 80/tcp.
+  if (!former && parts.contains("ExposedPorts")) {
+    const Json ports = std::exchange(parts["ExposedPorts"], Json::object());
+    for (const auto& [port, nothing] : ports.items())
+      parts["ExposedPorts"][port.find('/') == std::string::npos ? port + "/tcp" : port] = nothing;
+  }
   return to_hex(keyed_hash({}, "kith image", {as_bytes(json_read::write(parts))}));
 }
 
@@ -168,7 +174,8 @@ std::optional<ImageInfo> parse_image_info(std::string_view json) {
   ImageInfo out;
   image["Id"].read(out.id);
   if (out.id.empty() || !empty_or_hash(out.id)) return std::nullopt;
-  out.content = content_of(image);
+  out.content = content_of(image, false);
+  out.former_content = content_of(image, true);
   out.tags = texts_of(image["RepoTags"]);
   out.digests = texts_of(image["RepoDigests"]);
   const Json* pulls = image["Identity"]["Pull"].json();
@@ -183,12 +190,16 @@ std::optional<ImageInfo> parse_image_info(std::string_view json) {
 
 bool ImagePin::matches(const ImageInfo& image) const {
   if (pending()) return false;
-  const auto has_digest = [&](const std::string& one) { return one.ends_with("@" + digest); };
+  // The containerd store's ID of a pulled image is its digest in the other store.
+  const auto has_digest = [&](const std::string& one) {
+    return one.ends_with("@" + digest) || one.ends_with("@" + id);
+  };
   const auto has_key = [&](const std::string& tag) { return key_of_fetched_tag(tag) == key; };
   // A build's key is that of its content, which outlasts its ID in the containerd store.
-  return id == image.id ||
-         (!image.content.empty() &&
-          (content == image.content || key == key_of_hash(image.content))) ||
+  const auto is_content = [&](const std::string& hash) {
+    return !hash.empty() && (content == hash || key == key_of_hash(hash));
+  };
+  return id == image.id || is_content(image.content) || is_content(image.former_content) ||
          std::ranges::any_of(image.digests, has_digest) || std::ranges::any_of(image.tags, has_key);
 }
 
@@ -205,6 +216,7 @@ std::vector<std::string> ImagePin::references() const {
   if (!digest.empty() && name.find('@') == std::string::npos) out.push_back(name + "@" + digest);
   out.push_back(fetched_tag());
   if (!id.empty()) out.push_back(id);
+  if (!id.empty() && digest.empty()) out.push_back(ImageName::parse(name).repository + "@" + id);
   return out;
 }
 

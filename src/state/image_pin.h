@@ -41,6 +41,8 @@ struct ImageInfo {
   WallTime created;
   WallTime tagged;                   ///< zero if unknown
   std::vector<std::string> volumes;  ///< the paths of its VOLUME instructions
+  /// `content` as 0.5.0 has it, which differs for a port that the image names without a protocol.
+  std::string former_content = {};
 };
 /// Nothing unless `json` is an object with an ID.
 [[nodiscard]] std::optional<ImageInfo> parse_image_info(std::string_view json);

@@ -5,7 +5,7 @@
 #include <string_view>
 
 #include "base/result.h"
-#include "volumes/tar_end.h"
+#include "base/tar_end.h"
 
 namespace kith::volumes {
 

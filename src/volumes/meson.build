@@ -1,5 +1,5 @@
 # Reading, hashing and writing files: built for speed.
-tree_sources = files('long_paths.cc', 'sqlite_file.cc', 'tar_end.cc',
+tree_sources = files('long_paths.cc', 'sqlite_file.cc',
   'tree/applier.cc', 'tree/block_hashes.cc', 'tree/changes.cc', 'tree/database.cc', 'tree/file_moves.cc', 'tree/file_reader.cc',
   'tree/files.cc', 'tree/follower.cc', 'tree/freezer.cc', 'tree/imager.cc', 'tree/instant_image.cc', 'tree/intake.cc',
   'tree/journal.cc', 'tree/keeper.cc', 'tree/manifest.cc', 'tree/metadata.cc', 'tree/notifier.cc', 'tree/op_file.cc',

@@ -3,6 +3,7 @@
 #include <fstream>
 
 #include "image_engine.h"
+#include "state/in_place.h"
 
 using namespace kith;
 using namespace kith::test;
@@ -177,4 +178,60 @@ TEST_CASE("docker images: the list has only what kith fetched, and says who else
   CHECK(t.here.asked.back() == "DELETE /images/" + tag + "3?noprune=1");
   t.here.broken = true;
   CHECK_FALSE(t.run<ImageList>(ListImages{}).images);
+}
+
+TEST_CASE("docker images: an image without layers counts only if a container can be made from it") {
+  TwoEngines t;
+  FakeImage partial = t.build;
+  partial.stored = FakeImage::Stored::kUnpacked;
+  t.here.images = {partial};
+  CHECK(t.obtain({t.built_pin}) == "app:1");
+
+  t.here.images[0].stored = FakeImage::Stored::kIndexOnly;
+  CHECK_FALSE(t.obtain({t.built_pin}));
+}
+
+TEST_CASE("docker images: what another host exports in part comes from the registry, by its ID") {
+  TwoEngines t;
+  t.peer.images = {{.tags = {"app:1"}, .digests = {"app@" + sha('1')}}};
+  t.peer.images[0].stored = FakeImage::Stored::kUnpacked;
+  const ImagePin pin = UnitImage{"app:1", std::string(16, '1'), sha('1')}.pin();
+  const auto refused = t.obtain({pin});
+  REQUIRE_FALSE(refused);
+  CHECK(refused.error().message.starts_with("Docker on peer has not kept all of its layers"));
+  CHECK(t.here.images.empty());
+
+  t.here.registry = {{.digests = {"app@" + sha('1')}, .id = sha('c')}};
+  CHECK(t.obtain({pin}) == pin.fetched_tag());
+  CHECK(t.here.find(pin.fetched_tag()) != nullptr);
+}
+
+TEST_CASE(
+    "docker images: a name with a digest is pulled, unless the registry gives another image") {
+  TwoEngines t;
+  t.peer.images = {t.pushed};
+  const std::string name = "app:1@" + sha('d');
+  const ImagePin pin = UnitImage{name, t.pushed.info().content.substr(0, 16), t.pushed.id}.pin();
+  size_t loads = 1;
+  SUBCASE("the same") {
+    t.here.registry = {t.pushed};
+    loads = 0;
+  }
+  SUBCASE("that of another platform") {
+    t.here.registry = {{'3', {}, t.pushed.digests}};
+  }
+  SUBCASE("no registry") {}
+  REQUIRE(t.obtain({pin}) == pin.fetched_tag());
+  CHECK(t.here.find(pin.fetched_tag())->digit == '2');
+  CHECK(t.here.count("/images/load") == loads);
+}
+
+TEST_CASE("docker images: an image that could not be unpacked does not stay") {
+  TwoEngines t;
+  t.peer.images = {t.build};
+  t.here.full = true;
+  const auto refused = t.obtain({t.built_pin});
+  REQUIRE_FALSE(refused);
+  CHECK(refused.error().message.ends_with("no space left"));
+  CHECK(t.here.images.empty());
 }

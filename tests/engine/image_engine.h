@@ -1,6 +1,7 @@
 #pragma once
 
 #include <algorithm>
+#include <cstdio>
 #include <map>
 #include <nlohmann/json.hpp>
 #include <string>
@@ -15,6 +16,22 @@ inline std::string sha(char digit) {
   return "sha256:" + std::string(64, digit);
 }
 
+inline std::string tar_member(const std::string& name, const std::string& data) {
+  std::string header(512, '\0');
+  header.replace(0, name.size(), name);
+  std::snprintf(&header[124], 12, "%011o", static_cast<unsigned>(data.size()));
+  return header + data + std::string((512 - data.size() % 512) % 512, '\0');
+}
+
+/// As `docker save` writes it. Its first file, from byte 512 on, is `config`.
+inline std::string image_archive(const std::string& config, bool with_layer = true,
+                                 size_t layer_size = 10) {
+  return tar_member("config", config + '\0') +
+         (with_layer ? tar_member("layer", std::string(layer_size, 'x')) : "") +
+         tar_member("manifest.json", R"([{"Config":"config","Layers":["layer"]}])") +
+         std::string(1024, '\0');
+}
+
 /// An image whose ID and layer consist of one digit.
 struct FakeImage {
   char digit = '1';
@@ -24,8 +41,11 @@ struct FakeImage {
   std::string id = sha(digit);
   uint64_t size = 1000;
   std::string tagged = {};
+  /// What the containerd store has of it. Docker 28 shows the layers only of a whole one.
+  enum class Stored { kWhole, kUnpacked, kIndexOnly } stored = Stored::kWhole;
 
   [[nodiscard]] nlohmann::json inspection() const {
+    if (stored != Stored::kWhole) return {{"Id", id}, {"RepoTags", tags}, {"RepoDigests", digests}};
     return {{"Id", id},
             {"RepoTags", tags},
             {"RepoDigests", digests},
@@ -59,6 +79,7 @@ class ImageEngine {
   bool registry_silent = false;
   bool rate_limited = false;  ///< the registry names digests, but refuses pulls
   bool broken = false;
+  bool full = false;      ///< a load stores the image, but cannot unpack it
   std::string loaded_id;  ///< what it calls a loaded image, if not what the sender did
   std::vector<std::string> asked;
 
@@ -96,8 +117,15 @@ class ImageEngine {
     if (path == "/images/create") return use_registry(exchange, *request.query_value("fromImage"));
     if (path.starts_with("/distribution/")) return use_registry(exchange, between(14, 5));
     if (path == "/images/load") return load(exchange);
-    if (path == "/images/get")
-      return exchange->send(200, {}, find(*request.query_value("names"))->inspection().dump());
+    if (path == "/images/get") {
+      const FakeImage& image = *find(*request.query_value("names"));
+      const bool whole = image.stored == FakeImage::Stored::kWhole;
+      return exchange->send(200, {}, image_archive(image.inspection().dump(), whole));
+    }
+    if (path.ends_with("/history"))
+      return find(between(8, 8))->stored == FakeImage::Stored::kIndexOnly
+                 ? exchange->send_error(404, "failed to read config content")
+                 : exchange->send_json(200, "[]");
     if (path == "/images/json" || path == "/containers/json") return list(exchange);
     if (path.starts_with("/containers/") && containers.contains(between(12, 5)))
       return exchange->send_json(200, Reply{{"Image", containers[between(12, 5)]}}.dump());
@@ -110,6 +138,7 @@ class ImageEngine {
       image->tags.push_back(*request.query_value("repo") + ":" + *request.query_value("tag"));
     if (removes) std::erase(image->tags, name);
     exchange->send_json(200, image->inspection().dump());
+    if (removes) std::erase_if(images, [&](const FakeImage& one) { return one.id == name; });
   }
 
   void list(const ExchangePtr& exchange) {
@@ -138,12 +167,14 @@ class ImageEngine {
 
   void load(const ExchangePtr& exchange) {
     exchange->collect(1 << 20, [this, exchange](const Bytes& archive) {
-      const Reply sent = Reply::parse(as_text(archive));
+      const Reply sent = Reply::parse(std::string(as_text(archive).substr(512)).c_str());
       FakeImage& image =
           images.emplace_back(FakeImage{sent["RootFS"]["Layers"][0].get<std::string>().back()});
       image.created = sent["Created"];
       image.id = loaded_id.empty() ? sent["Id"].get<std::string>() : loaded_id;
-      exchange->send_json(200, Reply{{"stream", "Loaded image ID: " + image.id + "\n"}}.dump());
+      std::string said = Reply{{"stream", "Loaded image ID: " + image.id + "\n"}}.dump() + "\r\n";
+      if (full) said += Reply{{"stream", "Error unpacking image: no space left\n"}}.dump();
+      exchange->send_json(200, said);
     });
   }
 

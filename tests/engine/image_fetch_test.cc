@@ -1,10 +1,13 @@
 #include "engine/docker/image_fetch.h"
 
+#include <fstream>
+#include <iterator>
 #include <map>
 #include <memory>
 #include <optional>
 
 #include "../io/fixture.h"
+#include "image_engine.h"
 
 using namespace kith;
 using namespace kith::test;
@@ -27,8 +30,13 @@ struct Engine {
   std::string loads_as;     ///< another id than what came
   std::string load_error;   ///< within an answer of 200
   bool breaks_off = false;  ///< in the middle of an archive
-  bool mute = false;        ///< says nothing of an archive
+  std::string described;    ///< its whole answer about any image that it has
+  std::string exported;     ///< instead of the archive
+  int export_status = 200;
+  bool mute = false;  ///< says nothing of an archive
   size_t loads = 0;
+  std::string sending;
+  std::string_view unsent;
   std::vector<ExchangePtr> held;
   HttpServer server;
   Listener listener;
@@ -40,16 +48,28 @@ struct Engine {
     if (path == "/images/get") return archive(exchange, *exchange->request().query_value("names"));
     const std::string name = path.substr(8, path.size() - 8 - 5);
     if (!images.contains(name)) return exchange->send_error(404, "No such image: " + name);
+    if (!described.empty()) return exchange->send_json(200, described);
     exchange->send_json(
         200, R"({"Id":")" + images[name] + R"(","Size":)" + std::to_string(size) + made + "}");
   }
   void archive(const ExchangePtr& exchange, const std::string& name) {
     if (mute) return held.push_back(exchange);
+    if (!exported.empty()) return exchange->send(export_status, {}, exported);
     exchange->begin(200, {});
-    exchange->write("id=" + images[name] + ";" + name + ";");
-    exchange->write(std::string(real_size, 'x'));
-    if (breaks_off) return exchange->abort();
-    exchange->end();
+    sending = image_archive("id=" + images[name] + ";" + name + ";", true, real_size);
+    unsent = sending;
+    held.push_back(exchange);
+    exchange->on_drain([this, to = exchange.get()] { send(*to); });
+    send(*exchange);
+  }
+  void send(HttpExchange& exchange) {
+    while (!unsent.empty()) {
+      const std::string_view piece = unsent.substr(0, 1 << 20);
+      unsent.remove_prefix(piece.size());
+      if (!exchange.write(piece) && !unsent.empty()) return;
+    }
+    exchange.on_drain([] {});
+    breaks_off ? exchange.abort() : exchange.end();
   }
   void load(const ExchangePtr& exchange) {
     ++loads;
@@ -65,6 +85,7 @@ struct Engine {
             return exchange->send_json(
                 200, "{\"stream\":\"Loading\"}\n{\"errorDetail\":{\"message\":\"" + load_error +
                          "\"}}\n");
+          got->erase(0, 512);
           const size_t end = got->find(';');
           const size_t second = got->find(';', end + 1);
           images[got->substr(end + 1, second - end - 1)] =
@@ -113,6 +134,12 @@ struct Three {
     return std::move(*outcome);
   }
 };
+
+std::string recorded_answer(const std::string& name) {
+  std::ifstream file(KITH_ENGINE_SAMPLES "/" + name, std::ios::binary);
+  REQUIRE(file);
+  return {std::istreambuf_iterator<char>(file), {}};
+}
 
 }  // namespace
 
@@ -187,4 +214,62 @@ TEST_CASE("image fetch: an engine that cannot take it, or makes something else o
   REQUIRE_FALSE(from);
   CHECK(from.error().code == ErrorCode::kUnavailable);
   CHECK(from.error().message == "own:1 from node first: " + words);
+}
+
+TEST_CASE("image fetch: every engine and API version describes the same image") {
+  const std::vector<std::string> answers = {"26-image", "28-image",          "28-containerd-image",
+                                            "29-image", "29-image-api-1.45", "29-containerd-image"};
+  for (const std::string& from : answers)
+    for (const std::string& to : answers) {
+      CAPTURE(from);
+      CAPTURE(to);
+      Three t;
+      t.first.images["own:1"] = "sha256:good";
+      t.first.described = recorded_answer(from + ".json");
+      t.here.described = recorded_answer(to + ".json");
+      CHECK(t.fetch("own:1"));
+      CHECK(parse_image_info(t.first.described)->content ==
+            parse_image_info(t.here.described)->content);
+    }
+}
+
+TEST_CASE(
+    "image fetch: an archive may have several platforms, which the stated size does not count") {
+  Three t;
+  t.first.images["own:1"] = "sha256:good";
+  t.first.size = 30 << 20;
+  t.first.real_size = 120 << 20;
+  CHECK(t.fetch("own:1"));
+}
+
+TEST_CASE("image fetch: an image that Docker does not export whole is not loaded") {
+  Three t;
+  t.first.images["own:1"] = "sha256:good";
+  t.first.described = recorded_answer("28-containerd-image-partial.json");
+  std::string words;
+  SUBCASE("it lacks the layers") {
+    t.first.exported = recorded_answer("29-containerd-save-partial.tar");
+    words = "`echo FROM 127.0.0.1:5000/films@sha256:d3ad6674";
+  }
+  SUBCASE("an error follows its beginning") {
+    t.first.exported = tar_member("config", "{}") + R"({"errorDetail":{"message":"checksum"}})";
+    words = "Docker on first cannot export it: the archive ends early. Pull or build it again";
+  }
+  SUBCASE("Docker refuses") {
+    t.first.export_status = 404;
+    t.first.exported = R"({"message":"unable to create manifests file"})";
+    words = "Docker on first cannot export it: unable to create manifests file";
+  }
+  const auto from = t.fetch("own:1");
+  REQUIRE_FALSE(from);
+  CHECK_MESSAGE(from.error().message.find(words) != std::string::npos, from.error().message);
+  CHECK(t.here.images.empty());
+}
+
+TEST_CASE("image fetch: the index of an image is not the image") {
+  Three t;
+  t.here.images["own:1"] = t.first.images["own:1"] = "sha256:good";
+  t.here.described = t.first.described = recorded_answer("29-containerd-image-index-only.json");
+  CHECK(t.fetch("own:1"));
+  CHECK(t.here.loads == 1);
 }

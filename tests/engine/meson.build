@@ -8,6 +8,7 @@ test_engine_docker = executable('test_engine_docker',
   files('container_spec_test.cc', 'docker_engine.cc', 'docker_fault_test.cc', 'docker_generic_test.cc',
         'docker_stop_test.cc', 'docker_variants_test.cc', 'docker_volumes_test.cc',
         'docker_images_test.cc', 'dockerd_test.cc', 'image_fetch_test.cc', 'path_survey_test.cc', 'scripted_engine.cc', 'instances_test.cc'),
+  cpp_args: '-DKITH_ENGINE_SAMPLES="@0@"'.format(meson.current_source_dir() / 'samples'),
   dependencies: [engine_docker, json, test_deps], link_args: exe_link_args, override_options: quick)
 test('engine_docker', test_engine_docker, args: '--test-suite-exclude=dockerd', suite: 'unit')
 # A real engine of its own: what is left when the test ends, the kernel ends with the namespaces.

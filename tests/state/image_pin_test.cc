@@ -46,6 +46,15 @@ TEST_CASE("image pin: the content hash ignores IDs, times and empty fields, and 
     CHECK(inspected('1', R"(,"Config":{)" + std::string(other) + "}").content != one.content);
 }
 
+TEST_CASE("image pin: a port counts with its protocol, and the pins of 0.5.0 still match") {
+  const ImageInfo bare = inspected('1', R"(,"Config":{"ExposedPorts":{"80":{},"53/udp":{}}})");
+  const ImageInfo full = inspected('2', R"(,"Config":{"ExposedPorts":{"80/tcp":{},"53/udp":{}}})");
+  CHECK(bare.content == full.content);
+  CHECK(full.content == full.former_content);
+  CHECK(bare.former_content != bare.content);
+  CHECK(ImagePin{"app", bare.former_content.substr(0, 16)}.matches(bare));
+}
+
 TEST_CASE("image pin: an engine's times may be in its own zone") {
   const ImageInfo image = inspected('1', R"(,"Created":"1970-01-01T03:00:01.25+02:00",)"
                                          R"("Metadata":{"LastTagTime":"0001-01-01T00:00:00Z"})");

@@ -1,4 +1,4 @@
-#include "volumes/tar_end.h"
+#include "base/tar_end.h"
 
 #include <doctest/doctest.h>
 #include <fcntl.h>

@@ -22,6 +22,8 @@ ImageFacts image_facts(const std::string& body) {
     return at != json.end() && at->is_string() ? at->get<std::string>() : std::string();
   };
   out.id = text("Id");
+  const Json& digests = json_fields::at(json, "RepoDigests");
+  out.name = digests.empty() ? out.id : json_fields::text(digests.front());
   if (const auto size = json.find("Size"); size != json.end() && size->is_number_unsigned())
     out.size = size->get<uint64_t>();
   const std::string made = text("Created");
@@ -29,38 +31,16 @@ ImageFacts image_facts(const std::string& body) {
   if (!made.empty() && !made.starts_with("0001") && layers != json.end() && layers->is_object() &&
       layers->contains("Layers")) {
     out.content = made + text("Os") + text("Architecture") + (*layers)["Layers"].dump();
-    // Some builds have the same time always.
+    // Some builds have the same time always. From API 1.52, Docker leaves out empty fields.
     const Json config = json.value("Config", Json::object());
     for (const char* key : {"Env", "Cmd", "Entrypoint", "WorkingDir", "User"})
-      if (config.is_object() && config.contains(key) && !config[key].empty())
+      if (config.is_object() && config.contains(key) && !config[key].empty() && config[key] != "")
         out.content += key + config[key].dump();
   }
   return out;
 }
 
-/// A load fails with 200, and in words within the answer.
-std::string load_error(const HttpResponse& answer) {
-  if (answer.status != 200) return engine_words(answer);
-  std::string_view rest = answer.body;
-  while (!rest.empty()) {
-    const size_t end = std::min(rest.find('\n'), rest.size());
-    const Json line = Json::parse(rest.substr(0, end), nullptr, false);
-    if (std::string error = json_fields::progress_error(line); !error.empty())
-      return one_line(std::move(error));
-    rest.remove_prefix(std::min(end + 1, rest.size()));
-  }
-  return {};
-}
-
 }  // namespace
-
-std::string loaded_id(std::string_view answer) {
-  constexpr std::string_view kLoaded = "Loaded image ID: ";
-  const size_t at = answer.find(kLoaded);
-  if (at == std::string_view::npos) return {};
-  answer.remove_prefix(at + kLoaded.size());
-  return std::string(answer.substr(0, answer.find_first_of("\\\"")));
-}
 
 std::pair<std::string, std::string> image_parts(const std::string& image) {
   if (image.find('@') != std::string::npos) return {image, ""};
@@ -114,15 +94,16 @@ void ImageFetch::asked(const HttpResponse& answer) {
   has_ = image_facts(answer.body);
   local_name_ = image_;
   if (has_.id.empty()) return ask_next();
-  look_here([this](bool same) {
-    if (!same) return transfer();
+  look_here([this](const ImageFacts& here) {
+    // An ID alone may be all that this engine has of it.
+    if (here.content.empty() || !here.same(has_)) return transfer();
     const Done done = std::move(done_);
     done(peer());
   });
 }
 
-/// Whether this host's engine has under that name what the peer has.
-void ImageFetch::look_here(std::function<void(bool)> then) {
+/// What this host's engine has under that name.
+void ImageFetch::look_here(std::function<void(const ImageFacts&)> then) {
   HttpLimits limits;
   limits.timeout = patience_.answer;
   call_ = engine_.request(
@@ -131,13 +112,13 @@ void ImageFetch::look_here(std::function<void(bool)> then) {
        {{"Host", "docker"}},
        {}},
       limits, [this, then = std::move(then)](const Result<HttpResponse>& answer) {
-        then(answer && answer->status == 200 && image_facts(answer->body).same(has_));
+        then(answer && answer->status == 200 ? image_facts(answer->body) : ImageFacts{});
       });
 }
 
 void ImageFetch::transfer() {
   received_ = 0;
-  archive_status_ = 0;
+  contents_ = ImageArchive();
   progress_(peer(), 0);
   HttpLimits limits;
   limits.timeout = limits.silence = patience_.silence;
@@ -146,7 +127,9 @@ void ImageFetch::transfer() {
       limits, [this] { archive_.resume(); },
       [this](const Result<HttpResponse>& loaded_as) { loaded(loaded_as); });
   HttpClient::StreamCallbacks callbacks;
-  callbacks.on_head = [this](const HttpResponseHead& head) { archive_status_ = head.status; };
+  callbacks.on_head = [this](const HttpResponseHead& head) {
+    contents_ = ImageArchive(head.status);
+  };
   callbacks.on_data = [this](ByteView bytes) { piece(bytes); };
   callbacks.on_end = [this](const Status& status) { archive_ended(status); };
   archive_ = peer_client().stream(
@@ -155,10 +138,13 @@ void ImageFetch::transfer() {
 }
 
 void ImageFetch::piece(ByteView bytes) {
-  if (archive_status_ != 200) return;
   received_ += bytes.size();
-  if (received_ > has_.size + has_.size / 2 + kMaxOver)
+  if (received_ > has_.size * kMaxTimes + kMaxOver)
     return next_after("it sends more than the " + std::to_string(has_.size) + " bytes it has");
+  contents_.read(bytes);
+  if (contents_.state() == ImageArchive::State::kRefused) return;
+  // Before this engine sees the end, at which it would list the image.
+  if (partial()) return not_exported();
   if (!load_.write(bytes)) archive_.pause();
   const uint64_t percent = has_.size == 0 ? 0 : std::min<uint64_t>(99, received_ * 100 / has_.size);
   progress_(peer(), static_cast<uint32_t>(percent));
@@ -166,29 +152,42 @@ void ImageFetch::piece(ByteView bytes) {
 
 void ImageFetch::archive_ended(const Status& status) {
   if (!status) return next_after(status.error().message);
-  if (archive_status_ != 200) return next_after("HTTP " + std::to_string(archive_status_));
+  if (contents_.state() != ImageArchive::State::kWhole) return not_exported();
   load_.end();
 }
 
 void ImageFetch::loaded(const Result<HttpResponse>& answer) {
   archive_.cancel();
-  const std::string error = answer ? load_error(*answer) : answer.error().message;
-  if (!error.empty()) return next_after(error);
-  if (std::string id = loaded_id(answer->body); !id.empty()) local_name_ = std::move(id);
-  verify();
+  const LoadedImage image = loaded_image(answer);
+  if (!image.id.empty()) local_name_ = image.id;
+  if (image.error.empty()) return verify();
+  if (image.id != image_) return next_after(image.error);
+  // It is not unpacked, but the next search would find it by that ID.
+  call_ = engine_.request({"DELETE", prefix_ + "/images/" + image.id, {{"Host", "docker"}}, {}},
+                          {.timeout = patience_.answer},
+                          [this, image](const Result<HttpResponse>&) { next_after(image.error); });
 }
 
 void ImageFetch::verify() {
-  look_here([this](bool same) {
-    if (!same) return next_after("the received image is not the " + has_.id + " that it has");
+  look_here([this](const ImageFacts& here) {
+    if (!here.same(has_))
+      return next_after("the received image is not the " + has_.id + " that it has");
     const Done done = std::move(done_);
     done(peer());
   });
 }
 
-/// This one has it, but it does not get here.
+void ImageFetch::not_exported() {
+  give_up_on_peer(contents_.fault(has_.name, has_.id, peer()));
+}
+
 void ImageFetch::next_after(const std::string& fault) {
-  fault_ = image_ + " from node " + peer() + ": " + fault;
+  give_up_on_peer(image_ + " from node " + peer() + ": " + fault);
+}
+
+/// This one has it, but it does not get here.
+void ImageFetch::give_up_on_peer(std::string fault) {
+  fault_ = std::move(fault);
   archive_.cancel();
   load_.cancel();
   ask_next();

@@ -6,6 +6,7 @@
 #include <utility>
 #include <vector>
 
+#include "engine/docker/image_archive.h"
 #include "io/http_client.h"
 #include "io/loop.h"
 
@@ -13,9 +14,6 @@ namespace kith {
 
 /// `name:tag` or `name@digest` as the two parts that a pull is asked for; no tag means `latest`.
 [[nodiscard]] std::pair<std::string, std::string> image_parts(const std::string& image);
-
-/// What the engine calls the image of an archive that had no tags; empty if it had some.
-[[nodiscard]] std::string loaded_id(std::string_view answer);
 
 /// Another host's engine.
 struct ImagePeer {
@@ -26,6 +24,7 @@ struct ImagePeer {
 /// What an inspection of an image says; an empty id if it is none.
 struct ImageFacts {
   std::string id;
+  std::string name;     ///< one that a registry may know it by
   std::string content;  ///< when it was made, for what, and its layers; empty: not all is known
   uint64_t size = 0;
   /// Engines differ in what they call an image's id: containerd's store names it by its manifest.
@@ -41,7 +40,9 @@ struct ImageFacts {
 class ImageFetch {
  public:
   static constexpr size_t kMaxAsked = 64;
-  /// Beyond what the peer says that the image holds: an archive's own bytes.
+  /// An archive may have kMaxTimes the size that the peer states, and kMaxOver more. That size
+  /// counts only one platform, and no tar headers.
+  static constexpr uint64_t kMaxTimes = 16;
   static constexpr uint64_t kMaxOver = 64ull << 20;
 
   struct Patience {
@@ -62,6 +63,8 @@ class ImageFetch {
 
   /// Within `done`: what this host's engine calls the image. An ID may differ from the peer's.
   [[nodiscard]] const std::string& local_name() const { return local_name_; }
+  /// Within `done`: the last peer's engine runs the image, but exports only a part of it.
+  [[nodiscard]] bool partial() const { return contents_.state() == ImageArchive::State::kPartial; }
 
  private:
   void ask_next();
@@ -71,8 +74,10 @@ class ImageFetch {
   void archive_ended(const Status& status);
   void loaded(const Result<HttpResponse>& answer);
   void verify();
-  void look_here(std::function<void(bool same)> then);
+  void look_here(std::function<void(const ImageFacts& here)> then);
+  void not_exported();
   void next_after(const std::string& fault);
+  void give_up_on_peer(std::string fault);
   [[nodiscard]] HttpClient peer_client() const;
   [[nodiscard]] const std::string& peer() const { return peers_[next_ - 1].name; }
 
@@ -88,7 +93,7 @@ class ImageFetch {
   size_t next_ = 0;
   ImageFacts has_;  ///< as the peer says
   uint64_t received_ = 0;
-  int archive_status_ = 0;
+  ImageArchive contents_;
   std::string fault_;  ///< of the last peer that has it
   HttpCall call_;
   HttpCall archive_;

@@ -47,8 +47,23 @@ void ImageSearch::ask() {
 void ImageSearch::answered(const Result<HttpResponse>& answer) {
   if (answer && answer->status == 200) {
     if (auto image = parse_image_info(answer->body); image && pin_.matches(*image))
-      return finish(Found{references_[reference_], std::move(*image), peer_});
+      return confirm(Found{references_[reference_], std::move(*image), peer_});
   }
+  missed(answer);
+}
+
+// The containerd store shows no layers if it has only the image's index, but also for some images
+// that run. The history needs the same files as a new container.
+void ImageSearch::confirm(Found found) {
+  if (!peers_.empty() || !found.image.content.empty()) return finish(found);
+  const std::string path = "/images/" + found.image.id + "/history";
+  call_ = engines_.ask("GET", path,
+                       [this, found = std::move(found)](const Result<HttpResponse>& answer) {
+                         answer && answer->status == 200 ? finish(found) : missed(answer);
+                       });
+}
+
+void ImageSearch::missed(const Result<HttpResponse>& answer) {
   const bool broken = !answer || answer->status >= 500;
   if (broken && peers_.empty())
     return finish(fail(answer ? engine_words(*answer) : answer.error().message));

@@ -28,7 +28,8 @@ struct ImageEngines {
   [[nodiscard]] std::vector<ImagePeer> peers_for(const std::string& image) const;
 };
 
-/// Looks for a pinned image under each name that it may have. Destroying it cancels the search.
+/// Looks for a pinned image under each name that it may have. On this host, it counts only if a
+/// container can be made from it. Destroying it cancels the search.
 class ImageSearch {
  public:
   struct Found {
@@ -48,6 +49,8 @@ class ImageSearch {
  private:
   void ask();
   void answered(const Result<HttpResponse>& answer);
+  void confirm(Found found);
+  void missed(const Result<HttpResponse>& answer);
   void finish(const Result<Found>& outcome);
 
   ImageEngines& engines_;

@@ -61,20 +61,21 @@ void ImageSupply::use_deployed() {
 }
 
 void ImageSupply::search_here() {
-  search_ = std::make_unique<ImageSearch>(engines_, pin_, std::vector<ImagePeer>{},
-                                          [this](const Result<ImageSearch::Found>& found) {
-                                            if (found) return finish(found->reference);
-                                            if (found.error().code != ErrorCode::kNotFound)
-                                              return finish(fail(found.error()));
-                                            may_pull_ = !pin_.digest.empty();
-                                            peers_ = engines_.peers_for(pin_.name);
-                                            try_next_source();
-                                          });
+  search_ = std::make_unique<ImageSearch>(
+      engines_, pin_, std::vector<ImagePeer>{}, [this](const Result<ImageSearch::Found>& found) {
+        if (found) return finish(found->reference);
+        if (found.error().code != ErrorCode::kNotFound) return finish(fail(found.error()));
+        to_pull_ = pin_.digest.empty() ? ImageName::parse(pin_.name).digest : pin_.digest;
+        peers_ = engines_.peers_for(pin_.name);
+        try_next_source();
+      });
 }
 
 // A registry sends only the missing layers, so it comes first if it is known to have the image.
+// Only a pull gives an image the digest that a name has.
 void ImageSupply::try_next_source() {
-  if (may_pull_ && (!pin_.built || peers_.empty())) return pull();
+  const bool in_registry = !pin_.built || pin_.name.ends_with("@" + to_pull_);
+  if (!to_pull_.empty() && (in_registry || peers_.empty())) return pull();
   if (!peers_.empty()) return search_peers();
   if (!deployed_.pending() && !pin_.same_image(deployed_)) return fall_back();
   if (!pin_.built)
@@ -87,9 +88,9 @@ void ImageSupply::try_next_source() {
 }
 
 void ImageSupply::pull() {
-  may_pull_ = false;
   // Without the tag, which the containerd image store would keep as part of the image's name.
-  const std::string by_digest = ImageName::parse(pin_.name).repository + "@" + pin_.digest;
+  const std::string by_digest =
+      ImageName::parse(pin_.name).repository + "@" + std::exchange(to_pull_, {});
   progress_("pulling " + pin_.name, true);
   pull_ = std::make_unique<ImagePull>(
       engines_.client, engines_.prefix, by_digest, registry_auth_, engines_.patience.silence,
@@ -97,11 +98,22 @@ void ImageSupply::pull() {
         progress_("pulling " + pin_.name + ", " + how_far, layer_done);
       },
       [this, by_digest](const Status& pulled) {
+        if (pulled && pin_.digest.empty()) return check_pulled(by_digest);
         if (pulled)
           return tag(by_digest, pin_.name.substr(0, pin_.name.find('@')) + "@" + pin_.digest);
         pull_error_ = pulled.error().message;
         try_next_source();
       });
+}
+
+// The pin may be of another platform than the one that a pull picks.
+void ImageSupply::check_pulled(const std::string& reference) {
+  call_ = engines_.ask("GET", "/images/" + percent_encode(reference) + "/json",
+                       [this](const Result<HttpResponse>& answer) {
+                         const auto image = parse_image_info(answer ? answer->body : "");
+                         if (!image || !pin_.matches(*image)) return try_next_source();
+                         tag(image->id, pin_.fetched_tag());
+                       });
 }
 
 void ImageSupply::search_peers() {
@@ -126,9 +138,11 @@ void ImageSupply::copy_from(const ImagePeer& peer, const std::string& id) {
             "fetching " + pin_.name + " from node " + from + ", " + std::to_string(percent) + "%",
             false);
       },
-      [this](const Result<std::string>& from) {
+      [this, id](const Result<std::string>& from) {
         if (from) return tag(copy_->local_name(), pin_.fetched_tag());
         copy_error_ = from.error().message;
+        // Only the containerd store exports a part, and its ID is the registry's digest.
+        if (copy_->partial() && pin_.digest.empty() && pull_error_.empty()) to_pull_ = id;
         try_next_source();
       });
 }

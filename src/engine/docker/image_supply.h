@@ -36,6 +36,7 @@ class ImageSupply {
   void search_here();
   void try_next_source();
   void pull();
+  void check_pulled(const std::string& reference);
   void search_peers();
   void copy_from(const ImagePeer& peer, const std::string& id);
   void tag(const std::string& source, std::string reference);
@@ -47,7 +48,7 @@ class ImageSupply {
   std::string registry_auth_;
   Progress progress_;
   Done done_;
-  bool may_pull_ = false;
+  std::string to_pull_;           ///< a digest, until the registry has been asked for it
   std::vector<ImagePeer> peers_;  ///< still to be asked
   std::string pull_error_;
   std::string copy_error_;

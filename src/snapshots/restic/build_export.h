@@ -3,6 +3,7 @@
 #include <deque>
 
 #include "cluster/image_lookups.h"
+#include "engine/docker/image_archive.h"
 #include "snapshots/restic/restic.h"
 
 namespace kith {
@@ -11,7 +12,7 @@ namespace kith {
 /// stays, so that restic skips it in later snapshots.
 class BuildExport {
  public:
-  /// kNotFound: no reachable host has the image. It may destroy the export.
+  /// kNotFound: no reachable host can export the image. It may destroy the export.
   using Done = std::function<void(const Status&)>;
 
   /// `job` has a name, and mounts the volume above `file`.
@@ -19,8 +20,9 @@ class BuildExport {
               const std::string& file, Done done);
 
  private:
+  void receive();
   void search();
-  void save(const NodeId& host, const std::string& id);
+  void save(const NodeView& host, const std::string& id);
   void written(const Result<std::string>& outcome);
   void end(const Status& status);
 
@@ -35,7 +37,8 @@ class BuildExport {
   std::deque<std::pair<NodeEntry, std::string>> places_;  ///< still to look at
   bool wanted_ = false;
   int64_t sent_ = 0;
-  bool sent_all_ = false;
+  ImageArchive contents_;
+  std::string fault_;  ///< of the first host that has the image
   HttpCall call_;
   ResticRun run_;
 };

@@ -315,6 +315,12 @@ void PartUpload::export_builds() {
         if (saved.error().code != ErrorCode::kNotFound) return give_up("cannot save " + why);
         contents_.left_out.push_back(why);
         order_.gaps = true;
+        for (const ServiceEntry& service : snapshot_services(cluster_, order_.run.project)) {
+          const HostUnit unit = host_unit_in(service.doc.spec.labels).value_or(HostUnit{});
+          for (const auto& [name, project] : unit.projects)
+            if (std::ranges::count(project.images, builds.back().key, &UnitImage::key) != 0)
+              lacks_.insert(name);
+        }
         builds.pop_back();
         export_builds();
       });

@@ -15,6 +15,10 @@ namespace {
 constexpr const char* kPresentData = "/kith/present";
 constexpr const char* kCopierNotes = "/kith/notes";
 
+std::string pull_command(const std::string& name, const std::string& digest) {
+  return "`docker pull " + ImageName::parse(name).repository + "@" + digest + "`";
+}
+
 std::vector<ImagePeer> like_hosts(Cluster& cluster) {
   const std::vector<NodeEntry> nodes = cluster.nodes();
   const auto self = std::ranges::find_if(nodes, &NodeEntry::self);
@@ -89,16 +93,18 @@ void RestoreDownload::next_image() {
         if (found) return next_image();
         if (std::ranges::count(snapshot_.source->parts.front().images, pin.key) != 0)
           return load_build(pin);
-        if (!snapshot_.record.needs_images) return next_image();
-        give_up(
-            "cannot get image " + pin.name + ": " + found.error().message +
-            (pin.digest.empty()
-                 ? ""
-                 : ". If it is private, run `docker login` as the user who restores, or `docker "
-                   "pull " +
-                       ImageName::parse(pin.name).repository + "@" + pin.digest + "`") +
-            ". To restore without it, add --ignore-missing-images");
+        lacks_image("cannot get image " + pin.name + ": " + found.error().message +
+                    (pin.digest.empty() ? ""
+                                        : ". If it is private, run `docker login` as the user who "
+                                          "restores, or " +
+                                              pull_command(pin.name, pin.digest)));
       });
+}
+
+void RestoreDownload::lacks_image(const std::string& why) {
+  call_.cancel();
+  if (!snapshot_.record.needs_images) return next_image();
+  give_up(why + ". To restore without it, add --ignore-missing-images");
 }
 
 void RestoreDownload::load_build(const ImagePin& pin) {
@@ -107,41 +113,44 @@ void RestoreDownload::load_build(const ImagePin& pin) {
       {"POST", "/images/load?quiet=1", {{"Content-Type", "application/x-tar"}}, {}},
       {.timeout = patience, .silence = patience}, [this] { restic_.resume(); },
       [this, pin](const Result<HttpResponse>& loaded) { tag_build(pin, loaded); });
+  archive_ = ImageArchive();
   ResticJob job;
   job.script = "restic dump --no-lock " + snapshot_.folder_word(0) + " " +
                shell_word("/" + snapshot_image_path(pin.key));
   job.on_output = [this](std::string_view piece) {
+    archive_.read(as_bytes(piece));
+    if (archive_.state() == ImageArchive::State::kPartial) return call_.cancel();
     if (!call_.write(as_bytes(piece))) restic_.pause();
   };
-  restic_ =
-      ResticRun(snapshot_.loop, snapshot_.cluster, snapshot_.repository, std::move(job),
-                [this, pin](const Result<std::string>& done) {
-                  if (done) return call_.end();
-                  const RestoreRecord& record = snapshot_.record;
-                  if (is_damage(done.error().message))
-                    record_damage(snapshot_.cluster, record.project,
-                                  {record.snapshot, {"/" + snapshot_image_path(pin.key)}}, [] {});
-                  call_.cancel();
-                  if (!record.needs_images) return next_image();
-                  give_up("cannot read image " + pin.name + ": " + done.error().message +
-                          ". To restore without it, add --ignore-missing-images");
-                });
+  restic_ = ResticRun(
+      snapshot_.loop, snapshot_.cluster, snapshot_.repository, std::move(job),
+      [this, pin](const Result<std::string>& done) {
+        if (done && archive_.state() == ImageArchive::State::kWhole) return call_.end();
+        if (done)
+          return lacks_image("the snapshot has only a part of image " + pin.name +
+                             ". If a registry has it, run " + pull_command(pin.name, pin.id));
+        const RestoreRecord& record = snapshot_.record;
+        if (is_damage(done.error().message))
+          record_damage(snapshot_.cluster, record.project,
+                        {record.snapshot, {"/" + snapshot_image_path(pin.key)}}, [] {});
+        lacks_image("cannot read image " + pin.name + ": " + done.error().message);
+      });
 }
 
 void RestoreDownload::tag_build(const ImagePin& pin, const Result<HttpResponse>& loaded) {
-  const auto failed = [this, name = pin.name](const Result<HttpResponse>& answer) {
-    give_up("Docker cannot load image " + name + ": " +
-            (answer ? message_in(answer->body) : answer.error().message));
+  const auto failed = [this, name = pin.name](const std::string& why) {
+    lacks_image("Docker cannot load image " + name + ": " + why);
   };
   restic_ = {};
-  const std::string id = loaded ? loaded_id(loaded->body) : "";
-  if (id.empty()) return failed(loaded);
+  const auto [id, error] = loaded_image(loaded);
+  if (id.empty() || !error.empty()) return failed(error.empty() ? "it names no image" : error);
   const auto [repository, tag] = image_parts(pin.fetched_tag());
   call_ = engines_.ask("POST",
                        "/images/" + percent_encode(id) + "/tag?repo=" + percent_encode(repository) +
                            "&tag=" + percent_encode(tag),
                        [this, failed](const Result<HttpResponse>& answer) {
-                         answer && answer->status / 100 == 2 ? next_image() : failed(answer);
+                         if (answer && answer->status / 100 == 2) return next_image();
+                         failed(answer ? message_in(answer->body) : answer.error().message);
                        });
 }
 

@@ -33,6 +33,7 @@ class RestoreDownload : public RestoreWork {
   void next_image();
   void load_build(const ImagePin& pin);
   void tag_build(const ImagePin& pin, const Result<HttpResponse>& loaded);
+  void lacks_image(const std::string& why);
   void begin_data();
   void compare();
   void fill();
@@ -53,6 +54,7 @@ class RestoreDownload : public RestoreWork {
   bool apart_ = false;  ///< each tree has a run of its own
   std::string losses_;
   std::unique_ptr<ImageSupply> supply_;
+  ImageArchive archive_;
   HttpCall call_;
 };
 

@@ -1,10 +1,10 @@
-#include "volumes/tar_end.h"
+#include "base/tar_end.h"
 
 #include <algorithm>
 #include <charconv>
 #include <string_view>
 
-namespace kith::volumes {
+namespace kith {
 namespace {
 
 uint64_t tar_number(std::string_view text, int base) {
@@ -42,27 +42,29 @@ std::vector<PaxRecord> pax_records(std::string_view text) {
   return out;
 }
 
-void TarEnd::read(ByteView bytes) {
+void TarEnd::read(ByteView bytes, const Watcher& watcher) {
   while (!bytes.empty() && !reached()) {
     const size_t count = std::min(bytes.size(), kTarBlock - block_.size());
     block_ += as_text(bytes.first(count));
     bytes = bytes.subspan(count);
     if (block_.size() < kTarBlock) return;
-    take_block();
+    take_block(watcher);
     block_.clear();
   }
 }
 
-void TarEnd::take_block() {
+void TarEnd::take_block(const Watcher& watcher) {
   if (sparse_map_) {
     sparse_map_ = block_[504] != 0;
   } else if (data_blocks_ != 0) {
     --data_blocks_;
     if (extended_ && records_.size() < kMaxPaxRecords) records_ += block_;
+    if (watcher && !extended_) watcher(name_, block_);
   } else if (block_.find_first_not_of('\0') == std::string::npos) {
     ++empty_headers_;
   } else {
     take_header();
+    if (watcher && !extended_) watcher(name_, {});
   }
 }
 
@@ -74,8 +76,11 @@ void TarEnd::take_header() {
   data_blocks_ = has_data ? size / kTarBlock + (size % kTarBlock != 0 ? 1 : 0) : 0;
   sparse_map_ = type == 'S' && block_[482] != 0;
   extended_ = type == 'x';
+  name_ = block_.substr(0, std::min<size_t>(block_.find('\0'), 100));
+  for (const auto& [key, value] : pax_records(records_))
+    if (key == "path") name_ = value;
   records_.clear();
   empty_headers_ = 0;
 }
 
-}  // namespace kith::volumes
+}  // namespace kith
