@@ -79,8 +79,8 @@ class InspectionReader {
     const std::string name = text_at(config_, "Image");
     out_.image.id = text_at(json_, "Image");
     const bool by_id = name.starts_with("sha256:") || out_.image.id.starts_with("sha256:" + name);
-    out_.image.name = by_id ? "untagged:latest" : ImageName::parse(name).tagged();
-    if (!by_id && name.find('@') == std::string::npos) out_.tag = out_.image.name;
+    if (!by_id && name.find('@') == std::string::npos) out_.tag = ImageName::parse(name).tagged();
+    out_.image.name = by_id ? "untagged:latest" : out_.tag.empty() ? name : out_.tag;
     out_.manifest = text_of(&field(json_, {"ImageManifestDescriptor", "digest"}));
     // Inspect shows a cleared entry point as null, which create takes for the image's own.
     if (field(config_, {"Entrypoint"}).is_null()) config_["Entrypoint"] = Json::array({""});

@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <array>
 #include <charconv>
+#include <sstream>
 
 #include "base/json_path.h"
 #include "state/host_paths.h"
@@ -306,6 +307,14 @@ void set_label(Json& body, const Json& translated) {
   if (!translated.empty()) body["Labels"][kTranslatedLabel] = dump(translated);
 }
 
+/// From 5.4, Compose names a container's image by its manifest, if it has one. A build without a
+/// version counts as new.
+bool labels_by_manifest(const Json& body) {
+  std::istringstream version(text_of(&field(body, {"Labels", "com.docker.compose.version"})));
+  std::pair<int, int> number;
+  return !((version >> number.first).ignore() >> number.second) || number >= std::pair{5, 4};
+}
+
 }  // namespace
 
 int major_version(const HostTraits& host) {
@@ -346,13 +355,16 @@ CreateRequest create_request(const Container& container, const HostTraits& host,
   const Json endpoints = field(body, {"Endpoints"});
   body.erase("Endpoints");
   Json translated = translate_settings(body, container, host, here.old_address);
-  if (here.by_id && !container.tag.empty())
+  const bool named = !container.tag.empty() || container.image.name.find('@') != std::string::npos;
+  if (here.by_id && named)
     translated["Image"] = {{"own", text_at(body, "Image")}, {"here", here.image_id}};
   set_label(body, translated);
-  if (here.by_id || container.tag.empty()) body["Image"] = here.image_id;
-  // Compose recreates a container whose label is not its image's ID, and image stores differ in it.
-  if (field(body, {"Labels", "com.docker.compose.image"}) == container.image.id)
-    body["Labels"]["com.docker.compose.image"] = here.image_id;
+  if (here.by_id || !named) body["Image"] = here.image_id;
+  // Compose recreates a container whose label names another image, and image stores differ in that.
+  if (!container.service.empty() && here.image_id != container.image.id &&
+      field(body, {"Labels", "com.docker.compose.image"}).is_string())
+    body["Labels"]["com.docker.compose.image"] =
+        labels_by_manifest(body) && !here.manifest.empty() ? here.manifest : here.image_id;
   Json& config = body["HostConfig"];
   change_partners(config, [&](const std::string& name) {
     return here.ids.contains(name) ? here.ids.at(name) : name;

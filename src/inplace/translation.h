@@ -31,6 +31,7 @@ struct Translation {
   std::string image_id = {};
   std::string old_address = {};  ///< Definition::address
   bool by_id = false;            ///< its tag means another image here, and must go on doing so
+  std::string manifest = {};     ///< of its image here; only the containerd store has one
 };
 struct CreateRequest {
   std::string body;

@@ -179,6 +179,34 @@ TEST_CASE("translation: a container that is created by its image's ID keeps its 
   CHECK(request_on(nas(), guest)["Image"] == "app:1");
 }
 
+TEST_CASE("translation: Compose finds its own name for the image in the label") {
+  const auto label_on = [](const std::string& compose, const Translation& here) {
+    Json request = request_with("{}");
+    request["Labels"] = {{"com.docker.compose.config-hash", "h"},
+                         {"com.docker.compose.project", "shop"},
+                         {"com.docker.compose.service", "app"},
+                         {"com.docker.compose.version", compose},
+                         {"com.docker.compose.image", "sha256:home"}};
+    const Json there = Json::parse(create_request(run_on(nas(), request), nuc(), here).body);
+    return text_at(there["Labels"], "com.docker.compose.image");
+  };
+  CHECK(label_on("5.5.0", {.image_id = "sha256:bb"}) == "sha256:bb");
+  CHECK(label_on("5.10.0", {.image_id = "sha256:bb", .manifest = "sha256:cc"}) == "sha256:cc");
+  CHECK(label_on("", {.image_id = "sha256:bb", .manifest = "sha256:cc"}) == "sha256:cc");
+  CHECK(label_on("2.40.3", {.image_id = "sha256:bb", .manifest = "sha256:cc"}) == "sha256:bb");
+  CHECK(label_on("5.5.0", {.image_id = "sha256:aa", .manifest = "sha256:cc"}) == "sha256:home");
+}
+
+TEST_CASE("translation: a name with a digest is kept, also where it means no image") {
+  const std::string name = "app:1@sha256:dd";
+  const Observed own = run_on(nas(), {{"Image", name}, {"HostConfig", Json::object()}});
+  CHECK(own.tag.empty());
+  CHECK(request_on(nuc(), own)["Image"] == name);
+  const Json there = request_on(nuc(), own, true);
+  CHECK(there["Image"] == "sha256:bb");
+  CHECK(request_on(nas(), run_on(nuc(), there))["Image"] == name);
+}
+
 TEST_CASE("translation: a twin is given up once its host has another group") {
   const Observed own = run_on(nas(), request_with(R"({"GroupAdd":["998"]})"));
   HostTraits changed = nuc();

@@ -1,5 +1,7 @@
 #include "inplace/docker/docker_state.h"
 
+#include <algorithm>
+
 #include "base/json_path.h"
 #include "inplace/docker/traits_reader.h"
 #include "inplace/provisions.h"
@@ -14,6 +16,7 @@ namespace kith::inplace {
 namespace {
 
 constexpr size_t kAnonymousName = 64;
+constexpr const char* kNoImages = R"({"reference":["kith-no-such-image"]})";
 constexpr Duration kTraitsLast = std::chrono::seconds(5);
 
 Result<Json> docker_json(const volumes::Engine& engine, const std::string& target) {
@@ -43,6 +46,7 @@ Status DockerState::read_traits() {
 
 // Containers first, so that all that they use is listed.
 Status DockerState::refresh() {
+  std::erase_if(images_, [](const auto& one) { return one.second.failed; });
   if (outdated_.all || view.host.version.empty()) {
     if (Status read = read_traits(); !read) return read;
   } else if (read_now().mono >= traits_until_) {
@@ -157,16 +161,26 @@ Status DockerState::read_volumes() {
 Status DockerState::inspect_image(const std::string& reference) {
   if (images_.contains(reference)) return {};
   // Docker would answer an empty name with a redirect.
-  const auto body =
-      reference.empty()
-          ? fail(ErrorCode::kNotFound, "no image")
-          : engine.ask("GET", "/images/" + percent_encode(reference) + "/json?manifests=1");
-  if (!body && body.error().code != ErrorCode::kNotFound) return fail(body.error());
-  Image& image = images_[reference] = {parse_image_info(body.value_or("")), {}};
+  const std::string path = "/images/" + percent_encode(reference);
+  auto body = reference.empty() ? fail(ErrorCode::kNotFound, "no image")
+                                : engine.ask("GET", path + "/json?manifests=1");
+  std::optional<ImageInfo> info = parse_image_info(body.value_or(""));
+  // As in ImageSearch::confirm.
+  if (info && info->content.empty())
+    if (auto history = engine.ask("GET", path + "/history"); !history) body = std::move(history);
+  const bool failed = !body && body.error().code != ErrorCode::kNotFound;
+  if (failed && !engine.ask("GET", "/images/json?filters=" + percent_encode(kNoImages)))
+    return fail(body.error());
+  Image& image = images_[reference] = {body ? std::move(info) : std::nullopt, {}, {}, {}, failed};
   const Json json = Json::parse(body.value_or(""), nullptr, false);
   for (const auto& label : field(json, {"Config", "Labels"}).items())
     image.labels[label.key()] = text_of(&label.value());
-  for (const Json& one : field(json, {"Manifests"})) image.manifests.insert(text_at(one, "ID"));
+  size_t available = 0;
+  for (const Json& one : field(json, {"Manifests"})) {
+    image.manifests.insert(text_at(one, "ID"));
+    if (field(one, {"Available"}) == true && text_at(one, "Kind") == "image")
+      image.manifest = ++available == 1 ? text_at(one, "ID") : "";
+  }
   return {};
 }
 
@@ -182,25 +196,36 @@ Result<UnitImage> DockerState::image(const std::string& reference, const std::st
 }
 
 Result<std::string> DockerState::local_id(const UnitImage& wanted) {
-  for (const std::string& reference : {wanted.id, wanted.name}) {
-    const auto found = image(reference, wanted.name);
-    if (!found) return fail(found.error());
-    if (!found->key.empty() && (found->key == wanted.key || reference == wanted.id))
-      return found->id;
-  }
+  if (wanted.key.empty() && wanted.id.empty()) return std::string();
+  const ImagePin pin = wanted.pin();
+  const auto first_of = [&](const std::vector<std::string>& references) -> Result<std::string> {
+    for (const std::string& reference : references) {
+      if (Status read = inspect_image(reference); !read) return fail(read.error());
+      const std::optional<ImageInfo>& info = images_.at(reference).info;
+      if (info && (info->id == pin.id || pin.matches(*info))) return info->id;
+    }
+    return std::string();
+  };
+  // A name with a digest comes first, since Compose looks for the image under it.
+  const bool by_digest = wanted.name.find('@') != std::string::npos;
+  auto found = first_of({by_digest ? wanted.name : wanted.id, wanted.id, wanted.name});
+  if (!found || !found->empty()) return found;
   // An image is fetched once, under whichever of its names was needed first.
   const auto list = docker_json(engine, "/images/json");
   if (!list) return fail(list.error());
-  for (const Json& one : *list)
-    for (const Json& tag : field(one, {"RepoTags"}))
-      if (!wanted.key.empty() && key_of_fetched_tag(text_of(&tag)) == wanted.key)
-        return text_at(one, "Id");
+  std::vector<std::string> ids;
   for (const Json& one : *list) {
-    const auto found = image(text_at(one, "Id"), wanted.name);
-    if (!found) return fail(found.error());
-    if (!found->key.empty() && found->key == wanted.key) return found->id;
+    const auto has_key = [&](const Json& tag) {
+      return key_of_fetched_tag(text_of(&tag)) == pin.key;
+    };
+    ids.insert(std::ranges::any_of(field(one, {"RepoTags"}), has_key) ? ids.begin() : ids.end(),
+               text_at(one, "Id"));
   }
-  return std::string();
+  return first_of(ids);
+}
+
+std::string DockerState::manifest_of(const std::string& id) {
+  return inspect_image(id) ? images_.at(id).manifest : "";
 }
 
 std::map<std::string, int64_t> DockerState::layer_sizes() const {

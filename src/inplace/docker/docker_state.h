@@ -30,10 +30,12 @@ class DockerState {
   /// Reads all of `view.host` now. `refresh` asks Docker for its part only after a restart.
   [[nodiscard]] Status read_traits();
 
-  /// `reference`: an ID or a tag. Its key is empty if Docker has no such image.
+  /// `reference`: an ID or a tag. Its key is empty if Docker cannot make a container from it.
   [[nodiscard]] Result<UnitImage> image(const std::string& reference, const std::string& name);
   /// The ID of an image with that content, under any name. Empty if Docker has none.
   [[nodiscard]] Result<std::string> local_id(const UnitImage& wanted);
+  /// Translation::manifest, of an ID that `local_id` has given.
+  [[nodiscard]] std::string manifest_of(const std::string& id);
   /// Of each container's writable layer, by ID. Empty if Docker takes too long to count.
   [[nodiscard]] std::map<std::string, int64_t> layer_sizes() const;
   /// It keeps the container's volumes, and fails if it runs.
@@ -49,6 +51,7 @@ class DockerState {
   [[nodiscard]] Status read_networks();
   [[nodiscard]] Status read_volumes();
 
+  /// Fails only if Docker as a whole does.
   [[nodiscard]] Status inspect_image(const std::string& reference);
   /// Leaves the container's image as it is if Docker no longer has it.
   [[nodiscard]] Status find_image(Observed& container);
@@ -64,6 +67,8 @@ class DockerState {
     std::optional<ImageInfo> info;
     std::map<std::string, std::string> labels;
     std::set<std::string> manifests = {};
+    std::string manifest = {};  ///< the only one that has its layers, if any
+    bool failed = false;        ///< Docker is asked again after the next refresh
   };
   std::map<std::string, Image> images_;  ///< by reference
 };

@@ -14,6 +14,11 @@
 namespace kith::inplace {
 namespace {
 
+bool uses_tag(const Definition& definition, const std::string& tag) {
+  return definition.tags.contains(tag) ||
+         std::ranges::count(definition.containers, tag, &Container::tag) != 0;
+}
+
 class Recreation {
  public:
   Recreation(DockerState& docker, const Create& order)
@@ -49,6 +54,8 @@ class Recreation {
     std::string id = {};  ///< here
     std::string image_id = {};
     std::string error = {};
+    std::string manifest = {};
+    bool has_digest = false;  ///< its image's name has one, which means that image here
 
     [[nodiscard]] bool open() const { return id.empty() && error.empty(); }
   };
@@ -168,11 +175,14 @@ class Recreation {
       const auto id = docker_.local_id(job.recorded->image);
       if (!id) return fail(id.error());
       job.image_id = *id;
+      job.manifest = docker_.manifest_of(*id);
       if (job.open() && id->empty())
         job.error =
             "this host lacks the image that it ran, " + job.recorded->image.name +
             ". If no host has it, run `docker compose up -d`, also if you then remove the project";
       if (!job.recorded->tag.empty() && !id->empty()) tags_[job.recorded->tag] = *id;
+      if (const std::string& name = job.recorded->image.name; name.find('@') != std::string::npos)
+        job.has_digest = docker_.image(name, name).value_or(UnitImage{}).id == *id;
     }
     for (const auto& [project, definition] : definitions_)
       for (const auto& [tag, image] : definition.tags) {
@@ -190,7 +200,9 @@ class Recreation {
       const auto set =
           id.empty() ? docker_.engine.ask("DELETE", "/images/" + percent_encode(tag) + "?force=1")
                      : set_tag(tag, id);
-      if (!set && !id.empty()) return fail(set.error());
+      for (const auto& [project, definition] : definitions_)
+        if (!set && !id.empty() && uses_tag(definition, tag))
+          fail_project(project, "image " + tag + ": " + set.error().message);
     }
     return {};
   }
@@ -198,7 +210,8 @@ class Recreation {
   /// Not even for a moment does the tag of one of this host's own projects mean another image.
   [[nodiscard]] bool goes_by_id(const Job& job) const {
     const std::string& tag = job.recorded->tag;
-    return tag.empty() || (order_.hosts_tags.contains(tag) && tags_.at(tag) != job.image_id);
+    if (tag.empty()) return !job.has_digest;
+    return order_.hosts_tags.contains(tag) && tags_.at(tag) != job.image_id;
   }
 
   /// Under its tag, which Compose and updaters expect, and from the very image that it ran.
@@ -207,7 +220,7 @@ class Recreation {
       return docker_.engine.ask("POST", "/containers/create?name=" + job.recorded->name, body);
     };
     const std::string& tag = job.recorded->tag;
-    if (goes_by_id(job) || tags_.at(tag) == job.image_id) {
+    if (tag.empty() || goes_by_id(job) || tags_.at(tag) == job.image_id) {
       const std::shared_lock beside_others(tagging_);
       return ask();
     }
@@ -240,9 +253,9 @@ class Recreation {
   void create(Job& job, const std::map<std::string, std::string>& ids) {
     for (const std::string& network : job.recorded->networks)
       if (job.error = provide_network(network); !job.error.empty()) return;
-    const CreateRequest request =
-        create_request(*job.recorded, docker_.view.host,
-                       {ids, job.image_id, definitions_.at(job.project).address, goes_by_id(job)});
+    const CreateRequest request = create_request(
+        *job.recorded, docker_.view.host,
+        {ids, job.image_id, definitions_.at(job.project).address, goes_by_id(job), job.manifest});
     auto step = create_from_tag(job, request.body);
     const std::string id = text_at(Json::parse(step.value_or(""), nullptr, false), "Id");
     for (const auto& [network, body] : request.connects)
