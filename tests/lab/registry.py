@@ -20,7 +20,7 @@ AT = "127.0.0.1:5000"  # the engine asks a registry on loopback without TLS
 class Registry:
     """One store, served on each host's own loopback."""
 
-    def __init__(self, lab: Lab) -> None:
+    def __init__(self, lab: Lab, public: bool = False) -> None:
         program = shutil.which("docker-registry")
         if not program:
             raise Skip("there is no docker-registry")
@@ -31,17 +31,23 @@ class Registry:
         config = {"version": "0.1", "log": {"level": "info", "accesslog": {"disabled": False}}, "http": {"addr": AT},
                   "storage": {"filesystem": {"rootdirectory": os.path.join(self.dir, "data")}},
                   "auth": {"htpasswd": {"realm": "lab", "path": os.path.join(self.dir, "htpasswd")}}}
-        path = os.path.join(self.dir, "config.json")
-        with open(path, "w") as file:
+        if public:
+            del config["auth"]
+        self.command = (program, "serve", os.path.join(self.dir, "config.json"))
+        with open(self.command[-1], "w") as file:
             json.dump(config, file)
         for host in lab:
-            with open(self.log(host), "wb") as log:
-                host.spawn(program, "serve", path, stdout=log, stderr=log)
+            self.serve(host)
         # As `docker login` leaves it.
         os.makedirs(os.path.join(lab.dir, "docker-config"), exist_ok=True)
         plain = base64.b64encode(f"{USER}:{PASSWORD}".encode()).decode()
         with open(os.path.join(lab.dir, "docker-config", "config.json"), "w") as file:
             json.dump({"auths": {AT: {"auth": plain}}}, file)
+
+    def serve(self, host: Host) -> None:
+        """Again after the host has lost its power."""
+        with open(self.log(host), "wb") as log:
+            host.spawn(*self.command, stdout=log, stderr=log)
 
     def log(self, host: Host) -> str:
         return os.path.join(self.dir, f"{host.name}.log")
