@@ -60,14 +60,14 @@ constexpr ApiVersion kPreferredApi{45};
   return request < ApiVersion{44};
 }
 
-constexpr std::string_view kTestedEngines = "20.10 to 28";
+constexpr std::string_view kTestedEngines = "20.10 to 29";
 
 enum class EngineSupport : unsigned char { kUnknown, kOlder, kTested, kNewer };
 
 /// Where a release such as `28.5.2+dfsg1` lies relative to kTestedEngines.
 [[nodiscard]] inline EngineSupport engine_support(std::string_view release) {
   constexpr unsigned kOldest = 20;  // 20.10 is the only release numbered 20
-  constexpr unsigned kNewest = 28;
+  constexpr unsigned kNewest = 29;
   unsigned leading = 0;
   std::from_chars(release.data(), release.data() + release.size(), leading);
   if (leading == 0) return EngineSupport::kUnknown;

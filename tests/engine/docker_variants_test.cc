@@ -62,7 +62,8 @@ TEST_CASE("api version: parsing, and the tested range") {
   CHECK(engine_support("19.03.15") == EngineSupport::kOlder);
   CHECK(engine_support("20.10.24+dfsg1") == EngineSupport::kTested);
   CHECK(engine_support("28.5.2") == EngineSupport::kTested);
-  CHECK(engine_support("29.0.0") == EngineSupport::kNewer);
+  CHECK(engine_support("29.7.2") == EngineSupport::kTested);
+  CHECK(engine_support("30.0.0") == EngineSupport::kNewer);
   CHECK(engine_support("dev") == EngineSupport::kUnknown);
 }
 
