@@ -133,7 +133,7 @@ overlay:
   # hypervisors drop the usual 4789 and 8472.
   port: 7119
   # The MTU of the network between the hosts, in bytes. auto: the smallest MTU of the hosts' node.address
-  # interfaces. Set a number if the path between them carries less.
+  # interfaces, and at most 1500. Set a number if the path between them carries less, or for jumbo frames.
   mtu: auto
   # The eBPF fast path, which needs Linux 5.10. on: established TCP connections between containers on
   # different hosts bypass the firewall, for more throughput. A new firewall rule then affects only new

@@ -203,6 +203,7 @@ constexpr std::array kFeatures = {
               doc["subnet"].read(subnet);
               return doc["bridges"].present() && subnet.ends_with("/24");
             }},
+    Feature{kMtuLimitFeature, kNetworkPrefix, by_none},
     Feature{kEncryptionFeature, kNetworkPrefix,
             [](const Value& doc) { return doc["options"][kEncryptedOption].present(); }},
 };

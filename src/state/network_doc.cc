@@ -14,9 +14,9 @@ using json_read::Fault;
 using json_read::Json;
 using json_read::Value;
 
-constexpr std::array kFields = {"id",      "name",   "attachable", "internal", "labels",
-                                "options", "subnet", "slice_bits", "gateway",  "vni",
-                                "created", "lan",    "bridges"};
+constexpr std::array kFields = {"id",      "name",   "attachable", "internal",    "labels",
+                                "options", "subnet", "slice_bits", "gateway",     "vni",
+                                "created", "lan",    "bridges",    "max_link_mtu"};
 
 template <class T>
 void read_as(const Value& from, T& out, const char* what) {
@@ -65,6 +65,7 @@ std::string to_json(const NetworkDoc& doc) {
   else
     json["slice_bits"] = doc.slice_bits;
   if (doc.bridges) json["bridges"] = doc.bridges->text();
+  if (doc.max_link_mtu != 0) json["max_link_mtu"] = doc.max_link_mtu;
   json["gateway"] = doc.gateway.text();
   json["vni"] = doc.vni;
   json["created"] = doc.created.ms;
@@ -94,6 +95,7 @@ Result<NetworkDoc> network_from_json(std::string_view text) {
   if (!doc.lan && !root["slice_bits"].read_number(doc.slice_bits, doc.sliced().bits + 2, 30))
     root["slice_bits"].refuse("must be 2 more than the subnet's bits at least, 30 at most");
   read_as(root["gateway"], doc.gateway, "an address");
+  root["max_link_mtu"].read_number(doc.max_link_mtu, kEthernetMtu, 65535);
   root["vni"].read_number(doc.vni, 0, kMostVni);
   root["created"].read_number(doc.created.ms, -kMost, kMost);
   if (fault.any()) return fail(ErrorCode::kInvalid, "network record: " + fault.message);

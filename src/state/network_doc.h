@@ -34,6 +34,10 @@ struct NewNetwork {
 
 /// The option of a network that says how large its packets may be.
 constexpr std::string_view kMtuOption = "com.docker.network.driver.mtu";
+/// Of a link without jumbo frames.
+constexpr uint32_t kEthernetMtu = 1500;
+/// The agent honours NetworkDoc::max_link_mtu.
+constexpr std::string_view kMtuLimitFeature = "mtu-limit";
 /// As in Docker, it turns encryption on whatever its value is.
 constexpr const char* kEncryptedOption = "encrypted";
 
@@ -56,6 +60,9 @@ struct NetworkDoc {
   /// Of a subnet that is too small to divide: the range that is cut into slices instead. Only the
   /// hosts' bridges have addresses there.
   std::optional<Ipv4Prefix> bridges = {};
+  /// The automatic MTU takes a larger link for one of this size, so that any host can join later.
+  /// 0: no limit, as for a network of 0.5.0, which must keep its size.
+  uint32_t max_link_mtu = 0;
   std::string unknown;  ///< JSON object of fields this version does not know
 
   [[nodiscard]] bool small() const { return bridges.has_value(); }

@@ -130,6 +130,41 @@ TEST_CASE("forwarding: packets fit the link between the hosts") {
   CHECK(network_mtu(doc, config, 1500, "10.0.0.1") == 1200);
 }
 
+TEST_CASE("forwarding: a new network has jumbo frames only by a setting") {
+  NetworkDoc doc = *view().networks["app"];
+  doc.max_link_mtu = kEthernetMtu;
+  doc = *network_from_json(to_json(doc));
+  OverlayConfig config;
+  CHECK(network_mtu(doc, config, 9000, "10.0.0.1") == 1450);
+  CHECK(network_mtu(doc, config, 9000, "10.0.0.1", true) == 1370);
+  CHECK(network_mtu(doc, config, 1400, "10.0.0.1") == 1350);
+  config.mtu = 9000;
+  CHECK(network_mtu(doc, config, 9000, "10.0.0.1") == 8950);
+  doc.options["com.docker.network.driver.mtu"] = "4000";
+  CHECK(network_mtu(doc, {}, 9000, "10.0.0.1") == 4000);
+}
+
+TEST_CASE("forwarding: the fix for a network that is too large names what has made it so") {
+  NetworkDoc doc = *view().networks["app"];
+  OverlayConfig config;
+  NodeInfo peer;
+  peer.name = "pi";
+  peer.host_address = "10.0.0.2";
+  const auto says = [&](const char* part) {
+    return oversize_text(doc, config, 8950, peer).find(part) != std::string::npos;
+  };
+  CHECK(oversize_text(doc, config, 8950, peer) == "");
+  peer.mtu = 1500;
+  CHECK(oversize_text(doc, config, 1450, peer) == "");
+  CHECK(says("pi carries only 1450"));
+  CHECK(says("`docker network rm app`"));
+  CHECK_FALSE(says("overlay.mtu"));
+  config.mtu = 9000;
+  CHECK(says("overlay.mtu: auto"));
+  doc.options["com.docker.network.driver.mtu"] = "8950";
+  CHECK(says("without the option com.docker.network.driver.mtu"));
+}
+
 TEST_CASE("forwarding: an encrypted network sends only into the tunnels") {
   Seen seen = view();
   NetworkDoc app = *seen.networks.at("app");

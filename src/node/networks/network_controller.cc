@@ -51,6 +51,22 @@ std::set<std::string> unreadable_networks(const Catalog& catalog) {
   return names;
 }
 
+/// A network keeps the MTU that it was created with here. Behind a tunnel, its containers learn a
+/// smaller one by ICMP.
+void report_oversize(const Context& ctx, const HostNetworks& host, StatusReport& report) {
+  const NodeInfo* smallest = nullptr;
+  for (const auto& [node, entry] : ctx.catalog.roster())
+    if (const NodeInfo* info = ctx.catalog.info(node);
+        info != nullptr && node != ctx.self() && info->engine.present && info->mtu >= kLeastMtu &&
+        !ctx.peers->ways().tunnelled(node) && (smallest == nullptr || info->mtu < smallest->mtu))
+      smallest = info;
+  if (smallest == nullptr) return;
+  for (const auto& [id, mtu] : host.up)
+    if (const auto doc = network_by_id(ctx.catalog.networks(), id); doc && !doc->encrypted())
+      if (std::string text = oversize_text(*doc, ctx.setup.overlay, mtu, *smallest); !text.empty())
+        report.warn_here("mtu_too_large", doc->name, std::move(text));
+}
+
 }  // namespace
 
 NetworkController::NetworkController(Context& ctx, LocalTasks& tasks)
@@ -142,6 +158,7 @@ void NetworkController::describe_drafting(Drafting& host) const {
 void NetworkController::report(StatusReport& report) const {
   for (const auto& [id, fault] : host_.faults)
     if (!id.empty()) report.warn_here("network_failed", id, fault);
+  report_oversize(ctx_, host_, report);
   floating_.report(report);
   traffic_.report(report);
   for (std::string& text : address_warnings(ctx_.catalog))

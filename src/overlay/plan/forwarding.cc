@@ -10,15 +10,15 @@
 
 #include "base/hash.h"
 #include "overlay/plan/reserved_addresses.h"
+#include "state/ingress.h"
 
 namespace kith {
 namespace {
 
-constexpr uint32_t kDefaultMtu = 1500;
 constexpr size_t kIdInName = 10;
 
 uint32_t link_mtu(const OverlayConfig& config, uint32_t underlay_mtu) {
-  return config.mtu != 0 ? config.mtu : underlay_mtu != 0 ? underlay_mtu : kDefaultMtu;
+  return config.mtu != 0 ? config.mtu : underlay_mtu != 0 ? underlay_mtu : kEthernetMtu;
 }
 
 bool usable(const Mac& mac) {
@@ -185,8 +185,31 @@ uint32_t network_mtu(const NetworkDoc& network, const OverlayConfig& config, uin
     std::from_chars(text.data(), text.data() + text.size(), mtu);
   }
   if (mtu != 0) return mtu;
+  if (network.max_link_mtu != 0) underlay_mtu = std::min(underlay_mtu, network.max_link_mtu);
   if (tunnelled) return mesh_mtu(config, underlay_mtu) - vxlan_overhead(kSourceByRoute);
   return link_mtu(config, underlay_mtu) - vxlan_overhead(underlay_address);
+}
+
+std::string oversize_text(const NetworkDoc& network, const OverlayConfig& config, uint32_t mtu,
+                          const NodeInfo& peer) {
+  if (peer.mtu < kLeastMtu) return {};
+  const uint32_t fits = peer.mtu - vxlan_overhead(peer.host_address);
+  if (mtu <= fits) return {};
+  const auto own_name = network.labels.find(kIngressNameLabel);
+  const bool ingress = network.id == kIngressId;
+  const std::string& name =
+      ingress && own_name != network.labels.end() ? own_name->second : network.name;
+  const bool by_option = network.options.contains(std::string(kMtuOption));
+  return "network " + name + " has an MTU of " + std::to_string(mtu) + " on this host, but the " +
+         "link of " + peer.name + " carries only " + std::to_string(fits) +
+         ", so larger packets are lost. " +
+         (!by_option && config.mtu > peer.mtu
+              ? "Set overlay.mtu: auto on every host, and restart its agent. Then remove "
+              : "Remove ") +
+         (ingress ? "the services that publish ports" : "its services and containers") +
+         ". Once no host shows this warning, run `docker network rm " + name +
+         "` through kith's socket, and create them again" +
+         (by_option ? " without the option " + std::string(kMtuOption) : "");
 }
 
 uint32_t mesh_mtu(const OverlayConfig& config, uint32_t underlay_mtu) {

@@ -98,6 +98,10 @@ constexpr std::string_view kPortPrefix = "kvx";
 [[nodiscard]] uint32_t network_mtu(const NetworkDoc& network, const OverlayConfig& config,
                                    uint32_t underlay_mtu, const std::string& underlay_address,
                                    bool tunnelled = false);
+/// The warning for a network whose packets of `mtu` bytes do not fit the link of `peer`, with its
+/// fix. Empty if they fit.
+[[nodiscard]] std::string oversize_text(const NetworkDoc& network, const OverlayConfig& config,
+                                        uint32_t mtu, const NodeInfo& peer);
 /// Of the WireGuard device.
 [[nodiscard]] uint32_t mesh_mtu(const OverlayConfig& config, uint32_t underlay_mtu);
 

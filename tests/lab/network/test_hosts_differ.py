@@ -6,7 +6,7 @@ import re
 from cases import case, create, wait_each_once, wait_settled
 from lab import wait_for
 from lan import answers_everywhere, deploy, own_address, wait_led_to_each, web
-from overlays import all_reach, boxes, ours, run_box, sum_over
+from overlays import all_reach, boxes, ours, run_box, sum_over, wait_networks
 from traffic import ask_once
 
 SUBNET = "10.99.0.0/16"
@@ -70,6 +70,24 @@ def the_smallest_link_of_all_bounds_what_containers_send(lab):
     assert sum_over(lab, "h1", "h2", addresses["h2"], 16) and sum_over(lab, "h2", "h1", addresses["h1"], 16)
     for host in lab:
         wait_for(lambda: "packets of 1350 of 1350 bytes there and back" in host.cli("doctor"), 40, every=0.3)
+
+
+@case(hosts=2, agents=False, patient=True)
+def a_host_without_jumbo_frames_joins_one_that_has_them(lab):
+    first, second = list(lab)
+    first.run("ip", "link", "set", "eth0", "mtu", "9000")
+    lab.start_agents([first])
+    first.kith_docker("network", "create", "-d", "overlay", "--attachable", "app")
+    first.kith_docker("network", "create", "-d", "overlay", "--attachable", "-o", "com.docker.network.driver.mtu=8950", "jumbo")
+    addresses = {first.name: run_box(first, "app", "box-app")}
+    run_box(first, "jumbo", "box-jumbo")
+    assert not said(first, "has an MTU")
+    second.start_agent()
+    wait_networks(lab, "app")
+    addresses[second.name] = run_box(second, "app", "box-app")
+    assert mtus(lab, "app") == {1450}, mtus(lab, "app")
+    wait_for(lambda: all_reach(lab, "app", addresses, 2000), 20, "large packets cross")
+    assert said(first, "network jumbo has an MTU of 8950") and not said(first, "network app has an MTU")
 
 
 def past_the_firewall(host, hidden):
