@@ -64,6 +64,7 @@ class CopyPlanner {
     if (set_.since.empty() && !set_.transfer && !set_.overtaken) return std::nullopt;
     for (const StorageUnit& unit : group_) set_.members.push_back({unit.doc().name, unit.slot, {}});
     find_unfit();
+    find_unlinked();
     find_primary();
     set_.has_fates() ? divide() : drop_joining();
     find_alone();
@@ -184,6 +185,14 @@ class CopyPlanner {
       if (hosts_.present(host) && hosts_[host].info != nullptr)
         for (const Unfit& unfit : hosts_[host].info->unfit)
           if (unfit.set == set_.name()) set_.unfit[hosts_[host].id] = unfit;
+  }
+
+  void find_unlinked() {
+    for (const StorageUnit& unit : group_)
+      for (const Ipv4 address : unit.doc().spec.floating)
+        for (const StorageView::Host& host : view_.hosts)
+          if (host.info != nullptr && link_for(host.info->addresses, address) == nullptr)
+            set_.unlinked.emplace(host.id, address);
   }
 
   /// ListedVolume::void_until; 0 for any other item.

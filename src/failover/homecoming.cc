@@ -2,6 +2,7 @@
 
 #include <algorithm>
 
+#include "failover/copy_sets.h"
 #include "failover/part_fates.h"
 #include "failover/terms.h"
 #include "failover/unit_moves.h"
@@ -23,6 +24,20 @@ std::string obstacle_of(const CopySet& set, const PartFate& part, const NodeView
                : "";
   return "the copy of " + name + " on " + home.name +
          (part.state == PartFate::State::kTooOld ? " is too old" : " is not complete");
+}
+
+std::string refuge_obstacle(const CopySet& set, const StorageView::Host& standby) {
+  const NodeView& node = *standby.node;
+  if (node.liveness != Liveness::kAlive || !node.runs_tasks ||
+      node.availability != Availability::kActive || standby.copies == nullptr)
+    return node.name + " is down, drained or paused";
+  if (std::string why = way_home_obstacle(set, node, *standby.copies); !why.empty()) return why;
+  if (set.obstacles.contains(node.id)) return "on " + node.name + ", " + set.obstacles.at(node.id);
+  if (const Unfit* doubt = start_doubt(standby.info))
+    return "on " + node.name + ", " + doubt->cause;
+  if (set.record.standbys.at(node.id) != StandbyState::kCurrent)
+    return "the copy on " + node.name + " is not current";
+  return {};
 }
 
 }  // namespace
@@ -90,10 +105,13 @@ bool moved_on_purpose(const CopySet& set, const TransferDoc* last_move, const Co
       });
   return last_move != nullptr && last_move->to == set.primary &&
          last_move->mode == TransferDoc::Mode::kCarry && last_move->refused.empty() &&
+         !last_move->for_link &&
          (restored || commands_in(last_move->decisions) == commands_in(copy.rank.decisions));
 }
 
 std::string way_home_obstacle(const CopySet& set, const NodeView& home, const CopiesDoc& theirs) {
+  if (const auto address = set.unlinked.find(home.id); address != set.unlinked.end())
+    return home.name + " has no working link in the subnet of " + address->second.text();
   if (!set.has_fates()) return {};
   const StorageItem anchor = set.policy.unit->anchor();
   // Until then, its document may be from before it went down.
@@ -106,6 +124,19 @@ std::string way_home_obstacle(const CopySet& set, const NodeView& home, const Co
     if (runs_on_primary(part))
       if (std::string why = obstacle_of(set, part, home, theirs); !why.empty()) return why;
   return {};
+}
+
+Refuge find_refuge(const CopySet& set, const StorageView& view) {
+  NodeId best;
+  std::string obstacle = "there is no standby";
+  for (const StorageView::Host& host : view.hosts) {
+    if (host.node == nullptr || !set.record.standbys.contains(host.id)) continue;
+    if (std::string why = refuge_obstacle(set, host); !why.empty())
+      obstacle = std::move(why);
+    else if (best.none() || is_home_of(set, host.id, host.node->name))
+      best = host.id;
+  }
+  return {best, best.none() ? obstacle : ""};
 }
 
 }  // namespace kith

@@ -42,9 +42,17 @@ class Homecoming {
 [[nodiscard]] bool moved_on_purpose(const CopySet& set, const TransferDoc* last_move,
                                     const CopiesDoc& primary);
 
-/// Why a unit with fates does not go to its home by itself now, as a clause; empty if it may.
-/// `theirs`: the home's.
+/// Why the set does not go to its home, or to another standby, by itself now, as a clause; empty if
+/// it may. `theirs`: that host's.
 [[nodiscard]] std::string way_home_obstacle(const CopySet& set, const NodeView& home,
                                             const CopiesDoc& theirs);
+
+/// Where a set can go when its primary is in CopySet::unlinked.
+struct Refuge {
+  NodeId host;           ///< a standby with that link, which can run all that runs now; or none
+  std::string obstacle;  ///< why there is none, as a clause
+};
+/// The home takes precedence.
+[[nodiscard]] Refuge find_refuge(const CopySet& set, const StorageView& view);
 
 }  // namespace kith

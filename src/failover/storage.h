@@ -160,6 +160,8 @@ struct CopySet {
   std::vector<NodeId> candidates = {};           ///< for standbys, the best first; some may be down
   std::map<NodeId, std::string> obstacles = {};  ///< why the members could not start on a standby
   Reason fault = {};                             ///< why it is not protected as its labels ask
+  /// The hosts without a working link for one of the members' floating addresses, with that one.
+  std::map<NodeId, Ipv4> unlinked = {};
 
   // Only of a unit with HostUnit::has_fates. Its `items` lack those that are left on another host.
   std::vector<PartFate> fates = {};

@@ -17,6 +17,7 @@
 #include "node/networks/network_controller.h"
 #include "node/projects/files_controller.h"
 #include "node/projects/homecoming_controller.h"
+#include "node/projects/lost_link_controller.h"
 #include "node/projects/operation_controller.h"
 #include "node/projects/witness_controller.h"
 #include "node/queries.h"
@@ -59,6 +60,7 @@ Node::Node(NodeSetup setup, Rng rng, Now now, NodeEffects& out)
       std::make_shared<HomeController>(ctx),
       std::make_shared<WitnessController>(ctx),
       std::make_shared<HomecomingController>(ctx),
+      std::make_shared<LostLinkController>(ctx),
       storage_,
       copies_,
       files_,

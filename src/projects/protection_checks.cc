@@ -165,7 +165,8 @@ class ProjectChecker {
     const std::string home = deserted_home(setting, primary, standbys);
     const auto receives = [&](const NodeEntry& node) {
       return node.view.name == home && takes_tasks(node.view) && node.view.ready &&
-             !set.unfit.contains(node.view.id) && !set.obstacles.contains(node.view.id);
+             !set.unfit.contains(node.view.id) && !set.obstacles.contains(node.view.id) &&
+             !set.unlinked.contains(node.view.id);
     };
     const auto receiver = std::ranges::find_if(nodes_, receives);
     if (receiver == nodes_.end() || !view_.operations.check(Activity::kMove, unit.project))

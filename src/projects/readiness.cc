@@ -8,13 +8,14 @@
 #include <utility>
 
 #include "base/json.h"
+#include "base/listed.h"
 #include "base/size_text.h"
 #include "engine/plan.h"
 #include "engine/task.h"
 #include "failover/policy.h"
-#include "overlay/plan/floating.h"
 #include "projects/service_view.h"
 #include "state/daily_labels.h"
+#include "state/ingress.h"
 
 namespace kith {
 namespace {
@@ -379,6 +380,20 @@ void judge_address(Ipv4 address, std::span<const NodeEntry> nodes, ServiceHealth
                          : " is held by no host, because none has a working link in its subnet.";
 }
 
+/// The holder of the address passes on only the ports of the routing mesh.
+void judge_local_ports(Ipv4 address, std::span<const NodeEntry> nodes, ServiceHealth& out) {
+  const auto can_hold = [&](const NodeEntry& node) {
+    return std::ranges::count(out.hosts, node.view.name) != 0 &&
+           (!node.info || link_for(node.info->addresses, address) != nullptr);
+  };
+  if (out.hosts.empty() || std::ranges::any_of(nodes, can_hold)) return;
+  out.state = ServiceState::kDegraded;
+  out.problem = ServiceProblem::kWaiting;
+  out.reason = "Its floating address " + address.text() + " is out of reach, because " +
+               listed(out.hosts) + (out.hosts.size() == 1 ? " has" : " have") +
+               " no working link in its subnet.";
+}
+
 }  // namespace
 
 std::string_view to_string(ServiceState state) {
@@ -404,8 +419,11 @@ std::vector<ServiceHealth> service_health(std::span<const ServiceEntry> services
   for (const ServiceEntry& service : services) {
     ServiceHealth& health = out.emplace_back(judge_service(service, tasks, by_id, placement, now));
     if (health.state == ServiceState::kUp) judge_unlisted(nodes, health);
-    for (const Ipv4 address : service.doc.spec.floating)
+    for (const Ipv4 address : service.doc.spec.floating) {
+      if (health.state == ServiceState::kUp && has_local_ports(service.doc.spec))
+        judge_local_ports(address, nodes, health);
       if (health.state == ServiceState::kUp) judge_address(address, nodes, health);
+    }
   }
   return out;
 }

@@ -122,11 +122,17 @@ class HostDescription {
     });
   }
 
+  /// The projects run, but not for the clients at their address.
+  [[nodiscard]] bool out_of_reach() const {
+    return health_.state == ServiceState::kDegraded && set_.unlinked.contains(set_.primary) &&
+           (set_.phase == CopySet::Phase::kServing || set_.phase == CopySet::Phase::kCopying);
+  }
+
   [[nodiscard]] const char* state() const {
     if (status_.state == ProjectState::kStopped) return "stopped";
     const bool runs = health_.running != 0 && set_.phase != CopySet::Phase::kHandingOver;
     if (!runs && switches()) return "moving";
-    if (status_.state == ProjectState::kDown ||
+    if (status_.state == ProjectState::kDown || out_of_reach() ||
         (!runs && !set_.owner().none() && !is_well(set_.owner())))
       return "down";
     return health_.running != 0 ? "up" : "starting";
@@ -192,7 +198,8 @@ class HostDescription {
          {"it may ", "they may "}}};
     for (const Objection& one : status_.objections) {
       if (own_texts_.contains(one.text) || out_.state == "moving" || one.code == "service_down" ||
-          one.code == "service_starting" || one.code == "service_updating")
+          one.code == "service_starting" || one.code == "service_updating" ||
+          (one.code == "service_degraded" && out_of_reach()))
         continue;
       std::string text = words(one.text);
       for (const auto& [singular, plural] : kSubjects)
@@ -246,6 +253,7 @@ class HostDescription {
 
   [[nodiscard]] std::string story() {
     const TransferDoc* move = view_.last_move(set_.slot());
+    if (out_of_reach()) return lost_link();
     if (out_.state == "down") return outage();
     if (move != nullptr && (out_.state == "moving" || set_.phase == CopySet::Phase::kCopying)) {
       const std::string to = view_.name_of(move->to);
@@ -253,6 +261,19 @@ class HostDescription {
              (to == out_.home ? " back to " : " to ") + to + ", which restarts them";
     }
     return out_.away() && out_.state != "stopped" ? absence() : "";
+  }
+
+  [[nodiscard]] std::string lost_link() const {
+    const std::string start = subject(false) + " are out of reach at " +
+                              set_.unlinked.at(set_.primary).text() + ", because " + out_.runs_on +
+                              " has no working link in that subnet. ";
+    if (set_.transfer) return start + "They are moving to " + view_.name_of(set_.transfer->to);
+    const Refuge refuge = find_refuge(set_, view_.placement->storage);
+    if (refuge.host.none())
+      return start + "Check its cable and the switch. They cannot move, because " +
+             words(refuge.obstacle);
+    return start + "Check its cable. Unless they move by themselves within a minute, run " +
+           move_command(view_.name_of(refuge.host));
   }
 
   [[nodiscard]] std::string outage() {

@@ -120,6 +120,8 @@ struct TransferDoc {
   /// higher.
   std::map<std::string, uint64_t> moves = {};
   std::string refused = {};  ///< why the source has given up; empty: it has not
+  bool for_link = false;     ///< kith makes it, because the source is in CopySet::unlinked
+  bool to_unlinked = false;  ///< a user has chosen a target that is in CopySet::unlinked
   bool operator==(const TransferDoc&) const = default;
 };
 constexpr std::string_view kTransferPrefix = "transfer/";

@@ -8,6 +8,7 @@
 
 #include <nlohmann/json.hpp>
 
+#include "state/in_place.h"
 #include "state/json_read.h"
 #include "state/network_options.h"
 
@@ -17,6 +18,12 @@ using json_read::Json;
 
 bool uses_ingress(const ServiceSpec& spec) {
   return std::ranges::any_of(spec.ports, [](const PortSpec& port) { return !port.host_mode; });
+}
+
+bool has_local_ports(const ServiceSpec& spec) {
+  return spec.labels.contains(kInPlaceLabel) ||
+         std::ranges::any_of(spec.ports, &PortSpec::host_mode) ||
+         std::ranges::count(spec.networks, "host", &NetworkRef::target) != 0;
 }
 
 namespace {

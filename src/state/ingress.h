@@ -22,6 +22,9 @@ constexpr const char* kIngressNameLabel = "io.kith.ingress-name";
 
 /// It publishes at least one. parse_service_spec then adds the ingress to its networks.
 [[nodiscard]] bool uses_ingress(const ServiceSpec& spec);
+/// It has ports that answer only on a host that runs it: those in host mode, on the host's network,
+/// or of containers that are protected in place.
+[[nodiscard]] bool has_local_ports(const ServiceSpec& spec);
 
 /// Ports of every host that are kith's own: no service may publish them.
 struct OwnPorts {

@@ -321,4 +321,11 @@ Result<RosterDoc> roster_from_json(std::string_view text) {
   return doc;
 }
 
+const LanAddress* link_for(std::span<const LanAddress> addresses, Ipv4 floating) {
+  const auto at = std::ranges::find_if(addresses, [&](const LanAddress& own) {
+    return !own.mac.none() && own.address != floating && own.subnet().contains(floating);
+  });
+  return at == addresses.end() ? nullptr : &*at;
+}
+
 }  // namespace kith

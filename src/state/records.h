@@ -4,6 +4,7 @@
 #include <map>
 #include <memory>
 #include <optional>
+#include <span>
 #include <string>
 #include <string_view>
 #include <vector>
@@ -147,6 +148,9 @@ struct LanAddress {
   bool operator==(const LanAddress&) const = default;
   [[nodiscard]] Ipv4Prefix subnet() const { return Ipv4Prefix::around(address, bits); }
 };
+
+/// The link that a host would put the floating address on; null if it has none that works.
+[[nodiscard]] const LanAddress* link_for(std::span<const LanAddress> addresses, Ipv4 floating);
 
 /// A floating address that a host holds, or is trying to take.
 struct FloatingState {

@@ -232,6 +232,22 @@ TEST_CASE("health: a service is up only while a reachable host holds its floatin
   CHECK(world.first().reason.find("192.168.1.53 leads to an unreachable") != std::string::npos);
 }
 
+TEST_CASE("health: a port in host mode is out of reach at an address that its host cannot hold") {
+  constexpr Ipv4 kAddress{0xc0a80135};
+  constexpr Ipv4 kOwn{0xc0a80102};
+  World world;
+  ServiceSpec& spec = world.add("dns", {1}).spec;
+  spec.floating = {kAddress};
+  spec.ports = {{.target = 53, .published = 53}};
+  world.nodes[0].info->floating = {{kAddress, 1}};
+  CHECK(world.first().state == ServiceState::kUp);
+  spec.ports.front().host_mode = true;
+  CHECK(world.first().state == ServiceState::kDegraded);
+  CHECK(world.first().reason.find("192.168.1.53 is out of reach") != std::string::npos);
+  world.nodes[1].info->addresses = {{kOwn, 24, Mac::of(kOwn)}};
+  CHECK(world.first().state == ServiceState::kUp);
+}
+
 TEST_CASE("survival: a floating address needs another host in its subnet") {
   World world;
   world.add("dns", {0, 1});

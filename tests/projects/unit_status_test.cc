@@ -450,6 +450,45 @@ TEST_CASE_FIXTURE(Home, "homecoming: what does not run here, or stays in place, 
   CHECK(obstacle() == "");
 }
 
+TEST_CASE_FIXTURE(Home, "homecoming: a move for a lost link is undone once the link is back") {
+  serve_on(kNuc, kNas);
+  TransferDoc move;
+  move.to = kNuc;
+  CHECK(moved_on_purpose(set, &move, docs[kNuc]));
+  move.for_link = true;
+  CHECK_FALSE(moved_on_purpose(set, &move, docs[kNuc]));
+  set.unlinked[kNas] = *Ipv4::parse("192.168.1.50");
+  CHECK(obstacle() == "nas has no working link in the subnet of 192.168.1.50");
+  CHECK(host().away == "");
+}
+
+TEST_CASE_FIXTURE(Home, "lost link: the projects go only to a standby that can run all of them") {
+  CHECK(find_refuge(set, storage()).host == kNuc);
+  std::string expected;
+  SUBCASE("it has no link either") {
+    set.unlinked[kNuc] = *Ipv4::parse("192.168.1.50");
+    expected = "nuc has no working link";
+  }
+  SUBCASE("it is drained") {
+    nodes.back().view.availability = Availability::kDrain;
+    expected = "nuc is down, drained or paused";
+  }
+  SUBCASE("a project is unfit") {
+    make_mail(Fate::kUnfit, "Its port is taken");
+    expected = "mail cannot follow";
+  }
+  SUBCASE("a first copy") {
+    make_mail(Fate::kFirstCopy);
+    expected = "the copy of mail on nuc is not complete";
+  }
+  SUBCASE("it lags") {
+    set.record.standbys[kNuc] = StandbyState::kLagging;
+    expected = "the copy on nuc is not current";
+  }
+  CHECK(find_refuge(set, storage()).host.none());
+  CHECK(find_refuge(set, storage()).obstacle == Contains(expected));
+}
+
 TEST_CASE_FIXTURE(Home, "homecoming: it waits until the home is a standby again") {
   serve_on(kNuc, kNas);
   set.record.standbys.clear();

@@ -20,6 +20,35 @@ void set_cable(Copied& at, size_t host, bool plugged) {
   });
 }
 
+/// The service has a floating address on a LAN, and the hosts reach each other over another link.
+struct OnLan : Copied {
+  OnLan(uint64_t seed, size_t hosts, const std::string& service, const char* port_mode)
+      : Copied(seed, hosts, service) {
+    for (size_t host = 0; host < hosts; ++host) plug(host, true);
+    world.run_for(5s);
+    Json spec = Json::parse(people::copied_spec(name, 2));
+    spec["Labels"]["io.kith.floating-ip"] = "192.168.1.50";
+    spec["EndpointSpec"]["Ports"] = {
+        {{"TargetPort", 80}, {"PublishedPort", 80}, {"PublishMode", port_mode}}};
+    const Node& node = world.host(0).node();
+    const uint64_t index = index_of(node.documents(), service_key(name));
+    const std::string id = node.catalog().services().at(name)->id;
+    REQUIRE(world.ask(0, UpdateService{id, index, dump(spec)}).result);
+    world.run_for(45s);
+    REQUIRE(where() == std::vector{first});
+  }
+
+  void plug(size_t host, bool plugged) {
+    const Ipv4 own{0xc0a80101 + static_cast<uint32_t>(host)};
+    world.host(host).take([&](Node& node, Now now, NodeEffects& out) {
+      node.overlay(LanFacts{{{own, 24, plugged ? Mac::of(own) : Mac{}}}, {}}, now, out);
+    });
+  }
+  [[nodiscard]] bool stays_on(size_t host, Duration time) {
+    return !world.run_until([&] { return where() != std::vector{host}; }, time);
+  }
+};
+
 void crash_all(Copied& at) {
   for (size_t host = 0; host < at.world.size(); ++host) at.world.host(host).crash();
 }
@@ -460,6 +489,55 @@ TEST_CASE("sim: a move restarts a service once, and its source is a standby at o
     at.comes_to(at.first);
     at.world.host(at.first).crash();
     at.comes_to(at.second, 30s);
+  }
+}
+
+TEST_CASE("sim: a primary that has lost its LAN hands over, with its last writes") {
+  for (const auto& [service, mode] : {std::pair("quorum", "host"), std::pair("kept", "ingress")}) {
+    CAPTURE(service);
+    OnLan at(934, 3, service, mode);
+    at.plug(at.first, false);
+    CHECK(at.stays_on(at.first, 15s));
+    await_unsent_write(at);
+    const Folder last = at.data(at.first);
+    at.comes_to(at.second, 30s);
+    CHECK(last.within(at.data(at.second)));
+    at.plug(at.first, true);
+    CHECK(at.stays_on(at.second, 1min));
+    CHECK_FALSE(at.lists_a_conflict(0));
+  }
+}
+
+TEST_CASE("sim: a lost LAN moves nothing in vain") {
+  OnLan at(935, 2, "kept", "host");
+  SUBCASE("the switch reboots, and the primary's port is the last one back") {
+    at.plug(at.first, false);
+    at.plug(at.second, false);
+    CHECK(at.stays_on(at.first, 2min));
+    at.plug(at.second, true);
+    CHECK(at.stays_on(at.first, 10s));
+    at.plug(at.first, true);
+    CHECK(at.stays_on(at.first, 1min));
+  }
+  SUBCASE("the cable is flaky") {
+    for (int i = 0; i < 12; ++i) {
+      at.plug(at.first, i % 2 != 0);
+      CHECK(at.stays_on(at.first, 10s));
+    }
+  }
+  SUBCASE("the standby cannot take over") {
+    at.copiers.set_read_only(at.second, true);
+    at.world.run_for(10s);
+    at.plug(at.first, false);
+    CHECK(at.stays_on(at.first, 2min));
+    CHECK(status_says(at.world, at.second, "which has no working link"));
+  }
+  SUBCASE("a user has chosen the host without the link") {
+    at.plug(at.second, false);
+    at.world.run_for(5s);
+    REQUIRE(at.move(at.second).result);
+    at.comes_to(at.second);
+    CHECK(at.stays_on(at.second, 2min));
   }
 }
 

@@ -6,6 +6,7 @@
 #include "engine/plan.h"
 #include "failover/policy.h"
 #include "node/store/work.h"
+#include "state/ingress.h"
 
 namespace kith {
 namespace {
@@ -94,6 +95,30 @@ bool FloatingAddresses::frozen(const NodeId& node, const Users::value_type& floa
   return any;
 }
 
+/// `db runs on nas`, if a service whose ports answer only there runs on a live host without the
+/// link. Otherwise empty.
+std::string FloatingAddresses::stranded(const Users::value_type& floating) const {
+  for (const auto& [node, entry] : ctx_.catalog.roster()) {
+    const NodeInfo* info = live_info(node);
+    if (info == nullptr || link_for(info->addresses, floating.first) != nullptr) continue;
+    for (const ServiceDoc* service : floating.second)
+      if (has_local_ports(service->spec) &&
+          running_task(ctx_.catalog, service->name, node) != nullptr)
+        return service->name + " runs on " + info->name;
+  }
+  return {};
+}
+
+/// This host could only refuse the address's clients. While the services run nowhere, or on a lost
+/// host, it may take the address ahead of them.
+bool FloatingAddresses::would_refuse(const Users::value_type& floating) const {
+  const auto answers_here = [&](const ServiceDoc* service) {
+    return uses_ingress(service->spec) ||
+           running_task(ctx_.catalog, service->name, ctx_.self()) != nullptr;
+  };
+  return std::ranges::none_of(floating.second, answers_here) && !stranded(floating).empty();
+}
+
 std::vector<FloatingCandidate> FloatingAddresses::candidates(
     const Users::value_type& floating) const {
   std::vector<FloatingCandidate> out;
@@ -174,7 +199,7 @@ FloatingSide FloatingAddresses::side(const Users::value_type& floating) const {
 std::optional<FloatingWish> FloatingAddresses::wish_for(const Users::value_type& floating,
                                                         Now now) {
   const Ipv4 address = floating.first;
-  if (frozen(ctx_.self(), floating)) return std::nullopt;
+  if (frozen(ctx_.self(), floating) || would_refuse(floating)) return std::nullopt;
   const std::vector<FloatingCandidate> all = candidates(floating);
   std::vector<FloatingCandidate> holders;
   std::ranges::copy_if(all, std::back_inserter(holders), &FloatingCandidate::term);
@@ -271,11 +296,14 @@ void FloatingAddresses::report_one(const Users::value_type& floating, StatusRepo
                     ", which answers on the LAN although its agent does not; start the agent there",
                 members[other]);
   } else if (entry.holders.empty()) {
-    report.warn("address_not_held", address.text(),
-                subject + " is held by no host" +
-                    (candidates(floating).empty()
-                         ? ", because no live host has a working link in its subnet"
-                         : " yet"));
+    const std::string where = stranded(floating);
+    report.warn(
+        "address_not_held", address.text(),
+        subject + " is held by no host" +
+            (candidates(floating).empty()
+                 ? ", because no live host has a working link in its subnet"
+             : where.empty() ? " yet"
+                             : ", because " + where + ", which has no working link in its subnet"));
   }
   const std::vector<FloatingCandidate> all = candidates(floating);
   const auto far = std::ranges::find_if(all, [&](const FloatingCandidate& one) {

@@ -4,7 +4,6 @@
 #include "node/controller.h"
 #include "node/store/storage_view.h"
 #include "node/store/work.h"
-#include "overlay/plan/floating.h"
 
 namespace kith {
 

@@ -22,9 +22,6 @@ struct FloatingCandidate {
   uint64_t term = 0;  ///< see FloatingState
 };
 
-/// The link that a host would put the address on; null if it has none.
-[[nodiscard]] const LanAddress* link_for(std::span<const LanAddress> addresses, Ipv4 floating);
-
 /// The one that serves most; then one that is not draining; then the latest holder; then one that
 /// is ready; then by hash. Null if there is no candidate.
 [[nodiscard]] const FloatingCandidate* best_holder(std::span<const FloatingCandidate> candidates,
