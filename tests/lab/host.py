@@ -105,6 +105,8 @@ class Host:
         # Older engines load the module themselves, but take the folder that hides it for the module.
         if self.lab.br_netfilter or not self.daemon.at_least(27, 3):
             self.load_br_netfilter()
+        if self.daemon.nftables:  # that back end leaves forwarding to the host's owner
+            self.run("sysctl", "-q", "net.ipv4.ip_forward=1", "net.ipv6.conf.all.forwarding=1")
         if self.has_docker:
             self.start_docker()
 
