@@ -59,17 +59,27 @@ std::string container_trial(const std::string& request, const std::set<std::stri
 }
 
 std::string network_trial(const std::string& request, const Ipv4Prefix& spare) {
-  Json out = request_object(request);
-  Json options = field(out, {"Options"}).is_object() ? out["Options"] : Json::object();
-  // The first network with IPv6 makes the host a router. A bridge's name may be that of the LAN's.
-  for (const char* key : {"Name", "EnableIPv4", "EnableIPv6"}) out.erase(key);
-  for (const char* key : {"enable_ipv4", "enable_ipv6", "bridge.name", "bridge.default_bridge"})
-    options.erase(std::string("com.docker.network.") + key);
-  options["com.docker.network.bridge.inhibit_ipv4"] = "true";
-  out["Options"] = std::move(options);
-  out["IPAM"] = {{"Config", Json::array({Json{{"Subnet", spare.text()}}})}};
-  out["Labels"] = {{kRehearsalLabel, "1"}};
-  return dump(out);
+  const Json real = request_object(request);
+  const std::string prefix = "com.docker.network.";
+  // These are stated, because Docker's default-network-opts would fill them in. The first network
+  // with IPv6 makes the host a router, and one without ICC has all of its bridges filtered.
+  Json options = {{prefix + "bridge.inhibit_ipv4", "true"},
+                  {prefix + "bridge.enable_icc", "true"},
+                  {prefix + "enable_ipv6", "false"}};
+  // Only options that are known to concern nothing but the trial's own bridge.
+  for (const char* key :
+       {"driver.mtu", "container_iface_prefix", "host_ipv4", "host_ipv6",
+        "bridge.enable_ip_masquerade", "bridge.host_binding_ipv4", "bridge.gateway_mode_ipv4",
+        "bridge.gateway_mode_ipv6", "bridge.trusted_host_interfaces"})
+    if (const Json& value = field(real, {"Options", (prefix + key).c_str()}); !value.is_null())
+      options[prefix + key] = value;
+  return dump({{"Driver", "bridge"},
+               {"Internal", field(real, {"Internal"}) == true},
+               {"EnableIPv4", true},
+               {"EnableIPv6", false},
+               {"Options", std::move(options)},
+               {"IPAM", {{"Config", Json::array({Json{{"Subnet", spare.text()}}})}}},
+               {"Labels", {{kRehearsalLabel, "1"}}}});
 }
 
 std::optional<std::string> Trials::answer(const Trial& trial, Instant now) {

@@ -36,7 +36,8 @@ using TrialAnswers = std::map<Trial, std::string>;
 /// containers, volumes and folders. Of its bind mounts it keeps those with a source in `missing`.
 [[nodiscard]] std::string container_trial(const std::string& request,
                                           const std::set<std::string>& missing);
-/// Of a bridge network. It gets `spare` as its subnet, and no address, route or IPv6.
+/// Of a bridge network. It gets `spare` as its subnet, and no address, route or IPv6, and no
+/// option that could change a setting of the host.
 [[nodiscard]] std::string network_trial(const std::string& request, const Ipv4Prefix& spare);
 
 /// Decides which trials are to be made. An accepted one is never repeated.

@@ -248,9 +248,13 @@ TEST_CASE("verdict: a trial and a plan's question have nothing that could be not
 
   const std::string network = network_trial(
       R"({"Name": "app_lan", "EnableIPv6": true, "IPAM": {"Config": [{"Subnet": "10.1.0.0/24"}]},
-          "Options": {"com.docker.network.bridge.name": "br0", "com.docker.network.driver.mtu": "9000"}})",
+          "Options": {"com.docker.network.bridge.name": "br0", "com.docker.network.driver.mtu": "9000",
+                      "com.docker.network.bridge.enable_icc": "false", "of_a_newer_docker": "1"}})",
       *Ipv4Prefix::parse("192.0.2.0/29"));
-  for (const char* word : {"app", "IPv6", "10.1.", "br0"}) CHECK_FALSE(has(network, word));
+  for (const char* word : {"app", "10.1.", "br0", "newer"}) CHECK_FALSE(has(network, word));
+  // Docker's default-network-opts would fill in an option that is merely absent.
+  for (const char* word : {R"("EnableIPv6":false)", R"(enable_ipv6":"false")", R"(_icc":"true")"})
+    CHECK(has(network, word));
   for (const char* word : {"inhibit_ipv4", "9000"}) CHECK(has(network, word));
 
   app.containers.at(0).injected = {"sesame"};

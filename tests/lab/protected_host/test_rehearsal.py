@@ -55,7 +55,8 @@ def belongings(host):
             "networks": sorted(one["Id"] for one in host.engine.get("/networks")),
             "volumes": sorted(one["Name"] for one in host.engine.get("/volumes")["Volumes"] or []),
             "images": sorted((one["Id"], one["RepoTags"]) for one in host.engine.get("/images/json", all="1")),
-            "routes": host.run("ip", "route"), "router": host.run("cat", "/proc/sys/net/ipv6/conf/all/forwarding", check=False)}
+            "routes": host.run("ip", "route"), "router": host.run("cat", "/proc/sys/net/ipv6/conf/all/forwarding", check=False),
+            "filters bridges": host.run("cat", "/proc/sys/net/bridge/bridge-nf-call-iptables", check=False)}
 
 
 @case(**HOME | {"needs": (*HOME["needs"], outside.programs)}, hosts=2, patient=True)
@@ -113,7 +114,8 @@ def a_refusal_has_dockers_words_and_a_rehearsal_leaves_no_trace(lab):
     nas.restart_docker()
     home.release("filled:latest", 1, nas, "VOLUME /lab")
     home.up("wiki", {"app": site(8001, image="filled", environment={"PASSWORD": SECRET}, labels={"traefik.enable": "true"},
-                                 volumes=["./data:/data", "kept:/bin"], container_name="wiki")}, volumes={"kept": {}})
+                                 volumes=["./data:/data", "kept:/bin"], container_name="wiki")}, volumes={"kept": {}},
+            networks={"default": {"driver_opts": {"com.docker.network.bridge.enable_icc": "false"}}})
     home.up("boxed", {"app": service(runtime="special")})
     # Each has a trial of its own.
     many = {f"app{i}": service(shm_size=f"{i}m", network_mode="none") for i in range(1, 17)}
