@@ -79,6 +79,14 @@ TEST_CASE("docker faults: a container that was left under the name goes first") 
   CHECK(s.engine.count("DELETE") == 1);
 }
 
+TEST_CASE("docker faults: a log probe that was left is removed, also if no new one is needed") {
+  Scripted s;
+  s.host.run(start_of("t1", service({"sleep"})));
+  CHECK(s.host.runs("t1"));
+  CHECK(s.engine.log_probe_removals == 1);
+  CHECK(s.engine.count("kith-log-options") == 0);
+}
+
 TEST_CASE("docker faults: a name that stays taken fails in the engine's words") {
   Scripted s;
   s.engine.rules.push_back(

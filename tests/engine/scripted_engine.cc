@@ -183,6 +183,11 @@ void ScriptedEngine::remove(const std::string& id) {
 void ScriptedEngine::handle(const ExchangePtr& exchange) {
   const HttpRequestHead& request = exchange->request();
   const std::string line = request.method + " " + percent_decode(request.target);
+  // Each connection begins with this, so no rule or count is to meet it.
+  if (request.method == "DELETE" && line.ends_with("/containers/kith-log-options")) {
+    ++log_probe_removals;
+    return exchange->send(404, {}, "{}");
+  }
   asked.push_back(line);
   exchange->collect(1 << 20, [this, exchange, line](const Bytes& bytes) {
     const HttpRequestHead& head = exchange->request();

@@ -75,8 +75,9 @@ class ScriptedEngine {
   nlohmann::json generic;  ///< GenericResources of /info
   /// What a pull says, line by line; the image is there after the last, unless one is an error.
   std::vector<std::string> pull_lines;
-  bool pull_ends = true;             ///< else it is silent after the last line
-  std::vector<std::string> asked;    ///< `METHOD target` of every request, in order
+  bool pull_ends = true;           ///< else it is silent after the last line
+  std::vector<std::string> asked;  ///< `METHOD target` of every request, in order
+  size_t log_probe_removals = 0;
   std::vector<std::string> headers;  ///< X-Registry-Auth of every pull
   size_t most_running = 0;           ///< of one slot at one instant
 

@@ -83,6 +83,9 @@ void AgentInPlace::observe(HostEvent& event) {
   report_.units.clear();
   report_.accepted.clear();
   rehearsals_.clean_up();
+  // Only a host with the gate makes proofs, and it may have no unit left to make another for.
+  if (inplace::is_there(inplace::kGatePath))
+    (void)worker().submit([this] { keeper_.clean_up(); }, [] {});
   if (!orders_.units.empty()) pass_by(read_now().mono);
 }
 

@@ -7,9 +7,13 @@
 #include "base/listed.h"
 #include "base/size_text.h"
 #include "cluster/host_calls.h"
+#include "engine/docker/log_rotation.h"
+#include "inplace/docker/gate.h"
+#include "inplace/docker/rehearsal.h"
 #include "io/http.h"
 #include "io/standby_marker.h"
 #include "overlay/vxlan/engine_networks.h"
+#include "snapshots/restic/restic.h"
 #include "state/in_place.h"
 #include "volumes/copier/checkpoint_store.h"
 #include "volumes/copier/places.h"
@@ -307,6 +311,18 @@ Result<std::vector<Leftover>> find_leftovers(const Config& config, const Elsewhe
   if (!state) return fail(state.error());
   return LeftoverSearch(std::make_shared<CopyShelf>(config, folder, std::move(*state)), elsewhere)
       .run();
+}
+
+void remove_probes(const Config& config) {
+  if (config.engine.docker_socket.empty()) return;
+  const volumes::Engine engine(config.engine.docker_socket);
+  if (!engine.ask("GET", "/_ping")) return;
+  inplace::Rehearsal(config.engine.docker_socket, config.data_dir).clean_up(true);
+  inplace::remove_canary(engine);
+  // Docker removes a container of restic by itself only once it has run.
+  const Json of_restic = {{"label", Json::array({kResticLabel})}};
+  (void)engine.ask("POST", "/containers/prune?filters=" + percent_encode(dump(of_restic)));
+  (void)engine.ask("DELETE", std::string("/containers/") + kLogProbe);
 }
 
 }  // namespace kith::setup

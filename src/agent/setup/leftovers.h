@@ -24,4 +24,8 @@ struct Leftover {
 [[nodiscard]] Result<std::vector<Leftover>> find_leftovers(const Config& config,
                                                            const Elsewhere* elsewhere);
 
+/// Removes the containers, images and networks that an agent makes only for a moment, and leaves
+/// if it stops just then. Call it while no agent runs.
+void remove_probes(const Config& config);
+
 }  // namespace kith::setup

@@ -15,6 +15,7 @@
 #include "agent/setup/init_system.h"
 #include "agent/setup/invitation.h"
 #include "agent/setup/layout.h"
+#include "agent/setup/leftovers.h"
 #include "agent/setup/preflight.h"
 #include "agent/setup/purge.h"
 #include "agent/setup/stranded_projects.h"
@@ -190,6 +191,7 @@ Status remove_installation(const UninstallOptions& options) {
   remove_empty_drop_in_folders();
   if (Status reloaded = init.reload(); !reloaded) return reloaded;
   remove_context(config.api.socket);
+  remove_probes(config);  // late, since Docker completes a request whose client has gone
   print(package ? "kith is stopped and disabled. " + *package + " goes with its package.\n"
                 : "kith is uninstalled.\n");
   if (!running && has_unit)

@@ -12,7 +12,6 @@ namespace {
 constexpr const char* kJsonFileDriver = "json-file";
 constexpr const char* kLogFileSize = "10m";
 constexpr const char* kLogFiles = "5";
-constexpr const char* kLogProbe = "kith-log-options";
 
 std::string log_probe_path() {
   return std::string("/containers/") + kLogProbe;
@@ -29,10 +28,11 @@ void LogRotation::learn(std::string default_driver) {
   call_.cancel();
   const bool was_asking = !ready();
   state_ = default_driver_ == kJsonFileDriver ? State::kAsking : State::kKnown;
-  if (!ready())  // an agent that was killed may have left one, with older options
-    call_ = request_("DELETE", log_probe_path(), "", [this](const auto&) { create_probe(); });
-  else if (was_asking)
-    on_ready_();
+  // An agent that was killed may have left one, with older options or under another driver.
+  call_ = request_("DELETE", log_probe_path(), "", [this](const auto&) {
+    if (!ready()) create_probe();
+  });
+  if (ready() && was_asking) on_ready_();
 }
 
 void LogRotation::create_probe() {

@@ -9,6 +9,9 @@
 
 namespace kith {
 
+/// The name of LogRotation's container.
+constexpr const char* kLogProbe = "kith-log-options";
+
 /// Gives `json-file` logs a size limit where neither the service nor the daemon has one. Docker's
 /// other drivers rotate by themselves or keep no file.
 ///

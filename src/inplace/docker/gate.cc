@@ -196,16 +196,18 @@ Status install_gate(const std::string& script) {
   return volumes::sync_folder(kGateFolder);
 }
 
+void remove_canary(const volumes::Engine& engine) {
+  const std::string name = kCanary;
+  (void)engine.ask("DELETE", "/containers/" + name + "?force=1");
+  (void)engine.ask("DELETE", "/images/" + name);
+  unmark(kInPlaceRun, name);
+}
+
 Status prove_gate(const DockerState& docker, const std::string& runtime) {
   constexpr size_t kEmptyArchive = 1024;
   const std::string name = kCanary;
   const volumes::Engine& engine = docker.engine;
-  const auto clean_up = [&] {
-    (void)engine.ask("DELETE", "/containers/" + name + "?force=1");
-    (void)engine.ask("DELETE", "/images/" + name);
-    unmark(kInPlaceRun, name);
-  };
-  clean_up();
+  remove_canary(engine);
   mark(kInPlaceRun, name);
   auto step =
       engine.ask("POST", "/images/create?fromSrc=-&repo=" + name, std::string(kEmptyArchive, '\0'));
@@ -218,7 +220,7 @@ Status prove_gate(const DockerState& docker, const std::string& runtime) {
                               {"Runtime", runtime},
                               {"LogConfig", {{"Type", "none"}}}}}}));
   if (step) step = engine.ask("POST", "/containers/" + name + "/start");
-  clean_up();
+  remove_canary(engine);
   const std::string said = step ? "" : step.error().message;
   if (said.find(kCanaryRefused) != std::string::npos) return {};
   // The real runtime has looked for the canary's program.

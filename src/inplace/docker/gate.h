@@ -22,5 +22,7 @@ constexpr const char* kOpenRcPathLine =
 [[nodiscard]] Status install_gate(const std::string& script);
 /// Fails unless the gate refuses a container under that runtime. Empty: Docker's default.
 [[nodiscard]] Status prove_gate(const DockerState& docker, const std::string& runtime);
+/// The container and the image of a proof, if Docker has them.
+void remove_canary(const volumes::Engine& engine);
 
 }  // namespace kith::inplace

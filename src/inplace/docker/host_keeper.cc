@@ -354,6 +354,10 @@ Result<PlanVerdict> HostKeeper::judge(const HostOrders& orders, const RehearsalR
   return out;
 }
 
+void HostKeeper::clean_up() const {
+  remove_canary(docker_.engine);
+}
+
 void HostKeeper::note(const TrialAnswers& answers) {
   sight_.trials.note(answers, read_now().mono);
 }

@@ -24,6 +24,8 @@ class HostKeeper {
   [[nodiscard]] Result<PlanVerdict> judge(const HostOrders& orders,
                                           const RehearsalRequest& request);
   void note(const TrialAnswers& answers);
+  /// Removes what an interrupted proof of the gate has left.
+  void clean_up() const;
   /// HostReport::served
   [[nodiscard]] std::map<std::string, std::set<std::string>> served() const;
 
