@@ -7,7 +7,9 @@
 
 #include "base/json_path.h"
 #include "base/shell_word.h"
+#include "inplace/lan_gateways.h"
 #include "inplace/provisions.h"
+#include "inplace/translation.h"
 
 namespace kith::inplace {
 namespace {
@@ -152,8 +154,9 @@ bool has_settings_of(const Json& existing, const Json& wanted) {
          (hash.is_null() || field(existing, {"Labels", "com.docker.compose.config-hash"}) == hash);
 }
 
-/// Docker shows a gateway that it has chosen only at times.
+/// Docker shows a bridge's gateway that it has chosen only at times.
 bool has_addresses_of(const Json& existing, const Json& wanted) {
+  if (!lost_gateway(existing, wanted).empty()) return false;
   return std::ranges::all_of(field(wanted, {"IPAM", "Config"}), [&](const Json& range) {
     return std::ranges::any_of(field(existing, {"IPAM", "Config"}), [&](const Json& other) {
       const std::string gateway = text_at(range, "Gateway");
@@ -189,6 +192,18 @@ bool has_fixed_address(const Container& container, const std::string& network) {
   return !text_at(fixed, "IPv4Address").empty();
 }
 
+/// By network.
+void add_fixed_addresses(const Container& container,
+                         std::map<std::string, std::set<std::string>>& out) {
+  if (container.networks.empty()) return;
+  const Json body = Json::parse(container.body, nullptr, false);
+  for (const auto& endpoint : field(body, {"Endpoints"}).items())
+    for (const char* key : {"IPv4Address", "IPv6Address"})
+      if (std::string fixed = text_of(&field(endpoint.value(), {"IPAMConfig", key}));
+          !fixed.empty())
+        out[endpoint.key()].insert(std::move(fixed));
+}
+
 // --- Planning ------------------------------------------------------------------------------------
 
 class NetworkPlanner {
@@ -197,6 +212,8 @@ class NetworkPlanner {
       : to_(to) {
     for (const auto& [name, network] : to.docker.networks)
       existing_[name] = Json::parse(network.request, nullptr, false);
+    for (const auto& [project, definition] : definitions)
+      for (const Container& one : definition.containers) add_fixed_addresses(one, fixed_);
     for (const auto& [project, definition] : definitions)
       for (const auto& [name, request] : definition.networks) want(name, definition);
   }
@@ -269,7 +286,15 @@ class NetworkPlanner {
   [[nodiscard]] bool is_as_wanted(const std::string& name) const {
     const Json& request = wanted_.at(name).request;
     return existing_.contains(name) && has_settings_of(existing_.at(name), request) &&
-           has_addresses_of(existing_.at(name), request);
+           has_addresses_of(existing_.at(name), request) && gateway_in_the_way(name).empty();
+  }
+
+  /// A gateway of this host's network that is a container's fixed address. Empty if there is none.
+  [[nodiscard]] std::string gateway_in_the_way(const std::string& name) const {
+    for (const Json& range : field(existing_.at(name), {"IPAM", "Config"}))
+      if (fixed_.contains(name) && fixed_.at(name).contains(text_at(range, "Gateway")))
+        return text_at(range, "Gateway");
+    return {};
   }
 
   /// It is of the arriving projects, and nothing else uses it.
@@ -302,13 +327,20 @@ class NetworkPlanner {
       if (wanted.fixed && !subnets.contains(subnet))
         refuse(name, "It has fixed addresses in " + subnet.text() + ", and " + own +
                          " with another subnet" + fix);
+    if (const std::string gateway = lost_gateway(existing, wanted.request); !gateway.empty())
+      refuse(name, "Network " + name + " has the gateway " + gateway + ", and " + own +
+                       " without one" + fix);
+    if (const std::string address = gateway_in_the_way(name); !address.empty())
+      refuse(name,
+             "It has the fixed address " + address + ", and " + own + " with that gateway" + fix);
   }
 
   void refuse(const std::string& name, std::string why) {
     out_[name] = {Action::kRefuse, {}, std::move(why)};
   }
 
-  void create(const std::string& name, const Json& request) {
+  void create(const std::string& name, Json request) {
+    fit_gateways(request, major_version(to_.docker.host), fixed_[name]);
     taken_[name] = request;
     out_[name] = {existing_.contains(name) ? Action::kReplace : Action::kCreate, dump(request), "",
                   wanted_.at(name).movable()};
@@ -401,7 +433,8 @@ class NetworkPlanner {
   const Destination& to_;
   std::map<std::string, Json> existing_;
   std::map<std::string, Wanted> wanted_;
-  std::map<std::string, Json> taken_;  ///< the networks that this host is to have
+  std::map<std::string, std::set<std::string>> fixed_;  ///< containers' addresses, by network
+  std::map<std::string, Json> taken_;                   ///< the networks that this host is to have
   Provisions out_;
 };
 
@@ -433,12 +466,13 @@ void adopt_networks(const DockerView& docker, const std::set<std::string>& only,
   }
 }
 
-std::string network_request(Json description) {
+std::string network_request(Json description, const HostTraits& host) {
   if (!description.is_object()) return {};
   // It shows the settings that ConfigFrom has given it, and Docker refuses both together.
   for (const char* key :
        {"Id", "Created", "Scope", "Containers", "Peers", "Services", "Status", "ConfigFrom"})
     description.erase(key);
+  name_gateways(description, major_version(host));
   description["CheckDuplicate"] = true;
   return dump(description);
 }

@@ -63,7 +63,8 @@ void adopt_networks(const DockerView& docker, const std::set<std::string>& only,
                     Definition& definition);
 
 /// The request that creates a network or a volume, from Docker's description of it.
-[[nodiscard]] std::string network_request(Json description);
+/// `host`: the one whose Docker has described it.
+[[nodiscard]] std::string network_request(Json description, const HostTraits& host);
 [[nodiscard]] std::string volume_request(Json description);
 
 }  // namespace kith::inplace

@@ -235,7 +235,7 @@ struct Hosts {
     shown["IPAM"]["Config"].push_back({{"Subnet", subnet}});
     shown["Labels"]["com.docker.compose.project"] = project;
     if (!parent.empty()) shown["Options"]["parent"] = parent;
-    docker.networks[name] = {name + subnet + parent, network_request(shown)};
+    docker.networks[name] = {name + subnet + parent, network_request(shown, docker.host)};
   }
 
   void record(const std::string& name, const std::string& subnet, const std::string& parent = {}) {
@@ -434,7 +434,7 @@ TEST_CASE_FIXTURE(Hosts, "translation: a tag of the standby's own project is not
 
 TEST_CASE("translation: an unknown field of a network or a volume is passed on") {
   const Json shown = {{"Name", "a"}, {"Future", 1}, {"Status", {{"used", 2}}}};
-  for (const std::string& request : {network_request(shown), volume_request(shown)}) {
+  for (const std::string& request : {network_request(shown, {}), volume_request(shown)}) {
     CHECK(Json::parse(request)["Future"] == 1);
     CHECK_FALSE(Json::parse(request).contains("Status"));
   }

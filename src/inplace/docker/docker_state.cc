@@ -124,7 +124,7 @@ Status DockerState::read_networks() {
   view.networks.clear();
   for (const Json& one : *list) {
     DockerView::Network& network =
-        view.networks[text_at(one, "Name")] = {text_at(one, "Id"), network_request(one)};
+        view.networks[text_at(one, "Name")] = {text_at(one, "Id"), network_request(one, view.host)};
     network.spans_hosts =
         text_at(one, "Scope") == "swarm" || !field(one, {"Labels", "io.kith.network"}).is_null();
     for (const Json& range : field(one, {"IPAM", "Config"}))
