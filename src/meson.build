@@ -28,7 +28,7 @@ libraries = {
   'netlink': [netlink_sources, light, []],
   'overlay_dns': [overlay_dns_sources, light, [uv, cares, threads]],
   'overlay_drivers': [overlay_nft_sources + overlay_host_sources + overlay_edge_sources + overlay_wireguard_sources, waiting, [uv, json, threads]],
-  'engine_docker': [engine_docker_sources, waiting, [uv, json, threads]],
+  'engine_docker': [engine_docker_sources, waiting, [uv, json, yaml, threads]],
   'volume_tree': [tree_sources, [], [sqlite, xxhash, threads]],
   'copier': [copier_sources, waiting, [uv, json, sodium, threads]],
   'reporting': [alerts_sources + alert_delivery_sources + cluster_sources + dashboard_sources, waiting, [uv, json, sodium, threads]],

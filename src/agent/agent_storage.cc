@@ -9,12 +9,14 @@
 #include <utility>
 
 #include "api/health/disk_use.h"
+#include "base/json.h"
 #include "failover/input.h"
 #include "node/store/listed_volumes.h"
 #include "node/store/storage_needs.h"
 #include "overlay/nat/nft_batch.h"
 #include "overlay/nat/nft_socket.h"
 #include "overlay/netlink/host_listeners.h"
+#include "projects/device_check.h"
 #include "state/host_facts.h"
 
 namespace kith {
@@ -78,8 +80,13 @@ void AgentStorage::run(ProbeStorage command) {
 void AgentStorage::probe(StorageQuestion question,
                          std::function<void(Result<StorageAnswer>)> done) {
   const bool plans = question.measure;
+  const auto uses_devices = [](const auto& service) {
+    return !device_requests(service.second->spec.labels).empty();
+  };
+  const bool devices =
+      question.host && (plans || std::ranges::any_of(node_.catalog().services(), uses_devices));
   if (probe_)
-    return probe_->ask(std::move(question),
+    return probe_->ask(std::move(question), devices,
                        [this, plans, done = std::move(done)](Result<StorageAnswer> answer) {
                          if (answer)
                            answer->lags = copy_lags(copies_.copier(), node_.self(), read_now());

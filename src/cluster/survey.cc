@@ -78,6 +78,11 @@ Json host_facts_json(const HostFacts& facts) {
   for (const HostFacts::Listener& one : facts.listeners)
     out["listeners"].push_back(
         {{"protocol", one.protocol}, {"port", one.port}, {"address", one.address.text()}});
+  if (const auto& devices = facts.devices)
+    out["devices"] = {{"has_cdi", devices->has_cdi},
+                      {"named", devices->named},
+                      {"gpu_vendor", devices->gpu_vendor},
+                      {"gpus_by_name", devices->gpus_by_name}};
   return out;
 }
 
@@ -97,6 +102,13 @@ HostFacts host_facts_from(const Json& json) {
     out.listeners.push_back({text_of(member(one, "protocol")),
                              static_cast<uint16_t>(number_at(one, "port", 0)),
                              Ipv4::parse(text_of(member(one, "address"))).value_or(Ipv4{})});
+  if (const Json* devices = member(json, "devices")) {
+    out.devices = HostDevices{.has_cdi = flag_at(*devices, "has_cdi"),
+                              .gpu_vendor = text_of(member(*devices, "gpu_vendor")),
+                              .gpus_by_name = flag_at(*devices, "gpus_by_name")};
+    if (const Json* named = member(*devices, "named"))
+      for (const auto& one : named->items()) out.devices->named[one.key()] = text_of(&one.value());
+  }
   return out;
 }
 

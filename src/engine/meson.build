@@ -9,4 +9,4 @@ engine_docker_sources = files('docker/container_spec.cc', 'docker/docker_generic
   'docker/anonymous_volumes.cc', 'docker/docker_volumes.cc', 'docker/json_fields.cc', 'docker/volume_links.cc', 'docker/volume_remover.cc',
   'docker/early_check.cc', 'docker/path_pool.cc', 'docker/path_survey.cc', 'docker/storage_probe.cc', 'guard/fence.cc', 'guard/group.cc',
   'docker/docker_one_off.cc', 'docker/log_rotation.cc', 'docker/docker_execs.cc',
-  'docker/instances.cc', 'docker/docker_one_writer.cc', 'docker/image_archive.cc')
+  'docker/instances.cc', 'docker/docker_one_writer.cc', 'docker/image_archive.cc', 'docker/host_devices.cc')

@@ -51,6 +51,11 @@ std::set<std::string> Step::plugins() {
   return sight.plugins.value_or(std::set<std::string>{});
 }
 
+HostDevices Step::devices() {
+  look_.devices = !sight.devices;
+  return sight.devices.value_or(HostDevices{});
+}
+
 bool Step::shutting_down() {
   look_.shutting_down = !sight.shutting_down;
   return sight.shutting_down.value_or(false);

@@ -17,6 +17,7 @@ struct Look {
   std::set<std::string> injected = {};
   std::set<std::string> addresses = {};
   bool plugins = false;
+  bool devices = false;
   bool listeners = false;
   bool shutting_down = false;
   bool operator==(const Look&) const = default;
@@ -105,6 +106,7 @@ class Step {
   [[nodiscard]] std::vector<HostFacts::Listener> listeners();
   [[nodiscard]] bool can_bind(const std::string& address);
   [[nodiscard]] std::set<std::string> plugins();
+  [[nodiscard]] HostDevices devices();
   [[nodiscard]] bool shutting_down();
   /// Nothing that was derived from a blank may be acted on.
   [[nodiscard]] bool asks() const { return look_ != Look{}; }

@@ -9,6 +9,7 @@
 #include <vector>
 
 #include "base/ipv4.h"
+#include "state/host_facts.h"
 
 namespace kith::inplace {
 
@@ -36,6 +37,7 @@ struct HostTraits {
   std::map<std::string, std::string> log_options = {};  ///< of daemon.json
   std::set<std::string> plugins = {};                   ///< such as `Log/loki` or `Volume/local`
   std::vector<Ipv4Prefix> pools = {};                   ///< empty: Docker's defaults
+  HostDevices devices = {};
 
   std::string cpus = {};  ///< that a cpuset may name, as in `0-3,8`
   std::string memory_nodes = {};

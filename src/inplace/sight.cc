@@ -31,6 +31,7 @@ void Sight::forget_answers() {
   listeners.reset();
   addresses.clear();
   plugins.reset();
+  devices.reset();
   shutting_down.reset();
 }
 

@@ -112,6 +112,7 @@ struct Sight {
   std::optional<std::vector<HostFacts::Listener>> listeners = {};
   std::map<std::string, bool> addresses = {};         ///< whether a socket can be bound to it
   std::optional<std::set<std::string>> plugins = {};  ///< the names of Docker's enabled ones
+  std::optional<HostDevices> devices = {};            ///< no event of Docker reports a change
   std::optional<bool> shutting_down = {};
 
   Trials trials = {};  ///< the driver notes their answers between two passes

@@ -6,6 +6,7 @@
 #include "base/json_path.h"
 #include "base/shell_word.h"
 #include "inplace/translation.h"
+#include "projects/device_check.h"
 #include "state/host_paths.h"
 
 namespace kith::inplace {
@@ -32,9 +33,9 @@ std::string lacks_plugin(const Standby& host, const std::string& user, const std
          " lacks. Install and enable that plugin there, or use another driver";
 }
 
-/// The paths that Docker opens for it. CDI names its devices as `vendor/class=name`.
+/// The paths that Docker opens for it.
 std::set<std::string> devices_of(const Container& container, const Json& config,
-                                 const HostTraits& traits) {
+                                 const HostTraits& traits, const HostDevices& devices) {
   std::set<std::string> out;
   for (const Json& device : field(config, {"Devices"}))
     if (const std::string path = text_at(device, "PathOnHost"); path.starts_with('/'))
@@ -43,8 +44,7 @@ std::set<std::string> devices_of(const Container& container, const Json& config,
                           "BlkioDeviceReadIOps", "BlkioDeviceWriteIOps"})
     for (const Json& limit : field(config, {key})) out.insert(clean_path(text_at(limit, "Path")));
   for (const Json& asked : field(config, {"DeviceRequests"}))
-    if (is_one_of(text_at(asked, "Driver"), {"", "nvidia"}) ||
-        dump(field(asked, {"DeviceIDs"})).find("nvidia.com/") != std::string::npos)
+    if (needed_gpu_vendor(asked, recorded_gpu_vendor(container), devices) == HostDevices::kNvidia)
       out.insert(kGpuDevice);
   // A default runtime is no use of a GPU, unless the container's environment asks for one.
   if ((text_at(config, "Runtime") == "nvidia" && traits.runtime != "nvidia") ||
@@ -52,16 +52,6 @@ std::set<std::string> devices_of(const Container& container, const Json& config,
     out.insert(kGpuDevice);
   out.erase("");
   return out;
-}
-
-bool lacks_gpu_toolkit(Step& step, const Json& config) {
-  const auto needs_it = [](const Json& asked) {
-    return is_one_of(text_at(asked, "Driver"), {"", "nvidia"});
-  };
-  return std::ranges::any_of(field(config, {"DeviceRequests"}), needs_it) &&
-         !step.sight.docker.host.runtimes.contains("nvidia") &&
-         lacks_path(step, "/usr/bin/nvidia-container-runtime-hook") &&
-         lacks_path(step, "/usr/local/bin/nvidia-container-runtime-hook");
 }
 
 /// A network's gateway is an address of the host once the network exists.
@@ -106,12 +96,16 @@ std::vector<std::string> missing_devices(Step& step, const Standby& host,
     return container.name + " uses " + (path == kGpuDevice ? "a GPU" : "the device " + path) +
            ", which " + host.name + " lacks. Attach one there, or ";
   };
+  const Json& requests = field(config, {"DeviceRequests"});
+  const HostDevices devices = requests.empty() ? HostDevices{} : step.devices();
   std::vector<std::string> out;
-  for (const std::string& path : devices_of(container, config, step.sight.docker.host))
+  for (const std::string& path : devices_of(container, config, step.sight.docker.host, devices))
     if (is_missing(path)) out.push_back(lacks(path) + "recreate that container without it");
-  if (out.empty() && lacks_gpu_toolkit(step, config))
-    out.push_back(container.name + " uses a GPU, and " + host.name +
-                  " lacks NVIDIA's Container Toolkit. Install it there, and restart Docker");
+  if (out.empty() && !requests.empty())
+    if (std::string why = device_obstacle(container.name, requests, recorded_gpu_vendor(container),
+                                          host.name, devices);
+        !why.empty())
+      out.push_back(std::move(why));
   // Docker would put an empty folder in its place.
   for (const auto& [item, writes] : container.mounts)
     if (item.name.starts_with("/dev/") && !path_within(item.name, "/dev/shm") &&

@@ -16,7 +16,8 @@ constexpr uint32_t kMaxCpuNumber = 8191;
 /// That are recorded for one group. The next host needs only one of them.
 constexpr size_t kMaxGroupPaths = 4;
 constexpr int64_t kNanoCpusPerCore = 1'000'000'000;
-constexpr int kTakesAllEndpoints = 25;  ///< Docker's version
+constexpr int kTakesAllEndpoints = 25;              ///< Docker's version
+constexpr const char* kGpuVendorKey = "GpuVendor";  ///< in Container::of_host
 // In the place of a port's address.
 constexpr std::string_view kOwnAddress = "host";
 constexpr std::string_view kLanAddress = "lan ";  ///< before the address
@@ -331,11 +332,19 @@ void note_host(Observed& container, const HostTraits& host) {
     if (Json own = setting.portable(value, {container, body}, host); own != value)
       noted[setting.key] = std::move(own);
   }
+  if (!field(body, {"HostConfig", "DeviceRequests"}).empty())
+    noted[kGpuVendorKey] = host.devices.gpu_vendor;
   container.of_host = dump(noted);
   if (container.runtime != "nvidia") return;
   const Json runtime = field(own_settings(container, body), {"Runtime"});
   if (runtime == "nvidia" || text_at(runtime, "or") == "nvidia")
     container.devices.insert("/dev/nvidiactl");
+}
+
+std::string recorded_gpu_vendor(const Container& container) {
+  const Json noted = Json::parse(container.of_host, nullptr, false);
+  // Agents up to 0.5.0 know no other.
+  return noted.contains(kGpuVendorKey) ? text_at(noted, kGpuVendorKey) : HostDevices::kNvidia;
 }
 
 std::string with_image_name(std::string inspection) {

@@ -22,6 +22,9 @@ constexpr const char* kTranslatedLabel = "io.kith.translated";
 /// Fills `of_host`, and adds the GPU that its runtime gives it to `devices`.
 void note_host(Observed& container, const HostTraits& host);
 
+/// HostDevices::gpu_vendor of the host that has recorded it.
+[[nodiscard]] std::string recorded_gpu_vendor(const Container& container);
+
 /// Docker's description, with the image's name again if it was created with `Translation::by_id`.
 [[nodiscard]] std::string with_image_name(std::string inspection);
 

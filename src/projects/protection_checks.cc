@@ -4,8 +4,10 @@
 #include <set>
 #include <utility>
 
+#include "base/json.h"
 #include "base/listed.h"
 #include "failover/unit_moves.h"
+#include "projects/device_check.h"
 #include "projects/unit_status.h"
 #include "state/daily_labels.h"
 
@@ -197,6 +199,25 @@ Forecasts checked_forecasts(const ClusterView& view) {
   Forecasts out = forecast_services(*view.placement);
   if (!view.copy_sets().empty()) ProjectChecker(view).doubt(out);
   return out;
+}
+
+bool moves_devices(const Operation& operation, const ClusterView& view) {
+  if (operation.kind != Operation::Kind::kMove || operation.move.data_only) return false;
+  const Project project = project_named(view, operation.project);
+  return project.set != nullptr && project.set->phase == CopySet::Phase::kServing &&
+         view.reaches(project.set->primary) &&
+         std::ranges::any_of(project.services, [](const ServiceEntry* service) {
+           return !device_requests(service->doc.spec.labels).empty();
+         });
+}
+
+Status check_devices_follow(const Operation& operation, const ClusterView& view) {
+  if (!moves_devices(operation, view)) return {};
+  const ProjectChecks checks = check_projects(view)[operation.project];
+  for (const Objection& one : checks.of_hosts)
+    if (one.code == kDeviceMissing && one.host == view.name_of(operation.move.to))
+      return fail(ErrorCode::kConflict, operation.project + " was not moved: " + one.text);
+  return {};
 }
 
 std::vector<Symptom> project_symptoms(const ClusterView& view) {

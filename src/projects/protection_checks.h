@@ -26,6 +26,11 @@ struct ProjectChecks {
 /// `forecast_services`, by which no service is sure to survive while a check of its hosts fails.
 /// The view must have a placement.
 [[nodiscard]] Forecasts checked_forecasts(const ClusterView& view);
+/// Whether it moves a running project that asks Docker for a GPU or a CDI device.
+[[nodiscard]] bool moves_devices(const Operation& operation, const ClusterView& view);
+/// Fails for such a move to a standby that lacks the device, by the evidence at hand. Placement
+/// does not know these devices, so the project would stop and not start again.
+[[nodiscard]] Status check_devices_follow(const Operation& operation, const ClusterView& view);
 [[nodiscard]] std::vector<Symptom> project_symptoms(const ClusterView& view);
 
 /// Adds the overlay networks that exist and that its specs name.

@@ -3,9 +3,11 @@
 #include <algorithm>
 #include <utility>
 
+#include "base/json.h"
 #include "base/listed.h"
 #include "base/size_text.h"
 #include "failover/storage_groups.h"
+#include "projects/device_check.h"
 #include "state/host_facts.h"
 
 namespace kith {
@@ -42,6 +44,7 @@ class TakeoverCheck {
     for (const ServiceSpec& spec : needs_.specs) {
       for (const NetworkRef& network : spec.networks) check_local_network(spec, network);
       for (const PortSpec& port : spec.ports) check_port(spec, port);
+      check_devices(spec);
     }
     return std::move(out_);
   }
@@ -63,6 +66,17 @@ class TakeoverCheck {
              "kith cannot publish ports on " + host.name +
                  ", because nftables does not work there (" + host.answer.host->nftables_fault +
                  "). Use a kernel that has it, or `network_mode: host`");
+  }
+
+  void check_devices(const ServiceSpec& spec) {
+    const std::optional<HostDevices>& here = primary_.answer.host->devices;
+    const std::optional<HostDevices>& there = standby_.answer.host->devices;
+    if (!there) return;
+    if (const std::string why =
+            device_obstacle(spec.name, device_requests(spec.labels), here ? here->gpu_vendor : "",
+                            standby_.name, *there);
+        !why.empty())
+      object(kDeviceMissing, standby_, why);
   }
 
   void check_overlay(const std::string& name, const Ipv4Prefix& subnet) {

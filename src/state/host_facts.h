@@ -13,6 +13,20 @@
 
 namespace kith {
 
+/// What a host's Docker can give to a container that asks for a GPU or a CDI device.
+struct HostDevices {
+  static constexpr const char* kNvidia = "nvidia";
+  static constexpr const char* kAmd = "amd";
+  static constexpr size_t kMaxNamed = 1024;
+
+  bool has_cdi = false;
+  /// By CDI name, such as `amd.com/gpu=all`: a device file of it that the host lacks, or empty.
+  std::map<std::string, std::string> named = {};
+  std::string gpu_vendor = {};  ///< whose cards `--gpus` means; empty: Docker refuses it
+  bool gpus_by_name = false;    ///< it finds them only by their CDI names
+  bool operator==(const HostDevices&) const = default;
+};
+
 struct HostFacts {
   /// One of Docker's.
   struct Network {
@@ -31,6 +45,8 @@ struct HostFacts {
   std::map<std::string, Network> networks = {};  ///< by name
   std::vector<Listener> listeners = {};          ///< IPv4
   std::string nftables_fault = {};
+  /// Nothing: no service asks for a device, or its agent is of 0.5.0 or earlier.
+  std::optional<HostDevices> devices = {};
   // Of protection in place.
   bool gate_proven = false;
   std::string gate_fault = {};

@@ -52,6 +52,7 @@ struct Nuc {
     for (const UnitImage& image : look.images) sight.images[image.key] = true;
     for (const std::string& address : look.addresses) sight.addresses[address] = false;
     sight.plugins = plugins;
+    if (look.devices) sight.devices = devices;
     sight.listeners = listeners;
   }
   template <class Work>
@@ -106,6 +107,7 @@ struct Nuc {
   std::map<StorageItem, Definition> copies;
   std::set<std::string> paths;
   std::set<std::string> plugins;
+  HostDevices devices{.has_cdi = true};
   std::vector<HostFacts::Listener> listeners;
   std::string refused = "kata";
   UnfitProjects published;
@@ -171,6 +173,26 @@ TEST_CASE_FIXTURE(Nuc, "verdict: it follows what Docker checks only at the start
     copy("app", project_of("app", R"({"Devices": [{"PathOnHost": "/dev/ttyUSB0"}]})"));
     reason = "app uses the device /dev/ttyUSB0, which nuc lacks";
     fix = [&] { paths = {"/dev/ttyUSB0"}; };
+  }
+  SUBCASE("a card without its CDI file") {
+    copy("app", project_of("app", R"({"DeviceRequests": [
+        {"Driver": "cdi", "DeviceIDs": ["nvidia.com/gpu=all"]}]})"));
+    paths = {"/dev/nvidiactl"};
+    reason = "app uses the device nvidia.com/gpu=all, which Docker on nuc does not know";
+    fix = [&] { devices.named["nvidia.com/gpu=all"]; };
+  }
+  SUBCASE("a card without NVIDIA's toolkit") {
+    copy("app", project_of("app", R"({"DeviceRequests": [{"Count": -1}]})"));
+    paths = {"/dev/nvidiactl"};
+    reason = "nuc lacks NVIDIA's Container Toolkit";
+    fix = [&] { devices.gpu_vendor = "nvidia"; };
+  }
+  SUBCASE("a GPU of AMD") {
+    Definition app = project_of("app", R"({"DeviceRequests": [{"Count": -1}]})");
+    app.containers.at(0).of_host = R"({"GpuVendor": "amd"})";
+    copy("app", app);
+    reason = "app uses an AMD GPU";
+    fix = [&] { devices = {true, {{"amd.com/gpu=all", ""}}, "amd", true}; };
   }
   SUBCASE("a stopped container") {
     Definition app = project_of("app", R"({"DeviceRequests": [{"Count": -1}]})");

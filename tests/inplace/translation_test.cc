@@ -126,6 +126,14 @@ TEST_CASE("translation: a value that the owner changes on the standby is kept") 
   }
 }
 
+TEST_CASE("translation: a request for GPUs is recorded with its host's vendor") {
+  HostTraits home = nuc();
+  home.devices.gpu_vendor = "amd";
+  CHECK(recorded_gpu_vendor(run_on(home, request_with(R"({"DeviceRequests":[{"Count":-1}]})"))) ==
+        "amd");
+  CHECK(recorded_gpu_vendor({.of_host = "{}"}) == "nvidia");
+}
+
 TEST_CASE("translation: a default runtime nvidia is a GPU only for a container that asks for one") {
   Json request = request_with(R"({"Runtime":"nvidia"})");
   CHECK(run_on(nas(), request).devices.empty());

@@ -65,6 +65,23 @@ TEST_CASE_FIXTURE(TwoHosts, "readiness: no neighbour on a bridge may stay behind
   CHECK(said() == "");
 }
 
+TEST_CASE_FIXTURE(TwoHosts, "readiness: the standby's Docker must know each requested device") {
+  SUBCASE("by its name") {
+    web.labels["io.kith.device-requests"] = R"([{"Driver":"cdi","DeviceIDs":["amd.com/gpu=all"]}])";
+  }
+  SUBCASE("as a GPU") {
+    web.labels["io.kith.gpus"] = "all";
+  }
+  nas.host->devices = HostDevices{true, {{"amd.com/gpu=all", ""}}, "amd", true};
+  CHECK(said() == "");  // an older agent does not tell
+  nuc.host->devices = HostDevices{true, {{"amd.com/gpu=0", ""}}, "amd", true};
+  CHECK(says("device_missing: blog_web uses the device amd.com/gpu=all, which Docker on nuc"));
+  nuc.host->devices->named["amd.com/gpu=all"] = "/dev/kfd";
+  CHECK(says("nuc lacks its file /dev/kfd"));
+  nuc.host->devices = nas.host->devices;
+  CHECK(said() == "");
+}
+
 TEST_CASE_FIXTURE(TwoHosts, "readiness: the standby needs the networks, addresses and names") {
   run(nuc, "web");
   CHECK(says("name_taken"));

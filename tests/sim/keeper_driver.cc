@@ -111,6 +111,7 @@ void KeeperDriver::answer(const inplace::Look& look, inplace::Sight& sight) cons
   for (const std::string& id : look.injected) sight.injected[id] = {};
   for (const std::string& address : look.addresses) sight.addresses[address] = false;
   if (look.plugins) sight.plugins.emplace();
+  if (look.devices) sight.devices = HostDevices{};
   if (look.listeners) {
     sight.listeners.emplace();
     for (const uint16_t port : docker_.taken_ports) sight.listeners->push_back({"tcp", port});

@@ -1,5 +1,6 @@
 #include "api/projects/operations_api.h"
 
+#include <algorithm>
 #include <sstream>
 #include <utility>
 
@@ -13,6 +14,7 @@
 #include "projects/drill_record.h"
 #include "projects/operation_report.h"
 #include "projects/places.h"
+#include "projects/protection_checks.h"
 
 namespace kith {
 namespace {
@@ -64,8 +66,23 @@ void OperationsApi::begin(const ExchangePtr& exchange) {
                         return exchange->send_error(400, "post one command, or 1 to " +
                                                              std::to_string(kMaxBatch) +
                                                              " other operations, each on a line");
-                      begin_all(exchange, std::move(operations));
+                      check_and_begin(exchange, std::move(operations));
                     }));
+}
+
+void OperationsApi::check_and_begin(const ExchangePtr& exchange,
+                                    std::vector<Operation> operations) {
+  const ClusterView before = cluster_view(cluster_);
+  if (std::ranges::none_of(operations, [&](const auto& one) { return moves_devices(one, before); }))
+    return begin_all(exchange, std::move(operations));
+  const auto asked = [this, exchange, all = std::move(operations)] {
+    const ClusterView view = cluster_view(cluster_);
+    for (const Operation& one : all)
+      if (const Status follow = check_devices_follow(one, view); !follow)
+        return refuse_operation(exchange, follow.error());
+    begin_all(exchange, all);
+  };
+  refresh_evidence(cluster_, guard_(asked), {});
 }
 
 void OperationsApi::begin_all(const ExchangePtr& exchange, std::vector<Operation> operations) {

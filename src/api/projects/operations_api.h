@@ -41,6 +41,8 @@ class OperationsApi {
   static constexpr size_t kMaxBatch = 256;  ///< operations of one request
   struct PortTrial;
 
+  /// A move with devices first has the hosts asked for theirs.
+  void check_and_begin(const ExchangePtr& exchange, std::vector<Operation> operations);
   void begin_all(const ExchangePtr& exchange, std::vector<Operation> operations);
   void try_drill(const ExchangePtr& exchange);
   void begin_drill(const ExchangePtr& exchange, Operation drill);

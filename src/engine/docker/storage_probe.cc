@@ -6,6 +6,7 @@
 
 #include "engine/docker/anonymous_volumes.h"
 #include "engine/docker/docker_task.h"
+#include "engine/docker/host_devices.h"
 #include "engine/docker/json_fields.h"
 #include "engine/docker/path_survey.h"
 #include "io/http.h"
@@ -102,6 +103,7 @@ struct StorageProbe::Job {
   HttpCall call = {};
   size_t open = 1;  ///< looks at paths, and the requests to the engine as one
   bool blind = false;
+  bool devices = false;  ///< they have yet to be read
 };
 
 StorageProbe::StorageProbe(Loop& loop, std::string socket, std::function<void()> changed)
@@ -152,12 +154,13 @@ void StorageProbe::event_line(std::string_view line) {
   if (!anonymous && !settle_.active()) settle_.start(kSettle);
 }
 
-void StorageProbe::ask(StorageQuestion question, Done done) {
+void StorageProbe::ask(StorageQuestion question, bool devices, Done done) {
   if (jobs_.size() >= kMaxQuestions)
     return loop_.post([done = std::move(done)] {
       done(fail(ErrorCode::kUnavailable, "too many storage checks are in progress; try again"));
     });
   Job& job = jobs_.emplace_back(Job{std::move(question), std::move(done)});
+  job.devices = devices && job.question.host;
   if (job.question.measure) job.measure_until = read_now().mono + kMeasureTime;
   const auto paths = std::ranges::partition(
       job.question.items, [](const StorageItem& item) { return item.kind != Kind::kPath; });
@@ -177,9 +180,9 @@ void StorageProbe::ask(StorageQuestion question, Done done) {
 }
 
 void StorageProbe::get(Job& job, const std::string& path,
-                       std::function<void(const HttpResponse&)> then) {
+                       std::function<void(const HttpResponse&)> then, bool versioned) {
   HttpRequest request;
-  request.target = prefix_ + path;
+  request.target = versioned ? prefix_ + path : path;
   request.headers.add("Host", "docker");
   job.call =
       client_.request(std::move(request), {.timeout = kEngineTime},
@@ -210,6 +213,11 @@ void StorageProbe::next_step(Job& job) {
     return get(job, "/networks", listing([&job](const std::string& body) {
                  job.answer.host = std::make_shared<HostFacts>(networks_in(body));
                }));
+  if (std::exchange(job.devices, false) && job.answer.host)
+    return get(job, "/info", listing([&job](const std::string& body) {
+                 job.answer.host->devices = read_host_devices(body);
+               }),
+               false);
   if (std::exchange(left.users, false))
     return get(job, "/containers/json?all=1", listing([&job](const std::string& body) {
                  job.answer.users = users_in(body);

@@ -26,8 +26,9 @@ class StorageProbe {
   ~StorageProbe();
 
   void engine_up(const EngineUp& up);
-  /// `done` is never called from inside this.
-  void ask(StorageQuestion question, Done done);
+  /// `done` is never called from inside this. `devices`: its HostFacts have those too, for which
+  /// Docker starts some programs.
+  void ask(StorageQuestion question, bool devices, Done done);
 
  private:
   struct Job;
@@ -35,7 +36,8 @@ class StorageProbe {
   void follow_events();
   void event_line(std::string_view line);
   void next_step(Job& job);
-  void get(Job& job, const std::string& path, std::function<void(const HttpResponse&)> then);
+  void get(Job& job, const std::string& path, std::function<void(const HttpResponse&)> then,
+           bool versioned = true);
   void take_list(Job& job, const std::string& body);
   void take_volume(Job& job, const StorageItem& item, const std::string& body);
   void look_at(Job& job, const StorageItem& item, const std::string& path);

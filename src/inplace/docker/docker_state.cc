@@ -87,8 +87,10 @@ Status DockerState::read_containers() {
     if (!one && one.error().code == ErrorCode::kFailed) return fail(one.error());
     const bool known = containers.erase(id) != 0;
     if (!one) continue;
-    // A reload of Docker's settings can change its default runtime.
-    if (!known && one->runtime != view.host.runtime && !std::exchange(asked, true))
+    // A reload of Docker's settings can change its default runtime, and a CDI file its GPUs.
+    const bool may_use_gpu = one->devices.contains("/dev/nvidiactl");
+    if ((may_use_gpu || (!known && one->runtime != view.host.runtime)) &&
+        !std::exchange(asked, true))
       (void)read_traits();
     if (one->recordable()) note_host(*one, view.host);
     containers[id] = std::move(*one);

@@ -144,6 +144,10 @@ Status HostKeeper::perform(const Look& look) {
     sight_.listeners = listeners_ ? listeners_() : std::vector<HostFacts::Listener>{};
   if (look.shutting_down) sight_.shutting_down = host_shuts_down();
   for (const std::string& address : look.addresses) sight_.addresses[address] = can_bind(address);
+  if (look.devices) {
+    if (Status seen = docker_.read_traits(); !seen) return seen;
+    sight_.devices = sight_.docker.host.devices;
+  }
   return look.plugins ? read_plugins() : Status{};
 }
 

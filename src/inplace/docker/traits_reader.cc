@@ -12,6 +12,7 @@
 #include <sstream>
 
 #include "base/json_path.h"
+#include "engine/docker/host_devices.h"
 #include "volumes/tree/files.h"
 
 namespace kith::inplace {
@@ -131,6 +132,7 @@ Status read_engine_traits(const volumes::Engine& engine, HostTraits& out) {
   for (const auto& runtime : field(info, {"Runtimes"}).items()) out.runtimes.insert(runtime.key());
   for (const auto& kind : field(info, {"Plugins"}).items())
     for (const Json& name : kind.value()) out.plugins.insert(kind.key() + "/" + text_of(&name));
+  out.devices = read_host_devices(*body);
   out.pools.clear();
   for (const Json& pool : field(info, {"DefaultAddressPools"}))
     if (const auto base = Ipv4Prefix::parse(text_at(pool, "Base"))) out.pools.push_back(*base);

@@ -1,0 +1,99 @@
+"""Devices and gateways, which Docker resolves differently on each host and in each version."""
+
+import json
+
+import versions
+from cases import case
+from home_projects import HOME, wait_fates, wait_running
+from homelab import Homelab, service, site
+from polling import wait_for
+from unlike import Traits
+
+TWO = {"agents": False, "hosts": 2, "patient": True, "seconds": 700}
+WITH_29 = (*HOME["needs"], lambda: versions.engine("folder"))
+CDI_FILE = "/run/cdi/amd.json"
+
+
+def attach_card(home, host):
+    """The lab's hosts share /dev, so the card is a device file in a folder of the host's own."""
+    host.run("sh", "-ec", 'mkdir -p "$0" /run/cdi; [ -e "$0/card" ] || mknod "$0/card" c 1 5', home.folder)
+    edits = {"deviceNodes": [{"path": "/dev/kfd", "hostPath": f"{home.folder}/card"}]}
+    host.path(CDI_FILE).write_text(json.dumps({"cdiVersion": "0.6.0", "kind": "amd.com/gpu",
+                                               "devices": [{"name": "all", "containerEdits": edits}]}))
+    wait_for(lambda: host.engine.get("/info").get("DiscoveredDevices"), 30, "Docker has read the CDI file")
+
+
+@case(**TWO, needs=HOME["needs"], engine="28")
+def a_project_is_protected_only_while_the_standby_has_its_cdi_device(lab):
+    home = Homelab(lab)
+    nas, nuc = home.primary, home.standby
+    attach_card(home, nas)
+    request = {"driver": "cdi", "device_ids": ["amd.com/gpu=all"], "capabilities": ["gpu"]}
+    home.up("wiki", {"app": site(8001)})
+    home.up("films", {"app": site(8002, devices=["amd.com/gpu=all"])})
+    home.up("photos", {"app": site(8003, deploy={"resources": {"reservations": {"devices": [request]}}})})
+    home.up("chat", {"app": site(8004, devices=["amd.com/gpu=all"])})
+    nas.docker("run", "-d", "--name=loose-app-1", "--restart=always", "--device=amd.com/gpu=all", "lab:1")
+
+    assert "amd.com/gpu=all, which Docker on h2 does not know" in home.refused(nas, "cd chat; kith protect --dry-run")
+    said = home.protect("--skip chat")
+    for part in ("Stays behind: films", "Stays behind: photos", "Stays behind: loose-app-1", "amd.com/gpu=all"):
+        assert part in said, (part, said)
+    assert "Stays behind: wiki" not in said, said
+
+    attach_card(home, nuc)
+    wait_fates(home, nas, wiki="protected", films="protected", photos="protected")
+    home.run(nas, "cd chat; kith protect --yes")
+    home.file(nuc, "card").unlink()
+    assert f"lacks its file {home.folder}/card" in wait_fates(home, nas, wiki="protected", films="unfit")["films"]["summary"]
+    wait_for(lambda: "lacks its file" in json.dumps(home.projects(nas)["chat"]), 60, "the converted project lacks it too", every=1)
+    assert "chat was not moved" in home.refused(nas, "kith move --stack chat h2")
+    assert nas.engine.containers("chat_app")
+    attach_card(home, nuc)
+    home.run(nas, "kith move --stack chat h2")
+
+
+@case(**TWO, needs=WITH_29, engine="folder")
+def gpus_of_amd_follow_to_a_standby_with_docker_29(lab):
+    home = Homelab(lab)
+    nas, nuc = home.primary, home.standby
+    attach_card(home, nas)
+    home.up("wiki", {"app": site(8001)})
+    home.up("films", {"app": site(8002, gpus="all")})
+    assert "uses an AMD GPU" in home.protect()
+    attach_card(home, nuc)
+    wait_fates(home, nas, films="protected")
+    home.wait_protected(nas, "films")
+    home.run(nas, "kith move --all h2")
+    wait_running(nuc, "wiki", "films")
+    nuc.docker_exec("films-app-1", "test", "-c", "/dev/kfd")
+
+
+@case(**TWO, needs=WITH_29, traits=[Traits(engine="28"), Traits(engine="folder")])
+def a_macvlan_network_without_a_gateway_keeps_its_routes_between_28_and_29(lab):
+    home = Homelab(lab)
+    nas, nuc = home.primary, home.standby
+
+    def up(project, host, subnet, address):
+        lan = {"driver": "macvlan", "driver_opts": {"parent": "eth0"}, "ipam": {"config": [{"subnet": f"{subnet}.0/24"}]}}
+        home.up(project, {"app": service(networks={"lan": {"ipv4_address": f"{subnet}.{address}"}})}, host, networks={"lan": lan})
+
+    def gateway(host, project):
+        routes = host.docker_exec(f"{project}-app-1", "ip", "route").splitlines()
+        return "".join(line.split()[2] for line in routes if line.startswith("default"))
+
+    up("old", nas, "10.78.0", 53)
+    assert gateway(nas, "old") == "10.78.0.1"
+    home.protect()
+    home.wait_protected(nas, "old")
+    home.run(nas, "kith move --all h2")
+    wait_running(nuc, "old")
+    assert gateway(nuc, "old") == "10.78.0.1"
+
+    up("new", nuc, "10.79.0", 1)  # Docker 28 would take this address for the gateway
+    assert gateway(nuc, "new") == ""
+    wait_fates(home, nuc, new="protected")
+    home.wait_protected(nuc, "old", "new")
+    home.run(nuc, "kith move --all h1")
+    wait_running(nas, "old", "new")
+    assert (gateway(nas, "old"), gateway(nas, "new")) == ("10.78.0.1", "10.79.0.253")
