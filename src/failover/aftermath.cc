@@ -136,6 +136,10 @@ Reason Aftermath::doubt(const ServiceDoc& doc, const TaskFate& fate) const {
   for (const NodeId& host : {fate.to, fate.from})
     if (Reason why = before_.files_doubt ? before_.files_doubt(fate.slot, host) : Reason{})
       return why;
+  if (const auto hosts = before_.devices.find(doc.name);
+      hosts != before_.devices.end() && !hosts->second.contains(fate.to))
+    return reason(Code::kStandbyInDoubt, fate, fate.to,
+                  {"it has not confirmed that it has the GPU or CDI device"});
   const auto runs_there = [&](const Seat& seat) {
     return seat.node == fate.to && seat.service_id == doc.id && seat.generation == doc.generation &&
            seat.healthy;

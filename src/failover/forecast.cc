@@ -74,6 +74,17 @@ std::string_view to_string(Survival survival) {
 
 HostLoss::HostLoss(const FailoverInput& input) : input_(input), view_(input.view) {
   for (size_t i = 0; i < view_.services.size(); ++i) positions_[input.view.services[i].name] = i;
+  // A host without the devices would refuse the task after a few tries.
+  const auto place = [](const Refusal& one) { return std::tie(one.slot, one.node); };
+  for (const Seat& seat : input.view.seats)
+    if (const auto hosts = input.devices.find(seat.slot.service); hosts != input.devices.end())
+      for (const auto& [host, why] : hosts->second) {
+        Refusal refusal{seat.slot, host, view_.services[positions_.at(hosts->first)].generation,
+                        why};
+        const auto at = std::ranges::lower_bound(view_.refusals, place(refusal), {}, place);
+        if (!why.empty() && (at == view_.refusals.end() || place(*at) != place(refusal)))
+          view_.refusals.insert(at, std::move(refusal));
+      }
 }
 
 Reason HostLoss::outvoted(const ServiceDoc& doc) const {

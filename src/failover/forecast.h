@@ -52,7 +52,7 @@ class HostLoss {
   [[nodiscard]] StoragePlan replan(const std::set<std::string>& services) const;
 
   const FailoverInput& input_;
-  PlacementView view_;                            ///< equal to the input's between calls
+  PlacementView view_;                            ///< between calls the input's, with more refusals
   std::map<std::string_view, size_t> positions_;  ///< in `view_.services`, by name
 };
 

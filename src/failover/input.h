@@ -36,6 +36,8 @@ struct FailoverInput {
   ImageHosts has_image = {};  ///< empty: images are not checked
   /// Why the project files that the slot mounts are not current on the host, if they are not.
   std::function<Reason(const SlotKey&, const NodeId&)> files_doubt = {};
+  /// By service that asks for devices, and by host that has reported: why it lacks them, or empty.
+  std::map<std::string, std::map<NodeId, std::string>> devices = {};
 };
 
 }  // namespace kith

@@ -24,6 +24,7 @@
 #include "node/removals/refusal_controller.h"
 #include "node/rollouts/rollout_controller.h"
 #include "node/schedules/schedule_controller.h"
+#include "node/storage/device_controller.h"
 #include "node/storage/home_controller.h"
 #include "node/storage/storage_controller.h"
 #include "node/store/failover_input.h"
@@ -61,6 +62,7 @@ Node::Node(NodeSetup setup, Rng rng, Now now, NodeEffects& out)
       std::make_shared<WitnessController>(ctx),
       std::make_shared<HomecomingController>(ctx),
       std::make_shared<LostLinkController>(ctx),
+      std::make_shared<DeviceController>(ctx),
       storage_,
       copies_,
       files_,

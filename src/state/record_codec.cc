@@ -247,6 +247,7 @@ constexpr auto kInfoFields = [](auto& field, auto& info) {
   field("policy_changes", info.policy_changes);
   field("store_fault", info.store_fault);
   field("unstored", info.unstored);
+  field.list("devices", info.devices, kUnfitFields);
 };
 
 constexpr auto kSlotFields = [](auto& field, auto& slot) {

@@ -237,6 +237,8 @@ struct NodeInfo {
   std::string store_fault = {};               ///< why it cannot store documents; empty: it can
   /// The copy sets whose stored records would let an outdated copy start after its next boot.
   std::vector<std::string> unstored = {};
+  /// For each service that asks for a GPU or a CDI device: why this host lacks it, or no cause.
+  std::vector<Unfit> devices = {};
 };
 
 /// Swarm's, in Swarm's order.

@@ -130,7 +130,7 @@ def a_private_image_that_docker_exports_in_part_is_named_with_its_fix(lab):
     nas = home.primary
     home.refused(nas, f"kith protect --all --yes --timeout 1 --address {home.floating}")
     wait_protected(nas, "wiki")
-    wait_for(lambda: f"image {AT}/films:1 of films" in " ".join(home.run(nas, "kith status").split()), 90, "status names the image", every=1)
+    wait_for(lambda: f"image {AT}/films:1 of films" in " ".join(home.run(nas, "kith status").split()), 90, "status names it", every=1)
     assert home.projects(nas)["films"]["protection"] != "protected"
 
     set_up_snapshots(home)
