@@ -59,7 +59,7 @@ engine_docker = declare_dependency(link_with: lib['engine_docker'], dependencies
 volumes = declare_dependency(link_with: [lib['copier'], lib['volume_tree']], dependencies: [state, io, sodium, xxhash])
 api = declare_dependency(link_with: [lib['api'], lib['reporting'], lib['data_drivers']], dependencies: [projects, engine_docker, volumes])
 cli = declare_dependency(link_with: lib['cli'], dependencies: [api, compose])
-config = declare_dependency(link_with: lib['config'], dependencies: [state, io])
+config = declare_dependency(link_with: [lib['config'], lib['netlink']], dependencies: [state, io])
 agent = declare_dependency(link_with: lib['agent'], dependencies: [node, config, cli])
 
 commit = vcs_tag(input: 'agent/commit.cc.in', output: 'commit.cc', fallback: 'unknown',

@@ -9,6 +9,7 @@
 #include <filesystem>
 #include <utility>
 
+#include "agent/address_watch.h"
 #include "agent/agent_copies.h"
 #include "agent/agent_lan.h"
 #include "agent/agent_mesh.h"
@@ -26,6 +27,7 @@
 #include "dashboard/dashboard.h"
 #include "engine/docker/task_files.h"
 #include "engine/guard/fence.h"
+#include "gossip/announcement.h"
 #include "io/time_zones.h"
 #include "overlay/reset/reset_driver.h"
 
@@ -43,12 +45,6 @@ uint64_t draw() {
   uint64_t value = 0;
   randombytes_buf(&value, sizeof value);
   return value;
-}
-
-/// While DHCP is silent there may be an address that nobody else uses.
-bool can_replace(const std::string& candidate, const std::string& present) {
-  const auto is_v6 = [](const std::string& address) { return address.find(':') != address.npos; };
-  return is_v6(candidate) == is_v6(present) && !candidate.starts_with("169.254.");
 }
 
 void log_resets(const Result<size_t>& count) {
@@ -86,8 +82,7 @@ Agent::Agent(Loop& loop, const Config& config, std::string name, std::string add
       tidying_(loop, [this] { finish(); }),
       housekeeping_(loop,
                     [this] {
-                      look_at_address();
-                      look_for_better_address();
+                      address_watch_->refresh();
                       if (broadcasts_) broadcasts_->refresh();
                       copies_->link().refresh();
                       if (auto fault = host_checks_.news_of_starts(config_)) {
@@ -96,9 +91,6 @@ Agent::Agent(Loop& loop, const Config& config, std::string name, std::string add
                       }
                       heap_.trim_if_wasteful();
                     }),
-      evidence_(address_evidence(address_, config.join)),
-      device_(interface_with(address_)),
-      address_gone_(device_.empty()),
       resolver_(loop) {}
 
 Agent::~Agent() {
@@ -118,7 +110,7 @@ Agent::~Agent() {
 }
 
 Result<std::unique_ptr<Agent>> Agent::open(Loop& loop, const Config& config) {
-  auto address = starting_address(config.node.address, config.join, load_address(config.data_dir));
+  auto address = starting_address(config);
   if (!address) return fail(config.file + ": " + address.error().message);
   const std::string name = config.node.name == "auto" ? host_name() : config.node.name;
   std::unique_ptr<Agent> agent(new Agent(loop, config, name, *address));
@@ -139,6 +131,8 @@ Result<NodeSetup> Agent::set_up() {
     log_line(LogLevel::kError, "the database was damaged and is kept as " + set_aside_ +
                                    ". The agent recovers its state from the other hosts. Remove "
                                    "that file once your services are listed again");
+  // Before the identity, which alone would be that of an early release.
+  if (auto kept = address_watch_->save(); !kept) return fail(kept.error());
   const bool new_identity = access((config_.data_dir + "/identity").c_str(), F_OK) != 0;
   auto identity = load_identity(config_.data_dir);
   if (!identity) return fail(identity.error());
@@ -175,7 +169,6 @@ Result<NodeSetup> Agent::set_up() {
     epoch = std::strtoull(std::string(as_text(at->second)).c_str(), nullptr, 10) + 1;
   epoch = std::max(epoch, load_epoch(config_.data_dir) + 1);
   if (auto kept = save_epoch(config_.data_dir, epoch); !kept) return fail(kept.error());
-  if (auto kept = save_address(config_.data_dir, address_); !kept) return fail(kept.error());
   StoreBatch batch;
   const std::string text = std::to_string(epoch);
   batch.meta["epoch"] = Bytes(text.begin(), text.end());
@@ -196,7 +189,7 @@ Result<NodeSetup> Agent::set_up() {
                   draw(),
                   std::move(*loaded)};
   setup.new_identity = new_identity;
-  setup.hardware = hardware_addresses(device_);
+  setup.hardware = hardware_addresses(address_watch_->devices());
   setup.same_configuration = same_configuration;
   setup.confirmed = take_confirmation(config_.data_dir, ClusterKey{config_.key});
   setup.command_options = command_options(config_);
@@ -217,8 +210,6 @@ Result<NodeSetup> Agent::set_up() {
 }
 
 Status Agent::start() {
-  auto setup = set_up();
-  if (!setup) return fail(setup.error());
   const auto on_datagram = [this](const Endpoint& from, ByteView bytes) {
     node_->datagram(from, bytes, wake(), effects_);
     soon();
@@ -232,6 +223,17 @@ Status Agent::start() {
     node_->stream_from(number, std::move(source));
     soon();
   };
+  const auto on_others = [this](std::vector<std::string> addresses) {
+    node_->announce_also(std::move(addresses), wake());
+    soon();
+  };
+  address_watch_ = std::make_unique<AddressWatch>(
+      loop_, config_, address_,
+      AddressWatch::Handlers{[this] { return nodes(); },
+                             [this] { return node_->reached_directly(); }, on_stream, on_others,
+                             [this](const std::string& address) { restart_at(address); }});
+  auto setup = set_up();
+  if (!setup) return fail(setup.error());
   // The host may not have the address yet.
   auto udp_port = BoundSocket::bind(setup->address, false);
   if (!udp_port) return fail(udp_port.error());
@@ -277,7 +279,7 @@ Status Agent::start() {
     auto endpoint = parse_host_port(config_.api.listen, 0);
     if (!endpoint) return fail(endpoint.error());
     api.listen = *endpoint;
-    api.listen_ahead = address_gone_;
+    api.listen_ahead = address_watch_->gone();
   }
   auto server = ApiServer::open(loop_, *this, api);
   if (!server) return fail(server.error());
@@ -455,10 +457,11 @@ std::string Agent::run() {
     });
     docker_->start();
   }
-  if (address_gone_)
+  if (address_watch_->gone())
     log_line(LogLevel::kWarn,
              "this host does not have its address " + address_ +
                  " yet. Local services start, and it joins the cluster once it has an address");
+  address_watch_->start();
   housekeeping_.start_repeating(kHousekeeping);
   const auto keep_copy_notice = [this] {
     if (const Status kept = save_copy_notice(config_.data_dir, node_->copy_notice(),
@@ -522,8 +525,8 @@ void Agent::carry_out() {
   NodeEffects effects = std::exchange(effects_, {});
   log_effects(effects);
   for (const SendDatagram& datagram : effects.datagrams)
-    if (broadcasts_ && datagram.to.host == kBroadcastHost)
-      broadcasts_->send(datagram.bytes);
+    if (broadcasts_ && is_announcement(datagram.bytes))
+      broadcasts_->send(datagram.to.host, address_watch_->others(), datagram.bytes);
     else if (in_mesh(datagram.to.host))
       mesh_->send(datagram.to, datagram.bytes);
     else
@@ -556,7 +559,10 @@ void Agent::carry_out() {
   if (cluster_socket_) cluster_socket_->records_at({node_->observed().root(), others_known_});
   if (traffic_ && effects.traffic && !stopping_) traffic_->want(std::move(*effects.traffic));
   resets_->reset(effects.lost);
-  for (const ClusterEvent& event : effects.events) publish(event);
+  for (const ClusterEvent& event : effects.events) {
+    if (event.type == "node") address_watch_->members_changed();
+    publish(event);
+  }
   for (EditDone& done : effects.edits) {
     const auto at = waiting_edits_.find(done.edit);
     if (at == waiting_edits_.end()) continue;
@@ -599,41 +605,11 @@ void Agent::finish() {
   loop_.post([this] { loop_.post([this] { loop_.stop(); }); });
 }
 
-/// Another lease of DHCP's, say: nobody reaches this host any more, and its sockets stay bound.
-void Agent::look_at_address() {
-  const std::string device = interface_with(address_);
-  const bool gone = device.empty();
-  if (!gone) device_ = device;
-  const bool for_long = std::exchange(address_gone_, gone) && gone;  // not for a moment only
-  if (!for_long || stopping_) return;
-  const auto now = choose_address(config_.node.address, config_.join, address_);
-  if (!now || !can_replace(*now, address_)) return;
-  const bool same_device = device_.empty() || interface_with(*now) == device_;
-  // Another device will do if it is on the network of the cluster, as after a move to a bridge.
-  std::vector<std::string> known = config_.join;
-  for (const NodeEntry& node : nodes()) known.push_back(node.address.host);
-  if (same_device || address_evidence(*now, known) == AddressEvidence::kOnLinkWithSeed)
-    restart_at(*now);
-}
-
-/// An agent that started before DHCP answered may have chosen another interface, such as virbr0.
-void Agent::look_for_better_address() {
-  if (config_.node.address != "auto" || stopping_ || evidence_ == AddressEvidence::kOnLinkWithSeed)
-    return;
-  evidence_ = std::max(evidence_, address_evidence(address_, config_.join));
-  const auto better = choose_address(config_.node.address, config_.join, address_);
-  if (!better || !can_replace(*better, address_) ||
-      address_evidence(*better, config_.join) <= evidence_)
-    return;
-  for (const NodeEntry& node : nodes())
-    if (!node.self && routes_from(address_, node.address.host)) return;  // the cluster uses it
-  restart_at(*better);
-}
-
 void Agent::restart_at(const std::string& address) {
+  if (stopping_ || tasks_stay_ || !farewells_.empty()) return;
   address_changed_ = stopping_ = true;
   stop_reason_ =
-      "this host is at " + address + " now, and no more at " + address_ + ": start kith again";
+      "this host is at " + address + " now, and no more at " + address_ + ": kith starts again";
   loop_.stop();
 }
 

@@ -9,7 +9,6 @@
 
 #include "agent/agent_storage.h"
 #include "agent/config.h"
-#include "agent/host_address.h"
 #include "agent/host_checks.h"
 #include "agent/host_tuning.h"
 #include "api/api_server.h"
@@ -29,6 +28,7 @@
 
 namespace kith {
 
+class AddressWatch;
 class AgentCopies;
 class AgentInPlace;
 class AgentLan;
@@ -168,8 +168,6 @@ class Agent final : public Cluster, private ClusterAdmission {
   void carry_out();
   void finish();
   [[nodiscard]] bool tidies() const { return stop_reason_.empty() && !tasks_stay_; }
-  void look_at_address();
-  void look_for_better_address();
   void restart_at(const std::string& address);
   [[nodiscard]] std::string leftovers() const;
   void arm();
@@ -212,9 +210,7 @@ class Agent final : public Cluster, private ClusterAdmission {
   Timer housekeeping_;
   HeapTrimmer heap_;
   HostChecks host_checks_;
-  AddressEvidence evidence_ = AddressEvidence::kNone;  ///< the best that `address_` has had
-  std::string device_;         ///< that last had `address_`; empty: none since the start
-  bool address_gone_ = false;  ///< at the last look
+  std::unique_ptr<AddressWatch> address_watch_;
   bool address_changed_ = false;
   Resolver resolver_;
   std::optional<UdpSocket> udp_;

@@ -4,6 +4,7 @@
 
 #include <utility>
 
+#include "agent/address_watch.h"
 #include "agent/agent.h"
 #include "agent/agent_lan.h"
 #include "agent/agent_mesh.h"
@@ -61,11 +62,7 @@ StatusReport Agent::status() const {
       report.warn_here("watchdog_failed", {},
                        "majority services do not run on this host: " + guard_->fault());
   }
-  if (address_gone_)
-    report.warn_here("address_changed", {},
-                     "this host is not at " + address_ +
-                         " any more, which is where the other hosts connect. Fix its network, "
-                         "or correct node.address and restart kith");
+  address_watch_->report(report);
   if (!set_aside_.empty() && access(set_aside_.c_str(), F_OK) == 0)
     report.warn_here("database_damaged", {},
                      "the database was damaged and is kept as " + set_aside_ +

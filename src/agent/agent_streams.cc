@@ -2,6 +2,7 @@
 
 #include <utility>
 
+#include "agent/address_watch.h"
 #include "agent/agent.h"
 #include "agent/host_address.h"
 
@@ -32,6 +33,8 @@ void Agent::carry_out(const StreamOpen& open) {
 }
 
 void Agent::connect_to(uint64_t stream, const Endpoint& to) {
+  if (address_watch_->holds_back(to.host))
+    return lost(stream, {ErrorCode::kUnavailable, "this host is about to take its address there"});
   wires_[stream].connecting = connect(loop_, StreamAddress::at(to), kConnectTime,
                                       [this, stream](Result<ByteStream> connected) {
                                         const auto at = wires_.find(stream);

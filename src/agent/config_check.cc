@@ -5,29 +5,38 @@
 #include <cstdlib>
 #include <filesystem>
 
+#include "agent/address_watch.h"
 #include "agent/host_address.h"
-#include "agent/identity_file.h"
 #include "cli/terminal.h"
 
 namespace kith {
 namespace {
-
-/// Whether systemd or OpenRC runs the check as the first step of kith's service, as the units of
-/// all releases do.
-bool starts_the_service() {
-  return std::getenv("RC_SVCNAME") != nullptr ||
-         (std::getenv("INVOCATION_ID") != nullptr && getppid() == 1);
-}
 
 std::string discovery_text(const Config& config, const std::string& address) {
   if (!config.discovery) return "discovery is off";
   if (interface_with(address).empty()) return "it waits for that address or a new one";
   std::string links;
   for (const LanSegment& lan : lan_segments(host_addresses(), address))
-    links += (links.empty() ? "" : ", ") + lan.interface + " (" + lan.broadcast + ")";
+    if (lan.announces)
+      links += (links.empty() ? "" : ", ") + lan.interface + " (" + lan.broadcast + ")";
   if (!links.empty()) return "it looks for other hosts on " + links;
   return is_loopback(address) ? "on loopback it does not look for other hosts"
                               : "it has no LAN with private addresses, so it needs `join`";
+}
+
+/// Empty unless `auto` has more than one address to choose from.
+std::string choice_text(const Config& config, const std::string& address) {
+  if (config.node.address != "auto") return {};
+  std::string others;
+  for (const HostAddress& one :
+       other_addresses(host_addresses(), address, default_route_address(true)))
+    others += (others.empty() ? "" : ", ") + one.address + " (" + one.interface + ")";
+  if (others.empty()) return {};
+  return "It also has " + others +
+         (address_is_provisional(config, address)
+              ? ", and moves there if that is where it meets the other hosts. Set node.address to "
+                "choose yourself.\n"
+              : ". If the other hosts reach it only there, set node.address.\n");
 }
 
 /// Values that the agent cannot start with on this host.
@@ -46,19 +55,23 @@ std::vector<std::string> faults_on_this_host(const Config& config, const std::st
 
 }  // namespace
 
+bool runs_in_service() {
+  return std::getenv("RC_SVCNAME") != nullptr ||
+         (std::getenv("INVOCATION_ID") != nullptr && getppid() == 1);
+}
+
 int check_config(const Config& config) {
   const char* file = config.file.c_str();
-  const auto address =
-      starting_address(config.node.address, config.join, load_address(config.data_dir));
+  const auto address = starting_address(config);
   // The agent logs the rest itself, and a file that a release ran with must still start it.
-  if (address && starts_the_service()) return 0;
+  if (address && runs_in_service()) return 0;
 
   for (const auto& [key, value] : config.settings)
     print_out("%s: %s\n", key.c_str(), value.c_str());
   if (address)
-    print_out("This host is at %s, and %s.\n",
+    print_out("This host is at %s, and %s.\n%s",
               Endpoint{*address, config.gossip.port}.text().c_str(),
-              discovery_text(config, *address).c_str());
+              discovery_text(config, *address).c_str(), choice_text(config, *address).c_str());
   std::fflush(stdout);
   for (const std::string& warning : config.warnings)
     print_err("%s: warning: %s\n", file, warning.c_str());

@@ -8,6 +8,7 @@
 #include <unistd.h>
 
 #include <linux/in6.h>
+#include <linux/rtnetlink.h>
 
 #include <algorithm>
 #include <array>
@@ -15,10 +16,12 @@
 #include <cerrno>
 #include <charconv>
 #include <cstring>
+#include <iterator>
 
 #include "io/address.h"
 #include "io/handover.h"
 #include "overlay/lan/lan_links.h"
+#include "overlay/netlink/netlink_socket.h"
 #include "overlay/plan/forwarding.h"
 
 namespace kith {
@@ -60,13 +63,6 @@ bool is_link_local(const std::string& address) {
   return inet_pton(AF_INET6, address.c_str(), &v6) == 1 && IN6_IS_ADDR_LINKLOCAL(&v6);
 }
 
-std::string default_route_address(bool ipv4_only) {
-  if (std::string address = source_towards("8.8.8.8"); !address.empty() || ipv4_only)
-    return address;
-  std::string address = source_towards("2001:4860:4860::8888");
-  return is_link_local(address) ? std::string() : address;
-}
-
 bool names_ipv4(const std::string& seed) {
   const auto bytes = to_bytes(std::string_view(seed).substr(0, seed.find(':')));
   return bytes && bytes->size() == sizeof(in_addr);
@@ -103,7 +99,80 @@ HostAddress describe(const ifaddrs& entry, const char* text) {
   return out;
 }
 
+/// Empty if the kernel does not tell.
+std::vector<HostLink> host_links() {
+  std::vector<HostLink> links;
+  auto socket = NetlinkSocket::open(NETLINK_ROUTE);
+  if (!socket) return links;
+  ifinfomsg link{};
+  NetlinkBytes request(RTM_GETLINK, 0);
+  request.body(link);
+  (void)socket->dump(request, [&](const nlmsghdr&, ByteView message) {
+    if (message.size() < sizeof link) return;
+    std::memcpy(&link, message.data(), sizeof link);
+    const ByteView all = message.subspan(sizeof link);
+    links.push_back({static_cast<uint32_t>(link.ifi_index),
+                     text_of(find_attribute(all, IFLA_IFNAME)),
+                     text_of(find_attribute(find_attribute(all, IFLA_LINKINFO), IFLA_INFO_KIND)),
+                     u32_of(find_attribute(all, IFLA_MASTER))});
+  });
+  return links;
+}
+
+const HostAddress* entry_of(const std::vector<HostAddress>& all, const std::string& address) {
+  const auto at = std::ranges::find(all, address, &HostAddress::address);
+  return at == all.end() ? nullptr : &*at;
+}
+
+bool has_broadcasts(const HostAddress& one) {
+  constexpr uint8_t kLongestPrefix = 30;  // longer ones have no broadcast address
+  return one.broadcasts && !of_containers(one.interface) && is_private(one.address) &&
+         (!Ipv4::parse(one.address) || one.prefix <= kLongestPrefix);
+}
+
+Result<std::string> routed_address(const std::vector<HostAddress>& all,
+                                   const std::vector<std::string>& join, bool ipv4_only) {
+  // What leads to the others may not lead to the world: of two networks one may be a VPN.
+  for (const std::string& seed : join) {
+    const std::string own =
+        names_ipv4(seed) ? source_towards(seed.substr(0, seed.find(':'))) : std::string();
+    if (!own.empty() && !own.starts_with("127.")) return own;
+  }
+  if (std::string address = default_route_address(ipv4_only); !address.empty()) return address;
+  std::vector<HostAddress> outer;
+  for (const HostAddress& one : all)
+    if (one.interface != "lo" && !of_containers(one.interface) &&
+        !(ipv4_only && one.address.find(':') != std::string::npos))
+      outer.push_back(one);
+  if (outer.size() > 1) std::erase_if(outer, [](const auto& one) { return one.for_guests; });
+  if (outer.size() == 1) return outer.front().address;
+  return fail("node.address: auto: this host has no default route, and its addresses are " +
+              listing(all) + "; name one of them");
+}
+
 }  // namespace
+
+std::string default_route_address(bool ipv4_only) {
+  if (std::string address = source_towards("8.8.8.8"); !address.empty() || ipv4_only)
+    return address;
+  std::string address = source_towards("2001:4860:4860::8888");
+  return is_link_local(address) ? std::string() : address;
+}
+
+bool HostAddress::shares_subnet_with(std::string_view other) const {
+  const auto base = to_bytes(address);
+  return base && Network{*base, prefix}.contains(other);
+}
+
+bool is_guest_bridge(const std::vector<HostLink>& links, uint32_t index) {
+  const auto bridge = std::ranges::find(links, index, &HostLink::index);
+  if (bridge == links.end() || bridge->kind != "bridge") return false;
+  return std::ranges::none_of(links, [&](const HostLink& port) {
+    // In a system container, the way out is a veth too, but has the name of a card.
+    return port.master == index && port.kind != "tun" && port.kind != "dummy" &&
+           !(port.kind == "veth" && !port.name.starts_with("e"));
+  });
+}
 
 bool is_address(std::string_view text) {
   return to_bytes(text).has_value();
@@ -166,20 +235,27 @@ std::vector<HostAddress> host_addresses() {
     }
   }
   freeifaddrs(list);
+  const std::vector<HostLink> links = host_links();
+  for (HostAddress& one : all) one.for_guests = is_guest_bridge(links, one.index);
   return all;
 }
 
 std::vector<LanSegment> lan_segments(const std::vector<HostAddress>& addresses,
                                      const std::string& own) {
-  constexpr uint8_t kLongestPrefix = 30;  // longer ones have no broadcast address
   std::vector<LanSegment> lans;
-  if (is_loopback(own) || std::ranges::count(addresses, own, &HostAddress::address) == 0)
-    return lans;
-  for (const HostAddress& one : addresses) {
-    if (!one.broadcasts || of_containers(one.interface) || !is_private(one.address)) continue;
+  const HostAddress* self = entry_of(addresses, own);
+  if (is_loopback(own) || self == nullptr) return lans;
+  // Bridges of guests come last, so that they displace no LAN.
+  const auto announces = [&](const auto& one) {
+    return !one.for_guests || one.index == self->index;
+  };
+  std::vector<HostAddress> ordered;
+  std::ranges::copy_if(addresses, std::back_inserter(ordered), announces);
+  std::ranges::remove_copy_if(addresses, std::back_inserter(ordered), announces);
+  for (const HostAddress& one : ordered) {
     const auto ipv4 = Ipv4::parse(one.address);
-    if (ipv4 ? one.prefix > kLongestPrefix : Ipv4::parse(own).has_value()) continue;
-    LanSegment lan{one.interface, "ff02::1", one.index};
+    if (!has_broadcasts(one) || (!ipv4 && Ipv4::parse(own))) continue;
+    LanSegment lan{one.interface, "ff02::1", one.index, announces(one)};
     if (ipv4) lan.broadcast = Ipv4{ipv4->value | ~Ipv4Prefix{{}, one.prefix}.mask()}.text();
     // Of two links to one IPv4 subnet, the kernel chooses one.
     const auto same = [&](const LanSegment& other) {
@@ -190,6 +266,36 @@ std::vector<LanSegment> lan_segments(const std::vector<HostAddress>& addresses,
   }
   lans.resize(std::min(lans.size(), kMaxLanSegments));
   return lans;
+}
+
+std::vector<HostAddress> other_addresses(const std::vector<HostAddress>& addresses,
+                                         const std::string& own, const std::string& routed) {
+  std::vector<HostAddress> others;
+  const auto usable = [](const std::string& one) { return Ipv4::parse(one) && is_private(one); };
+  if (!usable(own) || entry_of(addresses, own) == nullptr) return others;
+  for (const HostAddress& one : addresses) {
+    const bool on_lan = has_broadcasts(one) && !one.for_guests;
+    const auto covers = [&](const HostAddress& other) {
+      return other.broadcasts && other.shares_subnet_with(one.address);
+    };
+    if (usable(one.address) && (on_lan || one.address == routed) && one.address != own &&
+        !(one.broadcasts && one.shares_subnet_with(own)) && std::ranges::none_of(others, covers) &&
+        others.size() < kMaxLanSegments)
+      others.push_back(one);
+  }
+  return others;
+}
+
+std::string preferred_address(const std::vector<HostAddress>& addresses, const std::string& routed,
+                              bool has_seeds, const std::string& last, bool kept) {
+  if (kept && last.empty()) return routed;  // as the release that did not store it has chosen
+  if (const HostAddress* known = kept ? entry_of(addresses, last) : nullptr;
+      known != nullptr && !of_containers(known->interface) && !known->for_guests)
+    return known->shares_subnet_with(routed) ? routed : last;
+  const HostAddress* chosen = entry_of(addresses, routed);
+  if (has_seeds || chosen == nullptr || chosen->broadcasts) return routed;
+  const std::vector<HostAddress> lans = other_addresses(addresses, routed, {});
+  return lans.empty() ? routed : lans.front().address;
 }
 
 bool routes_from(const std::string& address, const std::string& peer) {
@@ -211,25 +317,13 @@ AddressEvidence address_evidence(const std::string& address, const std::vector<s
 }
 
 Result<std::string> choose_address(const std::string& wanted, const std::vector<std::string>& join,
-                                   const std::string& last) {
+                                   const std::string& last, bool kept) {
   const auto all = host_addresses();
   if (wanted == "auto") {
-    const bool ipv4_only = names_ipv4(last) || std::ranges::any_of(join, names_ipv4);
-    // What leads to the others may not lead to the world: of two networks one may be a VPN.
-    for (const std::string& seed : join) {
-      const std::string own =
-          names_ipv4(seed) ? source_towards(seed.substr(0, seed.find(':'))) : std::string();
-      if (!own.empty() && !own.starts_with("127.")) return own;
-    }
-    if (std::string address = default_route_address(ipv4_only); !address.empty()) return address;
-    std::vector<HostAddress> outer;
-    for (const HostAddress& one : all)
-      if (one.interface != "lo" && !of_containers(one.interface) &&
-          !(ipv4_only && one.address.find(':') != std::string::npos))
-        outer.push_back(one);
-    if (outer.size() == 1) return outer.front().address;
-    return fail("node.address: auto: this host has no default route, and its addresses are " +
-                listing(all) + "; name one of them");
+    auto routed =
+        routed_address(all, join, names_ipv4(last) || std::ranges::any_of(join, names_ipv4));
+    if (!routed) return routed;
+    return preferred_address(all, *routed, !join.empty(), last, kept);
   }
   if (const auto network = parse_network(wanted)) {
     for (const HostAddress& one : all)
@@ -243,9 +337,9 @@ Result<std::string> choose_address(const std::string& wanted, const std::vector<
 }
 
 Result<std::string> starting_address(const std::string& wanted,
-                                     const std::vector<std::string>& join,
-                                     const std::string& last) {
-  auto chosen = choose_address(wanted, join, last);
+                                     const std::vector<std::string>& join, const std::string& last,
+                                     bool kept) {
+  auto chosen = choose_address(wanted, join, last, kept);
   if (chosen || !is_address(last)) return chosen;
   const auto network = parse_network(wanted);
   if (wanted == "auto" || wanted == last || (network && network->contains(last))) return last;

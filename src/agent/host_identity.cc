@@ -19,7 +19,7 @@
 
 namespace kith {
 
-std::vector<std::string> hardware_addresses(const std::string& device) {
+std::vector<std::string> hardware_addresses(const std::vector<std::string>& devices) {
   ifaddrs* list = nullptr;
   if (getifaddrs(&list) != 0) return {};
   std::set<std::string> found;
@@ -30,7 +30,7 @@ std::vector<std::string> hardware_addresses(const std::string& device) {
     const std::string name = one->ifa_name;
     const bool card = access(("/sys/class/net/" + name + "/device").c_str(), F_OK) == 0;
     if (link->sll_halen == mac.size() && std::ranges::count(mac, 0) < 6 &&
-        (card || name == device) && found.size() < kMaxHardwareAddresses)
+        (card || std::ranges::count(devices, name) != 0) && found.size() < kMaxHardwareAddresses)
       found.insert(to_hex(mac));
   }
   freeifaddrs(list);

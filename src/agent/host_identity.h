@@ -12,8 +12,8 @@ namespace kith {
 
 constexpr size_t kMaxHardwareAddresses = 16;
 
-/// The MAC addresses of the network cards, and of the interface named `device`. Sorted.
-[[nodiscard]] std::vector<std::string> hardware_addresses(const std::string& device);
+/// The MAC addresses of the network cards, and of the interfaces named in `devices`. Sorted.
+[[nodiscard]] std::vector<std::string> hardware_addresses(const std::vector<std::string>& devices);
 
 /// Whether the configuration and its key file are as they were when an agent last started on
 /// data_dir. Ask before this start's epoch is saved.

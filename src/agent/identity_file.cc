@@ -209,9 +209,16 @@ std::string load_address(const std::string& data_dir) {
   return address;
 }
 
-Status save_address(const std::string& data_dir, const std::string& address) {
-  if (load_address(data_dir) == address) return {};
-  return replace_file(data_dir, data_dir + "/address", address + "\n");
+bool address_is_kept(const std::string& data_dir) {
+  std::string address;
+  std::string mark;
+  std::ifstream(data_dir + "/address") >> address >> mark;
+  return address.empty() ? access((data_dir + "/identity").c_str(), F_OK) == 0 : mark.empty();
+}
+
+Status save_address(const std::string& data_dir, const std::string& address, bool kept) {
+  if (load_address(data_dir) == address && address_is_kept(data_dir) == kept) return {};
+  return replace_file(data_dir, data_dir + "/address", address + (kept ? "\n" : " provisional\n"));
 }
 
 bool knows_of_removal(const std::string& data_dir) {

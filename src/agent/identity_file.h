@@ -23,7 +23,11 @@ namespace kith {
 
 /// `<data_dir>/address`: the address that the agent last started with. Empty if there is none.
 [[nodiscard]] std::string load_address(const std::string& data_dir);
-[[nodiscard]] Status save_address(const std::string& data_dir, const std::string& address);
+/// Whether the cluster may know this node at that address. True of any node that a release up to
+/// 0.5.0 has started last.
+[[nodiscard]] bool address_is_kept(const std::string& data_dir);
+[[nodiscard]] Status save_address(const std::string& data_dir, const std::string& address,
+                                  bool kept);
 
 /// `<data_dir>/ring`: the key ring, secrets included, as SharedRing encodes it. Empty if there is
 /// none.

@@ -12,6 +12,7 @@
 #include "gossip/announcement.h"
 #include "io/address.h"
 #include "io/handover.h"
+#include "node/node_io.h"
 
 namespace kith {
 
@@ -29,15 +30,22 @@ void LanBroadcasts::refresh() {
     if (sockets_.contains(lan)) continue;
     if (auto opened = open(lan))
       sockets_.emplace(lan, std::move(*opened));
-    else if (failed_.insert(lan).second)
+    else if (failed_.insert(lan).second && lan.announces)
       log_line(LogLevel::kWarn, "this host cannot find others on " + lan.interface + ": " +
                                     opened.error().message + "; name them in `join`");
   }
 }
 
-void LanBroadcasts::send(ByteView announcement) {
+void LanBroadcasts::send(const std::string& to, const std::vector<HostAddress>& others,
+                         ByteView announcement) {
   refresh();
-  for (auto& [lan, one] : sockets_) one.send({lan.broadcast, own_.port}, announcement);
+  for (auto& [lan, one] : sockets_) {
+    const auto there = std::ranges::find_if(others, [&at = lan.broadcast](const auto& other) {
+      return other.broadcasts && other.shares_subnet_with(at);
+    });
+    if (lan.announces && to == (there == others.end() ? kBroadcastHost : there->address))
+      one.send({lan.broadcast, own_.port}, announcement);
+  }
 }
 
 Result<UdpSocket> LanBroadcasts::open(const LanSegment& lan) {

@@ -3,6 +3,7 @@
 #include <map>
 #include <set>
 #include <string>
+#include <vector>
 
 #include "agent/host_address.h"
 #include "io/udp.h"
@@ -18,8 +19,9 @@ class LanBroadcasts {
 
   /// Follows the host's addresses.
   void refresh();
-  /// On every LAN that the host has now.
-  void send(ByteView announcement);
+  /// On the LAN of `to`, if that is one of `others`, the further addresses that are announced. Else
+  /// on every LAN that the host has now, but for theirs.
+  void send(const std::string& to, const std::vector<HostAddress>& others, ByteView announcement);
 
  private:
   [[nodiscard]] Result<UdpSocket> open(const LanSegment& lan);

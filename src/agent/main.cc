@@ -1,6 +1,7 @@
 #include <netdb.h>
 #include <sodium.h>
 #include <sysexits.h>
+#include <unistd.h>
 
 #include <csignal>
 #include <cstdio>
@@ -40,7 +41,7 @@ void keep_from_nss() {
     __nss_configure_lookup(database, "files");
 }
 
-int run_agent(const std::string& path, bool check) {
+int run_agent(const std::string& path, bool check, bool& start_again) {
   auto config = kith::load_config(path);
   if (!config) {
     kith::print_err("%s\n", config.error().message.c_str());
@@ -66,7 +67,7 @@ int run_agent(const std::string& path, bool check) {
     kith::ComposeTwins twins(loop, **agent);
     return (*agent)->run();
   }();
-  const bool start_again = (*agent)->address_changed();
+  start_again = (*agent)->address_changed();
   if ((*agent)->left_clean()) {
     agent->reset();
     // It left all the same: whoever starts agents must not start this one again.
@@ -105,5 +106,13 @@ int main(int argc, char** argv) {
   const kith::SetupHooks setup_hooks{setup::install,     setup::uninstall, setup::invite,
                                      setup::init_joined, setup::hand_over, setup::reset,
                                      setup::confirm};
-  return kith::run_cli(argc, argv, {run_agent, print_initial_config, setup_hooks, kith::kCommit});
+  bool start_again = false;
+  const auto agent = [&](const std::string& path, bool check) {
+    return run_agent(path, check, start_again);
+  };
+  const int status =
+      kith::run_cli(argc, argv, {agent, print_initial_config, setup_hooks, kith::kCommit});
+  // An init system does that itself, and hands over the sockets that it keeps.
+  if (start_again && !kith::runs_in_service()) execvp(argv[0], argv);
+  return status;
 }

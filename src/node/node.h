@@ -54,6 +54,10 @@ class Node final : private Peers::Listener {
   void written(uint64_t persist, const Status& status, Now now, NodeEffects& out);
   void host(const HostEvent& event, Now now, NodeEffects& out);
   void overlay(const OverlayEvent& event, Now now, NodeEffects& out);
+  /// See LanDiscovery::announce_also.
+  void announce_also(std::vector<std::string> addresses, Now now) {
+    peers_.discovery().announce_also(std::move(addresses), now);
+  }
   void mesh(const MeshFacts& facts, Now now, NodeEffects& out);
   void images(const ImageEvent& event, Now now, NodeEffects& out);
   void copier(const CopierFacts& facts, Now now, NodeEffects& out);
@@ -132,6 +136,8 @@ class Node final : private Peers::Listener {
   [[nodiscard]] std::vector<KeyEntry> key_entries() const;
 
   // For the simulator's checkers.
+  /// See Sites::reached_directly.
+  [[nodiscard]] bool reached_directly() const { return peers_.sites().reached_directly(); }
   [[nodiscard]] const Keys& keys() const { return core_.keys; }
   [[nodiscard]] const Swim& membership() const { return core_.swim; }
   [[nodiscard]] const DocStore& documents() const { return core_.store.docs(); }

@@ -335,7 +335,8 @@ StatusReport status(const Context& ctx, const Peers& peers, Now now) {
       report.warn_here("udp_blocked", member.name,
                        "UDP between this host and " + member.name +
                            " seems to be blocked: open port " +
-                           std::to_string(member.address.port) + " for UDP too",
+                           std::to_string(member.address.port) +
+                           " for UDP too. If it is open, check node.address on both",
                        member.name);
   }
   const auto lost = std::ranges::count_if(ctx.store.docs().conflicts(), [&](const Conflict* one) {

@@ -22,6 +22,22 @@ std::set<std::string> names_in(const std::string& folder) {
 
 }  // namespace
 
+TEST_CASE("data_dir: the address of an earlier release is kept, and that of a new node is not") {
+  const test::TempDir dir;
+  const std::string data = dir.path("a");
+  std::filesystem::create_directory(data);
+  CHECK_FALSE(address_is_kept(data));
+  REQUIRE(load_identity(data));
+  CHECK(address_is_kept(data));  // 0.1.0 and 0.2.0 store no address
+  std::ofstream(data + "/address") << "10.0.2.15\n";
+  CHECK(address_is_kept(data));
+  for (const bool kept : {false, true}) {
+    REQUIRE(save_address(data, "10.0.2.15", kept));
+    CHECK(load_address(data) == "10.0.2.15");
+    CHECK(address_is_kept(data) == kept);
+  }
+}
+
 TEST_CASE("data_dir: emptied of what is kith's, and of that alone") {
   test::TempDir dir;
   const std::string data = dir.path("b");

@@ -23,6 +23,9 @@ namespace {
 constexpr timeval kSeedPatience{4, 0};
 constexpr Duration kLookupPatience = std::chrono::seconds(20);
 constexpr size_t kMaxFramesRead = 2;
+constexpr const char* kOpenPortOrCorrectAddress =
+    "; open that port for TCP and UDP between the hosts. If the address is on the wrong network, "
+    "set node.address there, restart kith and make a new invitation. ";
 
 Result<Endpoint> numeric_seed(const Endpoint& seed) {
   if (is_address(seed.host)) return seed;
@@ -128,19 +131,39 @@ Result<Config> take_answer(const Bytes& frame) {
   return refused("the answer to the invitation holds no cluster key");
 }
 
+/// Adds the seed to a list of those that did not answer.
+void note_unreachable(const Endpoint& seed, const Error& why, std::string& list) {
+  const bool shared = !is_loopback(seed.host) && !interface_with(seed.host).empty();
+  list += (list.empty() ? "" : ", ") + seed.text() + " (" +
+          (shared ? "this host has that address too" : why.message) + ")";
+}
+
+void put_seed_first(size_t index, Config& config) {
+  std::vector<std::string>& join = config.join;
+  const auto after = join.begin() + static_cast<std::ptrdiff_t>(index) + 1;
+  std::rotate(join.begin(), after - 1, after);
+  const auto is_own = [&](const std::string& name) {
+    const auto seed = parse_host_port(name, config.gossip.port);
+    return seed && !interface_with(seed->host).empty();
+  };
+  join.erase(std::remove_if(join.begin() + 1, after, is_own), after);
+}
+
 }  // namespace
 
-Result<std::string> reach_cluster(const Config& config) {
+Result<std::string> reach_cluster(Config& config) {
   std::string unreachable;
   std::string refusing;
-  for (const std::string& name : config.join) {
-    const auto seed = parse_host_port(name, config.gossip.port);
+  for (size_t index = 0; index < config.join.size(); ++index) {
+    const auto seed = parse_host_port(config.join[index], config.gossip.port);
     if (!seed) return fail(seed.error());
     auto own = greet(*seed, config);
-    if (own) return own;
+    if (own) {
+      put_seed_first(index, config);
+      return own;
+    }
     if (own.error().code == ErrorCode::kUnauthentic) refusing = seed->text();
-    unreachable +=
-        (unreachable.empty() ? "" : ", ") + seed->text() + " (" + own.error().message + ")";
+    note_unreachable(*seed, own.error(), unreachable);
   }
   if (!refusing.empty())
     return fail(refusing +
@@ -149,7 +172,8 @@ Result<std::string> reach_cluster(const Config& config) {
                 kGetAnother);
   return fail(ErrorCode::kUnavailable,
               "no host of cluster " + config.cluster + " can be reached: " + unreachable +
-                  "; open that port for TCP and UDP between the hosts. If they are behind NAT and "
+                  kOpenPortOrCorrectAddress +
+                  "If they are behind NAT and "
                   "this host is not, add --advertise with this host's public address");
 }
 
@@ -163,8 +187,7 @@ Result<Config> redeem(const SingleUse& invitation) {
                                        cluster_id_of(invitation.cluster), invitation.issuer));
     if (frames) return take_answer(frames->front());
     if (frames.error().code == ErrorCode::kUnauthentic) refusing = address.text();
-    unreachable +=
-        (unreachable.empty() ? "" : ", ") + address.text() + " (" + frames.error().message + ")";
+    note_unreachable(address, frames.error(), unreachable);
   }
   if (read_now().wall >= invitation.expires)
     return fail(std::string("the invitation has expired") + kGetAnother);
@@ -174,7 +197,8 @@ Result<Config> redeem(const SingleUse& invitation) {
                 "was altered" +
                 kGetAnother);
   return fail("the host that made the invitation cannot be reached: " + unreachable +
-              "; open that port for TCP and UDP between the hosts. If that host is behind NAT, use "
+              kOpenPortOrCorrectAddress +
+              "If that host is behind NAT, use "
               "`kith invite` without --once");
 }
 

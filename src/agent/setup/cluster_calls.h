@@ -12,7 +12,9 @@
 namespace kith::setup {
 
 /// Some host in `join` accepts the key. Returns the address from which this host reached it.
-[[nodiscard]] Result<std::string> reach_cluster(const Config& config);
+/// That host becomes the first in `join`, whose route decides `node.address: auto`. The ones before
+/// it are dropped if this host has their address itself.
+[[nodiscard]] Result<std::string> reach_cluster(Config& config);
 /// Uses the invitation up.
 [[nodiscard]] Result<Config> redeem(const SingleUse& invitation);
 /// Whether a host in `join` knows this identity as removed or banned.

@@ -11,6 +11,7 @@
 #include <thread>
 #include <utility>
 
+#include "agent/address_watch.h"
 #include "agent/identity_file.h"
 #include "agent/setup/cluster_calls.h"
 #include "agent/setup/commands.h"
@@ -229,6 +230,7 @@ Status make_plan(const InstallOptions& options, Plan& plan) {
   plan.joins = !plan.waits_for_call;
   if (plan.waits_for_call) return {};
   if (!own) return fail(own.error());
+  if (plan.write_config) plan.config.join = plan.invited->shared.join;
   follow_address_family(*own, plan.config);
   return {};
 }
@@ -366,13 +368,17 @@ Result<Members> start_agent(const Plan& plan, const Interruptions& interruptions
   };
   if (Status done = init.reload(); !done) return fail(done.error());
   if (Status done = init.enable(); !done) return fail(done.error());
+  const std::string& data_dir = plan.config.data_dir;
+  const std::array unmoved = {load_address(data_dir), starting_address(plan.config).value_or("")};
   if (!init.restart()) return fail(start_fault("the agent does not start"));
   const std::string process = init.process();
   const AgentClient agent(plan.config.api.socket);
   Instant until = read_now().mono + kStartTime;
   while (!interruptions.arrive_within(100)) {
     const Members members = members_of(agent, plan.was_running());
-    if (process.empty() || init.process() != process)
+    // An agent that meets the cluster at another of its addresses starts again there.
+    if ((process.empty() || init.process() != process) &&
+        std::ranges::count(unmoved, load_address(data_dir)) != 0)
       return fail(start_fault("the agent exits after its start"));
     if (!members.name.empty() && (!plan.joins || members.others > 0)) return members;
     const Instant now = read_now().mono;
@@ -381,8 +387,11 @@ Result<Members> start_agent(const Plan& plan, const Interruptions& interruptions
     // `settle` gives the reason, and the commands in it need the installation.
     if (!kept_out(symptoms_of(agent)).empty()) return members;
     if (members.name.empty()) return fail(start_fault("the agent does not become ready"));
-    return fail("the cluster answers over TCP, but this host cannot join it; open port " +
-                std::to_string(plan.config.gossip.port) + " for UDP and TCP in both directions");
+    return fail(
+        "the cluster answers over TCP, but this host cannot join it; open port " +
+        std::to_string(plan.config.gossip.port) +
+        " for UDP and TCP in both directions. If the other hosts do not reach this one at " +
+        load_address(data_dir) + ", name another address with --address");
   }
   return fail("interrupted");
 }

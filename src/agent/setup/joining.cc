@@ -58,7 +58,7 @@ Status check_output(const std::string& path) {
 Status print_joined_config(const InstallOptions& options, const Config& shared) {
   auto config = with_options(shared, options);
   if (!config) return fail(config.error());
-  const auto own = reach_cluster(shared);
+  const auto own = reach_cluster(*config);
   // The file may be for another host, or for later.
   if (!own && own.error().code != ErrorCode::kUnavailable) return fail(own.error());
   own ? follow_address_family(*own, *config)

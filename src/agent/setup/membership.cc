@@ -6,6 +6,7 @@
 #include <cerrno>
 #include <thread>
 
+#include "agent/address_watch.h"
 #include "agent/setup/cluster_calls.h"
 #include "agent/setup/commands.h"
 #include "agent/setup/docker_context.h"
@@ -37,6 +38,18 @@ int exit_status(const Status& status) {
   return status ? 0 : 1;
 }
 
+/// Where else a host without members listens, since it cannot know yet where they will be.
+std::vector<Endpoint> further_endpoints(const Config& config, const Json& nodes) {
+  std::vector<Endpoint> out;
+  if (nodes.size() != 1) return out;
+  const auto own = parse_host_port(text_at(nodes.front(), "address"), config.gossip.port);
+  if (!own || !address_is_provisional(config, own->host)) return out;
+  for (const HostAddress& one :
+       other_addresses(host_addresses(), own->host, default_route_address(true)))
+    out.push_back({one.address, own->port});
+  return out;
+}
+
 /// Leaves the invitation of `config` with the agent, and returns one that fetches it.
 Result<std::string> single_use_invitation(const Config& config, const Json& nodes,
                                           uint64_t seconds) {
@@ -50,6 +63,8 @@ Result<std::string> single_use_invitation(const Config& config, const Json& node
           node.value("self", false) && address && std::ranges::count(once.addresses, *address) == 0)
         once.addresses.push_back(*address);
   if (once.addresses.empty()) return fail(kStillStarting);
+  for (const Endpoint& address : further_endpoints(config, nodes))
+    if (once.addresses.size() < kMaxIssuerAddresses) once.addresses.push_back(address);
   const auto answer = AgentClient(config.api.socket)
                           .ask("POST", "/kith/v1/invitations",
                                dump({{"token", once.token.base64()},
@@ -91,9 +106,12 @@ Status print_invitation(const std::string& config_path, const InviteOptions& opt
   for (const bool self : {true, false}) add_seeds("outside_address", self, kMaxInvitedSeeds - 1);
   for (const bool self : {true, false}) add_seeds("address", self, kMaxInvitedSeeds);
   if (config->join.empty()) return fail(kStillStarting);
+  for (const Endpoint& address : further_endpoints(*config, *nodes))
+    if (config->join.size() < kMaxInvitedSeeds) config->join.push_back(address.text());
   if (const auto key = stored_key(config->data_dir)) config->key = key->secret;
   // Only root can read the stored key, and the configured one may be out of date.
-  if (const auto accepted = reach_cluster(*config); !accepted)
+  Config tried = *config;
+  if (const auto accepted = reach_cluster(tried); !accepted)
     return fail("cannot make an invitation that the cluster accepts" +
                 (geteuid() == 0 ? ": " + accepted.error().message : "; run this as root"));
   const auto line = options.once ? single_use_invitation(*config, *nodes, seconds)

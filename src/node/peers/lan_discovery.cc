@@ -2,8 +2,10 @@
 
 #include <algorithm>
 
+#include "base/listed.h"
 #include "gossip/announcement.h"
 #include "node/store/keys.h"
+#include "overlay/plan/mesh.h"
 
 namespace kith {
 namespace {
@@ -69,17 +71,30 @@ void LanDiscovery::follow_members(Now now) {
   }
 }
 
+void LanDiscovery::announce_also(std::vector<std::string> addresses, Now now) {
+  if (addresses == other_addresses_) return;
+  other_addresses_ = std::move(addresses);
+  if (announce_at_ == kNever) return;
+  announce_at_ = now.mono;
+  pause_ = kFirstPause;
+}
+
 /// Under every key that this node accepts on a stream: during a rotation, a member may share only
 /// an old one with it.
 void LanDiscovery::announce(Now now) {
-  const Bytes plain =
-      encode_announcement({ctx_.self(), ctx_.setup.boot, ++sent_, ctx_.setup.address});
-  const auto broadcast = [&](const ClusterKey& key) {
-    ctx_.out.datagrams.push_back(
-        {{kBroadcastHost, ctx_.setup.address.port}, seal_announcement(plain, key, cluster_id_)});
+  const uint16_t port = ctx_.setup.address.port;
+  const auto send = [&](const std::string& address, const std::string& to) {
+    const Bytes plain =
+        encode_announcement({ctx_.self(), ctx_.setup.boot, ++sent_, {address, port}});
+    const auto broadcast = [&](const ClusterKey& key) {
+      ctx_.out.datagrams.push_back({{to, port}, seal_announcement(plain, key, cluster_id_)});
+    };
+    broadcast(ctx_.keys.wire().primary());
+    std::ranges::for_each(ctx_.keys.wire().others(), broadcast);
   };
-  broadcast(ctx_.keys.wire().primary());
-  std::ranges::for_each(ctx_.keys.wire().others(), broadcast);
+  for (const std::string& address : other_addresses_) send(address, address);
+  // Last, so that a host on two of the LANs takes it as fresh in whatever order they arrive.
+  send(ctx_.setup.address.host, kBroadcastHost);
   announce_at_ = now.mono + pause_ * static_cast<int>(80 + ctx_.rng.below(21)) / 100;
   pause_ = std::min(2 * pause_, kLongestPause);
 }
@@ -109,8 +124,9 @@ void LanDiscovery::receive(ByteView datagram, Now now) {
   const auto heard = open_announcement(datagram, ctx_.keys.candidates(), cluster_id_);
   if (!heard) return;
   const auto& [node, boot, sequence, address] = heard->announcement;
+  if (node == ctx_.self() && (boot == ctx_.setup.boot || address == ctx_.setup.address)) return;
   // A removed node passes, since the stream tells it to stop its tasks.
-  if (address == ctx_.setup.address || !key_manager_.admits(node, heard->key_id)) return;
+  if (!key_manager_.admits(node, heard->key_id)) return;
   if (!is_fresh(boot, sequence) || in_touch_with(node)) return;
   std::erase_if(announcers_,
                 [&](const auto& one) { return now.mono - one.second.heard > kAnnouncerLifetime; });
@@ -118,6 +134,7 @@ void LanDiscovery::receive(ByteView datagram, Now now) {
   Announcer& announcer = announcers_[address];
   if (announcer.node != node) announcer = {.node = node};
   announcer.heard = now.mono;
+  if (address == ctx_.setup.address) return;  // only reported
   const Duration spread = std::min(
       kMaxDialSpread, kDialSpreadAMember * static_cast<int64_t>(ctx_.members.peers().size()));
   const Duration wait(ctx_.rng.below(static_cast<uint64_t>(spread.count()) + 1));
@@ -144,6 +161,24 @@ void LanDiscovery::dial_failed(const NodeId& node, const Endpoint& address, cons
 
 void LanDiscovery::report(StatusReport& report) const {
   report.counters["announcements_sent"] = sent_;
+  std::map<Endpoint, std::vector<std::string>> users;
+  users[ctx_.setup.address] = {"this host"};
+  // Behind the NAT routers of two sites, hosts may have the same address.
+  const Ways& ways = ctx_.peers->ways();
+  for (const auto& [id, member] : ctx_.members.members())
+    if (id != ctx_.self() && member.present() && ways.of(id) != Way::kApart &&
+        ways.of(id) != Way::kUnknown)
+      users[member.address].push_back(member.name);
+  if (const auto twin = announcers_.find(ctx_.setup.address);
+      twin != announcers_.end() && ctx_.now.mono - twin->second.heard <= kAnnouncerLifetime &&
+      users[twin->first].size() == 1)
+    users[twin->first].emplace_back("another host of this cluster");
+  for (const auto& [address, names] : users)
+    if (names.size() > 1)
+      report.warn_here("address_shared", address.host,
+                       listed(names) + " have the same address, " + address.host +
+                           ". On each, set node.address to an address of its own, or to the "
+                           "subnet between them, and restart kith");
   for (const auto& [address, announcer] : announcers_) {
     if (announcer.failures < kDialFailuresToWarn ||
         ctx_.now.mono - announcer.heard > kAnnouncerLifetime)

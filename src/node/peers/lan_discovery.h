@@ -5,6 +5,7 @@
 #include <map>
 #include <string>
 #include <utility>
+#include <vector>
 
 #include "node/context.h"
 #include "node/peers/key_manager.h"
@@ -36,6 +37,9 @@ class LanDiscovery {
   void receive(ByteView datagram, Now now);
   /// A stream to `node` failed before the handshake was complete, and there is no other key to try.
   void dial_failed(const NodeId& node, const Endpoint& address, const Error& why);
+  /// The host also listens at these addresses, each on another LAN. The announcement of one is sent
+  /// to that address, which stands for its LAN. kBroadcastHost stands for all remaining LANs.
+  void announce_also(std::vector<std::string> addresses, Now now);
   void advance(Now now);
   [[nodiscard]] Instant next_deadline() const;
 
@@ -73,6 +77,7 @@ class LanDiscovery {
   Duration pause_ = kFirstPause;
   std::pair<uint64_t, uint64_t> followed_ = {};  ///< the members' and the catalog's changes
   uint64_t sent_ = 0;
+  std::vector<std::string> other_addresses_;
   std::map<Endpoint, Announcer> announcers_;
   std::deque<Last> remembered_;  ///< the oldest first
   Instant dial_not_before_ = Instant::min();

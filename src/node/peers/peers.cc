@@ -84,6 +84,7 @@ Instant Peers::next_deadline() const {
 void Peers::report(StatusReport& report) const {
   report.clock_skew = clock_skew();
   transport_.report(report);
+  sites_.report(report);
   mesh_.report(report);
   discovery_.report(report);
   history_.report(report);

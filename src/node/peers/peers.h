@@ -46,6 +46,7 @@ class Peers final : public PeerPort, private LinkHandler, private Transport::Lis
   [[nodiscard]] KeyManager& key_manager() { return key_manager_; }
   [[nodiscard]] Invitations& invitations() { return invitations_; }
   [[nodiscard]] Tunnels& tunnels() { return tunnels_; }
+  [[nodiscard]] const Sites& sites() const { return sites_; }
   [[nodiscard]] LanDiscovery& discovery() { return discovery_; }
   [[nodiscard]] Mesh& mesh() { return mesh_; }
   [[nodiscard]] const Inventories& inventories() const { return inventories_; }

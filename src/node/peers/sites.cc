@@ -160,6 +160,12 @@ bool Sites::behind_nat() const {
          std::ranges::any_of(ctx_.catalog.meshes(), says_so);
 }
 
+bool Sites::reached_directly() const {
+  return !were_old_.empty() || std::ranges::any_of(watch_.peers(), [](const auto& one) {
+    return one.second.finding.verdict == SiteVerdict::kDirect;
+  });
+}
+
 bool Sites::foreign(const Member& member) const {
   const NatWatch::Peer* peer = watch_.find(member.id);
   if (peer == nullptr || peer->finding.verdict != SiteVerdict::kSilent)
@@ -222,6 +228,27 @@ std::set<std::string> Sites::names() const {
     for (const Endpoint& endpoint : named_outside(member))
       if (!is_numeric_host(endpoint.host)) out.insert(endpoint.host);
   return out;
+}
+
+void Sites::report(StatusReport& report) const {
+  const auto own = Ipv4::parse(ctx_.setup.address.host);
+  for (const auto& [id, peer] : watch_.peers()) {
+    const Member* member = ctx_.members.find(id);
+    const NodeInfo* info = ctx_.catalog.info(id);
+    const auto theirs = Ipv4::parse(peer.address.host);
+    if (peer.finding.verdict != SiteVerdict::kSilent || !own || !theirs || info == nullptr ||
+        member == nullptr || !member->present() || apart(*member, behind_nat()).value_or(true))
+      continue;
+    const auto on_lan = std::ranges::find_if(info->addresses, [&](const LanAddress& one) {
+      return one.address != *own && one.subnet().contains(*own) && !one.subnet().contains(*theirs);
+    });
+    if (on_lan != info->addresses.end())
+      report.warn_here("address_unreachable", member->name,
+                       member->name + " does not answer at " + peer.address.host +
+                           ", and is on this host's LAN. Set node.address to " +
+                           on_lan->address.text() + " there, and restart kith",
+                       member->name);
+  }
 }
 
 Endpoint Sites::seen_at(const NodeId& node) const {

@@ -40,6 +40,8 @@ class Sites {
   [[nodiscard]] bool takes_part(const NodeId& node) const;
   /// Some member sees this host at another address, or the configuration says so.
   [[nodiscard]] bool behind_nat() const;
+  /// Some member has answered from its own address to this host's, or is too old to be asked.
+  [[nodiscard]] bool reached_directly() const;
   /// Whether its packets arrive from another address than its own.
   [[nodiscard]] bool foreign(const Member& member) const;
   /// As far as this host can tell by itself. Nothing: it cannot yet.
@@ -54,6 +56,8 @@ class Sites {
   [[nodiscard]] bool blocks_inside(const NodeId& node) const { return inside_.blocked(node); }
   /// The host names that `outside` needs.
   [[nodiscard]] std::set<std::string> names() const;
+  /// Warns of members on this host's LAN that do not answer at their address, which is not on it.
+  void report(StatusReport& report) const;
 
  private:
   struct Call {

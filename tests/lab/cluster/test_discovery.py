@@ -59,13 +59,7 @@ def the_cluster_is_whole_after_a_blackout_gave_all_hosts_new_addresses(lab):
     wait_for(lambda: views_agree([first, second]), 30, "two hosts have met")
     wait_for(lambda: "kbr" in first.run("ip", "-4", "-o", "address"), 30, "kith's bridges have addresses")
     late.run("ip", "address", "add", f"{late.address}/24", "dev", "eth0")
-
-    def whole():
-        if late.agent.poll() == 1:  # as Restart=on-failure does
-            late.start_agent()
-        return views_agree(list(lab))
-
-    wait_for(whole, 60, every=0.3)
+    wait_for(lambda: views_agree(list(lab)), 60, every=0.3)
     assert {node["Status"]["Addr"] for node in first.kith.get("/nodes")} == {host.address for host in lab}
     wait_for(lambda: fetch(first, container(first, "s_client"), "web"), 60, "the overlay network works", every=0.5)
     on_the_lan, elsewhere = broadcasts()

@@ -136,9 +136,7 @@ def a_host_that_gets_another_address_is_found_there(lab):
     other = lab.subnet + ".200"
     second.run("ip", "address", "del", second.address + "/24", "dev", "eth0")
     second.run("ip", "address", "add", other + "/24", "dev", "eth0")
-    second.agent.wait(40)
-    assert f"this host is at {other} now" in second.log(), second.log()[-500:]
-    second.start_agent(wait=False)
+    wait_for(lambda: f"this host is at {other} now" in second.log(), 40, "the agent starts again by itself", every=0.3)
     wait_for(lambda: all(len(host.ready_nodes()) == 2 for host in lab), 20, "it is back")
     wait_for(lambda: any(node["Status"]["Addr"] == other for node in first.kith.get("/nodes")), 10, "the others look for it there")
     wait_each_once(lab, "web", 2, 30)

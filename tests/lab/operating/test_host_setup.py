@@ -183,8 +183,6 @@ def an_agent_started_before_dhcp_moves_to_the_address_that_reaches_its_seeds(lab
     (host,) = lab
 
     def announced():
-        if host.agent.poll() == 1:  # as Restart=on-failure does
-            host.start_agent()
         return host.kith.get("/nodes")[0]["Status"]["Addr"]
 
     host.run("sh", "-ec", "ip link add virbr0 up type bridge; ip addr add 192.168.122.1/24 dev virbr0")
@@ -208,8 +206,6 @@ def a_host_without_an_address_starts_its_services_and_joins_later(lab):
     host.power_on()
 
     def joined():
-        if host.agent.poll() == 1:  # as Restart=on-failure does
-            host.start_agent()
         return views_agree(list(lab)) and fetch(other, container(other, "s_far"), "heating")
 
     for lease in (host.address, f"{lab.subnet}.99"):
