@@ -29,9 +29,10 @@ node:
   # auto: the host's name. 1 to 63 letters, digits, `-`, `_`, `.`.
   name: auto
   # The address at which other hosts reach this one. auto: the source address of the route to the first
-  # IPv4 address in `join`, or else of the default route. A subnet such as 10.0.0.0/24 selects this host's
-  # address in it, so that one file serves all hosts. Use IPv4 on all hosts or IPv6 on all (fd00::1,
-  # fd00::/64). Containers use IPv4 either way.
+  # IPv4 address in `join`, or else of the default route. If the other hosts turn out to be on another of
+  # this host's LANs, it moves to its address there and keeps that. A subnet such as 10.0.0.0/24 selects
+  # this host's address in it, so that one file serves all hosts. Use IPv4 on all hosts or IPv6 on all
+  # (fd00::1, fd00::/64). Containers use IPv4 either way.
   address: auto
   # The public address or DNS name of a host behind a port forward, or of a cloud host that does not have its public address on an
   # interface. auto: it has none, or node.address is public. none: a firewall lets no connection in, so use tunnels to every host.
