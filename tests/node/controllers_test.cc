@@ -5,6 +5,7 @@
 #include "node/networks/network_controller.h"
 #include "node/projects/files_controller.h"
 #include "node/rollouts/rollout_controller.h"
+#include "node/storage/device_controller.h"
 #include "node/storage/home_controller.h"
 #include "node/store/failover_input.h"
 #include "node/tasks/task_controller.h"
@@ -220,4 +221,28 @@ TEST_CASE("disk queue: staged rows wait behind an edit, and are written again af
   disk.flush(now);
   REQUIRE(out.persists.size() == 2);
   CHECK(out.persists[1].batch.meta.size() == 2);
+}
+
+TEST_CASE("device controller: reports for each service whether this host has its device") {
+  Bench bench;
+  auto& controller = bench.add<DeviceController>();
+  const auto answer = [&](const std::optional<HostDevices>& devices) {
+    const auto asked = bench.take<ProbeStorage>();
+    REQUIRE(asked.size() == 1);
+    HostEvent found = StorageFound{
+        asked[0].id,
+        StorageAnswer{.host = std::make_shared<HostFacts>(HostFacts{.devices = devices})}};
+    controller.host_event(found, bench.core.now);
+    return failover_input(bench.ctx).devices.at("films");
+  };
+  REQUIRE(bench.ask(CreateService{spec_of("web")}));
+  CHECK(bench.take<ProbeStorage>().empty());
+
+  REQUIRE(bench.ask(CreateService{spec_of("films", "", R"(,"Labels":{"io.kith.gpus":"all"})")}));
+  CHECK(answer(HostDevices{}).at(bench.ctx.self()).starts_with("it uses a GPU, and n1 lacks"));
+  bench.run(DeviceController::kAskAgain);
+  CHECK(answer(HostDevices{.gpu_vendor = "nvidia"}).at(bench.ctx.self()).empty());
+  bench.run(DeviceController::kAskAgain);
+  CHECK(answer(std::nullopt).empty());
+  CHECK_FALSE(failover_input(bench.ctx).devices.contains("web"));
 }

@@ -3,7 +3,7 @@
 import json
 
 import versions
-from cases import case
+from cases import case, create
 from home_projects import HOME, wait_fates, wait_running
 from homelab import Homelab, service, site
 from polling import wait_for
@@ -97,3 +97,28 @@ def a_macvlan_network_without_a_gateway_keeps_its_routes_between_28_and_29(lab):
     home.run(nuc, "kith move --all h1")
     wait_running(nas, "old", "new")
     assert (gateway(nas, "old"), gateway(nas, "new")) == ("10.78.0.1", "10.79.0.253")
+
+
+@case(hosts=3, agents=False, patient=True, seconds=400, needs=HOME["needs"], engine="28")
+def the_forecast_of_a_service_knows_which_hosts_have_its_device(lab):
+    home = Homelab(lab, agents=False)
+    first, _, last = lab
+    attach_card(home, first)
+    lab.start_agents(timeout=60)
+    request = json.dumps([{"Driver": "cdi", "DeviceIDs": ["amd.com/gpu=all"]}])
+    create(first, "films", 1, options=("--label", f"io.kith.device-requests={request}"))
+    create(first, "wiki", 1)
+
+    def wait_survival(films, reason=""):
+        def reached():
+            known = {one["name"]: one for one in first.kith.get("/kith/v1/health")}
+            assert (known["films"]["survival"], known["wiki"]["survival"]) == (films, "yes"), known
+            return reason in known["films"].get("survival_reason", "")
+
+        wait_for(reached, 150, f"the forecast is '{films}'", every=1)
+
+    wait_survival("no", "amd.com/gpu=all")
+    attach_card(home, last)
+    wait_survival("yes")
+    first.power_off()
+    wait_for(lambda: last.engine.containers("films"), 150, "it runs on the host with the device")
