@@ -195,17 +195,22 @@ void UnitEditor::store(const HostUnit& before, const UnitDecision& decision,
   update(before, decision.plan.unit, &decision.setting, guarded_(store_setting));
 }
 
-void UnitEditor::protect(const UnitRequest& request, const Cluster::Created& done) {
+void UnitEditor::protect(const UnitRequest& request, const Cluster::Created& done, int tries) {
   const auto asked =
       UnitProposal::begin(request, cluster_view(cluster_), cluster_.may_use(kProjectFatesFeature));
   if (!asked) return done(fail(asked.error()));
-  look_(asked->unit(), [this, proposal = *asked, dry = request.dry_run,
+  look_(asked->unit(), [this, proposal = *asked, request, tries,
                         done](const Result<UnitCandidates>& found) mutable {
     if (!found) return done(fail(found.error()));
     const StorageQuestion question = proposal.take(*found, cluster_view(cluster_));
-    const auto decide = [this, proposal, dry, done](const SurveyOutcome& outcome) {
-      const UnitDecision decision = proposal.decide(cluster_view(cluster_), outcome);
-      if (dry || !decision.refusals.empty()) return done(decision.json);
+    const auto decide = [this, proposal, request, tries, done](const SurveyOutcome& outcome) {
+      const ClusterView view = cluster_view(cluster_);
+      const UnitDecision decision = proposal.decide(view, outcome);
+      if (request.dry_run || !decision.refusals.empty()) return done(decision.json);
+      // Each project that the owner has just added or repaired changes the unit several times.
+      const Project now = project_named(view, proposal.unit().name);
+      if (now.unit && *now.unit != proposal.before() && tries > 1)
+        return protect(request, done, tries - 1);
       store(proposal.before(), decision, [json = decision.json, done](const Status& stored) {
         done(stored ? Result<std::string>(json) : fail(stored.error()));
       });

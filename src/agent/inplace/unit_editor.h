@@ -24,7 +24,8 @@ class UnitEditor {
              std::function<void()> again);
 
   /// Gives the plan as JSON, and carries it out unless it is a dry run or has a refusal.
-  void protect(const UnitRequest& request, const Cluster::Created& done);
+  /// It plans again, `tries` times in all, if the unit changes while it plans.
+  void protect(const UnitRequest& request, const Cluster::Created& done, int tries = 10);
   /// This host serves the unit under that task, and has found these projects.
   void follow(const HostUnit& unit, const UnitCandidates& found, const std::string& task,
               WallTime since);
