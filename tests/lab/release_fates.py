@@ -39,10 +39,12 @@ def fates(host: SystemdHost) -> dict[str, Any]:
             for one in host.kith.get("/kith/v1/projects")}
 
 
-def lasting(settings: dict[str, Any]) -> dict[str, Any]:
-    """Without the ID of the unit's task, which is new after each boot."""
+def lasting(settings: dict[str, Any], same_store: bool = True) -> dict[str, Any]:
+    """Without the ID of the unit's task, which is new after each boot. Another image store gives an image only the same key."""
     (service, spec), = settings["services"].items()
     unit = json.loads(spec["Labels"][UNIT_LABEL]) | {"task": ""}
+    for project in () if same_store else unit["projects"].values():
+        project["images"] = [image | {"id": "", "size": 0} for image in project["images"]]
     return settings | {"services": {service: spec | {"Labels": spec["Labels"] | {UNIT_LABEL: unit}}}}
 
 

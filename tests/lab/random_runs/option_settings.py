@@ -98,7 +98,7 @@ def _container(host: Host, one: Json, project: Project, names: dict[str, str]) -
     config["Labels"] = {key: "(its image)" if value == one["Image"] else value for key, value in config["Labels"].items()}
     layers = host.engine.get(f"/images/{one['Image']}/json")
     return dict(flatten({"Config": config, "HostConfig": own, "Program": [one["Path"], *one["Args"]], "Mounts": _mounts(one),
-                         "Image": {"Layers": layers["RootFS"]["Layers"], "Env": layers["Config"]["Env"]}, "Networks": _endpoints(one),
+                         "Image": {"Layers": layers["RootFS"]["Layers"], "Env": layers["Config"].get("Env")}, "Networks": _endpoints(one),
                          "Inside": _inside(host, one, project) if one["State"]["Pid"] else None}))
 
 
