@@ -77,6 +77,7 @@ AddressWatch::AddressWatch(Loop& loop, const Config& config, std::string address
       kept_(keeps_address(config, address_)),
       evidence_(address_evidence(address_, config.join)),
       device_(interface_with(address_)),
+      former_device_(interface_with(load_address(config.data_dir))),
       gone_(device_.empty()),
       decision_(loop, [this] { follow_neighbours(); }) {}
 
@@ -85,8 +86,8 @@ Status AddressWatch::save() const {
 }
 
 std::vector<std::string> AddressWatch::devices() const {
-  if (config_.node.address != "auto") return {device_};
-  return {device_, interface_with(default_route_address(true))};
+  if (config_.node.address != "auto") return {device_, former_device_};
+  return {device_, former_device_, interface_with(default_route_address(true))};
 }
 
 void AddressWatch::start() {

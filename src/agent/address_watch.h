@@ -67,8 +67,9 @@ class AddressWatch {
   std::string address_;
   Handlers handlers_;
   bool kept_;
-  AddressEvidence evidence_;  ///< the best that `address_` has had
-  std::string device_;        ///< that last had `address_`; empty: none since the start
+  AddressEvidence evidence_;   ///< the best that `address_` has had
+  std::string device_;         ///< that last had `address_`; empty: none since the start
+  std::string former_device_;  ///< that has the address of the last start, if any does
   bool gone_;
   std::vector<HostAddress> others_;
   std::map<std::string, Listener> listeners_;  ///< by their address in `others_`
