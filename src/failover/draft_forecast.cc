@@ -92,7 +92,11 @@ Forecasts forecast_draft(const FailoverInput& draft, const std::set<std::string>
                             draft.entrances,
                             draft.voters,
                             {},
-                            draft.anonymous_paths});
+                            draft.anonymous_paths,
+                            {},
+                            {},
+                            draft.devices,
+                            draft.without_udp});
 }
 
 }  // namespace kith

@@ -96,6 +96,7 @@ Reason HostLoss::outvoted(const ServiceDoc& doc) const {
   bool removed = false;
   std::vector<std::string> down;  // already, and not only in this forecast
   std::vector<std::string> silent;
+  std::vector<std::string> blocked;
   for (const NodeId& voter : voters->second) {
     const auto node = find_node(view_, voter);
     if (node && !is_reachable(input_.view.nodes[*node])) down.push_back(view_.nodes[*node].name);
@@ -105,6 +106,10 @@ Reason HostLoss::outvoted(const ServiceDoc& doc) const {
         host != input_.storage.hosts.end() && host->info != nullptr &&
         !host->info->store_fault.empty() && input_.plan.copy_set_of(slot) != nullptr)
       continue;
+    if (input_.without_udp.contains(voter)) {
+      blocked.push_back(view_.nodes[*node].name);
+      continue;
+    }
     ++up;
     if (input_.silent_voters.contains(voter)) silent.push_back(view_.nodes[*node].name);
   }
@@ -113,9 +118,11 @@ Reason HostLoss::outvoted(const ServiceDoc& doc) const {
     return {ReasonCode::kVotersDown,
             slot,
             {},
-            {!down.empty() ? ". Bring " + listed(down) + " back"
-             : removed     ? ". A removed host still counts for about a minute"
-                           : ""}};
+            {!down.empty()      ? ". Bring " + listed(down) + " back"
+             : !blocked.empty() ? ". Votes need UDP, which does not reach " + listed(blocked) +
+                                      ". Check the firewall and node.address"
+             : removed ? ". A removed host still counts for about a minute"
+                       : ""}};
   if (2 * (up - silent.size()) <= voters->second.size())
     return {ReasonCode::kVoterRestarted, slot, silent.front()};
   return {};

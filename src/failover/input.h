@@ -38,6 +38,7 @@ struct FailoverInput {
   std::function<Reason(const SlotKey&, const NodeId&)> files_doubt = {};
   /// By service that asks for devices, and by host that has reported: why it lacks them, or empty.
   std::map<std::string, std::map<NodeId, std::string>> devices = {};
+  std::set<NodeId> without_udp = {};  ///< between them and this host; votes are datagrams
 };
 
 }  // namespace kith

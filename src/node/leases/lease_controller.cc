@@ -92,6 +92,7 @@ void LeaseController::describe_failover(FailoverInput& input) const {
     if (info == nullptr || info->silent_voter ||
         (member != nullptr && member->epoch > info->inventory_epoch))
       input.silent_voters.insert(node.id);
+    if (member != nullptr && member->stream_only) input.without_udp.insert(node.id);
   }
 }
 

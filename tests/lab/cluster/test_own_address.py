@@ -4,10 +4,11 @@ import json
 
 import release
 from bare_host import attempt, shell, strip
-from cases import case, views_agree
+from cases import case, create, views_agree
 from copies import wait_standby
 from lab import wait_for
 from lan import container, deploy, fetch, on
+from unlike import Traits
 
 WITNESS = {"docker": "none"}
 NAT_ADDRESS, VPN_ADDRESS = "10.0.2.15", "10.64.0.7"
@@ -147,13 +148,39 @@ def a_lan_on_a_bridge_gets_announcements_and_bridges_of_guests_get_none(lab):
     assert rule["expr"][-1]["counter"]["packets"] == 0
 
 
+def add_cable(first, second):
+    first.lab.on_switch("ip", "link", "add", "cable", "netns", str(first.init.pid), "type", "veth",
+                        "peer", "name", "cable", "netns", str(second.init.pid))
+    for number, host in enumerate((first, second), 1):
+        host.run("sh", "-ec", f"ip link set cable up; ip address add 192.168.99.{number}/24 dev cable")
+
+
+@case(hosts=3, witness=True, agents=False, patient=True, seconds=400, traits=[Traits(card="virtual0")] * 2)
+def hosts_that_move_to_their_cable_are_no_clones_and_miss_the_vote_of_the_witness(lab):
+    """As in LXC, their interfaces are no network cards: this machine has none of that name."""
+    first, second, witness = lab
+    add_cable(first, second)
+    lab.start_agents([first, second], timeout=60)
+    witness.start_agent(engine=WITNESS, timeout=60)
+    wait_for(lambda: len(first.nodes()) == 3, 60, "the witness has joined")
+    create(first, "leader", 1, options=("--label", "io.kith.failover=majority"))
+
+    def forecast():
+        return first.kith.get("/kith/v1/health")[0]
+
+    wait_for(lambda: forecast()["survival"] == "yes", 120, "the service would survive", every=0.5)
+    for host in (second, first):
+        host.stop_agent()
+        host.start_agent(node={"name": host.name, "address": "192.168.99.0/24"}, timeout=60)
+        assert not any("another machine" in one for one in host.kith.get("/kith/v1/status")["warnings"])
+    wait_for(lambda: "which does not reach h3" in forecast().get("survival_reason", ""), 120, "the witness cannot vote", every=0.5)
+    assert forecast()["survival"] == "no"
+
+
 @case(hosts=2, agents=False, patient=True, seconds=240)
 def hosts_with_a_cable_between_them_stay_on_their_lan(lab):
-    first, second = lab
-    lab.on_switch("ip", "link", "add", "cable", "netns", str(first.init.pid), "type", "veth",
-                  "peer", "name", "cable", "netns", str(second.init.pid))
-    for number, host in enumerate(lab, 1):
-        host.run("sh", "-ec", f"ip link set cable up; ip address add 192.168.99.{number}/24 dev cable")
+    add_cable(*lab)
+    for host in lab:
         add_default_route(host)
         start(host, engine=WITNESS)
     wait_met_on_the_lan(*lab)
