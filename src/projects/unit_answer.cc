@@ -272,6 +272,9 @@ class HostDescription {
     if (refuge.host.none())
       return start + "Check its cable and the switch. They cannot move, because " +
              words(refuge.obstacle);
+    if (const TransferDoc* move = view_.last_move(set_.slot());
+        move != nullptr && move->to_unlinked && move->to == set_.primary)
+      return start + "Check its cable, or run " + move_command(view_.name_of(refuge.host));
     return start + "Check its cable. Unless they move by themselves within a minute, run " +
            move_command(view_.name_of(refuge.host));
   }

@@ -42,7 +42,9 @@ std::string ImageArchive::fault(const std::string& name, const std::string& id,
                                 const std::string& host) const {
   const std::string docker = "Docker on " + host;
   if (state() == State::kPartial)
-    return docker + " has not kept all of its layers. Download them there with `echo FROM " +
+    return docker +
+           " has not kept all of its layers. Download them there, with Docker's buildx plugin: "
+           "`echo FROM " +
            ImageName::parse(name).repository + "@" + id +
            " | docker buildx build -q -`. If no registry has the image, build it again";
   HttpResponse refusal;
