@@ -506,8 +506,9 @@ def the_sample_files_of_the_fifth_release_open_with_a_left_project_and_a_mount_o
     release_fates.check_parent(standby, "away")
     for host in lab:
         wait_for(lambda: shows_the_stored_fates(host), 60, f"{host.name} shows the stored fates", every=1)
-        now, stored = (release_fates.lasting(one, not lab.daemon.containerd_store) for one in (release_project.settings(host), expected["settings"]))
-    assert now == stored, (now, stored)
+        both = release_project.settings(host), expected["settings"]
+        now, stored = (release_fates.lasting(one, not lab.daemon.containerd_store) for one in both)
+        assert now == stored, (now, stored)
     assert left.containers(home) == left.containers(standby) == []
     assert inodes() == before and kept(standby) == []
 
