@@ -128,7 +128,7 @@ class Homelab(Terminal):
 def inspect_all(host: Host) -> dict[str, Json]:
     listed = host.engine.get("/containers/json", all="1")
     found = [host.engine.get(f"/containers/{one['Id']}/json") for one in listed
-             if one["Names"] != ["/kith-gate-canary"] and "io.kith.rehearsal" not in one["Labels"]]
+             if one["Names"] not in (["/kith-gate-canary"], ["/kith-log-options"]) and "io.kith.rehearsal" not in one["Labels"]]
     return {one["Name"][1:]: one for one in found}
 
 
