@@ -129,6 +129,8 @@ def data_on_two_hosts_is_good_only_if_both_parts_are(lab):
     stored = len(os.listdir(server.folder() / "snapshots"))
     command = start(first, "create", "shop")
     wait_for(lambda: len(os.listdir(server.folder() / "snapshots")) == stored + 2, 60, "h1 has stored its part")
+    # A container that is only created stays until an agent removes it.
+    wait_for(lambda: "restic backup" in second.docker("top", restics(second)[0]), 60, "restic runs on h2")
     second.kill_agent()
     assert "on h2, the connection" in finish(command, 1)
     assert [one["good"] for one in listed(first, "--all", "shop")] == [True, False]
