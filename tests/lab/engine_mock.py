@@ -13,6 +13,10 @@ from typing import Any
 def mock_engine(path: str, api: str, info: dict[str, Any]) -> Iterator[None]:
     """An engine without containers or networks."""
     class Handler(http.server.BaseHTTPRequestHandler):
+        def do_DELETE(self) -> None:
+            self.send_response_only(404)
+            self.end_headers()
+
         def do_GET(self) -> None:
             self.send_response_only(200)
             self.send_header("Api-Version", api)
