@@ -111,7 +111,7 @@ void ImageFetch::look_here(std::function<void(const ImageFacts&)> then) {
        prefix_ + "/images/" + percent_encode(local_name_) + "/json",
        {{"Host", "docker"}},
        {}},
-      limits, [this, then = std::move(then)](const Result<HttpResponse>& answer) {
+      limits, [then = std::move(then)](const Result<HttpResponse>& answer) {
         then(answer && answer->status == 200 ? image_facts(answer->body) : ImageFacts{});
       });
 }
