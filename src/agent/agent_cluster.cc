@@ -266,9 +266,10 @@ void Agent::attach(std::vector<AttachWish> wishes, Attached done) {
 std::vector<MoveEntry> Agent::planned_moves() const {
   std::vector<MoveEntry> out;
   const Catalog& catalog = node_->catalog();
+  std::map<std::string, int> automatic;
+  for (const Move& move : node_->work().automatic_moves()) ++automatic[move.slot.service];
   for (const Move& move : node_->planned_moves()) {
-    const auto service = catalog.services().find(move.slot.service);
-    const bool by_itself = service == catalog.services().end() || service->second->spec.rebalanced;
+    const bool by_itself = automatic[move.slot.service]-- > 0;
     out.push_back(
         {move.slot.text(), catalog.name_of(move.from), catalog.name_of(move.to), by_itself});
   }

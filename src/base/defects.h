@@ -23,6 +23,7 @@ enum class Defect : uint8_t {
   kEditsWithoutLimit,      ///< as many wait as are handed in
   kPlacementOfSelf,        ///< who computes shows in the result
   kMovesWithoutGain,       ///< rebalancing does not ask what a move is good for
+  kLoadMovesAlways,        ///< ... moves for load although no host has joined or returned
   kNoBootPause,            ///< row 0 is left out
   kTakeoverNever,          ///< row 2 is left out
   kStopUnconfirmed,        ///< row 5 stops because another runs

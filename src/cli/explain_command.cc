@@ -42,6 +42,9 @@ void print_replica(const Json& story, const std::string& name, bool brief) {
   if (const std::string slot = text_at(story, "slot"); verdict.starts_with(slot))
     verdict.replace(0, slot.size(), name);
   print_sentence(verdict);
+  for (const std::string& wish : strings_in(field(story, {"unmet_wishes"})))
+    print_sentence(wish, "  ");
+  print_sentence(text_at(story, "last_move"), "  ");
   if (brief) return;
   for (const Json& task : field(story, {"seats"})) {
     const std::string note = text_at(task, "note");  // `term 2, healthy`

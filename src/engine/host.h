@@ -63,6 +63,7 @@ struct StartTask {
   ListedVolumes listed_volumes = {};  ///< the names of these override what this host remembers
   bool takes_over = false;            ///< it continues on data that another host has used
   bool freezes = false;               ///< at `run_until`, instead of being killed
+  std::string moved = {};             ///< TaskMove::text, kept as a label
 };
 
 /// Gets the image as StartTask would, and creates no container. Answered by TaskProgress while it
@@ -219,6 +220,7 @@ struct ContainerInfo {
   bool health_inferred = false;
   bool marked_completed = false;  ///< by MarkCompleted
   bool freezes = false;           ///< at `run_until`
+  std::string moved = {};         ///< of StartTask
 };
 
 struct TaskProgress {

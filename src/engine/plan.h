@@ -35,6 +35,7 @@ struct SlotFacts {
   bool provisional = false;  ///< a task that starts here now stands in for hosts that still boot
   std::string run = {};      ///< of a scheduled service: the id of the one task that may start here
   std::vector<NodeId> unfit = {};  ///< hosts that are up, and say that they cannot run it
+  TaskMove moved = {};             ///< what it is if this node starts the slot now
 };
 
 /// A task record of another node, or of an earlier start of this one, with what my view says of its

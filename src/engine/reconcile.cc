@@ -368,7 +368,15 @@ void Reconciler::apply(const Action& action, const SlotView& view, LocalSlot& lo
     if (action.row != 0)
       local.provisional_until =
           view.facts.provisional ? now.mono + kProvisionalFor : Instant::min();
+    TaskMove moved = view.facts.moved;
+    moved.at = now.wall;
+    // Without a move, the slot came here as its last task on this host did.
+    if (view.facts.moved.cause == MoveCause::kNone)
+      moved = !local.tasks.empty()     ? local.tasks.back().record.moved
+              : !local.history.empty() ? local.history.front().moved
+                                       : TaskMove{};
     Task& task = create(view.slot, local, nullptr, now);
+    task.record.moved = std::move(moved);
     task.record.moving = action.moving;
     task.overlaps = action.row == 0;
     return say(task.record, "assigned", "starts here (row " + std::to_string(action.row) + ")",
@@ -585,7 +593,8 @@ void Reconciler::start_waiting(const SlotKey& slot, LocalSlot& local, Now now,
                                      .node_name = node_name_,
                                      .node = self_,
                                      .run_until = local.leased ? local.until : kNever,
-                                     .freezes = local.leased && local.freezes});
+                                     .freezes = local.leased && local.freezes,
+                                     .moved = task.record.moved.text()});
     say(task.record, "start", "term " + std::to_string(task.record.term), out);
   }
 }

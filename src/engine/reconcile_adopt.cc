@@ -25,6 +25,7 @@ TaskRecord record_of(const ContainerInfo& container, const NodeId& node) {
   record.container_id = container.container_id;
   record.created = container.created;
   record.since = container.started;
+  record.moved = TaskMove::parse(container.moved);
   return record;
 }
 

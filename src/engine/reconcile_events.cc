@@ -110,6 +110,7 @@ Task& Reconciler::create(const SlotKey& slot, LocalSlot& local, const TaskRecord
       before != nullptr && before->exclusive_volumes && before->generation == record.generation;
   record.failures = local.restarts.failures;
   record.provisional = now.mono < local.provisional_until;
+  if (before != nullptr) record.moved = before->moved;
   index_[record.id] = slot;
   return local.tasks.emplace_back(std::move(task));
 }

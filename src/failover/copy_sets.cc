@@ -483,7 +483,7 @@ class CopyPlanner {
       return host == *primary_ || node == nullptr || node->liveness == Liveness::kLeft ||
              hosts_.successor(host) || !same_architecture(hosts_[host], hosts_[*primary_]);
     });
-    std::vector<std::tuple<bool, bool, int, uint64_t, NodeId>> ranked;
+    std::vector<std::tuple<bool, bool, int, ptrdiff_t, uint64_t, NodeId>> ranked;
     for (const uint32_t host : hosts) {
       const NodeId& id = hosts_[host].id;
       const std::string why = set_.unfit.contains(id)
@@ -496,6 +496,7 @@ class CopyPlanner {
                                                                        : 2) +
                              (hosts_.name(host) == set_.policy.standby ? 1 : 0);
       ranked.emplace_back(!why.empty(), !hosts_.usable(host), -head_start,
+                          -members_preferring(group_, *hosts_[host].node),
                           hash_combine(set_.items.front().hash(), id.short_id()), id);
     }
     std::ranges::sort(ranked);

@@ -105,7 +105,7 @@ bool moved_on_purpose(const CopySet& set, const TransferDoc* last_move, const Co
       });
   return last_move != nullptr && last_move->to == set.primary &&
          last_move->mode == TransferDoc::Mode::kCarry && last_move->refused.empty() &&
-         !last_move->for_link &&
+         !last_move->for_link && !last_move->for_wish &&
          (restored || commands_in(last_move->decisions) == commands_in(copy.rank.decisions));
 }
 

@@ -70,6 +70,7 @@ class StoragePlanner {
     const auto rank = [&](uint32_t host) {
       return std::tuple(
           !rules.refused(host), !hosts_[host].node->cut_off,
+          members_preferring(group, *hosts_[host].node),
           hash_combine(stable_hash(group.front().text()), hosts_[host].id.short_id()));
     };
     for (const uint32_t host : among) {

@@ -7,6 +7,7 @@
 
 #include "base/defects.h"
 #include "failover/policy.h"
+#include "placement/wishes.h"
 
 namespace kith {
 namespace {
@@ -145,6 +146,11 @@ bool covers(const std::vector<StorageItem>& items, const StorageItem& item) {
   return std::ranges::any_of(items, [&](const StorageItem& one) {
     return one.kind == item.kind && path_within(item.name, one.name);
   });
+}
+
+ptrdiff_t members_preferring(const StorageGroup& group, const NodeView& node) {
+  return std::ranges::count_if(
+      group, [&](const StorageUnit& unit) { return is_preferred(unit.doc().spec, node); });
 }
 
 std::string StorageUnit::text() const {

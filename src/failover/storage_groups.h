@@ -36,4 +36,7 @@ using StorageGroup = std::vector<StorageUnit>;
 /// Whether the item is one of these, or lies in one.
 [[nodiscard]] bool covers(const std::vector<StorageItem>& items, const StorageItem& item);
 
+/// The units whose io.kith.prefer the host matches, or that have none.
+[[nodiscard]] ptrdiff_t members_preferring(const StorageGroup& group, const NodeView& node);
+
 }  // namespace kith

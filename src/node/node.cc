@@ -28,6 +28,8 @@
 #include "node/storage/home_controller.h"
 #include "node/storage/storage_controller.h"
 #include "node/store/failover_input.h"
+#include "node/tasks/arrival_controller.h"
+#include "node/tasks/preference_controller.h"
 #include "node/tasks/task_controller.h"
 
 namespace kith {
@@ -62,6 +64,7 @@ Node::Node(NodeSetup setup, Rng rng, Now now, NodeEffects& out)
       std::make_shared<WitnessController>(ctx),
       std::make_shared<HomecomingController>(ctx),
       std::make_shared<LostLinkController>(ctx),
+      std::make_shared<PreferenceController>(ctx),
       std::make_shared<DeviceController>(ctx),
       storage_,
       copies_,
@@ -70,6 +73,7 @@ Node::Node(NodeSetup setup, Rng rng, Now now, NodeEffects& out)
       std::make_shared<RolloutController>(ctx, *tasks_),
       std::make_shared<ScheduleController>(ctx, *tasks_),
       tasks_,
+      std::make_shared<ArrivalController>(ctx, *tasks_),
       networks_,
       images_,
       operations_,

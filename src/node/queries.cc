@@ -4,6 +4,7 @@
 #include <tuple>
 
 #include "base/hash.h"
+#include "base/time_text.h"
 #include "engine/plan.h"
 #include "engine/rollout.h"
 #include "node/controller.h"
@@ -14,6 +15,7 @@
 #include "node/service_index.h"
 #include "node/store/disk_queue.h"
 #include "node/store/keys.h"
+#include "node/store/moves.h"
 #include "node/store/replica.h"
 #include "placement/explain.h"
 #include "projects/unit_request.h"
@@ -541,6 +543,9 @@ Result<Explanation> explain(const Context& ctx, const SlotKey& slot) {
   for (const auto& [node, tasks] : ctx.catalog.tasks()) {
     for (const auto& [id, task] : tasks) {
       if (task.record->slot != slot || !present(*task.record)) continue;
+      if (node == why->slot.target && task.record->moved.cause != MoveCause::kNone)
+        out.last_move = "Its last move was at " + rfc3339(task.record->moved.at) + ", " +
+                        task.record->moved.words(ctx.catalog.name_of(node));
       std::string note = seat_note(*task.record);
       if (ctx.work.hidden(node)) note += ", but its node is unreachable";
       out.seats.push_back(
@@ -559,6 +564,8 @@ Result<Explanation> explain(const Context& ctx, const SlotKey& slot) {
     if (storage != nullptr && step.reason == kLacksStorage && storage->lacks.contains(step.node))
       out.walk.back().reason = storage->lacks.at(step.node);
   }
+  for (const UnmetWish& wish : why->wishes)
+    out.unmet_wishes.push_back(wish.what + ": " + why_unmet(wish, slot, ctx.catalog, ctx.work));
   return out;
 }
 

@@ -223,6 +223,7 @@ void Assigner::place_among(const Candidates& candidates, bool refused_too, const
                            std::vector<SlotTarget>& slots) {
   Placing placing(doc, candidates);
   placing.refused_too = refused_too;
+  placing.unmet = unmet_wishes(view_, out, doc);
   placing.counts.assign(view_.nodes.size(), 0);
   placing.spread = spread_bound(slots.size(), placing.candidates.count);
   if (is_replicated(doc) && !doc.spec.spread_preferences.empty()) {
@@ -336,7 +337,7 @@ uint32_t Assigner::choose(Placing& placing, const SlotKey& slot) {
   if (is_job(placing.doc.spec)) return choose_in_turn(placing, slot);
   keep_level();
   const bool refusals = any_refusal(view_, placing.doc, slot);
-  if (placing.tree) return choose_relaxed(placing, slot, refusals);
+  if (placing.tree || !placing.unmet.empty()) return choose_relaxed(placing, slot, refusals);
   const auto takes = [&](uint32_t node) {
     if (placing.candidates.bar[node] != Bar::kNone || placing.counts[node] >= placing.spread)
       return false;
@@ -367,20 +368,24 @@ uint32_t Assigner::choose_in_turn(const Placing& placing, const SlotKey& slot) {
   walk_.start(eligibility.ring(placing.candidates), SlotKey{slot.service, 0, {}}.hash());
   while (const auto met = walk_.next())
     if (placing.candidates.bar[*met] == Bar::kNone) order.push_back(*met);
+  uint32_t best = kNobody;
   for (size_t i = 0; i < order.size(); ++i) {
     const uint32_t node = order[(slot.index + i) % order.size()];
-    if (has_room(placing, node, slot) &&
-        refusal(view_, placing.doc, slot, view_.nodes[node].id) == nullptr)
-      return node;
+    if (!has_room(placing, node, slot) ||
+        refusal(view_, placing.doc, slot, view_.nodes[node].id) != nullptr)
+      continue;
+    if (placing.unmet.empty()) return node;
+    if (best == kNobody || placing.unmet[node] < placing.unmet[best]) best = node;
   }
-  return kNobody;
+  return best;
 }
 
 /// The first in the walk among the nodes that need the least relaxing, weighed as rebalancing
-/// weighs them: preference groups, then the spread bound, then the load bound, which gives way
-/// first.
+/// weighs them: wishes, preference groups, then the spread bound, then the load bound, which gives
+/// way first.
 uint32_t Assigner::choose_relaxed(Placing& placing, const SlotKey& slot, bool refusals) {
   struct Need {
+    Unmet unmet;
     std::vector<uint64_t> groups;
     uint64_t count = 0;
     uint64_t level = 0;
@@ -394,6 +399,7 @@ uint32_t Assigner::choose_relaxed(Placing& placing, const SlotKey& slot, bool re
     if (placing.candidates.bar[node] != Bar::kNone || !has_room(placing, node, slot)) continue;
     room = true;
     if (refusals && refusal(view_, placing.doc, slot, view_.nodes[node].id) != nullptr) continue;
+    if (!placing.unmet.empty()) need.unmet = placing.unmet[node];
     need.groups.clear();
     for (size_t level = 0; placing.tree && level < placing.tree->levels(); ++level)
       need.groups.push_back(placing.tree->count(level, placing.tree->leaf(node)));
@@ -408,7 +414,7 @@ uint32_t Assigner::choose_relaxed(Placing& placing, const SlotKey& slot, bool re
   }
   placing.exhausted = !room;
   if (best.empty()) return kNobody;
-  if (!placing.tree) {
+  if (!placing.tree && placing.unmet.empty()) {
     placing.level = least.level;
     placing.spread = std::max(placing.spread, least.count + 1);
   }

@@ -11,6 +11,7 @@
 #include "placement/eligibility.h"
 #include "placement/node_index.h"
 #include "placement/preference.h"
+#include "placement/wishes.h"
 
 namespace kith {
 
@@ -28,6 +29,7 @@ struct Placing {
   uint64_t level = 0;      // if above that of all services
   bool exhausted = false;  // no node has room for any further slot
   std::optional<PreferenceTree> tree;
+  std::vector<Unmet> unmet;  // by node; empty without wishes
 };
 
 /// A copy that exists takes room on a node.

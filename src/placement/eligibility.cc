@@ -138,6 +138,12 @@ Lack short_of(const NodeView& node, const NodeUse& use, const Resources& wanted)
 
 }  // namespace
 
+bool takes_room(const ServiceSpec& spec) {
+  const Resources& wanted = spec.reservations;
+  return wanted.nano_cpus > 0 || wanted.memory_bytes > 0 || !wanted.generic.empty() ||
+         !Demand(spec).ports.empty();
+}
+
 bool too_small(const NodeView& node, const Resources& wanted) {
   const bool known = node.memory_bytes > 0;
   return known && short_of(node, {}, wanted) != Lack::kNothing;

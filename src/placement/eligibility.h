@@ -99,6 +99,9 @@ struct Demand {
   std::vector<HostPort> ports;
 };
 
+/// Whether a host has room for it depends on the other services there.
+[[nodiscard]] bool takes_room(const ServiceSpec& spec);
+
 enum class Lack : uint8_t { kNothing, kCpus, kMemory, kGeneric, kPort };
 
 /// Not even empty could it run a copy that reserves this.

@@ -5,9 +5,11 @@
 #include <optional>
 #include <tuple>
 
+#include "base/listed.h"
 #include "base/move_commands.h"
 #include "placement/bounds.h"
 #include "placement/eligibility.h"
+#include "placement/wishes.h"
 #include "state/job.h"
 
 namespace kith {
@@ -48,7 +50,8 @@ class Explainer {
         demand_(doc.spec),
         load_(load),
         replicas_(replicas),
-        counts_(counts) {
+        counts_(counts),
+        unmet_(slot.target.none() ? std::vector<Unmet>{} : unmet_wishes(view, assignment, doc)) {
     if (!slot.target.none() && --counts_[slot.target] == 0) counts_.erase(slot.target);
   }
 
@@ -59,6 +62,11 @@ class Explainer {
   std::optional<Objection> barred(uint32_t node) const;
   std::optional<Objection> lacking(uint32_t node) const;
   std::optional<Objection> bounded(uint32_t node) const;
+  std::optional<Objection> unable(uint32_t node) const;
+  std::optional<Objection> unwished(uint32_t node) const;
+  std::string avoided_on(uint32_t node) const;
+  UnmetWish unmet_wish(bool preference) const;
+  std::string stays_despite(const NodeView& better) const;
   /// What the node's use is without this slot.
   NodeUse others_on(uint32_t node) const;
   std::string name_of(const NodeId& id) const;
@@ -74,6 +82,7 @@ class Explainer {
   LoadBound load_;
   uint64_t replicas_ = 0;
   std::map<NodeId, uint32_t> counts_;  // other slots of the service
+  std::vector<Unmet> unmet_;           // by node; empty without wishes or a target
 };
 
 std::string Explainer::name_of(const NodeId& id) const {
@@ -209,11 +218,81 @@ std::optional<Objection> Explainer::judge(uint32_t node) const {
                      "it has its own task of this global service"};
   if (!slot_.waits_for.none() && id != slot_.waits_for)
     return Objection{"the task is pinned to another host", "the task is pinned to another host"};
+  if (auto reason = unable(node)) return reason;
+  if (unmet_.empty() || unmet_[node] == unmet_[slot_.at_node]) return bounded(node);
+  return unwished(node);
+}
+
+std::optional<Objection> Explainer::unable(uint32_t node) const {
   if (auto reason = barred(node)) return reason;
-  if (const Refusal* refused = refusal(view_, doc_, slot_.slot, id))
+  if (const Refusal* refused = refusal(view_, doc_, slot_.slot, view_.nodes[node].id))
     return Objection{"refused: " + refused->reason, "refused: " + refused->reason};
-  if (auto reason = lacking(node)) return reason;
-  return bounded(node);
+  return lacking(node);
+}
+
+std::optional<Objection> Explainer::unwished(uint32_t node) const {
+  if (unmet_[node] < unmet_[slot_.at_node]) return std::nullopt;
+  const std::string text = unmet_[node].prefer > unmet_[slot_.at_node].prefer
+                               ? "io.kith.prefer does not match"
+                               : "io.kith.apart avoids " + avoided_on(node);
+  return Objection{text, text};
+}
+
+std::string Explainer::avoided_on(uint32_t node) const {
+  std::vector<std::string> names;
+  for (const ServiceDoc* other : avoided_by(view_, doc_))
+    if (const auto placed = assignment_.services.find(other->name);
+        placed != assignment_.services.end() &&
+        std::ranges::count(placed->second.slots, view_.nodes[node].id, &SlotTarget::target) != 0)
+      names.push_back(other->name);
+  return listed(names);
+}
+
+/// `better` could run the task.
+std::string Explainer::stays_despite(const NodeView& better) const {
+  const std::string command = "`kith move " + slot_.slot.text() + " " + better.name + "` moves ";
+  const auto seats = seats_of(view_, doc_, slot_.slot);
+  if (is_job(doc_.spec) || is_scheduled(doc_.spec)) return "a job is not moved while it runs";
+  const WishHold hold = wish_hold(doc_);
+  if (hold == WishHold::kData || std::ranges::any_of(seats, &Seat::exclusive_volumes))
+    return "the task stays with its data. " + command + "both";
+  if (hold == WishHold::kPolicy) return "its failover policy keeps it there. " + command + "it";
+  if (hold == WishHold::kLabel) return "it has io.kith.rebalance=manual. " + command + "it";
+  uint32_t setbacks = 0;
+  for (const Seat& seat : view_.seats)
+    if (seat.service_id == doc_.id) setbacks = std::max(setbacks, seat.setbacks);
+  if (better.stable <= setbacks) return waits_for_stable(better, setbacks);
+  return "it moves to " + better.name + " once all its replicas are healthy and it has its turn";
+}
+
+UnmetWish Explainer::unmet_wish(bool preference) const {
+  const Unmet& here = unmet_[slot_.at_node];
+  UnmetWish out{.what = preference
+                            ? std::string(kPreferLabel) + "=" + doc_.spec.labels.at(kPreferLabel) +
+                                  " is not met"
+                            : std::string(kApartLabel) + " is not met, since " +
+                                  name_of(slot_.target) + " also runs " + avoided_on(slot_.at_node),
+                .why = {},
+                .preference = preference,
+                .stored_apart = {}};
+  std::vector<std::string> objections;
+  for (uint32_t node = 0; node < view_.nodes.size(); ++node) {
+    const Unmet& there = unmet_[node];
+    if (preference ? there.prefer != 0 : there.apart >= here.apart) continue;
+    auto reason = unable(node);
+    if (!reason) reason = unwished(node);
+    if (!reason) {
+      out.why = stays_despite(view_.nodes[node]);
+      out.stored_apart = {};
+      return out;
+    }
+    if (candidates_.bar[node] == Bar::kStorage) out.stored_apart = view_.nodes[node].id;
+    objections.push_back(view_.nodes[node].name + " (" + reason->full + ")");
+  }
+  out.why = !objections.empty() ? "it cannot use " + listed(objections)
+            : preference        ? "no host matches"
+                                : "every other host does too";
+  return out;
 }
 
 std::string Explainer::verdict(const SlotExplanation& so_far) const {
@@ -292,6 +371,10 @@ SlotExplanation Explainer::run(const Ring& ring) {
     }
     out.walk.push_back(std::move(line));
   }
+  for (const bool preference : {true, false})
+    if (!unmet_.empty() &&
+        (preference ? unmet_[slot_.at_node].prefer : unmet_[slot_.at_node].apart) != 0)
+      out.wishes.push_back(unmet_wish(preference));
   out.error = error(reasons);
   out.verdict = verdict(out);
   return out;
@@ -310,6 +393,12 @@ std::string without_place(const PlacementView& view, const SlotKey& slot) {
 }
 
 }  // namespace
+
+std::string waits_for_stable(const NodeView& node, uint32_t setbacks) {
+  const auto minutes = stable_wait(setbacks) / std::chrono::minutes(1);
+  return "it moves to " + node.name + " once that host has been up for " + std::to_string(minutes) +
+         (minutes == 1 ? " minute" : " minutes") + " without a break";
+}
 
 SlotExplainer::SlotExplainer(const PlacementView& view, const Ring& ring,
                              const Assignment& assignment)

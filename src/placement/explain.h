@@ -27,6 +27,17 @@ struct NodeVerdict {
       reason;  ///< why it was passed over: `dead`, `needs 512 MiB, 100 MiB free`; else empty
 };
 
+/// A wish that the slot's host does not meet.
+struct UnmetWish {
+  std::string what;  ///< `io.kith.prefer=node.hostname==nuc is not met`
+  std::string why;   ///< a clause
+  bool preference = false;
+  NodeId stored_apart;  ///< a host that would meet it, if only storage rules that one out
+};
+
+/// Why a task does not move to `node` yet, as a clause.
+[[nodiscard]] std::string waits_for_stable(const NodeView& node, uint32_t setbacks);
+
 struct SlotExplanation {
   SlotTarget slot;
   std::vector<Seat> seats;        ///< every known copy, highest rank first
@@ -34,6 +45,7 @@ struct SlotExplanation {
   std::string verdict;            ///< one line: where it runs or should run, and why
   std::string error;              ///< empty if nothing keeps it waiting; else for the ERROR column:
                                   ///< `no suitable node (2 nodes: constraint ...; 1 node: ...)`
+  std::vector<UnmetWish> wishes;
 };
 
 /// Reasons are judged against the whole assignment, less what the slot itself takes.

@@ -44,16 +44,32 @@ Fraction minus(const Fraction& a, const Fraction& b) {
 }
 
 struct Gain {
+  Unmet wishes;
   int64_t violated = 0;
   int64_t spread = 0;
   Fraction load;
 };
 /// Lexicographic.
 int compare(const Gain& a, const Gain& b) {
+  if (a.wishes != b.wishes) return a.wishes < b.wishes ? -1 : 1;
   if (a.violated != b.violated) return a.violated < b.violated ? -1 : 1;
   if (a.spread != b.spread) return a.spread < b.spread ? -1 : 1;
   return compare(a.load, b.load);
 }
+
+MoveCause cause_of(const Gain& gain) {
+  if (gain.wishes.prefer > 0) return MoveCause::kPreferred;
+  if (gain.wishes.apart > 0) return MoveCause::kApart;
+  return gain.violated > 0 || gain.spread > 0 ? MoveCause::kSpread : MoveCause::kShare;
+}
+
+/// What gives a move its reason.
+enum class Occasion : uint8_t {
+  kOwnGain,      ///< the service itself is better off, whatever other services there are
+  kInvited,      ///< the destination has joined or returned
+  kProvisional,  ///< the same, of a single replica after a blackout
+  kAsked,
+};
 
 /// A service as rebalancing sees it.
 struct Standing {
@@ -61,7 +77,10 @@ struct Standing {
   const ServiceTargets* targets = nullptr;
   std::vector<std::optional<uint32_t>> where;  // by slot: the node its copy is on, or moves to
   std::vector<WallTime> created;               // by slot
+  std::vector<const ServiceDoc*> avoided;
   bool movable = false;
+  bool wishes = false;       // some concern it
+  uint32_t setbacks = 0;     // the most of its copies
   bool provisional = false;  // a single replica, and no label says that it stays
   bool refused = false;      // some node refuses some slot
   uint32_t under_way = 0;
@@ -97,6 +116,12 @@ class Rebalancer {
         steady_(view.nodes.size(), 0) {
     for (NodeUse& use : use_) use.slots = 0;
     for (const ServiceDoc& doc : view.services) stand(doc);
+    const auto wishes = [](const ServiceDoc& doc) { return has_wishes(doc.spec); };
+    if (std::ranges::none_of(view.services, wishes)) return;
+    for (Standing& standing : standings_) {
+      standing.avoided = avoided_by(view, *standing.doc);
+      standing.wishes = !standing.avoided.empty() || !standing.doc->spec.prefer.empty();
+    }
   }
 
   std::vector<Move> moves(const RebalanceLimits& limits);
@@ -113,21 +138,24 @@ class Rebalancer {
                    std::vector<Seat>::const_iterator& next);
   void count(const Standing& standing);
   PreferenceTree tree_of(const Standing& standing, const Candidates& candidates) const;
-  template <class Allowed>
-  std::optional<Choice> best_move(const RebalanceLimits& limits, Allowed allowed);
+  std::vector<Unmet> unmet_of(const Standing& standing) const;
+  bool may_balance(const Standing& standing) const;
+  bool may_follow_wishes(const Standing& standing) const;
+  void look_at_all(const RebalanceLimits& limits, Occasion occasion, std::optional<Choice>& best);
   void look(size_t service, std::optional<Choice>& best);
   void look_plainly(size_t service, std::optional<Choice>& best);
   void rank_targets();
   std::optional<Choice> best_between(size_t service, const std::vector<uint32_t>& sources,
-                                     const std::vector<uint32_t>& targets, int64_t violated);
+                                     const std::vector<uint32_t>& targets, Gain gain);
   bool refused_somewhere(const ServiceDoc& doc, uint32_t node) const;
   bool can_take(const Standing& standing, const Candidates& candidates, const Demand& demand,
                 uint32_t node) const;
 
   uint64_t weight(uint32_t node) const { return weight_of(view_.nodes[node]); }
   bool load_allows(uint32_t from, uint32_t to) const {
-    return (Wide{use_[to].slots} + 1) * weight(from) + weight(to) <=
-           Wide{steady_[from]} * weight(to);
+    return (occasion_ != Occasion::kOwnGain || defective(Defect::kLoadMovesAlways)) &&
+           (Wide{use_[to].slots} + 1) * weight(from) + weight(to) <=
+               Wide{steady_[from]} * weight(to);
   }
 
   const PlacementView& view_;
@@ -139,8 +167,9 @@ class Rebalancer {
   // the other, so that work which does not come up drives away nothing that runs.
   std::vector<uint64_t> steady_;
   std::vector<Standing> standings_;
-  std::vector<const Seat*> seats_;  // of one slot
-  std::vector<uint32_t> counts_;    // of one service, by node
+  Occasion occasion_ = Occasion::kOwnGain;  // of the search under way
+  std::vector<const Seat*> seats_;          // of one slot
+  std::vector<uint32_t> counts_;            // of one service, by node
   std::vector<uint32_t> by_gain_;   // all nodes, the one that takes a slot most lightly first
   std::vector<uint32_t> by_level_;  // all nodes, the one that is then loaded least first
 };
@@ -152,7 +181,8 @@ void Rebalancer::stand(const ServiceDoc& doc) {
   standing.doc = &doc;
   standing.targets = &at->second;
   standing.movable =
-      is_replicated(doc) && !is_job(doc.spec) && doc.spec.failover == Failover::kEager;
+      is_replicated(doc) && !is_job(doc.spec) &&
+      (doc.spec.failover == Failover::kEager || doc.spec.failover == Failover::kMajority);
   const auto older = [](const auto& item, const std::string& name) {
     return item.slot.service < name;
   };
@@ -196,6 +226,7 @@ Rebalancer::Stood Rebalancer::stand_slot(Standing& standing, const SlotTarget& t
     standing.provisional = !standing.doc->spec.labels.contains(kRebalanceLabel);
   Stood out;
   for (const Seat* seat : seats) {
+    standing.setbacks = std::max(standing.setbacks, seat->setbacks);
     out.healthy = out.healthy || seat->healthy;
     out.created = std::max(out.created, seat->created);
   }
@@ -233,6 +264,42 @@ PreferenceTree Rebalancer::tree_of(const Standing& standing, const Candidates& c
   return tree;
 }
 
+/// By node, with the copies that move at their destinations.
+std::vector<Unmet> Rebalancer::unmet_of(const Standing& standing) const {
+  std::vector<Unmet> out(view_.nodes.size());
+  if (!standing.wishes) return out;
+  for (uint32_t i = 0; i < out.size(); ++i)
+    out[i].prefer = is_preferred(standing.doc->spec, view_.nodes[i]) ? 0 : 1;
+  for (const Standing& other : standings_)
+    if (std::ranges::count(standing.avoided, other.doc) != 0)
+      for (const auto& node : other.where)
+        if (node) ++out[*node].apart;
+  return out;
+}
+
+bool Rebalancer::may_balance(const Standing& standing) const {
+  const ServiceSpec& spec = standing.doc->spec;
+  if (spec.failover != Failover::kEager) return false;
+  switch (occasion_) {
+    case Occasion::kOwnGain:
+      return spec.rebalanced && !takes_room(spec);
+    case Occasion::kInvited:
+      return spec.rebalanced;
+    case Occasion::kProvisional:
+      return standing.provisional;
+    case Occasion::kAsked:
+      break;
+  }
+  return true;
+}
+
+bool Rebalancer::may_follow_wishes(const Standing& standing) const {
+  if (!standing.wishes) return false;
+  const WishHold hold = wish_hold(*standing.doc);
+  if (occasion_ == Occasion::kAsked) return may_balance(standing) && hold != WishHold::kData;
+  return occasion_ == Occasion::kOwnGain && hold == WishHold::kNone;
+}
+
 bool Rebalancer::refused_somewhere(const ServiceDoc& doc, uint32_t node) const {
   auto at = std::lower_bound(
       view_.refusals.begin(), view_.refusals.end(), doc.name,
@@ -246,6 +313,10 @@ bool Rebalancer::can_take(const Standing& standing, const Candidates& candidates
                           const Demand& demand, uint32_t node) const {
   const NodeView& view = view_.nodes[node];
   if (candidates.bar[node] != Bar::kNone || view.liveness != Liveness::kAlive || !view.ready)
+    return false;
+  if ((occasion_ == Occasion::kInvited || occasion_ == Occasion::kProvisional) &&
+      (view.invites.empty() ||
+       !std::ranges::binary_search(view.invites, invite_mark(standing.doc->name))))
     return false;
   const uint32_t most = standing.doc->spec.max_replicas_per_node;
   if (most != 0 && counts_[node] >= most) return false;
@@ -267,8 +338,9 @@ void Rebalancer::rank_targets() {
   rank(by_level_, level_with_one_more);
 }
 
-/// `look` for a service without preferences, where it has no copy on some node that can take one:
-/// of these the two that would take it best are enough. Needs `rank_targets`, and `counts_` zero.
+/// `look` for a service without preferences or wishes, where it has no copy on some node that can
+/// take one: of these the two that would take it best are enough. Needs `rank_targets`, and
+/// `counts_` zero.
 void Rebalancer::look_plainly(size_t service, std::optional<Choice>& best) {
   const Standing& standing = standings_[service];
   const Candidates& candidates = eligibility_.of(standing.doc->spec);
@@ -286,7 +358,7 @@ void Rebalancer::look_plainly(size_t service, std::optional<Choice>& best) {
   }
   const bool searched = !targets.empty();
   if (searched && !sources.empty()) {
-    const auto found = best_between(service, sources, targets, 0);
+    const auto found = best_between(service, sources, targets, {});
     if (found && (!best || better(*found, *best))) best = found;
   }
   for (const uint32_t node : sources) counts_[node] = 0;
@@ -301,28 +373,39 @@ void Rebalancer::look(size_t service, std::optional<Choice>& best) {
   const Demand demand(standing.doc->spec);
   count(standing);
   PreferenceTree tree = tree_of(standing, candidates);
-  std::vector<std::vector<uint32_t>> sources(tree.leaves());
-  std::vector<std::vector<uint32_t>> targets(tree.leaves());
+  const std::vector<Unmet> unmet = unmet_of(standing);
+  using Groups = std::map<std::pair<uint32_t, Unmet>, std::vector<uint32_t>>;
+  Groups sources;
+  Groups targets;
   for (uint32_t i = 0; i < view_.nodes.size(); ++i) {
-    if (counts_[i] > 0) sources[tree.leaf(i)].push_back(i);
-    if (can_take(standing, candidates, demand, i)) targets[tree.leaf(i)].push_back(i);
+    if (counts_[i] > 0) sources[{tree.leaf(i), unmet[i]}].push_back(i);
+    if (can_take(standing, candidates, demand, i)) targets[{tree.leaf(i), unmet[i]}].push_back(i);
   }
-  for (uint32_t from = 0; from < tree.leaves(); ++from) {
-    for (uint32_t to = 0; to < tree.leaves(); ++to) {
-      if (sources[from].empty() || targets[to].empty()) continue;
-      const int64_t violated = tree.levels() == 0 ? 0 : tree.gain(from, to);
-      if (violated < 0) continue;
-      const auto found = best_between(service, sources[from], targets[to], violated);
-      if (!found) continue;
-      if (!best || better(*found, *best)) best = found;
+  const bool balances = may_balance(standing);
+  const bool follows_wishes = may_follow_wishes(standing);
+  const auto unstable = [&](uint32_t node) {
+    return view_.nodes[node].stable <= standing.setbacks && occasion_ != Occasion::kAsked;
+  };
+  for (const auto& [from, in_from] : sources) {
+    for (auto [to, in_to] : targets) {
+      Gain gain;
+      gain.wishes = from.second - to.second;
+      gain.violated = tree.levels() == 0 ? 0 : tree.gain(from.first, to.first);
+      if (gain.wishes > Unmet{} && follows_wishes)
+        std::erase_if(in_to, unstable);
+      else if (gain.wishes != Unmet{} || gain.violated < 0 || !balances)
+        continue;
+      if (in_to.empty()) continue;
+      const auto found = best_between(service, in_from, in_to, gain);
+      if (found && (!best || better(*found, *best))) best = found;
     }
   }
   counts_.assign(view_.nodes.size(), 0);
 }
 
+/// `gain`: its wishes and preferences, which all of these pairs share.
 std::optional<Choice> Rebalancer::best_between(size_t service, const std::vector<uint32_t>& sources,
-                                               const std::vector<uint32_t>& targets,
-                                               int64_t violated) {
+                                               const std::vector<uint32_t>& targets, Gain gain) {
   const auto source_order = [&](uint32_t a, uint32_t b) {  // < 0: b is the better source
     if (counts_[a] != counts_[b]) return counts_[a] < counts_[b] ? -1 : 1;
     return compare(given_up(steady_[a], weight(a)), given_up(steady_[b], weight(b)));
@@ -337,9 +420,10 @@ std::optional<Choice> Rebalancer::best_between(size_t service, const std::vector
                                   [&](uint32_t a, uint32_t b) { return target_order(a, b) < 0; });
   const int64_t spread =
       2 * (static_cast<int64_t>(counts_[from]) - static_cast<int64_t>(counts_[to]) - 1);
-  const bool any = defective(Defect::kMovesWithoutGain);
-  if (violated == 0 && spread < 0 && !any) return std::nullopt;
-  if (violated == 0 && spread == 0 && !any && !load_allows(from, to)) {
+  const bool any =
+      gain.wishes > Unmet{} || gain.violated > 0 || defective(Defect::kMovesWithoutGain);
+  if (spread < 0 && !any) return std::nullopt;
+  if (spread == 0 && !any && !load_allows(from, to)) {
     // With unequal weights the pair of least load sums need not be the one that the bar on small
     // gains lets through: look for the pair furthest apart.
     const auto left = [&](uint32_t node) {
@@ -358,7 +442,7 @@ std::optional<Choice> Rebalancer::best_between(size_t service, const std::vector
   }
   Choice choice;
   choice.gain = {
-      violated, spread,
+      gain.wishes, gain.violated, spread,
       minus(given_up(steady_[from], weight(from)), taken_on(use_[to].slots, weight(to)))};
   choice.service = service;
   choice.to = to;
@@ -368,7 +452,7 @@ std::optional<Choice> Rebalancer::best_between(size_t service, const std::vector
     const auto node = standing.where[slot];
     if (!node || (*node != from && source_order(*node, from) != 0)) continue;
     if (!std::binary_search(sources.begin(), sources.end(), *node)) continue;
-    if (violated == 0 && spread == 0 && !any && !load_allows(*node, to)) continue;
+    if (spread == 0 && !any && !load_allows(*node, to)) continue;
     Choice other = choice;
     other.created = standing.created[slot];
     other.hash = standing.targets->slots[slot].slot.hash();
@@ -381,21 +465,21 @@ std::optional<Choice> Rebalancer::best_between(size_t service, const std::vector
 }
 
 /// Needs `rank_targets`.
-template <class Allowed>
-std::optional<Choice> Rebalancer::best_move(const RebalanceLimits& limits, Allowed allowed) {
-  std::optional<Choice> best;
+void Rebalancer::look_at_all(const RebalanceLimits& limits, Occasion occasion,
+                             std::optional<Choice>& best) {
+  occasion_ = occasion;
   counts_.assign(view_.nodes.size(), 0);
   for (size_t i = 0; i < standings_.size(); ++i) {
     const Standing& standing = standings_[i];
-    if (!standing.movable || standing.under_way >= limits.per_service || !allowed(standing))
+    if (!standing.movable || standing.under_way >= limits.per_service ||
+        (!may_balance(standing) && !may_follow_wishes(standing)))
       continue;
-    if (standing.doc->spec.spread_preferences.empty()) {
+    if (standing.doc->spec.spread_preferences.empty() && !standing.wishes) {
       look_plainly(i, best);
     } else {
       look(i, best);
     }
   }
-  return best;
 }
 
 std::vector<Move> Rebalancer::moves(const RebalanceLimits& limits) {
@@ -403,17 +487,19 @@ std::vector<Move> Rebalancer::moves(const RebalanceLimits& limits) {
   uint32_t under_way = 0;
   for (const Standing& standing : standings_) under_way += standing.under_way;
   if (std::ranges::none_of(standings_, &Standing::movable)) return out;
+  const bool invites =
+      std::ranges::any_of(view_.nodes, [](const NodeView& node) { return !node.invites.empty(); });
   while (under_way < limits.per_cluster) {
     rank_targets();
-    std::optional<Choice> best = best_move(
-        limits, [&](const Standing& one) { return one.doc->spec.rebalanced || limits.manual_too; });
-    // Last, so that a destination whose older agent ignores the mark holds up no other move.
-    if (!best && under_way == 0)
-      best = best_move(limits, [](const Standing& one) { return one.provisional; });
+    std::optional<Choice> best;
+    look_at_all(limits, limits.manual_too ? Occasion::kAsked : Occasion::kOwnGain, best);
+    if (invites) look_at_all(limits, Occasion::kInvited, best);
+    if (invites && !best && under_way == 0) look_at_all(limits, Occasion::kProvisional, best);
     if (!best) break;
     Standing& standing = standings_[best->service];
     const SlotKey& slot = standing.targets->slots[best->slot].slot;
-    out.push_back({slot, view_.nodes[best->from].id, view_.nodes[best->to].id});
+    out.push_back(
+        {slot, view_.nodes[best->from].id, view_.nodes[best->to].id, cause_of(best->gain)});
     standing.where[best->slot] = best->to;
     use_[best->from].slots -= 1;
     use_[best->to].slots += 1;
@@ -429,12 +515,19 @@ std::vector<Move> Rebalancer::moves(const RebalanceLimits& limits) {
 Potential Rebalancer::potential() {
   Potential out;
   for (const Standing& standing : standings_) {
+    const std::vector<Unmet> unmet = unmet_of(standing);
+    for (const auto& node : standing.where) {
+      if (!node || is_job(standing.doc->spec)) continue;
+      out.wishes.prefer += unmet[*node].prefer;
+      out.wishes.apart += unmet[*node].apart;
+    }
     if (!is_replicated(*standing.doc)) continue;
     count(standing);
     for (const uint64_t copies : counts_) out.spread += copies * copies;
     if (!standing.doc->spec.spread_preferences.empty())
       out.violated += tree_of(standing, eligibility_.of(standing.doc->spec)).violated();
   }
+  out.wishes.apart /= 2;
   for (uint32_t i = 0; i < use_.size(); ++i) {
     const Wide load = use_[i].slots;
     out.load += static_cast<uint64_t>(load * load * (uint64_t{1} << 32) / weight(i));
@@ -449,6 +542,22 @@ std::vector<Move> rebalance(const PlacementView& view, const Assignment& assignm
   assert(in_order(view));
   assert(assignment.use.size() == view.nodes.size());
   return Rebalancer(view, assignment).moves(limits);
+}
+
+bool would_move_back(PlacementView view, const SlotKey& slot, const NodeId& to) {
+  for (NodeView& node : view.nodes) node.stable = kMaxSetbacks + 1;
+  for (Seat& seat : view.seats) {
+    if (seat.slot.service == slot.service) seat.healthy = true;
+    if (seat.slot == slot) {
+      seat.node = to;
+      seat.provisional = false;
+    }
+  }
+  put_in_order(view);
+  constexpr uint32_t kMost = 100;
+  return std::ranges::any_of(rebalance(view, assign(view), {kMost, kMost}), [&](const Move& move) {
+    return move.slot.service == slot.service && move.from == to;
+  });
 }
 
 Potential potential(const PlacementView& view, const Assignment& assignment) {

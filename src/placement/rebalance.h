@@ -5,6 +5,7 @@
 
 #include "placement/assign.h"
 #include "placement/view.h"
+#include "placement/wishes.h"
 
 namespace kith {
 
@@ -13,6 +14,7 @@ struct Move {
   SlotKey slot;
   NodeId from;
   NodeId to;
+  MoveCause cause = MoveCause::kNone;
   auto operator<=>(const Move&) const = default;
 };
 
@@ -21,12 +23,13 @@ struct Move {
 struct RebalanceLimits {
   uint32_t per_service = 1;
   uint32_t per_cluster = 2;
-  bool manual_too = false;  ///< services that are moved only when somebody asks for it
+  bool manual_too = false;  ///< a user asks, so no move needs another reason
 };
 
 /// What rebalancing lowers, compared in this order. A service's copies that move count at their
 /// destination.
 struct Potential {
+  Unmet wishes;           ///< summed over all copies, each pair that is to be apart once
   uint64_t violated = 0;  ///< copies over or under their preference group's even share
   uint64_t spread = 0;    ///< sum over services and nodes of copies squared
   /// Sum over nodes of load squared / weight, scaled by 2^32 and rounded down for each node: for
@@ -39,10 +42,16 @@ struct Potential {
 /// `assignment` is `assign(view)`. Moves only healthy, lone copies of eager replicated services
 /// that are whole (every slot has a healthy copy of the current generation), and only to nodes
 /// that are alive, ready, active and have room. Each move lowers the potential strictly, so a
-/// series of them ends. A provisional single replica moves only while nothing else does. The caller
-/// waits until membership has been calm for a while.
+/// series of them ends. The caller waits until membership has been calm for a while.
+///
+/// A move for a wish needs a stable node, and may also be of a service under a lease. A move that
+/// depends on other services, by their load or by the room that they leave, needs a node that
+/// invites the service. A provisional single replica moves only while nothing else does.
 [[nodiscard]] std::vector<Move> rebalance(const PlacementView& view, const Assignment& assignment,
                                           const RebalanceLimits& limits = {});
+
+/// Whether the rebalancer would sooner or later take the slot's service away from `to` again.
+[[nodiscard]] bool would_move_back(PlacementView view, const SlotKey& slot, const NodeId& to);
 
 [[nodiscard]] Potential potential(const PlacementView& view, const Assignment& assignment);
 

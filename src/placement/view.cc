@@ -3,6 +3,8 @@
 #include <algorithm>
 #include <tuple>
 
+#include "base/hash.h"
+
 namespace kith {
 namespace {
 
@@ -33,6 +35,10 @@ bool in_order(const PlacementView& view) {
          std::is_sorted(view.services.begin(), view.services.end(), older) &&
          std::is_sorted(view.seats.begin(), view.seats.end(), by_slot) &&
          std::is_sorted(view.refusals.begin(), view.refusals.end(), by_slot_refused);
+}
+
+uint64_t invite_mark(std::string_view service) {
+  return stable_hash(service) >> 32;
 }
 
 std::optional<uint32_t> find_node(const PlacementView& view, const NodeId& id) {

@@ -34,6 +34,11 @@ struct NodeView {
   std::string cannot_encrypt = {};
   bool encrypts_all = false;
   bool cut_off = false;
+  /// The services of which it takes its share now, since it has joined or returned: `invite_mark`,
+  /// ordered.
+  std::vector<uint64_t> invites = {};
+  /// It has been available for `stable_wait` of each number below this one.
+  uint32_t stable = 0;
   bool operator==(const NodeView&) const = default;
 };
 
@@ -50,6 +55,7 @@ struct Seat {
   uint64_t task = 0;  ///< a hash of its id: a slot that is updated may have two copies on one node
   bool exclusive_volumes = false;  ///< as in TaskRecord
   bool provisional = false;        ///< as in TaskRecord
+  uint32_t setbacks = 0;           ///< as in TaskMove
   bool operator==(const Seat&) const = default;
 };
 
@@ -74,6 +80,8 @@ struct PlacementView {
 /// No two nodes have one id, no two refusals one slot and node, no two seats one task besides.
 void put_in_order(PlacementView& view);
 [[nodiscard]] bool in_order(const PlacementView& view);
+
+[[nodiscard]] uint64_t invite_mark(std::string_view service);
 
 /// Index in `view.nodes`, or nothing if `id` is not in the roster. Needs the order.
 [[nodiscard]] std::optional<uint32_t> find_node(const PlacementView& view, const NodeId& id);

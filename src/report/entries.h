@@ -108,7 +108,9 @@ struct Explanation {
     bool chosen = false;
     std::string reason;  ///< why it was passed over, or `chosen`
   };
-  std::vector<Step> walk;  ///< clockwise from the slot's hash
+  std::vector<Step> walk;                      ///< clockwise from the slot's hash
+  std::vector<std::string> unmet_wishes = {};  ///< a sentence for each
+  std::string last_move = {};                  ///< a sentence; empty: the slot has not moved
 };
 
 /// What the hosts that answered have found.
@@ -296,7 +298,7 @@ struct MoveEntry {
   std::string slot;
   std::string from;  ///< names of nodes
   std::string to;
-  bool by_itself = false;  ///< its service is kept even without being asked
+  bool by_itself = false;  ///< it needs no user
 };
 
 /// The message of the pending task that stands for a slot without a copy.

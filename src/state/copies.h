@@ -122,6 +122,7 @@ struct TransferDoc {
   std::string refused = {};  ///< why the source has given up; empty: it has not
   bool for_link = false;     ///< kith makes it, because the source is in CopySet::unlinked
   bool to_unlinked = false;  ///< a user has chosen a target that is in CopySet::unlinked
+  bool for_wish = false;     ///< kith makes it, because the target is a preferred host
   bool operator==(const TransferDoc&) const = default;
 };
 constexpr std::string_view kTransferPrefix = "transfer/";

@@ -154,6 +154,13 @@ bool reserves_by_name(const Value& service) {
   return used;
 }
 
+bool has_placement_wishes(const Value& service) {
+  return std::ranges::any_of(std::array{"spec", "previous"}, [&](const char* spec) {
+    return service[spec]["Labels"][kPreferLabel].present() ||
+           service[spec]["Labels"][kApartLabel].present();
+  });
+}
+
 // Add a row for every field, label, option or document kind that an older agent would ignore or
 // misread. Released names are never changed or removed.
 constexpr std::array kFeatures = {
@@ -184,6 +191,7 @@ constexpr std::array kFeatures = {
     Feature{kNetworkFeature, kNetworkPrefix, [](const Value& doc) { return doc["lan"].present(); }},
     Feature{"endpoint-options", "service/", sets_endpoint_options},
     Feature{"named-resources", "service/", reserves_by_name},
+    Feature{"placement-wishes", "service/", has_placement_wishes},
     Feature{"failover-change", "service/", changes_policy},
     Feature{kShortLeaseFeature, "service/",
             [](const Value& doc) { return doc["spec"]["Labels"][kLeaseLabel].present(); }},

@@ -38,6 +38,9 @@ class FieldPacker {
     pack(name, [&](wire::Packer& to) { to.pack(value); });
   }
   void operator()(std::string_view name, const Ipv4& value) { (*this)(name, value.value); }
+  void operator()(std::string_view name, const TaskMove& value) {
+    if (value.cause != MoveCause::kNone) (*this)(name, value.text());
+  }
   void operator()(std::string_view name, const Mac& value) { (*this)(name, value.number()); }
   template <class T>
   requires std::is_arithmetic_v<T>
@@ -103,6 +106,11 @@ class FieldReader {
     if (const msgpack::object* value = find(name)) good_ = wire::read(*value, out) && good_;
   }
   void operator()(std::string_view name, Ipv4& out) { (*this)(name, out.value); }
+  void operator()(std::string_view name, TaskMove& out) {
+    std::string text;
+    (*this)(name, text);
+    out = TaskMove::parse(text);
+  }
   void operator()(std::string_view name, Mac& out) {
     uint64_t number = out.number();
     (*this)(name, number);
@@ -248,6 +256,8 @@ constexpr auto kInfoFields = [](auto& field, auto& info) {
   field("store_fault", info.store_fault);
   field("unstored", info.unstored);
   field.list("devices", info.devices, kUnfitFields);
+  field("invites", info.invites);
+  field("stable", info.stable);
 };
 
 constexpr auto kSlotFields = [](auto& field, auto& slot) {
@@ -311,6 +321,7 @@ constexpr auto kTaskFields = [](auto& field, auto& task) {
   field("anonymous_names", task.anonymous_names);
   field("frozen", task.frozen);
   field("provisional", task.provisional);
+  field("moved", task.moved);
 };
 
 constexpr auto kContainerFields = [](auto& field, auto& container) {
@@ -470,6 +481,8 @@ Result<NodeInfo> decode_node_info(ByteView bytes) {
     return fail(ErrorCode::kInvalid, "not a node's info: too many ports in use");
   if (info && info->images.size() > kMaxImagesListed)
     return fail(ErrorCode::kInvalid, "not a node's info: too many images");
+  if (info && (info->invites.size() > kMaxInvites || !std::ranges::is_sorted(info->invites)))
+    return fail(ErrorCode::kInvalid, "not a node's info: bad list of invited services");
   if (info && info->unfit.size() > kMaxUnfit)
     return fail(ErrorCode::kInvalid, "not a node's info: too many services that it cannot run");
   if (info && info->generic.size() > kMaxGenericResources)

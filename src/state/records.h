@@ -18,6 +18,7 @@
 #include "state/features.h"
 #include "state/rollout_doc.h"
 #include "state/service_spec.h"
+#include "state/task_move.h"
 
 namespace kith {
 
@@ -198,6 +199,7 @@ struct Unfit {
   bool operator==(const Unfit&) const = default;
 };
 constexpr size_t kMaxPolicyChanges = 256;  ///< that one node confirms at a time
+constexpr size_t kMaxInvites = 4'096;
 constexpr size_t kMaxUnfit = 64;
 constexpr size_t kMaxUnfitCause = 200;
 
@@ -239,6 +241,8 @@ struct NodeInfo {
   std::vector<std::string> unstored = {};
   /// For each service that asks for a GPU or a CDI device: why this host lacks it, or no cause.
   std::vector<Unfit> devices = {};
+  std::vector<uint64_t> invites = {};  ///< as in NodeView
+  uint32_t stable = 0;                 ///< as in NodeView; 0 while no service has a wish
 };
 
 /// Swarm's, in Swarm's order.
@@ -319,6 +323,7 @@ struct TaskRecord {
   bool frozen = false;       ///< by the fencing watchdog, until its lease is confirmed
   /// Its host took the slot because others were still booting, so even a single replica may move.
   bool provisional = false;
+  TaskMove moved = {};
   /// It stands for a slot without a task, and `error` completes "The task ...". Never stored.
   bool waits = false;
 };

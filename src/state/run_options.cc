@@ -231,7 +231,7 @@ Status read_docker_socket(const std::string& value, RunOptions& out) {
   return {};
 }
 
-constexpr std::array<Known, 41> kKnown = {{{"container-name", nullptr},
+constexpr std::array<Known, 43> kKnown = {{{"container-name", nullptr},
                                            {"floating-ip", nullptr},
                                            {"links", nullptr},
                                            {"one-off", nullptr},
@@ -250,6 +250,8 @@ constexpr std::array<Known, 41> kKnown = {{{"container-name", nullptr},
                                            {"volume-max-lag", nullptr},
                                            {"progress-deadline", nullptr},
                                            {"rebalance", nullptr},
+                                           {"prefer", nullptr},
+                                           {"apart", nullptr},
                                            {"pull", nullptr},
                                            {"schedule", nullptr},
                                            {"schedule-exec", nullptr},

@@ -236,22 +236,6 @@ bool below(std::string_view path, std::string_view directory) {
                                path[directory.size()] == '/');
 }
 
-/// Whether what the mount holds exists on one host only, and can change there.
-bool ties_to_host(const MountSpec& mount) {
-  if (mount.type == "bind") {
-    if (mount.read_only || mount.source == "/var/run/docker.sock") return false;
-    constexpr std::array<std::string_view, 4> kTheHostsOwn = {"/proc", "/sys", "/dev", "/run"};
-    return std::none_of(kTheHostsOwn.begin(), kTheHostsOwn.end(),
-                        [&](std::string_view directory) { return below(mount.source, directory); });
-  }
-  // An anonymous volume does not pin its slot: on another host the slot gets another one.
-  if (mount.type != "volume" || mount.source.empty()) return false;
-  if (!mount.driver.empty() && mount.driver != "local") return false;
-  const auto type = mount.driver_options.find("type");
-  if (type == mount.driver_options.end()) return true;
-  return !type->second.starts_with("nfs") && type->second != "cifs";
-}
-
 void read_failover(const Value& labels, ServiceSpec& spec) {
   const bool tied = std::any_of(spec.mounts.begin(), spec.mounts.end(), ties_to_host);
   // Of a job every slot is to complete, on whatever host.
@@ -307,6 +291,21 @@ void read_dependencies(ServiceSpec& spec) {
     if (entry.ends_with(":healthy")) on.until = Dependency::Until::kHealthy;
     if (entry.ends_with(":completed")) on.until = Dependency::Until::kCompleted;
   }
+}
+
+/// The entries between its commas, without blanks around them. The API checks them.
+std::vector<std::string> entries_of(const ServiceSpec& spec, const char* name) {
+  const auto label = spec.labels.find(name);
+  if (label == spec.labels.end()) return {};
+  std::vector<std::string> out;
+  const std::string_view text = label->second;
+  for (size_t at = 0; at <= text.size() && out.size() <= kMaxWishes;) {
+    std::string_view entry = text.substr(at, text.find(',', at) - at);
+    at += entry.size() + 1;
+    entry.remove_prefix(std::min(entry.size(), entry.find_first_not_of(' ')));
+    out.emplace_back(entry.substr(0, entry.find_last_not_of(' ') + 1));
+  }
+  return out;
 }
 
 void read_stop_timeout(ServiceSpec& spec) {
@@ -371,6 +370,21 @@ void erase_field(Json& object, std::string_view name) {
 }
 
 }  // namespace
+
+bool ties_to_host(const MountSpec& mount) {
+  if (mount.type == "bind") {
+    if (mount.read_only || mount.source == "/var/run/docker.sock") return false;
+    constexpr std::array<std::string_view, 4> kTheHostsOwn = {"/proc", "/sys", "/dev", "/run"};
+    return std::none_of(kTheHostsOwn.begin(), kTheHostsOwn.end(),
+                        [&](std::string_view directory) { return below(mount.source, directory); });
+  }
+  // An anonymous volume does not pin its slot: on another host the slot gets another one.
+  if (mount.type != "volume" || mount.source.empty()) return false;
+  if (!mount.driver.empty() && mount.driver != "local") return false;
+  const auto type = mount.driver_options.find("type");
+  if (type == mount.driver_options.end()) return true;
+  return !type->second.starts_with("nfs") && type->second != "cifs";
+}
 
 std::optional<Duration> duration_from(std::string_view text) {
   constexpr std::array<std::pair<std::string_view, Duration>, 4> kUnits = {
@@ -440,6 +454,8 @@ Result<ServiceSpec> parse_service_spec(std::string_view json) {
   spec.rebalanced = spec.replicas != 1;
   read_own_labels(labels, spec);
   read_dependencies(spec);
+  spec.prefer = entries_of(spec, kPreferLabel);
+  spec.apart = entries_of(spec, kApartLabel);
   read_stop_timeout(spec);
   read_schedule(container, spec);
   read_network_options(root, spec);

@@ -166,10 +166,22 @@ struct ServiceSpec {
   bool preserves_client_ip = false;
   OverlayUse overlay = OverlayUse::kNone;
   ScheduleLabels schedule = {};
+  std::vector<std::string> prefer = {};  ///< the constraints of io.kith.prefer, as written
+  std::vector<std::string> apart = {};   ///< the services of io.kith.apart, as written
 };
 
 constexpr uint32_t kMaxReplicas = 10'000;
 constexpr const char* kRebalanceLabel = "io.kith.rebalance";
+constexpr const char* kPreferLabel = "io.kith.prefer";
+constexpr const char* kApartLabel = "io.kith.apart";
+constexpr size_t kMaxWishes = 256;  ///< entries of each of those two
+
+/// It has io.kith.rebalance=manual, which says more than the default for one replica.
+[[nodiscard]] inline bool is_moved_by_hand(const ServiceSpec& spec) {
+  return !spec.rebalanced && spec.labels.contains(kRebalanceLabel);
+}
+/// Whether what the mount holds exists on one host only, and can change there.
+[[nodiscard]] bool ties_to_host(const MountSpec& mount);
 
 /// Its slots run until they have completed, once.
 [[nodiscard]] inline bool is_job(const ServiceSpec& spec) {

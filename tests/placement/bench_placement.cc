@@ -168,6 +168,7 @@ void seat_all(PlacementView& view, const Row& row, const Targets& targets) {
 
 /// Moves until even; counts those that did not lessen the imbalance.
 Targets hand_back(PlacementView& view, Score& score) {
+  invite_all(view);
   Assignment assignment = assign(view);
   for (auto moves = rebalance(view, assignment); !moves.empty();
        moves = rebalance(view, assignment)) {

@@ -1,5 +1,6 @@
 #pragma once
 
+#include <algorithm>
 #include <string>
 #include <vector>
 
@@ -71,6 +72,14 @@ inline void settle(PlacementView& view, const Assignment& assignment) {
     }
   }
   put_in_order(view);
+}
+
+/// As if every node had just joined or returned.
+inline void invite_all(PlacementView& view) {
+  std::vector<uint64_t> marks;
+  for (const ServiceDoc& doc : view.services) marks.push_back(invite_mark(doc.name));
+  std::ranges::sort(marks);
+  for (NodeView& node : view.nodes) node.invites = marks;
 }
 
 /// The move is done: the copy is on its new node only.

@@ -160,7 +160,9 @@ TEST_CASE("placer: after any changes it says what assign says") {
   for (uint64_t seed = 1; seed <= 3000; ++seed) {
     CAPTURE(seed);
     Rng rng(seed);
-    Pair pair(random_view(rng));
+    PlacementView first = random_view(rng);
+    if (seed % 2 == 0) draw_wishes(first, rng);
+    Pair pair(first);
     REQUIRE(pair.agree());
     for (int step = 0; step < 12; ++step) {
       CAPTURE(step);

@@ -66,4 +66,12 @@ inline PlacementView random_view(Rng& rng, bool weights = true) {
   return view;
 }
 
+inline void draw_wishes(PlacementView& view, Rng& rng) {
+  for (ServiceDoc& doc : view.services) {
+    if (rng.chance(1, 4) && doc.spec.mode != ServiceMode::kGlobal)
+      doc.spec.prefer = {rng.chance(1, 2) ? "node.labels.zone==a" : "node.hostname==n2"};
+    if (rng.chance(1, 4)) doc.spec.apart = {"s" + std::to_string(rng.below(4))};
+  }
+}
+
 }  // namespace kith::test

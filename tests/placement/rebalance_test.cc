@@ -29,6 +29,7 @@ PlacementView scattered(Rng& rng, bool weights) {
   std::erase_if(view.seats, [&](const Seat& copy) { return !find_node(view, copy.node); });
   put_in_order(view);
   settle(view, assign(view));
+  invite_all(view);
   return view;
 }
 
@@ -175,6 +176,7 @@ size_t unseated(const Assignment& assignment) {
 
 /// Carries moves out until none is left; how many there were.
 size_t run_out(PlacementView& view, size_t most = 2000) {
+  invite_all(view);
   for (size_t done = 0; done < most; ++done) {
     const auto moves = rebalance(view, assign(view), {1, 1});
     if (moves.empty()) return done;
@@ -240,6 +242,25 @@ TEST_CASE("rebalance: chooses as a naive search of all moves does") {
   CHECK(moved > 1000);
 }
 
+TEST_CASE("rebalance: without an invitation, other services decide no move") {
+  for (uint64_t seed = 1; seed <= 500; ++seed) {
+    CAPTURE(seed);
+    Rng rng(seed);
+    PlacementView view = scattered(rng, true);
+    for (NodeView& node : view.nodes) node.invites.clear();
+    const auto moving = [](const PlacementView& one) {
+      const auto moves = rebalance(one, assign(one), {1, 100});
+      return std::ranges::any_of(
+          moves, [&](const Move& move) { return move.slot.service == one.services[0].name; });
+    };
+    PlacementView alone = view;
+    alone.services.resize(1);
+    if (std::ranges::all_of(assign(view).services.at(view.services[0].name).slots,
+                            &SlotTarget::seated))
+      CHECK(moving(view) == moving(alone));
+  }
+}
+
 TEST_CASE("rebalance: a node that returns empty gets its share back one move at a time") {
   PlacementView view = cluster(5);
   for (int s = 0; s < 10; ++s) view.services.push_back(service("s" + std::to_string(s), 4));
@@ -249,6 +270,8 @@ TEST_CASE("rebalance: a node that returns empty gets its share back one move at 
   CHECK(rebalance(view, assign(view)).empty());
   view.nodes[4].liveness = Liveness::kAlive;
   CHECK(assign(view).use[4].slots == 0);
+  CHECK(rebalance(view, assign(view)).empty());
+  invite_all(view);
   size_t steps = 0;
   for (;; ++steps) {
     const auto moves = rebalance(view, assign(view), {1, 1});
@@ -385,6 +408,7 @@ TEST_CASE("rebalance: leaves alone what may not move") {
     view.services = {web};
     view.seats = {seat(web, 1, 1), seat(web, 2, 1), seat(web, 3, 1)};
     row.change(view);
+    invite_all(view);
     CHECK(rebalance(view, assign(view)).empty() != row.moves);
   }
 }
@@ -412,6 +436,7 @@ TEST_CASE("rebalance: work that does not come up drives away nothing that runs")
   failing.healthy = false;
   view.seats.push_back(failing);
   put_in_order(view);
+  invite_all(view);
   CHECK(rebalance(view, assign(view)).empty());
   for (Seat& copy : view.seats) copy.healthy = true;  // now it is load like any other
   const auto moves = rebalance(view, assign(view), {1, 1});
@@ -442,6 +467,9 @@ TEST_CASE("rebalance: for load alone, by weight") {
       view.services.push_back(service("s" + std::to_string(10 + i), 1));
       view.seats.push_back(seat(view.services.back(), 1, i < row.load_a ? 1 : 2));
     }
+    CHECK(rebalance(view, assign(view)).empty());
+    CHECK(rebalance(view, assign(view), {1, 1, true}).empty() != row.moves);
+    invite_all(view);
     const auto moves = rebalance(view, assign(view));
     CHECK(moves.empty() != row.moves);
     for (const Move& move : moves) CHECK(move.to == node_id(2));
@@ -527,6 +555,8 @@ TEST_CASE("rebalance: single replicas move only if they are provisional, and one
   CHECK(moves().empty());
   for (const size_t i : {1, 3, 4}) view.seats[i].provisional = true;
   view.services[4].spec.labels[kRebalanceLabel] = "manual";
+  CHECK(moves().empty());
+  invite_all(view);
   std::set<std::string> moved;
   for (auto next = moves(); !next.empty(); next = moves()) {
     REQUIRE(next.size() == 1);

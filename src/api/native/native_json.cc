@@ -267,7 +267,9 @@ std::string explanation_json(const Explanation& explanation) {
   return dump(Json{{"slot", explanation.slot},
                    {"verdict", explanation.verdict},
                    {"seats", std::move(seats)},
-                   {"walk", std::move(walk)}});
+                   {"walk", std::move(walk)},
+                   {"unmet_wishes", explanation.unmet_wishes},
+                   {"last_move", explanation.last_move}});
 }
 
 std::string moves_json(std::span<const MoveEntry> moves) {

@@ -64,6 +64,7 @@ Result<Explanation> PublicView::explain(const SlotKey& slot) const {
   auto out = cluster_.explain(slot);
   if (!out) return out;
   hide_refusal(out->verdict);
+  for (std::string& wish : out->unmet_wishes) hide_refusal(wish);
   for (Explanation::Seat& seat : out->seats) hide_detail(seat.note);
   for (Explanation::Step& step : out->walk) hide_refusal(step.reason);
   return out;
@@ -80,7 +81,7 @@ std::vector<ConflictEntry> PublicView::conflicts() const {
 }
 
 ClusterEvent public_event(ClusterEvent event) {
-  if (event.type != "task") return event;
+  if (event.type != "task" || event.action == "move") return event;
   const std::string node = event.attributes["node"];
   event.text = event.name + " " + event.action + " on " + node;
   event.attributes = {{"node", node}};

@@ -7,6 +7,7 @@
 #include "base/json.h"
 #include "base/suggest.h"
 #include "io/time_zones.h"
+#include "placement/wishes.h"
 #include "schedules/service_schedule.h"
 #include "snapshots/label.h"
 #include "state/cluster_socket.h"
@@ -122,6 +123,8 @@ Answer<void> check_kith_labels(const Json& spec) {
   Status checked = check_label_names(all);
   if (checked) checked = check_socket_label(spec);
   if (checked) checked = check_schedule_labels(spec);
+  if (checked && (all.contains(kPreferLabel) || all.contains(kApartLabel)))
+    if (const auto parsed = parse_service_spec(dump(spec))) checked = check_wishes(*parsed);
   if (const auto modes = snapshot_modes(dump(spec)); checked && !modes)
     checked = fail(modes.error());
   if (const std::string copies(kCopiesLabel);
@@ -132,7 +135,8 @@ Answer<void> check_kith_labels(const Json& spec) {
                        " is a label of the service, and copies nothing as a label of its "
                        "containers. Put it under deploy.labels, or use --label");
   const Json& of_containers = at(at(at(spec, "TaskTemplate"), "ContainerSpec"), "Labels");
-  for (const char* label : {kFloatingLabel, kPortAddressesLabel, kClientIpLabel})
+  for (const char* label :
+       {kFloatingLabel, kPortAddressesLabel, kClientIpLabel, kPreferLabel, kApartLabel})
     if (checked && !all.contains(label) && !at(of_containers, label).is_null())
       checked = fail(ErrorCode::kInvalid,
                      std::string(label) +

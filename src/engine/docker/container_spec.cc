@@ -64,6 +64,7 @@ Json labels_of(const StartTask& task, const Json& container) {
   labels[kServiceIdLabel] = task.service_id;
   labels[kGenerationLabel] = std::to_string(task.generation);
   labels[kTermLabel] = std::to_string(task.term);
+  if (!task.moved.empty()) labels[kMovedLabel] = task.moved;
   return labels;
 }
 

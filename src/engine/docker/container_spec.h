@@ -17,6 +17,7 @@ constexpr std::string_view kSlotLabel = "io.kith.slot";  ///< index, or node id 
 constexpr std::string_view kServiceIdLabel = "io.kith.service_id";
 constexpr std::string_view kGenerationLabel = "io.kith.generation";
 constexpr std::string_view kTermLabel = "io.kith.term";
+constexpr std::string_view kMovedLabel = "io.kith.moved";
 /// The generic resources that the task was given: a list in JSON. None if it asked for none.
 constexpr std::string_view kGenericLabel = "io.kith.generic";
 /// The image as the spec names it, on a container that was created from a pinned image.

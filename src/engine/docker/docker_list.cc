@@ -106,6 +106,7 @@ Result<ContainerInfo> labelled_info(std::string container, const Json& labels) {
   info.image = text(at(labels, kImageNameLabel));
   info.generation = number<Generation>(text(at(labels, kGenerationLabel.data())));
   info.term = number<Term>(text(at(labels, kTermLabel.data())));
+  info.moved = text(at(labels, kMovedLabel.data()));
   for (const Json& one : Json::parse(text(at(labels, kGenericLabel.data())), nullptr, false))
     if (one.is_string()) info.generic.push_back(one.get<std::string>());
   return info;

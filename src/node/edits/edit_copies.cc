@@ -39,12 +39,14 @@ Result<std::optional<Drafted>> draft_transfer(const MoveSlot& edit, const Catalo
   auto transfer = plan_transfer(view, plan, wish);
   if (!transfer) return fail(transfer.error());
   const CopySet* set = plan.copy_set_of(edit.slot);
-  if (edit.for_link && (!*transfer || (*transfer)->mode != TransferDoc::Mode::kCarry ||
-                        set == nullptr || set->transfer))
+  const bool by_kith = edit.for_link || edit.for_wish;
+  if (by_kith && (!*transfer || (*transfer)->mode != TransferDoc::Mode::kCarry || set == nullptr ||
+                  set->transfer))
     return fail(ErrorCode::kConflict, edit.slot.text() + " cannot move with all its writes now");
   if (!*transfer) return std::nullopt;
   (*transfer)->for_link = edit.for_link;
-  (*transfer)->to_unlinked = !edit.for_link && set != nullptr && set->unlinked.contains(edit.to);
+  (*transfer)->for_wish = edit.for_wish;
+  (*transfer)->to_unlinked = !by_kith && set != nullptr && set->unlinked.contains(edit.to);
   for (const auto& [node, entry] : catalog.roster())
     if (const NodeInfo* info = catalog.info(node);
         info != nullptr && std::ranges::count(info->capabilities.features, kCopiesFeature) == 0)

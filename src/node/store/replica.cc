@@ -211,10 +211,18 @@ void Replica::apply(const ObservedEffects& effects, Now now) {
 void Replica::note_task(const TaskRecord* before, const TaskRecord& after, Now now) {
   const bool worth = after.state >= TaskState::kStarting || !after.error.empty();
   const bool news = before == nullptr || before->state != after.state;
-  if (!ctx_.life.synced || !worth || !news) return;
+  // Later tasks on that host inherit the move.
+  const bool moves =
+      before == nullptr && after.moved.cause != MoveCause::kNone && after.moved.at == after.created;
+  if (!ctx_.life.synced || (!moves && (!worth || !news))) return;
   const std::string state(to_string(after.state));
   const std::string node =
       after.node == ctx_.self() ? ctx_.setup.name : catalog_.name_of(after.node);
+  if (moves)
+    ctx_.events.note("task", "move", after.id, after.slot.text(),
+                     after.slot.text() + " moves " + after.moved.words(node), now,
+                     {{"node", node}, {"from", after.moved.from}});
+  if (!worth) return;
   std::string text = after.slot.text() + " " + state + " on " + node;
   if (!after.error.empty()) text += ": " + after.error;
   if (after.backing_off) text += ", " + after.message;

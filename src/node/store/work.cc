@@ -16,6 +16,7 @@ namespace {
 /// Where so many that are alive do not start a slot, one more would not either; and every node that
 /// has a place watches the slot.
 constexpr uint32_t kLastPlace = 16;
+constexpr uint32_t kMostPlanned = 100;
 
 /// Whether a copy that `node` has may go on there, though none would be placed there now.
 bool may_keep(const NodeView& node, const ServiceSpec& spec) {
@@ -60,6 +61,8 @@ NodeView node_view(const RosterDoc& doc, const NodeInfo* info, Liveness liveness
   node.memory_bytes = info->memory_bytes;
   node.generic = count_reservable(info->generic);
   node.weight = info->weight;
+  node.invites = info->invites;
+  node.stable = info->stable;
   return node;
 }
 
@@ -154,7 +157,7 @@ void Work::tell_of_tasks(const NodeId& id, const Catalog& catalog) {
     if (at(before, *task) != task.get())
       placer_.set_seat({task->slot, id, task->service_id, task->generation, task->term,
                         healthy(*task), task->moving, task->created, stable_hash(task->id),
-                        task->exclusive_volumes, task->provisional});
+                        task->exclusive_volumes, task->provisional, task->moved.setbacks});
   before = std::move(seated);
   if (before.empty()) seated_.erase(id);
 
@@ -271,8 +274,15 @@ Instant Work::vacant_since(const SlotKey& slot) const {
 }
 
 std::vector<Move> Work::planned_moves() const {
-  constexpr uint32_t kMost = 100;
-  return rebalance(view(), assignment(), {kMost, kMost, true});
+  return rebalance(view(), assignment(), {kMostPlanned, kMostPlanned, true});
+}
+
+std::vector<Move> Work::automatic_moves() const {
+  return rebalance(view(), assignment(), {kMostPlanned, kMostPlanned});
+}
+
+bool Work::at_rest() const {
+  return calm_ && moves_.empty() && std::ranges::none_of(view().seats, &Seat::moving);
 }
 
 /// Of what a host cannot have twice: its ports and devices.

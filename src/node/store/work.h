@@ -60,8 +60,12 @@ class Work {
                                     const std::vector<SlotKey>& concerns);
   /// All that would make it even, one after the other, of services that are left alone too.
   [[nodiscard]] std::vector<Move> planned_moves() const;
-  /// Moves that wait for calm, or are under way.
-  [[nodiscard]] bool unbalanced() const { return !moves_.empty(); }
+  /// Those that need no user.
+  [[nodiscard]] std::vector<Move> automatic_moves() const;
+  /// That may begin now.
+  [[nodiscard]] std::span<const Move> moves() const { return moves_; }
+  /// Membership is calm, and no move is due or under way.
+  [[nodiscard]] bool at_rest() const;
 
   /// The records of a node that is dead, has left, or is not in the roster.
   [[nodiscard]] bool hidden(const NodeId& node) const;

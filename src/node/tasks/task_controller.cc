@@ -7,6 +7,7 @@
 #include "engine/plan.h"
 #include "engine/volume_retention.h"
 #include "node/engine_state.h"
+#include "node/store/moves.h"
 #include "node/store/replica.h"
 #include "node/store/work.h"
 
@@ -27,9 +28,50 @@ void TaskController::reconcile(Now now) {
   add_takeovers(situation, now);
   situation.unreadable = ctx_.store.compatibility().unreadable_services();
   for (const auto& controller : ctx_.controllers) controller->amend(situation);
+  make_way(situation, now.mono);
+  name_moves(situation, now);
   ReconcileEffects effects;
   reconciler_.update(std::move(situation), now, effects);
   carry_out(effects, now);
+}
+
+/// A task under a lease stops before its successor starts. If the slot then starts here again, the
+/// next attempt waits, since each one is an outage.
+void TaskController::make_way(Situation& situation, Instant now) {
+  std::erase_if(made_way_, [&](const auto& one) {
+    const SlotTarget* slot = work_.assignment().find(one.first);
+    return slot == nullptr ||
+           (slot->seated && slot->target != ctx_.self() &&
+            running_task(ctx_.catalog, one.first.service, slot->target) != nullptr);
+  });
+  next_way_ = kNever;
+  for (const Move& move : work_.moves()) {
+    const auto facts = situation.slots.find(move.slot);
+    if (move.from != ctx_.self() || facts == situation.slots.end() ||
+        !needs_lease(*situation.services.at(move.slot.service)))
+      continue;
+    MadeWay& last = made_way_[move.slot];
+    if (now < last.not_before) {
+      facts->second.move_to = {};
+      next_way_ = std::min(next_way_, last.not_before);
+      continue;
+    }
+    last.not_before = now + stable_wait(last.attempts++);
+    facts->second.target = move.to;
+    facts->second.place.reset();
+  }
+}
+
+void TaskController::name_moves(Situation& situation, Now now) const {
+  for (auto& [slot, facts] : situation.slots) {
+    const SlotTarget* target = work_.assignment().find(slot);
+    if (target == nullptr || (target->seated && facts.move_to != ctx_.self())) continue;
+    const auto planned = std::ranges::find(work_.moves(), slot, &Move::slot);
+    const MoveCause cause = takeovers_.contains(slot)        ? MoveCause::kRequested
+                            : planned != work_.moves().end() ? planned->cause
+                                                             : MoveCause::kNone;
+    facts.moved = move_here(slot, cause, ctx_.catalog, work_, ctx_.self(), now.wall);
+  }
 }
 
 void TaskController::handle(const HostEvent& event, Now now) {
@@ -45,6 +87,10 @@ void TaskController::run_timers(Now now) {
 }
 
 void TaskController::advance(Now now) {
+  if (now.mono >= next_way_) {
+    next_way_ = kNever;
+    ctx_.pass.request();
+  }
   ReconcileEffects effects;
   for (const std::string& id : starts_.unstartable()) reconciler_.withdraw(id, now, effects);
   carry_out(effects, now);
@@ -122,7 +168,7 @@ void TaskController::document_changed(const std::string& key, const ServiceDoc* 
 }
 
 Instant TaskController::next_deadline() const {
-  return std::min(reconciler_.next_deadline(), starts_.next_deadline());
+  return std::min({reconciler_.next_deadline(), starts_.next_deadline(), next_way_});
 }
 
 void TaskController::report(StatusReport& report) const {
@@ -158,17 +204,14 @@ std::string TaskController::stays(const ServiceDoc& service, const SlotKey& slot
   const bool manual = spec.failover == Failover::kManual;
   if (spec.failover != Failover::kEager && !manual)
     return "its service's failover is neither eager nor manual";
-  const auto stays_put = [&](const Seat& seat) {
-    return seat.slot == slot && seat.exclusive_volumes;
-  };
-  if (spec.rebalanced && !manual && std::ranges::none_of(work_.view().seats, stays_put))
-    return "its service is rebalanced automatically, which would move it back; give the service "
-           "the label io.kith.rebalance=manual first";
   if (!rollout_over(service, ctx_.catalog.rollout_of(service), {}))
     return "its service is being updated";
   const SlotTarget* target = work_.assignment().find(slot);
   if (target == nullptr || !target->seated) return "it is not running";
-  return target->target == ctx_.self() ? "it runs here" : "";
+  if (target->target == ctx_.self()) return "it runs here";
+  if (!would_move_back(work_.view(), slot, ctx_.self())) return {};
+  return "kith would move it back, to spread the replicas or to meet io.kith.prefer or "
+         "io.kith.apart; give the service the label io.kith.rebalance=manual first";
 }
 
 Status TaskController::take_over(const SlotKey& slot, Now now) {

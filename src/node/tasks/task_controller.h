@@ -54,8 +54,16 @@ class TaskController final : public Controller, public LocalTasks {
   void renewed(std::span<const Lease> leases, Now now) override;
 
  private:
+  struct MadeWay {
+    uint32_t attempts = 0;
+    Instant not_before = Instant::min();
+  };
+
   [[nodiscard]] std::string stays(const ServiceDoc& service, const SlotKey& slot) const;
   void add_takeovers(Situation& situation, Now now);
+  void make_way(Situation& situation, Instant now);
+  /// Sets SlotFacts::moved of the slots that this host may start.
+  void name_moves(Situation& situation, Now now) const;
   void carry_out(ReconcileEffects& effects, Now now);
 
   Context& ctx_;
@@ -64,6 +72,8 @@ class TaskController final : public Controller, public LocalTasks {
   StartQueue starts_;
   LateHosts late_hosts_;
   std::map<SlotKey, Instant> takeovers_;  ///< somebody asked for them; until when they are tried
+  std::map<SlotKey, MadeWay> made_way_;
+  Instant next_way_ = kNever;
 };
 
 }  // namespace kith
