@@ -16,6 +16,7 @@ std::vector<std::unique_ptr<Checker>> all_checkers() {
   all.push_back(check_documents());
   all.push_back(check_slots());
   all.push_back(check_starts());
+  all.push_back(check_moves());
   all.push_back(check_stops());
   all.push_back(check_takeovers());
   all.push_back(check_leases());

@@ -287,6 +287,7 @@ void FakeEngine::start(const StartTask& command) {
   made.info.service_id = command.service_id;
   made.info.generation = command.generation;
   made.info.term = command.term;
+  made.info.moved = command.moved;
   made.info.image = image;
   made.info.run_until = command.run_until;
   made.info.freezes = command.freezes;

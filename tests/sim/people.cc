@@ -60,7 +60,8 @@ void edit_named(World& world, size_t host, const std::string& name, Rng& rng) {
   const auto replicas = static_cast<uint32_t>(rng.below(std::max(world.size(), kMostReplicas)));
   const auto& services = world.host(host).node().catalog().services();
   const auto known = services.find(name);
-  if (known == services.end()) return create(world, host, World::spec(name, replicas, image));
+  if (known == services.end())
+    return create(world, host, with_wishes(world, World::spec(name, replicas, image), rng));
   if (rng.chance(1, 4)) return (void)world.edit(host, RemoveService{known->second->id});
   if ((name == "stored" || name == "sharer") && rng.chance(1, 3)) {
     const SlotKey slot{name, 1 + replicas / 2, {}};
@@ -72,10 +73,28 @@ void edit_named(World& world, size_t host, const std::string& name, Rng& rng) {
   auto update =
       world.edit_of(host, name, replicas, rng.chance(1, 2) ? std::optional(next) : std::nullopt);
   std::get<UpdateService>(*update).rollback = !stops && rng.chance(1, 6);
+  std::string& spec = std::get<UpdateService>(*update).spec_json;
+  spec = with_wishes(world, spec, rng);
   send(world, host, std::move(*update));
 }
 
 }  // namespace
+
+std::string with_wishes(const World& world, std::string spec, Rng& rng) {
+  const auto add = [&](const std::string& label, const std::string& value) {
+    const std::string entry = "\"" + label + "\":\"" + value + "\"";
+    const std::string labels = R"("Labels":{)";
+    if (const size_t at = spec.find(labels); at != std::string::npos)
+      spec.insert(at + labels.size(), entry + ",");
+    else
+      spec.insert(1, labels + entry + "},");
+  };
+  if (rng.chance(1, 4) && spec.find("Global") == std::string::npos)
+    add(kPreferLabel, (rng.chance(3, 4) ? "node.hostname==" : "node.hostname!=") +
+                          world.host(rng.below(world.size())).name());
+  if (rng.chance(1, 4)) add(kApartLabel, kServices[rng.below(kServices.size())]);
+  return spec;
+}
 
 void edit_service(World& world, size_t host, Rng& rng) {
   edit_named(world, host, kServices[rng.below(kServices.size())], rng);

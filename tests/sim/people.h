@@ -30,4 +30,7 @@ std::optional<NodeId> remove_the_down(World& world, size_t host);
 /// `kith start --alone --yes` for all that has copies.
 void start_alone(World& world, size_t host);
 
+/// Now and then with io.kith.prefer, io.kith.apart or both.
+[[nodiscard]] std::string with_wishes(const World& world, std::string spec, Rng& rng);
+
 }  // namespace kith::sim::people

@@ -35,7 +35,7 @@ void edit_copied_service(World& world, size_t host, Rng& rng) {
   const std::string who = world.host(host).name() + ": " + name;
   if (service == node.catalog().services().end()) {
     world.tell(who + " is created with " + std::to_string(copies) + " copies");
-    (void)world.edit(host, CreateService{copied_spec(name, copies)});
+    (void)world.edit(host, CreateService{with_wishes(world, copied_spec(name, copies), rng)});
   } else if (what < 15) {
     world.tell(who + " is moved to " + world.host(to).name() + (what < 2 ? " with --no-copy" : ""));
     (void)world.edit(host, MoveSlot{{name, 1, {}}, world.host(to).id(), what < 2});
