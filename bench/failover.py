@@ -1,7 +1,8 @@
 """A host's link is cut: seconds until all 10 replicas run on the others, Swarm and kith on the same five hosts.
 
-    ./run bench failover [swarm] [kith] [--cuts N] [--image-mb N] [--health]
+    ./run bench failover [swarm] [kith] [--cuts N] [--image-mb N] [--health] [--against BINARY]
 
+`--against` adds a run of that binary of kith.
 `--image-mb` adds a second measurement, in which one of the replicas has an image of that size that only the lost host pulled to run it.
 `--health` adds one in which a single replica loses its host's link: seconds until its published port answers again, in turn without a
 health check and with one at Docker's default interval. The program needs half a second to listen, so a check at its start fails.

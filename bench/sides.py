@@ -63,13 +63,25 @@ class Kith:
 
     def at_rest(self):
         """No rebalancing is due. A move that is under way at a cut would pass for a fast failover."""
-        return not self.lab[0].kith.get("/kith/v1/moves")
+        return not any(move["by_itself"] for move in self.lab[0].kith.get("/kith/v1/moves"))
 
     def victims(self):
         return self.lab.names
 
     def down(self):
         pass
+
+
+def other_kith(binary):
+    class Other(Kith):
+        name = "other"
+
+        def __init__(self, lab):
+            for host in lab:
+                host.binary = binary
+            super().__init__(lab)
+
+    return Other
 
 
 def create(side, service, replicas, *command, host=None, options=()):
@@ -95,6 +107,8 @@ def sides(argv):
     chosen = [known[arg] for arg in argv if arg in known] or [Swarm, Kith]
     if Kith in chosen:
         kith_binary()
+    if "--against" in argv:
+        chosen.append(other_kith(os.path.abspath(argv[argv.index("--against") + 1])))
     return chosen
 
 
@@ -113,6 +127,8 @@ def ratio(results):
     if {"swarm", "kith"} <= results.keys():
         swarm, kith = (statistics.median(results[name]) for name in ("swarm", "kith"))
         print(f"  kith takes {kith / swarm:.2f} of Swarm's time (median), {max(results['kith']) / max(results['swarm']):.2f} (worst)")
+    if {"other", "kith"} <= results.keys():
+        print(f"  kith takes {statistics.median(results['kith']) / statistics.median(results['other']):.2f} of the other binary's time (median)")
 
 
 def timed(action):
