@@ -244,6 +244,22 @@ TEST_CASE("container info: the grace that a container was created with") {
   CHECK(grace_of(int64_t{1} << 62) == kMaxGrace);
 }
 
+TEST_CASE("container info: an exit makes no container unhealthy, unless its probes have failed") {
+  const auto health_after = [](int failed_probes, const Json& log) {
+    const Json health = {{"Status", "unhealthy"}, {"FailingStreak", failed_probes}, {"Log", log}};
+    const Json inspected = {{"Id", "c1"},
+                            {"State", {{"Status", "exited"}, {"ExitCode", 3}, {"Health", health}}},
+                            {"Config", {{"Labels", {{kTaskLabel, "t1"}, {kServiceLabel, "web"}}}}}};
+    const auto info = container_info(inspected.dump());
+    REQUIRE(info);
+    CHECK(info->exit_code == 3);
+    return info->health;
+  };
+  CHECK(health_after(0, Json::array()) == Health::kStarting);
+  CHECK(health_after(1, Json::parse(R"([{"ExitCode":0},{"ExitCode":1}])")) == Health::kHealthy);
+  CHECK(health_after(3, Json::parse(R"([{"ExitCode":1}])")) == Health::kUnhealthy);
+}
+
 TEST_CASE("container spec: labels give what Docker's spec has no word for") {
   Json spec = service({}, Json::object());
   spec["Labels"] = {{"io.kith.privileged", "true"},

@@ -38,8 +38,9 @@ Health health_of(const std::string& status) {
   return Health::kNone;
 }
 
-/// Pausing a container marks it unhealthy, without an event, until a probe passes again (moby,
-/// container/health.go, CloseMonitorChannel). The count of failed probes tells the two apart.
+/// A pause or an exit marks a container unhealthy, without an event, until a probe passes again
+/// (moby, container/health.go, CloseMonitorChannel). The count of failed probes tells the two
+/// apart.
 Health probed_health(const Json& health, const Json& check) {
   constexpr int kDefaultRetries = 3;
   const Json& streak = at(health, "FailingStreak");
@@ -186,7 +187,7 @@ Result<ContainerInfo> container_info(const std::string& inspected) {
   info->marked_completed = marks_completion(at(json, "Name"));
   info->status = status_of(text(at(state, "Status")));
   info->health = health_of(text(at(at(state, "Health"), "Status")));
-  if (info->health == Health::kUnhealthy && info->status != ContainerStatus::kExited) {
+  if (info->health == Health::kUnhealthy) {
     info->health = probed_health(at(state, "Health"), at(config, "Healthcheck"));
     info->health_inferred = info->health != Health::kUnhealthy;
   }
