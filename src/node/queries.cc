@@ -39,9 +39,31 @@ TaskRecord pending_task(const ServiceDoc& doc, const SlotKey& slot) {
   task.state = TaskState::kPending;
   task.image = doc.spec.image;
   task.message = kUnscheduledMessage;
-  task.created = doc.updated;
-  task.since = doc.updated;
   return task;
+}
+
+/// A wait begins when this agent sees the slot without a task. The wait that it finds at its start
+/// is older, and is dated by the records if they tell how it began.
+void date_wait(const Context& ctx, const ServiceDoc& doc, TaskRecord& task) {
+  constexpr Duration kCatchUp = std::chrono::minutes(1);
+  const TaskRecord* last = nullptr;
+  for (const TaskIndex::Entry& entry : ctx.catalog.tasks_by_slot()->of(task.slot)) {
+    const TaskRecord& record = *entry.record;
+    // Clients order a slot's tasks by their creation, whatever the hosts' clocks say.
+    task.created.ms = std::max(task.created.ms, std::min(record.created.ms, INT64_MAX - 1) + 1);
+    if (last == nullptr || outranks(record, *last)) last = &record;
+  }
+  const bool has_run =
+      doc.homes.contains(task.slot.index) && !doc.storage.tentative.contains(task.slot.index);
+  const bool recorded = last == nullptr ? !has_run : !present(*last);
+  const Instant seen = ctx.work.pending_since(task.slot);
+  if (seen == kNever || (recorded && seen < ctx.life.started + kCatchUp)) {
+    task.since = last == nullptr ? doc.updated : std::max(doc.updated, last->since);
+  } else {
+    const auto ago = std::chrono::duration_cast<std::chrono::milliseconds>(ctx.now.mono - seen);
+    task.since = {ctx.now.wall.ms - ago.count()};
+  }
+  task.created = std::max(task.created, task.since);
 }
 
 /// The entries of a map by service: that of `only`, or all if it is empty.
@@ -477,6 +499,7 @@ std::vector<TaskRecord> tasks(const Context& ctx, bool lost, const std::string& 
       if (held.contains(slot.slot) || is_scheduled(service.spec)) continue;
       if (ended_copy(ctx.catalog, service, slot.slot, hosts) != nullptr) continue;
       TaskRecord& task = pending.emplace_back(pending_task(service, slot.slot));
+      date_wait(ctx, service, task);
       if (const TaskRecord* last = ctx.work.awaited(service, slot.slot, ctx.catalog)) {
         task.error = waiting_words(ctx, slot, *last);
         task.waits = true;

@@ -57,6 +57,47 @@ TEST_CASE("sim: a pinned slot that found no host at first waits for the one it c
   sound(*world);
 }
 
+TEST_CASE("sim: a waiting task is the first of its slot, and as old as its wait") {
+  auto world = late(64);
+  const auto waits_for = [&](size_t host, Duration time) {
+    CAPTURE(host);
+    const auto tasks = world->host(host).node().history("db");
+    REQUIRE(tasks.at(0).state == TaskState::kPending);
+    for (size_t i = 1; i < tasks.size(); ++i) CHECK(tasks[i].created < tasks[0].created);
+    const std::chrono::milliseconds age(world->host(host).now().wall.ms - tasks[0].since.ms);
+    CHECK(std::abs(in_seconds(age - time)) < 15);
+  };
+  const auto restart = [&](size_t host) {
+    world->host(host).kill_agent();
+    world->start(host);
+    world->run_for(5s);
+  };
+  world->run_for(2min);
+  SUBCASE("its host is drained") {
+    UpdateNode drain;
+    drain.node = world->host(1).id();
+    drain.expected_index = index_of(world->host(0).node().documents(), roster_key(drain.node));
+    drain.labels = {{"disk", "ssd"}};
+    drain.availability = Availability::kDrain;
+    REQUIRE(world->ask(0, drain).result);
+    world->run_for(60s);
+    for (const size_t host : {0, 1, 2}) waits_for(host, 60s);
+    restart(2);
+    waits_for(2, 65s);
+    restart(1);  // which withdraws the record of the last task
+    waits_for(0, 70s);
+    waits_for(1, 5s);
+  }
+  SUBCASE("its host fails, and is removed") {
+    world->host(1).crash();
+    world->run_for(60s);
+    waits_for(0, 60s);
+    REQUIRE(world->ask(0, RemoveNode{world->host(1).id()}).result);
+    world->run_for(30s);
+    waits_for(0, 90s);
+  }
+}
+
 TEST_CASE("sim: a pinned slot that is scaled away for a while comes back to its data") {
   auto world = late(62);
   const auto scale = [&](int replicas) {

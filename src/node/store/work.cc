@@ -258,12 +258,13 @@ void Work::track_vacancies(const Catalog& catalog, Instant now) {
   const auto before = std::exchange(vacancies_, {});
   for (const SlotTarget* slot : unseated_) {
     const auto service = catalog.services().find(slot->slot.service);
-    if (slot->target.none() || service == catalog.services().end()) continue;
-    Vacancy vacancy{slot->target, service->second->generation, now};
-    if (const auto was = before.find(slot->slot); was != before.end() &&
-                                                  was->second.target == vacancy.target &&
-                                                  was->second.generation == vacancy.generation)
-      vacancy.since = was->second.since;
+    if (service == catalog.services().end()) continue;
+    Vacancy vacancy{slot->target, service->second->generation, now, now};
+    if (const auto was = before.find(slot->slot);
+        was != before.end() && was->second.generation == vacancy.generation) {
+      vacancy.pending_since = was->second.pending_since;
+      if (was->second.target == vacancy.target) vacancy.since = was->second.since;
+    }
     vacancies_.emplace_hint(vacancies_.end(), slot->slot, vacancy);
   }
 }
@@ -271,6 +272,11 @@ void Work::track_vacancies(const Catalog& catalog, Instant now) {
 Instant Work::vacant_since(const SlotKey& slot) const {
   const auto at = vacancies_.find(slot);
   return at == vacancies_.end() ? kNever : at->second.since;
+}
+
+Instant Work::pending_since(const SlotKey& slot) const {
+  const auto at = vacancies_.find(slot);
+  return at == vacancies_.end() ? kNever : at->second.pending_since;
 }
 
 std::vector<Move> Work::planned_moves() const {

@@ -52,6 +52,8 @@ class Work {
   [[nodiscard]] std::span<const SlotTarget* const> mine() const { return mine_; }
   /// Since when the slot has had its present target and generation, but no task; else kNever.
   [[nodiscard]] Instant vacant_since(const SlotKey& slot) const;
+  /// The same, whatever its targets were meanwhile, and also if it has none.
+  [[nodiscard]] Instant pending_since(const SlotKey& slot) const;
   /// Grows with each change of the answers.
   [[nodiscard]] uint64_t changes() const { return changes_; }
   /// All but `synced`. `epoch`: of this start of the agent; own records before it are hidden.
@@ -81,6 +83,7 @@ class Work {
     NodeId target;
     Generation generation = 0;
     Instant since;
+    Instant pending_since;
   };
 
   void track_vacancies(const Catalog& catalog, Instant now);
@@ -104,7 +107,7 @@ class Work {
   const Assignment* assignment_;
   std::vector<const SlotTarget*> mine_;
   std::vector<const SlotTarget*> unseated_;  ///< no copy is present anywhere
-  std::map<SlotKey, Vacancy> vacancies_;     ///< those of `unseated_` that have a target
+  std::map<SlotKey, Vacancy> vacancies_;     ///< of `unseated_`
   std::set<NodeId> lost_;
   std::set<std::string> ruled_out_;  ///< services whose update, not this node, broke a constraint
   std::vector<Move> moves_;
