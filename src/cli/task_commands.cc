@@ -67,6 +67,12 @@ Result<std::string> name_in_project(const AgentClient& agent, const StackChoice&
   return (*of_slot)->name + name.substr(dot);
 }
 
+/// Whether the cluster has a service with exactly this name.
+bool is_service(const AgentClient& agent, const std::string& name) {
+  const auto service = ask_json(agent, "/services/" + percent_encode(name));
+  return service && field(*service, {"Spec", "Name"}) == name;
+}
+
 /// Of the first replica that runs, or else of any.
 const Json* first_task_of(const Json& tasks, const std::string& service) {
   const Json* found = nullptr;
@@ -88,12 +94,14 @@ Result<NamedContainer> container_of(const AgentClient& agent, const StackChoice&
   const Json* task = names_project(stack) ? nullptr : find_in(*tasks, name);
   const bool by_service = task == nullptr;
   if (by_service) {
-    const auto meant = name_in_project(agent, stack, name);
+    const auto meant = !names_project(stack) && is_service(agent, name)
+                           ? Result<std::string>(name)
+                           : name_in_project(agent, stack, name);
     if (!meant)
       return fail(
           "'" + name +
-          "' is not a replica or a task ID. Name one such as web.2; `kith service ps` lists "
-          "them. Nor is it a service of this project: " +
+          "' is not a service, a replica or a task ID. Name one such as web or web.2; `kith "
+          "service ps` lists them. Nor is it a service of this project: " +
           meant.error().message);
     name = *meant + (index == 0 ? "" : "." + std::to_string(index));
     task = find_in(*tasks, name);

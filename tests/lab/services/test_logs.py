@@ -217,8 +217,12 @@ def a_container_is_reached_from_every_host(lab):
             host.cli("cp", f"{lab.dir}/note", f"{slot}:/tmp/other")
             assert host.cli("exec", slot, "cat", "/tmp/other").startswith("from ")
     assert lab["h1"].cli("exec", "web.1", "sh", "-c", "exit 7", check=False).returncode == 7
+    assert lab["h1"].cli("exec", "web", "hostname") == lab["h1"].cli("exec", "web.1", "hostname")
+    assert lab["h1"].cli("exec", "--index", "3", "web", "hostname") == lab["h1"].cli("exec", "web.3", "hostname")
+    lab["h1"].cli("cp", f"{lab.dir}/note", "web:/tmp/by-service")
+    assert lab["h1"].cli("exec", "web.1", "cat", "/tmp/by-service").startswith("from ")
     missing = lab["h1"].cli("exec", "web.9", "true", check=False)
-    assert missing.returncode == 1 and "'web.9' is not a replica or a task ID" in missing.stderr, missing
+    assert missing.returncode == 1 and "'web.9' is not a service, a replica or a task ID" in missing.stderr, missing
     gone = lab["h1"].kith_docker("exec", "web.1.nosuch", "true", check=False)
     assert gone.returncode == 1 and "No such container" in gone.stderr, gone.stderr
 
