@@ -13,6 +13,7 @@
 #include "cli/terminal.h"
 #include "io/http.h"
 #include "report/answers.h"
+#include "state/image_pin.h"
 
 namespace kith {
 namespace {
@@ -43,10 +44,27 @@ void print_detail(const std::string& text) {
 
 /// The part of a document that users write.
 Json users_part(Json document) {
+  if (document.contains("spec")) document = Json(document["spec"]);
   if (!document.is_object()) return Json::object();
-  if (document.contains("spec")) return document["spec"];
-  for (const char* key : {"id", "created", "updated"}) document.erase(key);
+  for (const char* key : {"id", "created", "updated", "requires", "node", "address", "admission",
+                          "enrolled", "vni", "slice_bits", "bridges", "max_link_mtu"})
+    document.erase(key);
+  document.erase(std::string(kImagePinField));
   return document;
+}
+
+/// Empty unless one name means two images. The words are those of `kith diff`.
+std::string image_difference(const Json& current, const Json& lost) {
+  const auto now = image_pin_of(dump(field(current, {"spec"})));
+  const auto then = image_pin_of(dump(field(lost, {"spec"})));
+  if (!now || !then || now->name != then->name || now->pending() || then->pending() ||
+      now->same_image(*then))
+    return {};
+  return "  image " + now->name + ": " + now->key + " -> " + then->key;
+}
+
+void print_obstacle(const ConflictAnswer& conflict) {
+  if (conflict.obstacle) print_detail("It cannot be restored: " + *conflict.obstacle + ".");
 }
 
 void print_differences(const ConflictAnswer& conflict, Format format) {
@@ -56,7 +74,9 @@ void print_differences(const ConflictAnswer& conflict, Format format) {
                                           : "That change removed it, but it exists now.");
   const Json& lost = conflict.lost;
   if (!lost.is_object()) return print_detail("This version of kith cannot show that change.");
-  const auto lines = spec_diff(users_part(current), users_part(lost));
+  auto lines = spec_diff(users_part(current), users_part(lost));
+  if (std::string image = image_difference(current, lost); !image.empty())
+    lines.insert(lines.begin(), std::move(image));
   if (lines.empty())
     return print_detail("It differs from the current version only in secret or internal fields.");
   print_detail(current.is_null() ? "It has been removed since. A restore would create it with:"
@@ -146,6 +166,7 @@ void print_doubt(const ConflictAnswer& conflict) {
   print_detail("It was last changed on " + conflict.lost_author + " at " + conflict.lost_at +
                ", and is " +
                (here ? "still in force on this host." : "not in force on this host."));
+  print_obstacle(conflict);
   if (conflict.restorable.value_or(false))
     print_detail("To keep it on every host, run `kith conflicts restore " + id + "`.");
   print_detail(here ? "To remove it, run " + remove + " on this host."
@@ -177,6 +198,7 @@ void print_conflict(const AgentClient& agent, const ConflictAnswer& conflict,
     print_differences(*details, format);
   else
     print_detail(details.error().message);
+  print_obstacle(conflict);
   if (conflict.restorable.value_or(false))
     print_detail("Apply that change again with `kith conflicts restore " + id + "`.");
   print_detail("Keep the current version with `kith conflicts dismiss " + id + "`.");

@@ -17,6 +17,7 @@
 #include "node/store/keys.h"
 #include "node/store/moves.h"
 #include "node/store/replica.h"
+#include "overlay/plan/address_plan.h"
 #include "placement/explain.h"
 #include "projects/unit_request.h"
 #include "state/ingress.h"
@@ -291,6 +292,25 @@ bool loses_no_choice(const Context& ctx, const Conflict& conflict) {
   const ServiceSpec& spec = ctx.catalog.services().at(subject->name)->spec;
   const auto lost = service_from_json(conflict.lost.body);
   return lost && have_same_choices(spec, lost->spec);
+}
+
+/// The first object that an overwritten service uses, and that the cluster does not have.
+std::optional<GoneObject> gone_object(const Context& ctx, const Document& lost) {
+  if (!lost.key.starts_with("service/")) return std::nullopt;
+  const auto service = service_from_json(lost.body);
+  if (!service) return std::nullopt;
+  for (const DataRef& ref : service->spec.data) {
+    const auto now = ctx.catalog.data().find(data_key(ref.kind, ref.name));
+    const bool named = now != ctx.catalog.data().end();
+    if (!named || (!ref.id.empty() && now->second->id != ref.id))
+      return GoneObject{std::string(to_string(ref.kind)), ref.name, named};
+  }
+  // A name is that of a macvlan or ipvlan network, or of one that each host has by itself.
+  for (const NetworkRef& ref : service->spec.networks)
+    if (is_docker_id(ref.target) ? !network_by_id(ctx.catalog.networks(), ref.target)
+                                 : ctx.store.docs().removed(network_key(ref.target)))
+      return GoneObject{"network", ref.target, false};
+  return std::nullopt;
 }
 
 }  // namespace
@@ -601,7 +621,8 @@ std::vector<ConflictEntry> conflicts(const Context& ctx) {
          ctx.catalog.name_of(conflict->lost.version.author), conflict->won.stamp.wall(),
          conflict->won.author.none() ? std::string() : ctx.catalog.name_of(conflict->won.author),
          conflict->lost.body, std::string(to_string(conflict->reason)),
-         conflict->reason == ConflictReason::kOlderThanHorizon ? Doubt::kHeldBack : Doubt::kNone});
+         conflict->reason == ConflictReason::kOlderThanHorizon ? Doubt::kHeldBack : Doubt::kNone,
+         gone_object(ctx, conflict->lost)});
   }
   return out;
 }

@@ -69,7 +69,8 @@ struct ConflictAnswer {
   std::optional<bool> removal = {};
   std::optional<std::string> doubt = {};  ///< `held_back` or `kept_here`
   std::optional<bool> restorable = {};
-  std::optional<Json> current = {};  ///< only in GET /kith/v1/conflicts/ID
+  std::optional<std::string> obstacle = {};  ///< see `restore_obstacle`
+  std::optional<Json> current = {};          ///< only in GET /kith/v1/conflicts/ID
 };
 
 /// A copy that was set aside. See KeptCopy.

@@ -135,6 +135,13 @@ enum class Doubt : uint8_t {
   kKeptHere,  ///< it is in force on this host, and another host refuses it
 };
 
+/// A secret, config or network that the cluster no longer has.
+struct GoneObject {
+  std::string kind;
+  std::string name;       ///< of an overlay network, its ID
+  bool replaced = false;  ///< another one has its name
+};
+
 /// The losing side of two edits that did not know each other.
 struct ConflictEntry {
   std::string key;  ///< `service/web`
@@ -145,6 +152,7 @@ struct ConflictEntry {
   std::string lost_body;  ///< JSON
   std::string reason;     ///< `edited on both sides`, `from the far future`, ...
   Doubt doubt = Doubt::kNone;
+  std::optional<GoneObject> needs = {};  ///< the overwritten service cannot start without it
 };
 
 /// One key of the cluster's ring.

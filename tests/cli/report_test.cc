@@ -334,5 +334,26 @@ TEST_CASE("reports: escape codes and newlines in errors, labels and paths show a
   }
 }
 
+TEST_CASE("conflicts: a pin shows only as another image, and other internal fields not at all") {
+  ScriptedAgent agent;
+  const auto service = [](const char* key, int64_t resolved) {
+    const Json pin = {{"Name", "app:1"}, {"Key", key}, {"Resolved", resolved}};
+    const Json task = {{"ContainerSpec", {{"Image", "app:1"}}}};
+    return Json{{"spec", {{"TaskTemplate", task}, {"KithImage", pin}}}};
+  };
+  const auto listed_for = [&](const Json& current, const Json& lost) {
+    const Json conflict = {{"id", "c1"}, {"key", "k/1"}, {"lost", lost}, {"current", current}};
+    agent.answers["/kith/v1/conflicts"] = Json::array({conflict});
+    agent.answers["/kith/v1/conflicts/c1"] = conflict;
+    return agent.run({"conflicts"});
+  };
+  const Json current = service("aaaaaaaaaaaaaaaa", 2);
+  CHECK(shows(listed_for(current, service("aaaaaaaaaaaaaaaa", 1)), "only in secret or internal"));
+  CHECK(shows(listed_for({{"enrolled", 2}}, {{"enrolled", 1}}), "only in secret or internal"));
+  const Said other = listed_for(current, service("bbbbbbbbbbbbbbbb", 1));
+  CHECK(shows(other, "image app:1: aaaaaaaaaaaaaaaa -> bbbbbbbbbbbbbbbb"));
+  CHECK_FALSE(shows(other, "KithImage"));
+}
+
 }  // namespace
 }  // namespace kith

@@ -223,4 +223,51 @@ TEST_CASE("sim: the replacement on the larger side stays") {
   CHECK(redis.host() != redis.home);
 }
 
+TEST_CASE("sim: a conflict names what its overwritten service uses and the cluster lacks") {
+  auto world = settled(7600, 2);
+  const auto create = [&](size_t host, const std::string& name, const std::string& container,
+                          const std::string& task = "") {
+    const std::string spec = R"({"Name":")" + name +
+                             R"(","TaskTemplate":{"ContainerSpec":{"Image":"i)" +
+                             std::to_string(host) + '"' + container + "}" + task +
+                             R"(},"Mode":{"Replicated":{"Replicas":0}}})";
+    REQUIRE(world->ask(host, CreateService{spec}).result);
+  };
+  const auto uses = [](const std::string& kind, const std::string& name, const Answer& made) {
+    REQUIRE(made.result);
+    return R"(,")" + kind + R"(s":[{")" + kind + R"(ID":")" + *made.result + R"(",")" + kind +
+           R"(Name":")" + name + R"(","File":{"Name":"f"}}])";
+  };
+  const Answer shared = world->ask(0, CreateData{DataKind::kSecret, "shared", {}, "eA=="});
+  const Answer page = world->ask(0, CreateData{DataKind::kConfig, "page", {}, "eA=="});
+  NewNetwork asked;
+  asked.name = "back";
+  const Answer network = world->ask(0, CreateNetwork{asked});
+  REQUIRE(network.result);
+  world->run_for(2s);
+  world->net().partition({0}, 2);
+  for (const size_t host : {0, 1}) {
+    world->run_for(10s);
+    const Answer word = world->ask(host, CreateData{DataKind::kSecret, "word", {}, "eA=="});
+    create(host, "intact", uses("Secret", "shared", shared));
+    create(host, "secretive", uses("Secret", "word", word));
+    create(host, "configured", host == 0 ? uses("Config", "page", page) : "");
+    create(host, "attached", "",
+           host == 0 ? R"(,"Networks":[{"Target":")" + *network.result + R"("}])" : "");
+  }
+  world->net().heal_all();
+  within(*world, 60s, "in sync", [&] { return world->converged(); });
+  REQUIRE(world->ask(0, RemoveData{DataKind::kConfig, *page.result}).result);
+  REQUIRE(world->ask(0, RemoveNetwork{*network.result}).result);
+
+  std::map<std::string, std::string> needs;
+  for (const ConflictEntry& conflict : world->host(0).node().conflicts())
+    if (const auto& gone = conflict.needs)
+      needs[conflict.key] = gone->kind + " " + gone->name + (gone->replaced ? ", replaced" : "");
+  CHECK(needs ==
+        std::map<std::string, std::string>{{"service/attached", "network " + *network.result},
+                                           {"service/configured", "config page"},
+                                           {"service/secretive", "secret word, replaced"}});
+}
+
 }  // namespace kith::sim

@@ -49,7 +49,7 @@ std::string why_not_restored(const ConflictEntry& conflict) {
     return "the overwritten change was a removal. To repeat it, run `docker " +
            (node ? "node rm " + node->docker_id() : kind + " rm " + name) + "`" +
            (kind == "service" ? std::string(". ") + kRemovalDeletes : "");
-  return {};
+  return restore_obstacle(conflict);
 }
 
 /// Restoring an existing service changes only its spec. Empty unless that would drop a move.
@@ -84,6 +84,18 @@ std::string conflict_id(const ConflictEntry& conflict) {
   Bytes bytes;
   for (int shift = 0; shift < 48; shift += 8) bytes.push_back(static_cast<uint8_t>(hash >> shift));
   return to_hex(bytes);
+}
+
+std::string restore_obstacle(const ConflictEntry& conflict) {
+  if (!conflict.needs) return {};
+  const GoneObject& gone = *conflict.needs;
+  return "that version uses " + gone.kind + " " + gone.name + ", which " +
+         (gone.replaced ? "has been replaced by another of that name" : "does not exist") +
+         ", so its tasks could not start. " +
+         (gone.replaced ? "Deploy"
+                        : "If `kith conflicts` lists the " + gone.kind +
+                              ", restore that first. Otherwise deploy") +
+         " the service again with the change, and dismiss the conflict";
 }
 
 void show_conflict(const ExchangePtr& exchange, const Cluster& cluster, const std::string& id) {

@@ -74,8 +74,9 @@ ConflictAnswer conflict_answer(const ConflictEntry& one, bool id) {
   out.removal = one.lost_body.empty();
   if (one.doubt != Doubt::kNone)
     out.doubt = one.doubt == Doubt::kHeldBack ? "held_back" : "kept_here";
-  out.restorable =
-      !one.lost_body.empty() && !one.key.starts_with("volume/") && kind_of(one.key).in_backups;
+  if (one.needs) out.obstacle = restore_obstacle(one);
+  out.restorable = !one.needs && !one.lost_body.empty() && !one.key.starts_with("volume/") &&
+                   kind_of(one.key).in_backups;
   return out;
 }
 

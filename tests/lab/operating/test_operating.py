@@ -77,10 +77,19 @@ def a_conflict_is_shown_and_ends_by_a_restore_a_dismissal_or_a_removal(lab):
     for host in lab:
         for name in names:
             host.kith_docker("service", "update", "-d", "--no-resolve-image", "--env-add", f"SIDE={host.name}", name)
+        host.kith_docker("secret", "create", "word", "-", text=host.name)
+        host.kith_docker("service", "update", "-d", "--no-resolve-image", "--secret-add", "word", "dismissed")
     lab.heal("h2")
-    ids = wait_for(lambda: len(found := conflicts(first)) == 3 and found == conflicts(second) and found, 30, "both list them", every=0.3)
+    ids = wait_for(lambda: len(found := conflicts(first)) == 4 and found == conflicts(second) and found, 30, "both list them", every=0.3)
     assert re.search(r'Env\[SIDE\]: "h2" -> "h1"', first.cli("conflicts")), first.cli("conflicts")
-    assert "3 changes were overwritten" in first.cli("doctor", check=False).stdout
+    assert "4 changes were overwritten" in first.cli("doctor", check=False).stdout
+
+    # Its overwritten version has the overwritten secret.
+    obstacle = "uses secret word, which has been replaced"
+    assert obstacle in (listed := first.cli("conflicts")) and f"restore {ids['service/dismissed']}" not in listed, listed
+    refused = first.cli("conflicts", "restore", ids["service/dismissed"], check=False)
+    assert refused.returncode == 1 and obstacle in refused.stderr, refused
+    second.cli("conflicts", "dismiss", ids["secret/word"])
 
     assert f"kith conflicts restore {ids['service/restored']}" in suggestions.commands(first.cli("conflicts"))
     second.cli("conflicts", "restore", ids["service/restored"][:6])
