@@ -37,7 +37,9 @@ std::string as_sentence(std::string text) {
 bool ended_from_outside(const TaskRecord& task) {
   constexpr int32_t kTerminated = 128 + 15;
   constexpr int32_t kLostWithHost = 255;
-  if (task.health == Health::kUnhealthy || task.failing_check) return false;
+  if (task.health == Health::kUnhealthy || task.failing_check ||
+      task.error != exit_words(task.exit_code, false, {}))
+    return false;
   return task.exit_code == kTerminated ||
          (task.exit_code == kLostWithHost && task.held_since == WallTime{});
 }
@@ -122,14 +124,22 @@ class ReplicaJudge {
            (*last)->state == TaskState::kComplete;
   }
 
-  /// The failed task that `task` replaces, or null. A replacement on another host starts with
-  /// neither its error nor its count of failures.
-  [[nodiscard]] const TaskRecord* failed_before(const TaskRecord& task) const {
+  [[nodiscard]] const TaskRecord* before(const TaskRecord& task) const {
     const TaskRecord* last = nullptr;
     for (const TaskRecord* other : tasks_)
       if (other != &task && (last == nullptr || outranks(*other, *last))) last = other;
-    if (last == nullptr || !failed(*last) || last->generation != task.generation ||
-        age(*last) >= kSlowCrashWindow)
+    return last;
+  }
+
+  /// The task whose failure `task` recovers from, or null. A replacement on the same host has that
+  /// error itself, and one on another host starts with neither the error nor the count of failures.
+  [[nodiscard]] const TaskRecord* failed_before(const TaskRecord& task) const {
+    const TaskRecord* last = before(task);
+    const bool interrupted = last != nullptr && ended_from_outside(*last);
+    if (!task.error.empty()) return interrupted && last->error == task.error ? nullptr : &task;
+    // A container that an agent has found stopped may have exited long before.
+    if (last == nullptr || !failed(*last) || interrupted || last->held_since == WallTime{} ||
+        last->generation != task.generation || age(*last) >= kSlowCrashWindow)
       return nullptr;
     // The task in between may be on a host that is down, and is then not listed.
     if (task.message != kUnscheduledMessage) return last->term + 1 == task.term ? last : nullptr;
@@ -156,7 +166,6 @@ class ReplicaJudge {
                  "is " + task.message);
     if (task.state == TaskState::kPreparing && task.message.starts_with("waiting for "))
       return say(ServiceProblem::kWaiting, task, "is" + on(task) + ", " + task.message);
-    if (!task.error.empty()) return restarts(task);
     if (const TaskRecord* last = failed_before(task)) return restarts(*last);
     if (unscheduled) return say(ServiceProblem::kNone, task, "is being scheduled");
     const std::string step =

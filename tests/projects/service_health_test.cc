@@ -116,6 +116,11 @@ struct World {
   ServiceHealth first() { return all().front(); }
 };
 
+void exits(TaskRecord& task, int32_t code) {
+  task.exit_code = code;
+  task.error = "task: non-zero exit (" + std::to_string(code) + ")";
+}
+
 void back_off(TaskRecord& task, uint32_t failures) {
   task.state = TaskState::kReady;
   task.backing_off = true;
@@ -185,10 +190,10 @@ TEST_CASE("health: a crash every few minutes is a loop too, but a bad start is n
     world.tasks[3].since = {kNow.ms - 3'600'000};
   }
   SUBCASE("one was a restart of Docker") {
-    world.tasks[3].exit_code = 143;
+    exits(world.tasks[3], 143);
   }
   SUBCASE("one was a power cut") {
-    world.tasks[3].exit_code = 255;
+    exits(world.tasks[3], 255);
   }
   SUBCASE("in a row") {
     world.tasks[1].failures = 3;
@@ -299,7 +304,7 @@ TEST_CASE("health: a task that failed stays a problem while the next host tries 
   last.desired = TaskState::kShutdown;
   last.state = TaskState::kRejected;
   last.error = "no such image";
-  last.since = kNow;
+  last.held_since = last.since = kNow;
   SUBCASE("before it has a host") {
     next.state = TaskState::kPending;
     next.message = kUnscheduledMessage;
@@ -320,6 +325,43 @@ TEST_CASE("health: a task that failed stays a problem while the next host tries 
   last.generation = next.generation;
   last.state = TaskState::kShutdown;  // a move is no failure
   CHECK(world.first().problem == ServiceProblem::kNone);
+}
+
+TEST_CASE("health: an exit in or before a blackout is not why the next task has not started") {
+  World world;
+  const ServiceDoc& doc = world.add("web", {1});
+  TaskRecord& next = world.tasks[0];
+  next.state = TaskState::kPreparing;
+  next.message = "pulling i";
+  next.term = 2;
+  TaskRecord& last = world.tasks.emplace_back(test::make_task(doc, 1, world.id(0)));
+  last.desired = TaskState::kShutdown;
+  last.state = TaskState::kFailed;
+  last.since = kNow;
+  SUBCASE("the power cut ended it") {
+    exits(last, 255);
+  }
+  SUBCASE("and its own host starts the next") {
+    exits(last, 255);
+    last.node = next.node;
+    next.error = last.error;
+  }
+  SUBCASE("the shutdown ended it") {
+    exits(last, 143);
+    last.held_since = kNow;
+  }
+  SUBCASE("it had exited before, and was found after the boot") {
+    exits(last, 3);
+  }
+  CHECK(world.first().state == ServiceState::kStarting);
+  CHECK(world.first().reason == "web.1 is starting on bee: pulling i.");
+
+  // An agent has stopped it, with the same signal as a shutdown.
+  exits(last, 143);
+  last.held_since = kNow;
+  last.error = "task: not healthy within the progress deadline";
+  if (last.node == next.node) next.error = last.error;
+  CHECK(world.first().reason.ends_with("is restarting: " + last.error + "."));
 }
 
 TEST_CASE("health: a task on a host whose Docker is down does not count as running") {
