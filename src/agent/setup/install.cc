@@ -360,6 +360,13 @@ std::string kept_out(const std::map<std::string, std::string>& symptoms) {
   return {};
 }
 
+/// Why an agent has exited for good, as it has noted in its data_dir; empty if it has not.
+std::string exit_reason(const std::string& data_dir) {
+  if (knows_of_removal(data_dir)) return kRemovedHost;
+  const std::string copy = volumes::read_file(data_dir + "/copy").value_or("");
+  return copy.substr(0, copy.find('\n'));
+}
+
 Result<Members> start_agent(const Plan& plan, const Interruptions& interruptions) {
   const InitSystem& init = plan.init;
   const auto start_fault = [&](const std::string& what) {
@@ -378,8 +385,10 @@ Result<Members> start_agent(const Plan& plan, const Interruptions& interruptions
     const Members members = members_of(agent, plan.was_running());
     // An agent that meets the cluster at another of its addresses starts again there.
     if ((process.empty() || init.process() != process) &&
-        std::ranges::count(unmoved, load_address(data_dir)) != 0)
+        std::ranges::count(unmoved, load_address(data_dir)) != 0) {
+      if (!exit_reason(data_dir).empty()) return members;  // `settle` reports it
       return fail(start_fault("the agent exits after its start"));
+    }
     if (!members.name.empty() && (!plan.joins || members.others > 0)) return members;
     const Instant now = read_now().mono;
     if (!members.name.empty()) until = std::min(until, now + kJoinTime);
@@ -445,10 +454,11 @@ Status settle(const Config& config) {
     symptoms = symptoms_of(agent);
   }
   if (const std::string why = kept_out(symptoms); !why.empty()) return fail(why);
-  if (const auto copy = volumes::read_file(config.data_dir + "/copy"); copy && symptoms.empty())
-    return fail(copy->substr(0, copy->find('\n')));
-  if (!symptoms.contains("host_removed") && !knows_of_removal(config.data_dir)) return {};
-  return fail(kRemovedHost);
+  if (symptoms.contains("host_removed") || knows_of_removal(config.data_dir))
+    return fail(kRemovedHost);
+  if (const std::string why = exit_reason(config.data_dir); !why.empty() && symptoms.empty())
+    return fail(why);
+  return {};
 }
 
 void print_warnings(const Config& config) {

@@ -132,7 +132,8 @@ def a_removed_or_banned_host_joins_again_as_a_new_node(lab):
 
     first.kith_docker("node", "rm", "--force", "h2", timeout=90)
     wait_for(lambda: host.unit_property("ActiveState") == "inactive", 30, "the agent has left")
-    host.systemctl("start", "kith")
+    unaware = attempt(host, "./kith install")
+    assert unaware.returncode == 1 and "with a new invitation" in unaware.stderr and "journalctl" not in unaware.stderr, unaware
     wait_for(lambda: host.unit_property("ExecMainStatus") == str(EX_CONFIG), 60, "the agent is refused", every=0.5)
     assert "was removed from" in attempt(host, "kith status").stderr
     plain = attempt(host, "./kith install")
