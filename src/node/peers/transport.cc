@@ -78,8 +78,9 @@ void Transport::report(StatusReport& report) const {
       {"rumors_dropped", disseminator_.queue().dropped()},
   });
   // A note, because the count never falls, and port scans and reused addresses raise it too.
-  if (const uint64_t refused = streams.hello_refused + sealed.unknown_key + sealed.unauthentic;
-      refused > 0)
+  // Unauthentic datagrams have a key of the ring. They are for an earlier node at this address, or
+  // from a cluster of another name, whose connections count.
+  if (const uint64_t refused = streams.hello_refused + sealed.unknown_key; refused > 0)
     report.notes.push_back(std::to_string(refused) +
                            " packets or connections with another key or cluster name were refused; "
                            "if a host cannot join, give it a new invitation");
