@@ -464,8 +464,8 @@ std::string Agent::run() {
   address_watch_->start();
   housekeeping_.start_repeating(kHousekeeping);
   const auto keep_copy_notice = [this] {
-    if (const Status kept = save_copy_notice(config_.data_dir, node_->copy_notice(),
-                                             node_->catalog().name_of(self()));
+    if (const Status kept =
+            save_copy_notice(config_.data_dir, node_->copy_notice(), node_->original_name());
         !kept)
       log_line(LogLevel::kError, kept.error().message);
   };

@@ -210,7 +210,7 @@ void Swim::own_alive_heard(const MemberRumor& rumor, Instant now, SwimEffects& o
   if (now >= contested_until_) contest_rank_ = rank(now);
   contested_until_ = now + kRivalAnswer;
   if (rumor.epoch < me.epoch) return;
-  rival_ = rumor.address;
+  rival_ = rumor;
   const uint64_t theirs = rumor.incarnation >> kRankShift & kRankBits;
   const bool answers_me = theirs == 0
                               ? rumor.epoch == me.epoch + 1

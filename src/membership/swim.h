@@ -142,8 +142,8 @@ class Swim {
   [[nodiscard]] Instant held_until() const { return flaps_.held_until(); }
   /// Until then another agent with this identity may still answer, and this one have to yield.
   [[nodiscard]] Instant contested_until() const { return contested_until_; }
-  /// The other agent's address, after a kIdentityClash of this node.
-  [[nodiscard]] const Endpoint& rival() const { return rival_; }
+  /// The other agent's alive rumor, after a kIdentityClash of this node.
+  [[nodiscard]] const MemberRumor& rival() const { return rival_; }
   [[nodiscard]] const SwimConfig& config() const { return config_; }
 
  private:
@@ -211,7 +211,7 @@ class Swim {
   Instant last_alone_;  ///< no other member was present
   Instant contested_until_ = Instant::min();
   uint64_t contest_rank_ = 0;
-  Endpoint rival_;
+  MemberRumor rival_;
   Instant corrections_window_{};
   unsigned corrections_ = 0;
   bool leaving_ = false;

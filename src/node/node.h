@@ -154,6 +154,7 @@ class Node final : private Peers::Listener {
   [[nodiscard]] std::string removal() const { return peers_.removal(); }
   /// See IdentityCheck::notice.
   [[nodiscard]] std::string copy_notice() const { return peers_.copy_notice(); }
+  [[nodiscard]] std::string original_name() const { return peers_.original_name(); }
   /// It has said goodbye, and nothing of this host's is to stay.
   [[nodiscard]] bool left_clean() const { return core_.life.left_clean(); }
 

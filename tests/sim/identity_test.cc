@@ -228,6 +228,56 @@ TEST_CASE("sim: identity: a clone yields without a trace, and a reset makes it a
     CHECK(scene.runs_only_on(scene.home));
     CHECK(scene.starts(scene.home) == 1);
     sound(world);
+
+    const NodeId renewed = world.host(scene.spare).id();
+    world.host(scene.spare).crash();
+    world.run_for(20s);
+    REQUIRE(world.ask(scene.home, RemoveNode{renewed}).result);
+    world.run_for(2s);
+    for (const size_t host : world.live()) CHECK_FALSE(status_says(world, host, "two agents run"));
+  }
+}
+
+TEST_CASE("sim: identity: a clone with a name of its own knows the name of its original") {
+  for (const bool same_hardware : {false, true}) {
+    CAPTURE(same_hardware);
+    const Pinned scene(7517);
+    World& world = *scene.world;
+    if (same_hardware) {
+      // It has no probation, and enrols under its own name before it meets the original.
+      world.host(scene.spare).hardware = world.host(scene.home).hardware;
+      for (const char* checker : {"documents", "slots", "starts", "placement", "membership"})
+        world.stop_watching(checker);
+      world.net().isolate(scene.spare, 3);
+    }
+    const std::string original = world.host(scene.home).name();
+    start_clone(world, scene.home, scene.spare);
+    const auto node = [&]() -> const Node& { return world.host(scene.spare).node(); };
+    if (same_hardware)
+      within(world, 60s, "it has enrolled",
+             [&] { return node().catalog().roster().at(node().self()).name != original; });
+    else
+      CHECK(node().original_name() == original);
+    world.net().heal_all();
+    scene.until_exited(scene.spare);
+    world.start(scene.spare);
+    CHECK(node().original_name() == original);
+    CHECK(node().copy_notice().starts_with("this host is a copy of " + original + ":"));
+  }
+}
+
+TEST_CASE("sim: identity: calls for the earlier node at its address are of no other key") {
+  for (const bool rotated : {false, true}) {
+    CAPTURE(rotated);
+    auto world = settled(7518, 2);
+    if (rotated) rotate(*world, 1);
+    world->host(1).reset();
+    world->host(1).start_agent(rotated ? key_of(1) : world->key());
+    world->run_for(2min);
+    const StatusReport status = world->host(1).node().status(world->host(1).now());
+    REQUIRE(status.counters.at("datagrams_unauthentic") > 0);
+    for (const std::string& note : status.notes)
+      CHECK_MESSAGE(note.find("another key") == std::string::npos, note);
   }
 }
 

@@ -13,7 +13,7 @@ namespace {
 
 /// Words: the IP address and the hardware addresses of the machine that last held the identity.
 constexpr const char* kMachineMeta = "machine";
-/// The address of the agent to which this one has yielded.
+/// Words: the address and, after 0.5.0, the name of the agent to which this one has yielded.
 constexpr const char* kYieldedMeta = "yielded";
 
 std::vector<std::string> words_of_row(const NodeSetup& setup, const char* key) {
@@ -50,6 +50,8 @@ IdentityCheck::IdentityCheck(Context& ctx, Streams& streams,
   const NodeSetup& setup = ctx_.setup;
   for (const char* key : {kMachineMeta, kYieldedMeta})
     if (const auto words = words_of_row(setup, key); !words.empty()) original_ = words.front();
+  if (const auto words = words_of_row(setup, kYieldedMeta); words.size() > 1)
+    rival_name_ = words[1];
   if (ctx_.life.tenure == Tenure::kProbation)
     ctx_.events.note("node", "moved", ctx_.self().docker_id(), setup.name, notice(), ctx_.now);
   const bool outdated =
@@ -59,8 +61,10 @@ IdentityCheck::IdentityCheck(Context& ctx, Streams& streams,
 }
 
 void IdentityCheck::store(Tenure tenure) {
-  if (tenure == Tenure::kYielded)
-    return ctx_.disk.stage_meta(kYieldedMeta, Bytes(original_.begin(), original_.end()));
+  if (tenure == Tenure::kYielded) {
+    const std::string rival = original_ + " " + rival_name_;
+    return ctx_.disk.stage_meta(kYieldedMeta, Bytes(rival.begin(), rival.end()));
+  }
   std::string text;
   for (const std::string& word : machine_of(ctx_.setup)) text += word + " ";
   ctx_.disk.stage_meta(kMachineMeta, Bytes(text.begin(), text.end()));
@@ -125,22 +129,27 @@ void IdentityCheck::take_identity(Now now) {
   changed_(Tenure::kHeld, now);
 }
 
-void IdentityCheck::yield_to(const std::string& host, Now now) {
+void IdentityCheck::yield_to(const MemberRumor& alive, Now now) {
   if (ctx_.life.tenure == Tenure::kYielded) return;
-  original_ = host;
+  original_ = alive.address.host;
+  rival_name_ = alive.name;
   store(Tenure::kYielded);
   changed_(Tenure::kYielded, now);
 }
 
 // --- Reports -----------------------------------------------------------------------------------
 
+std::string IdentityCheck::original_name() const {
+  if (!rival_name_.empty()) return rival_name_;
+  // This agent's own records have its own name, but it does not enrol while it is on probation.
+  const auto entry = ctx_.catalog.roster().find(ctx_.self());
+  return entry == ctx_.catalog.roster().end() ? ctx_.setup.name : entry->second.name;
+}
+
 std::string IdentityCheck::notice() const {
   if (ctx_.life.tenure == Tenure::kHeld) return {};
   const std::string& options = ctx_.setup.command_options;
-  // The roster has the name under which the cluster knows the identity.
-  const auto entry = ctx_.catalog.roster().find(ctx_.self());
-  const std::string name =
-      entry == ctx_.catalog.roster().end() ? ctx_.setup.name : entry->second.name;
+  const std::string name = original_name();
   const std::string confirm = suggested("`kith confirm`", options);
   const std::string fix =
       "make this host a new, empty one, run " + suggested("`kith reset`", options) +
@@ -181,6 +190,14 @@ void IdentityCheck::copy_seen(const NodeId& node, const std::string& host, Now n
     ctx_.pass.request();
   }
   copies_.insert_or_assign(node, copy);
+}
+
+void IdentityCheck::member_arrived(const NodeId& node) {
+  const Member* member = ctx_.members.find(node);
+  if (member == nullptr) return;
+  std::erase_if(copies_, [&](const auto& copy) {
+    return copy.first != node && copy.second.host == member->address.host;
+  });
 }
 
 void IdentityCheck::report(StatusReport& report) const {

@@ -24,7 +24,7 @@ class IdentityCheck {
   /// Longer than a restart of the original's agent.
   static constexpr Duration kProbation = std::chrono::seconds(30);
   static constexpr Duration kAskInterval = std::chrono::seconds(2);
-  /// Status reports a copy for this long, unless a member has taken its address.
+  /// Status reports a copy for this long, or until a member takes its address.
   static constexpr Duration kCopyMemory = std::chrono::hours(1);
   static constexpr size_t kMaxCopies = 16;
 
@@ -34,15 +34,19 @@ class IdentityCheck {
   void introduce(const NodeId& peer, Introduction& introduction) const;
   /// A host of this cluster has greeted. `dialled`: its address, unless it has called.
   void greeted(const std::optional<Introduction>& theirs, const Endpoint& dialled, Now now);
-  /// Another agent with this node's identity runs at `host`, and stays.
-  void yield_to(const std::string& host, Now now);
+  /// Another agent with this node's identity has sent `alive`, and stays.
+  void yield_to(const MemberRumor& alive, Now now);
   /// A second agent with the identity of `node`, which may be this one, runs at `host`.
   void copy_seen(const NodeId& node, const std::string& host, Now now);
+  /// A member has joined, returned or moved. A copy that was at its address is gone for good.
+  void member_arrived(const NodeId& node);
   /// Needs no deadline, since a node that is not in sync wakes often.
   void advance(Now now);
 
   /// Why this node takes no part in the cluster, and the fix. Empty while it holds its identity.
   [[nodiscard]] std::string notice() const;
+  /// The name of the host that this one is, or may be, a copy of.
+  [[nodiscard]] std::string original_name() const;
   void report(StatusReport& report) const;
 
  private:
@@ -59,6 +63,7 @@ class IdentityCheck {
   Streams& streams_;
   std::function<void(Tenure, Now)> changed_;
   std::string original_;                ///< the address at which the identity was last used
+  std::string rival_name_;              ///< of the agent to which this one has yielded
   std::string alive_at_;                ///< where the last peer that greeted sees it alive
   std::optional<Instant> quiet_since_;  ///< since then every greeting has had no `alive_at`
   Endpoint last_peer_;

@@ -122,6 +122,7 @@ void Peers::member_event(const MemberEvent& event, Now now) {
       ctx_.pass.disturb(now);
       remember_alive(event.node);
       key_manager_.member_came(event.node);
+      identity_.member_arrived(event.node);
       if (ctx_.life.synced) {  // at once: what each side did while they were apart
         anti_entropy_.request(event.node);
         anti_entropy_.sync_by(now.mono + std::chrono::milliseconds(ctx_.rng.below(50)));
@@ -151,15 +152,16 @@ void Peers::member_event(const MemberEvent& event, Now now) {
     case MemberEventKind::kRenamed:
     case MemberEventKind::kMoved:
       remember_alive(event.node);
+      identity_.member_arrived(event.node);
       break;
     case MemberEventKind::kNameClash:
       name_clashes_[event.node] = event.by;
       break;
     case MemberEventKind::kIdentityClash:
       if (event.by == ctx_.self())
-        identity_.yield_to(swim_.rival().host, now);
+        identity_.yield_to(swim_.rival(), now);
       else if (event.node == ctx_.self())
-        identity_.copy_seen(event.node, swim_.rival().host, now);
+        identity_.copy_seen(event.node, swim_.rival().address.host, now);
       break;
     case MemberEventKind::kEpochRaised:
       if (ctx_.setup.epoch != swim_.self().epoch) listener_.epoch_raised(swim_.self().epoch, now);
@@ -264,7 +266,7 @@ void Peers::hear_self(uint64_t stream, ByteView frame, Now now) {
     if (ctx_.life.tenure == Tenure::kHeld)
       transport_.hear(*message, ctx_.self(), streams_.links().key_id(stream), false, now);
     else
-      identity_.yield_to(twin->address.host, now);
+      identity_.yield_to(*twin, now);
   } else if (copy && copy->copy_at != ctx_.setup.address.host) {
     anti_entropy_.seed_is_twin(stream);
     identity_.copy_seen(ctx_.self(), copy->copy_at, now);

@@ -65,6 +65,7 @@ class Peers final : public PeerPort, private LinkHandler, private Transport::Lis
   /// Why this node may not be a member, and the fix; empty unless it has learned of its removal.
   [[nodiscard]] std::string removal() const;
   [[nodiscard]] std::string copy_notice() const { return identity_.notice(); }
+  [[nodiscard]] std::string original_name() const { return identity_.original_name(); }
 
   void spread(const std::string& key, uint64_t version, const Bytes& envelope, Now now) override {
     transport_.tell_record(key, version, envelope, now);

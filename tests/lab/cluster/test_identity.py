@@ -104,6 +104,21 @@ def a_clone_yields_to_an_original_that_restarts_and_becomes_a_new_host(lab):
 
 
 @case(hosts=2, agents=False, patient=True, seconds=200)
+def a_clone_with_a_name_of_its_own_keeps_it(lab):
+    original, clone = lab
+    lab.start_agents([original], timeout=60)
+    original.stop_agent()
+    copy_data_dir(original, clone)
+    original.start_agent(timeout=60)
+    clone.start_agent(wait=False)
+    assert clone.agent.wait(60) == EX_CONFIG and "this host is a copy of h1" in clone.log()
+    assert "is still h1" in suggestions.follow(clone, clone.log().splitlines()[-1], "kith reset")
+    clone.start_agent(timeout=60)
+    wait_for(lambda: len(original.workers()) == 2, 60, "it has joined")
+    assert sorted(original.nodes()) == ["h1", "h2"]
+
+
+@case(hosts=2, agents=False, patient=True, seconds=200)
 def a_host_that_is_restored_on_another_machine_takes_its_place(lab):
     original, restored = lab
     original.start_agent(timeout=60)
