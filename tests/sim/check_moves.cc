@@ -76,7 +76,8 @@ class MoveChecker final : public Checker {
   /// A task under a lease stops before its successor starts.
   void said(World& world, size_t host, const ClusterEvent& event) override {
     if (event.type != "task" || event.action != "stop" || !event.text.ends_with(": it moves") ||
-        !world.host(host).agent_up() || world.host(host).is_clone())
+        !world.host(host).agent_up() || world.host(host).is_clone() ||
+        world.host(host).node().leaving())
       return;
     const Work& work = world.host(host).node().work();
     const auto self = find_node(work.view(), world.host(host).id());
