@@ -41,6 +41,24 @@ std::string state_in_place(const Json& project) {
   return not_up.size() == field(project, {"containers"}).size() ? "stopped" : "up";
 }
 
+bool is_stateless(const Json& project) {
+  return field(project, {"stateless"}) == true;
+}
+
+/// Of a project's worst service. Empty if no forecast is known.
+std::string survival_note(const Json& project, const Json& services) {
+  const std::vector<std::string> members = strings_in(field(project, {"services"}));
+  std::set<std::string> found;
+  for (const Json& service : services)
+    if (lists(members, text_at(service, "name")) &&
+        (text_at(service, "survival") != "unknown" || !text_at(service, "survival_reason").empty()))
+      found.insert(text_at(service, "survival"));
+  const std::string loss = " the loss of a host";
+  if (found.contains("no") || found.contains("loses_data")) return "Would not survive" + loss;
+  if (found.contains("unknown")) return "May not survive" + loss;
+  return found.contains("yes") || found.contains("degraded") ? "Survives" + loss : "";
+}
+
 }  // namespace
 
 bool is_fault_in_place(const Json& objection) {
@@ -58,8 +76,12 @@ CauseView::CauseView(const Json& faults, const Json& projects, const Json& servi
       causes_.push_back(fault);
     else
       for (const SymptomAnswer& symptom : fault.symptoms) other_symptoms_ += symptom.text + "\n";
-  Table table({"PROJECT", "STATE", "PROTECTION", "HOST", "STANDBY", "NOTE"});
-  for (const Json& project : projects) table.add(row_of(project, services));
+  const bool data = !std::all_of(projects.begin(), projects.end(), is_stateless);
+  const auto columns = [&](std::vector<std::string> row) {
+    return data ? row : std::vector{row[0], row[1], row[3], row[5]};
+  };
+  Table table(columns({"PROJECT", "STATE", "PROTECTION", "HOST", "STANDBY", "NOTE"}));
+  for (const Json& project : projects) table.add(columns(row_of(project, services)));
   if (!projects.empty()) shown_ = table_ = table.indented();
   for (const ProtectedHost& host : hosts_) shown_ += host.story + host_table(host, format);
 }
@@ -150,13 +172,20 @@ std::vector<std::string> CauseView::row_of(const Json& project, const Json& serv
   if (left) hosts = {text_at(project, "data_on")};
   std::string protection = text_at(project, "protection");
   std::ranges::replace(protection, '_', ' ');
+  std::string note = note_on(project, trouble);
+  if (is_stateless(project)) {
+    protection = "stateless";
+    if (const std::string survival = survival_note(project, services);
+        !survival.empty() && state != kServiceStates.end() && std::string_view(*state) != "down")
+      add_sentence(note, survival);
+  }
   const auto cell = [](const std::string& text) { return text.empty() ? "-" : text; };
   return {text_at(project, "name"),
           state == kServiceStates.end() ? "-" : *state,
           protection == "down" || protection == "stopped" ? "-" : protection,
           cell(listed({hosts.begin(), hosts.end()})),
           cell(left ? "" : listed(strings_in(field(project, {"standbys"})))),
-          note_on(project, trouble)};
+          note};
 }
 
 /// `trouble`: why a service of it waits for a failed host.

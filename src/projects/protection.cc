@@ -62,7 +62,12 @@ class ProjectJudge {
             return std::ranges::count(out.services, member.service) != 0;
           }))
         describe_set(set, out);
-    if (!out.setting && out.failover.empty()) return out;
+    if (!out.setting && out.failover.empty()) {
+      out.stateless = !members.empty() && std::ranges::none_of(members, [&](size_t i) {
+        return has_data(services_[i].doc);
+      });
+      return out;
+    }
     for (const NodeEntry& node : view_.nodes)
       if (node.view.engine.present && node.view.name != out.primary && out.other_host.empty())
         out.other_host = node.view.name;
@@ -97,6 +102,24 @@ class ProjectJudge {
                 : out.failover == "manual"      ? ProjectState::kManual
                                                 : ProjectState::kProtected;
     return out;
+  }
+
+  [[nodiscard]] bool has_data(const ServiceDoc& doc) const {
+    if (!view_.placement) return true;
+    const auto anonymous = [](const MountSpec& mount) {
+      return mount.type == "volume" && mount.source.empty();
+    };
+    const auto& services = view_.placement->storage.services;
+    const auto stores = [&](const StorageView::Service& service) {
+      return service.doc->name == doc.name &&
+             std::ranges::any_of(service.needs->items, &StorageNeed::data);
+    };
+    // Only a running task shows the volumes of its image.
+    const auto& tasks = view_.placement->anonymous_paths;
+    const auto task = tasks.lower_bound({doc.name, 0, {}});
+    return std::ranges::any_of(doc.spec.mounts, anonymous) ||
+           std::ranges::any_of(services, stores) ||
+           (task != tasks.end() && task->first.service == doc.name);
   }
 
   static void describe_service(const ServiceSpec& spec, ProjectStatus& out) {
@@ -258,6 +281,7 @@ Json to_json(const ProjectStatus& project) {
               {"services", project.services},
               {"protection", to_string(project.state)},
               {"summary", project.name + " " + project.summary()},
+              {"stateless", project.stateless},
               {"failover", project.failover},
               {"address", project.address},
               {"ports", project.ports},

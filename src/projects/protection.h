@@ -49,6 +49,7 @@ struct ProjectStatus {
   std::vector<Objection> objections = {};
   std::string other_host = {};  ///< any with Docker, for a project without a standby
   std::string away = {};        ///< a warning: it is not at its home
+  bool stateless = false;       ///< it is not protected, and has no data that a standby could keep
   // Of protection in place.
   std::string unit = {};  ///< that it belongs to, or is
   std::set<std::string> containers = {};

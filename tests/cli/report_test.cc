@@ -290,6 +290,24 @@ TEST_CASE("reports: an agent that does not group its faults has each one listed"
   CHECK(times(agent.run({"doctor"}), "FAULT") == 25);
 }
 
+TEST_CASE("status: a project without data shows whether it survives, and needs no protection") {
+  ScriptedAgent agent;
+  Json& projects = agent.answers["/kith/v1/projects"];
+  projects[0] = {
+      {"name", "site"}, {"services", {"web"}}, {"protection", "off"}, {"stateless", true}};
+  CHECK(shows(agent.run({"status"}), "Survives the loss of a host"));
+  CHECK_FALSE(shows(agent.run({"status"}), "PROTECTION"));
+  agent.service()["survival"] = "no";
+  CHECK(shows(agent.run({"status"}), "Would not survive the loss of a host"));
+  agent.service()["survival"] = "unknown";
+  CHECK_FALSE(shows(agent.run({"status"}), "the loss of a host"));
+  projects[1] = {{"name", "shop"}, {"protection", "off"}};
+  const Said both = agent.run({"status"});
+  CHECK_MESSAGE(
+      (shows(both, "PROTECTION") && shows(both, " stateless ") && times(both, " off ") == 1),
+      both.out);
+}
+
 TEST_CASE("status: an operation shows its step until it ends, even without services") {
   ScriptedAgent agent;
   Json& project = agent.answers["/kith/v1/projects"][0];

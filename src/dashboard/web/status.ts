@@ -9,6 +9,7 @@ import type {
   ProtectedHost,
   ProtectedProject,
   Protection,
+  Risks,
   Service,
   Symptom,
   Task,
@@ -66,6 +67,20 @@ export function protectionStatus(
   if ([project.primary, ...project.standbys].some((name) => name && !isWell(name, hosts))) return PROTECTION.at_risk;
   if (project.drill?.result === "failed") return { tone: "warn", word: "drill failed" };
   return hosts.some(isSilent) ? { ...status, tone: "idle" } : status;
+}
+
+/** Of a project without data. Nothing is said without a forecast, which covers only what runs. */
+export function survivalStatus(services: Service[], hosts: Host[], risks?: Risks): Status | null {
+  const serving = services.filter(
+    (service) => !service.mode.endsWith("job") && serviceStatus(service, hosts).tone !== "idle",
+  );
+  if (!risks || serving.length === 0 || serving.some((service) => service.running === 0)) return null;
+  const found = serving.map((service) => risks[service.id]?.survival);
+  if (found.includes("no") || found.includes("loses_data"))
+    return { tone: "idle", word: "would not survive a host's loss" };
+  if (found.includes("unknown") || hosts.some((host) => host.state === "suspect"))
+    return { tone: "idle", word: "may not survive a host's loss" };
+  return { tone: "good", word: "survives a host's loss" };
 }
 
 /** The objections that the loss of any host can raise. */

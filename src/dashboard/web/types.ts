@@ -135,6 +135,8 @@ export type Project = {
   name: string;
   services: string[];
   protection: Protection;
+  /** It is not protected, and has no data to protect. */
+  stateless: boolean;
   summary: string;
   address: string;
   primary: string;

@@ -189,6 +189,19 @@ def a_user_watches_a_host_die_reads_logs_scales_and_drains(lab):
     assert all(url.startswith(SITE + "/") for url in browser.requests), browser.requests
 
 
+@case(agents=False, names=("nas", "nuc"), seconds=300, needs=(chromium,), patient=True)
+def a_project_without_data_shows_whether_it_survives(lab):
+    browser = start(lab)
+    nas = lab["nas"]
+    deploy(nas, "site_web", lab.image, "--no-resolve-image", "--replicas=3")
+    deploy(nas, "tv_tuner", lab.image, "--no-resolve-image", "--constraint=node.hostname==nuc")
+    deploy(nas, "shop_db", lab.image, "--no-resolve-image", "--mount=src=rows,dst=/data")
+    log_in(browser, nas)
+    for header in ("site survives a host's loss", "tv would not survive a host's loss", "shop not protected"):
+        browser.wait_text(".card > header", header, 90)
+    shoot(browser, "stateless")
+
+
 def write_project(host, folder, services):
     host.path(folder).mkdir(parents=True, exist_ok=True)
     host.path(f"{folder}/compose.yaml").write_text(json.dumps({"services": services}))

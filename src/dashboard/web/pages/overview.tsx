@@ -24,7 +24,9 @@ function Verdict({ state, guarded, projects, risks, writers, stale }: Known & { 
   const behind = owned.filter(({ project }) => project.behind).length;
   const resting = owned.filter(({ project }) => project.state === "stopped").length;
   const all = [
-    ...projects.filter((project) => !project.unit).map((project) => protectionStatus(project, state.hosts)),
+    ...projects
+      .filter((project) => !project.unit && !project.stateless)
+      .map((project) => protectionStatus(project, state.hosts)),
     ...owned
       .filter(({ project }) => !project.behind && project.state !== "stopped")
       .map(({ project, host }) => memberProtection(project, host, state.hosts)),
@@ -86,12 +88,19 @@ function ServiceRow({ service, state, risk }: { service: Service; state: State; 
   );
 }
 
-type StackProps = { title: string; services: Service[]; project?: Project; state: State; risks: Risks };
+type StackProps = {
+  title: string;
+  services: Service[];
+  project?: Project;
+  state: State;
+  risks: Risks;
+  forecast?: Risks;
+};
 
-function Stack({ title, services, project, state, risks }: StackProps) {
+function Stack({ title, services, project, state, risks, forecast }: StackProps) {
   const guarded = project && project.protection !== "off";
   return (
-    <Card title={title} aside={project && <ProjectHeader project={project} state={state} />}>
+    <Card title={title} aside={project && <ProjectHeader project={project} state={state} forecast={forecast} />}>
       {guarded && <Protection project={project} state={state} />}
       <ul class="rows">
         {services.map((service) => (
@@ -99,7 +108,7 @@ function Stack({ title, services, project, state, risks }: StackProps) {
         ))}
       </ul>
       <LastSnapshot stack={services[0]?.stack ?? ""} unattended={state.unattended} />
-      {project && !guarded && services.some((service) => risks[service.id]) && (
+      {project && !guarded && !project.stateless && services.some((service) => risks[service.id]) && (
         <footer>
           <p class="muted">
             <Sentence text="Run `kith protect` in its folder to make it survive the loss of a host." />
@@ -110,7 +119,7 @@ function Stack({ title, services, project, state, risks }: StackProps) {
   );
 }
 
-function Stacks({ state, guarded = [], projects, risks }: Known) {
+function Stacks({ state, guarded = [], projects, risks, forecast }: Known & { forecast?: Risks }) {
   const { services } = state;
   const [wanted, setWanted] = useState("");
   const stacks = new Map<string, Service[]>();
@@ -135,6 +144,7 @@ function Stacks({ state, guarded = [], projects, risks }: Known) {
           project={projects.find((project) => project.name === name && !project.unit)}
           state={state}
           risks={risks}
+          forecast={forecast}
         />
       ))}
       {names.length === 0 && (wanted || !state.protects) && (
@@ -202,7 +212,7 @@ export function Overview({ state, guarded: polled, stale }: Props) {
       <Causes state={state} guarded={guarded ?? []} projects={projects} />
       {failure && !stale && <Note tone="warn">The protection of projects is unknown. {failure.message}</Note>}
       <div class="split">
-        <Stacks state={state} guarded={guarded} projects={projects} risks={risks} />
+        <Stacks state={state} guarded={guarded} projects={projects} risks={risks} forecast={fresh(survival)} />
         <div class="column">
           <HostSummary hosts={state.hosts} />
           <Safeguards unattended={state.unattended} />

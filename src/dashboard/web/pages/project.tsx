@@ -5,10 +5,10 @@ import { post } from "../api";
 import { appLink } from "../app_link";
 import { Confirm } from "../dialog";
 import { fresh, type Polled, usePoll } from "../poll";
-import { isBehind, isWell, protectionStatus } from "../status";
+import { isBehind, isWell, protectionStatus, survivalStatus } from "../status";
 import { listed, sentence, sizeOf, span } from "../text";
 import { Ago } from "../times";
-import type { Drill, Primaries, Project, State } from "../types";
+import type { Drill, Primaries, Project, Risks, State } from "../types";
 import { volumeName } from "../volume_names";
 import { AppLink, Badge, Bar, Sentence } from "../widgets";
 
@@ -29,13 +29,17 @@ export function useProjects(state: State): Polled<Project[]> {
   return { ...own, data: own.data?.map(completed) };
 }
 
-export function ProjectHeader({ project, state }: Props) {
+/** `forecast`: missing while it is unknown. */
+export function ProjectHeader({ project, state, forecast }: Props & { forecast?: Risks }) {
   const services = state.services.filter((service) => service.stack === project.name);
   const link = appLink(project.address, services, state.hosts);
+  const status = project.stateless
+    ? survivalStatus(services, state.hosts, forecast)
+    : protectionStatus(project, state.hosts);
   return (
     <>
       <span class="address">{link ? <AppLink url={link} /> : project.address}</span>
-      <Badge status={protectionStatus(project, state.hosts)} />
+      {status && <Badge status={status} />}
     </>
   );
 }
