@@ -6,6 +6,10 @@
 #include <array>
 #include <charconv>
 #include <optional>
+#include <set>
+
+#include "base/listed.h"
+#include "base/shell_word.h"
 
 namespace kith {
 namespace {
@@ -219,6 +223,35 @@ std::optional<std::string> first_unmet(const std::vector<std::string>& expressio
     if (const auto one = parse_constraint(expression); one && !matches(*one, node))
       return one->expression;
   return std::nullopt;
+}
+
+std::string missing_labels(const std::vector<std::string>& expressions,
+                           std::vector<const NodeView*> nodes) {
+  constexpr size_t kMostCommands = 4;
+  std::ranges::sort(nodes, {}, &NodeView::name);
+  std::set<std::string> labels;
+  std::string commands;
+  size_t count = 0;
+  for (const NodeView* node : nodes) {
+    if (!node->engine.present) continue;
+    if (!first_unmet(expressions, *node)) return {};
+    if (count == kMostCommands) continue;
+    NodeView labelled = *node;
+    std::vector<std::string> added;
+    for (const std::string& expression : expressions)
+      if (const auto one = parse_constraint(expression);
+          one && one->key == Constraint::Key::kNodeLabel && one->equal &&
+          labelled.labels.emplace(one->label, one->value).second)
+        added.push_back(one->label + "=" + shell_word(one->value));
+    if (first_unmet(expressions, labelled)) continue;
+    labels.insert(added.begin(), added.end());
+    commands += count++ == 0 ? "`docker node update" : " or `docker node update";
+    for (const std::string& label : added) commands += " --label-add " + label;
+    commands += " " + node->name + "`";
+  }
+  if (commands.empty()) return {};
+  return (labels.size() == 1 ? "the node label " : "the node labels ") +
+         listed({labels.begin(), labels.end()}) + " with " + commands;
 }
 
 bool fits_platform(const std::vector<Platform>& platforms, const NodeView& node) {

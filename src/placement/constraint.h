@@ -48,6 +48,12 @@ constexpr size_t kMaxConstraints = 256;  ///< of one service
 [[nodiscard]] std::optional<std::string> first_unmet(const std::vector<std::string>& expressions,
                                                      const NodeView& node);
 
+/// "the node label db=true with `docker node update --label-add db=true h1`", with a command for
+/// each of the first few `nodes` that lack only labels. Empty if there is none, or one lacks
+/// nothing.
+[[nodiscard]] std::string missing_labels(const std::vector<std::string>& expressions,
+                                         std::vector<const NodeView*> nodes);
+
 /// The node is of one of these platforms, as far as both say; any node, if there are none.
 [[nodiscard]] bool fits_platform(const std::vector<Platform>& platforms, const NodeView& node);
 

@@ -71,6 +71,7 @@ class Explainer {
   NodeUse others_on(uint32_t node) const;
   std::string name_of(const NodeId& id) const;
   std::string verdict(const SlotExplanation& so_far) const;
+  std::string wait_for_home() const;
   std::string error(const std::map<std::string, size_t>& reasons) const;
 
   const PlacementView& view_;
@@ -297,7 +298,8 @@ UnmetWish Explainer::unmet_wish(bool preference) const {
 
 std::string Explainer::verdict(const SlotExplanation& so_far) const {
   const std::string slot = slot_.slot.text();
-  if (slot_.target.none()) return slot + " waits: " + so_far.error;
+  if (slot_.target.none())
+    return slot + (slot_.waiting == Waiting::kHomeAway ? " " : " waits: ") + so_far.error;
   const std::string where = name_of(slot_.target);
   if (slot_.all_refused)
     return slot + " is tried again on " + where + ": every node that could run it refused";
@@ -314,6 +316,37 @@ std::string Explainer::verdict(const SlotExplanation& so_far) const {
   return slot + " goes to " + where + ", the first suitable host";
 }
 
+std::string Explainer::wait_for_home() const {
+  const std::string waits = "waits for its home " + name_of(slot_.waits_for);
+  const std::string slot = slot_.slot.text();
+  std::vector<std::string> others;
+  for (uint32_t other = 0; other < view_.nodes.size(); ++other)
+    if (candidates_.bar[other] == Bar::kNone && view_.nodes[other].id != slot_.waits_for &&
+        !lacking(other))
+      others.push_back(view_.nodes[other].name);
+  const auto home = find_node(view_, slot_.waits_for);
+  if (!home)
+    return waits + ": no longer in the cluster; " + move_commands("--no-copy " + slot, others) +
+           " moves it to another host, without the data on its home";
+  const auto objection = judge(*home);
+  const std::string why = objection ? objection->full : "not available";
+  const Bar bar = candidates_.bar[*home];
+  const bool idle = bar == Bar::kDrained || bar == Bar::kPaused;
+  // A host that has failed cannot send the data.
+  if (!idle && bar != Bar::kConstraint && bar != Bar::kNone) return waits + ": " + why;
+  std::vector<std::string> fixes;
+  if (!others.empty()) fixes.push_back("move it and its data with " + move_commands(slot, others));
+  if (idle)
+    fixes.push_back("run `docker node update --availability active " + name_of(slot_.waits_for) +
+                    "`");
+  if (const std::string labels = missing_labels(doc_.spec.constraints, {&view_.nodes[*home]});
+      !labels.empty())
+    fixes.push_back("add " + labels);
+  std::string out = waits + (idle ? ", which is " : ": ") + why;
+  for (const std::string& fix : fixes) out += (&fix == &fixes.front() ? "; " : ", or ") + fix;
+  return out;
+}
+
 std::string Explainer::error(const std::map<std::string, size_t>& reasons) const {
   if (slot_.all_refused) {
     const Refusal* refused = refusal(view_, doc_, slot_.slot, slot_.target);
@@ -321,20 +354,7 @@ std::string Explainer::error(const std::map<std::string, size_t>& reasons) const
            (refused == nullptr ? "" : ": " + refused->reason);
   }
   if (!slot_.target.none()) return "";
-  if (slot_.waiting == Waiting::kHomeAway) {
-    const auto node = find_node(view_, slot_.waits_for);
-    std::vector<std::string> others;
-    for (uint32_t other = 0; other < view_.nodes.size() && !node; ++other)
-      if (candidates_.bar[other] == Bar::kNone) others.push_back(view_.nodes[other].name);
-    std::string why = "no longer in the cluster; " +
-                      move_commands("--no-copy " + slot_.slot.text(), others) +
-                      " moves it to another host, without the data on its home";
-    if (node) {
-      const auto reason = judge(*node);
-      why = reason ? reason->full : "not available";
-    }
-    return "waits for its home " + name_of(slot_.waits_for) + ": " + why;
-  }
+  if (slot_.waiting == Waiting::kHomeAway) return wait_for_home();
   if (reasons.empty()) return "no suitable node (the cluster has none)";
   std::vector<std::pair<size_t, std::string>> most;
   for (const auto& [text, count] : reasons) most.emplace_back(count, text);
@@ -344,7 +364,11 @@ std::string Explainer::error(const std::map<std::string, size_t>& reasons) const
   std::string out;
   for (const auto& [count, text] : most)
     out += (out.empty() ? "" : "; ") + nodes_text(count) + ": " + text;
-  return "no suitable node (" + out + ")";
+  std::vector<const NodeView*> nodes;
+  nodes.reserve(view_.nodes.size());
+  for (const NodeView& node : view_.nodes) nodes.push_back(&node);
+  const std::string labels = missing_labels(doc_.spec.constraints, std::move(nodes));
+  return "no suitable node (" + out + ")" + (labels.empty() ? "" : ". Add " + labels);
 }
 
 SlotExplanation Explainer::run(const Ring& ring) {

@@ -13,6 +13,7 @@
 #include "engine/plan.h"
 #include "engine/task.h"
 #include "failover/policy.h"
+#include "placement/constraint.h"
 #include "projects/service_view.h"
 #include "state/daily_labels.h"
 #include "state/ingress.h"
@@ -339,6 +340,11 @@ ServiceHealth judge_service(const ServiceEntry& service, std::span<const TaskRec
       std::ranges::count(doc.spec.constraints, kStoppedConstraint) == 0) {
     out.problem = ServiceProblem::kWaiting;
     out.reason = "No available host meets its constraints and has what it mounts.";
+    std::vector<const NodeView*> views;
+    for (const auto& [id, node] : nodes) views.push_back(node);
+    if (const std::string labels = missing_labels(doc.spec.constraints, std::move(views));
+        !labels.empty())
+      out.reason += " Add " + labels + ".";
   }
 
   if (out.problem != ServiceProblem::kNone)

@@ -195,6 +195,43 @@ TEST_CASE("explain: a pinned slot says what it waits for") {
             "the data on its home");
 }
 
+TEST_CASE("explain: a slot whose home is up but cannot run it gets the commands that help") {
+  PlacementView view = cluster(3);
+  view.services = {service("db", 1)};
+  view.services[0].spec.failover = Failover::kPinned;
+  view.services[0].homes[1] = node_id(2);
+  view.nodes[1].availability = view.nodes[2].availability = Availability::kDrain;
+  CHECK(explained(view, {"db", 1, {}}).verdict ==
+        "db.1 waits for its home n2, which is drained; move it and its data with `kith move db.1 "
+        "n1`, or run `docker node update --availability active n2`");
+  view.nodes[1].availability = Availability::kActive;
+  view.services[0].spec.constraints = {"node.labels.db==true"};
+  CHECK(explained(view, {"db", 1, {}}).verdict ==
+        "db.1 waits for its home n2: constraint node.labels.db==true does not match; add the node "
+        "label db=true with `docker node update --label-add db=true n2`");
+  view.nodes[1].liveness = Liveness::kDead;
+  CHECK(explained(view, {"db", 1, {}}).verdict == "db.1 waits for its home n2: dead");
+}
+
+TEST_CASE("explain: labels that no node has are named, with the commands that add them") {
+  PlacementView view = cluster(3);
+  view.services = {service("web", 1)};
+  view.services[0].spec.constraints = {"node.labels.disk==fast ssd", "node.labels.zone==a",
+                                       "node.hostname!=n3"};
+  view.nodes[0].labels["zone"] = "a";
+  const auto error = [&] { return explained(view, {"web", 1, {}}).error; };
+  CHECK(
+      error().ends_with("). Add the node labels disk='fast ssd' and zone=a with `docker node "
+                        "update --label-add disk='fast ssd' n1` or `docker node update --label-add "
+                        "disk='fast ssd' --label-add zone=a n2`"));
+  view.nodes[1].labels["zone"] = "b";  // no command overwrites a label
+  CHECK(error().ends_with(" n1`"));
+  view.nodes[2].labels = {{"zone", "a"}, {"disk", "fast ssd"}};
+  view.nodes[2].availability = Availability::kDrain;
+  view.services[0].spec.constraints.pop_back();
+  CHECK(error().ends_with(")"));
+}
+
 TEST_CASE("explain: a global slot speaks of its own node only") {
   PlacementView view = cluster(3);
   view.services = {service("agent", 1)};
