@@ -66,6 +66,8 @@ void Aftermath::judge(const ServiceDoc& doc, TaskFate& fate) {
 
 Reason Aftermath::stays_down(const ServiceDoc& doc, const TaskFate& fate) {
   if (view_.nodes.size() == 1) return reason(Code::kOnlyHost, fate, fate.from);
+  if (const auto why = before_.unstartable.find(doc.name); why != before_.unstartable.end())
+    return {why->second.code, fate.slot, {}, why->second.details};
   if (doc.policy_change != 0) return reason(Code::kPolicyChanging, fate, fate.from);
   const CopySet* copies = copies_of(fate.slot);
   if (copies != nullptr && copies->phase == CopySet::Phase::kAwaitingDelay &&

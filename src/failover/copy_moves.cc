@@ -26,6 +26,9 @@ class MovePlanner {
     to_ = *hosts_.find(wish_.to);
     if (set_ != nullptr && set_->waits.code == ReasonCode::kNoMajority && !wish_.no_copy)
       return refuse("it " + set_->waits.text());
+    if (const Reason& wait = plan_.find(wish_.slot.service)->wait_of(wish_.slot.index);
+        wait.code == ReasonCode::kSeveralCopies && !wish_.no_copy)
+      return refuse("it " + wait.text());
     std::vector<StorageItem> binds = wish_.binds;
     if (set_ != nullptr) binds.insert(binds.end(), set_->items.begin(), set_->items.end());
     const bool again = set_ != nullptr && set_->transfer && set_->transfer->to == wish_.to;

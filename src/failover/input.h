@@ -39,6 +39,7 @@ struct FailoverInput {
   /// By service that asks for devices, and by host that has reported: why it lacks them, or empty.
   std::map<std::string, std::map<NodeId, std::string>> devices = {};
   std::set<NodeId> without_udp = {};  ///< between them and this host; votes are datagrams
+  std::map<std::string, Reason> unstartable = {};  ///< by service: why no host can start a task
 };
 
 }  // namespace kith

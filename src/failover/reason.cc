@@ -79,7 +79,7 @@ constexpr std::array kWordings = {
             "{waits} for {item}: it may be on {0}, whose file system does not answer"},
     Wording{Code::kDataRuledOut, "data_ruled_out",
             "{waits} for {item}: it is on {0}, which the constraints rule out. Change the "
-            "constraints, or copy the data to a host that they allow"},
+            "constraints or copy the data to a host that they allow{1}"},
     Wording{Code::kDataHostUnable, "data_host_unable", "{waits} for {item}: it is on {0}, and {1}"},
     Wording{Code::kDataHostUnusable, "data_host_unusable", "{waits} for its data, which is on {0}"},
     Wording{Code::kDataHostDown, "data_host_down",
@@ -91,10 +91,9 @@ constexpr std::array kWordings = {
         "the other copies, or constrain the service to a host that has all of it"},
     Wording{Code::kLatestDataScattered, "latest_data_scattered",
             "{waits} for the latest copies of its data to be on one host; see `kith volume ls`"},
-    Wording{
-        Code::kSeveralCopies, "several_copies",
-        "{waits} for {item}: there are copies on {0}. Constrain the service to the host with the "
-        "right one, or delete the others with {1}"},
+    Wording{Code::kSeveralCopies, "several_copies",
+            "{waits} for {0}: there are copies on {1}, and kith does not know which was used last. "
+            "{2}"},
     Wording{Code::kHomeDown, "home_down",
             "{waits} for its home{0}; `kith move {slot} {1}` starts it elsewhere, without what it "
             "may have written there"},
@@ -122,11 +121,11 @@ constexpr std::array kWordings = {
             "starts it on what that host has, or empty"},
     Wording{Code::kGroupContradicts, "group_contradicts",
             "{waits} for its group: {0} share storage or a namespace and must run on one host, but "
-            "constraints allow {1}. Change the constraints"},
+            "constraints allow {1}. Change the constraints{2}"},
     Wording{
         Code::kGroupRuledOut, "group_ruled_out",
         "{waits} for its group: it shares storage or a namespace with services on {host}, which "
-        "its constraints rule out. Change the constraints"},
+        "its constraints rule out. Change the constraints{0}"},
     Wording{Code::kGroupWithoutHost, "group_without_host", "{waits} for {0} to get a host"},
     Wording{Code::kGroupFitsNowhere, "group_fits_nowhere",
             "{waits} for a host that can run its whole group"},
@@ -226,6 +225,9 @@ constexpr std::array kWordings = {
     Wording{Code::kVoterRestarted, "voter_restarted",
             "stops, because {host} has just started, and counts for a majority only after 20 s"},
     Wording{Code::kUnplaceable, "unplaceable", "cannot start: {0}"},
+    Wording{Code::kNamedObjectGone, "named_object_gone",
+            "cannot start a new task, because {0}. Deploy its stack again, or replace that with "
+            "`docker service update`"},
     Wording{Code::kCpusetTooWide, "cpuset_too_wide",
             "cannot start on {host}, which lacks the CPUs {0} of its cpuset"},
     Wording{Code::kFloatingAddressLost, "floating_address_lost",

@@ -121,6 +121,7 @@ enum class ReasonCode : uint8_t {
   kVotersDown,
   kVoterRestarted,
   kUnplaceable,
+  kNamedObjectGone,
   kCpusetTooWide,
   kFloatingAddressLost,
   kPortInUse,

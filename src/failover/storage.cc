@@ -295,7 +295,7 @@ class StoragePlanner {
       return check_home(unit, host, rules, Start::kFirst);
     if (const std::string why = hosts_.unable(unit.doc().spec, {host}); !why.empty())
       return {Code::kGroupHostUnable, unit.key(), hosts_.name(host), {why}};
-    return {Code::kGroupRuledOut, unit.key(), hosts_.name(host)};
+    return {Code::kGroupRuledOut, unit.key(), hosts_.name(host), {rules.or_labels({host})}};
   }
 
   void add_slot(const StorageUnit& unit, SlotStorage slot) {
@@ -371,10 +371,13 @@ class StoragePlanner {
       if (const auto host = hosts_.find(home);
           data && host && moved_to(unit.doc(), slot, *host) && hosts_[*host].node != nullptr)
         data = Set{*host};
+    const Reason unchosen = data && data->size() > 1 ? rules.unchosen() : Reason{};
     const bool replicated = unit.doc().spec.replicas > 1 || is_global(unit.doc().spec);
     return hosts_.where([&](uint32_t host) {
       if (hosts_[host].node == nullptr) return false;
-      Reason wait = rules.check(unit, host, takes_any_data(unit) ? Start::kAnyCopy : Start::kFirst);
+      Reason wait = unchosen;
+      if (!wait)
+        wait = rules.check(unit, host, takes_any_data(unit) ? Start::kAnyCopy : Start::kFirst);
       if (!wait && data && !contains(*data, host)) wait = wait_for_data(unit, *data);
       // Which host is preferred depends on every host's answer.
       if (!wait && !replicated &&
@@ -399,7 +402,8 @@ class StoragePlanner {
       if (!wanted.empty()) reason = why;
       return wanted;
     };
-    if (const StorageRules::Location found = rules.locate({}); found.by_data && !found.waits)
+    if (const StorageRules::Location found = rules.locate({});
+        found.by_data && (!found.waits || found.waits.code == Code::kSeveralCopies))
       if (Set best = narrow(found.best, found.reason); !best.empty()) return best;
     for (const StorageUnit& unit : group)
       if (const auto data = rules.data_hosts(unit))

@@ -1,28 +1,12 @@
 #include "failover/storage_hosts.h"
 
 #include <algorithm>
-#include <array>
-#include <chrono>
-#include <cstdio>
 #include <iterator>
 
-#include "base/size_text.h"
 #include "failover/policy.h"
 #include "placement/constraint.h"
 
 namespace kith {
-namespace {
-
-std::string day_text(WallTime time) {
-  using namespace std::chrono;
-  const year_month_day day(floor<days>(sys_time<milliseconds>(milliseconds(time.ms))));
-  std::array<char, 32> out{};
-  std::snprintf(out.data(), out.size(), "%d-%02u-%02u", static_cast<int>(day.year()),
-                static_cast<unsigned>(day.month()), static_cast<unsigned>(day.day()));
-  return out.data();
-}
-
-}  // namespace
 
 StorageHosts::Set intersect(const StorageHosts::Set& a, const StorageHosts::Set& b) {
   StorageHosts::Set out;
@@ -240,20 +224,6 @@ std::string StorageHosts::names(const Set& hosts) const {
   std::vector<std::string> words;
   for (const uint32_t host : hosts)
     words.push_back(name(host) + (present(host) ? "" : " (" + state(host) + ")"));
-  std::ranges::sort(words);
-  return listed(words);
-}
-
-std::string StorageHosts::copies(const Service& service, const StorageItem& item,
-                                 const Set& hosts) const {
-  std::vector<std::string> words;
-  for (const uint32_t host : hosts) {
-    std::string about = state(host);
-    if (const auto* report = reported(service, item, host); report != nullptr && report->bytes >= 0)
-      about += (about.empty() ? "" : ", ") + size_text(report->bytes) + ", last changed " +
-               day_text(report->modified);
-    words.push_back(name(host) + (about.empty() ? "" : " (" + about + ")"));
-  }
   std::ranges::sort(words);
   return listed(words);
 }

@@ -25,6 +25,7 @@ class StorageHosts {
   [[nodiscard]] const StorageView::Host& operator[](uint32_t host) const {
     return view_.hosts[host];
   }
+  [[nodiscard]] bool drafting() const { return view_.drafting; }
   [[nodiscard]] std::optional<uint32_t> find(const NodeId& id) const;
   template <class Test>
   [[nodiscard]] Set where(Test test) const {
@@ -50,6 +51,9 @@ class StorageHosts {
 
   [[nodiscard]] Presence presence(const Service& service, const StorageItem& item,
                                   uint32_t host) const;
+  /// Null if the host has not reported on it.
+  [[nodiscard]] const StorageReport::Entry* reported(const Service& service,
+                                                     const StorageItem& item, uint32_t host) const;
   /// StorageDoc::Kept::used, also from before a reinstall.
   [[nodiscard]] uint64_t used(const StorageItem& item, uint32_t host) const;
   /// A task wrote to it there, and the host has found it gone since.
@@ -74,21 +78,17 @@ class StorageHosts {
   [[nodiscard]] const std::string& name(uint32_t host) const;
   /// `h1, h2 (down) and h3 (removed)`
   [[nodiscard]] std::string names(const Set& hosts) const;
-  /// The same with each copy's size and the day of its last change.
-  [[nodiscard]] std::string copies(const Service& service, const StorageItem& item,
-                                   const Set& hosts) const;
+  /// `down`, `removed`; empty if it is present.
+  [[nodiscard]] std::string state(uint32_t host) const;
 
  private:
   [[nodiscard]] bool answers(uint32_t host) const;
   [[nodiscard]] const StorageDoc::Kept* kept(const StorageItem& item, uint32_t host) const;
-  [[nodiscard]] const StorageReport::Entry* reported(const Service& service,
-                                                     const StorageItem& item, uint32_t host) const;
   [[nodiscard]] const std::vector<Presence>& presences(const Service& service,
                                                        const StorageItem& item) const;
   [[nodiscard]] Presence look_up(const Service& service, const StorageItem& item,
                                  uint32_t host) const;
   [[nodiscard]] bool holds(const Service& service, const StorageItem& item, uint32_t host) const;
-  [[nodiscard]] std::string state(uint32_t host) const;
 
   const StorageView& view_;
   std::vector<std::optional<uint32_t>> successors_;

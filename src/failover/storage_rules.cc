@@ -2,12 +2,19 @@
 
 #include <algorithm>
 #include <functional>
+#include <iterator>
 #include <set>
+#include <tuple>
 #include <utility>
 
 #include "base/defects.h"
 #include "base/shell_word.h"
+#include "base/size_text.h"
+#include "base/time_text.h"
 #include "failover/copy_sets.h"
+#include "failover/policy.h"
+#include "placement/constraint.h"
+#include "state/daily_labels.h"
 
 namespace kith {
 namespace {
@@ -24,6 +31,43 @@ StorageHosts::Set hosts_with(const StorageHosts& hosts, const StorageItem& item,
            record->copy.whole();
   });
 }
+
+/// What one host has of the volumes that a user has to choose from.
+struct MeasuredCopy {
+  uint32_t host = 0;
+  int64_t bytes = -1;  ///< -1: not measured
+  WallTime written = {};
+  bool partial = false;  ///< the host has not seen every file
+
+  void add(const StorageReport::Entry* volume) {
+    if (volume != nullptr && volume->presence == kEmpty) {
+      bytes = std::max<int64_t>(bytes, 0);
+    } else if (volume == nullptr || volume->bytes < 0) {
+      partial = true;
+    } else {
+      bytes = std::max<int64_t>(bytes, 0) + volume->bytes;
+      written = std::max(written, volume->modified);
+      partial = partial || volume->partial;
+    }
+  }
+
+  /// The plan reads no clock, so an age is a date, and the time from there to the newest copy.
+  [[nodiscard]] std::string text(WallTime newest) const {
+    if (bytes < 0 || (partial && written.ms == 0)) return "age unknown";
+    if (written.ms == 0) return size_text(bytes);
+    std::string date = rfc3339(written).substr(0, std::string_view("2026-01-31T23:59").size());
+    std::ranges::replace(date, 'T', ' ');
+    const std::string out = size_text(bytes) + ", last written " + date + " UTC";
+    if (partial) return "at least " + out + " or later";
+    if (written == newest) return out;
+    constexpr int64_t kCenturyMs = int64_t{36'500} * 24 * 3600 * 1000;  // a file can have any time
+    const std::chrono::milliseconds older(std::min(newest.ms - written.ms, kCenturyMs));
+    return out + ", " + span_text(older) + " older";
+  }
+};
+
+/// Of the copies that a wait names, so that `kith status` cuts no command.
+constexpr size_t kMaxCopiesNamed = 6;
 
 }  // namespace
 
@@ -86,7 +130,25 @@ Reason StorageRules::contradiction() const {
   }
   std::vector<std::string> members;
   for (const StorageUnit& unit : group_) members.push_back(unit.text());
-  return {Code::kGroupContradicts, group_.front().key(), {}, {listed(members), listed(parts)}};
+  Set hosts = hosts_.where([](uint32_t) { return true; });
+  for (const Data& data : data_)
+    if (!data.holders.empty())
+      hosts = intersect(hosts, hosts_.last_home(data.need->item, data.holders));
+  return {Code::kGroupContradicts,
+          group_.front().key(),
+          {},
+          {listed(members), listed(parts), or_labels(hosts)}};
+}
+
+std::string StorageRules::or_labels(const Set& hosts) const {
+  std::vector<std::string> constraints;
+  for (const StorageUnit& unit : group_)
+    std::ranges::copy(unit.doc().spec.constraints, std::back_inserter(constraints));
+  std::vector<const NodeView*> nodes;
+  for (const uint32_t host : hosts)
+    if (hosts_[host].node != nullptr) nodes.push_back(hosts_[host].node);
+  const std::string labels = missing_labels(constraints, nodes);
+  return labels.empty() ? "" : ", or add " + labels;
 }
 
 // --- May it start there ------------------------------------------------------------------------
@@ -297,6 +359,15 @@ StorageRules::Location StorageRules::locate(const Set& claimed) const {
     const bool one_service = std::ranges::all_of(
         group_, [&](const StorageUnit& unit) { return unit.service == group_[0].service; });
     if (!one_service) out.waits = contradiction();
+    // But a node label that is missing belongs on the host with the data.
+    for (const Data& data : data_)
+      if (const std::string labels = or_labels(hosts_.last_home(data.need->item, data.holders));
+          !out.waits && !labels.empty())
+        out.waits = {Code::kDataRuledOut,
+                     data.unit->key(),
+                     {},
+                     {hosts_.names(data.holders), labels},
+                     data.need->item};
     out.best.clear();
     return out;
   }
@@ -306,24 +377,101 @@ StorageRules::Location StorageRules::locate(const Set& claimed) const {
   if (!out.waits) keep_startable(out);
   if (out.waits) return out;
   out.by_data ? prefer_restored_home(out) : prefer_existing(out);
+  const Set equals = out.best;
   prefer_origin(out);
-  if (out.best.size() < 2) return out;
-  for (const Data& data : data_) {
-    const StorageItem& item = data.need->item;
-    if (item.kind != Kind::kVolume || data.holders.empty()) continue;
-    std::string removals;
-    for (const uint32_t host : out.best)
-      removals += (removals.empty() ? "" : " or ") +
-                  ("`kith volume rm --node " + hosts_.name(host)) + " " + shell_word(item.name) +
-                  (hosts_.present(host) ? "`" : " --force`");
-    out.waits = {Code::kSeveralCopies,
-                 data.unit->key(),
-                 {},
-                 {hosts_.copies(*data.unit->service, item, out.best), removals},
-                 item};
-    break;
-  }
+  // A project is protected on the host where it runs. Otherwise the deploying host says nothing
+  // about which copy of a volume is current: Swarm leaves one wherever a task has run.
+  const bool protects = std::ranges::any_of(
+      group_, [](const StorageUnit& unit) { return !unit.service->needs->copies.project.empty(); });
+  out.waits = several_copies(protects ? out.best : equals);
   return out;
+}
+
+Reason StorageRules::unchosen() const {
+  const auto used = [&](const Data& data) {
+    return std::ranges::any_of(
+        data.holders, [&](uint32_t host) { return hosts_.used(data.need->item, host) != 0; });
+  };
+  // An older agent may have started it, and a host notes a use only after the start.
+  const auto runs = [](const StorageUnit& unit) {
+    return std::ranges::any_of(unit.service->tasks, &StorageView::Task::running);
+  };
+  // A reader's failover label says that another host's copy will do.
+  const auto reads_any = [](const StorageUnit& unit) {
+    return chosen_failover(unit.doc().spec) &&
+           std::ranges::none_of(unit.service->needs->items,
+                                [](const StorageNeed& need) { return need.data && need.writes; });
+  };
+  if (std::ranges::any_of(data_, used) || std::ranges::any_of(group_, runs) ||
+      std::ranges::all_of(group_, reads_any))
+    return {};
+  const Reason wait = locate({}).waits;
+  return wait.code == Code::kSeveralCopies ? wait : Reason{};
+}
+
+Reason StorageRules::several_copies(const Set& among) const {
+  std::vector<const Data*> volumes;
+  for (const Data& data : data_)
+    if (data.need->item.kind == Kind::kVolume && !data.holders.empty()) volumes.push_back(&data);
+  if (among.size() < 2 || volumes.empty()) return {};
+  std::vector<MeasuredCopy> copies;
+  for (const uint32_t host : among) {
+    MeasuredCopy& copy = copies.emplace_back(MeasuredCopy{host});
+    for (const Data* data : volumes)
+      copy.add(hosts_.reported(*data->unit->service, data->need->item, host));
+  }
+  std::ranges::sort(copies, {}, [&](const MeasuredCopy& copy) {
+    return std::tuple(-copy.written.ms, hosts_.name(copy.host), copy.host);
+  });
+  std::vector<std::string> words;
+  std::vector<uint32_t> named;
+  for (const MeasuredCopy& copy :
+       std::span(copies).first(std::min(copies.size(), kMaxCopiesNamed))) {
+    const std::string state = hosts_.state(copy.host);
+    words.push_back(hosts_.name(copy.host) + " (" + (state.empty() ? "" : state + ", ") +
+                    copy.text(copies.front().written) + ")");
+    named.push_back(copy.host);
+  }
+  if (named.size() < copies.size())
+    words.push_back(std::to_string(copies.size() - named.size()) + " more");
+  std::vector<std::string> items;
+  items.reserve(volumes.size());
+  for (const Data* data : volumes) items.push_back(data->need->item.text());
+  const Data& first = *volumes.front();
+  return {Code::kSeveralCopies,
+          first.unit->key(),
+          {},
+          {listed(items), listed(words), choices(first.need->item, named)},
+          first.need->item};
+}
+
+/// One command for each host, in their order.
+std::string StorageRules::choices(const StorageItem& item,
+                                  const std::vector<uint32_t>& copies) const {
+  const auto movable = std::ranges::find_if(group_, [](const StorageUnit& unit) {
+    return placed_by_slot(unit.doc().spec) && !is_scheduled(unit.doc().spec);
+  });
+  // A service that is not deployed yet has no slot to move.
+  const bool moves = movable != group_.end() && !hosts_.drafting();
+  std::string commands;
+  Set down;
+  for (const uint32_t host : copies) {
+    if (moves && !hosts_.present(host)) {
+      if (hosts_[host].node != nullptr && !hosts_.successor(host)) down.push_back(host);
+      continue;
+    }
+    if (!commands.empty()) commands += " or ";
+    commands +=
+        moves ? "`kith move --no-copy " + movable->key().text() + " " + hosts_.name(host) + "`"
+              : "`kith volume rm --node " + hosts_.name(host) + " " + shell_word(item.name) +
+                    (hosts_.present(host) ? "`" : " --force`");
+  }
+  if (!moves)
+    return "Constrain the service to the host with the right one, or delete the others with " +
+           commands;
+  if (commands.empty()) return "Bring the host with the right one back";
+  return "Start it on the right one with " + commands +
+         (down.empty() ? "" : ", or wait for " + hosts_.names(down));
 }
 
 void StorageRules::follow_data(Location& out) const {
@@ -336,7 +484,11 @@ void StorageRules::follow_data(Location& out) const {
     const Set newest = latest(item, data.holders);
     const Set last = intersect(newest, allowed);
     if (last.empty()) {
-      out.waits = {Code::kDataRuledOut, data.unit->key(), {}, {hosts_.names(data.holders)}, item};
+      out.waits = {Code::kDataRuledOut,
+                   data.unit->key(),
+                   {},
+                   {hosts_.names(data.holders), or_labels(newest)},
+                   item};
       for (const StorageUnit& unit : group_)
         if (const std::string why = hosts_.unable(unit.doc().spec, newest); !why.empty())
           out.waits = {Code::kDataHostUnable, unit.key(), {}, {hosts_.names(newest), why}, item};

@@ -34,6 +34,9 @@ class StorageRules {
 
   /// `claimed`: the homes of the other slots, of a service whose hosts each have their own copy.
   [[nodiscard]] Location locate(const Set& claimed) const;
+  /// For a group without a home: the wait of `locate` for a choice between copies, as long as no
+  /// task has used any of them.
+  [[nodiscard]] Reason unchosen() const;
   /// Why the unit cannot start on the host; nothing if it can.
   [[nodiscard]] Reason check(const StorageUnit& unit, uint32_t host, Start start) const;
   /// The part of `check` that keeps a restored service from starting without the data that it had.
@@ -49,6 +52,9 @@ class StorageRules {
   /// The host that the unit's files were deployed from, if it names any.
   [[nodiscard]] std::optional<uint32_t> origin_of_paths(const StorageUnit& unit) const;
   [[nodiscard]] Reason contradiction() const;
+  /// Completes "Change the constraints": the node labels that would let the group run on one of
+  /// these hosts. Empty if there are none.
+  [[nodiscard]] std::string or_labels(const Set& hosts) const;
   /// Unless every host that is up has reported on every member.
   [[nodiscard]] const Reason& checking() const { return checking_; }
   /// A host that cannot have the unit.
@@ -71,6 +77,9 @@ class StorageRules {
                                    uint32_t host) const;
   [[nodiscard]] Reason may_create(const StorageUnit& unit, const StorageNeed& need,
                                   uint32_t host) const;
+  [[nodiscard]] Reason several_copies(const Set& among) const;
+  [[nodiscard]] std::string choices(const StorageItem& item,
+                                    const std::vector<uint32_t>& copies) const;
   void follow_data(Location& out) const;
   void follow_own_copy(const Set& claimed, Location& out) const;
   void keep_startable(Location& out) const;

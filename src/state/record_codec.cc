@@ -346,6 +346,7 @@ constexpr auto kStorageEntryFields = [](auto& field, auto& entry) {
   field.choice("is", entry.presence, Presence::kOtherOptions);
   field("bytes", entry.bytes);
   field("at", entry.modified.ms);
+  field("partial", entry.partial);
 };
 
 constexpr auto kStorageReportFields = [](auto& field, auto& report) {

@@ -168,6 +168,7 @@ struct StorageReport {
     Presence presence = Presence::kUnknown;
     int64_t bytes = -1;
     WallTime modified;
+    bool partial = false;  ///< as in StorageFacts
     bool operator==(const Entry&) const = default;
   };
   std::string service_id;

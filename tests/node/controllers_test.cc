@@ -64,6 +64,38 @@ TEST_CASE("task controller: holds a start until every controller has prepared it
   CHECK(starts[0].fault == fault);
 }
 
+TEST_CASE(
+    "task controller: a service that names what is gone is a fault, and would not fail over") {
+  Bench bench;
+  const TaskController& tasks = with_engine(bench);
+  REQUIRE(bench.ask(CreateService{spec_of("web")}));
+  const auto said = [&](const std::string& spec) {
+    ServiceDoc doc = bench.service("web");
+    doc.spec_json = spec;
+    bench.put(service_key("web"), to_json(doc));
+    bench.run();
+    StatusReport report;
+    tasks.report(report);
+    CHECK(failover_input(bench.ctx).unstartable.size() == report.problems.size());
+    return report.problems.empty() ? "" : report.problems.front().details.at(0);
+  };
+  const std::string id(25, 'a');
+  const auto naming = [](const std::string& kind, const std::string& wanted) {
+    return spec_of("web", ",\"" + kind + "s\":[{\"" + kind + "ID\":\"" + wanted + "\",\"" + kind +
+                              R"(Name":"key","File":{"Name":"key"}}])");
+  };
+  CHECK(said(spec_of("web")) == "");
+  CHECK(said(naming("Secret", id)) == "its secret key is gone");
+  CHECK(said(naming("Config", id)) == "its config key is gone");
+  CHECK(
+      said(
+          R"({"Name":"web","TaskTemplate":{"ContainerSpec":{"Image":"i"},"Networks":[{"Target":")" +
+          id + R"("}]}})") == "its network " + id + " is gone");
+  REQUIRE(bench.ask(CreateData{DataKind::kSecret, "key", {}, "eA=="}));
+  CHECK(said(naming("Secret", id)) == "its secret key was replaced by another of that name");
+  CHECK(said(naming("Secret", bench.ctx.catalog.data().begin()->second->id)) == "");
+}
+
 TEST_CASE("network controller: a task gets an address, and starts once its network is up") {
   Bench bench;
   auto& networks = bench.add<NetworkController>(bench.tasks);

@@ -10,6 +10,21 @@ namespace {
 
 const std::string kThree = R"(,"Mode":{"Replicated":{"Replicas":3}})";
 
+const std::string kChoice =
+    "Start it on the right one with `kith move --no-copy db.1 n1` or `kith move --no-copy db.1 n2`";
+
+/// n1, which deploys, and n2 have the volume `rows` from before kith.
+Site with_two_copies() {
+  Site site;
+  site.has(1, Kind::kVolume, "rows");
+  site.has(2, Kind::kVolume, "rows");
+  return site;
+}
+
+std::string failing_over(const std::string& policy) {
+  return R"(,"Labels":{"io.kith.failover":")" + policy + R"("})";
+}
+
 }  // namespace
 
 TEST_CASE("storage needs: only what is local and writable, or a named volume, is data") {
@@ -45,28 +60,182 @@ TEST_CASE("storage plan: each replica follows its own volume") {
   CHECK(site.plan().groups.empty());
 }
 
-TEST_CASE("storage plan: a move during the first start takes the volume that it starts on") {
+TEST_CASE("storage plan: a move during the first start takes the data that it starts on") {
   Site site;
-  site.add(mounting("db", volume("rows")));
-  site.has(1, Kind::kVolume, "rows");
-  site.has(2, Kind::kVolume, "rows");
+  site.add(mounting("db", folder("/srv/rows")));
+  site.has(1, Kind::kPath, "/srv/rows");
+  site.has(2, Kind::kPath, "/srv/rows");
   REQUIRE(site.where("db") == "n1");
   StorageView view = site.view();
   SUBCASE("before its task is known") {}
   SUBCASE("while its task is prepared") {
     view.services[0].tasks = {{1, node_id(1)}};
   }
-  const auto move = plan_transfer(view, plan_storage(view), {{"db", 1, {}}, node_id(2), false});
+  const auto move = plan_transfer(view, plan_storage(view),
+                                  {{"db", 1, {}}, node_id(2), false, {{Kind::kPath, "/srv/rows"}}});
   CHECK(move.value().value_or(TransferDoc{}).from == node_id(1));
 }
 
-TEST_CASE("storage plan: a choice between copies has one command for each") {
-  Site site;
+TEST_CASE("storage plan: a task waits for a choice between copies that no task has used") {
+  Site site = with_two_copies();
+  SUBCASE("pinned") site.add(mounting("db", volume("rows")));
+  SUBCASE("read-only") site.add(mounting("db", volume("rows", kReadOnly)));
+  SUBCASE("manual") site.add(mounting("db", volume("rows"), failing_over("manual")));
+  SUBCASE("majority") site.add(mounting("db", volume("rows"), failing_over("majority")));
+  SUBCASE("with a home that an older agent has proposed") {
+    ServiceDoc& doc = site.add(mounting("db", volume("rows")));
+    doc.homes[1] = doc.storage.tentative[1] = node_id(1);
+  }
+  SUBCASE("with a folder that both have") {
+    site.add(mounting("db", volume("rows") + "," + folder("/srv/up")));
+    site.has(1, Kind::kPath, "/srv/up");
+    site.has(2, Kind::kPath, "/srv/up");
+  }
+  SUBCASE("in a group") {
+    site.add(mounting("db", volume("rows")));
+    site.add(mounting("dump", volume("rows", kReadOnly), failing_over("eager")));
+    CHECK(site.where("dump").ends_with(kChoice));
+  }
+  SUBCASE("in a group without a pinned slot") {
+    site.add(mounting("db", volume("rows"), failing_over("manual")));
+    site.add(mounting("dump", volume("rows"), failing_over("manual")));
+  }
+  CHECK_MESSAGE(site.where("db").ends_with(kChoice), site.where("db"));
+
+  const StorageView view = site.view();
+  const StoragePlan plan = plan_storage(view);
+  const MoveWish chosen{{"db", 1, {}}, node_id(2), true};
+  CHECK_FALSE(plan_transfer(view, plan, chosen).value());
+  CHECK_FALSE(discarded_writes(view, plan, chosen));
+  CHECK_FALSE(plan_transfer(view, plan, {chosen.slot, node_id(3), false}));  // which would it copy?
+
+  ServiceDoc& doc = site.docs.front();
+  doc.homes[1] = node_id(2);
+  doc.storage.tentative.clear();
+  doc.storage.moves[1] = 1;
+  for (const ServiceDoc& one : site.docs) CHECK(site.where(one.name) == "n2");
+}
+
+TEST_CASE("storage plan: a task does not wait where something else decides between copies") {
+  Site site = with_two_copies();
+  SUBCASE("a constraint") {
+    site.add(mounting("db", volume("rows"))).spec.constraints = {"node.hostname!=n1"};
+    CHECK(site.where("db") == "n2");
+  }
+  SUBCASE("one copy is empty") {
+    site.add(mounting("db", volume("rows")));
+    site.has(1, Kind::kVolume, "rows", kEmpty);
+    CHECK(site.where("db") == "n2");
+  }
+  SUBCASE("its home") {
+    site.add(mounting("db", volume("rows"))).homes[1] = node_id(2);
+    CHECK(site.where("db") == "n2");
+  }
+  SUBCASE("each task has its own") {
+    site.add(mounting("db", volume("rows"), R"(,"Mode":{"Replicated":{"Replicas":2}})"));
+    site.add(mounting("each", volume("state"), R"(,"Mode":{"Global":{}})"));
+    for (const uint32_t host : {1U, 2U}) site.has(host, Kind::kVolume, "state");
+    CHECK(std::set{site.where("db", 1), site.where("db", 2)} == std::set<std::string>{"n1", "n2"});
+    CHECK(site.where("each", 0) == "n1 n2 n3");
+  }
+  SUBCASE("it only reads, and may fail over") {
+    site.add(mounting("db", volume("rows", kReadOnly), failing_over("manual")));
+    CHECK(site.where("db") == "n1 n2");
+  }
+  SUBCASE("it takes any copy") {
+    site.add(mounting("db", volume("rows"), failing_over("eager")));
+    CHECK(site.plan().services.at("db").limits.hosts == std::vector{node_id(1)});
+  }
+  for (const std::string policy : {"pinned", "manual"}) {
+    CAPTURE(policy);
+    Site other = with_two_copies();
+    other.add(mounting("db", volume("rows"), failing_over(policy)));
+    StorageView view = other.view();
+    const auto allowed = [&] { return plan_storage(view).services.at("db").allows(1, node_id(2)); };
+    CHECK_FALSE(allowed());
+    view.services[0].tasks = {{1, node_id(2), true}};  // started by an older agent
+    CHECK(allowed());
+    view.services[0].tasks.clear();
+    const StorageDoc used{node_id(2), "n2", {{{Kind::kVolume, "rows"}, {kData, 1}}}, {}};
+    view.hosts[1].doc = &used;
+    CHECK(allowed());
+  }
+}
+
+TEST_CASE("storage plan: no copy is chosen before every host has reported") {
+  Site site = with_two_copies();
   site.add(mounting("db", volume("rows")));
+  StorageView view = site.view();
+  view.services[0].reports.erase(node_id(2));
+  CHECK(plan_storage(view).services.at("db").wait_of(1).code == ReasonCode::kChecking);
+}
+
+TEST_CASE(
+    "storage plan: copies are listed newest first, by the last write to any of their volumes") {
+  constexpr int64_t kDayMs = 24 * 3600 * 1000;
+  constexpr int64_t kMarch = 1'772'359'200'000;  // 2026-03-01 10:00 UTC
+  Site site = with_two_copies();
+  site.add(mounting("db", volume("conf") + "," + volume("rows")));
+  for (const uint32_t host : {1U, 2U}) site.has(host, Kind::kVolume, "conf");
+  StorageView view = site.view();
+  const auto measured = [&](size_t host, const std::string& name, int64_t day) -> auto& {
+    auto& entry =
+        *std::ranges::find(site.reports[host - 1].entries, StorageItem{Kind::kVolume, name}.hash(),
+                           &StorageReport::Entry::item);
+    entry.bytes = 3;
+    entry.modified = {kMarch + day * kDayMs};
+    return entry;
+  };
+  const auto text = [&] { return plan_storage(view).services.at("db").wait_of(1).text(); };
+  CHECK(text() == doctest::Contains("n1 (age unknown) and n2 (age unknown)"));
+  measured(1, "conf", 5);
+  StorageReport::Entry& stale = measured(1, "rows", 0);
+  measured(2, "conf", 0);
+  measured(2, "rows", 305);
+  CHECK(text() ==
+        "waits for volume conf and volume rows: there are copies on n2 (6 B, last written "
+        "2026-12-31 10:00 UTC) and n1 (6 B, last written 2026-03-06 10:00 UTC, 300 days older), "
+        "and kith does not know which was used last. Start it on the right one with `kith move "
+        "--no-copy db.1 n2` or `kith move --no-copy db.1 n1`");
+  stale.partial = true;
+  CHECK(decode_storage_report(encode(site.reports[0])).value() == site.reports[0]);
+  CHECK(text() ==
+        doctest::Contains("n1 (at least 6 B, last written 2026-03-06 10:00 UTC or later)"));
+  site.nodes[1].liveness = Liveness::kDead;
+  CHECK(text().ends_with("with `kith move --no-copy db.1 n1`, or wait for n2 (down)"));
+}
+
+TEST_CASE("storage plan: what cannot be moved gets a command that deletes each copy") {
+  Site site = with_two_copies();
+  bool draft = false;
+  SUBCASE("a job") site.add(mounting("db", volume("rows"), R"(,"Mode":{"ReplicatedJob":{}})"));
+  SUBCASE("a draft") {
+    site.add(mounting("db", volume("rows")));
+    draft = true;
+  }
+  StorageView view = site.view();
+  view.drafting = draft;
+  CHECK(plan_storage(view).services.at("db").wait_of(1).text().ends_with(
+      "`kith volume rm --node n1 rows` or `kith volume rm --node n2 rows`"));
+}
+
+TEST_CASE("storage plan: a missing node label is to be added on the host with the data") {
+  Site site;
   site.has(2, Kind::kVolume, "rows");
-  site.has(3, Kind::kVolume, "rows");
-  CHECK(site.where("db").ends_with(
-      "`kith volume rm --node n2 rows` or `kith volume rm --node n3 rows`"));
+  site.add(mounting("db", volume("rows"))).spec.constraints = {"node.labels.db==true"};
+  SUBCASE("no host has it") {}
+  SUBCASE("another host has it") site.nodes[2].labels["db"] = "true";
+  SUBCASE("in a group") site.add(mounting("dump", volume("rows")));
+  SUBCASE("in a group that has its host") {
+    site.docs.push_front(doc_of(mounting("app", volume("rows"))));
+    site.docs.front().homes[1] = node_id(2);
+  }
+  CHECK_MESSAGE(
+      site.where("db").ends_with(
+          ", or add the node label db=true with `docker node update --label-add db=true n2`"),
+      site.where("db"));
+  site.nodes[1].labels["db"] = "true";
+  CHECK(site.where("db") == "n2");
 }
 
 TEST_CASE("storage plan: a slot whose home was removed names each host that could run it") {

@@ -27,6 +27,7 @@ struct World {
   std::set<NodeId> silent_voters;
   std::map<SlotKey, std::vector<std::string>> anonymous_paths;
   FailoverInput::ImageHosts has_image;
+  std::map<std::string, Reason> unstartable;
 
   /// One running replica on each of `hosts`. Add services in the order of their names.
   ServiceDoc& add(const std::string& name, const std::vector<size_t>& hosts) {
@@ -98,16 +99,17 @@ struct World {
     put_in_order(view);
     const Ring ring(view);
     const Assignment assignment = assign(view, ring);
-    const FailoverInput input{view,
-                              ring,
-                              assignment,
-                              storage,
-                              plan,
-                              entrances,
-                              {{0, {id(0), id(1), id(2)}}},
-                              silent_voters,
-                              anonymous_paths,
-                              has_image};
+    FailoverInput input{view,
+                        ring,
+                        assignment,
+                        storage,
+                        plan,
+                        entrances,
+                        {{0, {id(0), id(1), id(2)}}},
+                        silent_voters,
+                        anonymous_paths,
+                        has_image};
+    input.unstartable = unstartable;
     auto out = service_health(std::vector(services.begin(), services.end()),
                               std::vector(tasks.begin(), tasks.end()), nodes, &input, kNow);
     add_survival(out, input);
@@ -410,6 +412,9 @@ TEST_CASE("health: a global service that no host may run is down") {
   doc.spec.mode = ServiceMode::kGlobal;
   doc.spec.constraints = {"node.hostname == dog"};
   CHECK(world.first().state == ServiceState::kDown);
+  doc.spec.constraints = {"node.hostname == bee", "node.labels.usb == yes"};
+  CHECK(world.first().reason.ends_with(
+      "Add the node label usb=yes with `docker node update --label-add usb=yes bee`."));
 }
 
 TEST_CASE("survival: constraints, free memory and manual failover decide") {
@@ -422,6 +427,11 @@ TEST_CASE("survival: constraints, free memory and manual failover decide") {
   }
   SUBCASE("manual failover") {
     spec.failover = Failover::kManual;
+  }
+  SUBCASE("its secret is gone") {
+    world.unstartable["web"] = {ReasonCode::kNamedObjectGone, {}, {}, {"its secret key is gone"}};
+    CHECK(world.first().forecast.sentence().starts_with(
+        "If ant fails, web.1 cannot start a new task, because its secret key is gone."));
   }
   SUBCASE("other services have reserved the memory") {
     spec.reservations.memory_bytes = 5'000'000'000;

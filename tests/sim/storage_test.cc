@@ -167,6 +167,15 @@ namespace {
 RestoreDocuments backup_with_data(const std::string& more, bool older,
                                   const std::vector<size_t>& holders = {1}) {
   auto world = with_data(730, kVolume, holders);
+  if (holders.size() > 1) {  // an earlier service chooses between the copies
+    REQUIRE(world->create(1, "stored", 1).result);
+    waits(*world, "stored", 1, "there are copies on");
+    REQUIRE(world->ask(1, MoveSlot{{"stored", 1, {}}, world->host(1).id(), true}).result);
+    comes_to(*world, "stored", 1);
+    world->run_for(5s);
+    REQUIRE(world->remove(1, "stored").result);
+    world->run_for(15s);
+  }
   REQUIRE(
       world
           ->ask(
@@ -241,13 +250,15 @@ TEST_CASE("sim: each restored replica waits for its own data") {
   }
 }
 
-TEST_CASE("sim: of two copies the last home decides, then the deploying host, then the user") {
+TEST_CASE("sim: of two copies the user chooses one, wherever it is deployed from, and that lasts") {
   auto world = with_data(707, kVolume, {1, 2});
   REQUIRE(world->create(0, "stored", 1).result);
-  waits(*world, "stored", 0, "there are copies on n2 (2.0 kB, last changed");
+  waits(*world, "stored", 0, "there are copies on n2 (2.0 kB) and n3 (2.0 kB)");
   REQUIRE(world->remove(0, "stored").result);
   world->run_for(5s);
-  REQUIRE(world->create(2, "stored", 1).result);
+  REQUIRE(world->create(1, "stored", 1).result);
+  waits(*world, "stored", 0, "`kith move --no-copy stored.1 n3`");
+  REQUIRE(world->ask(0, MoveSlot{{"stored", 1, {}}, world->host(2).id(), true}).result);
   comes_to(*world, "stored", 2);
   world->run_for(5s);
   REQUIRE(world->remove(0, "stored").result);

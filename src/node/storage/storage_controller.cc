@@ -136,7 +136,8 @@ void StorageController::data_replaced(const std::vector<StorageItem>& items) {
   if (items.empty()) return;
   for (const auto& [node, doc] : ctx_.catalog.storage())
     for (const auto& [item, kept] : doc->items)
-      if (kept.used != 0 && covers(items, item)) {
+      if ((kept.used != 0 || (node != ctx_.self() && item.kind == StorageItem::Kind::kVolume)) &&
+          covers(items, item)) {
         memory_.has_newest(item);
         next_.items.insert(item);
       }
@@ -174,7 +175,7 @@ void StorageController::reconcile(Now now) {
         reads_empty_folder(name);
     if (lasting_wait(storage) == nullptr && !doubtful) continue;
     waiting.insert(name);
-    if (!waiting_.contains(name)) look_again_at_ = now.mono;
+    if (!waiting_.contains(name)) look_again_at_ = measure_at_ = now.mono;
   }
   waiting_ = std::move(waiting);
   if (!waiting_.empty()) return;
@@ -212,11 +213,13 @@ void StorageController::look_for_the_waiting() {
     const ServiceStorage* storage = ctx_.work.storage().find(name);
     const Reason* wait = storage == nullptr ? nullptr : lasting_wait(*storage);
     if (wait == nullptr || wait->code != ReasonCode::kSeveralCopies) continue;
-    if (const auto facts = facts_.find(wait->item); facts != facts_.end() &&
-                                                    facts->second.presence == Presence::kData &&
-                                                    facts->second.bytes < 0)
-      next_.measure = true;
+    for (const StorageNeed* need : needs_of(name))
+      if (const auto facts = facts_.find(need->item);
+          need->data && facts != facts_.end() && facts->second.presence == Presence::kData &&
+          (facts->second.bytes < 0 || ctx_.now.mono >= measure_at_))
+        next_.measure = true;
   }
+  if (next_.measure) measure_at_ = ctx_.now.mono + kMeasureAgain;
 }
 
 /// Whether the slot has no home, and no task has used its data yet. Its host then depends on the
@@ -355,7 +358,8 @@ void StorageController::take_answer(const StorageFound& found, Now now) {
     if (restores_.filling(item, facts, now.mono)) continue;
     StorageFacts& known = facts_[item];
     if (facts.bytes < 0 && facts.presence == known.presence)
-      std::tie(facts.bytes, facts.modified) = std::tie(known.bytes, known.modified);
+      std::tie(facts.bytes, facts.modified, facts.partial) =
+          std::tie(known.bytes, known.modified, known.partial);
     known = std::move(facts);
   }
   if (found.answer->volumes && found.id > listed_by_) {

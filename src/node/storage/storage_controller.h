@@ -23,6 +23,8 @@ class StorageController final : public Controller {
  public:
   /// Between looks while a service waits.
   static constexpr Duration kLookAgain = std::chrono::seconds(5);
+  /// Between measurements of the copies that a user has to choose from.
+  static constexpr Duration kMeasureAgain = std::chrono::minutes(1);
   /// Between looks at the paths that a failover would need, which no event reports.
   static constexpr Duration kWatchPaths = std::chrono::seconds(20);
   /// The stock client creates a stack's services one by one, and a later one may decide the host.
@@ -99,6 +101,7 @@ class StorageController final : public Controller {
   std::set<std::string> running_;        ///< tasks that `memory_` knows of
   std::set<std::string> waiting_;        ///< services that wait for storage
   Instant look_again_at_ = kNever;
+  Instant measure_at_ = Instant::min();
   Instant watch_at_ = kNever;
   Instant wake_at_ = kNever;  ///< when a held start may go on
   PlannedHomes planned_;

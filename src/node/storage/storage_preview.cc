@@ -5,6 +5,7 @@
 
 #include "failover/draft_forecast.h"
 #include "failover/policy.h"
+#include "failover/storage_groups.h"
 #include "node/store/failover_input.h"
 #include "node/store/listed_volumes.h"
 #include "node/store/storage_draft.h"
@@ -76,6 +77,26 @@ Reason dropped_options(const Context& ctx, const ServicePreview& preview,
   return {};
 }
 
+/// Of several copies, the one that the stack's Compose project runs on here is the current one.
+PlannedHomes adopted_homes(const NodeId& self, const StorageDraft& draft,
+                           const StorageSurvey& survey) {
+  PlannedHomes out;
+  const auto here = survey.find(self);
+  for (const ServiceDoc& doc : draft.docs()) {
+    const auto stack = doc.spec.labels.find("com.docker.stack.namespace");
+    const ServiceStorage* storage = draft.plan().find(doc.name);
+    if (here == survey.end() || stack == doc.spec.labels.end() || storage == nullptr ||
+        storage->wait_of(1).code != ReasonCode::kSeveralCopies)
+      continue;
+    const StorageItem& volume = storage->wait_of(1).item;
+    for (const StorageUser& user : here->second.users)
+      if (user.project == stack->second && user.service.empty() && user.state == "running" &&
+          (covers(user.writes, volume) || covers(user.reads, volume)))
+        out[doc.name][kAdoptedFrom] = self;
+  }
+  return out;
+}
+
 }  // namespace
 
 Result<std::vector<ServicePreview>> preview_services(const Context& ctx,
@@ -90,7 +111,8 @@ Result<std::vector<ServicePreview>> preview_services(const Context& ctx,
   }
   StorageDraft draft(ctx.catalog, ctx.work, std::move(docs), survey);
   const StoragePlan reasons = draft.plan();
-  draft.choose_homes(nullptr);
+  const PlannedHomes adopted = adopted_homes(ctx.self(), draft, survey);
+  draft.choose_homes(&adopted);
   draft.replan();
   const PlacementView view = draft.view();
   const Ring ring(view);
@@ -110,6 +132,7 @@ Result<std::vector<ServicePreview>> preview_services(const Context& ctx,
     preview.name = doc.name;
     preview.needs = draft.needs(i).items;
     homes.erase(doc.name);
+    if (adopted.contains(doc.name)) homes[doc.name] = adopted.at(doc.name);
     const auto wait_for_storage = [&](const Reason& wait) {
       if (!wait.lasting() || preview.storage_fault) return;
       preview.waits = wait.text();
@@ -137,7 +160,8 @@ Result<std::vector<ServicePreview>> preview_services(const Context& ctx,
         storage->own_copies && shared != preview.needs.end())
       preview.reason = "each host has its own " + shared->item.text();
     for (const auto& [index, slot] : storage->slots) {
-      if (slot.tentative && !slot.home.none()) homes[doc.name][index] = slot.home;
+      if ((slot.tentative || adopted.contains(doc.name)) && !slot.home.none())
+        homes[doc.name][index] = slot.home;
       // Once a home is chosen, the plan no longer says what led to it.
       const std::string& first = reasons.find(doc.name)->slots.at(index).reason;
       if (preview.reason.empty()) preview.reason = first.empty() ? slot.reason : first;

@@ -1,16 +1,42 @@
 #include "node/store/failover_input.h"
 
+#include "base/listed.h"
 #include "engine/plan.h"
 #include "node/controller.h"
 #include "node/store/storage_view.h"
 #include "node/store/work.h"
+#include "overlay/plan/address_plan.h"
 
 namespace kith {
 
+std::map<std::string, Reason> named_objects_gone(const Catalog& catalog) {
+  std::map<std::string, Reason> out;
+  for (const auto& [name, doc] : catalog.services()) {
+    std::set<std::string> gone;
+    for (const DataRef& ref : doc->spec.data) {
+      const auto found = catalog.data().find(data_key(ref.kind, ref.name));
+      const bool named = found != catalog.data().end();
+      if (named && (ref.id.empty() || found->second->id == ref.id)) continue;
+      gone.insert("its " + std::string(to_string(ref.kind)) + " " + ref.name +
+                  (named ? " was replaced by another of that name" : " is gone"));
+    }
+    for (const NetworkRef& ref : doc->spec.networks)
+      if (is_docker_id(ref.target) && !network_by_id(catalog.networks(), ref.target))
+        gone.insert("its network " + ref.target + " is gone");
+    if (!gone.empty())
+      out[name] = {
+          ReasonCode::kNamedObjectGone, {name, 1, {}}, {}, {listed({gone.begin(), gone.end()})}};
+  }
+  return out;
+}
+
 FailoverInput failover_input(const Context& ctx) {
   const Work& work = ctx.work;
-  return failover_input(ctx, {work.view(), work.ring(), work.assignment(),
-                              storage_view(ctx.catalog, work.nodes()), work.storage()});
+  FailoverInput input =
+      failover_input(ctx, {work.view(), work.ring(), work.assignment(),
+                           storage_view(ctx.catalog, work.nodes()), work.storage()});
+  input.unstartable = named_objects_gone(ctx.catalog);
+  return input;
 }
 
 FailoverInput failover_input(const Context& ctx, FailoverInput placement) {

@@ -17,6 +17,8 @@ namespace kith {
 
 /// By service and slot.
 using PlannedHomes = std::map<std::string, std::map<uint32_t, NodeId>>;
+/// Not a slot: under it is the host where Docker Compose runs on one of several copies of the data.
+constexpr uint32_t kAdoptedFrom = 0;
 
 /// Gives a home to each slot without one that has a node to go to. What is scaled away keeps its
 /// own: its data lies there. `planned` may be null.

@@ -117,6 +117,11 @@ void StorageDraft::choose_homes(const PlannedHomes* planned) {
     if (storage == nullptr) continue;
     for (const auto& [index, slot] : storage->slots) {
       if (doc.homes.contains(index)) continue;
+      if (const NodeId adopted = planned_home(planned, {doc.name, kAdoptedFrom, {}});
+          !adopted.none() && slot.waits.code == ReasonCode::kSeveralCopies) {
+        doc.homes[index] = adopted;
+        continue;
+      }
       const SlotKey key{doc.name, index, {}};
       const std::vector<NodeId>& choices = choices_of(key);
       const SlotTarget* target = assignment.find(key);

@@ -7,6 +7,7 @@
 #include "engine/plan.h"
 #include "engine/volume_retention.h"
 #include "node/engine_state.h"
+#include "node/store/failover_input.h"
 #include "node/store/moves.h"
 #include "node/store/replica.h"
 #include "node/store/work.h"
@@ -178,6 +179,9 @@ void TaskController::report(StatusReport& report) const {
         "Docker does not answer on this host: " +
             (ctx_.engine.fault().empty() ? std::string("not reached yet") : ctx_.engine.fault()),
         ctx_.setup.name);
+  if (ctx_.life.synced)
+    for (const auto& [name, gone] : named_objects_gone(ctx_.catalog))
+      report.warn("service " + name + " ", gone);
   std::map<std::string, std::string> warned;  // slots by warning
   reconciler_.each_task([&](const TaskRecord& task) {
     const auto service = ctx_.catalog.services().find(task.slot.service);

@@ -134,3 +134,32 @@ def old_and_new_agents_agree_on_the_task_that_stays(lab):
     lab.start_agents()
     idle_host_returns(lab, new, old)
     idle_host_returns(lab, old, new)
+
+
+@case(hosts=2, seconds=180)
+def a_service_whose_secret_and_network_the_other_side_removed_is_a_fault(lab):
+    first, second = lab
+    first.kith_docker("secret", "create", "token", __file__)
+    first.kith_docker("network", "create", "-d", "overlay", "back")
+    wait_for(lambda: second.kith.get("/secrets") and "back" in second.kith_docker("network", "ls"), 30, "both know them")
+    lab.cut_between(["h1"], ["h2"])
+    wait_for(lambda: down(first, "h2") and down(second, "h1"), 60, "each side gave the other up")
+    second.kith_docker("secret", "rm", "token")
+    second.kith_docker("network", "rm", "back")
+    create(first, "app", 1, options=("--no-resolve-image", "--secret", "token"))
+    create(first, "web", 1, options=("--no-resolve-image", "--network", "back"))
+    for name in ("app", "web"):
+        lab.wait_running(name, 1, 60, [first])
+    lab.heal_all()
+
+    def gone():
+        faults = second.kith.get("/kith/v1/faults")
+        return " ".join(sorted(one["title"] for one in faults if one["code"] == "named_object_gone"))
+
+    wait_for(lambda: "its secret token is gone" in gone() and "its network" in gone(), 60, "both are faults", every=0.5)
+    wait_for(lambda: {one["name"]: one["survival_code"] for one in second.kith.get("/kith/v1/health")}["app"] == "named_object_gone",
+             60, "the forecast knows", every=0.5)
+    assert "WARNING: service app cannot start a new task" in second.cli("status", check=False).stdout
+    second.kith_docker("service", "update", "-d", "--no-resolve-image", "--secret-rm", "token", "app")
+    second.kith_docker("service", "rm", "web")
+    wait_for(lambda: not gone(), 30, "the faults end", every=0.5)

@@ -10,6 +10,7 @@ from cases import case, down
 from copies import on_host
 from folders import mount_own_folder, own_folders, put
 from lab import wait_for
+from service_data import fill, reads
 
 PROJECT = """
 services:
@@ -227,6 +228,20 @@ def an_adopted_anonymous_volume_outlives_its_service_and_the_old_container(lab):
     wait_for(lambda: "h2" in first.ready_nodes(), 30, "it is back")
     done = on_host(first, 'kith deploy -f "$1" shop', file)
     assert done.returncode == 0 and first.cli("exec", "shop_db.1", "cat", "/data/rows") == "years\n", done
+
+
+@case(hosts=2, needs=(versions.compose,), seconds=240, patient=True)
+def of_two_copies_of_a_volume_an_adoption_keeps_the_one_in_use(lab):
+    home = lab["h2"]
+    for host in lab:
+        fill(host, "shop_rows", host.name)
+    service = {"image": lab.image, "volumes": ["rows:/data"], "stop_grace_period": "1s"}
+    text = {"services": {"app": service, "db": service}, "volumes": {"rows": {}}}
+    project = Project(home, text)
+    project.refuses(text, "there are copies on", "last written", "`kith volume rm --node h1 shop_rows`")
+    project.compose("up", "-d")
+    project.deploy("--adopt")
+    assert reads(lab, "shop_app") == reads(lab, "shop_db") == ("h2", "h2")
 
 
 @case(hosts=1, needs=(versions.compose,), seconds=120)

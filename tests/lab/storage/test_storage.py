@@ -1,9 +1,11 @@
 """Services follow their data, with the stock client. test_adopt.py covers `kith deploy`."""
 
 import json
+import re
 import shutil
 
 import release
+import suggestions
 from cases import case, create, wait_each_once
 from folders import own_folders, put
 from lab import wait_for
@@ -74,7 +76,7 @@ def two_copies_are_listed_until_the_user_removes_one(lab):
     fill(lab["h2"], "rows", "stale")
     fill(lab["h3"], "rows", "fresh")
     with_mount(first, "db", "source=rows")
-    waits(first, "db", "there are copies on h2 (6 B, last changed ")
+    waits(first, "db", "h2 (6 B, last written ")
     for options, refusal in ((("rows",), "--node"), (("--node", "h1", "rows"), "not found"), (("",), "name")):
         done = first.cli("volume", "rm", *options, check=False)
         assert done.returncode == 1 and refusal in done.stderr, done
@@ -83,6 +85,82 @@ def two_copies_are_listed_until_the_user_removes_one(lab):
     assert reads(lab, "db") == ("h3", "fresh")
     done = first.cli("volume", "rm", "rows", check=False)
     assert done.returncode == 1 and "db" in done.stderr, done
+
+
+def leave_two_copies(old, new, volume):
+    """As Swarm does. The copy on `old` was last written on 1 March 2020."""
+    fill(new, volume, "fresh")
+    old.docker("run", "--rm", "--network", "none", "-v", f"{volume}:/data", old.lab.image,
+               "sh", "-c", "echo stale > /data/rows; touch -t 202003011000 /data/rows /data")
+
+
+def status_with(host, pattern):
+    def said():
+        text = host.cli("status", check=False).stdout
+        assert re.search(pattern, text), text
+        return text
+
+    return wait_for(said, 60, f"status has {pattern}", every=0.5)
+
+
+@case(hosts=2, seconds=240, patient=True)
+def the_user_chooses_between_copies_by_their_ages_also_on_the_deploying_host(lab):
+    first, second = lab
+    copied = ("--label", "io.kith.failover=manual", "--label", "io.kith.volume-copies=2")
+    for name, options, chosen, rows in (("db", (), "h2", "fresh"), ("old", (), "h1", "stale"), ("copied", copied, "h2", "fresh")):
+        leave_two_copies(first, second, name)
+        with_mount(first, name, f"source={name}", *options)
+        status = status_with(first, rf"volume {name}: there are copies on h2 \(6 B, last written [-\d :]+ UTC\) "
+                                    r"and h1 \(6 B, last written 2020-03-01 10:00 UTC, \d+ days older\)")
+        assert not any(host.engine.containers(name, running=False) for host in lab)
+        suggestions.follow(first, status, f"{name}.1 {chosen}")
+        assert reads(lab, name) == (chosen, rows)
+
+    wait_for(lambda: any(one["last_used"] for one in json.loads(first.cli("volume", "inspect", "db"))), 30, "the use is on record")
+    remove(lab, "db")
+    with_mount(first, "db", "source=db")
+    assert reads(lab, "db") == ("h2", "fresh")
+
+
+@case(hosts=2, agents=False, needs=(release.last_binary,), seconds=240, patient=True)
+def agents_that_differ_about_two_copies_start_one_task_which_an_upgrade_keeps(lab):
+    old, new = lab
+    old.binary = release.last_binary()
+    for name in ("kept", "asked"):
+        leave_two_copies(old, new, name)
+    lab.start_agents()
+    with_mount(old, "kept", "source=kept")
+    assert reads(lab, "kept") == ("h1", "stale")
+    with_mount(new, "asked", "source=asked")
+    suggestions.follow(new, waits(new, "asked", "there are copies on"), "asked.1 h1")
+    assert reads(lab, "asked") == ("h1", "stale")
+
+    before = [{one["Id"] for one in host.engine.containers()} for host in lab]
+    old.kill_agent()
+    old.binary = None
+    old.start_agent()
+    status_with(old, r"Services: +2 up")
+    assert [{one["Id"] for one in host.engine.containers()} for host in lab] == before and not before[1]
+
+
+@case(hosts=2, seconds=240, patient=True)
+def status_has_the_commands_for_a_missing_label_and_a_drained_home(lab):
+    first, second = lab
+    create(first, "site_web", 2, options=("--no-resolve-image", "--label", "com.docker.stack.namespace=site"))
+    assert "PROTECTION" not in status_with(first, r"site +up .* Survives the loss of a host")
+
+    fill(second, "rows")
+    with_mount(first, "shop_db", "source=rows", "--constraint", "node.labels.db==true", "--label", "com.docker.stack.namespace=shop")
+    suggestions.follow(first, status_with(first, "add the node label db=true"), "--label-add")
+    assert reads(lab, "shop_db") == ("h2", "years")
+    status_with(first, r"PROTECTION.*\n +shop +up +off .*\n +site +up +stateless ")
+
+    first.kith_docker("node", "update", "--label-add", "db=true", "h1")
+    first.kith_docker("node", "update", "--availability", "drain", "h2")
+    status = status_with(first, "shop_db.1 waits for its home h2, which is drained")
+    assert first.cli("explain", "shop_db", check=False).stdout.count("waits") == 1
+    suggestions.follow(first, status, "kith move")
+    assert reads(lab, "shop_db") == ("h1", "years")
 
 
 @case(hosts=3, seconds=180)
