@@ -172,7 +172,7 @@ TEST_CASE("storage plan: no copy is chosen before every host has reported") {
 
 TEST_CASE(
     "storage plan: copies are listed newest first, by the last write to any of their volumes") {
-  constexpr int64_t kDayMs = 24 * 3600 * 1000;
+  constexpr int64_t kDayMs = int64_t{24} * 3600 * 1000;
   constexpr int64_t kMarch = 1'772'359'200'000;  // 2026-03-01 10:00 UTC
   Site site = with_two_copies();
   site.add(mounting("db", volume("conf") + "," + volume("rows")));
@@ -187,7 +187,7 @@ TEST_CASE(
     return entry;
   };
   const auto text = [&] { return plan_storage(view).services.at("db").wait_of(1).text(); };
-  CHECK(text() == doctest::Contains("n1 (age unknown) and n2 (age unknown)"));
+  CHECK(text().find("n1 (age unknown) and n2 (age unknown)") != std::string::npos);
   measured(1, "conf", 5);
   StorageReport::Entry& stale = measured(1, "rows", 0);
   measured(2, "conf", 0);
@@ -199,8 +199,8 @@ TEST_CASE(
         "--no-copy db.1 n2` or `kith move --no-copy db.1 n1`");
   stale.partial = true;
   CHECK(decode_storage_report(encode(site.reports[0])).value() == site.reports[0]);
-  CHECK(text() ==
-        doctest::Contains("n1 (at least 6 B, last written 2026-03-06 10:00 UTC or later)"));
+  CHECK(text().find("n1 (at least 6 B, last written 2026-03-06 10:00 UTC or later)") !=
+        std::string::npos);
   site.nodes[1].liveness = Liveness::kDead;
   CHECK(text().ends_with("with `kith move --no-copy db.1 n1`, or wait for n2 (down)"));
 }

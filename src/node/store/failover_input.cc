@@ -6,6 +6,7 @@
 #include "node/store/storage_view.h"
 #include "node/store/work.h"
 #include "overlay/plan/address_plan.h"
+#include "state/ingress.h"
 
 namespace kith {
 
@@ -21,7 +22,8 @@ std::map<std::string, Reason> named_objects_gone(const Catalog& catalog) {
                   (named ? " was replaced by another of that name" : " is gone"));
     }
     for (const NetworkRef& ref : doc->spec.networks)
-      if (is_docker_id(ref.target) && !network_by_id(catalog.networks(), ref.target))
+      if (is_docker_id(ref.target) && ref.target != kIngressId &&
+          !network_by_id(catalog.networks(), ref.target))
         gone.insert("its network " + ref.target + " is gone");
     if (!gone.empty())
       out[name] = {

@@ -158,7 +158,8 @@ def status_has_the_commands_for_a_missing_label_and_a_drained_home(lab):
     first.kith_docker("node", "update", "--label-add", "db=true", "h1")
     first.kith_docker("node", "update", "--availability", "drain", "h2")
     status = status_with(first, "shop_db.1 waits for its home h2, which is drained")
-    assert first.cli("explain", "shop_db", check=False).stdout.count("waits") == 1
+    explained = first.cli("explain", "shop_db", check=False).stdout
+    assert "shop_db.1 waits for its home" in explained and "waits: waits" not in explained, explained
     suggestions.follow(first, status, "kith move")
     assert reads(lab, "shop_db") == ("h1", "years")
 
