@@ -94,6 +94,8 @@ TEST_CASE(
   REQUIRE(bench.ask(CreateData{DataKind::kSecret, "key", {}, "eA=="}));
   CHECK(said(naming("Secret", id)) == "its secret key was replaced by another of that name");
   CHECK(said(naming("Secret", bench.ctx.catalog.data().begin()->second->id)) == "");
+  bench.put(data_key(DataKind::kConfig, "key"), "unreadable");
+  CHECK(said(naming("Config", id)) == "");
 }
 
 TEST_CASE("network controller: a task gets an address, and starts once its network is up") {
