@@ -105,10 +105,13 @@ void note_kept(const Json& answer, Operation& operation) {
 }
 
 void note_losses(const Json& answer, Operation& operation) {
-  const std::string losses = text_at(answer, "losses");
-  if (losses.empty()) return;
-  operation.restore.incomplete = true;
-  operation.add_note("warning: " + losses);
+  std::vector<std::string> losses = {text_at(answer, "losses")};
+  for (const Json& image : field(answer, {"lacking"})) losses.push_back(text_of(&image));
+  for (const std::string& one : losses) {
+    if (one.empty()) continue;
+    operation.restore.incomplete = true;
+    operation.add_note("warning: " + one);
+  }
 }
 
 /// Once all hosts have answered.

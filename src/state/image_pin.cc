@@ -235,6 +235,15 @@ std::string fetched_tag_pattern(const std::string& name) {
   return fetched_tag_stem(name) + std::string(kKeyLength, '?');
 }
 
+std::string pull_command(const std::string& name, const std::string& digest) {
+  return "`docker pull " + ImageName::parse(name).repository + "@" + digest + "`";
+}
+
+std::string layer_download_command(const std::string& name, const std::string& digest) {
+  return "`echo FROM " + ImageName::parse(name).repository + "@" + digest +
+         " | docker buildx build -q -`";
+}
+
 ImagePin pin_to_digest(const std::string& name, const std::string& digest) {
   if (digest.empty() || !empty_or_hash(digest)) return {name};
   return {.name = name, .key = key_of_hash(digest), .digest = digest};

@@ -115,4 +115,10 @@ struct ImageRequest {
 };
 [[nodiscard]] std::optional<ImageRequest> image_request_of(std::string_view spec_json);
 
+// For messages, in backquotes.
+[[nodiscard]] std::string pull_command(const std::string& name, const std::string& digest);
+/// It also downloads the layers that a pull skips because they are unpacked already.
+[[nodiscard]] std::string layer_download_command(const std::string& name,
+                                                 const std::string& digest);
+
 }  // namespace kith

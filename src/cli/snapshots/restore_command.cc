@@ -34,19 +34,25 @@ class RestoreCommand {
     explain_interrupt(restores_.front());
     if (Status known = follow_operations(agent_, restores_); !known)
       return fail_with(known.error());
-    for (const Operation& restore : restores_)
-      if (!report_restore(client_, restore)) failed_.insert(restore.project);
+    bool whole = true;
+    for (const Operation& restore : restores_) {
+      if (report_restore(client_, restore)) continue;
+      whole = false;
+      // The command would not repeat one that has come to its end.
+      if (restore.state != Operation::State::kFinished) failed_.insert(restore.project);
+    }
+    whole = whole && failed_.empty();
     if (text_at(catalog_.state, "snapshots") == "unconfirmed")
       print(
           "This cluster takes no snapshots yet. Once the old one is gone for good, run `kith "
           "snapshot resume`.\n");
-    else if (failed_.empty() && !choice_.snapshot.empty() && choice_.path.empty())
+    else if (whole && !choice_.snapshot.empty() && choice_.path.empty())
       print("Any later snapshot still counts as the latest, until you run `kith snapshot create " +
             choice_.project + "`.\n");
     if (!failed_.empty() && choice_.all)
       fail_with(listed({failed_.begin(), failed_.end()}) +
                 " could not be restored. Run the command again");
-    return failed_.empty() ? 0 : 1;
+    return whole ? 0 : 1;
   }
 
  private:

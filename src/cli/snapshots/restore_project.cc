@@ -195,9 +195,12 @@ bool report_restore(const RestoreClient& client, const Operation& ended) {
     const bool covered = report_protection(client, record) && report_services(client, ended);
     const std::string subject = record.path.empty() ? project : record.path;
     if (record.incomplete)
-      fail_with(subject + " is only partly restored to snapshot " + record.snapshot +
-                ". Each damaged file is as it was before, or missing, and a refused attribute is "
-                "left out");
+      fail_with(
+          subject + " is only partly restored to snapshot " + record.snapshot +
+          (record.skips || !record.undoes.empty()
+               ? ". Each damaged file is as it was before, or missing, and a refused attribute is "
+                 "left out"
+               : ". It has all its data, but lacks the images that are named above"));
     else if (record.undoes.empty())
       print(subject + " is restored to snapshot " + record.snapshot + ".\n");
     else

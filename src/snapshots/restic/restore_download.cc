@@ -3,6 +3,7 @@
 #include <algorithm>
 
 #include "base/json.h"
+#include "base/listed.h"
 #include "cluster/cluster_copies.h"
 #include "cluster/cluster_storage.h"
 #include "snapshots/restic/snapshot_state.h"
@@ -14,10 +15,6 @@ namespace {
 // In restic's container.
 constexpr const char* kPresentData = "/kith/present";
 constexpr const char* kCopierNotes = "/kith/notes";
-
-std::string pull_command(const std::string& name, const std::string& digest) {
-  return "`docker pull " + ImageName::parse(name).repository + "@" + digest + "`";
-}
 
 std::vector<ImagePeer> like_hosts(Cluster& cluster) {
   const std::vector<NodeEntry> nodes = cluster.nodes();
@@ -54,7 +51,9 @@ RestoreDownload::RestoreDownload(OpenSnapshot snapshot)
                {},
                [this](const std::string&) { return like_hosts(snapshot_.cluster); }} {}
 
-void RestoreDownload::start(std::vector<ImageRequest> images, std::string note) {
+void RestoreDownload::start(std::vector<ImageRequest> images, std::string note,
+                            std::map<std::string, UnitProject> members) {
+  members_ = std::move(members);
   note_ = std::move(note);
   with_data_ = snapshot_.record.phase == RestoreRecord::Phase::kDownloading;
   images_ = std::move(images);
@@ -83,7 +82,7 @@ void RestoreDownload::give_up(const std::string& why) {
 }
 
 void RestoreDownload::next_image() {
-  if (images_.empty()) return with_data_ ? begin_data() : end("{}");
+  if (images_.empty()) return with_data_ ? begin_data() : end(dump({{"lacking", lacking_}}));
   const ImageRequest request = std::move(images_.back());
   images_.pop_back();
   progress_ = "Getting image " + request.pin.name;
@@ -93,18 +92,25 @@ void RestoreDownload::next_image() {
         if (found) return next_image();
         if (std::ranges::count(snapshot_.source->parts.front().images, pin.key) != 0)
           return load_build(pin);
-        lacks_image("cannot get image " + pin.name + ": " + found.error().message +
-                    (pin.digest.empty() ? ""
-                                        : ". If it is private, run `docker login` as the user who "
-                                          "restores, or " +
-                                              pull_command(pin.name, pin.digest)));
+        lacks_image(
+            pin, "cannot get image " + pin.name + ": " + found.error().message +
+                     (pin.digest.empty() ? ""
+                                         : ". If it is private, run `docker login` as the user who "
+                                           "restores, or " +
+                                               pull_command(pin.name, pin.digest)));
       });
 }
 
-void RestoreDownload::lacks_image(const std::string& why) {
+void RestoreDownload::lacks_image(const ImagePin& pin, const std::string& why) {
   call_.cancel();
   if (!snapshot_.record.needs_images) return next_image();
-  give_up(why + ". To restore without it, add --ignore-missing-images");
+  std::vector<std::string> users;
+  for (const auto& [name, project] : members_)
+    if (std::ranges::count(project.images, pin.key, &UnitImage::key) != 0) users.push_back(name);
+  if (users.empty()) return give_up(why + ". To restore without it, add --ignore-missing-images");
+  lacking_.push_back("the data of " + listed(users) + " is restored without an image: " + why +
+                     ". Its containers start once their host has that image");
+  next_image();
 }
 
 void RestoreDownload::load_build(const ImagePin& pin) {
@@ -122,24 +128,25 @@ void RestoreDownload::load_build(const ImagePin& pin) {
     if (archive_.state() == ImageArchive::State::kPartial) return call_.cancel();
     if (!call_.write(as_bytes(piece))) restic_.pause();
   };
-  restic_ = ResticRun(
-      snapshot_.loop, snapshot_.cluster, snapshot_.repository, std::move(job),
-      [this, pin](const Result<std::string>& done) {
-        if (done && archive_.state() == ImageArchive::State::kWhole) return call_.end();
-        if (done)
-          return lacks_image("the snapshot has only a part of image " + pin.name +
-                             ". If a registry has it, run " + pull_command(pin.name, pin.id));
-        const RestoreRecord& record = snapshot_.record;
-        if (is_damage(done.error().message))
-          record_damage(snapshot_.cluster, record.project,
-                        {record.snapshot, {"/" + snapshot_image_path(pin.key)}}, [] {});
-        lacks_image("cannot read image " + pin.name + ": " + done.error().message);
-      });
+  restic_ =
+      ResticRun(snapshot_.loop, snapshot_.cluster, snapshot_.repository, std::move(job),
+                [this, pin](const Result<std::string>& done) {
+                  if (done && archive_.state() == ImageArchive::State::kWhole) return call_.end();
+                  if (done)
+                    return lacks_image(pin, "the snapshot has only a part of image " + pin.name +
+                                                ". If a registry has it, run " +
+                                                pull_command(pin.name, pin.id));
+                  const RestoreRecord& record = snapshot_.record;
+                  if (is_damage(done.error().message))
+                    record_damage(snapshot_.cluster, record.project,
+                                  {record.snapshot, {"/" + snapshot_image_path(pin.key)}}, [] {});
+                  lacks_image(pin, "cannot read image " + pin.name + ": " + done.error().message);
+                });
 }
 
 void RestoreDownload::tag_build(const ImagePin& pin, const Result<HttpResponse>& loaded) {
-  const auto failed = [this, name = pin.name](const std::string& why) {
-    lacks_image("Docker cannot load image " + name + ": " + why);
+  const auto failed = [this, pin](const std::string& why) {
+    lacks_image(pin, "Docker cannot load image " + pin.name + ": " + why);
   };
   restic_ = {};
   const auto [id, error] = loaded_image(loaded);
@@ -290,7 +297,9 @@ void RestoreDownload::review() {
 
 /// Each refill has fewer placeholders, so this ends.
 void RestoreDownload::reviewed() {
-  staging_.refill ? fill() : end(dump({{"losses", losses_}, {"adds", staging_.adds}}));
+  staging_.refill
+      ? fill()
+      : end(dump({{"losses", losses_}, {"lacking", lacking_}, {"adds", staging_.adds}}));
 }
 
 }  // namespace kith

@@ -1,5 +1,6 @@
 #pragma once
 
+#include <map>
 #include <memory>
 #include <string>
 #include <vector>
@@ -14,15 +15,16 @@ namespace kith {
                                               const RestoreSource& source);
 
 /// Brings a snapshot to this host, and touches nothing that runs. After a success, the data is
-/// verified and on disk. The answer has `losses` if the record skips some, and `adds` as in
-/// Staging.
+/// verified and on disk. The answer has `losses` if the record skips some, `lacking` for the
+/// images that it has done without, and `adds` as in Staging.
 class RestoreDownload : public RestoreWork {
  public:
   explicit RestoreDownload(OpenSnapshot snapshot);
 
   /// Gets the images, and then stages this host's parts unless the record is past that.
-  /// `note`: as in StageOrder.
-  void start(std::vector<ImageRequest> images, std::string note);
+  /// `note`: as in StageOrder. `members`: see `members_`.
+  void start(std::vector<ImageRequest> images, std::string note,
+             std::map<std::string, UnitProject> members);
   /// Instead, only gets the images.
   void start_images(std::vector<ImageRequest> images);
   /// Instead, goes on from a review that has asked for it.
@@ -33,7 +35,7 @@ class RestoreDownload : public RestoreWork {
   void next_image();
   void load_build(const ImagePin& pin);
   void tag_build(const ImagePin& pin, const Result<HttpResponse>& loaded);
-  void lacks_image(const std::string& why);
+  void lacks_image(const ImagePin& pin, const std::string& why);
   void begin_data();
   void compare();
   void fill();
@@ -48,6 +50,10 @@ class RestoreDownload : public RestoreWork {
 
   ImageEngines engines_;
   std::vector<ImageRequest> images_;  ///< still to get
+  /// The projects of a protected host that the cluster does not have. Nothing runs that the
+  /// restore would stop, so one whose image is missing gets its data, and waits for the image.
+  std::map<std::string, UnitProject> members_;
+  std::vector<std::string> lacking_;  ///< a sentence for each such image
   bool with_data_ = true;
   std::string note_;
   Staging staging_;

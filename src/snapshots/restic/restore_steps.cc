@@ -353,11 +353,26 @@ class RestoreSteps::Impl {
       const auto images = record.path.empty() ? images_to_get(call) : std::vector<ImageRequest>{};
       if (!images) return fail(images.error());
       const auto job = std::make_shared<RestoreDownload>(std::move(snapshot));
-      job->start(*images, record.phase == Phase::kDownloading
-                              ? readings_.at(SourceReading::key_of(record)).undo_note(record)
-                              : "");
+      job->start(*images,
+                 record.phase == Phase::kDownloading
+                     ? readings_.at(SourceReading::key_of(record)).undo_note(record)
+                     : "",
+                 new_members(call));
       return job;
     });
+  }
+
+  /// The projects of a whole protected host, if this cluster does not have that host.
+  [[nodiscard]] std::map<std::string, UnitProject> new_members(const Call& call) const {
+    std::map<std::string, UnitProject> out;
+    if (!call.record.member.empty() || !snapshot_services(cluster_, call.record.project).empty())
+      return out;
+    for (const auto& [name, service] : call.source->definitions.services) {
+      const HostUnit unit = unit_or_empty(service.spec);
+      for (const auto& [member, project] : unit.projects)
+        if (call.source->has_project(unit, member)) out[member] = project;
+    }
+    return out;
   }
 
   Result<std::vector<ImageRequest>> images_to_get(const Call& call) {

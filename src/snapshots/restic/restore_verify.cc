@@ -12,6 +12,8 @@ namespace kith {
 namespace {
 
 constexpr Duration kRegistryAnswers = std::chrono::seconds(20);
+/// Up to 0.5.0, a snapshot could get an image's index and attestations without its layers.
+constexpr int64_t kLargestPartialArchive = int64_t{32} << 20;
 
 /// Half of what a restore would leave to the services. `figures`: the free blocks, all blocks and
 /// their size.
@@ -57,7 +59,7 @@ void Verification::list(int64_t room) {
   const auto each = [this](const ListedFile& file) {
     if (file.type != "file") return;
     sample_->add(file.part, file.location, file.bytes);
-    if (file.location.starts_with("/images/")) saved_images_.insert(file.location);
+    if (file.location.starts_with("/images/")) saved_images_[file.location] = file.bytes;
   };
   restic_ = list_files(snapshot_, all, false, each,
                        [this](const Status& done) { done ? restore() : finish(done); });
@@ -113,11 +115,12 @@ void Verification::read_rest() {
 }
 
 void Verification::next_image() {
-  while (!images_.empty() && saved_images_.contains("/" + snapshot_image_path(images_.back().key)))
-    images_.pop_back();
   if (images_.empty()) return finish({});
   const ImagePin pin = images_.back();
   images_.pop_back();
+  if (const auto saved = saved_images_.find("/" + snapshot_image_path(pin.key));
+      saved != saved_images_.end())
+    return saved->second > kLargestPartialArchive ? next_image() : read_archive(pin, saved->first);
   if (pin.built && pin.digest.empty())
     return finish(fail("image " + pin.name + " is neither in the snapshot nor in a registry"));
   progress_ = "Asking for image " + pin.name;
@@ -135,6 +138,22 @@ void Verification::next_image() {
                      if (!known) notes_.push_back("image " + name + " was not checked: " + why);
                      next_image();
                    });
+}
+
+void Verification::read_archive(const ImagePin& pin, const std::string& location) {
+  progress_ = "Reading image " + pin.name;
+  archive_ = ImageArchive();
+  ResticJob job;
+  job.script = "restic dump --no-lock " + snapshot_.folder_word(0) + " " + shell_word(location);
+  job.on_output = [this](std::string_view piece) { archive_.read(as_bytes(piece)); };
+  restic_ =
+      ResticRun(snapshot_.loop, snapshot_.cluster, snapshot_.repository, std::move(job),
+                [this, name = pin.name](const Result<std::string>& done) {
+                  if (done && archive_.state() == ImageArchive::State::kWhole) return next_image();
+                  finish(fail(done ? "the snapshot has only a part of image " + name +
+                                         ". Take a new one with `kith snapshot create`"
+                                   : "cannot read image " + name + ": " + done.error().message));
+                });
 }
 
 void Verification::finish(const Status& outcome) {

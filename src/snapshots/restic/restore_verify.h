@@ -2,6 +2,7 @@
 
 // A rehearsed restore: src/snapshots/README.md.
 
+#include "engine/docker/image_archive.h"
 #include "snapshots/records.h"
 #include "snapshots/restic/restore_job.h"
 #include "snapshots/restic/restore_source.h"
@@ -26,6 +27,7 @@ class Verification : public RestoreWork {
   void restore();
   void read_rest();
   void next_image();
+  void read_archive(const ImagePin& pin, const std::string& location);
   void finish(const Status& outcome);
 
   [[nodiscard]] Status judge(const Status& fetched) const;
@@ -36,9 +38,10 @@ class Verification : public RestoreWork {
   std::optional<VerifySample> sample_;
   VerifySample::Choice choice_;
   VerifiedShare read_;
-  std::set<std::string> saved_images_;  ///< their locations
-  std::vector<ImagePin> images_;        ///< still to check
+  std::map<std::string, int64_t> saved_images_;  ///< their sizes, by location
+  std::vector<ImagePin> images_;                 ///< still to check
   std::vector<std::string> notes_;
+  ImageArchive archive_;
   HttpCall call_;
 };
 
