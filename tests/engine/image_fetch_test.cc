@@ -253,7 +253,7 @@ TEST_CASE("image fetch: an image that Docker does not export whole is not loaded
   }
   SUBCASE("an error follows its beginning") {
     t.first.exported = tar_member("config", "{}") + R"({"errorDetail":{"message":"checksum"}})";
-    words = "Docker on first cannot export it: the archive ends early. Pull or build it again";
+    words = "Docker on first cannot export it: the archive ends early, as when a layer is damaged";
   }
   SUBCASE("Docker refuses") {
     t.first.export_status = 404;

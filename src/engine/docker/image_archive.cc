@@ -43,15 +43,18 @@ std::string ImageArchive::fault(const std::string& name, const std::string& id,
   const std::string docker = "Docker on " + host;
   if (state() == State::kPartial)
     return docker +
-           " has not kept all of its layers. Download them there, with Docker's buildx plugin: "
-           "`echo FROM " +
-           ImageName::parse(name).repository + "@" + id +
-           " | docker buildx build -q -`. If no registry has the image, build it again";
+           " has not kept all of its layers. Download them there, with Docker's buildx plugin: " +
+           layer_download_command(name, id) + ". If no registry has the image, build it again";
+  // A pull downloads no layer that Docker believes to have.
+  if (status_ == 200)
+    return docker +
+           " cannot export it: the archive ends early, as when a layer is damaged. Remove it "
+           "there, with "
+           "the other images that have that layer, and pull or build it again";
   HttpResponse refusal;
   refusal.status = status_;
   refusal.body = text_;
-  return docker + " cannot export it: " +
-         (status_ == 200 ? "the archive ends early" : engine_words(refusal)) +
+  return docker + " cannot export it: " + engine_words(refusal) +
          ". Pull or build it again there, for that host's own platform";
 }
 
