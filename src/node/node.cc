@@ -225,8 +225,8 @@ Status Node::invite(const ClusterKey& token, std::string text, Duration ttl, Now
   return peers_.invitations().issue(token, std::move(text), ttl, now);
 }
 
-bool Node::may_use(std::string_view feature) const {
-  return kith::may_use(core_.context, feature, {}).has_value();
+Status Node::check_use(std::string_view feature) const {
+  return kith::may_use(core_.context, feature, {});
 }
 
 uint64_t Node::edit(Edit edit) {

@@ -77,7 +77,11 @@ class Node final : private Peers::Listener {
   /// See Invitations::issue.
   [[nodiscard]] Status invite(const ClusterKey& token, std::string text, Duration ttl, Now now);
   /// Whether an edit that needs this feature would be accepted now.
-  [[nodiscard]] bool may_use(std::string_view feature) const;
+  [[nodiscard]] bool may_use(std::string_view feature) const {
+    return check_use(feature).has_value();
+  }
+  /// Why not. kUnavailable: this host takes no such edit for now, whatever the others' versions.
+  [[nodiscard]] Status check_use(std::string_view feature) const;
   /// Every document that people asked for; `made` is the driver's.
   [[nodiscard]] BackupSnapshot backup() const;
   /// What would become of each if all were made now, one after the other. Nothing changes.

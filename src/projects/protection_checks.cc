@@ -247,6 +247,19 @@ std::vector<Symptom> project_symptoms(const ClusterView& view) {
   return out;
 }
 
+std::vector<std::string> shared_addresses(const ClusterView& view, const std::set<NodeId>& hosts) {
+  std::vector<std::string> out;
+  if (!view.status) return out;
+  for (const Symptom& one : view.status().symptoms) {
+    const auto has_it = [&](const NodeEntry& node) {
+      return hosts.contains(node.view.id) && node.address.host == one.subject;
+    };
+    if (one.code == "address_shared" && (hosts.empty() || std::ranges::any_of(view.nodes, has_it)))
+      out.push_back(one.text);
+  }
+  return out;
+}
+
 void add_overlays(const ClusterView& view, ProjectNeeds& needs) {
   for (const NetworkEntry& network : view.networks)
     for (const ServiceSpec& spec : needs.specs)

@@ -32,6 +32,10 @@ struct ProjectChecks {
 /// does not know these devices, so the project would stop and not start again.
 [[nodiscard]] Status check_devices_follow(const Operation& operation, const ClusterView& view);
 [[nodiscard]] std::vector<Symptom> project_symptoms(const ClusterView& view);
+/// The warning about each address that several hosts have. Unless `hosts` is empty, only about
+/// the addresses of those.
+[[nodiscard]] std::vector<std::string> shared_addresses(const ClusterView& view,
+                                                        const std::set<NodeId>& hosts = {});
 
 /// Adds the overlay networks that exist and that its specs name.
 void add_overlays(const ClusterView& view, ProjectNeeds& needs);

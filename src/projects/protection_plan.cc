@@ -233,6 +233,7 @@ DataHost ProtectionPlan::choose_standby(const NodeView& primary, const SurveyOut
   });
   const bool found = best != candidates.end();
   const bool outvoted = failover_ == "majority" && 2 * (down + 1) >= placement.view.nodes.size();
+  if (!found) std::ranges::move(shared_addresses(*view_), std::back_inserter(refusals_));
   if (!found || !best->refusals.empty() || outvoted || !survey.answers.contains(primary.id))
     std::ranges::copy(absent, std::back_inserter(refusals_));
   if (!found && survey.silent.empty())

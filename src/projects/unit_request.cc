@@ -9,6 +9,7 @@
 #include "failover/homecoming.h"
 #include "failover/part_fates.h"
 #include "failover/policy.h"
+#include "projects/protection_checks.h"
 #include "projects/unit_fates.h"
 #include "state/host_facts.h"
 
@@ -276,7 +277,11 @@ UnitDecision UnitProposal::decide(const ClusterView& view, const SurveyOutcome& 
   unit.accepted.clear();
   for (const auto& [name, why] : unit.behind) unit.accepted.insert(name);
 
-  if (out.plan.standby.none() || !survey.answers.contains(view.self)) {
+  const std::vector<std::string> shared =
+      out.plan.standby.none() ? shared_addresses(view)
+                              : shared_addresses(view, {view.self, out.plan.standby});
+  out.refusals.insert(out.refusals.end(), shared.begin(), shared.end());
+  if (shared.empty() && (out.plan.standby.none() || !survey.answers.contains(view.self))) {
     for (const auto& [node, why] : survey.silent)
       out.refusals.push_back(view.name_of(node) + " " + why + ". Run `kith doctor` there");
     std::vector<std::string> others;
@@ -312,6 +317,11 @@ UnitDecision UnitProposal::decide(const ClusterView& view, const SurveyOutcome& 
                            std::to_string(kMaxUnitSize) + ". Leave projects out with --skip");
   out.json = json_of(out, view);
   return out;
+}
+
+bool UnitProposal::is_outdated(const ClusterView& view) const {
+  const HostUnit* now = project_named(view, unit_.name).unit;
+  return now != nullptr && *now != before_;
 }
 
 std::string UnitProposal::json_of(const UnitDecision& decision, const ClusterView& view) const {

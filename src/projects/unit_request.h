@@ -46,6 +46,8 @@ class UnitProposal {
   /// `found`: this host's projects, as `unit` would cover them.
   [[nodiscard]] StorageQuestion take(const UnitCandidates& found, const ClusterView& view);
   [[nodiscard]] UnitDecision decide(const ClusterView& view, const SurveyOutcome& survey) const;
+  /// The stored unit has changed since `begin`, so that a decision could not be stored.
+  [[nodiscard]] bool is_outdated(const ClusterView& view) const;
   /// After `take`: what those hosts are to rehearse.
   [[nodiscard]] const UnitCandidates& added() const { return added_; }
   [[nodiscard]] std::vector<NodeId> possible_standbys(const ClusterView& view) const;

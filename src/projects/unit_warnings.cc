@@ -37,6 +37,11 @@ UnitWarning warning_of(Caveat::Kind kind, const std::vector<Caveat>& all,
       return warn("no_restart_policy", "Running without a restart policy",
                   "A move or a failover starts these again, so a job that has not ended runs once "
                   "more. Leave out one that must not with --skip");
+    case Caveat::Kind::kPartialImage:
+      return warn(
+          "partial_image", "Images that Docker cannot export",
+          "Unless the standby can pull one without a login, its project is not protected until you "
+          "have run that command here. If no registry has the image, build it again");
     case Caveat::Kind::kHostName:
       break;
   }

@@ -19,6 +19,7 @@ struct Caveat {
     kHostAddress,      ///< a container; `detail` has the address and where it is
     kNoRestartPolicy,  ///< a running container
     kHostName,         ///< a container whose host name is its ID on each host
+    kPartialImage,  ///< an image that Docker cannot export; `detail` has the command that mends it
   };
   Kind kind;
   std::string name;

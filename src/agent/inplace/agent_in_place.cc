@@ -7,9 +7,11 @@
 #include "agent/agent_storage.h"
 #include "agent/log.h"
 #include "base/json_path.h"
+#include "cluster/cluster_view.h"
 #include "inplace/docker/gate.h"
 #include "inplace/docker/marks.h"
 #include "inplace/standby_verdict.h"
+#include "projects/protection_checks.h"
 #include "state/host_facts.h"
 #include "volumes/copier/control.h"
 
@@ -92,7 +94,13 @@ void AgentInPlace::observe(HostEvent& event) {
 void AgentInPlace::protect(const std::string& body, const Cluster::Created& done) {
   const auto request = unit_request_from(body);
   if (!request) return done(fail(request.error()));
-  if (!cluster_.may_use(kInPlaceFeature))
+  const Status usable = node_.check_use(kInPlaceFeature);
+  if (!usable && usable.error().code == ErrorCode::kUnavailable) {
+    const std::vector<std::string> shared = shared_addresses(cluster_view(cluster_));
+    return done(
+        fail(ErrorCode::kInvalid, shared.empty() ? usable.error().message : shared.front()));
+  }
+  if (!usable)
     return done(fail(ErrorCode::kInvalid,
                      "protecting in place needs kith 0.4.0 on every host. `kith node ls` shows "
                      "their versions"));

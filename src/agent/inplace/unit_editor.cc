@@ -208,9 +208,7 @@ void UnitEditor::protect(const UnitRequest& request, const Cluster::Created& don
       const UnitDecision decision = proposal.decide(view, outcome);
       if (request.dry_run || !decision.refusals.empty()) return done(decision.json);
       // Each project that the owner has just added or repaired changes the unit several times.
-      const Project now = project_named(view, proposal.unit().name);
-      if (now.unit && *now.unit != proposal.before() && tries > 1)
-        return protect(request, done, tries - 1);
+      if (proposal.is_outdated(view) && tries > 1) return protect(request, done, tries - 1);
       store(proposal.before(), decision, [json = decision.json, done](const Status& stored) {
         done(stored ? Result<std::string>(json) : fail(stored.error()));
       });

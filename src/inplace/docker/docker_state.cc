@@ -230,6 +230,26 @@ std::string DockerState::manifest_of(const std::string& id) {
   return inspect_image(id) ? images_.at(id).manifest : "";
 }
 
+std::string DockerState::export_fix(const UnitImage& image) const {
+  const Json json = docker_json(engine, "/images/" + percent_encode(image.id) + "/json?manifests=1")
+                        .value_or(Json());
+  std::set<std::string> architectures;
+  std::set<std::string> available;
+  for (const Json& one : field(json, {"Manifests"})) {
+    if (text_at(one, "Kind") != "image") continue;
+    const std::string architecture = text_at(field(one, {"ImageData", "Platform"}), "architecture");
+    architectures.insert(architecture);
+    if (field(one, {"Available"}) == true) available.insert(architecture);
+  }
+  if (available == architectures) return {};
+  if (available.empty()) return layer_download_command(image.name, image.id);
+  // An export needs the host's own platform if the image has that, whichever one was pulled.
+  const std::string own = text_at(docker_json(engine, "/version").value_or(Json()), "Arch");
+  return architectures.contains(own) && !available.contains(own)
+             ? pull_command(image.name, image.id)
+             : "";
+}
+
 std::map<std::string, int64_t> DockerState::layer_sizes() const {
   std::map<std::string, int64_t> out;
   for (const Json& one :

@@ -36,6 +36,9 @@ class DockerState {
   [[nodiscard]] Result<std::string> local_id(const UnitImage& wanted);
   /// Translation::manifest, of an ID that `local_id` has given.
   [[nodiscard]] std::string manifest_of(const std::string& id);
+  /// The command after which Docker can export the image. Empty unless its manifests show that it
+  /// cannot, which takes the containerd store and Docker 28.
+  [[nodiscard]] std::string export_fix(const UnitImage& image) const;
   /// Of each container's writable layer, by ID. Empty if Docker takes too long to count.
   [[nodiscard]] std::map<std::string, int64_t> layer_sizes() const;
   /// It keeps the container's volumes, and fails if it runs.

@@ -378,6 +378,10 @@ Result<UnitCandidates> HostKeeper::look(const HostUnit& unit) {
         one != nullptr && bytes >= kNotableLayer && found->contains(one->project) &&
         found->at(one->project).summary.containers.contains(one->name))
       found->at(one->project).unmounted[one->name] = bytes;
+  for (auto& [name, candidate] : *found)
+    for (const UnitImage& image : candidate.summary.images)
+      if (const std::string fix = docker_.export_fix(image); !fix.empty())
+        candidate.caveats.insert({Caveat::Kind::kPartialImage, image.name, fix});
   return std::move(*found);
 }
 

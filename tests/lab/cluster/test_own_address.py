@@ -193,12 +193,15 @@ def hosts_with_a_cable_between_them_stay_on_their_lan(lab):
 def an_address_that_two_hosts_are_given_is_named(lab):
     for host in lab:
         add_nat_card(host)
-        start(host, engine=WITNESS, node={"name": host.name, "address": NAT_ADDRESS})
+        start(host, node={"name": host.name, "address": NAT_ADDRESS})
     for host in lab:
         wait_warning(host, f"have the same address, {NAT_ADDRESS}", "node.address")
+    lab[0].docker("run", "-d", "--name=wiki", "--restart=always", lab.image)
+    refusal = lab[0].cli("protect", "--all", "--dry-run", check=False, timeout=120).stderr
+    assert f"have the same address, {NAT_ADDRESS}" in refusal and "node.address" in refusal and "kith invite" not in refusal, refusal
     for host in lab:
         host.stop_agent()
-        start(host, engine=WITNESS, node={"name": host.name, "address": f"{lab.subnet}.0/24"})
+        start(host, node={"name": host.name, "address": f"{lab.subnet}.0/24"})
     wait_met_on_the_lan(*lab)
     assert not any("the same address" in host.cli("status", check=False).stdout for host in lab)
 
