@@ -26,6 +26,7 @@ std::optional<UnitFollower::Inquiry> UnitFollower::begin(const HostUnit& unit,
   const Project project = project_named(view, unit.name);
   if (!may_follow_changes(project, view)) return std::nullopt;
   std::erase_if(rehearsed_, [&](const auto& one) { return unit.projects.contains(one.first); });
+  std::erase_if(refusals_, [&](const auto& one) { return !rehearsed_.contains(one.first); });
   // A project that needs a container of a fixed one has stayed behind with that.
   const auto is_fixed = [&](const std::string& name) {
     return std::ranges::any_of(rehearsed_, [&](const auto& one) {
@@ -42,6 +43,10 @@ std::optional<UnitFollower::Inquiry> UnitFollower::begin(const HostUnit& unit,
   std::erase_if(asking.accepted, is_fixed);
   Inquiry out{changes_of(asking, found, project, view, since)};
   out.changes.next.task = task;
+  // The owner's fix may have brought the next reason to light.
+  for (auto& [name, why] : out.changes.next.behind)
+    if (refusals_.contains(name) && why.find(refusals_.at(name)) == std::string::npos)
+      why = refusals_.at(name);
   for (const auto& [node, state] : project.set->record.standbys) out.standbys.push_back(node);
   out.copies = items_with_copies(out.standbys, view);
   out.reached = std::ranges::any_of(out.standbys, [&](auto& node) { return view.reaches(node); });
@@ -94,6 +99,7 @@ std::set<std::string> UnitFollower::to_rehearse(const HostUnit& unit,
 void UnitFollower::note_rehearsal(const std::map<std::string, std::string>& verdicts) {
   for (const auto& [name, refusal] : verdicts) {
     Rehearsed& state = rehearsed_.try_emplace(name, Rehearsed::kAccepted).first->second;
+    refusals_[name] = refusal;
     if (!refusal.empty())
       state = Rehearsed::kRefused;
     else if (state == Rehearsed::kRefused)

@@ -45,7 +45,8 @@ class UnitFollower {
   };
 
   std::map<std::string, Misfit> misfits_;
-  std::map<std::string, Rehearsed> rehearsed_;  ///< by project
+  std::map<std::string, Rehearsed> rehearsed_;   ///< by project
+  std::map<std::string, std::string> refusals_;  ///< the last verdict on each of those
 };
 
 /// The `settled_unit` to store. kConflict: the stored one is no longer `before`.

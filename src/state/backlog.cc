@@ -26,7 +26,7 @@ constexpr std::array<CauseWords, 12> kCauseWords = {{
      "Raise the sysctl fs.inotify.max_user_watches there"},
     {"long_freeze", "Reading the files that are in use would freeze the containers for too long",
      "To allow that, raise volumes.max_freeze_ms on the primary"},
-    {"fault", "Copying fails"},
+    {"fault", "Copying fails", "If that lasts, `kith doctor` shows why"},
     {"no_room", "The standby has no room for the changes", "Free some space there"},
     {"wants_room",
      "The standby has no room for the changes beside its copy. Once that copy is too old for a "
