@@ -67,9 +67,9 @@ const TransferDoc* AgentCopies::last_move(const SlotKey& slot) const {
 }
 
 void AgentCopies::move(const SlotKey& slot, const NodeId& to, bool no_copy,
-                       std::vector<std::string> binds,
+                       std::vector<std::string> binds, std::set<std::string> leaves,
                        std::function<void(Result<std::optional<TransferDoc>>)> done) {
-  submit_(MoveSlot{slot, to, no_copy, std::move(binds)},
+  submit_(MoveSlot{slot, to, no_copy, std::move(binds), false, std::move(leaves)},
           [done = std::move(done)](const Result<std::string>& outcome) {
             if (!outcome) return done(fail(outcome.error()));
             const auto transfer = transfer_from_json(*outcome);

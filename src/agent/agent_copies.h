@@ -30,6 +30,7 @@ class AgentCopies final : public ClusterCopies {
   [[nodiscard]] const TransferDoc* last_move(const SlotKey& slot) const override;
   [[nodiscard]] const CopierFacts& copier() const override { return link_.facts(); }
   void move(const SlotKey& slot, const NodeId& to, bool no_copy, std::vector<std::string> binds,
+            std::set<std::string> leaves,
             std::function<void(Result<std::optional<TransferDoc>>)> done) override;
   void start_alone(const SlotKey& slot, std::function<void(Status)> done) override;
   void discard(const StorageItem& item, const std::string& kept,

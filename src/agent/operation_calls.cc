@@ -23,6 +23,7 @@ std::string move_route(const op::RequestMove& move) {
   std::string route =
       "/kith/v1/move?slot=" + percent_encode(move.slot.text()) + "&to=" + move.to.docker_id();
   for (const std::string& bind : move.binds) route += "&bind=" + percent_encode(bind);
+  for (const std::string& project : move.leaves) route += "&leave=" + percent_encode(project);
   return route;
 }
 

@@ -16,14 +16,16 @@
 namespace kith {
 
 bool consent_to_move(const AgentClient& agent, const std::vector<std::string>& slots,
-                     const std::string& node, bool no_copy, bool yes) {
+                     const std::string& node, bool no_copy, bool yes,
+                     const std::set<std::string>& leaves) {
   std::set<std::string> said;  // services that share storage have one answer
   bool rollback = false;
   std::string others;  // of a protected host: what stays behind, or gives way
+  std::string query = "&to=" + percent_encode(node) + (no_copy ? "&no_copy=1" : "");
+  for (const std::string& project : leaves) query += "&leave=" + percent_encode(project);
   for (const std::string& slot : slots) {
     const auto preview =
-        ask_json(agent, "/kith/v1/move/preview?slot=" + percent_encode(slot) +
-                            "&to=" + percent_encode(node) + (no_copy ? "&no_copy=1" : ""));
+        ask_json(agent, "/kith/v1/move/preview?slot=" + percent_encode(slot) + query);
     if (!preview && unknown_route(preview.error())) return true;  // an agent before 0.5.0
     if (!preview) {
       fail_with(preview.error());
@@ -43,8 +45,11 @@ bool consent_to_move(const AgentClient& agent, const std::vector<std::string>& s
   }
   const bool at_terminal = isatty(STDIN_FILENO) != 0 && isatty(STDOUT_FILENO) != 0;
   print(in_owners_words(others));
-  return (said.empty() && others.empty()) || (!at_terminal && !rollback) ||
-         confirm(said.empty() ? "Move all the same?" : "Discard those writes?", yes);
+  return (said.empty() && others.empty()) || (!at_terminal && !rollback && leaves.empty()) ||
+         confirm(!said.empty()    ? "Discard those writes?"
+                 : leaves.empty() ? "Move all the same?"
+                                  : "Move the other projects?",
+                 yes);
 }
 
 }  // namespace kith

@@ -30,7 +30,7 @@ class ClusterCopies {
 
   /// See MoveSlot. Gives nothing if the slot has got its new home at once.
   virtual void move(const SlotKey& slot, const NodeId& to, bool no_copy,
-                    std::vector<std::string> binds,
+                    std::vector<std::string> binds, std::set<std::string> leaves,
                     std::function<void(Result<std::optional<TransferDoc>>)> done) = 0;
   /// See StartAlone.
   virtual void start_alone(const SlotKey& slot, std::function<void(Status)> done) = 0;

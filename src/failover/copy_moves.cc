@@ -42,6 +42,7 @@ class MovePlanner {
       return refuse("its containers are not recorded yet. Wait until `kith status` shows them");
     // Asking again follows the move that is under way, unless that cannot go on.
     if (again && !wish_.no_copy && items_ == set_->transfer->items &&
+        std::ranges::includes(set_->transfer->leaves, wish_.leaves) &&
         can_send(*hosts_.find(set_->host)))
       return set_->transfer;
     if (handover_failed() && wish_.to == set_->primary)
@@ -310,7 +311,8 @@ class MovePlanner {
   }
 
   Planned carry() const {
-    if (const std::string why = set_ == nullptr ? "" : unfit_part(*set_, hosts_[to_].copies);
+    if (const std::string why =
+            set_ == nullptr ? "" : unfit_part(*set_, hosts_[to_].copies, wish_.leaves);
         !why.empty())
       return refuse(why);
     for (const StorageItem& item : items_)
@@ -322,7 +324,12 @@ class MovePlanner {
         if (index != wish_.slot.index && (home == wish_.to || home == hosts_[*from_].id))
           return refuse("replica " + std::to_string(index) + " uses a volume of the same name on " +
                         hosts_.name(*hosts_.find(home)) + ". Choose another host" + or_no_copy());
-    return transfer(TransferDoc::Mode::kCarry);
+    Planned out = transfer(TransferDoc::Mode::kCarry);
+    if (out && set_ != nullptr)
+      for (const PartFate& part : set_->fates)
+        if (is_among(part, wish_.leaves))
+          (*out)->leaves.insert(part.projects.begin(), part.projects.end());
+    return out;
   }
 
   Planned promote() const {

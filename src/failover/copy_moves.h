@@ -1,6 +1,7 @@
 #pragma once
 
 #include <optional>
+#include <set>
 #include <string>
 #include <vector>
 
@@ -14,6 +15,7 @@ struct MoveWish {
   NodeId to;  ///< a host that is up
   bool no_copy = false;
   std::vector<StorageItem> binds = {};  ///< folders that are to go too
+  std::set<std::string> leaves = {};    ///< as in TransferDoc
 };
 
 /// How the slot's data gets to the other host. Nothing: a change of its home is all that it takes.

@@ -4,6 +4,7 @@
 #include <limits>
 #include <utility>
 
+#include "failover/part_fates.h"
 #include "failover/terms.h"
 
 namespace kith {
@@ -25,7 +26,7 @@ std::optional<TransferDoc> failed_move(const CopySet& set, const LocalFacts& fac
       const CopyLink* link = part_link(facts.copier, set, move->to, &item);
       const PartFate* part = set.fate_of(item);
       if (link != nullptr && link->lasting && !link->error.empty() &&
-          (part == nullptr || part->state != PartFate::State::kHeld))
+          (part == nullptr || !stays_in_move(set, *part)))
         move->refused = "copying to " + facts.target + ": " + link->error;
     }
     if (!facts.target_doubt.empty())

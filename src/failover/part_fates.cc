@@ -26,6 +26,23 @@ size_t code_end(const std::string& entry) {
   return entry.starts_with('[') ? entry.find("] ") : std::string::npos;
 }
 
+/// `newest`: for its present containers, and not only for those of the host's copy.
+std::string refusal_on(const HostUnit& unit, const PartFate& part, const CopiesDoc* theirs,
+                       bool newest) {
+  for (const std::string& project : part.projects) {
+    if (unit.unfit.contains(project)) return unit.unfit.at(project);
+    if (const std::string* entry = entry_in(theirs, unit, project);
+        entry && !entry->empty() &&
+        (newest || !entry->starts_with(refusal_entry(kImageRefusal, {}))))
+      return refusal_text(*entry);
+  }
+  for (const StorageItem& item : part.items)
+    if (const PublishedCopy* record = record_in(theirs, item);
+        record != nullptr && record->copy.role != CopyRole::kPrimary && !record->trouble.empty())
+      return "On " + theirs->name + ", " + record->trouble;
+  return {};
+}
+
 StandbyState state_in(const PublishedCopy* primary, const NodeId& standby) {
   return primary == nullptr || !primary->standbys.contains(standby) ? StandbyState::kCopying
                                                                     : primary->standbys.at(standby);
@@ -45,7 +62,7 @@ const StorageItem& first_beside(const PartFate& part, const StorageItem& item) {
 /// What the standby's copy of the part is good for. `any_age`: the primary's word does not count.
 PartState judge_copy(const CopySet& set, const PartFate& part, const CopiesDoc* primary,
                      const StorageView::Host& standby, bool any_age) {
-  if (!unfit_on(*set.policy.unit, part, standby.copies).empty()) return PartState::kUnfit;
+  if (!refusal_on(*set.policy.unit, part, standby.copies, false).empty()) return PartState::kUnfit;
   PartState out = PartState::kProtected;
   for (const StorageItem& item : part.items) {
     const PublishedCopy* first = record_in(standby.copies, first_beside(part, item));
@@ -172,7 +189,7 @@ class FateFinder {
       if (part.state != PartState::kProtected) part.state = fate, part.host = node;
     }
     if (part.state == PartState::kUnfit)
-      part.why = unfit_on(*set_.policy.unit, part, hosts_[*hosts_.find(part.host)].copies);
+      part.why = refusal_on(*set_.policy.unit, part, hosts_[*hosts_.find(part.host)].copies, false);
     else
       part.host = {};
   }
@@ -195,16 +212,7 @@ std::string refusal_text(const std::string& entry) {
 }
 
 std::string unfit_on(const HostUnit& unit, const PartFate& part, const CopiesDoc* theirs) {
-  for (const std::string& project : part.projects) {
-    if (unit.unfit.contains(project)) return unit.unfit.at(project);
-    if (const std::string* entry = entry_in(theirs, unit, project); entry && !entry->empty())
-      return refusal_text(*entry);
-  }
-  for (const StorageItem& item : part.items)
-    if (const PublishedCopy* record = record_in(theirs, item);
-        record != nullptr && record->copy.role != CopyRole::kPrimary && !record->trouble.empty())
-      return "On " + theirs->name + ", " + record->trouble;
-  return {};
+  return refusal_on(unit, part, theirs, true);
 }
 
 std::string unfit_code(const HostUnit& unit, const std::set<std::string>& projects,
@@ -225,16 +233,18 @@ bool awaits_verdict(const HostUnit& unit, const PartFate& part, const CopiesDoc*
 
 bool awaits_verdict(const CopySet& set, const CopiesDoc* theirs) {
   return std::ranges::any_of(set.fates, [&](const PartFate& part) {
-    return part.state != PartState::kLeft && part.state != PartState::kHeld &&
+    return part.state != PartState::kLeft && !stays_in_move(set, part) &&
            awaits_verdict(*set.policy.unit, part, theirs);
   });
 }
 
-std::string unfit_part(const CopySet& set, const CopiesDoc* theirs) {
+std::string unfit_part(const CopySet& set, const CopiesDoc* theirs,
+                       const std::set<std::string>& leaves) {
   std::string out;
   std::vector<std::string> others;
   for (const PartFate& part : set.fates) {
-    if (part.state == PartState::kLeft || part.state == PartState::kHeld || part.projects.empty())
+    if (part.state == PartState::kLeft || part.state == PartState::kHeld || part.projects.empty() ||
+        is_among(part, leaves))
       continue;
     const std::string why = unfit_on(*set.policy.unit, part, theirs);
     if (why.empty()) continue;
@@ -244,6 +254,29 @@ std::string unfit_part(const CopySet& set, const CopiesDoc* theirs) {
       others.insert(others.end(), part.projects.begin(), part.projects.end());
   }
   return others.empty() ? out : out + ". Neither can " + listed(others);
+}
+
+std::set<std::string> projects_to_leave(const CopySet& set, const CopiesDoc& theirs) {
+  std::set<std::string> out;
+  bool one_runs = false;
+  for (const PartFate& part : set.fates) {
+    if (part.projects.empty() || part.state == PartState::kHeld) continue;
+    if (part.state == PartState::kLeft)
+      one_runs = one_runs || part.host == theirs.node;
+    else if (unfit_on(*set.policy.unit, part, &theirs).empty())
+      one_runs = true;
+    else
+      out.insert(part.projects.begin(), part.projects.end());
+  }
+  return one_runs ? out : std::set<std::string>{};
+}
+
+bool is_among(const PartFate& part, const std::set<std::string>& projects) {
+  return !part.projects.empty() && std::ranges::includes(projects, part.projects);
+}
+
+bool stays_in_move(const CopySet& set, const PartFate& part) {
+  return part.state == PartState::kHeld || (set.transfer && is_among(part, set.transfer->leaves));
 }
 
 void find_fates(const StorageHosts& hosts, std::optional<uint32_t> primary, const ClaimOf& claim_of,
@@ -315,8 +348,7 @@ std::vector<LinkPart> CopySet::parts() const {
       if (!unit.unchecked.contains(item))
         connections[{first_beside(part, item), unit.joining.contains(item) && !is_definition(item)}]
             .push_back(item);
-    for (auto& [key, carried] : connections)
-      add(std::move(carried), part.state == PartState::kHeld);
+    for (auto& [key, carried] : connections) add(std::move(carried), stays_in_move(*this, part));
   }
   return out;
 }

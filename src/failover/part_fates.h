@@ -27,12 +27,16 @@ void find_fates(const StorageHosts& hosts, std::optional<uint32_t> primary, cons
 // accepted.
 constexpr const char* kNoVerdict = "";
 constexpr const char* kProjectUnfit = "project_unfit";
+/// The project's rounds wait for an image. That refuses a move, which needs the last writes. It is
+/// no fate, because a failover takes the copy from before that image, as of any project that lags.
+constexpr const char* kImageRefusal = "image_unavailable";
 /// `[port_taken] TEXT`
 [[nodiscard]] std::string refusal_entry(std::string_view code, const std::string& text);
 /// Of such an entry.
 [[nodiscard]] std::string refusal_text(const std::string& entry);
 
-/// Why the part could not run on that host, whatever its copy there is like. Empty if it could.
+/// Why the part, as it is now, could not run on that host, whatever its copy there is like. Empty
+/// if it could.
 [[nodiscard]] std::string unfit_on(const HostUnit& unit, const PartFate& part,
                                    const CopiesDoc* theirs);
 /// The code of the Objection to those projects, if they could not.
@@ -44,8 +48,16 @@ constexpr const char* kProjectUnfit = "project_unfit";
                                   const CopiesDoc* theirs);
 /// The same for any part that a user's move to that host would take.
 [[nodiscard]] bool awaits_verdict(const CopySet& set, const CopiesDoc* theirs);
-/// `unfit_on` for the first part that a user's move to that host would stop for good.
-[[nodiscard]] std::string unfit_part(const CopySet& set, const CopiesDoc* theirs);
+/// `unfit_on` for the first part that a user's move to that host would stop for good, apart from
+/// those that the user `leaves`.
+[[nodiscard]] std::string unfit_part(const CopySet& set, const CopiesDoc* theirs,
+                                     const std::set<std::string>& leaves = {});
+/// The projects of all such parts. Empty if no other project would run on that host.
+[[nodiscard]] std::set<std::string> projects_to_leave(const CopySet& set, const CopiesDoc& theirs);
+/// Whether the part has projects, and all of them are among these.
+[[nodiscard]] bool is_among(const PartFate& part, const std::set<std::string>& projects);
+/// Whether the move that is under way goes on without the part: it is held, or its user leaves it.
+[[nodiscard]] bool stays_in_move(const CopySet& set, const PartFate& part);
 
 /// Whether the set has fates, and they are the projects of that host. A reinstall changes its ID.
 [[nodiscard]] bool is_home_of(const CopySet& set, const NodeId& node, const std::string& name);

@@ -21,7 +21,7 @@ std::string why_it_stays(const CopySet& set, const PartFate& part, const std::st
 }  // namespace
 
 MoveOutlook move_outlook(const StorageView& view, const CopySet& set, const NodeId& to,
-                         TransferDoc::Mode mode) {
+                         TransferDoc::Mode mode, const std::set<std::string>& leaves) {
   const StorageHosts hosts(view);
   const auto target = hosts.find(to);
   if (!target || set.fates.empty()) return {};
@@ -34,7 +34,7 @@ MoveOutlook move_outlook(const StorageView& view, const CopySet& set, const Node
     const bool left = part.state == PartFate::State::kLeft;
     if (left && part.host == to) continue;
     if (std::ranges::includes(taken, part.items) &&
-        !(hands_over && part.state == PartFate::State::kHeld)) {
+        !(hands_over && (part.state == PartFate::State::kHeld || is_among(part, leaves)))) {
       if (theirs != nullptr)
         std::ranges::move(displaced_paths(part, *theirs), std::back_inserter(out.displaced));
       continue;

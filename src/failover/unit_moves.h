@@ -3,6 +3,7 @@
 // What a change of hosts means for each project of a unit. All of it is empty without fates.
 
 #include <map>
+#include <set>
 #include <string>
 #include <vector>
 
@@ -16,9 +17,10 @@ struct MoveOutlook {
       {};                                   ///< a sentence for each project that would not run
   std::vector<std::string> displaced = {};  ///< paths with the target's own files, which give way
 };
-/// Of a user's move to that host.
+/// Of a user's move to that host. `leaves`: as in TransferDoc.
 [[nodiscard]] MoveOutlook move_outlook(const StorageView& view, const CopySet& set,
-                                       const NodeId& to, TransferDoc::Mode mode);
+                                       const NodeId& to, TransferDoc::Mode mode,
+                                       const std::set<std::string>& leaves = {});
 
 /// The paths where that host has files of its own in the place of the part's items.
 [[nodiscard]] std::vector<std::string> displaced_paths(const PartFate& part,

@@ -6,6 +6,7 @@
 #include <cstdint>
 #include <map>
 #include <optional>
+#include <set>
 #include <string>
 #include <string_view>
 #include <vector>
@@ -24,6 +25,7 @@ struct MoveOrder {
   std::string to_name = {};
   bool data_only = false;  ///< and never without the last writes
   bool sets_home = false;
+  std::set<std::string> leaves = {};  ///< as in TransferDoc
   // Progress:
   std::string slot = {};      ///< of the last transfer
   std::string transfer = {};  ///< the `data` of the answer to its request, as JSON

@@ -41,6 +41,7 @@ struct RequestMove {
   SlotKey slot;
   NodeId to;
   std::set<std::string> binds = {};
+  std::set<std::string> leaves = {};
 };
 /// Succeeds if the host's agent answers now.
 struct Ping {

@@ -117,7 +117,7 @@ class Mover {
       return Ping{place.host};
     }
     memory_.cursor = kRequesting;
-    return RequestMove{place.slot, order_.to, place.binds};
+    return RequestMove{place.slot, order_.to, place.binds, order_.leaves};
   }
 
   Next requested(const Place& place) {

@@ -101,6 +101,7 @@ class HostDescription {
     if (one.service_id != health_.id || set_.lead().empty()) return;
     const PublishedCopy* copy = copies_on(view_, record.host).find(set_.lead().front());
     const bool current = of_primary && copy != nullptr && copy->copy.lineage.branch() == one.branch;
+    if (current) outdated_ = one.outdated;
     std::optional<LastFailover>& last = out_.last_failover;
     if (!last || std::pair(current, one.at_ms) > std::pair(last->current, last->at_ms))
       last = LastFailover{one.from, view_.name_of(record.host), one.at_ms, one.lost_ms, current};
@@ -166,7 +167,10 @@ class HostDescription {
     const UnitProject& summary = unit_.projects.at(member.name);
     out.folder = summary.folder;
     if (member.lag) out.lag_ms = std::chrono::ceil<std::chrono::milliseconds>(*member.lag).count();
-    if (member.backlog && out_.state != "moving") out.backlog = member.backlog.text();
+    // A finding says more about a fault than its backlog does.
+    if (member.backlog && out_.state != "moving" &&
+        (member.backlog.cause != Backlog::Cause::kFault || out.findings.empty()))
+      out.backlog = member.backlog.text();
     for (const std::string& name : summary.containers) out.containers.push_back({name});
     for (const auto& [name, ailment] : member.not_up)
       if (ailment == to_string(Ailment::kStopped)) out.stopped.push_back(name);
@@ -319,6 +323,9 @@ class HostDescription {
                span_of_ms(std::max<int64_t>(*last->lost_ms, 1)) + " before" +
                (last->from == out_.home ? "" : " " + last->from + " failed");
       out += ". ";
+      if (!outdated_.empty())
+        out += "The newest images of " + listed(outdated_) + " had not reached " + out_.runs_on +
+               ", so the failover has undone that update. ";
     }
     std::vector<std::string> down;
     for (const ProtectedProject& one : out_.projects)
@@ -371,7 +378,8 @@ class HostDescription {
   const bool only_one_;  ///< a command need not name it
   ServiceHealth health_;
   ReturnRecord plan_;
-  std::set<std::string> own_texts_;  ///< of the objections that belong to a project
+  std::vector<std::string> outdated_;  ///< of the failover that has brought the projects here
+  std::set<std::string> own_texts_;    ///< of the objections that belong to a project
   ProtectedHost out_;
 };
 

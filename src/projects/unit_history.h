@@ -6,6 +6,7 @@
 #include <cstdint>
 #include <optional>
 #include <string>
+#include <vector>
 
 #include "state/action_record.h"
 
@@ -20,6 +21,7 @@ struct FailoverRecord {
   std::string from = {};
   int64_t at_ms = 0;
   std::optional<int64_t> lost_ms = {};
+  std::vector<std::string> outdated = {};  ///< projects that it took without their newest images
 
   [[nodiscard]] static std::string name(const std::string& unit);
 };

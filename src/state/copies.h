@@ -5,6 +5,7 @@
 #include <cstdint>
 #include <map>
 #include <optional>
+#include <set>
 #include <string>
 #include <string_view>
 #include <vector>
@@ -119,10 +120,11 @@ struct TransferDoc {
   /// HomeHistory::moves of the slots that it moves, by `started_key`. It is over once all are
   /// higher.
   std::map<std::string, uint64_t> moves = {};
-  std::string refused = {};  ///< why the source has given up; empty: it has not
-  bool for_link = false;     ///< kith makes it, because the source is in CopySet::unlinked
-  bool to_unlinked = false;  ///< a user has chosen a target that is in CopySet::unlinked
-  bool for_wish = false;     ///< kith makes it, because the target is a preferred host
+  std::string refused = {};           ///< why the source has given up; empty: it has not
+  bool for_link = false;              ///< kith makes it, because the source is in CopySet::unlinked
+  bool to_unlinked = false;           ///< a user has chosen a target that is in CopySet::unlinked
+  std::set<std::string> leaves = {};  ///< projects of a unit that its user lets stay behind
+  bool for_wish = false;              ///< kith makes it, because the target is a preferred host
   bool operator==(const TransferDoc&) const = default;
 };
 constexpr std::string_view kTransferPrefix = "transfer/";

@@ -117,7 +117,7 @@ KITH_JSON(AloneStart, decisions, ended)
 KITH_JSON(CopiesDoc, node, name, port, copies, kept, troubles, files, ignored, alone, lost_branches,
           unfit, backlogs)
 KITH_JSON(TransferDoc, slot, service_id, from, to, mode, items, decisions, moves, refused, for_link,
-          to_unlinked, for_wish)
+          to_unlinked, leaves, for_wish)
 KITH_JSON(LinkPart, items, joining, stays)
 KITH_JSON(SendOrder, items, to, address, services, interval, hand_over, verify, idle, frozen,
           max_lag, parts)

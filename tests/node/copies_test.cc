@@ -1,6 +1,7 @@
 // The rules of docs/design/volumes.md that need no second agent. tests/sim has the rest.
 
 #include "failover/copy_moves.h"
+#include "failover/part_fates.h"
 #include "failover/terms.h"
 #include "node/copies/copy_controller.h"
 #include "site.h"
@@ -404,6 +405,26 @@ TEST_CASE("copy controller: a task starts only once the copier has found its dat
     bench.copier_says({});
     CHECK(bench.copies.hold_start(start)->name() == "copier_silent");
   }
+}
+
+TEST_CASE("part checks: an image that does not arrive refuses a move once the copy is behind") {
+  const auto unit = std::make_shared<const HostUnit>(HostUnit{"host-nas"});
+  const StorageItem definition = unit->definition("wiki");
+  CopySet set;
+  set.policy.unit = unit;
+  const PartFate wiki{{definition}, {"wiki"}};
+  CopiesDoc nas{node_id(1), "nas"};
+  const auto refusal = [&](const CopiesDoc* primary) {
+    CopiesDoc nuc{node_id(2), "nuc"};
+    describe_blocked(set, wiki, "cannot fetch image i", primary, nuc);
+    CHECK(nuc.troubles.at(definition.name) == "cannot fetch image i");
+    return unfit_on(*unit, wiki, &nuc);
+  };
+  nas.copies[definition].standbys[node_id(2)] = StandbyState::kCurrent;
+  CHECK(refusal(&nas) == "");
+  nas.copies[definition].standbys[node_id(2)] = StandbyState::kLagging;
+  CHECK(refusal(&nas) == "nuc cannot fetch image i");
+  CHECK(refusal(nullptr) == "");
 }
 
 }  // namespace kith::test

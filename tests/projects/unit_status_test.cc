@@ -14,6 +14,7 @@
 #include "projects/owners_words.h"
 #include "projects/protection_checks.h"
 #include "projects/unit_answer.h"
+#include "projects/unit_follower.h"
 #include "projects/unit_history.h"
 #include "projects/unit_on_copy.h"
 #include "projects/unit_request.h"
@@ -398,6 +399,44 @@ TEST_CASE_FIXTURE(Home, "unit moves: a promotion names what it leaves, and a mov
   CHECK(left_projects(set) == std::vector<std::string>{"mail"});
 }
 
+TEST_CASE_FIXTURE(Home, "unit moves: a move leaves an unfit project only if its user names it") {
+  CHECK(projects_to_leave(set, docs[kNuc]).empty());
+  make_mail(Fate::kUnfit, "nuc cannot fetch image i");
+  const std::set<std::string> leaves = projects_to_leave(set, docs[kNuc]);
+  CHECK(leaves == std::set<std::string>{"mail"});
+  CHECK(unfit_part(set, &docs[kNuc], {"wiki"}) == Contains("mail cannot follow"));
+  CHECK(unfit_part(set, &docs[kNuc], leaves) == "");
+  const MoveOutlook outlook = move_outlook(storage(), set, kNuc, Mode::kCarry, leaves);
+  CHECK(outlook.staying == mail().items);
+  CHECK(outlook.stays.at("mail") == Contains("nuc could not run it. nuc cannot fetch image i"));
+
+  const auto staying = [&] { return std::ranges::count(set.parts(), true, &LinkPart::stays); };
+  set.transfer = TransferDoc{set.slot(), {}, kNas, kNuc};
+  CHECK(staying() == 0);
+  set.transfer->leaves = leaves;
+  CHECK(staying() == 1);
+  CHECK_FALSE(stays_in_move(set, set.fates.back()));
+
+  docs[kNuc].unfit[unit->definition("wiki")] = "Its port is taken";
+  CHECK(projects_to_leave(set, docs[kNuc]).empty());
+}
+
+TEST_CASE_FIXTURE(Home, "unit moves: an image that does not arrive stops a move, and no failover") {
+  serve_on(kNuc, kNas);
+  const auto fails_over = [&] {
+    const StorageView hosts = storage();
+    const StorageHosts all(hosts);
+    return inherited_items(all, *all.find(kNas), false, set) == set.items;
+  };
+  std::string& verdict = docs[kNas].unfit[unit->definition("mail")];
+  verdict = refusal_entry(kImageRefusal, "nas cannot fetch image i");
+  CHECK(obstacle() == "mail cannot follow. nas cannot fetch image i");
+  CHECK(projects_to_leave(set, docs[kNas]) == std::set<std::string>{"mail"});
+  CHECK(fails_over());
+  verdict = refusal_entry("port_taken", "Its port is taken");
+  CHECK_FALSE(fails_over());
+}
+
 TEST_CASE_FIXTURE(Home, "homecoming: it waits with the reason while the verdict objects") {
   serve_on(kNuc, kNas);
   CHECK(obstacle() == "");
@@ -534,6 +573,43 @@ TEST_CASE_FIXTURE(Home, "unit request: the wait before the way home has limits")
   CHECK(UnitProposal::begin(*asking("90s"), view(), false).error().message == Contains("0.5.0"));
   unit->return_after = 1h;
   CHECK(UnitProposal::begin(*asking(""), view(), true)->unit().return_after == 1h);
+}
+
+TEST_CASE_FIXTURE(Home, "unit request: a plan is made again if the unit has changed meanwhile") {
+  const UnitProposal proposal = *UnitProposal::begin({.all = true}, view(), true);
+  CHECK_FALSE(proposal.is_outdated(view()));
+  unit->projects["mail"].starting = true;
+  CHECK(proposal.is_outdated(view()));
+  CHECK_FALSE(UnitProposal::begin({.all = true}, view(), true)->is_outdated(view()));
+}
+
+TEST_CASE_FIXTURE(Home, "unit request: a shared address is the reason for a silent standby") {
+  ClusterView seen = view();
+  seen.status = [] {
+    StatusReport report;
+    report.warn_here("address_shared", "10.0.2.15", "both have 10.0.2.15");
+    return report;
+  };
+  const UnitProposal proposal = *UnitProposal::begin({.all = true}, seen, true);
+  SurveyOutcome survey{{{kNas, {}}}, {{kNuc, "is down"}}};
+  CHECK(proposal.decide(seen, survey).refusals == std::vector<std::string>{"both have 10.0.2.15"});
+  survey = {{{kNas, {}}, {kNuc, {}}}, {}};
+  CHECK(proposal.decide(seen, survey).refusals.empty());
+  seen.nodes.back().address.host = "10.0.2.15";
+  CHECK(proposal.decide(seen, survey).refusals.size() == 1);
+}
+
+TEST_CASE_FIXTURE(Home, "unit follower: a project that stays behind has the latest refusal") {
+  unit->behind = {{"gpu", "CDI is off. It has no room"}};
+  unit->accepted = {"gpu"};
+  const UnitCandidates found = {{"gpu", {.created = now.wall, .lasts = true}}};
+  UnitFollower follower;
+  const auto reason_after = [&](const std::string& refusal) {
+    follower.note_rehearsal({{"gpu", refusal}});
+    return follower.begin(*unit, found, unit->task, {}, view())->changes.next.behind.at("gpu");
+  };
+  CHECK(reason_after("CDI is off") == "CDI is off. It has no room");
+  CHECK(reason_after("Docker does not know the device") == "Docker does not know the device");
 }
 
 // --- What the owner is told ----------------------------------------------------------------------
@@ -695,6 +771,19 @@ TEST_CASE("owner: sentences about a protected host's service name its projects")
   const HostUnit unit{"host-nas"};
   CHECK(in_owners_words(unit.anchor().name + " and " + unit.definition("wiki").name, units) ==
         "kith's own records and kith's record of wiki");
+}
+
+TEST_CASE_FIXTURE(Owner, "protected host: the story has an update that the failover has undone") {
+  fail_over();
+  records.front().body = to_json(FailoverRecord{service.doc.id, 5, "nas", 1, 900, {"wiki"}});
+  CHECK(told().story == Contains("before. The newest images of wiki had not reached nuc, so the"));
+}
+
+TEST_CASE_FIXTURE(Owner, "protected host: a note says that copying fails only with a next step") {
+  mail_link().backlog = {Backlog::Cause::kFault};
+  CHECK(told().projects.at(0).backlog == Contains("Copying fails. If that lasts, `kith doctor`"));
+  mail().why = "copying to nuc: no space left";
+  CHECK(told().projects.at(0).backlog == "");
 }
 
 }  // namespace kith::unit_status_test

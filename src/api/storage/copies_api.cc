@@ -11,6 +11,7 @@
 #include "cluster/cluster_storage.h"
 #include "failover/copy_moves.h"
 #include "failover/input.h"
+#include "failover/part_fates.h"
 #include "failover/unit_moves.h"
 
 namespace kith {
@@ -35,7 +36,25 @@ MoveOutlook outlook_of(const FailoverInput& input, const MoveWish& wish) {
   const auto planned = plan_transfer(input.storage, input.plan, wish);
   if (!planned) return {};
   return move_outlook(input.storage, *set, wish.to,
-                      *planned ? (*planned)->mode : TransferDoc::Mode::kCarry);
+                      *planned ? (*planned)->mode : TransferDoc::Mode::kCarry, wish.leaves);
+}
+
+/// The projects without which a move that is refused would be accepted.
+std::set<std::string> unfit_projects(const FailoverInput& input, MoveWish wish) {
+  const CopySet* set = input.plan.copy_set_of(wish.slot);
+  const auto target = std::ranges::find(input.storage.hosts, wish.to, &StorageView::Host::id);
+  if (set == nullptr || target == input.storage.hosts.end() || target->copies == nullptr) return {};
+  wish.leaves = projects_to_leave(*set, *target->copies);
+  if (wish.leaves.empty()) return {};
+  const auto planned = plan_transfer(input.storage, input.plan, wish);
+  return planned && *planned ? (*planned)->leaves : std::set<std::string>{};
+}
+
+std::set<std::string> leaves_asked(const ExchangePtr& exchange) {
+  std::set<std::string> out;
+  for (const auto& [key, value] : exchange->request().query)
+    if (key == "leave") out.insert(value);
+  return out;
 }
 
 /// Of the set as a whole, or else of a part that a move has to take. Empty if there is none.
@@ -43,7 +62,7 @@ std::string trouble_in(const CopiesDoc& doc, const CopySet& set) {
   if (doc.troubles.contains(set.name())) return doc.troubles.at(set.name());
   for (const PartFate& part : set.fates)
     if (const auto at = doc.troubles.find(part.items.front().name);
-        at != doc.troubles.end() && runs_on_primary(part))
+        at != doc.troubles.end() && runs_on_primary(part) && !stays_in_move(set, part))
       return at->second;
   return {};
 }
@@ -130,10 +149,11 @@ void CopiesApi::move(const ExchangePtr& exchange, const SlotKey& slot, const Nod
         home != service.doc.homes.end() && home->second != to.view.id)
       answer["home"] = name_of(home->second);
   const std::vector<CopyLag> lags = copy_lags(copies.copier(), cluster_.self(), read_now());
+  const MoveWish wish{slot, to.view.id, no_copy, {}, leaves_asked(exchange)};
   const std::vector<StorageItem> staying =
-      outlook_of(cluster_.storage()->placement(), {slot, to.view.id, no_copy}).staying;
+      outlook_of(cluster_.storage()->placement(), wish).staying;
   copies.move(
-      slot, to.view.id, no_copy, std::move(binds),
+      slot, to.view.id, no_copy, std::move(binds), wish.leaves,
       [this, exchange, answer, lags,
        staying](const Result<std::optional<TransferDoc>>& begun) mutable {
         if (!begun)
@@ -165,8 +185,11 @@ void CopiesApi::preview(const ExchangePtr& exchange, const SlotKey& slot, const 
       add_age(lost->items, to, copy_lags(storage->copies().copier(), cluster_.self(), read_now()),
               answer);
     }
-    const MoveOutlook outlook = outlook_of(input, {slot, to, no_copy});
-    answer.update({{"stays", outlook.stays}, {"displaces", outlook.displaced}});
+    const MoveWish wish{slot, to, no_copy, {}, leaves_asked(exchange)};
+    const MoveOutlook outlook = outlook_of(input, wish);
+    answer.update({{"stays", outlook.stays},
+                   {"displaces", outlook.displaced},
+                   {"unfit", unfit_projects(input, wish)}});
   }
   exchange->send_json(200, dump(answer));
 }

@@ -211,6 +211,23 @@ void print_unprotected(const AgentClient& agent, const std::string& unit, const 
           " has there: " + listed(host->excluded) + ".\n");
 }
 
+Json preview_move(const AgentClient& agent, const std::string& unit, const std::string& node,
+                  const std::set<std::string>& leaves = {}) {
+  std::string route =
+      "/kith/v1/move/preview?slot=" + HostUnit{unit}.service() + ".1&to=" + percent_encode(node);
+  for (const std::string& project : leaves) route += "&leave=" + percent_encode(project);
+  return ask_json(agent, route).value_or(Json());
+}
+
+int move_unit(const AgentClient& agent, const std::string& unit, const std::string& node, bool home,
+              bool yes, const std::set<std::string>& leaves) {
+  const Json preview = preview_move(agent, unit, node, leaves);
+  print_unprotected(agent, unit, node);
+  if (const int status = move_stack(agent, unit, node, home, yes, leaves)) return status;
+  const Status up = await_containers(agent, unit, {.staying = staying_projects(preview)});
+  return up ? 0 : fail_with(up.error());
+}
+
 /// Whether that node's own agent knows the unit. Nothing if it does not answer.
 std::optional<bool> knows_unit(const AgentClient& agent, const std::string& node,
                                const std::string& unit) {
@@ -427,13 +444,19 @@ int move_host(const AgentClient& agent, const StackChoice& choice, const std::st
   const auto host = chosen_host(agent, choice);
   if (!host) return fail_with(host.error());
   const std::string name = text_at(*host, "name");
-  const Json preview = ask_json(agent, "/kith/v1/move/preview?slot=" + HostUnit{name}.service() +
-                                           ".1&to=" + percent_encode(node))
-                           .value_or(Json());
-  print_unprotected(agent, name, node);
-  if (const int status = move_stack(agent, name, node, home, yes)) return status;
-  const Status up = await_containers(agent, name, {.staying = staying_projects(preview)});
-  return up ? 0 : fail_with(up.error());
+  std::set<std::string> leaves;
+  const auto finds_unfit = [&] {
+    const size_t known = leaves.size();
+    for (std::string& project : strings_in(field(preview_move(agent, name, node), {"unfit"})))
+      leaves.insert(std::move(project));
+    return leaves.size() != known;
+  };
+  (void)finds_unfit();
+  // A project can turn out to be unfit while the move waits for it, which ends that move.
+  for (;;)
+    if (const int status = move_unit(agent, name, node, home, yes, leaves);
+        status == 0 || !finds_unfit())
+      return status;
 }
 
 int eject_host(const AgentClient& agent, const StackChoice& choice, bool yes) {
@@ -461,7 +484,7 @@ int eject_host(const AgentClient& agent, const StackChoice& choice, bool yes) {
                          ". To go on with this host's copy, run `kith start --alone -p " + name +
                          "` first");
     if (primary != here || field(*host, {"serving"}) != true)
-      if (const int status = move_host(agent, choice, here, false, yes)) return status;
+      if (const int status = move_unit(agent, name, here, false, yes, {})) return status;
   }
   // The move leaves a project that was held.
   if (const Status whole = check_none_left(agent, name, here); !whole)

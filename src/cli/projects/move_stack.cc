@@ -41,7 +41,7 @@ Status fetch_project_data(const AgentClient& agent, const Operation& within) {
 }
 
 int move_stack(const AgentClient& agent, const std::string& name, const std::string& node,
-               bool home, bool yes) {
+               bool home, bool yes, const std::set<std::string>& leaves) {
   (void)std::setvbuf(stdout, nullptr, _IOLBF, 0);
   if (node.empty())
     return fail_with("name the host after the project. `kith node ls` lists the hosts");
@@ -58,12 +58,13 @@ int move_stack(const AgentClient& agent, const std::string& name, const std::str
   for (const Json& place : field(*places, {"services"}))
     if (place["has_data"] == true && place["movable"] == true && place["spread"] != true)
       slots.push_back(text_at(place, "slot"));
-  if (!consent_to_move(agent, slots, node, false, yes)) return 1;
+  if (!consent_to_move(agent, slots, node, false, yes, leaves)) return 1;
   Operation move{.project = name,
                  .kind = Operation::Kind::kMove,
                  .patience = std::chrono::minutes(10),
                  .move = move_order(*places)};
   move.move.sets_home = home;
+  move.move.leaves = leaves;
   // It takes the place of an earlier move, and finds what that has done.
   const bool of_host = is_unit_service(text_at(field(*places, {"services"}).front(), "name"));
   const std::string unit = of_host ? name : "";

@@ -21,7 +21,8 @@ namespace kith {
 [[nodiscard]] Status fetch_project_data(const AgentClient& agent, const Operation& within);
 
 /// `kith move --stack`. With `home`, the host also becomes the home of the protected project.
+/// `leaves`: as in TransferDoc. The user is asked about them.
 int move_stack(const AgentClient& agent, const std::string& name, const std::string& node,
-               bool home, bool yes);
+               bool home, bool yes, const std::set<std::string>& leaves = {});
 
 }  // namespace kith

@@ -12,6 +12,7 @@
 #include "node/engine_state.h"
 #include "node/self_record.h"
 #include "projects/unit_history.h"
+#include "state/listed_images.h"
 
 namespace kith {
 namespace {
@@ -68,6 +69,12 @@ uint64_t branch_on(const Context& ctx, const NodeId& node, const StorageItem& it
   return record == nullptr ? 0 : record->copy.lineage.branch();
 }
 
+/// A new copier listens only once its Docker answers, so a link that fails until then is no news.
+bool has_copier(const Context& ctx, const NodeId& node) {
+  const auto at = find_node(ctx.work.view(), node);
+  return !ctx.work.hidden(node) && (!at || ctx.work.nodes()[*at].engine.up);
+}
+
 /// Without its branch. Nothing unless this host takes a unit over without a handover.
 std::optional<FailoverRecord> failover_record(const Context& ctx, const CopySet& set, WallTime lost,
                                               std::optional<Duration> lag) {
@@ -77,6 +84,13 @@ std::optional<FailoverRecord> failover_record(const Context& ctx, const CopySet&
       set.owner() == ctx.self() || (set.how != kFailover && set.how != kChoice))
     return std::nullopt;
   FailoverRecord out{service->second->id, 0, ctx.catalog.name_of(set.owner()), lost.ms};
+  const auto is_here = [&](const UnitImage& image) {
+    return lists_image(ctx.catalog.info(ctx.self()), image.key);
+  };
+  for (const auto& [name, project] : set.policy.unit->projects)
+    if (std::ranges::binary_search(set.inherits, set.policy.unit->definition(name)) &&
+        !std::ranges::all_of(project.images, is_here))
+      out.outdated.push_back(name);
   if (lag) out.lost_ms = std::chrono::ceil<std::chrono::milliseconds>(*lag).count();
   return out;
 }
@@ -235,7 +249,7 @@ LocalFacts CopyController::facts_of(const CopySet& set, const Part& part) const 
       out.target_doubt = doubt->cause;
     if (const auto doc = ctx_.catalog.copies().find(set.transfer->to);
         out.target_doubt.empty() && doc != ctx_.catalog.copies().end())
-      out.target_doubt = unfit_part(set, doc->second.get());
+      out.target_doubt = unfit_part(set, doc->second.get(), set.transfer->leaves);
   }
   return out;
 }
@@ -522,13 +536,16 @@ void CopyController::add_to_record(const CopySet& set, Part& part, CopiesDoc& do
   const bool stale = facts_.up && facts_of(set, part).too_old(set);
   part.stale_since = stale ? std::min(part.stale_since, ctx_.now.mono) : kNever;
   part.checks.describe(set, facts_, doc, [&](const NodeId& node) {
-    return ctx_.work.hidden(node) ? "" : ctx_.catalog.name_of(node);
+    return has_copier(ctx_, node) ? ctx_.catalog.name_of(node) : "";
   });
-  if (set.record.standbys.contains(ctx_.self()))
+  const auto primary = ctx_.catalog.copies().find(set.primary);
+  const bool heard = primary != ctx_.catalog.copies().end() && has_copier(ctx_, set.primary);
+  if (set.record.standbys.contains(ctx_.self()) ||
+      (moves_from(set, set.primary) && set.transfer->to == ctx_.self()))
     for (const PartFate& fate : set.fates)
       for (const auto& controller : ctx_.controllers)
-        if (std::string why = controller->blocks_copy(set, &fate); !why.empty())
-          doc.troubles.emplace(fate.items.front().name, std::move(why));
+        if (const std::string why = controller->blocks_copy(set, &fate); !why.empty())
+          describe_blocked(set, fate, why, heard ? primary->second.get() : nullptr, doc);
   for (const StorageItem& item : set.all_items()) {
     const auto at = doc.copies.find(item);
     if (at == doc.copies.end()) continue;
@@ -565,7 +582,7 @@ std::string CopyController::trouble(const CopySet& set, const Part& part) const 
   if (part.fitness.silent(ctx_.now.mono)) return Fitness::kSilence;
   for (const CopyLink& link : facts_.links)
     if (link.sends && !link.error.empty() && part_link(facts_, set, link.peer) == &link &&
-        !ctx_.work.hidden(link.peer))
+        has_copier(ctx_, link.peer))
       return "copying to " + ctx_.catalog.name_of(link.peer) + ": " + link.error;
   for (const CopyLink& link : facts_.links)
     if (!link.flaw.empty() && part_link(facts_, set, link.peer) == &link)

@@ -3,21 +3,41 @@
 #include <algorithm>
 
 #include "failover/next_step.h"
+#include "failover/part_fates.h"
 
 namespace kith {
 namespace {
 
 constexpr size_t kMaxItemTrouble = 240;
+/// It names an image twice, once with its digest.
+constexpr size_t kMaxBlockedText = 600;
 
 /// JSON would store other bytes, and the record would never seem written.
-std::string storable(std::string text) {
-  text.resize(std::min(text.size(), kMaxItemTrouble));
+std::string storable(std::string text, size_t most = kMaxItemTrouble) {
+  text.resize(std::min(text.size(), most));
   std::ranges::replace_if(
       text, [](char c) { return static_cast<uint8_t>(c) > 126; }, '?');
   return text;
 }
 
 }  // namespace
+
+void describe_blocked(const CopySet& set, const PartFate& part, const std::string& why,
+                      const CopiesDoc* primary, CopiesDoc& doc) {
+  const HostUnit& unit = *set.policy.unit;
+  doc.troubles.emplace(part.items.front().name, why);
+  if (primary == nullptr || part.state == PartFate::State::kLeft ||
+      !unfit_on(unit, part, &doc).empty())
+    return;
+  for (const std::string& project : part.projects)
+    if (const PublishedCopy* source = primary->find(unit.definition(project));
+        source == nullptr || !source->standbys.contains(doc.node) ||
+        source->standbys.at(doc.node) != StandbyState::kCurrent) {
+      doc.unfit[unit.definition(project)] =
+          refusal_entry(kImageRefusal, storable(doc.name + " " + why, kMaxBlockedText));
+      return;
+    }
+}
 
 void PartChecks::resumed(const std::vector<StorageItem>& items, const CopyJobEnd& end) {
   if (!end.error.empty()) return;

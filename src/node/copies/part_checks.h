@@ -6,6 +6,11 @@
 
 namespace kith {
 
+/// Publishes why the host of `doc` cannot get an image of that part, and a kImageRefusal once its
+/// copy is behind. While the rounds go on, no container needs that image. `primary`: may be null.
+void describe_blocked(const CopySet& set, const PartFate& part, const std::string& why,
+                      const CopiesDoc* primary, CopiesDoc& doc);
+
 /// What this host's copier has found wrong with single parts of one unit. The other parts, and the
 /// host itself, count as sound.
 class PartChecks {

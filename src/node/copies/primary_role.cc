@@ -409,7 +409,8 @@ void PrimaryRole::plan_handover(const CopySet& set, const CopierFacts& facts, co
   bool all_work = true;
   bool all_ready = true;
   for (const StorageItem& item : set.items)
-    if (carries(set) && set.fate_of(item) != nullptr && !is_excused(set, item)) {
+    if (const PartFate* part = set.fate_of(item);
+        carries(set) && part != nullptr && !stays_in_move(set, *part)) {
       const CopyLink* own = part_link(facts, set, to, &item);
       all_work = all_work && own != nullptr && (hand_over_ != 0 || own->error.empty());
       all_ready = all_ready && all_work && (own->caught_up || !standbys_.contains(to));

@@ -140,7 +140,8 @@ struct MoveSlot {
   bool no_copy = false;
   std::vector<std::string> binds = {};  ///< see `binds_named`
   bool for_link = false;  ///< as in TransferDoc. It is refused unless it carries every write.
-  bool for_wish = false;  ///< likewise
+  std::set<std::string> leaves = {};  ///< as in TransferDoc
+  bool for_wish = false;              ///< as `for_link`
 };
 /// `kith start --alone`: the slot's copy set runs on this host's copy, and needs no lease until a
 /// majority is back.

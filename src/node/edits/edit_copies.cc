@@ -19,7 +19,7 @@ Result<std::optional<Drafted>> draft_transfer(const MoveSlot& edit, const Catalo
   // The last reconcile pass may not have seen the edit before this one.
   const StorageView view = storage_view(catalog, work.nodes(), drafts);
   const StoragePlan plan = plan_storage(view);
-  MoveWish wish{edit.slot, edit.to, edit.no_copy};
+  MoveWish wish{edit.slot, edit.to, edit.no_copy, {}, edit.leaves};
   std::vector<SlotKey> group = plan.group_of(edit.slot);
   group.push_back(edit.slot);
   for (const std::string& name : edit.binds) {

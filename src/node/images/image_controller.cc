@@ -329,14 +329,15 @@ void ImageController::describe_failover(FailoverInput& input) const {
 }
 
 std::string ImageController::blocks_copy(const CopySet& set, const PartFate* part) const {
-  const bool transfers = under_way_ && std::holds_alternative<FetchImage>(*under_way_) &&
-                         ctx_.now.mono - sent_at_ >= kQuickFetch;
-  if (transfers || (part == nullptr && set.has_fates())) return {};
+  const auto* fetch = under_way_ ? std::get_if<FetchImage>(&*under_way_) : nullptr;
+  const bool transfers = fetch != nullptr && ctx_.now.mono - sent_at_ >= kQuickFetch;
+  if (part == nullptr && set.has_fates()) return {};
   for (const auto& [name, project] : unit_or_empty(set.policy).projects)
     for (const UnitImage& image : project.images)
       if (const auto attempt = attempts_.find(image.key);
           (part == nullptr || part->projects.contains(name)) && attempt != attempts_.end() &&
-          attempt->second.failures >= kFailuresBeforeWarning)
+          attempt->second.failures >= kFailuresBeforeWarning &&
+          !(transfers && fetch->request.pin.key == image.key))
         return "cannot fetch image " + image.name + " of " + name + ": " + attempt->second.error;
   return {};
 }

@@ -161,6 +161,7 @@ def an_old_image_never_starts_on_migrated_data(lab):
     wait_for(lambda: "shop-app-1" in running(nuc), 60, "the shop runs")
     assert nuc.docker("exec", "shop-app-1", "sh", "-c", "echo $VERSION; cat /data/schema; ls /data").split() == \
         ["2", "2", "index.html", "schema"]
+    wait_for(lambda: "The newest images of shop had not reached h2" in home.run(nuc, "kith status"), 60, "status says so", every=1)
 
     # The old primary still has a container of another image.
     home.release("shop:latest", 4, nuc)

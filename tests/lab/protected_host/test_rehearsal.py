@@ -96,7 +96,8 @@ def the_verdict_follows_the_standby_within_a_minute_and_alerts(lab):
         wait_for(lambda: f"{name} cannot follow" in "".join(phone.unread()), 120, f"an alert names {name}", every=1)
     assert "Cannot follow now: logs" in home.run(nas, "kith protect --all --dry-run")
     assert "loki" in home.refused(nas, "kith doctor")
-    assert "cannot follow" in home.refused(nas, "kith move --all h2")
+    said = home.refused(nas, "kith move --all h2")
+    assert "logs stays on h1 and does not run, because h2 could not run it" in said and "nothing was changed" in said, said
 
     nuc.path(SOCKET + ".away").rename(nuc.path(SOCKET))
     plug_in_stick(home, nuc)

@@ -8,15 +8,16 @@ import release
 import unlike
 import versions
 from cases import case
-from home_projects import HOME, store, wait_running
-from homelab import Homelab, service, starts
+from home_projects import HOME, store, wait_fates, wait_running
+from homelab import UNIT, Homelab, service, starts
 from owner import wait_protected
 from polling import wait_for
 from published import Repository
 from registry import AT, Registry
-from snapshot_commands import listed, snapshot
+from snapshot_commands import snapshot
 
 PORTS = {"wiki": 8001, "films": 8002, "vault": 8003, "blog": 8004}
+TWO = {"hosts": 2, "witness": False, "patient": True}
 
 
 def engines(primary, standby, *needs):
@@ -25,18 +26,22 @@ def engines(primary, standby, *needs):
                              *(lambda name=name: versions.engine(name) for name in (primary, standby)))}
 
 
-def up(home, name, **keys):
+def up(home, name, host=None, **keys):
     port = PORTS[name]
     home.up(name, {"app": service(f"httpd -p {port} -h /data", ports=[f"{port}:{port}"],
-                                  volumes=["./data:/data"], **keys)})
+                                  volumes=["./data:/data"], **keys)}, host)
+
+
+def log_in(host):
+    settings = Path(host.dir, "home/.docker")
+    (settings / "cli-plugins/docker-buildx").symlink_to(versions.buildx())
+    (settings / "config.json").symlink_to(Path(host.lab.dir, "docker-config/config.json"))
 
 
 def wiki_and_films(lab, public):
     """Both have the same base, which another builder has compressed for films. The containerd store then keeps only its unpacked form."""
     home, registry = Homelab(lab), Registry(lab, public)
-    settings = Path(home.primary.dir, "home/.docker")
-    (settings / "cli-plugins/docker-buildx").symlink_to(versions.buildx())
-    (settings / "config.json").symlink_to(Path(lab.dir, "docker-config/config.json"))
+    log_in(home.primary)
     for name, level in (("wiki", 6), ("films", 1)):
         Repository(home.primary, name).publish(level)
         up(home, name, image=f"{AT}/{name}:1")
@@ -120,17 +125,35 @@ def a_packaged_engine_fails_over_to_that_of_the_folder(lab):
     fails_over_returns_and_restores(lab)
 
 
-def follow_the_fix(home, said):
-    home.run(home.primary, re.search("`(echo FROM [^`]+)`", " ".join(said.split()))[1])
+def follow_the_fix(home, said, host=None, start="echo FROM"):
+    home.run(host or home.primary, re.search(f"`({start} [^`]+)`", " ".join(said.split()))[1])
+
+
+def wait_status(home, host, *words):
+    def shown():
+        said = " ".join(home.run(host, "kith status").split())
+        assert all(word in said for word in words), said
+        return said
+
+    return wait_for(shown, 150, f"status has {words}", every=2)
 
 
 @case(**engines("28-containerd", "26"))
 def a_private_image_that_docker_exports_in_part_is_named_with_its_fix(lab):
     home, _ = wiki_and_films(lab, public=False)
     nas = home.primary
+    Repository(nas, "vault").publish()
+    up(home, "vault", image=f"{AT}/vault:1", platform="linux/arm64")
+    plan = home.run(nas, "kith protect --all --dry-run")
+    assert f"cannot export: {AT}/films:1 (`echo FROM" in plan and f"{AT}/vault:1 (" in plan and f"{AT}/wiki:1" not in plan, plan
+    follow_the_fix(home, plan, start="docker pull")
+    assert len(saved(nas, "vault")) > len(saved(nas, "wiki"))
+    assert f"{AT}/vault:1" not in home.run(nas, "kith protect --all --dry-run")
+    home.compose("vault", "down")
+
     home.refused(nas, f"kith protect --all --yes --timeout 1 --address {home.floating}")
     wait_protected(nas, "wiki")
-    wait_for(lambda: f"image {AT}/films:1 of films" in " ".join(home.run(nas, "kith status").split()), 90, "status names it", every=1)
+    wait_status(home, nas, f"image {AT}/films:1 of films")
     assert home.projects(nas)["films"]["protection"] != "protected"
 
     set_up_snapshots(home)
@@ -145,6 +168,109 @@ def a_private_image_that_docker_exports_in_part_is_named_with_its_fix(lab):
     snapshot(nas, "create")
 
 
+def protect_whole_images(lab, options=""):
+    """A later pull of films:1 gives only a part of that image."""
+    home = Homelab(lab)
+    Registry(lab)
+    for name, level in (("wiki", 6), ("films", 1)):
+        Repository(home.primary, name).publish(level)
+    for host in lab:
+        log_in(host)
+    up(home, "wiki", image=f"{AT}/wiki:1")
+    up(home, "films")
+    home.protect(options)
+    return home
+
+
+@case(**engines("28-containerd", "28-containerd") | TWO)
+def a_move_leaves_only_the_project_whose_image_does_not_arrive(lab):
+    home = protect_whole_images(lab)
+    nas, nuc = lab
+    up(home, "films", image=f"{AT}/films:1")
+    for name in ("wiki", "films"):
+        store(nas, name, "after the update")
+
+    said = home.run(nas, "timeout 200 kith move --all --yes h2")
+    assert re.search(f"films stays on h1 and does not run.*image {AT}/films:1(.|\n)*Moving", said), said
+    wait_running(nuc, "wiki")
+    wait_running(nas)
+    home.wait_page(PORTS["wiki"], "after the update")
+    wait_fates(home, nuc, wiki="protected", films="left")
+
+    home.run(nuc, "kith move --all h1")
+    home.wait_page(PORTS["films"], "after the update")
+    assert nas.docker_exec("films-app-1", "cat", "/www/index.html").strip() == "films ok"
+    wait_for(lambda: nas.kith.get("/kith/v1/move/preview", slot=f"{UNIT}_containers.1", to="h2")["unfit"] == ["films"],
+             120, "the standby refuses films", every=1)
+    before = starts(nas)
+    said = home.refused(nas, "kith move --all h2")
+    assert f"image {AT}/films:1" in said and "Add --yes" in said and starts(nas) == before, said
+
+    nuc.stop_docker()
+    nuc.stop_agent()
+    nuc.start_agent(timeout=60)
+    wait_for(lambda: (home.projects(nas)["wiki"]["lag_ms"] or 0) > 20_000, 90, "the primary has tried for a while", every=2)
+    assert "TCP port" not in wait_status(home, nas, "Docker is down on h2")
+
+
+@case(**engines("28-containerd", "28-containerd") | TWO)
+def the_way_home_waits_for_an_image_and_names_its_fix(lab):
+    home = protect_whole_images(lab, "--return-after 5s")
+    nas, nuc = lab
+    nas.kith_docker("node", "update", "--availability=drain", "h1")
+    wait_running(nuc, "wiki", "films")
+    wait_fates(home, nuc, wiki="protected", films="protected")
+    up(home, "films", nuc, image=f"{AT}/films:1")
+    store(nuc, "films", "after the update")
+    before = starts(nuc)
+    nas.kith_docker("node", "update", "--availability=active", "h1")
+
+    said = wait_status(home, nas, "They cannot return, because films cannot follow", f"h1 cannot fetch image {AT}/films:1")
+    assert "films stays on h2" in home.refused(nas, "kith move --all h1")
+    lag = home.projects(nuc)["films"]["lag_ms"]
+    wait_for(lambda: home.projects(nuc)["films"]["lag_ms"] > lag + 10_000, 60, "the return is overdue", every=2)
+    assert starts(nuc) == before
+
+    follow_the_fix(home, said, nuc)
+    wait_running(nas, "wiki", "films")
+    home.wait_page(PORTS["films"], "after the update")
+
+
+@case(**engines("28-containerd", "28-containerd", release.last_binary) | TWO)
+def a_partial_image_in_a_snapshot_keeps_only_its_project_down(lab):
+    for host in lab:
+        host.binary = release.binary("0.5.0")
+    home, registry = wiki_and_films(lab, public=False)
+    home.protect()
+    server = set_up_snapshots(home)
+    store(home.primary, "films", "in the snapshot")
+    snapshot(home.primary, "create")
+
+    for host in lab:
+        host.binary = None
+    lab.replace(*lab)
+    home = Homelab(lab)
+    nas, partial = home.primary, f"only a part of image {AT}/films:1"
+    said = home.refused(nas, f"kith snapshot restore --all --yes --env-file {server.env_file()}")
+    assert partial in said and "only partly restored" in said and "Run the command again" not in said, said
+    home.wait_page(PORTS["wiki"], "wiki ok")
+    assert home.file(nas, "films/data/index.html").read_text() == "in the snapshot"
+    assert partial in snapshot(nas, "verify", status=1)
+
+    # A host that runs is not stopped for a snapshot that lacks an image, unless its owner says so.
+    store(nas, "wiki", "later")
+    before = starts(nas)
+    assert partial in home.refused(nas, "kith snapshot restore host-h1 --yes") and starts(nas) == before
+    assert "lacks the image" in home.refused(nas, "kith snapshot restore host-h1 --yes --ignore-missing-images")
+    home.wait_page(PORTS["wiki"], "wiki ok")
+
+    registry.serve(nas)
+    log_in(nas)
+    Repository(nas, "films")
+    follow_the_fix(home, said, start="docker pull")
+    home.wait_page(PORTS["films"], "in the snapshot")
+
+
 @case(**engines("28-containerd", "28-containerd", release.last_binary))
 def the_index_that_the_last_release_took_for_an_image_stops_only_its_project(lab):
     for host in lab:
@@ -154,7 +280,6 @@ def the_index_that_the_last_release_took_for_an_image_stops_only_its_project(lab
     assert "2 projects are protected" in home.protect()
     server = set_up_snapshots(home)
     snapshot(nas, "create")
-    (old,) = [one["id"] for one in listed(nas) if one["has"]]
 
     nuc.stop_agent()
     home.cut_power(nas)
@@ -175,7 +300,5 @@ def the_index_that_the_last_release_took_for_an_image_stops_only_its_project(lab
 
     lab.replace(*lab)
     home = Homelab(lab)
-    said = home.refused(home.primary, f"kith snapshot restore --env-file {server.env_file()} --yes host-h1 {old}")
-    assert f"only a part of image {AT}/films:1" in said, said
-    home.run(home.primary, "kith snapshot restore --all --yes")
+    home.run(home.primary, f"kith snapshot restore --all --yes --env-file {server.env_file()}")
     wait_running(home.primary, "wiki", "films")
