@@ -14,6 +14,7 @@
 #include "failover/copy_sets.h"
 #include "failover/policy.h"
 #include "placement/constraint.h"
+#include "placement/wishes.h"
 #include "state/daily_labels.h"
 
 namespace kith {
@@ -336,6 +337,14 @@ std::optional<StorageRules::Set> StorageRules::latest_data_hosts(const StorageUn
 }
 
 std::optional<uint32_t> StorageRules::origin_of_paths(const StorageUnit& unit) const {
+  // A host that the user prefers says more than the one that took the command.
+  const auto preferred = [&](uint32_t host) {
+    return hosts_.usable(host) && is_preferred(unit.doc().spec, *hosts_[host].node);
+  };
+  if (const auto origin = hosts_.find(unit.doc().storage.origin);
+      !unit.doc().spec.prefer.empty() && origin && !preferred(*origin) &&
+      std::ranges::any_of(suiting(), preferred))
+    return std::nullopt;
   const bool several = unit.doc().spec.replicas > 1 || is_global(unit.doc().spec);
   for (const StorageNeed& need : unit.service->needs->items) {
     if (need.item.kind != Kind::kPath || need.system || !unit.uses(need)) continue;
