@@ -14,6 +14,7 @@
 #include "node/peers/peers.h"
 #include "node/service_index.h"
 #include "node/store/disk_queue.h"
+#include "node/store/failover_input.h"
 #include "node/store/keys.h"
 #include "node/store/moves.h"
 #include "node/store/replica.h"
@@ -299,16 +300,11 @@ std::optional<GoneObject> gone_object(const Context& ctx, const Document& lost) 
   if (!lost.key.starts_with("service/")) return std::nullopt;
   const auto service = service_from_json(lost.body);
   if (!service) return std::nullopt;
-  for (const DataRef& ref : service->spec.data) {
-    const auto now = ctx.catalog.data().find(data_key(ref.kind, ref.name));
-    const bool named = now != ctx.catalog.data().end();
-    if (!named || (!ref.id.empty() && now->second->id != ref.id))
-      return GoneObject{std::string(to_string(ref.kind)), ref.name, named};
-  }
+  if (const auto gone = gone_objects(service->spec, ctx.catalog); !gone.empty())
+    return gone.front();
   // A name is that of a macvlan or ipvlan network, or of one that each host has by itself.
   for (const NetworkRef& ref : service->spec.networks)
-    if (is_docker_id(ref.target) ? !network_by_id(ctx.catalog.networks(), ref.target)
-                                 : ctx.store.docs().removed(network_key(ref.target)))
+    if (ctx.store.docs().removed(network_key(ref.target)))
       return GoneObject{"network", ref.target, false};
   return std::nullopt;
 }
@@ -606,6 +602,9 @@ Result<Explanation> explain(const Context& ctx, const SlotKey& slot) {
     out.walk.push_back({step.name, step.target, step.target ? chosen : step.reason});
     if (storage != nullptr && step.reason == kLacksStorage && storage->lacks.contains(step.node))
       out.walk.back().reason = storage->lacks.at(step.node);
+    if (storage != nullptr && step.reason.empty() && storage->limits.blocked.contains(slot.index) &&
+        !step.target)
+      out.walk.back().reason = "the task waits for its storage";
   }
   for (const UnmetWish& wish : why->wishes)
     out.unmet_wishes.push_back(wish.what + ": " + why_unmet(wish, slot, ctx.catalog, ctx.work));

@@ -10,27 +10,34 @@
 
 namespace kith {
 
-std::map<std::string, Reason> named_objects_gone(const Catalog& catalog) {
+std::vector<GoneObject> gone_objects(const ServiceSpec& spec, const Catalog& catalog) {
   // What this agent cannot read is not gone, and has a warning of its own.
   const auto unreadable = catalog.unreadable().lower_bound(network_key({}));
   const bool networks_known =
       unreadable == catalog.unreadable().end() || !unreadable->first.starts_with(network_key({}));
+  std::vector<GoneObject> out;
+  for (const DataRef& ref : spec.data) {
+    const std::string key = data_key(ref.kind, ref.name);
+    const auto found = catalog.data().find(key);
+    const bool named = found != catalog.data().end();
+    if (!catalog.unreadable().contains(key) &&
+        (!named || (!ref.id.empty() && found->second->id != ref.id)))
+      out.push_back({std::string(to_string(ref.kind)), ref.name, named});
+  }
+  for (const NetworkRef& ref : spec.networks)
+    if (networks_known && is_docker_id(ref.target) && ref.target != kIngressId &&
+        !network_by_id(catalog.networks(), ref.target))
+      out.push_back({"network", ref.target, false});
+  return out;
+}
+
+std::map<std::string, Reason> named_objects_gone(const Catalog& catalog) {
   std::map<std::string, Reason> out;
   for (const auto& [name, doc] : catalog.services()) {
     std::set<std::string> gone;
-    for (const DataRef& ref : doc->spec.data) {
-      const std::string key = data_key(ref.kind, ref.name);
-      if (catalog.unreadable().contains(key)) continue;
-      const auto found = catalog.data().find(key);
-      const bool named = found != catalog.data().end();
-      if (named && (ref.id.empty() || found->second->id == ref.id)) continue;
-      gone.insert("its " + std::string(to_string(ref.kind)) + " " + ref.name +
-                  (named ? " was replaced by another of that name" : " is gone"));
-    }
-    for (const NetworkRef& ref : doc->spec.networks)
-      if (networks_known && is_docker_id(ref.target) && ref.target != kIngressId &&
-          !network_by_id(catalog.networks(), ref.target))
-        gone.insert("its network " + ref.target + " is gone");
+    for (const GoneObject& one : gone_objects(doc->spec, catalog))
+      gone.insert("its " + one.kind + " " + one.name +
+                  (one.replaced ? " was replaced by another of that name" : " is gone"));
     if (!gone.empty())
       out[name] = {
           ReasonCode::kNamedObjectGone, {name, 1, {}}, {}, {listed({gone.begin(), gone.end()})}};
