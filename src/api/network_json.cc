@@ -11,6 +11,7 @@
 #include "base/json.h"
 #include "base/time_text.h"
 #include "overlay/plan/address_plan.h"
+#include "overlay/plan/engine_name.h"
 #include "overlay/vxlan/engine_networks.h"
 #include "state/ingress.h"
 
@@ -213,6 +214,10 @@ const NetworkEntry* find_entry(const std::vector<NetworkEntry>& networks, std::s
 
 }  // namespace
 
+std::string name_in_engine(const NetworkEntry& network) {
+  return engine_network_name(network.doc.name, network.suffixed);
+}
+
 std::string network_json(const NetworkEntry& network, bool whole) {
   return dump(network_object(network, whole));
 }
@@ -224,7 +229,7 @@ std::optional<std::string> merged_networks(std::string_view engine,
   Json out = Json::array();
   for (const NetworkEntry& network : networks) out.push_back(network_object(network, false));
   for (const Json& one : *list)
-    if (member(at(one, "Labels"), kNetworkLabel) == nullptr &&
+    if (member(at(one, "Labels"), kNetworkLabel) == nullptr && at(one, "Scope") != "swarm" &&
         std::ranges::none_of(networks, [&](const NetworkEntry& ours) {
           return ours.doc.lan && at(one, "Name") == ours.doc.name;
         }))
@@ -373,7 +378,7 @@ std::string with_network_ids(std::string engine, const std::vector<NetworkEntry>
   const auto name = [&](Json& container) {
     for (const NetworkEntry& network : networks) {
       const auto id =
-          Json::json_pointer("/NetworkSettings/Networks") / network.doc.name / "NetworkID";
+          Json::json_pointer("/NetworkSettings/Networks") / name_in_engine(network) / "NetworkID";
       if (!network.doc.lan && container.contains(id) && container[id] != "")
         container[id] = network.doc.id;
     }
@@ -395,9 +400,9 @@ std::optional<std::string> with_network_names(std::string_view filters,
     for (const NetworkEntry& network : networks) {
       if (!network.doc.id.starts_with(id)) continue;
       if (wanted.is_object())
-        wanted[network.doc.name] = true;
+        wanted[name_in_engine(network)] = true;
       else
-        wanted.push_back(network.doc.name);
+        wanted.push_back(name_in_engine(network));
     }
   return dump(*out);
 }
@@ -490,7 +495,7 @@ std::string with_attachments(std::string_view body, const std::vector<NetworkEnt
   const NetworkEntry* mode = find_entry(networks, text_of(member(host, "NetworkMode")));
   if (mode != nullptr) {
     (void)take(host, "NetworkMode");
-    host["NetworkMode"] = mode->doc.name;
+    host["NetworkMode"] = name_in_engine(*mode);
   }
   Json servers = Json::array();
   for (const NetworkEntry& network : networks)
@@ -506,12 +511,12 @@ std::string with_attachments(std::string_view body, const std::vector<NetworkEnt
   const Json posted = take(networking, "EndpointsConfig");
   for (const auto& [key, endpoint] : posted.items()) {
     const NetworkEntry* network = find_entry(networks, key);
-    endpoints[network == nullptr ? key : network->doc.name] = endpoint;
+    endpoints[network == nullptr ? key : name_in_engine(*network)] = endpoint;
   }
   for (const Attachment& attachment : attachments)
     for (const NetworkEntry& network : networks) {
       if (network.doc.id != attachment.network) continue;
-      Json& endpoint = endpoints[network.doc.name];
+      Json& endpoint = endpoints[name_in_engine(network)];
       endpoint = fill(endpoint.is_object() ? endpoint : Json::object(), attachment);
       if (mode != nullptr && mode->doc.id == network.doc.id) {
         (void)take(*json, "MacAddress");

@@ -76,4 +76,7 @@ struct NamedNetworks {
                                            const std::vector<Attachment>& attachments, bool connect,
                                            ApiVersion request);
 
+/// Of the network that backs it on this host.
+[[nodiscard]] std::string name_in_engine(const NetworkEntry& network);
+
 }  // namespace kith

@@ -68,6 +68,7 @@ struct NetworkEntry {
     Mac mac;
   };
   std::vector<Container> containers;
+  bool suffixed = false;  ///< on this host: see overlay/plan/engine_name.h
 };
 
 /// What a container is to have of one overlay network.

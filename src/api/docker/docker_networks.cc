@@ -33,11 +33,12 @@ ApiVersion requested_version(std::string_view path, const Cluster& cluster) {
 }
 
 /// What the engine says of a network of the host's own. Nothing if there is none: one that is left
-/// of the cluster's is about to go.
+/// of the cluster's is about to go, and one of a swarm is of no use to kith.
 std::optional<Json> own_network(const Result<HttpResponse>& answer) {
   if (!answer || answer->status != 200) return std::nullopt;
   auto network = parse_json(answer->body);
-  if (!network || !network->is_object()) return std::nullopt;
+  if (!network || !network->is_object() || text_of(member(*network, "Scope")) == "swarm")
+    return std::nullopt;
   const Json* labels = member(*network, "Labels");
   if (labels != nullptr && member(*labels, kNetworkLabel.data()) != nullptr) return std::nullopt;
   return std::move(*network);
@@ -143,7 +144,7 @@ bool DockerApi::route_overlay(const Call& call) {
       return connect_network(call, **network), true;
     ForwardOptions options;
     options.target =
-        engine_target(call.exchange->request().target, call.segment(1), (*network)->doc.name);
+        engine_target(call.exchange->request().target, call.segment(1), name_in_engine(**network));
     forward(call.exchange, std::move(options));
     return true;
   }
@@ -280,6 +281,15 @@ void DockerApi::attach_and_forward(const ExchangePtr& exchange, std::string body
       [this, exchange, body = std::move(body), networks = std::move(networks), connect,
        options = std::move(options)](const Result<std::vector<Attachment>>& given) mutable {
         if (!given) return reply(exchange, {403, given.error().message});
+        // A network gets its name in the engine when it comes up, which may have been just now.
+        for (const NetworkEntry& now : cluster_.networks())
+          for (NetworkEntry& network : networks) {
+            if (network.doc.id != now.doc.id || network.suffixed == now.suffixed) continue;
+            const std::string before = percent_encode(name_in_engine(network));
+            network.suffixed = now.suffixed;
+            if (connect)
+              options.target = engine_target(*options.target, before, name_in_engine(network));
+          }
         options.body = with_attachments(body, networks, *given, connect,
                                         requested_version(exchange->request().path, cluster_));
         forward(exchange, std::move(options));
@@ -292,7 +302,7 @@ void DockerApi::connect_network(const Call& call, const NetworkEntry& network) {
     if (!wishes) return reply(call.exchange, wishes.error());
     ForwardOptions options;
     options.target =
-        engine_target(call.exchange->request().target, call.segment(1), network.doc.name);
+        engine_target(call.exchange->request().target, call.segment(1), name_in_engine(network));
     attach_and_forward(call.exchange, std::move(body), cluster_.networks(), std::move(*wishes),
                        true, std::move(options));
   });

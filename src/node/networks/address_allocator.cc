@@ -352,12 +352,6 @@ void AddressAllocator::settle_attaching(Now now) {
         answer(fail(ErrorCode::kNotFound, "network " + wish.network + " not found"));
         break;
       }
-      if (host_.suffixed.contains(network->id)) {
-        answer(fail(ErrorCode::kConflict, "only services can use network " + network->name +
-                                              " on this host, where a Compose project had its name "
-                                              "first. Run the container on another host"));
-        break;
-      }
       if (attachment_to(attaching.attachments, network->id) == nullptr) {
         const Status may = may_carry(ctx_, *network);
         auto given = may ? give(*network, wish) : Result<Attachment>(fail(may.error()));

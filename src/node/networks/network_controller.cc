@@ -398,6 +398,7 @@ std::vector<NetworkEntry> NetworkController::networks() const {
   for (const auto& [name, doc] : ctx_.catalog.networks()) {
     NetworkEntry entry;
     entry.doc = *doc;
+    entry.suffixed = host_.suffixed.contains(doc->id);
     entry.version_index = index_of(ctx_.store.docs(), network_key(name));
     if (const auto at = vnis.find(doc->id); at != vnis.end()) entry.vni = at->second;
     if (const auto at = host_.faults.find(doc->id); at != host_.faults.end())

@@ -96,6 +96,12 @@ std::set<std::string> suffixed_names(const std::string& body) {
   return out;
 }
 
+bool has_swarm_networks(const std::string& body) {
+  const Json all = Json::parse(body, nullptr, false);
+  return std::any_of(all.begin(), all.end(),
+                     [](const Json& one) { return text(at(one, "Scope")) == "swarm"; });
+}
+
 Result<std::vector<EngineNetwork>> engine_networks(const std::string& body) {
   const Json all = Json::parse(body, nullptr, false);
   if (!all.is_array()) return fail("network list: no JSON");

@@ -30,6 +30,9 @@ struct EngineNetwork {
 [[nodiscard]] std::string create_body(const HostNetwork& network, bool suffixed = false);
 /// From GET /networks: the overlay names that have or need a suffix here (plan/engine_name.h).
 [[nodiscard]] std::set<std::string> suffixed_names(const std::string& body);
+/// From GET /networks: whether the engine is in a swarm, which may bring a network of any name
+/// here.
+[[nodiscard]] bool has_swarm_networks(const std::string& body);
 /// From GET /networks; those without our label are left out.
 [[nodiscard]] Result<std::vector<EngineNetwork>> engine_networks(const std::string& body);
 /// From GET /containers/json?all=1; those on none of `networks` are left out. Ordered by id.

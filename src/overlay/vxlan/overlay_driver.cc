@@ -295,10 +295,13 @@ void OverlayDriver::listed(const std::string& body) {
   to_make_.clear();
   to_remove_.clear();
   if (!wanted_) return list_containers();
+  const bool in_swarm = has_swarm_networks(body);
   std::set<std::string> ids;
   for (const HostNetwork& network : wanted_->networks) {
     ids.insert(network.id);
     to_make_.push_back(network.id);
+    if (in_swarm && std::ranges::count(engine_networks_, network.id, &EngineNetwork::id) == 0)
+      suffixed_.insert(network.name);
   }
   std::erase_if(kept_out_, [&](const auto& one) { return !ids.contains(one.first); });
   for (const EngineNetwork& network : engine_networks_)
