@@ -22,6 +22,7 @@
 #include "state/run_options.h"
 #include "state/schedule_labels.h"
 #include "state/storage.h"
+#include "state/swarm_import.h"
 
 namespace kith {
 namespace {
@@ -212,6 +213,7 @@ constexpr std::array kFeatures = {
               return doc["bridges"].present() && subnet.ends_with("/24");
             }},
     Feature{kMtuLimitFeature, kNetworkPrefix, by_none},
+    Feature{kSwarmImportFeature, kNetworkPrefix, by_none},
     Feature{kEncryptionFeature, kNetworkPrefix,
             [](const Value& doc) { return doc["options"][kEncryptedOption].present(); }},
 };

@@ -33,7 +33,10 @@ std::string host_json(Cluster& cluster, const std::string& name, WallTime now) {
                        {"available_bytes", disk.available_bytes},
                        {"inodes", disk.inodes},
                        {"available_inodes", disk.available_inodes}});
-  return dump(Json{{"node", name}, {"time_ms", now.ms}, {"disks", std::move(disks)}});
+  return dump(Json{{"node", name},
+                   {"time_ms", now.ms},
+                   {"disks", std::move(disks)},
+                   {"docker_socket", cluster.engine_socket()}});
 }
 
 }  // namespace kith

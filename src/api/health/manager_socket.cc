@@ -3,8 +3,10 @@
 #include <algorithm>
 #include <utility>
 
+#include "base/json_path.h"
 #include "placement/constraint.h"
 #include "state/cluster_socket.h"
+#include "state/swarm_import.h"
 
 namespace kith {
 namespace {
@@ -21,8 +23,7 @@ bool asks_for_manager(const std::string& expression) {
 std::string manager_socket_warning(const ServiceDoc& service, const Cluster& cluster) {
   const ServiceSpec& spec = service.spec;
   const auto mount = std::ranges::find_if(spec.mounts, [](const MountSpec& one) {
-    return one.type == "bind" &&
-           (one.source == "/var/run/docker.sock" || one.source == "/run/docker.sock");
+    return one.type == "bind" && is_engine_socket(one.source);
   });
   if (mount == spec.mounts.end() || mount->source == cluster.api_socket()) return {};
   const auto manager = std::ranges::find_if(spec.constraints, asks_for_manager);
@@ -38,6 +39,23 @@ std::string manager_socket_warning(const ServiceDoc& service, const Cluster& clu
     text += ". If it needs only its own host's containers, remove its constraint " + *manager +
             ", which every host meets";
   return text;
+}
+
+std::string with_kept_socket(const std::string& spec_json, const ServiceSpec& before) {
+  const auto label = before.labels.find(kManagerSocketLabel);
+  if (label == before.labels.end()) return spec_json;
+  const auto kept = std::ranges::find(before.mounts, label->second, &MountSpec::target);
+  Json spec = Json::parse(spec_json, nullptr, false);
+  const Json& mounts = field(spec, {"TaskTemplate", "ContainerSpec", "Mounts"});
+  for (size_t i = 0; i < mounts.size() && kept != before.mounts.end(); ++i) {
+    if (text_at(mounts[i], "Target") != kept->target ||
+        !is_engine_socket(text_at(mounts[i], "Source")))
+      continue;
+    spec["TaskTemplate"]["ContainerSpec"]["Mounts"][i]["Source"] = kept->source;
+    spec["Labels"][kManagerSocketLabel] = kept->target;
+    return dump(spec);
+  }
+  return spec_json;
 }
 
 std::vector<std::string> spec_warnings(const std::string& spec_json, const Cluster& cluster) {

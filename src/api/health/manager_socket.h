@@ -18,4 +18,7 @@ namespace kith {
 [[nodiscard]] std::vector<std::string> spec_warnings(const std::string& spec_json,
                                                      const Cluster& cluster);
 
+/// For an update of a service that has kManagerSocketLabel. `spec_json` is valid.
+[[nodiscard]] std::string with_kept_socket(const std::string& spec_json, const ServiceSpec& before);
+
 }  // namespace kith

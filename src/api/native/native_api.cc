@@ -341,6 +341,12 @@ void NativeApi::fetch_image(const Call& call) {
 }
 
 void NativeApi::resolve_image(const Call& call) {
+  if (const std::string name = query_of(call.exchange, "node"); !name.empty()) {
+    const auto nodes = cluster_.nodes();
+    const auto node = find_node(nodes, name);
+    if (!node) return refuse_with(call.exchange, node.error());
+    if (!(*node)->self) return forward(call.exchange, (*node)->view.id);
+  }
   answer_resolve(call.exchange, cluster_, images_);
 }
 

@@ -5,6 +5,7 @@
 
 #include "api/error.h"
 #include "api/filters.h"
+#include "api/lookup.h"
 #include "api/projects/project_json.h"
 #include "base/advice.h"
 #include "base/json.h"
@@ -99,6 +100,12 @@ void StorageApi::survey(const StorageQuestion& question,
 }
 
 void StorageApi::probe(const ExchangePtr& exchange) {
+  if (const std::string* name = exchange->request().query_value("node")) {
+    const auto nodes = cluster_.nodes();
+    const auto node = find_node(nodes, *name);
+    if (!node) return exchange->send_error(node.error().status, node.error().message);
+    if (!(*node)->self) return forward_(exchange, (*node)->view.id);
+  }
   exchange->collect(kMaxBody, [this, exchange](const Bytes& body) {
     auto question = question_from(std::string(as_text(body)));
     if (!question) return send_error(exchange, question.error());

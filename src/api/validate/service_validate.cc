@@ -9,6 +9,7 @@
 #include <utility>
 
 #include "api/docker/spec_defaults.h"
+#include "api/health/manager_socket.h"
 #include "api/port_ranges.h"
 #include "api/validate/image_reference.h"
 #include "api/validate/mode_check.h"
@@ -397,6 +398,7 @@ Answer<CheckedSpec> check_service_update(std::string_view body, const ServiceDoc
   if (parsed && parsed->mode != current.spec.mode)
     return refuse(501, "rpc error: code = Unimplemented desc = service mode change is not allowed");
   if (auto kept = with_kept_ports(checked->json, current.spec)) checked->json = std::move(*kept);
+  checked->json = with_kept_socket(checked->json, current.spec);
   return checked;
 }
 

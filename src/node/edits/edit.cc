@@ -10,6 +10,7 @@
 #include "node/edits/edit_addresses.h"
 #include "node/edits/edit_copies.h"
 #include "node/edits/edit_files.h"
+#include "node/edits/edit_import.h"
 #include "node/edits/edit_operations.h"
 #include "node/edits/edit_ports.h"
 #include "node/edits/edit_rollout.h"
@@ -140,8 +141,10 @@ Result<Drafted> make(const CreateService& edit, const Catalog& catalog, const Do
     return fail(given.error());
   if (auto voters = give_voters(doc, nullptr, host); !voters) return fail(voters.error());
   if (auto fits = note_storage(doc, nullptr, host.self); !fits) return fail(fits.error());
+  Drafted out;
+  if (auto taken = take_import(doc, catalog, out); !taken) return fail(taken.error());
   settle_homes(doc, catalog, work, host.planned);
-  return drafted(doc);
+  return drafted(doc, std::move(out));
 }
 
 /// An update that was prepared before PinImage must not undo it.
