@@ -18,6 +18,7 @@
 #include "agent/log.h"
 #include "agent/setup/commands.h"
 #include "agent/setup/preflight.h"
+#include "cli/import/import_command.h"
 #include "cli/main.h"
 #include "cli/terminal.h"
 #include "engine/guard/guard.h"
@@ -102,6 +103,8 @@ int main(int argc, char** argv) {
     return kith::volumes::run_copier(argv[2]);
   if (argc == 3 && std::string_view(argv[1]) == kith::kDnsKeeperCommand)
     return kith::run_dns_keeper(argv[2]);
+  if (argc > 1 && std::string_view(argv[1]) == kith::kSecretReaderCommand)
+    return kith::run_secret_reader(argv[2]);
   namespace setup = kith::setup;
   const kith::SetupHooks setup_hooks{setup::install,     setup::uninstall, setup::invite,
                                      setup::init_joined, setup::hand_over, setup::reset,

@@ -9,6 +9,7 @@
 #include "cli/alert_commands.h"
 #include "cli/command_help.h"
 #include "cli/commands.h"
+#include "cli/import/import_command.h"
 #include "cli/projects/alone_command.h"
 #include "cli/projects/down_command.h"
 #include "cli/projects/drill_command.h"
@@ -46,6 +47,7 @@ struct Options {
   std::vector<std::string> names;
   StackChoice stack;
   RestoreOptions restore;
+  ImportChoice import;
   SnapshotSetup snapshots;
   SnapshotRestoreChoice snapshot_restore;
   UiOptions ui;
@@ -110,6 +112,7 @@ class CommandLine {
     schedule_commands();
     conflict_commands();
     backup_commands();
+    import_commands();
     snapshot_commands();
     help_commands();
     format_help(app_, "kith");
@@ -696,6 +699,21 @@ class CommandLine {
                       "Skip and list objects that this version cannot read");
     restore->add_option("--key-file", o.restore.key_file,
                         "A file with the key of the cluster that made the backup");
+  }
+
+  void import_commands() {
+    ImportChoice& choice = options_.import;
+    CLI::App* swarm = add(group("import", "Take over the services of another cluster"), "swarm",
+                          "On a Swarm manager: take over its services, with their data and secrets",
+                          [this, &choice] { return import_swarm(options_.agent(), choice); });
+    swarm->add_flag("--dry-run", choice.dry_run, "Only show the plan");
+    swarm->add_flag("--undo", choice.undo, "Give the services back to Swarm");
+    swarm->add_flag("-y,--yes", choice.yes, "Do not ask");
+    swarm->add_flag("--with-registry-auth", choice.with_registry_auth,
+                    "Send registry credentials to the hosts");
+    swarm
+        ->add_option("--timeout", choice.timeout_s, "Seconds to wait for services to stop or start")
+        ->capture_default_str();
   }
 
   void snapshot_restore_command(CLI::App& snapshot) {

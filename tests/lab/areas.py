@@ -19,7 +19,7 @@ TOUCHED_BY = {
     "cluster": "src/gossip/ src/membership/ src/state/ src/node/edits/ src/node/peers/ src/node/removals/ src/node/store/ src/api/native/",
     "services": "src/compose/ src/engine/ src/placement/ src/schedules/ src/state/ src/node/edits/ src/node/images/ src/node/rollouts/ "
                 "src/node/schedules/ src/node/tasks/ src/api/cluster_socket/ src/api/docker/ src/api/images/ src/api/logs/ "
-                "src/api/schedules/ src/api/validate/ config/stacks/ docs/reference/compose.md",
+                "src/api/schedules/ src/api/validate/ src/cli/import/ config/stacks/ docs/reference/compose.md",
     "network": "src/overlay/ src/node/namespaces/ src/node/networks/ config/stacks/ config/kith-wireguard.service",
     "storage": "src/engine/ src/engine/guard/ src/failover/ src/lease/ src/placement/ src/volumes/ src/node/copies/ src/node/leases/ "
                "src/node/storage/ src/api/storage/",

@@ -12,6 +12,7 @@
 #include "agent/host_address.h"
 #include "base/json_path.h"
 #include "cli/client.h"
+#include "cli/terminal.h"
 #include "io/address.h"
 #include "report/answers.h"
 #include "volumes/tree/files.h"
@@ -30,11 +31,11 @@ Status check_docker(const std::string& socket) {
                 ", or add --witness for a host that runs no containers");
   const Json* swarm = member(info, "Swarm");
   const std::string state = swarm != nullptr ? text_of(member(*swarm, "LocalNodeState")) : "";
-  if (state.empty() || state == "inactive") return {};
-  return fail(
-      "this host is still in a Docker swarm; save your stack files and secrets, then run "
-      "`docker swarm leave --force`, which stops the swarm's tasks here and deletes their "
-      "anonymous volumes. On the last manager, it also deletes the swarm's services and secrets");
+  if (!state.empty() && state != "inactive")
+    print(
+        "This host is in a Docker swarm, which keeps running. Once all its nodes have kith, "
+        "`kith import swarm` on a manager takes its services over.\n");
+  return {};
 }
 
 Status check_port(const Endpoint& at, int type, const std::string& key) {

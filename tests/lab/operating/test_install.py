@@ -100,9 +100,6 @@ def bad_input_gets_one_message_and_changes_nothing(lab):
     refused(host, "./kith invite", "run `kith install` first")
     refused(host, "unshare -m sh -c 'mount -t tmpfs -o size=1m none /usr/local/bin; ./kith install'", "No space left")
     refused(host, "unshare -m sh -c 'mount -t tmpfs none /var/lib/kith; ./kith install'", "data_dir /var/lib/kith is in RAM")
-    host.docker("swarm", "init", "--advertise-addr", host.address)
-    refused(host, join, "still in a Docker swarm", invitation)
-    host.docker("swarm", "leave", "--force")
     lab.cut("h1")
     refused(host, join, "can be reached", invitation)
     lab.heal("h1")
@@ -121,7 +118,8 @@ def bad_input_gets_one_message_and_changes_nothing(lab):
     shell(host, "kith uninstall; mv /etc/kith/kith.yaml old.yaml")
     refused(host, join, "state of an earlier cluster", invitation)
     shell(host, "mkdir old; mv /var/lib/kith/* old")
-    shell(host, join, invitation)
+    host.docker("swarm", "init", "--advertise-addr", host.address)
+    assert "`kith import swarm`" in shell(host, join, invitation)
     for script in (join, "./kith install", "kith uninstall; ./kith install"):
         done = attempt(host, script, invitation)
         assert done.returncode == 0 and "Docker does not answer" not in done.stderr, done

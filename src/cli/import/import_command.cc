@@ -1,0 +1,577 @@
+#include "cli/import/import_command.h"
+
+#include <unistd.h>
+
+#include <algorithm>
+#include <functional>
+#include <set>
+#include <thread>
+#include <utility>
+
+#include "api/native/check_api.h"
+#include "base/json_path.h"
+#include "base/listed.h"
+#include "cli/import/swarm_plan.h"
+#include "cli/import/swarm_secrets.h"
+#include "cli/projects/project.h"
+#include "cli/registry_login.h"
+#include "cli/report.h"
+#include "cli/stack_wait.h"
+#include "cli/table.h"
+#include "cli/terminal.h"
+#include "io/http.h"
+#include "state/image_pin.h"
+
+namespace kith::swarm {
+namespace {
+
+using Clock = std::chrono::steady_clock;
+constexpr auto kImportPoll = std::chrono::milliseconds(100);
+constexpr auto kQuietWait = std::chrono::seconds(10);  ///< before a wait says what it is for
+
+void announce(const std::string& line) {
+  print(line + "\n");
+  (void)std::fflush(stdout);
+}
+
+/// Each step runs only if those before it have succeeded.
+Status in_order(std::initializer_list<std::function<Status()>> steps) {
+  for (const auto& step : steps)
+    if (Status done = step(); !done) return done;
+  return {};
+}
+
+Status fetch(const AgentClient& from, const std::string& target, Json& out) {
+  auto answer = ask_json(from, target);
+  if (!answer) return fail(answer.error());
+  out = std::move(*answer);
+  return {};
+}
+
+Status fetch_objects(const AgentClient& from, Objects& out) {
+  const std::string scope = percent_encode(R"({"scope":["swarm"]})");
+  return in_order({[&] { return fetch(from, "/services", out.services); },
+                   [&] { return fetch(from, "/networks?filters=" + scope, out.networks); },
+                   [&] { return fetch(from, "/secrets", out.secrets); },
+                   [&] { return fetch(from, "/configs", out.configs); }});
+}
+
+/// Changes the spec of a node or service. Others write to it too, so a stale version is retried.
+Status update_spec(const AgentClient& at, const std::string& path,
+                   const std::function<void(Json&)>& change) {
+  constexpr int kTries = 20;
+  for (int tries = 1;; ++tries) {
+    auto object = ask_json(at, path);
+    if (!object) return fail(object.error());
+    change((*object)["Spec"]);
+    const auto done =
+        at.ask("POST", path + "/update?version=" + dump(field(*object, {"Version", "Index"})),
+               dump((*object)["Spec"]));
+    if (done) return {};
+    // Swarm has no code for it.
+    if (tries == kTries || done.error().message.find("out of sequence") == std::string::npos)
+      return fail(path.substr(1) + ": " + done.error().message);
+  }
+}
+
+class Importer {
+ public:
+  Importer(const AgentClient& kith, std::string docker_socket, const ImportChoice& choice)
+      : kith_(kith), docker_(std::move(docker_socket)), choice_(choice) {}
+
+  int run() {
+    if (const Status read = replan(); !read) return fail_with(read.error());
+    if (choice_.undo && !plan_.begun) {
+      remove_reader(docker_);
+      return announce("Nothing was imported from this swarm, so there is nothing to undo."), 0;
+    }
+    if (const Status checked = choice_.undo ? Status{} : rehearse(); !checked)
+      return fail_with(checked.error());
+    show_plan();
+    if (const Status allowed = check_refusals(); !allowed)
+      return fail_with(allowed.error().message + "\nNothing was changed.");
+    if (choice_.dry_run) return announce("Nothing was changed: this was a dry run."), 0;
+    if (isatty(STDIN_FILENO) != 0 && !confirm("Continue?", choice_.yes)) return 1;
+    const Status done = choice_.undo ? go_back() : take_over();
+    if (done) return 0;
+    return fail_with(done.error().message +
+                     "\n`kith import swarm` goes on to kith, and `kith import swarm --undo` goes "
+                     "back to Swarm.");
+  }
+
+ private:
+  // --- Reading -----------------------------------------------------------------------------------
+
+  /// Tasks are read first. One that has ended by then has no container that could still start.
+  Status read_running() {
+    const std::string kinds = percent_encode(R"({"runtime":["container","attachment"]})");
+    return in_order({[&] { return fetch(docker_, "/tasks?filters=" + kinds, facts_.tasks); },
+                     [&] { return fetch(kith_, "/kith/v1/nodes", facts_.hosts); },
+                     [&] { return read_containers(), Status{}; }});
+  }
+
+  void read_containers() {
+    facts_.containers.clear();
+    for (const Json& host : facts_.hosts) {
+      const std::string id = text_at(host, "id");
+      const auto answer = kith_.ask("POST", "/kith/v1/storage/probe?node=" + id,
+                                    R"({"items":[],"users":true})", kQuietWait);
+      if (const Json json = Json::parse(answer.value_or(""), nullptr, false);
+          json.contains("containers"))
+        facts_.containers[id] = json["containers"];
+    }
+  }
+
+  /// Swarm does not list `host` and `bridge`, which services name by an ID too.
+  Status read_unlisted_networks() {
+    for (const Json& service : facts_.swarm.services)
+      for (const Json& network : field(service, {"Spec", "TaskTemplate", "Networks"})) {
+        Json& known = facts_.swarm.networks;
+        const std::string id = text_at(network, "Target");
+        if (std::ranges::any_of(known, [&](const Json& one) { return one["Id"] == id; })) continue;
+        if (Status read = fetch(docker_, "/networks/" + id, known.emplace_back()); !read)
+          return read;
+        known.back()["Id"] = id;
+      }
+    return {};
+  }
+
+  Status replan() {
+    Json info;
+    Json volumes;
+    const Status read =
+        in_order({[&] { return fetch(docker_, "/info", info); },
+                  [&] { return check_manager(facts_.info = field(info, {"Swarm"})); },
+                  [&] { return fetch(docker_, "/nodes", facts_.nodes); },
+                  [&] { return fetch_objects(docker_, facts_.swarm); },
+                  [&] { return read_unlisted_networks(); },
+                  [&] { return fetch_objects(kith_, facts_.kith); },
+                  [&] { return fetch(kith_, "/kith/v1/volumes?sizes=0", volumes); },
+                  [&] { return fetch(kith_, "/kith/v1/tasks", facts_.kith_tasks); },
+                  [&] { return read_running(); }});
+    if (!read) return read;
+    facts_.volumes = field(volumes, {"volumes"});
+    facts_.kith_socket = kith_.socket();
+    plan_ = choice_.undo ? plan_way_back(facts_) : plan_import(facts_);
+    return {};
+  }
+
+  [[nodiscard]] Status check_refusals() const {
+    if (plan_.refusals.empty()) return {};
+    std::string text = choice_.undo ? "Swarm cannot take over:" : "the swarm cannot be imported:";
+    for (const std::string& refusal : plan_.refusals) text += "\n  " + refusal + ".";
+    return fail(text);
+  }
+
+  /// With the IDs that its secrets and configs have in kith.
+  [[nodiscard]] Json posted_spec(const Service& service) const {
+    Json spec = service.spec;
+    for (const auto& [kind, known] : {std::pair(std::string("Secret"), &facts_.kith.secrets),
+                                      std::pair(std::string("Config"), &facts_.kith.configs)}) {
+      Json& container = spec["TaskTemplate"]["ContainerSpec"];
+      if (!container.contains(kind + "s")) continue;
+      for (Json& reference : container[kind + "s"]) {
+        reference[kind + "ID"] = kToBeMade;
+        for (const Json& one : *known)
+          if (field(one, {"Spec", "Name"}) == reference[kind + "Name"])
+            reference[kind + "ID"] = one["ID"];
+      }
+    }
+    return spec;
+  }
+
+  /// Reads the secrets, and adds to the plan whatever kith would refuse.
+  Status rehearse() {
+    read_secrets(docker_, text_at(facts_.info, "NodeID"), plan_);
+    Json changes = Json::array();
+    std::vector<std::string> subjects;
+    const auto add = [&](const std::string& kind, const Json& body) {
+      changes.push_back({{"what", kind}, {"body", dump(body)}});
+      subjects.push_back(kind + " " + text_at(body, "Name") + ": ");
+    };
+    for (const Object& object : plan_.objects) {
+      Json body = object.body;
+      if (body.contains("Data"))
+        if (const auto good = kith_.ask("POST", "/kith/v1/check/" + object.kind + "s", dump(body));
+            !good)
+          plan_.refusals.push_back(object.kind + " " + object.name() + ": " + good.error().message);
+      if (!body.contains("Templating")) body.erase("Data");
+      add(object.kind, body);
+    }
+    for (const Service& service : plan_.services)
+      if (!service.spec.is_null()) add("service", posted_spec(service));
+    // Without their hosts, the services would only repeat that.
+    if (std::ranges::count(plan_.nodes, "", &Node::host_id) != 0) return {};
+    const auto answer = kith_.ask("POST", "/kith/v1/check/stack", dump(changes));
+    if (!answer) return fail(answer.error());
+    const Json outcomes = Json::parse(*answer, nullptr, false);
+    for (size_t i = 0; i < subjects.size() && outcomes.is_array(); ++i)
+      if (outcomes[i].contains("error"))
+        plan_.refusals.push_back(subjects[i] + text_at(outcomes[i], "error"));
+    return {};
+  }
+
+  void show_plan() const {
+    Table nodes({"SWARM NODE", "KITH HOST", "AVAILABILITY", "LABELS"});
+    for (const Node& node : plan_.nodes) {
+      std::vector<std::string> labels;
+      for (const auto& label : node.labels.items())
+        labels.push_back(label.key() + "=" + text_of(&label.value()));
+      nodes.add(
+          {node.name, node.host.empty() ? "none" : node.host, node.availability, listed(labels)});
+    }
+    Table services({"SERVICE", "REPLICAS", "DATA ON"});
+    for (const Service& service : plan_.services) {
+      std::vector<std::string> hosts;
+      for (const std::string& home : service.record.homes)
+        if (const Node* node = plan_.node(home); service.pinned)
+          hosts.push_back(node == nullptr ? "unknown" : node->name);
+      services.add({service.name,
+                    service.ended        ? "finished"
+                    : service.replicated ? std::to_string(service.record.replicas)
+                                         : "global",
+                    listed(hosts)});
+    }
+    print(nodes.indented() + services.indented());
+    for (const char* kind : {"network", "secret", "config"}) {
+      std::string names;
+      for (const Object& object : plan_.objects)
+        if (object.kind == kind) names += " " + object.name();
+      if (!names.empty())
+        announce((choice_.undo ? "kith removes the " : "kith creates the ") +
+                 (kind + ("s" + names)));
+    }
+    for (const std::string& note : plan_.notes) announce("Note: " + note + ".");
+    if (choice_.undo)
+      announce(
+          "Each service stops in kith and starts in Swarm, as it was defined there. Its later "
+          "changes and its anonymous volumes in kith are lost.");
+    else if (plan_.refusals.empty() && !plan_.done)
+      announce("Each service is down from its stop in Swarm until its start in kith.");
+  }
+
+  // --- Steps of both directions ------------------------------------------------------------------
+
+  /// `pending` names what it waits for, or nothing.
+  Status await(const std::function<Result<std::string>()>& pending) const {
+    const auto begun = Clock::now();
+    for (auto said = begun;; std::this_thread::sleep_for(kImportPoll)) {
+      const auto what = pending();
+      if (!what) return fail(what.error());
+      if (what->empty()) return {};
+      const auto now = Clock::now();
+      if (now - begun > std::chrono::seconds(choice_.timeout_s))
+        return fail("gave up after " + std::to_string(choice_.timeout_s) + " s of waiting for " +
+                    *what + ".");
+      if (now - said < kQuietWait) continue;
+      said = now;
+      announce("Waiting for " + *what + ".");
+    }
+  }
+
+  /// `availability` empty: as it is now.
+  Status mark_node(const Node& node, const std::string& availability, bool done) const {
+    return update_spec(docker_, "/nodes/" + node.id, [&](Json& spec) {
+      if (!availability.empty()) spec["Availability"] = availability;
+      spec["Labels"][kMarkLabel] = node.availability;
+      spec["Labels"].erase(kDoneLabel);
+      if (done) spec["Labels"][kDoneLabel] = "true";
+    });
+  }
+
+  Status each_node(const std::function<Status(const Node&)>& change) const {
+    for (const Node& node : plan_.nodes)
+      if (Status done = change(node); !done) return done;
+    return {};
+  }
+
+  Status each_service(const std::function<Status(Service&)>& change) {
+    for (Service& service : plan_.services)
+      if (Status done = change(service); !done) return done;
+    return {};
+  }
+
+  Status set_spec(const Service& service, const Json& wanted) const {
+    return update_spec(docker_, "/services/" + service.id, [&](Json& spec) { spec = wanted; });
+  }
+
+  // --- The import --------------------------------------------------------------------------------
+
+  Status copy_node(const Node& node) const {
+    return update_spec(kith_, "/nodes/" + node.host_id, [&](Json& spec) {
+      if (node.availability != "active") spec["Availability"] = node.availability;
+      for (const auto& label : node.labels.items()) spec["Labels"][label.key()] = label.value();
+    });
+  }
+
+  Status create_objects() const {
+    for (const Object& object : plan_.objects)
+      if (const auto made = kith_.ask("POST", "/" + object.kind + "s/create", dump(object.body));
+          !made)
+        return fail(object.kind + " " + object.name() + ": " + made.error().message);
+    return {};
+  }
+
+  /// A tag means the image that the host of its last task has. This host's may be older.
+  Status prepare(Service& service) {
+    if (service.spec.is_null()) return {};
+    service.spec = posted_spec(service);
+    const std::string image = text_at(service.spec["TaskTemplate"]["ContainerSpec"], "Image");
+    const auto login = choice_.with_registry_auth ? registry_login(image) : std::string();
+    if (!login) return fail(login.error());
+    logins_[service.name] = *login;
+    const Node* node = plan_.node(service.record.last_node);
+    if (node == nullptr || image.find('@') != std::string::npos) return {};
+    const auto answer =
+        kith_.ask("POST", "/kith/v1/images/resolve?registry=0&node=" + node->host_id +
+                              "&image=" + percent_encode(image));
+    if (!answer) return fail("service " + service.name + ": " + answer.error().message);
+    if (const Json pin = field(Json::parse(*answer, nullptr, false), {"pin"}); pin.is_object())
+      service.spec[kImagePinField] = pin;
+    return {};
+  }
+
+  /// Each starts as soon as it has stopped, so that a slow one delays no other.
+  Result<std::string> start_stopped() {
+    if (const Status read = read_running(); !read) return fail(read.error());
+    std::string pending;
+    for (Service& service : plan_.services) {
+      if (const std::string host = still_on(plan_, facts_, service, Side::kSwarm); !host.empty()) {
+        pending = "Swarm to stop " + service.name + " on " + host;
+      } else if (!service.spec.is_null()) {
+        const auto made =
+            kith_.ask("POST", "/services/create", dump(std::exchange(service.spec, {})),
+                      AgentClient::kPatience, logins_[service.name]);
+        if (!made) return fail("service " + service.name + ": " + made.error().message);
+        service.in_kith = true;
+        announce("Created " + service.name + " in kith.");
+      }
+    }
+    return pending;
+  }
+
+  /// What was down under Swarm is no failure of the import.
+  Status await_kith(const Service& service, Deadline deadline) const {
+    if (!service.in_kith || service.ended || !service.record.ran) return {};
+    const auto line = wait_for_service(kith_, service.name,
+                                       {compose::Condition::kHealthy, true, false, deadline});
+    if (!line) return fail(line.error());
+    return announce(*line), Status{};
+  }
+
+  Status take_over() {
+    announce("To go back to Swarm at any time, run `kith import swarm --undo`.");
+    const bool done = plan_.done;
+    const auto mark_all = [&](const std::string& availability, bool as_done) {
+      return each_node([&](const Node& node) { return mark_node(node, availability, as_done); });
+    };
+    Deadline deadline;
+    const Status status = in_order({
+        [&] { return mark_all("", done); },
+        [&] { return announce("Creating networks, secrets and configs."), create_objects(); },
+        [&] {
+          return done ? Status{} : each_node([&](const Node& node) { return copy_node(node); });
+        },
+        // From here on Swarm starts no task, so each slot's last host is final.
+        [&] {
+          announce("Pausing Swarm's nodes.");
+          return each_node([&](const Node& node) {
+            return mark_node(node, done || node.availability == "drain" ? "drain" : "pause", done);
+          });
+        },
+        [&] { return replan(); },
+        [&] {
+          if (!plan_.objects.empty()) plan_.refusals.emplace_back("it has changed meanwhile");
+          return check_refusals();
+        },
+        [&] { return each_service([&](Service& service) { return prepare(service); }); },
+        [&] {
+          announce("Stopping Swarm's services.");
+          return each_service([&](const Service& service) {
+            if (service.ended || service.stage == Service::Stage::kHeld) return Status{};
+            return set_spec(service, held_spec(service, service.record.replicas));
+          });
+        },
+        [&] { return announce("Draining Swarm's nodes."), mark_all("drain", done); },
+        [&] { return await([&] { return start_stopped(); }); },
+        [&] { return mark_all("drain", true); },
+        [&] {
+          deadline = Clock::now() + std::chrono::seconds(choice_.timeout_s);
+          return each_service([&](const Service& one) { return await_kith(one, deadline); });
+        },
+    });
+    if (status)
+      announce("kith runs the services. Use them with `export DOCKER_HOST=unix://" +
+               kith_.socket() +
+               "`.\nTo go back, run `kith import swarm --undo`.\nTo remove Swarm for good, run "
+               "`docker -H unix://" +
+               docker_.socket() + " swarm leave --force` on each host.");
+    return status;
+  }
+
+  // --- The way back ------------------------------------------------------------------------------
+
+  /// At 0 replicas Swarm drops its old tasks, and later starts all the new ones at once.
+  Status stop_both(Service& service) const {
+    // A deploy to Swarm's socket takes the hold away, and only the drain has kept it from running.
+    if (service.in_kith && !service.ended) service.stage = Service::Stage::kHeld;
+    if (service.stage == Service::Stage::kHeld)
+      if (Status held = set_spec(service, held_spec(service, 0)); !held) return held;
+    if (!service.in_kith) return {};
+    const auto removed = kith_.ask("DELETE", "/services/" + service.name);
+    return removed ? Status{} : fail("service " + service.name + ": " + removed.error().message);
+  }
+
+  /// Those of Swarm that `test` accepts.
+  size_t count_tasks(const Service& service, const std::function<bool(const Json&)>& test) const {
+    return static_cast<size_t>(std::ranges::count_if(facts_.tasks, [&](const Json& task) {
+      return text_at(task, "ServiceID") == service.id && is_wanted(task) && test(task);
+    }));
+  }
+
+  Result<std::string> pending_stops() {
+    if (const Status read = read_running(); !read) return fail(read.error());
+    for (const Service& service : plan_.services) {
+      if (const std::string host = still_on(plan_, facts_, service, Side::kKith); !host.empty())
+        return "kith to stop " + service.name + " on " + host;
+      if (service.stage == Service::Stage::kHeld &&
+          (count_tasks(service, [](const Json&) { return true; }) != 0 ||
+           !still_on(plan_, facts_, service, Side::kSwarm).empty()))
+        return "Swarm to drop the old tasks of " + service.name;
+    }
+    return std::string();
+  }
+
+  void remove_objects(bool networks) const {
+    for (const Object& object : plan_.objects) {
+      if ((object.kind == "network") != networks) continue;
+      if (const auto gone = kith_.ask("DELETE", "/" + object.kind + "s/" + object.name()); !gone)
+        announce("kith keeps the " + object.kind + " " + object.name() + ": " +
+                 gone.error().message);
+    }
+  }
+
+  /// Swarm has no constraint for one slot. So each is added while only its own node takes tasks.
+  Status place_slots(const Service& service) {
+    const std::vector<std::string>& homes = service.record.homes;
+    if (service.stage == Service::Stage::kUntouched || !service.pinned ||
+        std::set(homes.begin(), homes.end()).size() < 2)
+      return {};
+    for (uint32_t slot = 1; slot <= homes.size(); ++slot) {
+      const Node* home = plan_.node(homes[slot - 1]);
+      const auto pending = [&]() -> Result<std::string> {
+        if (const Status read = read_running(); !read) return fail(read.error());
+        const auto placed = [&](const Json& task) { return task["Slot"] == slot && is_live(task); };
+        return count_tasks(service, placed) != 0
+                   ? ""
+                   : "Swarm to place " + service.name + "." + std::to_string(slot);
+      };
+      if (home == nullptr || pending() == "") continue;
+      const size_t there = count_tasks(service, [](const Json&) { return true; });
+      const uint32_t replicas = std::max(slot, static_cast<uint32_t>(there));
+      if (Status done = in_order(
+              {[&] {
+                 return each_node([&](const Node& one) { return mark_node(one, "pause", false); });
+               },
+               [&] { return mark_node(*home, "active", false); },
+               [&] { return set_spec(service, returning_spec(plan_, service, replicas)); },
+               [&] { return await(pending); }});
+          !done)
+        return done;
+    }
+    return {};
+  }
+
+  Result<std::string> pending_starts() {
+    Json services;
+    if (const Status read = fetch(docker_, "/services?status=1", services); !read)
+      return fail(read.error());
+    if (const Status read = read_running(); !read) return fail(read.error());
+    for (const Service& service : plan_.services) {
+      if (service.stage == Service::Stage::kUntouched || !service.record.ran) continue;
+      size_t wanted = 1;
+      for (const Json& one : services)
+        if (one["ID"] == service.id)
+          wanted = std::max(wanted, one["ServiceStatus"].value("DesiredTasks", size_t{}));
+      const auto started = [&](const Json& task) {
+        const Json& state = field(task, {"Status", "State"});
+        return text_at(task, "ServiceID") == service.id &&
+               (state == "running" || state == "complete");
+      };
+      if (std::cmp_less(std::ranges::count_if(facts_.tasks, started), wanted))
+        return "Swarm to start " + service.name + "; `docker service ps " + service.name +
+               "` shows more";
+    }
+    return std::string();
+  }
+
+  Status go_back() {
+    const auto each_marked = [&](const std::function<Status(const Service&)>& change) {
+      return each_service([&](const Service& service) {
+        return service.stage == Service::Stage::kUntouched ? Status{} : change(service);
+      });
+    };
+    const auto restore = [&](const Service& service) {
+      return set_spec(service, service.original);
+    };
+    const Status status = in_order({
+        [&] { return replan(); },  // the question may have been open for long
+        [&] { return check_refusals(); },
+        [&] { return each_node([&](const Node& node) { return mark_node(node, "", false); }); },
+        [&] {
+          announce("Stopping the services in kith.");
+          return each_service([&](Service& service) { return stop_both(service); });
+        },
+        [&] { return await([&] { return pending_stops(); }); },
+        [&] {
+          remove_objects(true);  // Swarm may need their subnets
+          announce("Starting the services in Swarm.");
+          return each_service([&](const Service& service) { return place_slots(service); });
+        },
+        [&] {
+          return each_node(
+              [&](const Node& one) { return mark_node(one, one.availability, false); });
+        },
+        [&] {
+          return each_marked([&](const Service& service) {
+            return set_spec(service, returning_spec(plan_, service, service.record.replicas));
+          });
+        },
+        [&] { return await([&] { return pending_starts(); }); },
+        [&] { return announce("Removing the marks of the import."), each_marked(restore); },
+        [&] { return each_marked(restore); },  // for `docker service rollback`
+        [&] {
+          remove_objects(false);
+          return each_node([&](const Node& node) {
+            return update_spec(docker_, "/nodes/" + node.id,
+                               [](Json& spec) { spec["Labels"].erase(kMarkLabel); });
+          });
+        },
+    });
+    if (status) announce("Swarm runs the services again.");
+    return status;
+  }
+
+  const AgentClient& kith_;
+  const AgentClient docker_;
+  const ImportChoice& choice_;
+  Facts facts_;
+  Plan plan_;
+  std::map<std::string, std::string> logins_;  ///< by service
+};
+
+}  // namespace
+}  // namespace kith::swarm
+
+int kith::import_swarm(const AgentClient& agent, const ImportChoice& choice) {
+  const auto status = ask_json(agent, "/kith/v1/status");
+  if (!status) return fail_with(status.error());
+  const auto host = ask_json(agent, "/kith/v1/nodes/" + text_at(*status, "node_id") + "/host");
+  if (!host) return fail_with(host.error());
+  if (!host->contains("docker_socket"))
+    return fail_with("this host's agent is too old for that. Upgrade it with `kith install`");
+  const std::string socket = text_at(*host, "docker_socket");
+  if (socket.empty())
+    return fail_with("this host is a witness. Run the command on a Swarm manager");
+  return swarm::Importer(agent, socket, choice).run();
+}
