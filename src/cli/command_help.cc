@@ -131,7 +131,7 @@ std::vector<HelpSection> help_sections() {
            {"move", "operation", "volume"}},
           {"Run services",
            {"deploy", "stop", "logs", "exec"},
-           {"start", "restart", "down", "run", "diff", "ps", "cp", "service", "import"}},
+           {"start", "restart", "down", "run", "diff", "ps", "cp", "service"}},
           {"Check the cluster",
            {"status", "doctor", "ui", "alerts"},
            {"explain", "events", "conflicts", "dns", "schedule"}},

@@ -3,10 +3,15 @@
 #include <algorithm>
 #include <iterator>
 
+#include "state/swarm_import.h"
+
 namespace kith {
 
 bool completed(const ServiceDoc& job, const SlotKey& slot) {
-  return is_job(job.spec) && job.run && job.run->stable.contains(slot);
+  if (!is_job(job.spec)) return false;
+  // The record of an imported job's run may arrive after the job.
+  if (iteration_of(job.generation) == 0 && job.spec.labels.contains(kEndedLabel)) return true;
+  return job.run && job.run->stable.contains(slot);
 }
 
 std::vector<uint32_t> open_slots(const ServiceDoc& job) {

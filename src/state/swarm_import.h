@@ -9,14 +9,17 @@ namespace kith {
 /// An agent with this feature can share its Docker with Swarm. No document requires it.
 constexpr std::string_view kSwarmImportFeature = "swarm-import";
 
-/// Of a spec that is posted to create a service, beside Docker's fields. It is not stored.
-/// `Homes` lists the node that has each slot's data, as `kith move --no-copy` would name it, or "".
-/// With `Completed`, a job's first run counts as done.
-constexpr const char* kImportField = "KithImport";
+/// Of a spec that is posted to create a service, beside Docker's fields. It is not stored. It lists
+/// the node that has each slot's data, as `kith move --no-copy` would name it, or "".
+constexpr const char* kHomesField = "KithHomes";
 
 /// The target of a mount whose source the import has changed from Docker's socket to kith's. An
 /// update that names Docker's socket there again keeps kith's, and this label.
 constexpr const char* kManagerSocketLabel = "kith.manager-socket";
+
+/// Of what had ended under Swarm. A job's first run counts as completed. Any other service is
+/// imported as stopped, and its unchanged file does not run it again.
+constexpr const char* kEndedLabel = "kith.ended";
 
 [[nodiscard]] inline bool is_engine_socket(std::string_view path) {
   return path == "/var/run/docker.sock" || path == "/run/docker.sock";

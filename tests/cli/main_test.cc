@@ -89,9 +89,8 @@ TEST_CASE("help: commands are grouped by task, protection first, and none is lef
   CHECK(help.starts_with("kith is a Docker cluster without managers"));
   CHECK(help.find("\n  kith protect --all ") < help.find("\nUsage:"));
   CHECK(help.find("\nProtect a host:\n") < help.find("\nRun services:\n  deploy "));
-  CHECK(help.find(
-            "\nOther commands: backup, completions, confirm, man, reset, restore and version\n") !=
-        std::string::npos);
+  CHECK(help.find("\nOther commands: backup, completions, confirm, import, man, reset, restore and "
+                  "version\n") != std::string::npos);
   for (const auto& words : all_commands())
     if (words.size() == 1) CHECK(help.find(" " + words[0]) != std::string::npos);
 }

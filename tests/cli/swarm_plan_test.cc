@@ -104,10 +104,10 @@ TEST_CASE_FIXTURE(Scene, "swarm import: the plan names what differs, and changes
   Json expected = db();
   expected["TaskTemplate"]["Networks"][0]["Target"] = "app";
   expected["EndpointSpec"]["Ports"][0]["PublishedPort"] = 30000;
-  expected["KithImport"]["Homes"] = Json::array({"k2"});
+  expected["KithHomes"] = Json::array({"k2"});
   CHECK(service("db").spec == expected);
   CHECK(service("proxy").spec["TaskTemplate"]["Networks"][0]["Target"] == "host");
-  CHECK(service("job").spec["KithImport"]["Completed"] == true);
+  CHECK(service("job").spec["Labels"].contains("kith.ended"));
   CHECK(service("once").spec["Mode"]["Replicated"]["Replicas"] == 0);
 }
 
@@ -120,7 +120,7 @@ TEST_CASE_FIXTURE(Scene, "swarm import: a slot's home is the node of its last ta
     next["Status"]["State"] = state;
     tasks.push_back(next);
   }
-  CHECK(service("db").spec["KithImport"]["Homes"] == Json::array({"k2"}));
+  CHECK(service("db").spec["KithHomes"] == Json::array({"k2"}));
   tasks = Json::array();
   CHECK(refuses("h1 and h2 have the volume db"));
   db()["Mode"]["Replicated"]["Replicas"] = 0;
@@ -179,7 +179,7 @@ TEST_CASE_FIXTURE(Scene, "swarm import: what it cannot take over is refused") {
   }
   SUBCASE("a gap between slots") {
     db_task()["Slot"] = 3;
-    CHECK(service("db").spec["KithImport"]["Homes"] == Json::array({"k2"}));
+    CHECK(service("db").spec["KithHomes"] == Json::array({"k2"}));
     db_mount()["Source"] = "db-{{.Task.Slot}}";
     words = "Scale it to 3";
   }
@@ -198,7 +198,7 @@ TEST_CASE_FIXTURE(Scene,
   tasks = Json::array();
   const Service after = service("db");
   CHECK(after.stage == Service::Stage::kHeld);
-  CHECK(after.spec["KithImport"] == before.spec["KithImport"]);
+  CHECK(after.spec["KithHomes"] == before.spec["KithHomes"]);
   CHECK(after.original["Mode"] == before.original["Mode"]);
   CHECK(after.original["Labels"].empty());
   CHECK(after.original["TaskTemplate"]["Placement"]["Constraints"].empty());

@@ -28,7 +28,8 @@ def wait_settled(manager: Host, timeout: float = 120) -> None:
         tasks = manager.engine.get("/tasks")
         states = {(task["DesiredState"], task["Status"]["State"]) for task in tasks}
         return (all(wanted == state or (wanted == "shutdown" and state != "running") for wanted, state in states)
-                and {task["ServiceID"] for task in tasks} >= {one["ID"] for one in manager.engine.get("/services")})
+                and {task["ServiceID"] for task in tasks} >= {one["ID"] for one in manager.engine.get("/services")
+                                                              if one["Spec"]["Mode"] != {"Replicated": {"Replicas": 0}}})
 
     wait_for(settled, timeout, "Swarm's services have settled", every=0.2)
 

@@ -511,14 +511,16 @@ class Planner {
   }
 
   void translate_ended(Service& service, const ServiceSpec& parsed, const Tasks& tasks) {
+    service.spec["Labels"][kEndedLabel] = "true";
     if (is_job(parsed)) {
-      service.spec[kImportField]["Completed"] = true;
       if (std::ranges::any_of(tasks, [](const Json* one) {
             return is_live(*one) || (state_of(*one) == "pending" && is_wanted(*one));
           }))
-        refuse(service, "the job has not finished. Wait for it, or remove it");
-      else if (!tasks.empty() && state_of(*tasks.back()) != "complete")
-        note(service, "the job has failed. kith lists it as completed, and does not run it");
+        return refuse(service, "the job has not finished. Wait for it, or remove it");
+      const bool failed = !tasks.empty() && state_of(*tasks.back()) != "complete";
+      note(service,
+           std::string(failed ? "the job has failed" : "the job has ended") +
+               ". It gets the label kith.ended, so kith lists it as completed and does not run it");
       return;
     }
     service.spec["Labels"][kStoppedLabel] =
@@ -527,7 +529,9 @@ class Planner {
       service.spec["Mode"]["Replicated"]["Replicas"] = 0;
     else
       service.spec["TaskTemplate"]["Placement"]["Constraints"].push_back(kStoppedConstraint);
-    note(service, "it has ended, so kith has it as stopped. Your next deploy runs it once more");
+    note(service,
+         "it has ended, so kith has it as stopped, with the label kith.ended. It runs again when "
+         "you change or start it");
   }
 
   void translate(Service& service) {
@@ -546,8 +550,8 @@ class Planner {
     check_mounts(service, *parsed, tasks);
     note_anonymous_volumes(service);
     for (const std::string& home : service.record.homes)
-      service.spec[kImportField]["Homes"].push_back(
-          plan_.node(home) == nullptr ? "" : plan_.node(home)->host_id);
+      service.spec[kHomesField].push_back(plan_.node(home) == nullptr ? ""
+                                                                      : plan_.node(home)->host_id);
     if (service.ended) return translate_ended(service, *parsed, tasks);
     if (service.stage == Stage::kUntouched && std::ranges::any_of(tasks, [&](const Json* task) {
           return state_of(*task) == "running" &&

@@ -165,7 +165,8 @@ Result<Drafted> make(const UpdateService& edit, const Catalog& catalog, const Do
   if (edit.rollback && old->previous_json.empty())
     return fail(ErrorCode::kInvalid, "service " + old->id + " does not have a previous spec");
   auto next =
-      with_free_ports(edit.rollback ? old->previous_json : with_settled_pin(edit.spec_json, *old),
+      with_free_ports(edit.rollback ? old->previous_json
+                                    : with_kept_end(with_settled_pin(edit.spec_json, *old), *old),
                       catalog, host.ports);
   if (!next) return fail(next.error());
   auto spec = parse_service_spec(*next);

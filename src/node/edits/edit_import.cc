@@ -3,7 +3,7 @@
 #include <algorithm>
 
 #include "base/json.h"
-#include "base/json_path.h"
+#include "state/daily_labels.h"
 #include "state/swarm_import.h"
 
 namespace kith {
@@ -24,22 +24,21 @@ RolloutDoc completed_run(const ServiceDoc& job, const Catalog& catalog) {
 }  // namespace
 
 Status take_import(ServiceDoc& doc, const Catalog& catalog, Drafted& out) {
-  if (doc.spec_json.find(kImportField) == std::string::npos) return {};
-  Json spec = Json::parse(doc.spec_json, nullptr, false);
-  if (!spec.contains(kImportField)) return {};
-  const Json import = spec[kImportField];
-  spec.erase(kImportField);
-  doc.spec_json = dump(spec);
-  if (field(import, {"Completed"}) == true && is_job(doc.spec))
+  if (is_job(doc.spec) && doc.spec.labels.contains(kEndedLabel))
     out.record = to_document(doc.name, completed_run(doc, catalog));
+  if (doc.spec_json.find(kHomesField) == std::string::npos) return {};
+  Json spec = Json::parse(doc.spec_json, nullptr, false);
+  const Json homes = spec[kHomesField];
+  spec.erase(kHomesField);
+  doc.spec_json = dump(spec);
   uint32_t slot = 0;
-  for (const Json& id : field(import, {"Homes"})) {
+  for (const Json& id : homes) {
     if (++slot > doc.spec.replicas || id == "") continue;
     const auto home = std::ranges::find_if(
         catalog.roster(), [&](const auto& one) { return one.first.docker_id() == text_of(&id); });
     if (home == catalog.roster().end())
       return fail(ErrorCode::kInvalid,
-                  std::string(kImportField) + ".Homes: " + dump(id) + " is not the ID of a node");
+                  std::string(kHomesField) + ": " + dump(id) + " is not the ID of a node");
     // The files that it only reads are the ones on that host, too.
     if (slot == 1) doc.storage.origin = home->first;
     if (doc.spec.failover != Failover::kPinned || doc.spec.mode != ServiceMode::kReplicated)
@@ -48,6 +47,29 @@ Status take_import(ServiceDoc& doc, const Catalog& catalog, Drafted& out) {
     doc.storage.moves[slot] = 1;
   }
   return {};
+}
+
+std::string with_kept_end(std::string spec_json, const ServiceDoc& old) {
+  const ServiceSpec& before = old.spec;
+  const bool global = is_global(before);
+  const bool stopped = global ? std::ranges::count(before.constraints, kStoppedConstraint) != 0
+                              : before.replicas == 0;
+  if (!stopped || !before.labels.contains(kEndedLabel) || !before.labels.contains(kStoppedLabel))
+    return spec_json;
+  // Only a file lacks the label. `kith start` and `docker service scale` post it back.
+  const auto posted = parse_service_spec(spec_json);
+  if (!posted || posted->labels.contains(kEndedLabel) ||
+      (!global && std::to_string(posted->replicas) != before.labels.at(kStoppedLabel)) ||
+      task_template_of(spec_json).value_or("") != task_template_of(old.spec_json).value_or(""))
+    return spec_json;
+  Json spec = Json::parse(spec_json, nullptr, false);
+  for (const char* label : {kEndedLabel, kStoppedLabel})
+    spec["Labels"][label] = before.labels.at(label);
+  if (global)
+    spec["TaskTemplate"]["Placement"]["Constraints"].push_back(kStoppedConstraint);
+  else
+    spec["Mode"]["Replicated"]["Replicas"] = 0;
+  return dump(spec);
 }
 
 }  // namespace kith

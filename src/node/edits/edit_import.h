@@ -4,8 +4,12 @@
 
 namespace kith {
 
-/// Takes kImportField out of a new service's spec, and writes what it says into the document and
-/// its first rollout record. Both are part of the create, so no task starts without them.
+/// Moves kHomesField from a new service's spec into its document, so that no task starts without
+/// it. A job with kEndedLabel gets the record of a completed run.
 [[nodiscard]] Status take_import(ServiceDoc& doc, const Catalog& catalog, Drafted& out);
+
+/// The spec that an update stores. It is still stopped if `old` has kEndedLabel, and the update is
+/// a deploy that changes neither its task nor its replicas.
+[[nodiscard]] std::string with_kept_end(std::string spec_json, const ServiceDoc& old);
 
 }  // namespace kith

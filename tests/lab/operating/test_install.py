@@ -120,6 +120,7 @@ def bad_input_gets_one_message_and_changes_nothing(lab):
     shell(host, "mkdir old; mv /var/lib/kith/* old")
     host.docker("swarm", "init", "--advertise-addr", host.address)
     assert "`kith import swarm`" in shell(host, join, invitation)
+    host.docker("swarm", "leave", "--force")
     for script in (join, "./kith install", "kith uninstall; ./kith install"):
         done = attempt(host, script, invitation)
         assert done.returncode == 0 and "Docker does not answer" not in done.stderr, done

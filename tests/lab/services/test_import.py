@@ -11,11 +11,13 @@ import subprocess
 import threading
 from pathlib import Path
 
+import app_versions
 import images
 import suggestions
 import swarms
 from cases import case, slots
 from lab import wait_for
+from registry import Registry
 from traffic import ask_once
 
 EDGE = """
@@ -191,6 +193,8 @@ def one_command_takes_over_a_swarm_and_its_files_then_restart_nothing(lab):
     expected["edge_proxy"]["Labels"]["kith.manager-socket"] = "/var/run/docker.sock"
     assert f"shop_web: its spec names the port {port}" in plan
     expected["shop_web"]["EndpointSpec"]["Ports"][0]["PublishedPort"] = port
+    assert "seed: the job has ended. It gets the label kith.ended" in plan
+    expected["seed"]["Labels"] = {"kith.ended": "true"}
     assert specs(manager.kith) == expected, (specs(manager.kith), expected)
     assert manager.kith.get("/networks/shop_back")["IPAM"]["Config"][0]["Subnet"] == "172.30.0.0/16"
     assert manager.kith.get("/nodes/h3")["Spec"]["Labels"].items() >= {"db": "yes", "zone": "h3"}.items()
@@ -229,6 +233,91 @@ def one_command_takes_over_a_swarm_and_its_files_then_restart_nothing(lab):
         suggestions.follow(host, said.replace(manager.docker_socket, host.docker_socket), "swarm leave")
     answers(1001)
     assert running(lab) == containers
+
+
+RARE = """
+services:
+  private:
+    image: {image}
+    networks: [safe]
+    configs: [{{source: slot, target: /slot}}]
+    volumes: ["cell:/data"]
+    deploy: {{replicas: 2, placement: {{max_replicas_per_node: 1}}}}
+  once:
+    image: lab:1
+    command: [mktemp, /runs/XXXXXX]
+    networks: [safe]
+    volumes: ["{runs}:/runs"]
+    deploy: {{restart_policy: {{condition: none}}}}
+  idle: {{image: "lab:1", networks: [safe], deploy: {{replicas: 0}}}}
+networks: {{safe: {{driver_opts: {{com.docker.network.driver.mtu: 1300}}}}}}
+configs: {{slot: {{external: true}}}}
+volumes: {{cell: {{name: "cell-{{{{.Task.Slot}}}}"}}}}
+"""
+
+
+@case(hosts=3, patient=True, br_netfilter=True, seconds=600)
+def images_rare_settings_and_a_restart_of_the_manager_survive_an_import(lab):
+    manager, nas, spare = lab
+    swarms.form(lab)
+    Registry(lab)
+    app_versions.push(manager, "pushed")
+    for host, version in ((nas, "on h2"), (manager, "on h1")):
+        app_versions.build(host, version, "own:1")
+    manager.docker("node", "update", "--availability", "drain", "h3")
+    manager.docker("network", "create", "-d", "overlay", "-o", "encrypted", "unused")
+    manager.docker("config", "create", "--template-driver", "golang", "slot", "-", text="{{.Task.Slot}}")
+    file, runs = Path(lab.dir, "rare.yaml"), Path(lab.dir, "runs")
+    file.write_text(RARE.format(image=app_versions.APP, runs=runs))
+    runs.mkdir()
+    deploy = ("stack", "deploy", "-d", "--with-registry-auth", "-c", str(file), "rare")
+    manager.docker(*deploy, timeout=120)
+    manager.docker("service", "create", "-d", "--no-resolve-image", "--name", "local", "--network", "host",
+                   "--constraint", "node.id==" + nas.engine.get("/info")["Swarm"]["NodeID"], "own:1")
+    swarms.create(manager, "sweep", "--mode", "global-job", "--mount", f"type=bind,src={runs},dst=/runs",
+                  command=("mktemp", "/runs/sweep.XXXXXX"))
+    lab.wait_running("rare_private", 2, 120)
+    lab.wait_running("local", 1, 120)
+    swarms.wait_settled(manager)
+    places = slots(lab, "rare_private")
+    assert "@sha256:" in specs(manager.engine)["rare_private"]["TaskTemplate"]["ContainerSpec"]["Image"]
+
+    def as_before(ran=3):
+        assert slots(lab, "rare_private") == places and app_versions.running(lab, "rare_private") == ["pushed"] * 2
+        for slot, (name,) in places.items():
+            container, = lab[name].engine.containers("rare_private")
+            assert lab[name].docker("exec", container["Id"], "cat", "/slot") == str(slot)
+            assert f"cell-{slot}" in [mount.get("Name") for mount in container["Mounts"]]
+        assert app_versions.running([nas], "local") == ["on h2"] and not spare.engine.containers()
+        assert nas.engine.containers("local")[0]["HostConfig"]["NetworkMode"] == "host"
+        assert len(list(runs.iterdir())) == ran and not lab.running("rare_idle"), list(runs.iterdir())
+
+    as_before()
+    swarms.run(manager, "--with-registry-auth")
+    as_before()
+    for host in lab:  # not even for a moment, while the news spreads
+        assert not host.docker("events", "--since", "1h", "--until", "0s", "--filter", "label=io.kith.service=sweep")
+    assert manager.kith.get("/nodes/h3")["Spec"]["Availability"] == "drain"
+    assert "encrypted" in manager.kith.get("/networks/unused")["Options"]
+    containers = running(lab)
+    manager.kith_docker(*deploy, timeout=120)
+    swarms.run(manager)
+    assert running(lab) == containers and manager.kith.get("/services/rare_once")["Spec"]["Mode"]["Replicated"]["Replicas"] == 0
+
+    # The manager reads its state from disk again, and gets a node back.
+    manager.restart_docker()
+    wait_for(lambda: manager.docker("node", "update", "--availability", "active", "h2"), 120, "Swarm has its leader")
+    wait_for(lambda: all(node["Status"]["State"] == "ready" for node in manager.engine.get("/nodes")), 120, "its nodes are back")
+    lab.wait_running("rare_private", 2, 120)
+    assert all("io.kith.task" in one["Labels"] for host in lab for one in host.engine.containers())
+    as_before()
+    file.write_text(file.read_text().replace("/runs/XXXXXX", "/runs/changed.XXXXXX"))
+    manager.kith_docker(*deploy, timeout=120)
+    wait_for(lambda: list(runs.glob("changed.*")), 60, "a service that had ended runs again once it is changed")
+    manager.kith_docker("service", "update", "--force", "sweep", timeout=120)
+    swarms.run(manager, "--undo")
+    as_before(ran=6)
+    assert manager.engine.get("/nodes/h3")["Spec"]["Availability"] == "drain"
 
 
 # It stops slowly. The folder is the same on all hosts, so a second instance finds the lock anywhere.
