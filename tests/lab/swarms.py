@@ -22,6 +22,11 @@ def create(manager: Host, name: str, *options: str, command: tuple[str, ...] = (
     manager.docker("service", "create", "-d", "--no-resolve-image", "--name", name, *options, manager.lab.image, *command)
 
 
+def update(manager: Host, kind: str, *options: str) -> None:
+    """`docker node update` or `docker service update`, which Swarm refuses if it writes to the object at the same time."""
+    wait_for(lambda: manager.docker(kind, "update", *options), 120, f"Swarm takes the {kind}'s update", every=0.2)
+
+
 def wait_settled(manager: Host, timeout: float = 120) -> None:
     """Until Swarm runs every task that it wants to, and has none left to stop."""
     def settled() -> bool:

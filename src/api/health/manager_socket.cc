@@ -3,7 +3,7 @@
 #include <algorithm>
 #include <utility>
 
-#include "base/json_path.h"
+#include "base/json.h"
 #include "placement/constraint.h"
 #include "state/cluster_socket.h"
 #include "state/swarm_import.h"
@@ -46,12 +46,11 @@ std::string with_kept_socket(const std::string& spec_json, const ServiceSpec& be
   if (label == before.labels.end()) return spec_json;
   const auto kept = std::ranges::find(before.mounts, label->second, &MountSpec::target);
   Json spec = Json::parse(spec_json, nullptr, false);
-  const Json& mounts = field(spec, {"TaskTemplate", "ContainerSpec", "Mounts"});
-  for (size_t i = 0; i < mounts.size() && kept != before.mounts.end(); ++i) {
-    if (text_at(mounts[i], "Target") != kept->target ||
-        !is_engine_socket(text_at(mounts[i], "Source")))
+  for (Json& mount : spec["TaskTemplate"]["ContainerSpec"]["Mounts"]) {
+    if (kept == before.mounts.end() || text_of(member(mount, "Target")) != kept->target ||
+        !is_engine_socket(text_of(member(mount, "Source"))))
       continue;
-    spec["TaskTemplate"]["ContainerSpec"]["Mounts"][i]["Source"] = kept->source;
+    mount["Source"] = kept->source;
     spec["Labels"][kManagerSocketLabel] = kept->target;
     return dump(spec);
   }

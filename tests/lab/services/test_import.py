@@ -156,12 +156,12 @@ def one_command_takes_over_a_swarm_and_its_files_then_restart_nothing(lab):
     swarms.create(manager, "seed", "--mode", "replicated-job", "--mount", f"type=bind,src={folder},dst=/files",
                   command=("sh", "-c", "echo ran >> /files/runs"))
     for host in (manager, third, nas):  # each leaves a database behind
-        manager.docker("node", "update", "--label-add", "db=yes", "--label-add", f"zone={host.name}", host.name)
+        swarms.update(manager, "node", "--label-add", "db=yes", "--label-add", f"zone={host.name}", host.name)
         wait_for(lambda: the_container(lab, "shop_db")[0] is host and sql(lab, "select 1"), 120, f"it runs on {host.name}", every=0.5)
         if host is not nas:
-            manager.docker("node", "update", "--label-rm", "db", host.name)
+            swarms.update(manager, "node", "--label-rm", "db", host.name)
     for host in (manager, third):
-        manager.docker("node", "update", "--label-add", "db=yes", host.name)
+        swarms.update(manager, "node", "--label-add", "db=yes", host.name)
     sql(lab, "create table orders as select generate_series(1, 1000)")
     swarms.wait_settled(manager)
     port = manager.engine.get("/services/shop_web")["Endpoint"]["Ports"][0]["PublishedPort"]
@@ -216,7 +216,7 @@ def one_command_takes_over_a_swarm_and_its_files_then_restart_nothing(lab):
     assert "shop" in manager.kith_docker("run", "--rm", "--network", "public", lab.image, "wget", "-qO-", "shop_web")
 
     # A deploy to Swarm's socket starts nothing.
-    deploy(manager.docker)
+    wait_for(lambda: deploy(manager.docker) is None, 120, "Swarm takes the deploy")
     wait_for(lambda: {task["Status"]["State"] for task in manager.engine.get("/tasks", filters={"desired-state": ["running"]})
                       if "JobIteration" not in task} == {"pending"}, 30, "Swarm finds no node")
     assert running(lab) == containers
@@ -264,7 +264,7 @@ def images_rare_settings_and_a_restart_of_the_manager_survive_an_import(lab):
     app_versions.push(manager, "pushed")
     for host, version in ((nas, "on h2"), (manager, "on h1")):
         app_versions.build(host, version, "own:1")
-    manager.docker("node", "update", "--availability", "drain", "h3")
+    swarms.update(manager, "node", "--availability", "drain", "h3")
     manager.docker("network", "create", "-d", "overlay", "-o", "encrypted", "unused")
     manager.docker("config", "create", "--template-driver", "golang", "slot", "-", text="{{.Task.Slot}}")
     file, runs = Path(lab.dir, "rare.yaml"), Path(lab.dir, "runs")
@@ -306,7 +306,7 @@ def images_rare_settings_and_a_restart_of_the_manager_survive_an_import(lab):
 
     # The manager reads its state from disk again, and gets a node back.
     manager.restart_docker()
-    wait_for(lambda: manager.docker("node", "update", "--availability", "active", "h2"), 120, "Swarm has its leader")
+    swarms.update(manager, "node", "--availability", "active", "h2")
     wait_for(lambda: all(node["Status"]["State"] == "ready" for node in manager.engine.get("/nodes")), 120, "its nodes are back")
     lab.wait_running("rare_private", 2, 120)
     assert all("io.kith.task" in one["Labels"] for host in lab for one in host.engine.containers())
@@ -361,8 +361,8 @@ def an_import_that_is_killed_at_any_step_can_be_ended_or_undone(lab):
     lab.wait_running("db", 1, 60)
     lab.wait_running("peers", 2, 60)
     swarms.wait_settled(manager)
-    manager.docker("service", "update", "-d", "--constraint-rm", "node.hostname==h2", "db")
-    manager.docker("service", "update", "-d", "--constraint-rm", "node.hostname!=h1", "peers")
+    swarms.update(manager, "service", "-d", "--constraint-rm", "node.hostname==h2", "db")
+    swarms.update(manager, "service", "-d", "--constraint-rm", "node.hostname!=h1", "peers")
     before, peers, rows = swarm_state(manager), slots(lab, "peers"), []
 
     def runs_under(side):
@@ -439,7 +439,7 @@ def bad_input_is_refused_before_anything_changes(lab):
     refused("secret made cannot be read", "config large: ", "kith already has a service of that name")
 
     manager.docker("secret", "create", "plain", "-", text="value")
-    manager.docker("node", "update", "--availability", "pause", "h1")
+    swarms.update(manager, "node", "--availability", "pause", "h1")
     refused("secret plain cannot be read", "--availability active")
 
     manager.docker("swarm", "update", "--autolock")
