@@ -109,6 +109,7 @@ TEST_CASE("sim: a host that returns takes its share, after a power cut and after
       return std::ranges::count_if(told, [&](const auto& text) { return text.ends_with(words); });
     };
     CHECK(because("n3 or its Docker was down") == 2);
+    CHECK(because("or its Docker was down") == 2);
     CHECK(because("n3 had joined or returned, and had fewer tasks than its share") == 2);
     sound(*world);
   }

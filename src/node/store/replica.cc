@@ -211,9 +211,16 @@ void Replica::apply(const ObservedEffects& effects, Now now) {
 void Replica::note_task(const TaskRecord* before, const TaskRecord& after, Now now) {
   const bool worth = after.state >= TaskState::kStarting || !after.error.empty();
   const bool news = before == nullptr || before->state != after.state;
+  // What the other side of a partition took for a failover is only a duplicate.
+  const auto never_left = [&](const TaskIndex::Entry& other) {
+    const TaskRecord& task = *other.record;
+    return after.moved.cause == MoveCause::kHostDown && after.state == TaskState::kRunning &&
+           task.node != after.node && healthy(task) && !ctx_.work.hidden(task.node);
+  };
   // Later tasks on that host inherit the move.
-  const bool moves =
-      before == nullptr && after.moved.cause != MoveCause::kNone && after.moved.at == after.created;
+  const bool moves = before == nullptr && after.moved.cause != MoveCause::kNone &&
+                     after.moved.at == after.created &&
+                     std::ranges::none_of(catalog_.tasks_by_slot()->of(after.slot), never_left);
   if (!ctx_.life.synced || (!moves && (!worth || !news))) return;
   const std::string state(to_string(after.state));
   const std::string node =

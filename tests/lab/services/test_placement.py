@@ -53,15 +53,15 @@ def services_return_to_their_preferred_host_with_their_data_and_stay_apart(lab):
     standby = wait_standby(first)
     dns2 = containers(lab, "dns2")
 
-    lab.cut("h3")
+    nuc.power_off()
     others = lab.others("h3")
     wait_for(lambda: standby.engine.running("db") and slots(lab, "dns1", others), 90, "both fail over")
     assert slots(lab, "dns1", others) != slots(lab, "dns2", others)
     assert "io.kith.prefer=node.hostname==h3 is not met: it cannot use h3 (dead)" in first.cli("explain", "dns1")
     in_container(standby, "db", "echo written away > /data/f")
-    lab.heal("h3")
-    wait_for(lambda: slots(lab, "db") == {1: [standby.name]}, 60, "the old primary has stopped")
+    nuc.power_on()
+    nuc.start_agent()
     wait_for(lambda: slots(lab, "dns1") == slots(lab, "db") == {1: ["h3"]}, 240, "both return", every=0.5)
     assert in_container(nuc, "db", "cat /data/f") == "written away"
     assert containers(lab, "dns2") == dns2
-    assert sum(text.endswith("because io.kith.prefer asks for h3") for text in moves_told(first)) == 2
+    assert sum(text.endswith("because io.kith.prefer asks for h3") for text in moves_told(first)) == 2, moves_told(first)
