@@ -294,7 +294,7 @@ void read_dependencies(ServiceSpec& spec) {
 }
 
 /// The entries between its commas, without blanks around them. The API checks them.
-std::vector<std::string> entries_of(const ServiceSpec& spec, const char* name) {
+std::vector<std::string> label_entries(const ServiceSpec& spec, const char* name) {
   const auto label = spec.labels.find(name);
   if (label == spec.labels.end()) return {};
   std::vector<std::string> out;
@@ -454,8 +454,8 @@ Result<ServiceSpec> parse_service_spec(std::string_view json) {
   spec.rebalanced = spec.replicas != 1;
   read_own_labels(labels, spec);
   read_dependencies(spec);
-  spec.prefer = entries_of(spec, kPreferLabel);
-  spec.apart = entries_of(spec, kApartLabel);
+  spec.prefer = label_entries(spec, kPreferLabel);
+  spec.apart = label_entries(spec, kApartLabel);
   read_stop_timeout(spec);
   read_schedule(container, spec);
   read_network_options(root, spec);
