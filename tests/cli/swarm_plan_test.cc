@@ -128,6 +128,26 @@ TEST_CASE_FIXTURE(Scene, "swarm import: a slot's home is the node of its last ta
   CHECK(says(plan_import(*this).notes, "h1 and h2 have the volume db"));
 }
 
+TEST_CASE_FIXTURE(Scene,
+                  "swarm import: a task that runs counts more than a later one that failed") {
+  Json failed = db_task();
+  failed.update({{"CreatedAt", "2099-01-01T00:00:00Z"},
+                 {"NodeID", nodes[0]["ID"]},
+                 {"DesiredState", "shutdown"}});
+  failed["Status"]["State"] = "failed";
+  tasks.push_back(failed);
+  CHECK(service("db").spec["KithHomes"] == Json::array({"k2"}));
+}
+
+TEST_CASE_FIXTURE(Scene,
+                  "swarm import: the way back is refused while another service writes its data") {
+  import();
+  kith.services[0]["Spec"]["Name"] = "renamed";
+  CHECK(says(plan_way_back(*this).refusals, "kith's service renamed also writes to db"));
+  kith.services[0]["Spec"]["Mode"]["Replicated"]["Replicas"] = 0;
+  CHECK(plan_way_back(*this).refusals.empty());
+}
+
 TEST_CASE_FIXTURE(Scene, "swarm import: a node is the host that has its containers") {
   hosts[1].update({{"name", "nas"}, {"address", "192.168.1.2:7117"}});
   db()["TaskTemplate"]["Placement"]["Constraints"] = Json::array({"node.hostname == h2"});
@@ -176,6 +196,10 @@ TEST_CASE_FIXTURE(Scene, "swarm import: what it cannot take over is refused") {
   SUBCASE("an update") {
     db()["TaskTemplate"]["ContainerSpec"]["Image"] = "lab:2";
     words = "its update has not finished";
+  }
+  SUBCASE("data that may start on any host") {
+    db()["Labels"]["io.kith.failover"] = "eager";
+    words = "remove its label io.kith.failover";
   }
   SUBCASE("a gap between slots") {
     db_task()["Slot"] = 3;

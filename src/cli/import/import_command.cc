@@ -372,7 +372,7 @@ class Importer {
         [&] {
           return done ? Status{} : each_node([&](const Node& node) { return copy_node(node); });
         },
-        // From here on Swarm starts no task, so each slot's last host is final.
+        // From here on Swarm assigns no task, so each slot's last host is final.
         [&] {
           announce("Pausing Swarm's nodes.");
           return each_node([&](const Node& node) {

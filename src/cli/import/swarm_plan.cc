@@ -159,6 +159,7 @@ class Planner {
                                  "`kith node rm " +
                                  text_at(host, "name") + "`");
     for (Service& service : plan_.services) {
+      check_other_writers(service);
       // Before the import is done, a last use is one of an earlier import.
       if (!follow_tasks(service) && service.pinned && plan_.done) follow_copies(service);
       const auto image = [](const Json& spec) {
@@ -250,7 +251,11 @@ class Planner {
     Record& record = service.record;
     const std::vector<uint32_t> slots = slots_of(tasks, record.replicas);
     record.homes.resize(slots.size());
-    for (const Json* task : tasks) {
+    // A start-first update that has failed leaves a newer task beside the one that runs.
+    Tasks running_last = tasks;
+    std::ranges::stable_partition(running_last,
+                                  [](const Json* task) { return state_of(*task) != "running"; });
+    for (const Json* task : running_last) {
       // The tasks from before the import say nothing new, and the data may not be theirs.
       if (!has_started(*task) || (service.stage == Stage::kReturning && !is_live(*task))) continue;
       const Node* node = plan_.node(text_at(*task, "NodeID"));
@@ -489,7 +494,8 @@ class Planner {
         break;
       }
     }
-    if (service.pinned && parsed.failover != Failover::kPinned)
+    const bool has_data = service.replicated && std::ranges::any_of(parsed.mounts, ties_to_host);
+    if ((service.pinned || has_data) && parsed.failover != Failover::kPinned)
       refuse(service, "remove its label io.kith.failover, and add that again after the import");
   }
 
@@ -573,6 +579,26 @@ class Planner {
       refuse(service, "its data is now on " + host + ". Bring it back with `kith move " +
                           service.name + "." + std::to_string(slot + 1) + " " + host_of(home) +
                           "`, with `--bind` for each of its folders");
+  }
+
+  /// The way back stops only the services that Swarm knows.
+  void check_other_writers(const Service& service) {
+    const auto written = [](const Json& spec) {
+      const ServiceSpec parsed = parse_service_spec(dump(spec)).value_or(ServiceSpec{});
+      std::set<std::string> sources;
+      for (const MountSpec& mount : parsed.mounts)
+        if (ties_to_host(mount) && !mount.read_only && (is_global(parsed) || parsed.replicas != 0))
+          sources.insert(mount.source);
+      return sources;
+    };
+    const std::set<std::string> own = written(service.original);
+    for (const Json& other : facts_.kith.services) {
+      if (own.empty() || named(facts_.swarm.services, name_of(other)) != nullptr) continue;
+      for (const std::string& source : written(other["Spec"]))
+        if (own.contains(source))
+          refuse(service, "kith's service " + name_of(other) + " also writes to " + source +
+                              ". Remove that service, or scale it to 0");
+    }
   }
 
   /// False if kith has no task of the service, and so says nothing about its hosts.
