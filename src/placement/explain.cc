@@ -258,7 +258,9 @@ std::string Explainer::stays_despite(const NodeView& better) const {
   if (hold == WishHold::kData || std::ranges::any_of(seats, &Seat::exclusive_volumes))
     return "the task stays with its data. " + command + "both";
   if (hold == WishHold::kPolicy) return "its failover policy keeps it there. " + command + "it";
-  if (hold == WishHold::kLabel) return "it has io.kith.rebalance=manual. " + command + "it";
+  if (hold == WishHold::kLabel)
+    return "it has io.kith.rebalance=manual. " +
+           (doc_.spec.failover == Failover::kEager ? command + "it" : "Remove that label");
   uint32_t setbacks = 0;
   for (const Seat& seat : view_.seats)
     if (seat.service_id == doc_.id) setbacks = std::max(setbacks, seat.setbacks);

@@ -550,6 +550,7 @@ bool would_move_back(PlacementView view, const SlotKey& slot, const NodeId& to) 
     if (seat.slot.service == slot.service) seat.healthy = true;
     if (seat.slot == slot) {
       seat.node = to;
+      seat.created = WallTime{INT64_MAX};  // the youngest moves first
       seat.provisional = false;
     }
   }

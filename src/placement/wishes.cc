@@ -57,7 +57,7 @@ std::vector<const ServiceDoc*> avoided_by(const PlacementView& view, const Servi
   std::vector<const ServiceDoc*> out;
   for (const ServiceDoc& other : view.services)
     if ((keeps_away_from(doc, other) || keeps_away_from(other, doc)) && other.name != doc.name &&
-        !is_job(other.spec))
+        !is_job(other.spec) && !is_scheduled(other.spec))
       out.push_back(&other);
   return out;
 }

@@ -63,6 +63,11 @@ TEST_CASE("wishes: a job prefers and avoids too, and drives nothing away") {
   }
   view.seats.push_back(seat(view.services[1], 0, 2));
   CHECK(moves_of(view).empty());
+  view.services[1].spec.mode = ServiceMode::kReplicated;
+  view.services[1].spec.schedule.cron = "0 3 * * *";
+  view.services[1].spec.constraints = {"node.hostname==n2"};
+  view.seats.pop_back();
+  CHECK(moves_of(view).empty());
 }
 
 TEST_CASE("wishes: services stay apart whichever of them names the other, also in a stack") {
@@ -139,6 +144,9 @@ TEST_CASE("wishes: of two services on one host only the younger moves") {
   view.seats[1].created = WallTime{1};
   CHECK(moves_of(view) ==
         std::vector<Move>{{{"dns2", 1, {}}, node_id(1), node_id(2), MoveCause::kApart}});
+  PlacementView parted = view;
+  parted.seats[1].node = node_id(2);
+  CHECK(would_move_back(parted, {"dns1", 1, {}}, node_id(2)));
   view.nodes[1].availability = Availability::kDrain;
   CHECK(unmet(view, "dns2") ==
         "io.kith.apart is not met, since n1 also runs dns1: it cannot use n2 (drained)");

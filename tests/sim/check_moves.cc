@@ -43,7 +43,7 @@ std::pair<bool, ptrdiff_t> unmet_on(const PlacementView& view, const ServiceDoc&
                                     const NodeView& node) {
   ptrdiff_t neighbours = 0;
   for (const ServiceDoc& other : view.services)
-    if (other.name != doc.name && !is_job(other.spec) &&
+    if (other.name != doc.name && !is_job(other.spec) && !is_scheduled(other.spec) &&
         std::ranges::count(doc.spec.apart, other.name) +
                 std::ranges::count(other.spec.apart, doc.name) !=
             0)
