@@ -13,6 +13,7 @@
 #include "node/store/failover_input.h"
 #include "node/store/replica.h"
 #include "node/store/work.h"
+#include "placement/wishes.h"
 #include "snapshots/setting.h"
 #include "state/in_place.h"
 #include "state/unit_service.h"
@@ -183,6 +184,11 @@ void ImageController::plan(Instant now) {
         services.insert(member.service);
         std::ranges::move(unit_entries(member.service), std::inserter(services, services.end()));
       }
+  // Some tasks return to a preferred host only once it has their image.
+  if (const auto self = find_node(ctx_.work.view(), ctx_.self()))
+    for (const auto& [name, service] : ctx_.catalog.services())
+      if (!service->spec.prefer.empty() && is_preferred(service->spec, ctx_.work.nodes()[*self]))
+        services.insert(name);
   want(services, now);
   plan_.reset();
   plan_at_ = plan_outdated_ ? now + kSettle : kNever;

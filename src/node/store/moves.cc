@@ -9,6 +9,8 @@
 #include "node/store/work.h"
 #include "placement/eligibility.h"
 #include "placement/wishes.h"
+#include "state/image_pin.h"
+#include "state/listed_images.h"
 
 namespace kith {
 namespace {
@@ -81,22 +83,41 @@ TaskMove move_here(const SlotKey& slot, MoveCause planned, const Catalog& catalo
   return {};
 }
 
+bool lacks_image(const ServiceDoc& service, const NodeId& host, const Catalog& catalog) {
+  const auto pin = image_pin_of(service.spec_json);
+  return pin && !pin->pending() && !lists_image(catalog.info(host), pin->key);
+}
+
 PreferredMove preferred_move(const CopySet& set, const Catalog& catalog, const Work& work) {
   const auto prefers = [&](const SlotKey& member) {
     const auto service = catalog.services().find(member.service);
     return service != catalog.services().end() && !service->second->spec.prefer.empty();
   };
   if (std::ranges::none_of(set.members, prefers)) return {};
-  return plan_preferred_move(set, storage_view(catalog, work.nodes()), work.storage(), work.view(),
-                             work.assignment());
+  PreferredMove move = plan_preferred_move(set, storage_view(catalog, work.nodes()), work.storage(),
+                                           work.view(), work.assignment());
+  for (const SlotKey& member : set.members)
+    if (const auto service = catalog.services().find(member.service);
+        !move.to.none() && move.obstacle.empty() && service != catalog.services().end() &&
+        lacks_image(*service->second, move.to, catalog))
+      move.obstacle = catalog.name_of(move.to) + " has not fetched the image of " + member.service;
+  return move;
 }
 
 std::string why_unmet(const UnmetWish& wish, const SlotKey& slot, const Catalog& catalog,
                       const Work& work) {
   if (const CopySet* set = work.storage().copy_set_of(slot); set != nullptr && wish.preference)
     if (const PreferredMove move = preferred_move(*set, catalog, work); !move.to.none())
-      return move.obstacle.empty() ? "it moves to " + catalog.name_of(move.to) + " with its data"
+      return move.obstacle.empty() ? "it moves to " + catalog.name_of(move.to) +
+                                         " with its data, later if that has failed before"
                                    : move.obstacle;
+  if (const auto move = std::ranges::find(work.moves(), slot, &Move::slot);
+      move != work.moves().end()) {
+    const auto service = catalog.services().find(slot.service);
+    if (service != catalog.services().end() && needs_lease(*service->second) &&
+        lacks_image(*service->second, move->to, catalog))
+      return catalog.name_of(move->to) + " has not fetched its image";
+  }
   const ServiceStorage* storage = work.storage().find(slot.service);
   if (storage == nullptr || !storage->lacks.contains(wish.stored_apart)) return wish.why;
   const std::string host = catalog.name_of(wish.stored_apart);

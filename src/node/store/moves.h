@@ -16,6 +16,11 @@ class Work;
 [[nodiscard]] TaskMove move_here(const SlotKey& slot, MoveCause planned, const Catalog& catalog,
                                  const Work& work, const NodeId& self, WallTime now);
 
+/// The service's image is pinned, and the host has not confirmed that it has it. A task that has to
+/// stop before its successor starts does not go there by itself.
+[[nodiscard]] bool lacks_image(const ServiceDoc& service, const NodeId& host,
+                               const Catalog& catalog);
+
 [[nodiscard]] PreferredMove preferred_move(const CopySet& set, const Catalog& catalog,
                                            const Work& work);
 

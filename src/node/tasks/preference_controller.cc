@@ -11,6 +11,23 @@
 #include "node/store/work.h"
 
 namespace kith {
+namespace {
+
+/// What is left of the time that the set stays here after a setback. The preferred host may have
+/// been up all along, and only have lost a disk or a link.
+Duration stay_left(const CopySet& set, const Context& ctx, WallTime now) {
+  Duration left{};
+  for (const SlotKey& member : set.members) {
+    const TaskRecord* task = running_task(ctx.catalog, member.service, ctx.self());
+    if (task == nullptr || task->moved.setbacks == 0) continue;
+    const auto stayed =
+        std::chrono::milliseconds(std::clamp<int64_t>(now.ms - task->moved.at.ms, 0, INT32_MAX));
+    left = std::max(left, stable_wait(task->moved.setbacks) - stayed);
+  }
+  return left;
+}
+
+}  // namespace
 
 void PreferenceController::reconcile(Now now) {
   auto before = std::exchange(watches_, {});
@@ -23,7 +40,9 @@ void PreferenceController::reconcile(Now now) {
                      quorum_of(ctx_.work.nodes()) != Quorum::kMinority;
     const NodeId to = may ? move.to : NodeId{};
     if (std::exchange(watch.to, to) != to)
-      watch.due = may ? std::max(now.mono + kPatience, watch.not_before) : kNever;
+      watch.due = may ? std::max(now.mono + std::max(kPatience, stay_left(set, ctx_, now.wall)),
+                                 watch.not_before)
+                      : kNever;
   }
 }
 

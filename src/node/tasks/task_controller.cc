@@ -51,13 +51,18 @@ void TaskController::make_way(Situation& situation, Instant now) {
     if (move.from != ctx_.self() || facts == situation.slots.end() ||
         !needs_lease(*situation.services.at(move.slot.service)))
       continue;
+    if (lacks_image(*situation.services.at(move.slot.service), move.to, ctx_.catalog)) {
+      facts->second.move_to = {};
+      continue;
+    }
     MadeWay& last = made_way_[move.slot];
     if (now < last.not_before) {
       facts->second.move_to = {};
       next_way_ = std::min(next_way_, last.not_before);
       continue;
     }
-    last.not_before = now + stable_wait(last.attempts++);
+    last.not_before = now + stable_wait(last.attempts) * (1 << std::min(last.attempts, 4U));
+    ++last.attempts;
     facts->second.target = move.to;
     facts->second.place.reset();
   }
