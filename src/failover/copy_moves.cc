@@ -43,6 +43,7 @@ class MovePlanner {
     // Asking again follows the move that is under way, unless that cannot go on.
     if (again && !wish_.no_copy && items_ == set_->transfer->items &&
         std::ranges::includes(set_->transfer->leaves, wish_.leaves) &&
+        set_->transfer->leaves.empty() == wish_.leaves.empty() &&
         can_send(*hosts_.find(set_->host)))
       return set_->transfer;
     if (handover_failed() && wish_.to == set_->primary)
