@@ -17,6 +17,19 @@ constexpr std::string_view kUnhealthyWords = "task: unhealthy container";
 constexpr std::string_view kOverdueWords =
     "task: not healthy within the progress deadline (label io.kith.progress-deadline)";
 
+/// A wish holds only for a host that can run the task. One that fails on the next host too stays
+/// there, and so does one with data.
+bool gives_up_wish(const TaskRecord& task, const ServiceDoc* service, uint32_t failures) {
+  if (service == nullptr || failures < kMaxStartFailures || task.exclusive_volumes) return false;
+  const ServiceSpec& spec = service->spec;
+  return (task.moved.for_wish() ||
+          (!spec.prefer.empty() && task.moved.cause != MoveCause::kFailed &&
+           task.moved.cause != MoveCause::kRequested)) &&
+         spec.mode == ServiceMode::kReplicated && !is_scheduled(spec) &&
+         (spec.failover == Failover::kEager || spec.failover == Failover::kMajority) &&
+         std::ranges::none_of(spec.mounts, ties_to_host);
+}
+
 /// More failures than attempts: none is left. So `finished` reads it, here and on other hosts. A
 /// long run begins the failures anew, and a window the attempts.
 void set_failures(TaskRecord& task, uint32_t failures, const RestartPolicy& policy, bool again) {
@@ -254,7 +267,10 @@ bool Reconciler::exited(LocalSlot& local, Task& task, int32_t exit_code, std::st
   }
   local.back_off(now.mono + wait, service);
   if (leaving_ || (service == nullptr && !paused(before.slot))) return true;
-  succeed(before, local, wait, overlaps, now);
+  if (!success && gives_up_wish(before, service, local.restarts.failures))
+    refuse(before, local, kMaxBackOff, now.mono, out);
+  else
+    succeed(before, local, wait, overlaps, now);
   for (Task& next : local.tasks)
     if (next.after_success) next.after_interruption = interrupted;
   local.kept.push_back(std::move(kept));
@@ -356,6 +372,8 @@ void Reconciler::unhealthy(LocalSlot& local, const std::string& task_id, std::st
   stop(local, task_id, false, "unhealthy", now, out);
   local.back_off(now.mono + wait, service);
   if (!again) return;
+  if (gives_up_wish(before, service, local.restarts.failures))
+    return refuse(before, local, kMaxBackOff, now.mono, out);
   succeed(before, local, wait, false, now);
 }
 

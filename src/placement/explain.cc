@@ -256,7 +256,7 @@ std::string Explainer::stays_despite(const NodeView& better) const {
   if (is_job(doc_.spec) || is_scheduled(doc_.spec)) return "a job is not moved while it runs";
   const WishHold hold = wish_hold(doc_);
   if (hold == WishHold::kData || std::ranges::any_of(seats, &Seat::exclusive_volumes))
-    return "the task stays with its data. " + command + "both";
+    return "the task stays with its data. " + command + "it with that data";
   if (hold == WishHold::kPolicy) return "its failover policy keeps it there. " + command + "it";
   if (hold == WishHold::kLabel)
     return "it has io.kith.rebalance=manual. " +
@@ -401,6 +401,16 @@ SlotExplanation Explainer::run(const Ring& ring) {
     if (!unmet_.empty() &&
         (preference ? unmet_[slot_.at_node].prefer : unmet_[slot_.at_node].apart) != 0)
       out.wishes.push_back(unmet_wish(preference));
+  for (const std::string& name : doc_.spec.apart) {
+    ServiceDoc only;
+    only.spec.labels = doc_.spec.labels;
+    only.spec.apart = {name};
+    if (avoided_by(view_, only).empty())
+      out.wishes.push_back({std::string(kApartLabel) + "=" + name + " has no effect",
+                            "no service has that name, or it is a job",
+                            false,
+                            {}});
+  }
   out.error = error(reasons);
   out.verdict = verdict(out);
   return out;

@@ -74,7 +74,9 @@ std::vector<Unmet> unmet_wishes(const PlacementView& view, const Assignment& ass
     const auto placed = assignment.services.find(other->name);
     if (placed == assignment.services.end() || placed->second.service_id != other->id) continue;
     for (const SlotTarget& slot : placed->second.slots)
-      if (!slot.target.none()) ++out[slot.at_node].apart;
+      // A new slot with data waits at its home until the hosts have looked at their storage.
+      if (const auto node = find_node(view, slot.target.none() ? slot.waits_for : slot.target))
+        ++out[*node].apart;
   }
   return out;
 }

@@ -144,6 +144,9 @@ TEST_CASE("wishes: of two services on one host only the younger moves") {
   view.seats[1].created = WallTime{1};
   CHECK(moves_of(view) ==
         std::vector<Move>{{{"dns2", 1, {}}, node_id(1), node_id(2), MoveCause::kApart}});
+  PlacementView misspelt = view;
+  misspelt.services[0].spec.apart = {"dsn2"};
+  CHECK(unmet(misspelt, "dns1").starts_with("io.kith.apart=dsn2 has no effect: no service"));
   PlacementView parted = view;
   parted.seats[1].node = node_id(2);
   CHECK(would_move_back(parted, {"dns1", 1, {}}, node_id(2)));

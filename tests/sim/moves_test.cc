@@ -161,6 +161,45 @@ TEST_CASE("sim: a preferred host that flaps gets its task back ever later") {
   }
 }
 
+TEST_CASE("sim: a task that keeps failing on its preferred host runs elsewhere, and says why") {
+  const auto world = settled(9210, 3);
+  create(*world, "web", 1, {{kPreferLabel, "node.hostname==n3"}});
+  const auto crash_on = [&](size_t host, Duration time) {
+    for (; time > 0s; time -= 2s) {
+      FakeEngine& engine = world->host(host).engine();
+      if (!engine.running().empty()) engine.exit(engine.running().front()->task_id, 5);
+      world->run_for(2s);
+    }
+  };
+  crash_on(2, 120s);
+  const size_t next = host_of(*world, "web");
+  CHECK(next != 2);
+  CHECK(
+      explained(*world, 0, "web").unmet_wishes.at(0).find("n3 (refused: task: non-zero exit (5)") !=
+      std::string::npos);
+  crash_on(next, 20s);
+  CHECK(moves_told(*world, 0).size() == 1);
+  sound(*world);
+}
+
+TEST_CASE("sim: services with new volumes are apart, however soon one follows the other") {
+  const auto world = settled(9211, 2);
+  for (int round = 0; round < 12; ++round) {
+    const std::string one = "a" + std::to_string(round);
+    const std::string other = "b" + std::to_string(round);
+    for (const std::string& name : {one, other}) {
+      Json spec = Json::parse(World::spec(name, 1, "nginx"));
+      spec["Labels"][kApartLabel] = other;
+      spec["TaskTemplate"]["ContainerSpec"]["Mounts"].push_back(
+          {{"Type", "volume"}, {"Source", name}, {"Target", "/data"}});
+      REQUIRE(world->ask(0, CreateService{dump(spec)}).result);
+    }
+    within(*world, 10s, "both run",
+           [&] { return world->runs_exactly(one, 1) && world->runs_exactly(other, 1); });
+    CHECK(host_of(*world, one) != host_of(*world, other));
+  }
+}
+
 TEST_CASE("sim: services that are to be apart share the last host, and part again") {
   const auto world = settled(9206, 2);
   create(*world, "dns1", 1, {{kApartLabel, "dns2"}});

@@ -11,6 +11,7 @@
 #include "node/store/storage_draft.h"
 #include "node/store/storage_needs.h"
 #include "placement/explain.h"
+#include "placement/wishes.h"
 
 namespace kith {
 namespace {
@@ -151,10 +152,14 @@ Result<std::vector<ServicePreview>> preview_services(const Context& ctx,
     const ServiceForecast& forecast = forecasts[doc.name];
     preview.survival = to_string(forecast.survival);
     if (forecast.survival > Survival::kYes) preview.after_loss = forecast.reason.text();
+    const std::string by_labels = !doc.spec.prefer.empty()         ? kPreferLabel
+                                  : !avoided_by(view, doc).empty() ? kApartLabel
+                                                                   : "";
+    if (!by_labels.empty()) preview.reason = "the best host for " + by_labels;
     if (storage == nullptr) continue;
     if (slots.empty() && is_global(doc.spec)) wait_for_storage(storage->waits);
     wait_for_storage(dropped_options(ctx, preview, survey));
-    preview.reason = storage->reason;
+    const std::string wished = std::exchange(preview.reason, storage->reason);
     if (const auto shared = std::ranges::find_if(
             preview.needs, [](const StorageNeed& need) { return need.data && need.slot == 0; });
         storage->own_copies && shared != preview.needs.end())
@@ -166,6 +171,7 @@ Result<std::vector<ServicePreview>> preview_services(const Context& ctx,
       const std::string& first = reasons.find(doc.name)->slots.at(index).reason;
       if (preview.reason.empty()) preview.reason = first.empty() ? slot.reason : first;
     }
+    if (preview.reason.empty()) preview.reason = wished;
   }
   return out;
 }

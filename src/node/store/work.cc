@@ -284,7 +284,9 @@ std::vector<Move> Work::planned_moves() const {
 }
 
 std::vector<Move> Work::automatic_moves() const {
-  return rebalance(view(), assignment(), {kMostPlanned, kMostPlanned});
+  PlacementView later = view();
+  for (NodeView& node : later.nodes) node.stable = kMaxSetbacks + 1;
+  return rebalance(later, assignment(), {kMostPlanned, kMostPlanned});
 }
 
 bool Work::at_rest() const {
