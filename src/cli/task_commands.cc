@@ -101,7 +101,7 @@ Result<NamedContainer> container_of(const AgentClient& agent, const StackChoice&
       return fail(
           "'" + name +
           "' is not a service, a replica or a task ID. Name one such as web or web.2; `kith "
-          "service ps` lists them. Nor is it a service of this project: " +
+          "service ls` lists the services. Nor is it a service of this project: " +
           meant.error().message);
     name = *meant + (index == 0 ? "" : "." + std::to_string(index));
     task = find_in(*tasks, name);

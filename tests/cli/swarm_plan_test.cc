@@ -126,6 +126,8 @@ TEST_CASE_FIXTURE(Scene, "swarm import: a slot's home is the node of its last ta
   db()["Mode"]["Replicated"]["Replicas"] = 0;
   CHECK_FALSE(refuses("db"));
   CHECK(says(plan_import(*this).notes, "h1 and h2 have the volume db"));
+  volumes[0] = copy_on("h1", true);
+  CHECK(refuses("that kith remembers may be outdated"));
 }
 
 TEST_CASE_FIXTURE(Scene,
@@ -235,6 +237,7 @@ TEST_CASE_FIXTURE(Scene, "swarm import: another run brings back nothing that was
   import();
   kith = {};
   CHECK(service("db").spec.is_null());
+  CHECK(says(plan_import(*this).notes, "service db: the import has ended"));
   CHECK(plan_import(*this).objects.empty());
 }
 

@@ -360,7 +360,9 @@ class Importer {
   }
 
   Status take_over() {
-    announce("To go back to Swarm at any time, run `kith import swarm --undo`.");
+    announce(
+        "If this is interrupted, run it again. To go back to Swarm at any time, run `kith import "
+        "swarm --undo`.");
     const bool done = plan_.done;
     const auto mark_all = [&](const std::string& availability, bool as_done) {
       return each_node([&](const Node& node) { return mark_node(node, availability, as_done); });
@@ -405,7 +407,7 @@ class Importer {
                kith_.socket() +
                "`.\nTo go back, run `kith import swarm --undo`.\nTo remove Swarm for good, run "
                "`docker -H unix://" +
-               docker_.socket() + " swarm leave --force` on each host.");
+               docker_.socket() + " swarm leave --force` on each host, the managers last.");
     return status;
   }
 

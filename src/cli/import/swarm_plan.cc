@@ -126,6 +126,11 @@ class Planner {
   }
 
   Plan import() && {
+    for (const Service& service : plan_.services)
+      if (plan_.done && !service.in_kith)
+        note(service,
+             "the import has ended, and kith does not have it. It runs nowhere until you deploy it "
+             "at kith's socket");
     if (plan_.done) return std::move(plan_);
     for (const Node& node : plan_.nodes) check_availability(node);
     for (const Json& network : facts_.swarm.networks) add_network(network);
@@ -305,7 +310,7 @@ class Planner {
   bool is_new(const std::string& kind, const std::string& name, bool in_kith) {
     if (in_kith && !plan_.begun)
       plan_.refusals.push_back(kind + " " + name + ": kith already has a " + kind +
-                               " of that name. Remove it from kith or from Swarm");
+                               " of that name. Remove kith's first");
     return !in_kith;
   }
 
@@ -483,14 +488,24 @@ class Planner {
       for (size_t slot = 0; service.pinned && slot < std::max<size_t>(homes.size(), 1); ++slot) {
         const std::string source = source_in_slot(mount.source, service.name, slot + 1);
         std::vector<std::string> hosts;
-        for (const Json* row : copies_of(source)) hosts.push_back(text_at(*row, "node"));
+        bool used_by_kith = false;
+        for (const Json* row : copies_of(source)) {
+          hosts.push_back(text_at(*row, "node"));
+          used_by_kith = used_by_kith || field(*row, {"last_used"}) == true;
+        }
         if (hosts.size() < 2 || (!homes.empty() && !homes[slot].empty())) continue;
         const std::string doubt = listed(hosts) + " have the volume " + source +
                                   ", and Swarm does not know which was used last. ";
-        homes.empty() ? note(service, doubt +
-                                          "Compare them with `kith volume ls` before you "
-                                          "scale it up")
-                      : refuse(service, doubt + "Let it run once, or scale it to 0");
+        // kith would go by its own last use, which may be older than Swarm's.
+        if (used_by_kith)
+          refuse(service, doubt +
+                              "The last use that kith remembers may be outdated. Let it run once, "
+                              "and import it while it runs");
+        else
+          homes.empty() ? note(service, doubt +
+                                            "Compare them with `kith volume ls` before you "
+                                            "scale it up")
+                        : refuse(service, doubt + "Let it run once, or scale it to 0");
         break;
       }
     }
@@ -537,7 +552,7 @@ class Planner {
       service.spec["TaskTemplate"]["Placement"]["Constraints"].push_back(kStoppedConstraint);
     note(service,
          "it has ended, so kith has it as stopped, with the label kith.ended. It runs again when "
-         "you change or start it");
+         "you change or scale it");
   }
 
   void translate(Service& service) {
@@ -576,8 +591,10 @@ class Planner {
     if (const auto node = std::ranges::find(plan_.nodes, host, &Node::host); home.empty())
       home = (node == plan_.nodes.end() ? plan_.nodes.front() : *node).id;
     if (host_of(home) != host)
-      refuse(service, "its data is now on " + host + ". Bring it back with `kith move " +
-                          service.name + "." + std::to_string(slot + 1) + " " + host_of(home) +
+      refuse(service, "its data is now on " + host +
+                          (service.in_kith ? ". Bring" : ". Deploy it in kith again, and bring") +
+                          " it back with `kith move " + service.name + "." +
+                          std::to_string(slot + 1) + " " + host_of(home) +
                           "`, with `--bind` for each of its folders");
   }
 
