@@ -361,8 +361,8 @@ class Importer {
 
   Status take_over() {
     announce(
-        "If this is interrupted, run it again. To go back to Swarm at any time, run `kith import "
-        "swarm --undo`.");
+        "To go back to Swarm at any time, run `kith import swarm --undo`. If the import is "
+        "interrupted, run it again.");
     const bool done = plan_.done;
     const auto mark_all = [&](const std::string& availability, bool as_done) {
       return each_node([&](const Node& node) { return mark_node(node, availability, as_done); });

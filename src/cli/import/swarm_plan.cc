@@ -501,11 +501,10 @@ class Planner {
           refuse(service, doubt +
                               "The last use that kith remembers may be outdated. Let it run once, "
                               "and import it while it runs");
+        else if (homes.empty())
+          note(service, doubt + "Compare them with `kith volume ls` before you scale it up");
         else
-          homes.empty() ? note(service, doubt +
-                                            "Compare them with `kith volume ls` before you "
-                                            "scale it up")
-                        : refuse(service, doubt + "Let it run once, or scale it to 0");
+          refuse(service, doubt + "Let it run once, or scale it to 0");
         break;
       }
     }
