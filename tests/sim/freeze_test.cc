@@ -95,6 +95,9 @@ TEST_CASE("sim: a short lease is not thawed after another holder, even a forgott
   const std::string task = c.engine().running().at(0)->task_id;
   c.world.net().partition({c.first}, 5);
   c.comes_to(c.second);
+  // A bare majority may have granted the lease. Without a renewal, too few would remember it, and
+  // the old term would end only after LeaseAsker::kDoubt.
+  c.world.run_for(renewal_interval(4s) + 100ms);
   c.world.host(c.second).crash();
   SUBCASE("the voters remember") {}
   SUBCASE("they have restarted") {
@@ -105,6 +108,7 @@ TEST_CASE("sim: a short lease is not thawed after another holder, even a forgott
   REQUIRE(c.engine().containers().at(task).fenced);
   c.world.net().heal_all();
   within(c.world, 5s, "it is killed", [&] { return !c.engine().containers().contains(task); });
+  CHECK(c.world.story().find("no majority of its voters confirms its lease") != std::string::npos);
 }
 
 TEST_CASE("sim: a short lease survives restarts of all agents without a freeze") {

@@ -253,8 +253,7 @@ TEST_CASE("sim: each restored replica waits for its own data") {
 TEST_CASE("sim: of two copies the user chooses one, wherever it is deployed from, and that lasts") {
   auto world = with_data(707, kVolume, {1, 2});
   REQUIRE(world->create(0, "stored", 1).result);
-  waits(*world, "stored", 0, "n2 (2.0 kB, last written");
-  CHECK(status_says(*world, 0, "n3 (2.0 kB, last written"));
+  waits(*world, "stored", 0, "there are copies on n2 (2.0 kB) and n3 (4.0 kB)");
   REQUIRE(world->remove(0, "stored").result);
   world->run_for(5s);
   REQUIRE(world->create(1, "stored", 1).result);
