@@ -257,9 +257,10 @@ class Planner {
     const std::vector<uint32_t> slots = slots_of(tasks, record.replicas);
     record.homes.resize(slots.size());
     // A start-first update that has failed leaves a newer task beside the one that runs.
-    Tasks running_last = tasks;
-    std::ranges::stable_partition(running_last,
-                                  [](const Json* task) { return state_of(*task) != "running"; });
+    Tasks running_last;
+    for (const bool running : {false, true})
+      for (const Json* task : tasks)
+        if ((state_of(*task) == "running") == running) running_last.push_back(task);
     for (const Json* task : running_last) {
       // The tasks from before the import say nothing new, and the data may not be theirs.
       if (!has_started(*task) || (service.stage == Stage::kReturning && !is_live(*task))) continue;
