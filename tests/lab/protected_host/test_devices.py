@@ -106,7 +106,8 @@ def the_forecast_of_a_service_knows_which_hosts_have_its_device(lab):
     attach_card(home, first)
     lab.start_agents(timeout=60)
     request = json.dumps([{"Driver": "cdi", "DeviceIDs": ["amd.com/gpu=all"]}])
-    create(first, "films", 1, options=("--label", f"io.kith.device-requests={request}"))
+    # A host on which it has failed to start would refuse it for an hour, also with the card.
+    create(first, "films", 1, options=("--label", f"io.kith.device-requests={request}", "--label", "io.kith.prefer=node.hostname==h1"))
     create(first, "wiki", 1)
 
     def wait_survival(films, reason=""):
