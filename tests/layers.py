@@ -57,7 +57,8 @@ SINGLE |= {("engine", f'#include "overlay/nat/{name}.h"') for name in ("nft_batc
 
 # A core takes (input, now) and returns effects: no sockets, clocks, files, threads, chance of its own.
 # Subfolders count by themselves: engine/docker is a driver.
-CORES = ("gossip", "lease", "membership", "placement", "failover", "engine", "overlay/plan", "report", "state", "projects", "inplace", *UNATTENDED)
+CORES = ("gossip", "lease", "membership", "placement", "failover", "engine", "overlay/plan", "report", "state", "projects",
+         "projects/hosts", "projects/operations", "inplace", *UNATTENDED)
 # All of node/ is a core too. The exception in state/ is the SQLite driver.
 DRIVERS = {"state/persist.cc", "state/persist.h"}
 WORLD = re.compile(r'#include <(uv\.h|thread|mutex|fstream|iostream|random|filesystem|spdlog/.*|sys/socket\.h|unistd\.h)>'

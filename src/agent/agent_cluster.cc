@@ -16,7 +16,7 @@
 #include "api/health/manager_socket.h"
 #include "base/time_text.h"
 #include "overlay/plan/path_peers.h"
-#include "projects/operation.h"
+#include "projects/operations/operation.h"
 
 namespace kith {
 namespace {

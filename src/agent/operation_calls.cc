@@ -9,8 +9,8 @@
 #include "cluster/host_calls.h"
 #include "cluster/port_probe.h"
 #include "cluster/site_probe.h"
-#include "projects/drill_plan.h"
-#include "projects/steps.h"
+#include "projects/operations/drill_plan.h"
+#include "projects/operations/steps.h"
 
 namespace kith {
 namespace {

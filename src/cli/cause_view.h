@@ -7,7 +7,7 @@
 
 #include "base/json.h"
 #include "cli/commands.h"
-#include "projects/protected_host.h"
+#include "projects/hosts/protected_host.h"
 #include "report/answers.h"
 
 namespace kith {

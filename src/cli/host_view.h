@@ -7,7 +7,7 @@
 #include <vector>
 
 #include "cli/commands.h"
-#include "projects/protected_host.h"
+#include "projects/hosts/protected_host.h"
 
 namespace kith {
 

@@ -5,7 +5,7 @@
 
 #include "io/stream.h"
 #include "io/timer.h"
-#include "projects/drill.h"
+#include "projects/operations/drill.h"
 
 namespace kith {
 

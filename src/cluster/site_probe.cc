@@ -7,7 +7,7 @@
 #include <utility>
 
 #include "io/command.h"
-#include "projects/drill.h"
+#include "projects/operations/drill.h"
 #include "state/in_place.h"
 
 namespace kith {

@@ -9,7 +9,7 @@
 #include "base/listed.h"
 #include "base/size_text.h"
 #include "dashboard/shared_answers.h"
-#include "projects/operation.h"
+#include "projects/operations/operation.h"
 #include "projects/owners_words.h"
 #include "state/in_place.h"
 

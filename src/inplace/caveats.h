@@ -1,9 +1,9 @@
 #pragma once
 
-// Finds what a plan warns of: projects/unit_warnings.h.
+// Finds what a plan warns of: projects/hosts/unit_warnings.h.
 
 #include "inplace/effects.h"
-#include "projects/unit_warnings.h"
+#include "projects/hosts/unit_warnings.h"
 
 namespace kith::inplace {
 

@@ -5,7 +5,7 @@
 #include <memory>
 
 #include "inplace/trials.h"
-#include "projects/unit_plan.h"
+#include "projects/hosts/unit_plan.h"
 
 namespace kith::inplace {
 

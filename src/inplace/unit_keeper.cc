@@ -6,7 +6,7 @@
 #include "base/defects.h"
 #include "failover/storage_groups.h"
 #include "inplace/arrival.h"
-#include "projects/operation.h"
+#include "projects/operations/operation.h"
 
 namespace kith::inplace {
 namespace {

@@ -135,7 +135,8 @@ struct AttachDone {
 namespace op {
 struct Call;
 }
-/// An action of an operation (projects/steps.h); answered by Node::answered with its number.
+/// An action of an operation (projects/operations/steps.h); answered by Node::answered with its
+/// number.
 struct OperationCall {
   uint64_t id = 0;
   std::shared_ptr<const op::Call> what;

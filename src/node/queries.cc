@@ -20,7 +20,7 @@
 #include "node/store/replica.h"
 #include "overlay/plan/address_plan.h"
 #include "placement/explain.h"
-#include "projects/unit_request.h"
+#include "projects/hosts/unit_request.h"
 #include "state/ingress.h"
 #include "state/job.h"
 

@@ -3,7 +3,7 @@
 #include <algorithm>
 
 #include "failover/terms.h"
-#include "projects/unit_request.h"
+#include "projects/hosts/unit_request.h"
 #include "state/listed_images.h"
 
 namespace kith {

@@ -1,6 +1,7 @@
-projects_sources = files('device_check.cc', 'drill_plan.cc', 'drill_record.cc', 'lifecycle.cc', 'places.cc', 'project.cc', 'protection.cc', 'protection_checks.cc',
+projects_sources = files('device_check.cc', 'lifecycle.cc', 'owners_words.cc', 'places.cc', 'project.cc', 'protection.cc', 'protection_checks.cc',
   'protection_plan.cc', 'readiness.cc', 'service_view.cc', 'standby_check.cc', 'takeover_checks.cc',
-  'operation.cc', 'operation_report.cc', 'overlap.cc', 'plans.cc', 'runner.cc',
-  'steps_command.cc', 'steps_drill.cc', 'steps_move.cc', 'steps_restore.cc', 'steps_services.cc',
-  'unit_fates.cc', 'unit_follower.cc', 'unit_on_copy.cc', 'unit_plan.cc', 'unit_request.cc', 'unit_status.cc',
-  'unit_warnings.cc', 'owners_words.cc', 'protected_host.cc', 'unit_answer.cc', 'unit_history.cc')
+  'hosts/protected_host.cc', 'hosts/unit_answer.cc', 'hosts/unit_fates.cc', 'hosts/unit_follower.cc', 'hosts/unit_history.cc',
+  'hosts/unit_on_copy.cc', 'hosts/unit_plan.cc', 'hosts/unit_request.cc', 'hosts/unit_status.cc', 'hosts/unit_warnings.cc',
+  'operations/drill_plan.cc', 'operations/drill_record.cc', 'operations/operation.cc', 'operations/operation_report.cc',
+  'operations/overlap.cc', 'operations/plans.cc', 'operations/runner.cc', 'operations/steps_command.cc', 'operations/steps_drill.cc',
+  'operations/steps_move.cc', 'operations/steps_restore.cc', 'operations/steps_services.cc')

@@ -4,7 +4,7 @@
 #include <utility>
 
 #include "failover/policy.h"
-#include "projects/drill_record.h"
+#include "projects/operations/drill_record.h"
 #include "snapshots/definitions.h"
 #include "state/daily_labels.h"
 

@@ -11,7 +11,7 @@
 #include <vector>
 
 #include "failover/input.h"
-#include "projects/overlap.h"
+#include "projects/operations/overlap.h"
 #include "projects/readiness.h"
 #include "report/entries.h"
 #include "state/copier_io.h"

@@ -7,8 +7,8 @@
 
 #include "base/json.h"
 #include "failover/next_step.h"
+#include "projects/hosts/unit_status.h"
 #include "projects/protection_checks.h"
-#include "projects/unit_status.h"
 #include "snapshots/definitions.h"
 
 namespace kith {

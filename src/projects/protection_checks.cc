@@ -8,7 +8,7 @@
 #include "base/listed.h"
 #include "failover/unit_moves.h"
 #include "projects/device_check.h"
-#include "projects/unit_status.h"
+#include "projects/hosts/unit_status.h"
 #include "state/daily_labels.h"
 
 namespace kith {

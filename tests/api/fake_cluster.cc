@@ -4,7 +4,7 @@
 #include <utility>
 
 #include "cluster/cluster_view.h"
-#include "projects/plans.h"
+#include "projects/operations/plans.h"
 #include "state/service_spec.h"
 
 namespace kith::test {

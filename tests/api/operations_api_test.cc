@@ -1,4 +1,4 @@
-#include "projects/plans.h"
+#include "projects/operations/plans.h"
 #include "server_fixture.h"
 
 namespace kith::test::operations_api_test {

@@ -2,7 +2,7 @@
 
 #include "api/storage/volume_list.h"
 #include "base/json.h"
-#include "projects/protected_host.h"
+#include "projects/hosts/protected_host.h"
 #include "scripted_agent.h"
 
 namespace kith::host_commands_test {

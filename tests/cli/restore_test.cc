@@ -1,6 +1,6 @@
 // Which record of an earlier restore `kith snapshot restore` plans on.
 
-#include "projects/operation.h"
+#include "projects/operations/operation.h"
 #include "scripted_agent.h"
 #include "snapshots/restore_record.h"
 

@@ -8,7 +8,7 @@
 #include "dashboard/log_relay.h"
 #include "dashboard/page_json.h"
 #include "dashboard/shared_answers.h"
-#include "projects/unit_plan.h"
+#include "projects/hosts/unit_plan.h"
 
 namespace kith::test {
 namespace {

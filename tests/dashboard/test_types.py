@@ -8,7 +8,7 @@ from pathlib import Path
 SOURCE = Path(__file__).resolve().parents[2] / "src"
 TYPES = SOURCE / "dashboard" / "web" / "types.ts"
 # Their structs have KITH_FIELDS in the .cc file of the same name, and a type in types.ts.
-HEADERS = ("projects/protected_host.h", "api/storage/volume_list.h", "dashboard/host_move.h", "report/answers.h")
+HEADERS = ("projects/hosts/protected_host.h", "api/storage/volume_list.h", "dashboard/host_move.h", "report/answers.h")
 RENAMED = {"FaultAnswer": "Cause", "SymptomAnswer": "Symptom", "EventRow": "ClusterEvent"}
 ONLY_FOR_COMMANDS = {"EventAnswer", "ConflictAnswer", "KeptCopyAnswer"}
 # The other answers are written key by key in these files.
@@ -17,8 +17,8 @@ WRITERS = {
     "HostUsage": ["dashboard/page_json.cc", "dashboard/host_survey.cc"],
     "Unattended Snapshot Schedule Run": ["api/health/unattended.cc", "api/schedules/schedule_status.cc"],
     "Project": ["projects/protection.cc", "api/projects/project_json.cc"],
-    "Drill": ["projects/drill_record.cc"],
-    "Operation": ["projects/operation_report.cc"],
+    "Drill": ["projects/operations/drill_record.cc"],
+    "Operation": ["projects/operations/operation_report.cc"],
     "Writer": ["api/storage/storage_json.cc"],
     "MoveBegun MoveProgress": ["api/storage/copies_api.cc"],
 }

@@ -4,7 +4,7 @@
 
 #include "base/json_path.h"
 #include "failover/part_fates.h"
-#include "projects/unit_follower.h"
+#include "projects/hosts/unit_follower.h"
 
 namespace kith::inplace::standby_verdict_test {
 

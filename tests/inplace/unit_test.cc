@@ -2,7 +2,7 @@
 
 #include "failover/homecoming.h"
 #include "failover/next_step.h"
-#include "projects/unit_plan.h"
+#include "projects/hosts/unit_plan.h"
 
 namespace kith {
 namespace {

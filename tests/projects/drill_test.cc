@@ -4,9 +4,9 @@
 #include "base/json.h"
 #include "cluster/cluster_view.h"
 #include "cluster/port_probe.h"
-#include "projects/drill_plan.h"
-#include "projects/drill_record.h"
-#include "projects/runner.h"
+#include "projects/operations/drill_plan.h"
+#include "projects/operations/drill_record.h"
+#include "projects/operations/runner.h"
 
 namespace kith::drill_test {
 

@@ -1,9 +1,9 @@
-#include "projects/operation.h"
+#include "projects/operations/operation.h"
 
 #include <doctest/doctest.h>
 
 #include "base/json.h"
-#include "projects/overlap.h"
+#include "projects/operations/overlap.h"
 
 namespace kith::operation_test {
 

@@ -1,6 +1,6 @@
 // The verdict on a protected host whose projects have their own fates, and its ways to other hosts.
 
-#include "projects/unit_status.h"
+#include "projects/hosts/unit_status.h"
 
 #include <doctest/doctest.h>
 
@@ -10,14 +10,14 @@
 #include "failover/homecoming.h"
 #include "failover/part_fates.h"
 #include "failover/unit_moves.h"
-#include "projects/drill_plan.h"
+#include "projects/hosts/unit_answer.h"
+#include "projects/hosts/unit_follower.h"
+#include "projects/hosts/unit_history.h"
+#include "projects/hosts/unit_on_copy.h"
+#include "projects/hosts/unit_request.h"
+#include "projects/operations/drill_plan.h"
 #include "projects/owners_words.h"
 #include "projects/protection_checks.h"
-#include "projects/unit_answer.h"
-#include "projects/unit_follower.h"
-#include "projects/unit_history.h"
-#include "projects/unit_on_copy.h"
-#include "projects/unit_request.h"
 #include "state/copy_standing.h"
 #include "state/host_facts.h"
 

@@ -7,7 +7,7 @@
 #include <vector>
 
 #include "fake_calls.h"
-#include "projects/plans.h"
+#include "projects/operations/plans.h"
 
 namespace kith::sim {
 

@@ -7,7 +7,7 @@
 
 #include "fake_copiers.h"
 #include "fake_restores.h"
-#include "projects/steps.h"
+#include "projects/operations/steps.h"
 
 namespace kith::sim {
 

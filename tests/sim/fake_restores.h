@@ -7,7 +7,7 @@
 #include <utility>
 
 #include "fake_copiers.h"
-#include "projects/steps.h"
+#include "projects/operations/steps.h"
 #include "snapshots/restore_plan.h"
 
 namespace kith::sim {

@@ -2,7 +2,7 @@
 
 #include <algorithm>
 
-#include "projects/unit_on_copy.h"
+#include "projects/hosts/unit_on_copy.h"
 
 namespace kith::sim {
 namespace {

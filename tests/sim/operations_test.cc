@@ -12,8 +12,8 @@
 #include "base/json.h"
 #include "fake_crypto.h"
 #include "project_stories.h"
-#include "projects/drill_plan.h"
-#include "projects/drill_record.h"
+#include "projects/operations/drill_plan.h"
+#include "projects/operations/drill_record.h"
 #include "scenario.h"
 
 namespace kith::sim::operations_test {

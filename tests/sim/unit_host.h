@@ -5,7 +5,7 @@
 #include "fake_copiers.h"
 #include "keeper_driver.h"
 #include "node/unit_orders.h"
-#include "projects/unit_follower.h"
+#include "projects/hosts/unit_follower.h"
 
 namespace kith::sim {
 

@@ -6,7 +6,7 @@
 #include "cluster/host_calls.h"
 #include "cluster/survey.h"
 #include "inplace/rehearsal_request.h"
-#include "projects/unit_follower.h"
+#include "projects/hosts/unit_follower.h"
 
 namespace kith {
 

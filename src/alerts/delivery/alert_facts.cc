@@ -10,9 +10,9 @@
 #include "failover/part_fates.h"
 #include "failover/terms.h"
 #include "failover/unit_moves.h"
+#include "projects/hosts/unit_history.h"
 #include "projects/owners_words.h"
 #include "projects/project.h"
-#include "projects/unit_history.h"
 #include "state/protection.h"
 #include "state/unit_service.h"
 

@@ -7,7 +7,7 @@
 #include "base/json.h"
 #include "base/time_text.h"
 #include "cluster/cluster_view.h"
-#include "projects/operation_report.h"
+#include "projects/operations/operation_report.h"
 #include "report/answers.h"
 
 namespace kith {

@@ -10,8 +10,8 @@
 #include "base/json.h"
 #include "cluster/cluster_view.h"
 #include "io/http.h"
-#include "projects/unit_answer.h"
-#include "projects/unit_history.h"
+#include "projects/hosts/unit_answer.h"
+#include "projects/hosts/unit_history.h"
 
 namespace kith {
 namespace {

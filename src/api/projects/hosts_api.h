@@ -6,7 +6,7 @@
 #include "cluster/cluster.h"
 #include "cluster/host_calls.h"
 #include "io/http_proxy.h"
-#include "projects/protected_host.h"
+#include "projects/hosts/protected_host.h"
 
 namespace kith {
 

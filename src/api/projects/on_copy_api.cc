@@ -2,8 +2,8 @@
 
 #include "api/error.h"
 #include "cluster/cluster_view.h"
-#include "projects/unit_on_copy.h"
-#include "projects/unit_plan.h"
+#include "projects/hosts/unit_on_copy.h"
+#include "projects/hosts/unit_plan.h"
 
 namespace kith {
 

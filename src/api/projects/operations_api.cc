@@ -10,9 +10,9 @@
 #include "cluster/cluster_view.h"
 #include "cluster/port_probe.h"
 #include "cluster/site_probe.h"
-#include "projects/drill_plan.h"
-#include "projects/drill_record.h"
-#include "projects/operation_report.h"
+#include "projects/operations/drill_plan.h"
+#include "projects/operations/drill_record.h"
+#include "projects/operations/operation_report.h"
 #include "projects/places.h"
 #include "projects/protection_checks.h"
 

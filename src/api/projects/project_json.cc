@@ -7,8 +7,8 @@
 #include "base/json.h"
 #include "cluster/cluster_storage.h"
 #include "cluster/cluster_view.h"
-#include "projects/drill_record.h"
-#include "projects/operation_report.h"
+#include "projects/operations/drill_record.h"
+#include "projects/operations/operation_report.h"
 #include "projects/protection.h"
 #include "state/in_place.h"
 

@@ -19,8 +19,8 @@
 #include "inplace/gate_script.h"
 #include "io/http.h"
 #include "io/loop.h"
+#include "projects/hosts/unit_request.h"
 #include "projects/owners_words.h"
-#include "projects/unit_request.h"
 #include "state/host_paths.h"
 
 namespace kith {

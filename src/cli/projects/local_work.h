@@ -5,7 +5,7 @@
 #include <string>
 
 #include "cli/client.h"
-#include "projects/steps.h"
+#include "projects/operations/steps.h"
 
 namespace kith {
 

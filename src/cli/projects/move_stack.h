@@ -5,7 +5,7 @@
 
 #include "base/json.h"
 #include "cli/client.h"
-#include "projects/operation.h"
+#include "projects/operations/operation.h"
 
 namespace kith {
 

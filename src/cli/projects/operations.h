@@ -10,7 +10,7 @@
 #include <vector>
 
 #include "cli/client.h"
-#include "projects/operation.h"
+#include "projects/operations/operation.h"
 
 namespace kith {
 

@@ -8,7 +8,7 @@
 #include "base/json.h"
 #include "cli/client.h"
 #include "compose/stack.h"
-#include "projects/operation.h"
+#include "projects/operations/operation.h"
 
 namespace kith {
 

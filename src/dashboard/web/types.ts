@@ -155,7 +155,7 @@ export type Project = {
   unit: string;
 };
 
-// projects/protected_host.h explains the fields of these.
+// projects/hosts/protected_host.h explains the fields of these.
 
 export type ContainerPort = { protocol: string; address: string; published: number; target: number };
 

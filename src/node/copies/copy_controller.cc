@@ -11,7 +11,7 @@
 #include "node/edits/edit_queue.h"
 #include "node/engine_state.h"
 #include "node/self_record.h"
-#include "projects/unit_history.h"
+#include "projects/hosts/unit_history.h"
 #include "state/listed_images.h"
 
 namespace kith {

@@ -5,8 +5,8 @@
 
 #include "base/bytes.h"
 #include "failover/policy.h"
-#include "projects/drill_record.h"
-#include "projects/plans.h"
+#include "projects/operations/drill_record.h"
+#include "projects/operations/plans.h"
 
 namespace kith {
 namespace {

@@ -3,7 +3,7 @@
 // The documents of operations: their own records, and those of drills and restores.
 
 #include "node/edits/edit.h"
-#include "projects/overlap.h"
+#include "projects/operations/overlap.h"
 
 namespace kith {
 

@@ -7,7 +7,7 @@
 #include "node/edits/edit_queue.h"
 #include "node/store/replica.h"
 #include "node/store/work.h"
-#include "projects/unit_history.h"
+#include "projects/hosts/unit_history.h"
 #include "state/in_place.h"
 #include "state/protection.h"
 

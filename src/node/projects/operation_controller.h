@@ -8,7 +8,7 @@
 
 #include "node/controller.h"
 #include "node/edits/edit.h"
-#include "projects/runner.h"
+#include "projects/operations/runner.h"
 
 namespace kith {
 

@@ -4,7 +4,7 @@
 #include <string>
 #include <variant>
 
-#include "projects/plans.h"
+#include "projects/operations/plans.h"
 
 namespace kith::op {
 

@@ -1,4 +1,4 @@
-#include "projects/unit_warnings.h"
+#include "projects/hosts/unit_warnings.h"
 
 #include <map>
 

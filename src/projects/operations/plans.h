@@ -5,7 +5,7 @@
 #include <string>
 #include <vector>
 
-#include "projects/steps.h"
+#include "projects/operations/steps.h"
 
 namespace kith::op {
 

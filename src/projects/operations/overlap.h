@@ -7,7 +7,7 @@
 #include <string>
 #include <vector>
 
-#include "projects/operation.h"
+#include "projects/operations/operation.h"
 #include "report/entries.h"
 #include "state/action_record.h"
 

@@ -7,8 +7,8 @@
 #include <string>
 #include <vector>
 
+#include "projects/hosts/protected_host.h"
 #include "projects/project.h"
-#include "projects/protected_host.h"
 
 namespace kith {
 

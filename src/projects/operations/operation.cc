@@ -1,9 +1,9 @@
-#include "projects/operation.h"
+#include "projects/operations/operation.h"
 
 #include <algorithm>
 #include <array>
 
-#include "projects/drill_record.h"
+#include "projects/operations/drill_record.h"
 #include "snapshots/restore_json.h"
 
 namespace kith {

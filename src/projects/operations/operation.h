@@ -11,7 +11,7 @@
 #include <string_view>
 #include <vector>
 
-#include "projects/drill.h"
+#include "projects/operations/drill.h"
 #include "snapshots/restore_record.h"
 
 namespace kith {

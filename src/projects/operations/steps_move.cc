@@ -4,8 +4,8 @@
 
 #include "base/json_path.h"
 #include "base/size_text.h"
+#include "projects/operations/steps.h"
 #include "projects/places.h"
-#include "projects/steps.h"
 
 namespace kith::op {
 namespace {

@@ -8,10 +8,10 @@
 #include <string>
 #include <vector>
 
+#include "projects/hosts/unit_warnings.h"
 #include "projects/project.h"
 #include "projects/standby_check.h"
 #include "projects/takeover_checks.h"
-#include "projects/unit_warnings.h"
 #include "state/in_place.h"
 
 namespace kith {

@@ -1,12 +1,12 @@
-#include "projects/unit_on_copy.h"
+#include "projects/hosts/unit_on_copy.h"
 
 #include <algorithm>
 #include <cassert>
 
 #include "base/json.h"
 #include "failover/copy_sets.h"
-#include "projects/unit_fates.h"
-#include "projects/unit_status.h"
+#include "projects/hosts/unit_fates.h"
+#include "projects/hosts/unit_status.h"
 
 namespace kith {
 namespace {

@@ -1,4 +1,4 @@
-#include "projects/unit_history.h"
+#include "projects/hosts/unit_history.h"
 
 #include <algorithm>
 

@@ -1,6 +1,6 @@
 #pragma once
 
-#include "projects/unit_request.h"
+#include "projects/hosts/unit_request.h"
 
 namespace kith {
 

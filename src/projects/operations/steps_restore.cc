@@ -6,10 +6,10 @@
 
 #include "base/json_path.h"
 #include "base/shell_word.h"
+#include "projects/hosts/unit_status.h"
 #include "projects/lifecycle.h"
+#include "projects/operations/plans.h"
 #include "projects/places.h"
-#include "projects/plans.h"
-#include "projects/unit_status.h"
 #include "snapshots/definitions.h"
 #include "state/daily_labels.h"
 #include "state/data_jobs.h"

@@ -3,8 +3,8 @@
 #include <algorithm>
 #include <sstream>
 
-#include "projects/drill_record.h"
-#include "projects/steps.h"
+#include "projects/operations/drill_record.h"
+#include "projects/operations/steps.h"
 #include "state/file_bundle.h"
 
 namespace kith::op {

@@ -1,4 +1,4 @@
-#include "projects/unit_request.h"
+#include "projects/hosts/unit_request.h"
 
 #include <algorithm>
 
@@ -9,8 +9,8 @@
 #include "failover/homecoming.h"
 #include "failover/part_fates.h"
 #include "failover/policy.h"
+#include "projects/hosts/unit_fates.h"
 #include "projects/protection_checks.h"
-#include "projects/unit_fates.h"
 #include "state/host_facts.h"
 
 namespace kith {

@@ -1,4 +1,4 @@
-#include "projects/protected_host.h"
+#include "projects/hosts/protected_host.h"
 
 #include "base/json_fields.h"
 

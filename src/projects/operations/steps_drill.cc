@@ -5,8 +5,8 @@
 
 #include "base/size_text.h"
 #include "failover/policy.h"
-#include "projects/drill_plan.h"
-#include "projects/steps.h"
+#include "projects/operations/drill_plan.h"
+#include "projects/operations/steps.h"
 
 namespace kith::op {
 namespace {

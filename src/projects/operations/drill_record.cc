@@ -1,4 +1,4 @@
-#include "projects/drill_record.h"
+#include "projects/operations/drill_record.h"
 
 #include <algorithm>
 #include <array>

@@ -3,11 +3,11 @@
 #include <algorithm>
 
 #include "base/json.h"
-#include "projects/drill_plan.h"
+#include "projects/hosts/unit_status.h"
 #include "projects/lifecycle.h"
+#include "projects/operations/drill_plan.h"
+#include "projects/operations/steps.h"
 #include "projects/protection.h"
-#include "projects/steps.h"
-#include "projects/unit_status.h"
 #include "snapshots/definitions.h"
 
 namespace kith::op {

@@ -1,4 +1,4 @@
-#include "projects/unit_answer.h"
+#include "projects/hosts/unit_answer.h"
 
 #include <algorithm>
 #include <array>
@@ -10,11 +10,11 @@
 #include "failover/homecoming.h"
 #include "failover/part_fates.h"
 #include "failover/unit_moves.h"
-#include "projects/operation_report.h"
+#include "projects/hosts/unit_fates.h"
+#include "projects/hosts/unit_history.h"
+#include "projects/hosts/unit_status.h"
+#include "projects/operations/operation_report.h"
 #include "projects/owners_words.h"
-#include "projects/unit_fates.h"
-#include "projects/unit_history.h"
-#include "projects/unit_status.h"
 
 namespace kith {
 namespace {

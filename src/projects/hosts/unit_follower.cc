@@ -1,4 +1,4 @@
-#include "projects/unit_follower.h"
+#include "projects/hosts/unit_follower.h"
 
 #include <algorithm>
 

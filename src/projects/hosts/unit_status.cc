@@ -1,12 +1,12 @@
-#include "projects/unit_status.h"
+#include "projects/hosts/unit_status.h"
 
 #include <algorithm>
 
 #include "failover/homecoming.h"
 #include "failover/part_fates.h"
 #include "failover/unit_moves.h"
-#include "projects/unit_fates.h"
-#include "projects/unit_plan.h"
+#include "projects/hosts/unit_fates.h"
+#include "projects/hosts/unit_plan.h"
 #include "state/host_facts.h"
 
 namespace kith {

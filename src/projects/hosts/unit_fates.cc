@@ -1,4 +1,4 @@
-#include "projects/unit_fates.h"
+#include "projects/hosts/unit_fates.h"
 
 #include <algorithm>
 #include <array>

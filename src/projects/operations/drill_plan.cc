@@ -1,12 +1,12 @@
-#include "projects/drill_plan.h"
+#include "projects/operations/drill_plan.h"
 
 #include <algorithm>
 
 #include "base/listed.h"
 #include "failover/policy.h"
 #include "failover/unit_moves.h"
+#include "projects/hosts/unit_status.h"
 #include "projects/protection_checks.h"
-#include "projects/unit_status.h"
 #include "state/network_options.h"
 
 namespace kith {

@@ -1,12 +1,12 @@
-#include "projects/overlap.h"
+#include "projects/operations/overlap.h"
 
 #include <algorithm>
 #include <array>
 #include <tuple>
 #include <utility>
 
-#include "projects/drill_record.h"
-#include "projects/plans.h"
+#include "projects/operations/drill_record.h"
+#include "projects/operations/plans.h"
 
 namespace kith {
 namespace {

@@ -1,4 +1,4 @@
-#include "projects/plans.h"
+#include "projects/operations/plans.h"
 
 #include <algorithm>
 #include <cassert>

@@ -1,4 +1,4 @@
-#include "projects/runner.h"
+#include "projects/operations/runner.h"
 
 #include <algorithm>
 #include <cassert>

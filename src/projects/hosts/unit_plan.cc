@@ -1,4 +1,4 @@
-#include "projects/unit_plan.h"
+#include "projects/hosts/unit_plan.h"
 
 #include <algorithm>
 #include <tuple>

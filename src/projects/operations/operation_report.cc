@@ -1,4 +1,4 @@
-#include "projects/operation_report.h"
+#include "projects/operations/operation_report.h"
 
 #include <algorithm>
 
