@@ -13,11 +13,11 @@
 
 #include "base/listed.h"
 #include "base/size_text.h"
+#include "volumes/copier/checkpoint/local_image.h"
 #include "volumes/copier/kept.h"
-#include "volumes/copier/local_image.h"
 #include "volumes/copier/places.h"
-#include "volumes/copier/round_log.h"
-#include "volumes/copier/standby.h"
+#include "volumes/copier/receive/round_log.h"
+#include "volumes/copier/receive/standby.h"
 #include "volumes/long_paths.h"
 #include "volumes/tree/file_moves.h"
 

@@ -27,7 +27,7 @@ Instant next_beat(Instant now, Duration every) {
   return every == Duration{} ? now : now + every - now.time_since_epoch() % every;
 }
 
-/// As in volumes/copier/sender.cc. True: it is the only one.
+/// As in volumes/copier/send/sender.cc. True: it is the only one.
 std::set<std::pair<std::vector<StorageItem>, bool>> connections_of(const SendOrder& order) {
   if (order.parts.empty()) return {{order.items, true}};
   std::set<std::pair<std::vector<StorageItem>, bool>> out;

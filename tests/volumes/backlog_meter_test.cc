@@ -1,4 +1,4 @@
-#include "volumes/copier/backlog_meter.h"
+#include "volumes/copier/send/backlog_meter.h"
 
 #include <doctest/doctest.h>
 

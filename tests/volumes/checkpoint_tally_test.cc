@@ -1,4 +1,4 @@
-#include "volumes/copier/checkpoint_tally.h"
+#include "volumes/copier/checkpoint/checkpoint_tally.h"
 
 #include <doctest/doctest.h>
 #include <unistd.h>

@@ -4,9 +4,9 @@
 #include <sys/mount.h>
 
 #include "counter.h"
-#include "volumes/copier/busy_files.h"
-#include "volumes/copier/checkpoint_store.h"
-#include "volumes/copier/checkpoint_view.h"
+#include "volumes/copier/checkpoint/busy_files.h"
+#include "volumes/copier/checkpoint/checkpoint_store.h"
+#include "volumes/copier/checkpoint/checkpoint_view.h"
 #include "volumes/copier/jobs.h"
 
 namespace kith::volumes::checkpoint_view_test {

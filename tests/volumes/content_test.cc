@@ -9,11 +9,11 @@
 #include "../skip.h"
 #include "counter.h"
 #include "io/loop.h"
-#include "volumes/copier/earlier.h"
-#include "volumes/copier/item_watch.h"
 #include "volumes/copier/jobs.h"
 #include "volumes/copier/kept.h"
-#include "volumes/copier/pacing.h"
+#include "volumes/copier/receive/earlier.h"
+#include "volumes/copier/send/item_watch.h"
+#include "volumes/copier/send/pacing.h"
 #include "volumes/tree/pass_plan.h"
 
 namespace kith::volumes::content_test {

@@ -15,8 +15,8 @@
 
 #include "io/loop.h"
 #include "volumes/copier/jobs.h"
-#include "volumes/copier/receiver.h"
-#include "volumes/copier/sender.h"
+#include "volumes/copier/receive/receiver.h"
+#include "volumes/copier/send/sender.h"
 #include "volumes/copier/startup.h"
 
 namespace kith::volumes {

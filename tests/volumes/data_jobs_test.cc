@@ -14,9 +14,9 @@
 
 #include "../skip.h"
 #include "counter.h"
-#include "volumes/copier/checkpoint_store.h"
+#include "volumes/copier/checkpoint/checkpoint_store.h"
+#include "volumes/copier/checkpoint/local_image.h"
 #include "volumes/copier/jobs.h"
-#include "volumes/copier/local_image.h"
 #include "volumes/tree/file_moves.h"
 #include "volumes/tree/instant_image.h"
 

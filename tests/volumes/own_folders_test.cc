@@ -10,7 +10,7 @@
 #include "state/in_place.h"
 #include "volumes/copier/content.h"
 #include "volumes/copier/jobs.h"
-#include "volumes/copier/preparation.h"
+#include "volumes/copier/receive/preparation.h"
 
 namespace kith::volumes::own_folders_test {
 

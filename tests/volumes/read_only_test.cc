@@ -1,6 +1,6 @@
 // Folders and files that containers only read stay in place on the home while it is the standby.
 
-#include "volumes/copier/read_only.h"
+#include "volumes/copier/receive/read_only.h"
 
 #include <doctest/doctest.h>
 #include <unistd.h>
@@ -12,7 +12,7 @@
 #include "copiers.h"
 #include "io/standby_marker.h"
 #include "volumes/copier/jobs.h"
-#include "volumes/copier/standby.h"
+#include "volumes/copier/receive/standby.h"
 #include "volumes/tree/imager.h"
 
 namespace kith::volumes::read_only_test {

@@ -4,7 +4,7 @@
 
 #include "../skip.h"
 #include "copiers.h"
-#include "volumes/copier/standby.h"
+#include "volumes/copier/receive/standby.h"
 #include "volumes/copier/startup.h"
 #include "volumes/tree/new_pages.h"
 

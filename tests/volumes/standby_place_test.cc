@@ -11,7 +11,7 @@
 #include "io/standby_marker.h"
 #include "volumes/copier/installation.h"
 #include "volumes/copier/jobs.h"
-#include "volumes/copier/preparation.h"
+#include "volumes/copier/receive/preparation.h"
 #include "volumes/trusted_path.h"
 
 namespace kith::volumes::standby_place_test {

@@ -11,7 +11,7 @@
 #include "copiers.h"
 #include "io/loop.h"
 #include "volumes/copier/jobs.h"
-#include "volumes/copier/standby.h"
+#include "volumes/copier/receive/standby.h"
 #include "volumes/copier/startup.h"
 #include "volumes/tree/journal.h"
 

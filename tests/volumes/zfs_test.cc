@@ -3,7 +3,7 @@
 #include <doctest/doctest.h>
 
 #include "counter.h"
-#include "volumes/copier/standby.h"
+#include "volumes/copier/receive/standby.h"
 
 namespace kith::volumes::zfs_test {
 namespace {

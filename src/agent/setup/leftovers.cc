@@ -15,7 +15,7 @@
 #include "overlay/vxlan/engine_networks.h"
 #include "snapshots/restic/restic.h"
 #include "state/in_place.h"
-#include "volumes/copier/checkpoint_store.h"
+#include "volumes/copier/checkpoint/checkpoint_store.h"
 #include "volumes/copier/places.h"
 
 namespace kith::setup {

@@ -7,7 +7,7 @@
 
 #include "io/loop.h"
 #include "state/damaged_copy.h"
-#include "volumes/copier/standby.h"
+#include "volumes/copier/receive/standby.h"
 #include "volumes/tree/file_moves.h"
 #include "volumes/tree/file_reader.h"
 #include "volumes/tree/journal.h"

@@ -7,7 +7,7 @@
 #include <vector>
 
 #include "state/lineage.h"
-#include "volumes/copier/swap.h"
+#include "volumes/copier/restore/swap.h"
 
 namespace kith::volumes {
 

@@ -2,7 +2,7 @@
 
 #include "io/loop.h"
 #include "volumes/copier/content.h"
-#include "volumes/copier/read_only.h"
+#include "volumes/copier/receive/read_only.h"
 #include "volumes/tree/instant_image.h"
 
 namespace kith::volumes {

@@ -1,8 +1,8 @@
 #include "volumes/copier/startup.h"
 
-#include "volumes/copier/checkpoint_store.h"
-#include "volumes/copier/replacements.h"
-#include "volumes/copier/standby.h"
+#include "volumes/copier/checkpoint/checkpoint_store.h"
+#include "volumes/copier/receive/standby.h"
+#include "volumes/copier/restore/replacements.h"
 #include "volumes/tree/journal.h"
 
 namespace kith::volumes {

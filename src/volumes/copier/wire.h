@@ -6,7 +6,7 @@
 
 #include "gossip/channel.h"
 #include "volumes/copier/messages.h"
-#include "volumes/copier/send_window.h"
+#include "volumes/copier/send/send_window.h"
 #include "volumes/copier/session.h"
 #include "volumes/tree/files.h"
 #include "volumes/tree/ops.h"

@@ -5,7 +5,7 @@
 #include <algorithm>
 
 #include "io/loop.h"
-#include "volumes/copier/checkpoint_store.h"
+#include "volumes/copier/checkpoint/checkpoint_store.h"
 
 namespace kith::volumes {
 namespace {
