@@ -134,7 +134,6 @@ class Swim {
   [[nodiscard]] unsigned health_multiplier() const { return health_.multiplier(); }
   /// Most members vanished at once: rather it is I who am cut off. Act on deaths with care.
   [[nodiscard]] bool isolated() const { return isolation_.isolated(); }
-  [[nodiscard]] Instant isolated_since() const { return isolation_.since(); }
   /// False while this node holds itself down for flapping.
   [[nodiscard]] bool ready_allowed(Instant now) const { return flaps_.ready_allowed(now); }
   /// Counted within the window.

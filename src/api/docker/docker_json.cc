@@ -370,10 +370,6 @@ std::string task_json(const TaskRecord& task, std::span<const ServiceEntry> serv
   return dump(task_object(task, templates, by_id(networks)));
 }
 
-std::string swarm_info_json(const StatusReport& status, std::span<const NodeEntry> nodes) {
-  return dump(swarm_object(status, nodes));
-}
-
 std::string swarm_json(const StatusReport& status) {
   constexpr const char* kNoTokens = "kith has no join tokens; hosts join with the cluster key";
   Json out = cluster_object(status);

@@ -36,9 +36,6 @@ struct ServiceView {
 [[nodiscard]] std::string task_json(const TaskRecord& task, std::span<const ServiceEntry> services,
                                     std::span<const NetworkEntry> networks = {});
 
-/// The `Swarm` part of /info.
-[[nodiscard]] std::string swarm_info_json(const StatusReport& status,
-                                          std::span<const NodeEntry> nodes);
 /// GET /swarm: what ansible and Portainer read of it.
 [[nodiscard]] std::string swarm_json(const StatusReport& status);
 
