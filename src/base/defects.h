@@ -56,6 +56,16 @@ enum class Defect : uint8_t {
   kUnseenProjectDropped,   ///< the keeper takes a project that it cannot see for removed
   kAbsentProjectRemoved,   ///< ... removes the containers of a project that the unit does not list
   kOneHoldsAll,            ///< ... starts no project while one is held
+  kReaderSharesFate,       ///< a read-only mount joins two projects' parts
+  kParentTakesItems,       ///< a parent folder replaces the items inside it
+  kOwnFilesIgnored,        ///< a standby's folder counts as empty if it holds a copy
+  kRestoreTakesAllMounts,  ///< a restore also replaces what the project only reads
+  kLeftVolumesPrunable,    ///< nothing keeps a prune from the volumes of a left project
+  kHomeWaitsForLeft,       ///< the way home waits for a project that waits for the way home
+  kOnCopyUnchecked,        ///< a start on the copy gives up data without the rehearsal
+  kRemovedVolumeReturns,   ///< the way home brings back a volume that its owner has removed
+  kNewHomeTakesAll,        ///< a new home's own projects join without a question
+  kRemovedWitnessCounts,   ///< two hosts keep the lease after their witness was removed
 
   // Of leases: tests/models finds these.
   kLeaseTimedFromReply,        ///< it begins when the majority has answered

@@ -103,6 +103,16 @@ std::vector<DefectCase> all() {
       {Defect::kUnseenProjectDropped, "unseen-project-dropped", "unit", life()},
       {Defect::kAbsentProjectRemoved, "absent-project-removed", "unit", life()},
       {Defect::kOneHoldsAll, "one-holds-all", "unit", life()},
+      {Defect::kReaderSharesFate, "reader-shares-fate", "unit", life()},
+      {Defect::kParentTakesItems, "parent-takes-items", "unit", life()},
+      {Defect::kOwnFilesIgnored, "own-files-ignored", "unit", life()},
+      {Defect::kRestoreTakesAllMounts, "restore-takes-all-mounts", "unit", life()},
+      {Defect::kLeftVolumesPrunable, "left-volumes-prunable", "unit", life()},
+      {Defect::kHomeWaitsForLeft, "home-waits-for-left", "unit", life()},
+      {Defect::kOnCopyUnchecked, "on-copy-unchecked", "unit", life()},
+      {Defect::kRemovedVolumeReturns, "removed-volume-returns", "unit", life()},
+      {Defect::kNewHomeTakesAll, "new-home-takes-all", "unit", life()},
+      {Defect::kRemovedWitnessCounts, "removed-witness-counts", "unit", life()},
   };
 }
 
