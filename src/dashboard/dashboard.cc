@@ -15,6 +15,7 @@
 #include "dashboard/page_json.h"
 #include "dashboard/shared_answers.h"
 #include "state/in_place.h"
+#include "state/unit_service.h"
 
 namespace kith {
 namespace {
@@ -59,9 +60,8 @@ void send_asset(const ExchangePtr& exchange, std::string_view name) {
 
 bool is_protected_container(const Cluster& cluster, const std::string& name) {
   for (const ServiceEntry& service : cluster.services())
-    if (const auto unit = host_unit_in(service.doc.spec.labels))
-      for (const auto& entry : unit->projects)
-        if (entry.second.containers.contains(name)) return true;
+    for (const auto& entry : unit_or_empty(service.doc.spec).projects)
+      if (entry.second.containers.contains(name)) return true;
   return false;
 }
 

@@ -11,6 +11,7 @@
 #include "state/network_doc.h"
 #include "state/protection.h"
 #include "state/records.h"
+#include "state/unit_service.h"
 
 namespace kith {
 namespace {
@@ -37,7 +38,7 @@ class DefinitionPicker {
     for (const DataRef& ref : spec.data) used_.insert(ref.id);
     for (const NetworkRef& ref : spec.networks) used_.insert(ref.target);
     if (!spec.ports.empty()) used_.emplace(kIngressId);
-    std::vector<ImagePin> pins = unit_pins(spec.labels);
+    std::vector<ImagePin> pins = unit_pins(unit_or_empty(spec));
     if (const auto pin = image_pin_of(doc->spec_json)) pins.push_back(*pin);
     for (const ImagePin& pin : pins)
       if (pin.built && std::ranges::count(out_.builds, pin.key, &ImagePin::key) == 0)

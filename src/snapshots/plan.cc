@@ -115,7 +115,7 @@ class SnapshotPlanner {
       if (service.doc->id == doc.id)
         for (const StorageNeed& need : service.needs->items) add_need(service, need);
     add_anonymous(doc);
-    if (const auto unit = host_unit_in(doc.spec.labels)) add_unit(doc, *unit);
+    if (doc.spec.unit) add_unit(doc, *doc.spec.unit);
   }
 
   /// Empty if it is to be stored.

@@ -281,9 +281,8 @@ class DefinitionFitter {
 
   /// The owner's present choices stay, and so do the projects that are not restored.
   [[nodiscard]] std::string fit_unit(const ServiceDoc& old, const HostUnit& then) const {
-    const auto present = now_.services.contains(old.name)
-                             ? host_unit_in(now_.services.at(old.name).spec.labels)
-                             : std::nullopt;
+    const auto present =
+        now_.services.contains(old.name) ? now_.services.at(old.name).spec.unit : nullptr;
     HostUnit unit = present ? *present : choices_of(then);
     const bool goes_on = keeps_running(old);
     const std::vector<StorageItem> before = unit.items();
@@ -318,9 +317,9 @@ class DefinitionFitter {
   }
 
   Status fit_service(const ServiceDoc& old) {
-    const auto unit = host_unit_in(old.spec.labels);
-    auto json = with_protection(unit ? fit_unit(old, *unit) : fit_spec(fit_pull_policy(old)),
-                                protection_ ? &*protection_ : nullptr, site_.witnessed);
+    auto json = with_protection(
+        old.spec.unit ? fit_unit(old, *old.spec.unit) : fit_spec(fit_pull_policy(old)),
+        protection_ ? &*protection_ : nullptr, site_.witnessed);
     auto spec = json ? parse_service_spec(*json) : fail(json.error());
     if (!spec) return fail(spec.error());
     ServiceDoc& doc = out_.services.emplace_back(base_of(old));

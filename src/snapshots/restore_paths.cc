@@ -7,6 +7,7 @@
 #include "base/suggest.h"
 #include "state/host_paths.h"
 #include "state/in_place.h"
+#include "state/unit_service.h"
 
 namespace kith {
 namespace {
@@ -93,10 +94,10 @@ std::set<std::string> in_project_folders(const RestoreSource& source, const std:
   std::set<std::string> out;
   if (typed.empty() || typed.starts_with('/')) return out;
   for (const auto& [service_name, service] : source.definitions.services)
-    if (const auto unit = host_unit_in(service.spec.labels))
-      for (const auto& [name, project] : unit->projects)
-        if (!project.folder.empty() && source.has_project(*unit, name))
-          out.insert(project.folder + "/" + typed);
+    for (const HostUnit& unit = unit_or_empty(service.spec);
+         const auto& [name, project] : unit.projects)
+      if (!project.folder.empty() && source.has_project(unit, name))
+        out.insert(project.folder + "/" + typed);
   return out;
 }
 

@@ -443,7 +443,7 @@ class RestorePlanner {
   }
 
   void describe(const ServiceDoc& service) {
-    if (const auto unit = host_unit_in(service.spec.labels)) return describe(*unit);
+    if (service.spec.unit) return describe(*service.spec.unit);
     const auto present = site_.definitions.services.find(service.name);
     const bool created = present == site_.definitions.services.end();
     const std::string image = pinned_image_text(service);
@@ -503,7 +503,7 @@ std::vector<ImagePin> RestoreSource::pins() const {
   std::vector<ImagePin> out;
   for (const auto& [name, service] : definitions.services) {
     std::vector<ImagePin> own;
-    const HostUnit unit = unit_or_empty(service.spec);
+    const HostUnit& unit = unit_or_empty(service.spec);
     for (const auto& [member, project] : unit.projects)
       for (const UnitImage& image : project.images)
         if (has_project(unit, member) && std::ranges::count(own, image.key, &ImagePin::key) == 0)

@@ -77,8 +77,7 @@ ImagePin UnitImage::lasting_pin() const {
   return out;
 }
 
-std::vector<ImagePin> unit_pins(const std::map<std::string, std::string>& labels) {
-  const HostUnit unit = host_unit_in(labels).value_or(HostUnit{});
+std::vector<ImagePin> unit_pins(const HostUnit& unit) {
   std::vector<ImagePin> out;
   for (const auto& [name, project] : unit.projects)
     for (const UnitImage& image : project.images)

@@ -156,11 +156,11 @@ struct HostUnit {
 
 [[nodiscard]] std::string unit_name_of(std::string_view host);
 [[nodiscard]] std::string to_json(const HostUnit& unit);
-/// From a service's labels. Nothing also if a name in it could not be part of a path.
+/// For ServiceSpec::unit. Nothing also if a name in it could not be part of a path.
 [[nodiscard]] std::optional<HostUnit> host_unit_in(
     const std::map<std::string, std::string>& labels);
 /// The `lasting_pin` of each image of that unit.
-[[nodiscard]] std::vector<ImagePin> unit_pins(const std::map<std::string, std::string>& labels);
+[[nodiscard]] std::vector<ImagePin> unit_pins(const HostUnit& unit);
 [[nodiscard]] bool is_unit_project_name(std::string_view name);
 [[nodiscard]] bool is_site_name(std::string_view name);
 

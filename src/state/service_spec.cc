@@ -456,6 +456,8 @@ Result<ServiceSpec> parse_service_spec(std::string_view json) {
   read_dependencies(spec);
   spec.prefer = label_entries(spec, kPreferLabel);
   spec.apart = label_entries(spec, kApartLabel);
+  if (auto unit = host_unit_in(spec.labels))
+    spec.unit = std::make_shared<const HostUnit>(std::move(*unit));
   read_stop_timeout(spec);
   read_schedule(container, spec);
   read_network_options(root, spec);

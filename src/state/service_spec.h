@@ -3,6 +3,7 @@
 #include <compare>
 #include <cstdint>
 #include <map>
+#include <memory>
 #include <optional>
 #include <set>
 #include <string>
@@ -127,6 +128,8 @@ struct ScheduleLabels {
   std::string timeout;
 };
 
+struct HostUnit;
+
 /// The part of Docker's ServiceSpec that kith acts upon. The JSON itself is stored whole beside
 /// it, so that what kith does not know survives.
 struct ServiceSpec {
@@ -168,6 +171,8 @@ struct ServiceSpec {
   ScheduleLabels schedule = {};
   std::vector<std::string> prefer = {};  ///< the constraints of io.kith.prefer, as written
   std::vector<std::string> apart = {};   ///< the services of io.kith.apart, as written
+  /// The label io.kith.in-place. Null without it, and if it is unreadable.
+  std::shared_ptr<const HostUnit> unit = {};
 };
 
 constexpr uint32_t kMaxReplicas = 10'000;

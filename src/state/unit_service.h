@@ -12,14 +12,15 @@ namespace kith {
   return spec.labels.contains(kInPlaceLabel);
 }
 
-/// It parses the label. Prefer the service's CopyPolicy where there is one.
-[[nodiscard]] inline HostUnit unit_or_empty(const ServiceSpec& spec) {
-  return host_unit_in(spec.labels).value_or(HostUnit{});
-}
-
-[[nodiscard]] inline const HostUnit& unit_or_empty(const CopyPolicy& policy) {
+[[nodiscard]] inline const HostUnit& unit_or_empty(const HostUnit* unit) {
   static const HostUnit kEmpty;
-  return policy.unit ? *policy.unit : kEmpty;
+  return unit != nullptr ? *unit : kEmpty;
+}
+[[nodiscard]] inline const HostUnit& unit_or_empty(const ServiceSpec& spec) {
+  return unit_or_empty(spec.unit.get());
+}
+[[nodiscard]] inline const HostUnit& unit_or_empty(const CopyPolicy& policy) {
+  return unit_or_empty(policy.unit.get());
 }
 
 }  // namespace kith

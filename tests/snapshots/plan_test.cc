@@ -118,7 +118,7 @@ TEST_CASE_FIXTURE(Project, "plan: a project that is left or held is a gap in its
   HostUnit unit{.name = "host-h1", .anchored = true};
   for (const std::string name : {"blog", "shop"})
     unit.projects[name].items = {{StorageItem::Kind::kPath, "/" + name}};
-  add(unit.service(), {}).spec.labels[kInPlaceLabel] = to_json(unit);
+  add(unit.service(), {}).spec.unit = std::make_shared<const HostUnit>(unit);
   CopySet& set =
       places.copy_sets.emplace_back(CopySet{CopySet::Phase::kServing, {{unit.service(), 1, {}}}});
   set.primary = nodes[0].id;
@@ -146,7 +146,7 @@ TEST_CASE_FIXTURE(Project, "plan: a host's snapshot names all that is not protec
   unit.skipped = {"test"};
   unit.excluded = {"/dev/ttyUSB0", "/srv/films", "blog_cache"};
   unit.shares = {"/mnt/nfs"};
-  add(unit.service(), {}).spec.labels[kInPlaceLabel] = to_json(unit);
+  add(unit.service(), {}).spec.unit = std::make_shared<const HostUnit>(unit);
   places.copy_sets.emplace_back(CopySet{CopySet::Phase::kServing, {{unit.service(), 1, {}}}})
       .primary = nodes[0].id;
   CHECK(plan_snapshot(view).left_out ==
@@ -167,7 +167,7 @@ TEST_CASE_FIXTURE(Project, "plan: the home stores the data of a project that sta
       .folder = "/house",
       .items = {path("/house"), path("/house/db"), path("/films"), path("/srv/blog/feed")},
       .read_only = {path("/films")}};
-  add(unit.service(), {}).spec.labels[kInPlaceLabel] = to_json(unit);
+  add(unit.service(), {}).spec.unit = std::make_shared<const HostUnit>(unit);
   CopySet& set =
       places.copy_sets.emplace_back(CopySet{CopySet::Phase::kServing, {{unit.service(), 1, {}}}});
   set.policy.unit = std::make_shared<const HostUnit>(unit);

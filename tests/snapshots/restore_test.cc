@@ -115,7 +115,7 @@ struct HostScene : Scene {
   }
   HostUnit restored() const {
     const auto all = fit_definitions(record, source.without_spared(record), site);
-    return host_unit_in(all.value().services.at(0).spec.labels).value();
+    return *all.value().services.at(0).spec.unit;
   }
 };
 

@@ -17,9 +17,9 @@ using UnitPhase = UnitTasks::Task::Phase;
 constexpr Duration kUnitWatch = std::chrono::milliseconds(500);
 constexpr Duration kUntilKilled = std::chrono::milliseconds(20);
 
-std::optional<HostUnit> unit_in_spec(const std::string& spec_json) {
-  if (spec_json.find(kInPlaceLabel) == std::string::npos) return std::nullopt;
-  return host_unit_in(parse_service_spec(spec_json).value_or(ServiceSpec{}).labels);
+std::shared_ptr<const HostUnit> unit_in_spec(const std::string& spec_json) {
+  if (spec_json.find(kInPlaceLabel) == std::string::npos) return nullptr;
+  return parse_service_spec(spec_json).value_or(ServiceSpec{}).unit;
 }
 
 }  // namespace
@@ -71,7 +71,7 @@ bool UnitTasks::run(const HostCommand& command) {
   if (const auto* start = std::get_if<StartTask>(&command)) {
     const auto unit = unit_in_spec(start->spec_json);
     if (unit) begin(unit->name, *start);
-    return unit.has_value();
+    return unit != nullptr;
   }
   if (const auto* image = std::get_if<PrepareImage>(&command)) {
     if (!unit_in_spec(image->spec_json)) return false;

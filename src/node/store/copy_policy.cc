@@ -78,15 +78,12 @@ Result<CopyPolicy> copy_policy(const ServiceDoc& doc, const std::vector<StorageN
     if (count == spec.labels.end())
       return bad_label(label, value, "has no effect without io.kith.volume-copies=2");
   }
-  if (is_unit(spec)) {
-    auto unit = host_unit_in(spec.labels);
-    if (!unit || unit->service() != doc.name || policy.count < 2 || spec.replicas > 1 ||
-        !spec.mounts.empty())
-      return fail(ErrorCode::kInvalid,
-                  "a service with the label io.kith.in-place stands for a protected host. Change "
-                  "it with `kith protect --all`, or end it with `kith eject --all`");
-    policy.unit = std::make_shared<const HostUnit>(std::move(*unit));
-  }
+  if (is_unit(spec) && (!spec.unit || spec.unit->service() != doc.name || policy.count < 2 ||
+                        spec.replicas > 1 || !spec.mounts.empty()))
+    return fail(ErrorCode::kInvalid,
+                "a service with the label io.kith.in-place stands for a protected host. Change "
+                "it with `kith protect --all`, or end it with `kith eject --all`");
+  policy.unit = spec.unit;
   if (policy.count < 2) return policy;
   const auto refuse = [&](const std::string& why) {
     return bad_label(kCopiesLabel, count->second, why);

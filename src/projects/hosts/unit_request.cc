@@ -533,13 +533,11 @@ std::vector<StorageItem> items_on_standbys(const Project& host, const ClusterVie
 }
 
 bool have_same_choices(const ServiceSpec& one, const ServiceSpec& other) {
-  const auto first = host_unit_in(one.labels);
-  const auto second = first ? host_unit_in(other.labels) : std::nullopt;
   const auto choices = [](const HostUnit& unit, const ServiceSpec& spec) {
     return std::tie(unit.all, unit.stay, unit.return_after, unit.chosen, unit.skipped,
                     unit.excluded, spec.floating, spec.failover);
   };
-  return second && choices(*first, one) == choices(*second, other);
+  return one.unit && other.unit && choices(*one.unit, one) == choices(*other.unit, other);
 }
 
 NodeId last_holder(const std::string& unit,

@@ -189,8 +189,7 @@ ProjectStatus member_status(const Project& host, const std::string& name, Projec
 }  // namespace
 
 const HostUnit& unit_or_empty(const Project& project) {
-  static const HostUnit kEmpty;
-  return project.unit != nullptr ? *project.unit : kEmpty;
+  return unit_or_empty(project.unit);
 }
 
 bool is_outage(const Objection& objection) {

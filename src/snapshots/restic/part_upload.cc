@@ -14,6 +14,7 @@
 #include "snapshots/exclusions.h"
 #include "snapshots/restic/snapshot_state.h"
 #include "state/in_place.h"
+#include "state/unit_service.h"
 
 namespace kith {
 namespace {
@@ -258,20 +259,18 @@ void PartUpload::describe(const Checkpoint& checkpoint) {
   // A first checkpoint can take hours, in which the project may have been restored or removed.
   const SnapshotPlan plan = snapshot_plan(cluster_, order_.run.project, repository_);
   if (!plan.obstacle.empty()) return give_up(plan.obstacle);
-  for (const ServiceEntry& service : snapshot_services(cluster_, order_.run.project))
-    if (const auto unit = host_unit_in(service.doc.spec.labels)) {
-      for (const auto& [name, project] : unit->projects) {
-        const auto stored =
-            std::ranges::count(checkpoint.trees, unit->definition(name), &DataTree::item);
-        (stored == 0 ? lacks_ : has_).insert(name);
-      }
-      for (const auto& behind : unit->behind_data) {
-        const auto is_its = [&](const DataTree& one) {
-          return behind.second.has_data_in(one.item);
-        };
-        (std::ranges::any_of(checkpoint.trees, is_its) ? has_ : lacks_).insert(behind.first);
-      }
+  for (const ServiceEntry& service : snapshot_services(cluster_, order_.run.project)) {
+    const HostUnit& unit = unit_or_empty(service.doc.spec);
+    for (const auto& [name, project] : unit.projects) {
+      const auto stored =
+          std::ranges::count(checkpoint.trees, unit.definition(name), &DataTree::item);
+      (stored == 0 ? lacks_ : has_).insert(name);
     }
+    for (const auto& behind : unit.behind_data) {
+      const auto is_its = [&](const DataTree& one) { return behind.second.has_data_in(one.item); };
+      (std::ranges::any_of(checkpoint.trees, is_its) ? has_ : lacks_).insert(behind.first);
+    }
+  }
   // After `docker compose down -v` and `up`, the order names volumes that are gone.
   if (!lacks_.empty() && !checkpoint.gaps.empty() && !plan.parts.empty() &&
       plan.parts.front().items != planned_)
@@ -315,12 +314,10 @@ void PartUpload::export_builds() {
         if (saved.error().code != ErrorCode::kNotFound) return give_up("cannot save " + why);
         contents_.left_out.push_back(why);
         order_.gaps = true;
-        for (const ServiceEntry& service : snapshot_services(cluster_, order_.run.project)) {
-          const HostUnit unit = host_unit_in(service.doc.spec.labels).value_or(HostUnit{});
-          for (const auto& [name, project] : unit.projects)
+        for (const ServiceEntry& service : snapshot_services(cluster_, order_.run.project))
+          for (const auto& [name, project] : unit_or_empty(service.doc.spec).projects)
             if (std::ranges::count(project.images, builds.back().key, &UnitImage::key) != 0)
               lacks_.insert(name);
-        }
         builds.pop_back();
         export_builds();
       });

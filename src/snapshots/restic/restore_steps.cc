@@ -50,10 +50,12 @@ std::vector<ImageRequest> images_for(const NodeView& host, const FittedDefinitio
   std::vector<ImageRequest> out;
   for (const ServiceDoc& service : fitted.services) {
     // A project that is left on another host may have an image that no other host can give.
-    if (is_unit(service.spec))
+    if (is_unit(service.spec)) {
       for (ImagePin& pin : source.pins()) out.push_back({std::move(pin)});
+      continue;
+    }
     const auto request = image_request_of(service.spec_json);
-    if (!request || is_unit(service.spec) || service.storage.origin != host.id ||
+    if (!request || service.storage.origin != host.id ||
         !request->pin.applies_to(platform_text(host.engine.os, host.engine.architecture)))
       continue;
     if (std::ranges::count(source.parts.front().images, request->pin.key) != 0 ||
@@ -197,7 +199,7 @@ class RestoreSteps::Impl {
     Json members = Json::object();
     for (const auto& [name, service] : call.source->definitions.services) {
       services.push_back(name);
-      const HostUnit unit = unit_or_empty(service.spec);
+      const HostUnit& unit = unit_or_empty(service.spec);
       members.update(members_json(unit));
       for (const auto& [member, project] : unit.projects)
         if (call.record.undoes.empty() && !call.source->has_project(unit, member))
@@ -368,7 +370,7 @@ class RestoreSteps::Impl {
     if (!call.record.member.empty() || !snapshot_services(cluster_, call.record.project).empty())
       return out;
     for (const auto& [name, service] : call.source->definitions.services) {
-      const HostUnit unit = unit_or_empty(service.spec);
+      const HostUnit& unit = unit_or_empty(service.spec);
       for (const auto& [member, project] : unit.projects)
         if (call.source->has_project(unit, member)) out[member] = project;
     }
