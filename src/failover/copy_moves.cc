@@ -112,7 +112,7 @@ class MovePlanner {
                                     : MoveOutlook{};
     DiscardedWrites out;
     for (const auto& [item, host] : newest_copies()) {
-      if (host == to_ || is_definition(item) || covers(outlook.staying, item)) continue;
+      if (host == to_ || covers(outlook.staying, item)) continue;
       newer[host].push_back(item.text());
       out.items.push_back(item);
     }
@@ -140,7 +140,8 @@ class MovePlanner {
         if (need.data && unit.uses(need) && !hosts_.shared(*unit.service, need.item) &&
             contains(hosts_.holders(*unit.service, need.item), from_))
           out[need.item] = *from_;
-    for (const StorageItem& item : set_ == nullptr ? std::vector<StorageItem>{} : set_->items) {
+    for (const StorageItem& item :
+         set_ == nullptr ? std::vector<StorageItem>{} : set_->user_items()) {
       const auto copy_on = [&](uint32_t host) -> const Copy* {
         const CopiesDoc* doc = hosts_[host].copies;
         const PublishedCopy* record = doc == nullptr ? nullptr : doc->find(item);

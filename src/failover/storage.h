@@ -175,6 +175,7 @@ struct CopySet {
   [[nodiscard]] std::vector<StorageItem> lead() const {
     return has_fates() ? std::vector{policy.unit->anchor()} : items;
   }
+  [[nodiscard]] std::vector<StorageItem> user_items() const { return kith::user_items(items); }
   /// Null without fates, and for the anchor.
   [[nodiscard]] const PartFate* fate_of(const StorageItem& item) const;
   [[nodiscard]] bool has(const SlotKey& slot) const;

@@ -4,6 +4,7 @@
 #include <set>
 
 #include "snapshots/json.h"
+#include "state/in_place.h"
 
 namespace kith {
 namespace {
@@ -131,6 +132,12 @@ std::string snapshot_path(const StorageItem& item) {
 
 std::string snapshot_image_path(std::string_view key) {
   return "images/" + escaped_name(key) + ".tar";
+}
+
+std::vector<DataTree> PartContents::user_trees() const {
+  std::vector<DataTree> out = trees;
+  std::erase_if(out, [](const DataTree& tree) { return is_definition(tree.item); });
+  return out;
 }
 
 std::string to_json(const PartContents& contents) {

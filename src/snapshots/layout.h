@@ -44,6 +44,9 @@ struct PartContents {
   std::vector<std::string> images = {};     ///< keys
   std::vector<std::string> left_out = {};   ///< what the project mounts and no part has, and why
   std::vector<StorageItem> read_only = {};  ///< of `trees`: no service of the project writes them
+
+  /// Without the definitions of a protected host.
+  [[nodiscard]] std::vector<DataTree> user_trees() const;
 };
 [[nodiscard]] std::string to_json(const PartContents& contents);
 [[nodiscard]] Result<PartContents> part_contents_from_json(std::string_view json);

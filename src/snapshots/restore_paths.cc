@@ -33,8 +33,7 @@ std::string stored_top(const DataTree& tree) {
 std::set<std::string> top_paths(const RestoreSource& source) {
   std::set<std::string> out;
   for (const PartContents& part : source.parts)
-    for (const DataTree& tree : part.trees)
-      if (!is_definition(tree.item)) out.insert(tree.item.name);
+    for (const DataTree& tree : part.user_trees()) out.insert(tree.item.name);
   for (const auto& [path, file] : project_files_in(source).files)
     if (file.kind == ProjectFile::Kind::kFile) out.insert(path);
   return out;
@@ -153,8 +152,9 @@ Result<std::string> resolve_path(const RestoreSource& source, const std::string&
 RestoreSource only_path(RestoreSource source, const std::string& path) {
   bool found = false;
   for (PartContents& part : source.parts) {
+    part.trees = part.user_trees();
     std::erase_if(part.trees, [&](const DataTree& tree) {
-      return is_definition(tree.item) || tidy_path(path) != path ||
+      return tidy_path(path) != path ||
              !(tree.file ? path == tree.item.name : path_within(path, tree.item.name));
     });
     for (DataTree& tree : part.trees) {

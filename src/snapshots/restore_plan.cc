@@ -372,8 +372,8 @@ class RestorePlanner {
     if (const NodeView* old = site_.node(part.from);
         old != nullptr && !takes_data(*old) && !contents.trees.empty())
       fitted_.notes.insert(part.from + " is down, so the data goes to " + (*host)->name);
-    for (const DataTree& tree : contents.trees) {
-      if (is_definition(tree.item) || !out_.record.path.empty()) continue;
+    for (const DataTree& tree : contents.user_trees()) {
+      if (!out_.record.path.empty()) continue;
       const auto slot = std::ranges::find(contents.anonymous, tree.item.name, &SlotVolume::name);
       out_.lines.push_back("~ " +
                            (slot == contents.anonymous.end() ? tree.item.text()

@@ -86,6 +86,26 @@ std::vector<ImagePin> unit_pins(const HostUnit& unit) {
   return out;
 }
 
+std::vector<StorageItem> user_items(std::vector<StorageItem> items) {
+  std::erase_if(items, is_definition);
+  return items;
+}
+
+std::vector<StorageItem> project_definitions(std::vector<StorageItem> items) {
+  std::erase_if(items, [](const auto& item) { return !is_definition(item) || is_anchor(item); });
+  return items;
+}
+
+std::string project_defined_by(const StorageItem& definition) {
+  return definition.name.substr(definition.name.find('.') + 1);
+}
+
+std::vector<std::string> projects_defined_in(const std::vector<StorageItem>& items) {
+  std::vector<std::string> out;
+  for (const StorageItem& one : project_definitions(items)) out.push_back(project_defined_by(one));
+  return out;
+}
+
 bool lies_in(const StorageItem& inner, const StorageItem& outer) {
   return inner.kind == outer.kind && path_within(inner.name, outer.name);
 }

@@ -170,6 +170,12 @@ struct HostUnit {
 [[nodiscard]] inline bool is_anchor(const StorageItem& item) {
   return is_definition(item) && item.name.find('.') + 1 == item.name.size();
 }
+/// Without kith's own: the definitions and the anchor.
+[[nodiscard]] std::vector<StorageItem> user_items(std::vector<StorageItem> items);
+/// The definitions among them, without the anchor.
+[[nodiscard]] std::vector<StorageItem> project_definitions(std::vector<StorageItem> items);
+[[nodiscard]] std::string project_defined_by(const StorageItem& definition);
+[[nodiscard]] std::vector<std::string> projects_defined_in(const std::vector<StorageItem>& items);
 [[nodiscard]] bool lies_in(const StorageItem& inner, const StorageItem& outer);
 /// Without those that lie in another.
 [[nodiscard]] std::vector<StorageItem> outermost(const std::set<StorageItem>& items);

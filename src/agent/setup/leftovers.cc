@@ -44,11 +44,6 @@ std::vector<std::string> names_in_folder(const std::string& folder) {
   return out;
 }
 
-/// Of a definition. Empty for the anchor.
-std::string project_defined_by(const StorageItem& item) {
-  return item.name.substr(item.name.find('.') + 1);
-}
-
 /// The copy of a folder lies in a hidden folder of its own.
 std::string hiding_place(const std::string& standby) {
   const std::string outer = volumes::parent_of(standby);
@@ -136,16 +131,14 @@ class LeftoverSearch {
   /// Data is of little use without the containers that wrote it, so they stay while any does.
   void add_definitions() {
     std::vector<StorageItem> items;
-    std::vector<std::string> projects;
     std::string why = keeps_standby_ && elsewhere_ != nullptr ? "standby copies stay too" : "";
-    for (const auto& [item, copy] : state_.copies) {
-      if (copy.role != CopyRole::kStandby || !is_definition(item)) continue;
-      items.push_back(item);
-      if (is_anchor(item)) continue;
-      projects.push_back(project_defined_by(item));
-      if (elsewhere_ != nullptr && why.empty()) why = elsewhere_->why_needed(item, copy, 0, {});
-    }
+    for (const auto& [item, copy] : state_.copies)
+      if (copy.role == CopyRole::kStandby && is_definition(item)) items.push_back(item);
     if (items.empty()) return;
+    for (const StorageItem& item : project_definitions(items))
+      if (elsewhere_ != nullptr && why.empty())
+        why = elsewhere_->why_needed(item, state_.copies.at(item), 0, {});
+    const std::vector<std::string> projects = projects_defined_in(items);
     Leftover& one = out_.emplace_back(
         Leftover{"the settings and environment variables of the containers of " +
                      (projects.empty() ? "another host" : listed(projects)) + ", in " +

@@ -119,7 +119,6 @@ void add_copies(ClusterCopies& copies, const Names& names, const Survey::Outcome
                            doc->name, silent == survey.silent.end() ? "" : silent->second,
                            false,     {Presence::kData}};
     for (const auto& [item, record] : doc->copies) {
-      if (is_anchor(item)) continue;
       const auto same = [&, &name = item](const VolumeCopy& copy) {
         return copy.item == name && copy.node == there.node;
       };
@@ -147,7 +146,6 @@ void add_copies(ClusterCopies& copies, const Names& names, const Survey::Outcome
       }
     }
     for (const KeptCopy& kept : doc->kept) {
-      if (is_anchor(kept.item)) continue;
       VolumeCopy& copy = out.emplace_back(there);
       copy.item = {kept.item.kind, kept.name()};
       copy.role = "kept";
@@ -228,8 +226,10 @@ std::vector<VolumeCopy> volume_copies(Cluster& cluster, const Survey::Outcome& s
                        !names.contains(node),
                        {kept.presence}});
   }
-  std::erase_if(out, [](const VolumeCopy& copy) { return is_anchor(copy.item); });
   add_copies(storage.copies(), names, survey, out);
+  std::erase_if(out, [](const VolumeCopy& copy) {
+    return is_anchor(copy.kept ? copy.kept->item : copy.item);
+  });
   const auto users = storage.users();
   for (VolumeCopy& copy : out) {
     copy.projects = projects_with(copy.kept ? copy.kept->item : copy.item, storage.copies().plan());

@@ -23,10 +23,9 @@ bool has_fresh(const UnitFiles& files, const std::string& project) {
 Result<std::vector<uint64_t>> read_clearances(const std::vector<StorageItem>& items,
                                               const std::optional<NodeId>& peer) {
   std::vector<uint64_t> serials;
-  for (const StorageItem& item : items) {
-    if (!is_definition(item) || is_anchor(item)) continue;
+  for (const StorageItem& item : project_definitions(items)) {
     const UnitFiles files = UnitFiles::of(item);
-    const std::string project = item.name.substr(item.name.find('.') + 1);
+    const std::string project = project_defined_by(item);
     // In this order: the agent withdraws a clearance before it takes a container off that list.
     const bool fresh = has_fresh(files, project);
     const auto clearance = clearance_from_json(read_file(files.clearance(item)).value_or(""));
@@ -42,11 +41,10 @@ Result<std::vector<uint64_t>> read_clearances(const std::vector<StorageItem>& it
 
 std::vector<std::string> clearance_files(const std::vector<StorageItem>& items) {
   std::vector<std::string> paths;
-  for (const StorageItem& item : items)
-    if (is_definition(item) && !is_anchor(item)) {
-      const UnitFiles files = UnitFiles::of(item);
-      paths.insert(paths.end(), {files.fresh, files.clearance(item)});
-    }
+  for (const StorageItem& item : project_definitions(items)) {
+    const UnitFiles files = UnitFiles::of(item);
+    paths.insert(paths.end(), {files.fresh, files.clearance(item)});
+  }
   return paths;
 }
 

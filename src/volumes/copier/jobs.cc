@@ -117,14 +117,10 @@ void unmark_dropped(CopyHost& host, const CopyJob& job) {
 
 /// Names the data, the host and, for a protected host, the projects.
 std::string why_not_promotable(const Copies& all, const CopyJob& job) {
-  std::vector<std::string> projects;
+  const std::vector<std::string> projects = projects_defined_in(job.items);
   std::vector<std::string> data;
   std::vector<std::string> lacking;
-  for (const StorageItem& item : job.items) {
-    if (is_definition(item)) {
-      if (!is_anchor(item)) projects.push_back(item.name.substr(item.name.find('.') + 1));
-      continue;
-    }
+  for (const StorageItem& item : user_items(job.items)) {
     data.push_back(item.text());
     if (!all.contains(item) || !all.at(item).whole()) lacking.push_back(item.text());
   }

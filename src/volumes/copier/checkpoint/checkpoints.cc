@@ -124,11 +124,9 @@ class Checkpointer {
   Status check_clearances() {
     const Items all = items();
     Status out;
-    for (const StorageItem& definition : all) {
-      if (!is_definition(definition)) continue;
-      Items carried = all;
-      std::erase_if(carried,
-                    [&](const auto& one) { return is_definition(one) && one != definition; });
+    for (const StorageItem& definition : project_definitions(all)) {
+      Items carried = user_items(all);
+      carried.push_back(definition);
       if (const auto cleared = read_clearances(carried, std::nullopt); !cleared)
         out = blame(definition, fail(cleared.error()));
     }
@@ -484,9 +482,7 @@ void leave_out_part(DataJob& job, const StorageItem& item, const std::string& wh
   const auto part = std::ranges::find_if(
       job.parts, [&](const Items& one) { return std::ranges::count(one, item) != 0; });
   const Items items = part == job.parts.end() ? Items{item} : *part;
-  std::vector<std::string> projects;
-  for (const StorageItem& one : items)
-    if (is_definition(one)) projects.push_back(one.name.substr(one.name.find('.') + 1));
+  const std::vector<std::string> projects = projects_defined_in(items);
   const std::string subject = projects.empty() ? item.text() : listed(projects);
   lacks.gaps.push_back(subject + ": " + why);
   for (const StorageItem& one : items) {
