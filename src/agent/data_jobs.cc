@@ -116,9 +116,9 @@ void DataJobs::checkpoint(const CheckpointOrder& order,
     if (order.excluded.contains(item)) job.trees.back().excluded = order.excluded.at(item);
     job.expected[item] = expectation(item);
   }
-  for (const CopySet* set : sets_of(order.items))
-    if (set->policy.unit && std::ranges::any_of(order.items, is_definition))
-      for (const UnitPart& part : set->policy.unit->parts())
+  if (std::ranges::any_of(order.items, is_definition))
+    for (const CopySet* set : sets_of(order.items))
+      for (const UnitPart& part : unit_or_empty(set->policy).parts())
         if (!part.projects.empty()) job.parts.push_back(part.items);
   const auto running = checkpoints_.insert(checkpoints_.end(), order);
   if (!poll_.active()) poll_.start(kDataPoll);

@@ -197,9 +197,7 @@ class MovePlanner {
   }
 
   /// What a host needs whole, to take the group over.
-  std::vector<StorageItem> lead() const {
-    return set_ != nullptr && set_->has_fates() ? set_->lead() : items_;
-  }
+  std::vector<StorageItem> lead() const { return set_ == nullptr ? items_ : set_->lead(items_); }
 
   bool replicated() const {
     return set_ != nullptr && !set_->items.empty() && !set_->primary.none();

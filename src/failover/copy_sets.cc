@@ -261,15 +261,10 @@ class CopyPlanner {
     return record == nullptr || record->copy.rank.decisions < set_.record.copy.restored;
   }
 
-  /// Those whose claims say which host is the primary.
-  std::vector<StorageItem> deciding_items() const {
-    return set_.has_fates() ? set_.lead() : set_.all_items();
-  }
-
   /// The hosts that claim each item. An earlier primary may still claim one that joins.
   std::map<StorageItem, StorageHosts::Set> claimants() const {
     std::map<StorageItem, StorageHosts::Set> out;
-    for (const StorageItem& item : deciding_items())
+    for (const StorageItem& item : set_.deciding_items())
       if (!joins(item))
         out[item] = hosts_.where([&](uint32_t host) { return claim_of(host, item) != nullptr; });
     return out;
@@ -330,7 +325,7 @@ class CopyPlanner {
     set_.record = *winners.begin()->second;
     for (auto& [node, state] : set_.record.standbys)
       if (lacks_restore(hosts_.find(node))) state = StandbyState::kCopying;
-    for (const StorageItem& item : deciding_items())
+    for (const StorageItem& item : set_.deciding_items())
       if (const PublishedCopy* claim = claim_of(*primary_, item))
         set_.outranks = std::max(set_.outranks, claim->copy.rank.decisions);
     const Copy& own = set_.record.copy;
@@ -507,8 +502,8 @@ class CopyPlanner {
     set_.heir = heir;
     set_.how = how;
     const bool chosen = how == Succession::kChoice;
-    set_.inherits = set_.has_fates() && (chosen || how == Succession::kFailover)
-                        ? inherited_items(hosts_, *hosts_.find(heir), chosen, set_)
+    set_.inherits = chosen || how == Succession::kFailover
+                        ? inherited_items(hosts_, *hosts_.find(heir), chosen, set_, items)
                         : std::move(items);
   }
 

@@ -6,6 +6,7 @@
 
 #include "failover/part_fates.h"
 #include "failover/terms.h"
+#include "state/unit_service.h"
 
 namespace kith {
 namespace {
@@ -127,7 +128,7 @@ Step raise_rank(const CopySet& set, const LocalFacts& facts, const CopyRank& ran
       return facts.own(item) == nullptr || facts.own(item)->role != CopyRole::kPrimary;
     });
   // From the rival's side a part looks left if it has gained an item here, but it is of this turn.
-  if (const Copy* anchor = set.has_fates() ? facts.own(set.lead().front()) : nullptr)
+  if (const Copy* anchor = set.elsewhere.empty() ? nullptr : facts.own(set.lead().front()))
     for (const StorageItem& item : set.elsewhere)
       if (const Copy* copy = facts.own(item); copy != nullptr && copy->role == CopyRole::kPrimary &&
                                               copy->rank.generation >= anchor->rank.generation)
@@ -173,10 +174,9 @@ Step give_way(const CopySet& set, const LocalFacts& facts) {
       std::cmp_greater_equal(std::ranges::count_if(set.record.standbys, current) + 1,
                              set.policy.count);
   CopyJob deleted{.kind = CopyJob::Kind::kSetAside, .items = {}};
-  if (set.policy.unit)
-    for (const StorageItem& item : set.policy.unit->deleted)
-      if (facts.own(item) != nullptr && facts.own(item)->role != CopyRole::kStandby)
-        deleted.items.push_back(item);
+  for (const StorageItem& item : unit_or_empty(set.policy).deleted)
+    if (facts.own(item) != nullptr && facts.own(item)->role != CopyRole::kStandby)
+      deleted.items.push_back(item);
   CopyJob retire{.kind = CopyJob::Kind::kRetire, .items = {}};
   CopyJob discard{.kind = CopyJob::Kind::kDiscard, .items = {}};
   for (const StorageItem& item : set.items) {
@@ -244,7 +244,7 @@ const CopyLink* link_to(const CopierFacts& facts, const CopySet& set, const Node
 const CopyLink* part_link(const CopierFacts& facts, const CopySet& set, const NodeId& peer,
                           const StorageItem* item) {
   if (!set.has_fates()) return link_to(facts, set, peer);
-  const StorageItem wanted = item == nullptr ? set.policy.unit->anchor() : *item;
+  const StorageItem wanted = item == nullptr ? set.lead().front() : *item;
   const auto at = std::ranges::find_if(facts.links, [&](const CopyLink& link) {
     return link.peer == peer && link.part && std::ranges::binary_search(link.items, wanted);
   });

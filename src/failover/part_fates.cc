@@ -297,11 +297,12 @@ void find_fates(const StorageHosts& hosts, std::optional<uint32_t> primary, cons
 }
 
 std::vector<StorageItem> inherited_items(const StorageHosts& hosts, uint32_t heir, bool chosen,
-                                         const CopySet& set) {
+                                         const CopySet& set,
+                                         const std::vector<StorageItem>& whole) {
   const auto primary = hosts.find(set.primary);
-  if (!primary || heir == *primary) return set.items;
+  if (!primary || heir == *primary) return whole;
   const bool any_age = chosen && !is_recent(state_in(&set.record, hosts[heir].id));
-  std::vector<StorageItem> out = set.lead();
+  std::vector<StorageItem> out = set.lead(whole);
   for (const PartFate& part : set.fates)
     if (part.state != PartState::kLeft && judge_copy(set, part, hosts[*primary].copies, hosts[heir],
                                                      any_age) == PartState::kProtected)

@@ -18,10 +18,11 @@ using ClaimOf = std::function<const PublishedCopy*(uint32_t host, const StorageI
 void find_fates(const StorageHosts& hosts, std::optional<uint32_t> primary, const ClaimOf& claim_of,
                 CopySet& set);
 
-/// The anchor, and the parts that the host takes over without their primary's help. `chosen`: by a
-/// user, who accepts copies that are as old as the anchor's.
+/// The lead of `whole`, and the parts that the host takes over without their primary's help.
+/// `chosen`: by a user, who accepts copies that are as old as the anchor's.
 [[nodiscard]] std::vector<StorageItem> inherited_items(const StorageHosts& hosts, uint32_t heir,
-                                                       bool chosen, const CopySet& set);
+                                                       bool chosen, const CopySet& set,
+                                                       const std::vector<StorageItem>& whole);
 
 // A project's entry in CopiesDoc::unfit is a refusal or kNoVerdict. It has none once it is
 // accepted.

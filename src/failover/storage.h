@@ -171,10 +171,14 @@ struct CopySet {
 
   [[nodiscard]] bool consistent() const;
   [[nodiscard]] bool has_fates() const { return policy.unit && policy.unit->has_fates(); }
-  /// The items without which no host takes the set over: the anchor of a unit, or else all.
-  [[nodiscard]] std::vector<StorageItem> lead() const {
-    return has_fates() ? std::vector{policy.unit->anchor()} : items;
+  /// The part without which no host takes `whole` over: the anchor. A set without fates is one
+  /// part.
+  [[nodiscard]] std::vector<StorageItem> lead(const std::vector<StorageItem>& whole) const {
+    return has_fates() ? std::vector{policy.unit->anchor()} : whole;
   }
+  [[nodiscard]] std::vector<StorageItem> lead() const { return lead(items); }
+  /// Those whose claims say which host is the primary, also during a move.
+  [[nodiscard]] std::vector<StorageItem> deciding_items() const { return lead(all_items()); }
   [[nodiscard]] std::vector<StorageItem> user_items() const { return kith::user_items(items); }
   /// Null without fates, and for the anchor.
   [[nodiscard]] const PartFate* fate_of(const StorageItem& item) const;

@@ -26,8 +26,9 @@ MoveOutlook move_outlook(const StorageView& view, const CopySet& set, const Node
   const auto target = hosts.find(to);
   if (!target || set.fates.empty()) return {};
   const CopiesDoc* theirs = hosts[*target].copies;
-  const std::vector<StorageItem> taken =
-      mode == TransferDoc::Mode::kPromote ? inherited_items(hosts, *target, true, set) : set.items;
+  const std::vector<StorageItem> taken = mode == TransferDoc::Mode::kPromote
+                                             ? inherited_items(hosts, *target, true, set, set.items)
+                                             : set.items;
   const bool hands_over = mode == TransferDoc::Mode::kCarry && to != set.primary;
   MoveOutlook out;
   for (const PartFate& part : set.fates) {

@@ -426,7 +426,7 @@ TEST_CASE_FIXTURE(Home, "unit moves: an image that does not arrive stops a move,
   const auto fails_over = [&] {
     const StorageView hosts = storage();
     const StorageHosts all(hosts);
-    return inherited_items(all, *all.find(kNas), false, set) == set.items;
+    return inherited_items(all, *all.find(kNas), false, set, set.items) == set.items;
   };
   std::string& verdict = docs[kNas].unfit[unit->definition("mail")];
   verdict = refusal_entry(kImageRefusal, "nas cannot fetch image i");

@@ -208,7 +208,7 @@ bool CopyController::all_primary(const std::vector<StorageItem>& items) const {
 
 std::optional<Duration> CopyController::own_lag(const CopySet& set, Now at) const {
   std::optional<Duration> out;
-  for (const StorageItem& item : set.has_fates() ? set.lead() : set.all_items())
+  for (const StorageItem& item : set.deciding_items())
     out = std::max(out, own_copy_lag(facts_, item, at));
   return out;
 }
@@ -494,7 +494,7 @@ void CopyController::follow(const CopySet& set, Part& part, CopyOrders& orders) 
     // A link without an order ends, and the next one reads both copies in full.
     const bool claimed = !moves_from(set, self) || set.all_items() == set.items ||
                          part.claimed_for == set.transfer->decisions;
-    if (set.heir.none() && claimed && all_primary(set.has_fates() ? set.lead() : set.all_items()))
+    if (set.heir.none() && claimed && all_primary(set.deciding_items()))
       part.role->add_orders(set, orders);
     return;
   }
