@@ -316,6 +316,11 @@ bool is_home_of(const CopySet& set, const NodeId& node, const std::string& name)
          (set.policy.unit->origin == node || set.policy.unit->name == unit_name_of(name));
 }
 
+std::vector<StorageItem> at_own_path(const CopySet& set, const NodeId& node,
+                                     const std::string& name) {
+  return is_home_of(set, node, name) ? set.policy.unit->read_only() : std::vector<StorageItem>{};
+}
+
 const std::vector<StorageItem>& PartFate::items_of(const std::string& project) const {
   for (const ConsistencyGroup& group : groups)
     if (group.projects.contains(project)) return group.items;

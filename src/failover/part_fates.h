@@ -63,4 +63,9 @@ constexpr const char* kImageRefusal = "image_unavailable";
 /// Whether the set has fates, and they are the projects of that host. A reinstall changes its ID.
 [[nodiscard]] bool is_home_of(const CopySet& set, const NodeId& node, const std::string& name);
 
+/// The items whose copies stay at their own paths on that host: the home's own programs go on using
+/// what containers only read.
+[[nodiscard]] std::vector<StorageItem> at_own_path(const CopySet& set, const NodeId& node,
+                                                   const std::string& name);
+
 }  // namespace kith

@@ -3,6 +3,7 @@
 #include <algorithm>
 
 #include "failover/part_fates.h"
+#include "state/listed_images.h"
 
 namespace kith {
 namespace {
@@ -94,6 +95,34 @@ std::string part_name(const PartFate& part) {
   if (names.empty())
     for (const StorageItem& item : part.items) names.push_back(item.name);
   return listed(names);
+}
+
+bool is_protected_folder(const StorageItem& item, const NodeId& node, const StoragePlan& plan) {
+  return item.kind == StorageItem::Kind::kPath && !is_definition(item) &&
+         std::ranges::any_of(plan.copy_sets, [&](const CopySet& set) {
+           if (!set.policy.unit) return false;
+           return std::ranges::binary_search(set.elsewhere, item)
+                      ? set.fate_of(item)->host == node
+                      : set.primary == node && std::ranges::binary_search(set.items, item);
+         });
+}
+
+bool lags_behind_unit(const CopySet& set, const NodeId& node) {
+  const auto own = set.record.standbys.find(node);
+  const auto stays = [&](const PartFate& part) { return !part.follows_to.contains(node); };
+  return set.policy.unit && own != set.record.standbys.end() &&
+         (own->second != StandbyState::kCurrent || !set.policy.unit->joining.empty() ||
+          set.phase != CopySet::Phase::kServing || std::ranges::any_of(set.fates, stays));
+}
+
+std::vector<std::string> outdated_projects(const CopySet& set, const NodeInfo* heir) {
+  const auto is_there = [&](const UnitImage& image) { return lists_image(heir, image.key); };
+  std::vector<std::string> out;
+  for (const auto& [name, project] : set.policy.unit->projects)
+    if (std::ranges::binary_search(set.inherits, set.policy.unit->definition(name)) &&
+        !std::ranges::all_of(project.images, is_there))
+      out.push_back(name);
+  return out;
 }
 
 }  // namespace kith

@@ -1,6 +1,6 @@
 #pragma once
 
-// What a change of hosts means for each project of a unit. All of it is empty without fates.
+// What a change of hosts means for each project of a unit.
 
 #include <map>
 #include <set>
@@ -28,6 +28,8 @@ struct MoveOutlook {
 
 /// The projects that do not run on the primary, or on its heir once that has taken over.
 [[nodiscard]] std::vector<std::string> left_projects(const CopySet& set);
+/// Those that the heir of a unit takes over without their newest images. `heir`: may be null.
+[[nodiscard]] std::vector<std::string> outdated_projects(const CopySet& set, const NodeInfo* heir);
 /// `a and b were left behind, and do not run`; empty if there are none.
 [[nodiscard]] std::string left_projects_text(const CopySet& set);
 /// The same for projects that stay behind on a host that has failed.
@@ -39,5 +41,12 @@ struct MoveOutlook {
 [[nodiscard]] inline bool runs_on_primary(const PartFate& part) {
   return part.state != PartFate::State::kLeft && part.state != PartFate::State::kHeld;
 }
+
+/// Whether that host has the newest copy of a protected host's folder. No task has mounted one, so
+/// no survey lists it.
+[[nodiscard]] bool is_protected_folder(const StorageItem& item, const NodeId& node,
+                                       const StoragePlan& plan);
+/// Whether the host is a standby of a unit, and might not get all of its projects as they are now.
+[[nodiscard]] bool lags_behind_unit(const CopySet& set, const NodeId& node);
 
 }  // namespace kith

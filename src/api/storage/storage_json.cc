@@ -9,6 +9,7 @@
 #include "cluster/cluster_copies.h"
 #include "cluster/cluster_storage.h"
 #include "failover/storage_groups.h"
+#include "failover/unit_moves.h"
 #include "state/unit_service.h"
 
 namespace kith {
@@ -95,18 +96,6 @@ std::optional<Duration> lag_of(const VolumeCopy& copy, const Survey::Outcome& su
       if (one.item == copy.item && one.node == copy.node && (!found || node == copy.node))
         found = one.lag;
   return found;
-}
-
-/// Whether that host has the newest copy of a protected host's folder. No task has mounted one, so
-/// no survey lists it.
-bool is_protected_folder(const StorageItem& item, const NodeId& node, const StoragePlan& plan) {
-  return item.kind == Kind::kPath && !is_definition(item) &&
-         std::ranges::any_of(plan.copy_sets, [&](const CopySet& set) {
-           if (!set.policy.unit) return false;
-           return std::ranges::binary_search(set.elsewhere, item)
-                      ? set.fate_of(item)->host == node
-                      : set.primary == node && std::ranges::binary_search(set.items, item);
-         });
 }
 
 /// Adds what copiers have outside Docker's volumes, and the roles of the rest.

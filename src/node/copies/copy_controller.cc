@@ -7,12 +7,12 @@
 #include "failover/copy_sets.h"
 #include "failover/part_fates.h"
 #include "failover/terms.h"
+#include "failover/unit_moves.h"
 #include "node/copies/copy_report.h"
 #include "node/edits/edit_queue.h"
 #include "node/engine_state.h"
 #include "node/self_record.h"
 #include "projects/hosts/unit_history.h"
-#include "state/listed_images.h"
 
 namespace kith {
 namespace {
@@ -84,13 +84,7 @@ std::optional<FailoverRecord> failover_record(const Context& ctx, const CopySet&
       set.owner() == ctx.self() || (set.how != kFailover && set.how != kChoice))
     return std::nullopt;
   FailoverRecord out{service->second->id, 0, ctx.catalog.name_of(set.owner()), lost.ms};
-  const auto is_here = [&](const UnitImage& image) {
-    return lists_image(ctx.catalog.info(ctx.self()), image.key);
-  };
-  for (const auto& [name, project] : set.policy.unit->projects)
-    if (std::ranges::binary_search(set.inherits, set.policy.unit->definition(name)) &&
-        !std::ranges::all_of(project.images, is_here))
-      out.outdated.push_back(name);
+  out.outdated = outdated_projects(set, ctx.catalog.info(ctx.self()));
   if (lag) out.lost_ms = std::chrono::ceil<std::chrono::milliseconds>(*lag).count();
   return out;
 }
@@ -508,7 +502,7 @@ void CopyController::follow(const CopySet& set, Part& part, CopyOrders& orders) 
   const auto receive = [&](const std::vector<StorageItem>& items, Duration note_every) {
     orders.receives.push_back({items, set.primary, note_every, ctx_.catalog.name_of(set.primary),
                                !set.policy.project.empty(), ctx_.setup.name, set.parts(),
-                               in_place(set)});
+                               at_own_path(set, ctx_.self(), ctx_.setup.name)});
   };
   if (set.transfer && set.transfer->to == self && set.phase != CopySet::Phase::kFencing) {
     if (set.transfer->mode == TransferDoc::Mode::kCarry) receive(set.transfer->items, {});
@@ -603,14 +597,8 @@ void CopyController::send(CopyJob job, JobDone done) {
   ctx_.out.copier.emplace_back(std::move(job));
 }
 
-/// The home's own programs go on using what containers only read.
-std::vector<StorageItem> CopyController::in_place(const CopySet& set) const {
-  return is_home_of(set, ctx_.self(), ctx_.setup.name) ? set.policy.unit->read_only()
-                                                       : std::vector<StorageItem>{};
-}
-
 CopyJob CopyController::job_for(const CopySet& set, CopyJob job) const {
-  job.in_place = in_place(set);
+  job.in_place = at_own_path(set, ctx_.self(), ctx_.setup.name);
   return in_parts(std::move(job), set);
 }
 

@@ -109,7 +109,6 @@ class CopyController final : public Controller {
   void remove_old_transfers();
 
   void send(CopyJob job, JobDone done);
-  [[nodiscard]] std::vector<StorageItem> in_place(const CopySet& set) const;
   [[nodiscard]] CopyJob job_for(const CopySet& set, CopyJob job) const;
   void run(const CopySet& set, Part& part, CopyJob job, std::function<void(Part&)> then = {});
   void submit(const CopySet& set, Part& part, Edit edit);

@@ -6,6 +6,7 @@
 #include "base/hash.h"
 #include "engine/plan.h"
 #include "engine/rollout.h"
+#include "failover/unit_moves.h"
 #include "node/edits/drafts.h"
 #include "node/edits/edit_queue.h"
 #include "node/engine_state.h"
@@ -45,13 +46,7 @@ bool ImageController::may_remove() const {
   return ctx_.setup.images.cleanup && ctx_.store.compatibility().unreadable_services().empty() &&
          std::ranges::none_of(ctx_.work.storage().copy_sets, [&](const CopySet& set) {
            // The copy of a unit that is behind may need the images that an update has replaced.
-           const auto own = set.record.standbys.find(ctx_.self());
-           return set.policy.unit && own != set.record.standbys.end() &&
-                  (own->second != StandbyState::kCurrent || !set.policy.unit->joining.empty() ||
-                   set.phase != CopySet::Phase::kServing ||
-                   std::ranges::any_of(set.fates, [&](const PartFate& part) {
-                     return !part.follows_to.contains(ctx_.self());
-                   }));
+           return lags_behind_unit(set, ctx_.self());
          });
 }
 
