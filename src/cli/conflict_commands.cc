@@ -13,6 +13,7 @@
 #include "cli/terminal.h"
 #include "io/http.h"
 #include "report/answers.h"
+#include "state/host_paths.h"
 #include "state/image_pin.h"
 
 namespace kith {
@@ -103,9 +104,7 @@ std::string as_argument(const std::string& text) {
 
 /// The projects of protected hosts that have data in that volume or folder.
 std::vector<std::string> owners_of(const std::string& item, std::span<const ProtectedHost> hosts) {
-  const auto within = [&](const std::string& one) {
-    return one == item || one.starts_with(item + "/");
-  };
+  const auto within = [&](const std::string& one) { return path_within(one, item); };
   std::vector<std::string> out;
   for (const ProtectedHost& host : hosts)
     for (const ProtectedProject& project : host.projects)

@@ -143,9 +143,7 @@ void join_by_project(const std::vector<StorageUnit>& units, Joiner& joiner) {
 }  // namespace
 
 bool covers(const std::vector<StorageItem>& items, const StorageItem& item) {
-  return std::ranges::any_of(items, [&](const StorageItem& one) {
-    return one.kind == item.kind && path_within(item.name, one.name);
-  });
+  return std::ranges::any_of(items, [&](const StorageItem& one) { return lies_in(item, one); });
 }
 
 ptrdiff_t members_preferring(const StorageGroup& group, const NodeView& node) {

@@ -57,7 +57,7 @@ std::vector<std::string> displaced_paths(const PartFate& part, const CopiesDoc& 
   for (const IgnoredData& data : theirs.ignored) {
     const PublishedCopy* record = theirs.find(data.item);
     if (std::ranges::binary_search(part.items, data.item) &&
-        (record == nullptr || !record->copy.in_place))
+        (record == nullptr || !record->copy.at_own_path))
       out.push_back(data.path);
   }
   return out;

@@ -4,9 +4,9 @@
 
 namespace kith::inplace {
 
-void Ailments::update(const std::map<std::string, Observed>& containers, Instant now) {
+void Ailments::update(const std::map<std::string, Inspected>& containers, Instant now) {
   for (const auto& [id, one] : containers) {
-    if (one.state == Observed::State::kRestarting && one.exit_code != 0)
+    if (one.state == Inspected::State::kRestarting && one.exit_code != 0)
       recovers_at_[id] = kNever;
     else if (const auto at = recovers_at_.find(id); at != recovers_at_.end())
       at->second = std::min(at->second, now + kRecoveredAfter);
@@ -17,7 +17,7 @@ void Ailments::update(const std::map<std::string, Observed>& containers, Instant
   });
 }
 
-std::optional<Ailment> Ailments::of(const Observed& container) const {
+std::optional<Ailment> Ailments::of(const Inspected& container) const {
   if (!container.active()) return Ailment::kStopped;
   if (recovers_at_.contains(container.id)) return Ailment::kRestarting;
   if (container.health == Health::kUnhealthy) return Ailment::kUnhealthy;

@@ -16,9 +16,9 @@ class Ailments {
   static constexpr Duration kRecoveredAfter = std::chrono::seconds(10);
 
   /// `containers`: all, by ID.
-  void update(const std::map<std::string, Observed>& containers, Instant now);
+  void update(const std::map<std::string, Inspected>& containers, Instant now);
   /// Nothing if it is up, or still starting.
-  [[nodiscard]] std::optional<Ailment> of(const Observed& container) const;
+  [[nodiscard]] std::optional<Ailment> of(const Inspected& container) const;
   [[nodiscard]] Instant next_deadline() const;
 
  private:

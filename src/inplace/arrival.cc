@@ -82,7 +82,7 @@ std::string plan_arrival(const DockerView& docker, const UnitOrder& order,
   std::set<std::string> earlier;
   for (const auto& [id, seen] : docker.containers) {
     if (!seen.recordable() || seen.project != project) continue;
-    if (!served && seen.state != Observed::State::kCreated)
+    if (!served && seen.state != Inspected::State::kCreated)
       return "this host has its own project of that name";
     if (seen.active())
       return "container " + seen.name + " runs here, and is from before the last move. Stop it";
@@ -135,7 +135,7 @@ std::map<std::string, std::string> provide(const DockerView& docker, const UnitO
 void plan_repair(const DockerView& docker, const UnitOrder& order, const std::string& project,
                  const Definition& definition, const std::set<std::string>& owed, Create& out) {
   for (const Container& one : definition.containers) {
-    const Observed* seen = docker.find(one.id);
+    const Inspected* seen = docker.find(one.id);
     const auto takes_its_place = [&](const auto& other) {
       return other.second.recordable() && other.second.project == project &&
              other.second.replica == one.replica;
@@ -160,7 +160,7 @@ std::string adopt_created(const Sight& sight, const std::string& project, Defini
   for (const Creation& job : sight.created) {
     const auto recorded = std::ranges::find(definition.containers, job.recorded.id, &Container::id);
     if (job.project != project || recorded == definition.containers.end()) continue;
-    const Observed* seen = sight.docker.find(job.id);
+    const Inspected* seen = sight.docker.find(job.id);
     if (seen == nullptr || !job.error.empty()) {
       if (recorded->wanted && trouble.empty())
         trouble = "container " + recorded->name +

@@ -37,7 +37,7 @@ std::vector<std::string> settings_with(const Container& container, const std::st
   return out;
 }
 
-bool has_hooks(Step& step, const Observed& container) {
+bool has_hooks(Step& step, const Inspected& container) {
   const ComposeText text(container.compose_files, [&](const std::string& path) {
     return std::optional(step.path(path, PathQuestion::Detail::kText).text);
   });
@@ -46,14 +46,14 @@ bool has_hooks(Step& step, const Observed& container) {
 
 }  // namespace
 
-std::set<Caveat> caveats_of(Step& step, std::span<const Observed* const> containers) {
+std::set<Caveat> caveats_of(Step& step, std::span<const Inspected* const> containers) {
   using enum Caveat::Kind;
   const DockerView& docker = step.sight.docker;
   std::set<std::string> addresses = {docker.host.address};
   for (const auto& [name, card] : docker.host.cards)
     for (const Ipv4 address : card.addresses) addresses.insert(address.text());
   std::set<Caveat> out;
-  for (const Observed* one : containers) {
+  for (const Inspected* one : containers) {
     for (const std::string& address : addresses)
       if (const auto settings = settings_with(*one, address); !settings.empty())
         out.insert({kHostAddress, one->name, address + " in " + listed(settings)});
@@ -71,7 +71,7 @@ std::set<Caveat> caveats_of(Step& step, std::span<const Observed* const> contain
 std::set<Caveat> passing_containers(const Step& step) {
   std::set<Caveat> out;
   for (const auto& [id, one] : step.sight.docker.containers)
-    if (one.kind == Observed::Kind::kPassing && one.active() &&
+    if (one.kind == Inspected::Kind::kPassing && one.active() &&
         step.now.wall.ms - one.created.ms >= kLastsAfterMs)
       out.insert({Caveat::Kind::kPassing, one.name});
   return out;

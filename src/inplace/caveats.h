@@ -8,7 +8,7 @@
 namespace kith::inplace {
 
 /// Of one project's containers.
-[[nodiscard]] std::set<Caveat> caveats_of(Step& step, std::span<const Observed* const> containers);
+[[nodiscard]] std::set<Caveat> caveats_of(Step& step, std::span<const Inspected* const> containers);
 /// Those that have run for a while, and are not recorded.
 [[nodiscard]] std::set<Caveat> passing_containers(const Step& step);
 

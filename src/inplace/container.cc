@@ -49,7 +49,7 @@ class InspectionReader {
         config_(field(json, {"Config"})),
         host_(field(json, {"HostConfig"})) {}
 
-  Observed read() {
+  Inspected read() {
     out_.id = text_at(json_, "Id");
     out_.name = text_at(json_, "Name").substr(1);
     read_image();
@@ -87,7 +87,7 @@ class InspectionReader {
   }
 
   void read_state() {
-    using enum Observed::State;
+    using enum Inspected::State;
     const Json& state = field(json_, {"State"});
     const std::string status = text_at(state, "Status");
     out_.state = status == "created"                         ? kCreated
@@ -131,7 +131,7 @@ class InspectionReader {
   }
 
   void read_labels() {
-    using enum Observed::Kind;
+    using enum Inspected::Kind;
     // An image that Compose has built passes the other labels on to any container.
     const bool composed = !compose("config-hash").empty() &&
                           is_unit_project_name(compose("project")) && !inherits_labels();
@@ -199,7 +199,7 @@ class InspectionReader {
       const std::string source = std::max<std::string>(clean_path(text_at(mount, "Source")), "/");
       // It was made from a shell that stood in a folder when that became a standby copy.
       if (source.find(kStandbyCopyPrefix) != std::string::npos && out_.recordable())
-        out_.kind = Observed::Kind::kPassing;
+        out_.kind = Inspected::Kind::kPassing;
       const std::string target =
           *out_.mounted_at.insert(clean_path(text_at(mount, "Destination"))).first;
       if (type == "bind") out_.mounts[{StorageItem::Kind::kPath, source}] |= writes;
@@ -289,7 +289,7 @@ class InspectionReader {
     Json out = Json::object();
     const Json& networks = field(json_, {"NetworkSettings", "Networks"});
     // Its owner has disconnected it from all networks.
-    if (networks == out && out_.state != Observed::State::kCreated &&
+    if (networks == out && out_.state != Inspected::State::kCreated &&
         field(config_, {"NetworkDisabled"}) != true &&
         !text_at(host_, "NetworkMode").starts_with(kOfContainer))
       host_["NetworkMode"] = "none";
@@ -324,7 +324,7 @@ class InspectionReader {
   const ImageLabels& image_labels_;
   Json config_;
   Json host_;
-  Observed out_;
+  Inspected out_;
 };
 
 }  // namespace
@@ -335,8 +335,8 @@ std::string final_name(std::string_view name) {
   return std::string(name.substr(temporary ? kShortId + 1 : 0));
 }
 
-Result<Observed> read_container(std::string_view inspection, const Names& names,
-                                const ImageLabels& image_labels, std::string_view stored) {
+Result<Inspected> read_container(std::string_view inspection, const Names& names,
+                                 const ImageLabels& image_labels, std::string_view stored) {
   const Json json = Json::parse(inspection, nullptr, false);
   if (!field(json, {"Config"}).is_object() || !field(json, {"HostConfig"}).is_object() ||
       !text_at(json, "Name").starts_with('/'))

@@ -49,7 +49,7 @@ struct Container {
   bool operator==(const Container&) const = default;
 };
 
-struct Observed : Container {
+struct Inspected : Container {
   enum class State : uint8_t { kCreated, kRunning, kRestarting, kExited };
   enum class Kind : uint8_t {
     kCompose,
@@ -91,10 +91,10 @@ using ImageLabels = std::function<std::map<std::string, std::string>(const std::
 
 /// `names`: of all containers, by ID. `stored`: Docker's config.v2.json, which has what an
 /// inspection does not show. Of its image it gives only the name and the ID.
-[[nodiscard]] Result<Observed> read_container(std::string_view inspection,
-                                              const std::map<std::string, std::string>& names,
-                                              const ImageLabels& image_labels = {},
-                                              std::string_view stored = {});
+[[nodiscard]] Result<Inspected> read_container(std::string_view inspection,
+                                               const std::map<std::string, std::string>& names,
+                                               const ImageLabels& image_labels = {},
+                                               std::string_view stored = {});
 
 /// Container::injected after a new look. A file that the look has not recognised stays.
 [[nodiscard]] std::vector<std::string> merge_injected(const std::vector<std::string>& before,

@@ -23,7 +23,7 @@ Json changeable(const Container& one) {
   return out;
 }
 
-Container follow_one(const Container* before, const Observed& now, bool owner_decides) {
+Container follow_one(const Container* before, const Inspected& now, bool owner_decides) {
   const bool same = before != nullptr && before->id == now.id;
   // A stopped container shows less of its endpoints. Only the owner runs `docker update`.
   if (same && !owner_decides && (!now.active() || changeable(*before) == changeable(now)))
@@ -34,9 +34,9 @@ Container follow_one(const Container* before, const Observed& now, bool owner_de
   if (same && !before->twins.empty() && changeable(*before) == changeable(now))
     out.twins = before->twins;
   const bool undecided =
-      !owner_decides || now.state == Observed::State::kCreated || !now.error.empty();
+      !owner_decides || now.state == Inspected::State::kCreated || !now.error.empty();
   out.wanted = now.active() || (undecided && before != nullptr && before->wanted);
-  out.sound = now.state == Observed::State::kRunning && now.health != Health::kUnhealthy;
+  out.sound = now.state == Inspected::State::kRunning && now.health != Health::kUnhealthy;
   return out;
 }
 
@@ -94,11 +94,11 @@ Result<Definition> definition_from_json(std::string_view json) {
 }
 
 std::vector<Container> follow(std::span<const Container> before,
-                              std::span<const Observed* const> now,
+                              std::span<const Inspected* const> now,
                               const OwnerDecides& owner_decides) {
-  std::map<std::string, const Observed*> newest;
-  for (const Observed* one : now)
-    if (const Observed*& known = newest[one->replica]; !known || known->created < one->created)
+  std::map<std::string, const Inspected*> newest;
+  for (const Inspected* one : now)
+    if (const Inspected*& known = newest[one->replica]; !known || known->created < one->created)
       known = one;
   std::vector<Container> out;
   for (const auto& [replica, one] : newest) {
@@ -119,12 +119,12 @@ bool stops_one(std::span<const Container> before, std::span<const Container> aft
   });
 }
 
-bool needs(const Observed& one, const Observed& other) {
+bool needs(const Inspected& one, const Inspected& other) {
   return one.partners.contains(other.name) ||
          (one.project == other.project && one.depends_on.contains(other.service));
 }
 
-bool start_waits_for(const Observed& one, const Observed& other, bool owed, Duration waited) {
+bool start_waits_for(const Inspected& one, const Inspected& other, bool owed, Duration waited) {
   using namespace std::chrono_literals;
   if (!needs(one, other) || waited >= 5min) return false;
   if (owed) return true;

@@ -66,7 +66,7 @@ using OwnerDecides = std::function<bool(const std::string& id)>;
 
 /// The newest container of each replica, with what is meant to run.
 [[nodiscard]] std::vector<Container> follow(std::span<const Container> before,
-                                            std::span<const Observed* const> now,
+                                            std::span<const Inspected* const> now,
                                             const OwnerDecides& owner_decides);
 
 /// Half of a restart or a recreation looks the same, so this counts only once it has lasted.
@@ -74,9 +74,9 @@ using OwnerDecides = std::function<bool(const std::string& id)>;
 constexpr Duration kStopCountsAfter = std::chrono::seconds(3);
 
 /// Whether `one` is to start after `other`, and to stop before it.
-[[nodiscard]] bool needs(const Observed& one, const Observed& other);
+[[nodiscard]] bool needs(const Inspected& one, const Inspected& other);
 /// `owed`: `other` has yet to be started. `waited`: since the first start of this takeover.
-[[nodiscard]] bool start_waits_for(const Observed& one, const Observed& other, bool owed,
+[[nodiscard]] bool start_waits_for(const Inspected& one, const Inspected& other, bool owed,
                                    Duration waited);
 
 }  // namespace kith::inplace

@@ -5,6 +5,7 @@
 
 #include "base/bytes.h"
 #include "base/shell_word.h"
+#include "state/host_paths.h"
 
 namespace kith::inplace {
 namespace {
@@ -34,7 +35,7 @@ std::vector<TableRow> rows_in(const std::string& table, std::string_view separat
 }
 
 bool lies_under(const std::string& path, const std::string& point) {
-  return point == "/" || (path + "/").starts_with(point + "/");
+  return point == "/" || path_within(path, point);
 }
 
 /// As `systemd-escape --path --suffix=mount`.

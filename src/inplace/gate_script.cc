@@ -167,7 +167,7 @@ void GateRule::forget(const std::string& project) {
 
 namespace {
 
-bool mounts_any(const Observed& container, const std::set<StorageItem>& items) {
+bool mounts_any(const Inspected& container, const std::set<StorageItem>& items) {
   return std::ranges::any_of(container.mounts, [&](const auto& mount) {
     return std::ranges::any_of(items, [&](const auto& item) { return lies_in(mount.first, item); });
   });
@@ -175,7 +175,7 @@ bool mounts_any(const Observed& container, const std::set<StorageItem>& items) {
 
 }  // namespace
 
-std::set<std::string> GateRule::projects_of(const Observed& container) const {
+std::set<std::string> GateRule::projects_of(const Inspected& container) const {
   std::set<std::string> out;
   if (!container.service.empty() && projects.contains(container.project))
     out.insert(container.project);
@@ -185,8 +185,8 @@ std::set<std::string> GateRule::projects_of(const Observed& container) const {
   return out;
 }
 
-bool GateRule::matches(const Observed& container) const {
-  return container.kind != Observed::Kind::kOfKith &&
+bool GateRule::matches(const Inspected& container) const {
+  return container.kind != Inspected::Kind::kOfKith &&
          (mounts_any(container, items) || !projects_of(container).empty());
 }
 

@@ -34,9 +34,9 @@ struct GateRule {
   void add_data(const std::string& project, const UnitProject& summary);
   void forget(const std::string& project);
   /// As the script decides.
-  [[nodiscard]] bool matches(const Observed& container) const;
+  [[nodiscard]] bool matches(const Inspected& container) const;
   /// The projects whose permits it needs.
-  [[nodiscard]] std::set<std::string> projects_of(const Observed& container) const;
+  [[nodiscard]] std::set<std::string> projects_of(const Inspected& container) const;
 };
 
 /// `run`: kInPlaceRun.

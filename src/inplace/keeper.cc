@@ -111,8 +111,8 @@ GateRule Keeper::rule_of(const DockerView& docker, GateRule served, const std::s
     }
     // This host's own project of that name must go on working.
     const bool own = !rule.projects.contains(name) &&
-                     std::ranges::any_of(present[name], [](const Observed* one) {
-                       return one->state != Observed::State::kCreated;
+                     std::ranges::any_of(present[name], [](const Inspected* one) {
+                       return one->state != Inspected::State::kCreated;
                      });
     own ? rule.add_data(name, checked) : rule.add(name, project.folder.empty(), checked);
   }
@@ -145,7 +145,8 @@ std::optional<UnitCandidates> Keeper::survey(Step& step, const HostUnit& unit,
     definition.address = site_.address;
     // Compose may be about to start it.
     for (Container& one : definition.containers)
-      one.wanted = one.wanted || step.sight.docker.find(one.id)->state == Observed::State::kCreated;
+      one.wanted =
+          one.wanted || step.sight.docker.find(one.id)->state == Inspected::State::kCreated;
     request->projects[project] = std::move(definition);
   }
   if (std::set<Caveat> passing = passing_containers(step); !passing.empty())

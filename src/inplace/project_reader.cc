@@ -58,7 +58,7 @@ class ProjectReader {
     if (!absent_) now_.links.clear();
     if (!absent_) now_.hosts_own.clear();
     for (Container& container : now_.containers)
-      if (const Observed* seen = docker_.find(container.id))
+      if (const Inspected* seen = docker_.find(container.id))
         add_container(container, *seen);
       else
         add_absent(container);
@@ -135,7 +135,7 @@ class ProjectReader {
     if (now_.items.insert(item).second) note(item, MountRole::kData);
   }
 
-  void add_container(Container& container, const Observed& seen) {
+  void add_container(Container& container, const Inspected& seen) {
     container.copied.clear();
     for (const auto& [item, writes] : container.mounts)
       if (item.kind == StorageItem::Kind::kPath)
@@ -164,7 +164,7 @@ class ProjectReader {
                                ". Recreate that container");
     if (container.wanted) out_.partners.insert(seen.partners.begin(), seen.partners.end());
     out_.created = out_.created == WallTime{} ? seen.created : std::min(out_.created, seen.created);
-    out_.lasts = out_.lasts || seen.kind == Observed::Kind::kCompose || seen.restarts ||
+    out_.lasts = out_.lasts || seen.kind == Inspected::Kind::kCompose || seen.restarts ||
                  (seen.active() && step_.now.wall.ms - seen.created.ms >= kLastsAfterMs);
     if (seen.folder.starts_with('/') && seen.created >= newest_) {
       newest_ = seen.created;
@@ -173,7 +173,7 @@ class ProjectReader {
     compose_files_.insert(seen.compose_files.begin(), seen.compose_files.end());
   }
 
-  void add_volume(Container& container, const Observed& seen, const StorageItem& item,
+  void add_volume(Container& container, const Inspected& seen, const StorageItem& item,
                   bool writes) {
     const DockerView::Volume& volume = docker_.volumes.at(item.name);
     now_.volumes[item.name] = volume.request;
@@ -203,7 +203,7 @@ class ProjectReader {
     }
   }
 
-  void add_bind(Container& container, const Observed& seen, const StorageItem& item, bool writes) {
+  void add_bind(Container& container, const Inspected& seen, const StorageItem& item, bool writes) {
     if (within_any(unit_.shares, item)) {
       now_.writes_share = now_.writes_share || writes;
       return;
@@ -237,7 +237,7 @@ class ProjectReader {
       copy(*container.copied.insert(copied).first);
     } else if (kind != PathKind::kMissing) {
       note(item, MountRole::kHosts, seen.name);
-    } else if (seen.state == Observed::State::kRunning) {
+    } else if (seen.state == Inspected::State::kRunning) {
       out_.obstacles.push_back(seen.name + " mounts " + item.name +
                                ", which kith cannot find. Keep it outside /tmp, or leave it out "
                                "with --exclude " +

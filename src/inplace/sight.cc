@@ -4,19 +4,19 @@
 
 namespace kith::inplace {
 
-const Observed* DockerView::find(const std::string& id) const {
+const Inspected* DockerView::find(const std::string& id) const {
   const auto at = containers.find(id);
   return at == containers.end() ? nullptr : &at->second;
 }
 
-std::map<std::string, std::vector<const Observed*>> DockerView::projects() const {
-  std::map<std::string, std::vector<const Observed*>> out;
+std::map<std::string, std::vector<const Inspected*>> DockerView::projects() const {
+  std::map<std::string, std::vector<const Inspected*>> out;
   for (const auto& [id, one] : containers)
     if (one.recordable()) out[one.project].push_back(&one);
   return out;
 }
 
-bool DockerView::has_networks_of(const Observed& container) const {
+bool DockerView::has_networks_of(const Inspected& container) const {
   return std::ranges::all_of(container.network_ids, [&](const std::string& id) {
     return std::ranges::any_of(networks, [&](const auto& one) { return one.second.id == id; });
   });

@@ -30,18 +30,18 @@ struct DockerView {
     bool vacant = false;  ///< it is plain, and has no files
   };
 
-  std::map<std::string, Observed> containers = {};  ///< by ID
-  std::map<std::string, Network> networks = {};     ///< by name
-  std::map<std::string, Volume> volumes = {};       ///< by name
+  std::map<std::string, Inspected> containers = {};  ///< by ID
+  std::map<std::string, Network> networks = {};      ///< by name
+  std::map<std::string, Volume> volumes = {};        ///< by name
   std::set<std::string> stopped = {};  ///< containers whose last run has ended by `docker stop`
   HostTraits host = {};
 
   /// Null if there is none.
-  [[nodiscard]] const Observed* find(const std::string& id) const;
+  [[nodiscard]] const Inspected* find(const std::string& id) const;
   /// The recordable containers, by project.
-  [[nodiscard]] std::map<std::string, std::vector<const Observed*>> projects() const;
+  [[nodiscard]] std::map<std::string, std::vector<const Inspected*>> projects() const;
   /// Whether all networks of the container still exist.
-  [[nodiscard]] bool has_networks_of(const Observed& container) const;
+  [[nodiscard]] bool has_networks_of(const Inspected& container) const;
 };
 
 struct PathQuestion {

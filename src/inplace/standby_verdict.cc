@@ -53,7 +53,7 @@ class StandbyJudge {
     for (const auto& [id, seen] : docker_.containers)
       present_.users.push_back({id,
                                 seen.name,
-                                seen.state == Observed::State::kCreated ? "created" : "exited",
+                                seen.state == Inspected::State::kCreated ? "created" : "exited",
                                 seen.service.empty() ? "" : seen.project,
                                 {},
                                 {},

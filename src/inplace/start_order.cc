@@ -36,7 +36,7 @@ uint64_t offset_in(const Json& range, const std::string& address) {
 }
 
 /// At least so many addresses go out before one of the container's fixed ones.
-uint64_t addresses_below(const Observed& holder, const std::string& name,
+uint64_t addresses_below(const Inspected& holder, const std::string& name,
                          const DockerView::Network& network) {
   const Json body = Json::parse(holder.body, nullptr, false);
   const Json request = Json::parse(network.request, nullptr, false);
@@ -59,7 +59,7 @@ StartOrder::StartOrder(const DockerView& docker, std::set<std::string> owed)
           (one.active() || starting.contains(id)))
         ++others;
     return others > claim.below && std::ranges::any_of(starting, [&](const std::string& id) {
-             const Observed* one = docker_.find(id);
+             const Inspected* one = docker_.find(id);
              return one != nullptr && one->networks.contains(claim.network) &&
                     !one->fixed_on.contains(claim.network);
            });
@@ -76,13 +76,13 @@ StartOrder::StartOrder(const DockerView& docker, std::set<std::string> owed)
       urgent_.insert(claim.holder->id);
 }
 
-void StartOrder::add_first(const Observed& one) {
+void StartOrder::add_first(const Inspected& one) {
   if (!first_.insert(one.id).second) return;
   for (const auto& [id, other] : docker_.containers)
     if (owed_.contains(id) && needs(one, other)) add_first(other);
 }
 
-bool StartOrder::waits(const Observed& one, Duration waited) const {
+bool StartOrder::waits(const Inspected& one, Duration waited) const {
   if (urgent_.contains(one.id)) return false;
   const auto could_take = [&](const Claim& claim) {
     return one.networks.contains(claim.network) && !one.fixed_on.contains(claim.network) &&

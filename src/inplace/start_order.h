@@ -13,17 +13,17 @@ class StartOrder {
   StartOrder(const DockerView& docker, std::set<std::string> owed);
 
   /// `waited`: since the first start of this takeover.
-  [[nodiscard]] bool waits(const Observed& one, Duration waited) const;
+  [[nodiscard]] bool waits(const Inspected& one, Duration waited) const;
 
  private:
   /// A fixed address of an owed container that others could take.
   struct Claim {
-    const Observed* holder;
+    const Inspected* holder;
     std::string network;
     uint64_t below;  ///< how many addresses Docker gives out before it
   };
 
-  void add_first(const Observed& one);
+  void add_first(const Inspected& one);
 
   const DockerView& docker_;
   const std::set<std::string> owed_;

@@ -7,15 +7,15 @@
 namespace kith::inplace {
 namespace {
 
-bool is_up(const Observed& one) {
-  return one.state == Observed::State::kRunning &&
+bool is_up(const Inspected& one) {
+  return one.state == Inspected::State::kRunning &&
          (one.health == Health::kNone || one.health == Health::kHealthy);
 }
 
 /// By itself or by `docker stop`.
-bool has_ended_well(const Observed& one) {
+bool has_ended_well(const Inspected& one) {
   constexpr int kKilled = 137, kTerminated = 143;
-  return one.state == Observed::State::kExited && one.error.empty() &&
+  return one.state == Inspected::State::kExited && one.error.empty() &&
          (one.exit_code == 0 || one.exit_code == kKilled || one.exit_code == kTerminated);
 }
 
@@ -28,7 +28,7 @@ std::vector<std::string> Starter::startable(const DockerView& docker, Instant no
   const StartOrder order(docker, std::move(untried));
   std::vector<std::string> out;
   for (const auto& [id, watch] : watched_)
-    if (const Observed* one = docker.find(id);
+    if (const Inspected* one = docker.find(id);
         one != nullptr && watch.state == Watch::State::kOwed && watch.tried <= now - kRetry &&
         !order.waits(*one, now - watch.since))
       out.push_back(id);
@@ -54,7 +54,7 @@ void Starter::advance(Step& step, const std::set<std::string>& due,
   }
   std::erase_if(watched_, [&](const auto& entry) {
     const auto& [id, watch] = entry;
-    const Observed* one = docker.find(id);
+    const Inspected* one = docker.find(id);
     if (one == nullptr || watch.state != kStarted) return one == nullptr || !due.contains(id);
     return !sound.contains(id) || has_ended_well(*one) || docker.stopped.contains(id) ||
            (is_up(*one) && now >= watch.tried + kWatchedFor);
@@ -64,7 +64,7 @@ void Starter::advance(Step& step, const std::set<std::string>& due,
   if (!start.containers.empty()) step.add(std::move(start));
 }
 
-void Starter::describe(const Observed& container, UnitProject& project) const {
+void Starter::describe(const Inspected& container, UnitProject& project) const {
   const auto at = watched_.find(container.id);
   if (at == watched_.end() || is_up(container)) return;
   const bool started = at->second.state == Watch::State::kStarted;
@@ -72,7 +72,7 @@ void Starter::describe(const Observed& container, UnitProject& project) const {
   const std::string advice = ". See `kith logs " + container.name + "`";
   if (!at->second.error.empty())
     project.trouble = subject + " cannot start: " + at->second.error;
-  else if (started && container.state != Observed::State::kRunning)
+  else if (started && container.state != Inspected::State::kRunning)
     project.trouble =
         subject + " exits with status " + std::to_string(container.exit_code) + advice;
   else if (started && container.health == Health::kUnhealthy)
@@ -85,23 +85,23 @@ Instant Starter::next_deadline(const DockerView& docker, Instant now) const {
   Instant next = kNever;
   for (const auto& [id, watch] : watched_) {
     const bool started = watch.state == Watch::State::kStarted;
-    if (const Observed* one = docker.find(id); !started || (one && is_up(*one)))
+    if (const Inspected* one = docker.find(id); !started || (one && is_up(*one)))
       next = std::min(next, std::max(watch.tried + (started ? kWatchedFor : kRetry),
                                      now + std::chrono::seconds(1)));
   }
   return next;
 }
 
-Stop stop_order(std::vector<const Observed*> containers) {
+Stop stop_order(std::vector<const Inspected*> containers) {
   Stop out;
   while (!containers.empty()) {
-    std::vector<const Observed*> free;
-    for (const Observed* one : containers)
+    std::vector<const Inspected*> free;
+    for (const Inspected* one : containers)
       if (std::ranges::none_of(containers, [&](auto* other) { return needs(*other, *one); }))
         free.push_back(one);
     if (free.empty()) free = containers;
     std::vector<std::string>& group = out.groups.emplace_back();
-    for (const Observed* one : free) {
+    for (const Inspected* one : free) {
       group.push_back(one->id);
       std::erase(containers, one);
     }

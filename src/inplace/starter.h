@@ -20,7 +20,7 @@ class Starter {
 
   [[nodiscard]] bool watches(const std::string& id) const { return watched_.contains(id); }
   /// Adds to `starting` and `trouble`.
-  void describe(const Observed& container, UnitProject& project) const;
+  void describe(const Inspected& container, UnitProject& project) const;
   [[nodiscard]] Instant next_deadline(const DockerView& docker, Instant now) const;
 
  private:
@@ -39,6 +39,6 @@ class Starter {
 };
 
 /// Each before those that it needs.
-[[nodiscard]] Stop stop_order(std::vector<const Observed*> containers);
+[[nodiscard]] Stop stop_order(std::vector<const Inspected*> containers);
 
 }  // namespace kith::inplace

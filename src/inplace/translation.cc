@@ -324,7 +324,7 @@ int major_version(const HostTraits& host) {
   return out;
 }
 
-void note_host(Observed& container, const HostTraits& host) {
+void note_host(Inspected& container, const HostTraits& host) {
   const Json body = Json::parse(container.body, nullptr, false);
   Json noted = Json::object();
   for (const HostSetting& setting : kHostSettings) {

@@ -20,7 +20,7 @@ constexpr const char* kTranslatedLabel = "io.kith.translated";
 [[nodiscard]] int major_version(const HostTraits& host);
 
 /// Fills `of_host`, and adds the GPU that its runtime gives it to `devices`.
-void note_host(Observed& container, const HostTraits& host);
+void note_host(Inspected& container, const HostTraits& host);
 
 /// HostDevices::gpu_vendor of the host that has recorded it.
 [[nodiscard]] std::string recorded_gpu_vendor(const Container& container);

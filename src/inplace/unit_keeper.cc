@@ -43,13 +43,13 @@ std::string missing_source(Step& step, const UnitOrder& order, const std::string
 /// The copier finds a missing disk only under an item. A project can mount a path that is none yet,
 /// and a new one may have no definition to go by.
 std::string missing_disk(Step& step, const UnitOrder& order, const Definition* definition,
-                         std::span<const Observed* const> present) {
+                         std::span<const Inspected* const> present) {
   std::map<StorageItem, bool> mounts;
   if (definition != nullptr) {
     for (const Container& one : definition->containers)
       if (one.wanted) mounts.insert(one.mounts.begin(), one.mounts.end());
   } else {
-    for (const Observed* seen : present) mounts.insert(seen->mounts.begin(), seen->mounts.end());
+    for (const Inspected* seen : present) mounts.insert(seen->mounts.begin(), seen->mounts.end());
   }
   for (const auto& [item, writes] : mounts)
     if (item.kind == StorageItem::Kind::kPath && order.unit->has_fates() &&
@@ -83,7 +83,7 @@ struct UnitKeeper::Turn {
   const DockerView& docker = step.sight.docker;
   UnitMarks& marks = step.sight.marks[name];
   UnitMemory memory = step.sight.memory.contains(name) ? step.sight.memory.at(name) : UnitMemory{};
-  std::map<std::string, std::vector<const Observed*>> present = docker.projects();
+  std::map<std::string, std::vector<const Inspected*>> present = docker.projects();
   std::set<std::string> restoring = with_dependents(docker, order);
   std::string author = {};  ///< of the definitions that describe the containers here
 
@@ -105,10 +105,10 @@ struct UnitKeeper::Turn {
     return present.contains(project) && !present.at(project).empty();
   }
   /// Whether the container belongs to that project of the unit, or mounts its data.
-  [[nodiscard]] bool concerns(const std::string& project, const Observed& seen) const {
+  [[nodiscard]] bool concerns(const std::string& project, const Inspected& seen) const {
     GateRule rule;
     rule.add_data(project, unit().projects.at(project));
-    return seen.kind != Observed::Kind::kOfKith &&
+    return seen.kind != Inspected::Kind::kOfKith &&
            (seen.project == project ||
             (!unit().projects.contains(seen.project) && !rule.projects_of(seen).empty()));
   }
@@ -122,10 +122,10 @@ struct UnitKeeper::Turn {
     return known != nullptr && docker.find(id) == nullptr && known->find(id) == nullptr &&
            std::ranges::any_of(known->containers, is_gone) && step.shutting_down();
   }
-  [[nodiscard]] std::vector<const Observed*> running_on(const std::string& project) const {
-    std::vector<const Observed*> out;
+  [[nodiscard]] std::vector<const Inspected*> running_on(const std::string& project) const {
+    std::vector<const Inspected*> out;
     for (const std::string& id : marks[Mark::kLive])
-      if (const Observed* seen = docker.find(id);
+      if (const Inspected* seen = docker.find(id);
           seen && seen->active() && concerns(project, *seen))
         out.push_back(seen);
     return out;
@@ -217,7 +217,7 @@ void UnitKeeper::remove_deleted(Turn& turn) {
                           std::ranges::count(turn.unit().removed, project) != 0) ||
                          defective(Defect::kAbsentProjectRemoved);
     if (!deleted || turn.unit().projects.contains(project)) continue;
-    for (const Observed* seen : turn.present[project])
+    for (const Inspected* seen : turn.present[project])
       if (!seen->active()) remove.containers.insert(seen->id);
   }
   removed_ = true;
@@ -306,7 +306,7 @@ void UnitKeeper::clear(Turn& turn, const std::string& name) const {
 
 UnitKeeper::Reading UnitKeeper::read(Turn& turn, const Surroundings& around,
                                      const std::string& name,
-                                     std::span<const Observed* const> containers,
+                                     std::span<const Inspected* const> containers,
                                      Stops stops) const {
   const Definition* known = turn.definition(name);
   const Definition before = known != nullptr ? *known : Definition{.author = turn.author};
@@ -332,14 +332,14 @@ UnitKeeper::Reading UnitKeeper::read(Turn& turn, const Surroundings& around,
   if (!projects_.contains(name) || out.candidate.unseen || !out.by_owner) return out;
   // The look is slow, so it waits while kith brings a container up.
   for (Container& one : next.containers)
-    if (const Observed* seen = turn.docker.find(one.id);
+    if (const Inspected* seen = turn.docker.find(one.id);
         seen != nullptr && (owner_decides(one.id) || before.find(one.id) == nullptr))
       examine(turn, *seen, one, out);
   return out;
 }
 
 /// Compose copies inline configs and secrets into a container before each start.
-void UnitKeeper::examine(Turn& turn, const Observed& seen, Container& recorded,
+void UnitKeeper::examine(Turn& turn, const Inspected& seen, Container& recorded,
                          Reading& reading) const {
   if (seen.compose_files.empty() ||
       (examined_.contains(seen.id) && examined_.at(seen.id) == seen.started))
@@ -370,7 +370,7 @@ void UnitKeeper::keep(Turn& turn, const std::string& name, Reading reading, Stop
   const bool exists = !next.containers.empty() || !next.items.empty();
   // After a power cut it must not come back on data that a renamed project has taken over.
   const auto succeeds_it = [&](const std::string& file) {
-    const Observed* seen = turn.docker.find(file.substr(0, file.find('.')));
+    const Inspected* seen = turn.docker.find(file.substr(0, file.find('.')));
     return seen != nullptr && seen->recordable() && file == seen->id + "." + name;
   };
   const bool replaced =
@@ -389,13 +389,13 @@ void UnitKeeper::keep(Turn& turn, const std::string& name, Reading reading, Stop
   project.stopping_since = kNever;
   UnitProject& summary = reading.candidate.summary;
   for (const Container& one : next.containers) {
-    const Observed* seen = turn.docker.find(one.id);
+    const Inspected* seen = turn.docker.find(one.id);
     // The agent may have ended after it created this one in the place of a pruned one.
     const auto was_owed = [&](const Container& old) {
       return old.replica == one.replica && turn.marks[Mark::kOwed].contains(old.id);
     };
     if (known != nullptr && one.wanted && seen != nullptr &&
-        seen->state == Observed::State::kCreated &&
+        seen->state == Inspected::State::kCreated &&
         std::ranges::any_of(known->containers, was_owed))
       turn.mark(Mark::kOwed, one.id, true);
     summary.starting = summary.starting || (project.phase >= ProjectPhase::kReady && one.wanted &&
@@ -594,7 +594,7 @@ void UnitKeeper::open(Turn& turn) {
     if (const Definition* definition = turn.definition(name);
         definition != nullptr && !turn.marks[Mark::kOpen].contains(name))
       for (const Container& one : definition->containers)
-        if (const Observed* seen = turn.docker.find(one.id);
+        if (const Inspected* seen = turn.docker.find(one.id);
             one.wanted && (seen == nullptr || !seen->active()))
           turn.mark(Mark::kOwed, one.id, true);
     turn.mark(Mark::kOpen, name, true);
@@ -633,7 +633,7 @@ void UnitKeeper::own(Turn& turn) const {
 
 /// Docker does not repeat a start that the gate has refused.
 void UnitKeeper::owe_refused(Turn& turn) const {
-  const auto may_start = [&](const Observed& seen) {
+  const auto may_start = [&](const Inspected& seen) {
     if (!seen.recordable()) return false;
     if (!projects_.contains(seen.project))
       return !turn.memory.served.projects.contains(seen.project);
@@ -642,7 +642,7 @@ void UnitKeeper::owe_refused(Turn& turn) const {
                                  : definition->author == turn.author && definition->find(seen.id);
   };
   for (const std::string& id : std::set(turn.marks[Mark::kRefused])) {
-    const Observed* seen = turn.docker.find(id);
+    const Inspected* seen = turn.docker.find(id);
     // Nothing else says that it is meant to run.
     if (seen != nullptr && phase_of(seen->project) == ProjectPhase::kHeld &&
         turn.definition(seen->project) == nullptr)
@@ -651,7 +651,7 @@ void UnitKeeper::owe_refused(Turn& turn) const {
     turn.mark(Mark::kRefused, id, false);
   }
   for (const std::string& id : std::set(turn.marks[Mark::kOwed])) {
-    const Observed* seen = turn.docker.find(id);
+    const Inspected* seen = turn.docker.find(id);
     const auto records_it = [&](const auto& one) {
       return turn.definition(one.first) != nullptr && turn.definition(one.first)->find(id);
     };
@@ -664,13 +664,13 @@ void UnitKeeper::owe_refused(Turn& turn) const {
 void UnitKeeper::start_owed(Turn& turn) {
   std::set<std::string> due;
   std::set<std::string> sound;
-  const auto awaits_restore = [&](const Observed& seen) {
+  const auto awaits_restore = [&](const Inspected& seen) {
     return std::ranges::any_of(turn.restoring, [&](const std::string& name) {
       return projects_.contains(name) && turn.concerns(name, seen);
     });
   };
   for (const std::string& id : turn.marks[Mark::kOwed])
-    if (const Observed* seen = turn.docker.find(id);
+    if (const Inspected* seen = turn.docker.find(id);
         seen != nullptr && turn.order.goal == Goal::kServe && !awaits_restore(*seen) &&
         (!projects_.contains(seen->project) || phase_of(seen->project) == ProjectPhase::kOpen))
       due.insert(id);
@@ -682,17 +682,17 @@ void UnitKeeper::start_owed(Turn& turn) {
 }
 
 void UnitKeeper::serve(Turn& turn) {
-  std::vector<const Observed*> strays;
+  std::vector<const Inspected*> strays;
   for (const auto& [name, project] : projects_) {
     if (project.phase == ProjectPhase::kRestoring)
-      for (const Observed* seen : turn.running_on(name)) {
+      for (const Inspected* seen : turn.running_on(name)) {
         if (std::ranges::count(strays, seen) == 0) strays.push_back(seen);
         // No definition brings an outside container back.
         if (seen->recordable() && seen->project != name) turn.mark(Mark::kOwed, seen->id, true);
       }
     if (project.phase != ProjectPhase::kLeft || defective(Defect::kGateOpenForAll)) continue;
     turn.mark(Mark::kOpen, name, false);
-    for (const Observed* seen : turn.present[name])
+    for (const Inspected* seen : turn.present[name])
       if (seen->active() && turn.marks[Mark::kLive].contains(seen->id)) strays.push_back(seen);
   }
   if (!strays.empty() && !std::exchange(stopped_, true)) return turn.step.add(stop_order(strays));
@@ -729,9 +729,9 @@ void UnitKeeper::stop(Turn& turn) {
   found_.clear();
   if (std::exchange(stopped_, true)) return;
   turn.step.add(RemovePermit{name_});
-  std::vector<const Observed*> running;
+  std::vector<const Inspected*> running;
   for (const std::string& id : turn.marks[Mark::kLive])
-    if (const Observed* seen = turn.docker.find(id); seen != nullptr && seen->active()) {
+    if (const Inspected* seen = turn.docker.find(id); seen != nullptr && seen->active()) {
       running.push_back(seen);
       if (seen->recordable() && (!turn.memory.served.projects.contains(seen->project) ||
                                  (turn.order.unit && turn.unit().skipped.contains(seen->project))))
@@ -761,7 +761,7 @@ void UnitKeeper::end(Turn& turn) {
   };
   Remove remove;
   for (const std::string& name : served)
-    for (const Observed* seen : turn.present[name])
+    for (const Inspected* seen : turn.present[name])
       if (outdated(name) && !seen->active()) remove.containers.insert(seen->id);
   if (!remove.containers.empty() && !std::exchange(removed_, true))
     return turn.step.add(std::move(remove));

@@ -59,8 +59,8 @@ class UnitKeeper {
   void adopt(Turn& turn);
   void record(Turn& turn, Stops stops);
   [[nodiscard]] Reading read(Turn& turn, const Surroundings& around, const std::string& name,
-                             std::span<const Observed* const> containers, Stops stops) const;
-  void examine(Turn& turn, const Observed& seen, Container& recorded, Reading& reading) const;
+                             std::span<const Inspected* const> containers, Stops stops) const;
+  void examine(Turn& turn, const Inspected& seen, Container& recorded, Reading& reading) const;
   void keep(Turn& turn, const std::string& name, Reading reading, Stops stops);
   void clear(Turn& turn, const std::string& name) const;
   void shut_for_restore(Turn& turn, const std::string& name);

@@ -53,7 +53,7 @@ struct ReceiveOrder {
   std::string own_name = {};
   std::vector<LinkPart> parts = {};
   /// Containers only read these, and this host's own programs may use them. They stay in place.
-  std::vector<StorageItem> in_place = {};
+  std::vector<StorageItem> at_own_path = {};
   /// These copies are too old for a failover, and the owner was told that they want room. The
   /// copier may give them up.
   std::vector<StorageItem> expendable = {};
@@ -91,8 +91,8 @@ struct CopyJob {
   std::string host = {};             ///< this host's name, for commands in errors
   /// Groups of `items` that may fail by themselves, while the job does all the others.
   std::vector<std::vector<StorageItem>> parts = {};
-  std::vector<StorageItem> elsewhere = {};  ///< of the same unit; their primary is another host
-  std::vector<StorageItem> in_place = {};   ///< as in ReceiveOrder
+  std::vector<StorageItem> elsewhere = {};    ///< of the same unit; their primary is another host
+  std::vector<StorageItem> at_own_path = {};  ///< as in ReceiveOrder
 };
 
 /// Replaces the orders before it. Files without an order stay as they are.

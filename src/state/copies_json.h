@@ -34,6 +34,18 @@ struct adl_serializer<kith::Instant> {
 /// A missing field keeps its default, and an unknown one is skipped.
 #define KITH_JSON NLOHMANN_DEFINE_TYPE_NON_INTRUSIVE_WITH_DEFAULT
 
+/// The same, with one more field whose key is not its name.
+#define KITH_JSON_WITH_KEY(Type, field, key, ...)                                           \
+  inline void to_json(nlohmann::json& nlohmann_json_j, const Type& nlohmann_json_t) {       \
+    NLOHMANN_JSON_EXPAND(NLOHMANN_JSON_PASTE(NLOHMANN_JSON_TO, __VA_ARGS__))                \
+    nlohmann_json_j[key] = nlohmann_json_t.field;                                           \
+  }                                                                                         \
+  inline void from_json(const nlohmann::json& nlohmann_json_j, Type& nlohmann_json_t) {     \
+    const Type nlohmann_json_default_obj{};                                                 \
+    NLOHMANN_JSON_EXPAND(NLOHMANN_JSON_PASTE(NLOHMANN_JSON_FROM_WITH_DEFAULT, __VA_ARGS__)) \
+    nlohmann_json_t.field = nlohmann_json_j.value(key, nlohmann_json_default_obj.field);    \
+  }
+
 /// An enum as its number. A number beyond `last` makes the whole text unreadable.
 #define KITH_JSON_ENUM(Type, last)                                              \
   inline void to_json(nlohmann::json& out, Type value) {                        \
@@ -103,8 +115,9 @@ KITH_JSON(SlotKey, service, index)
 KITH_JSON(Branch, id, fork, digest)
 KITH_JSON(Lineage, seed, branches, sequence)
 KITH_JSON(CopyRank, decisions, generation, automatic)
-KITH_JSON(Copy, role, lineage, rank, digest, round, taken, successor, verified, file, root, path,
-          labels, above, boot, crash, restored, content, mount, disk, inode, in_place, needed_room)
+KITH_JSON_WITH_KEY(Copy, at_own_path, "in_place", role, lineage, rank, digest, round, taken,
+                   successor, verified, file, root, path, labels, above, boot, crash, restored,
+                   content, mount, disk, inode, needed_room)
 KITH_JSON(KeptCopy, item, id, path, since, diverged, form, bytes, files, names, partial, seed,
           branch, refused)
 KITH_JSON(IgnoredData::Extent, bytes, written, partial)
@@ -121,10 +134,11 @@ KITH_JSON(TransferDoc, slot, service_id, from, to, mode, items, decisions, moves
 KITH_JSON(LinkPart, items, joining, stays)
 KITH_JSON(SendOrder, items, to, address, services, interval, hand_over, verify, idle, frozen,
           max_lag, parts)
-KITH_JSON(ReceiveOrder, items, from, note_every, from_name, project, own_name, parts, in_place,
-          expendable)
+KITH_JSON_WITH_KEY(ReceiveOrder, at_own_path, "in_place", items, from, note_every, from_name,
+                   project, own_name, parts, expendable)
 KITH_JSON(CopyOrders, sends, receives)
-KITH_JSON(CopyJob, id, kind, items, rank, round, winner, kept, host, parts, elsewhere, in_place)
+KITH_JSON_WITH_KEY(CopyJob, at_own_path, "in_place", id, kind, items, rank, round, winner, kept,
+                   host, parts, elsewhere)
 KITH_JSON(CopyLink, items, peer, sends, greeted, current_at, caught_up, total_bytes, read_bytes,
           sent_bytes, pauses, last_pause, error, lasting, verified, difference, flaw, slowed,
           longest_pause, part, ranges, whole_reads, held, backlog, wants_room)

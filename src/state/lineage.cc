@@ -62,8 +62,8 @@ void make_primary(Copy& copy, const CopyRank& rank, Rng& rng) {
                             {rng.next() | 1U, lineage.sequence, copy.digest});
   if (lineage.branches.size() > Lineage::kMaxBranches) lineage.branches.pop_back();
   if (copy.role != CopyRole::kPrimary) copy.inode = {};
-  if (copy.role != CopyRole::kPrimary && !copy.in_place) copy.mount = copy.disk = {};
-  copy.in_place = false;
+  if (copy.role != CopyRole::kPrimary && !copy.at_own_path) copy.mount = copy.disk = {};
+  copy.at_own_path = false;
   copy.role = CopyRole::kPrimary;
   copy.rank = rank;
   copy.successor = {};

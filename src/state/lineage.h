@@ -86,10 +86,10 @@ struct Copy {
   /// Changes whenever the owner has put another folder or file in its place. 0: never.
   uint64_t content = 0;
   // Of a primary; empty until the copier has seen it in its place.
-  std::string mount = {};  ///< the mount point that it lies under
-  std::string disk = {};   ///< identifies the top folder of that mount
-  std::string inode = {};  ///< identifies a single file
-  bool in_place = false;   ///< of a standby: it stays where the host's own programs find it
+  std::string mount = {};    ///< the mount point that it lies under
+  std::string disk = {};     ///< identifies the top folder of that mount
+  std::string inode = {};    ///< identifies a single file
+  bool at_own_path = false;  ///< of a standby: it stays where the host's own programs find it
   /// Of a standby that is not whole: it was, and has been given up to make room for a round.
   bool needed_room = false;
   bool operator==(const Copy&) const = default;

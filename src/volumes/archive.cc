@@ -193,7 +193,7 @@ Status stage(const Site& site, const Freezer& freezer, const std::string& path,
     return check_file_system(top.get(), path, !running || std::ranges::any_of(*running, writes));
   };
   if (Status exact = check_exact(); !exact) return exact;
-  const bool standby = own && own->role == CopyRole::kStandby && !own->in_place;
+  const bool standby = own && own->role == CopyRole::kStandby && !own->at_own_path;
   const auto images = standby ? hold_standby(site, from->fd.get()) : std::vector<Copy>{};
   if (!images) return fail(images.error());
   const auto all = measure(*from);

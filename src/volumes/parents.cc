@@ -11,6 +11,7 @@
 #include <sstream>
 
 #include "base/shell_word.h"
+#include "state/host_paths.h"
 #include "volumes/access.h"
 #include "volumes/tree/files.h"
 
@@ -114,7 +115,7 @@ bool is_bare(const std::string& point) {
 
 Status check_fstab(const std::string& path) {
   for (const std::string& point : mount_points("/etc/fstab"))
-    if ((path + "/").starts_with(point + "/") && is_bare(point))
+    if (path_within(path, point) && is_bare(point))
       return fail(ErrorCode::kInvalid,
                   point + " is in /etc/fstab there, and is not mounted. Mount it");
   return {};

@@ -9,10 +9,10 @@
 namespace kith::inplace {
 namespace {
 
-using State = Observed::State;
+using State = Inspected::State;
 
-Observed seen(const std::string& id, State state, int64_t created = 1) {
-  Observed out;
+Inspected seen(const std::string& id, State state, int64_t created = 1) {
+  Inspected out;
   out.id = out.body = id;
   out.replica = "app/1";
   out.state = state;
@@ -20,11 +20,11 @@ Observed seen(const std::string& id, State state, int64_t created = 1) {
   return out;
 }
 
-std::vector<Container> after(const std::vector<Container>& before, const std::vector<Observed>& now,
-                             bool owner_decides = true) {
-  std::vector<const Observed*> all;
+std::vector<Container> after(const std::vector<Container>& before,
+                             const std::vector<Inspected>& now, bool owner_decides = true) {
+  std::vector<const Inspected*> all;
   all.reserve(now.size());
-  for (const Observed& one : now) all.push_back(&one);
+  for (const Inspected& one : now) all.push_back(&one);
   return follow(before, all, [&](const std::string&) { return owner_decides; });
 }
 
@@ -36,7 +36,7 @@ TEST_CASE("in place: only the owner's stop or removal changes what is meant to r
   CHECK(after(running, {seen("a", State::kExited)}, false) == running);
   CHECK(after(running, {}, false) == running);
   CHECK_FALSE(stops_one(running, after(running, {seen("a", State::kRestarting)})));
-  Observed refused = seen("a", State::kExited);
+  Inspected refused = seen("a", State::kExited);
   refused.error = "kith: refused";
   CHECK_FALSE(stops_one(running, after(running, {refused})));
 }
@@ -70,7 +70,7 @@ TEST_CASE("in place: a crash loop is one ailment until a run has lasted") {
   Ailments ailments;
   Instant now;
   const auto step = [&](State state, int exit_code, int seconds) {
-    Observed one = seen("a", state);
+    Inspected one = seen("a", state);
     one.exit_code = exit_code;
     ailments.update({{one.id, one}}, now += std::chrono::seconds(seconds));
     return ailments.of(one);

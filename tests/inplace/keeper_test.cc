@@ -54,7 +54,7 @@ struct Home {
 
   void boot_agent() {
     driver.emplace(docker, Site{"home", "10.0.0.1", "/data/kith"});
-    driver->removing = [](const Observed&, bool) {};
+    driver->removing = [](const Inspected&, bool) {};
     driver->spins = [] { FAIL_CHECK("the pass does not end"); };
   }
   void up(const std::string& project, std::map<StorageItem, bool> mounts = {}) {

@@ -13,8 +13,8 @@ using namespace std::chrono_literals;
 using Names = std::set<std::string>;
 
 /// A running container on the network `lan`, with `patch` merged into its inspection.
-Observed inspected(const char* patch,
-                   const char* stored = R"({"NetworkSettings":{"Networks":{"lan":{}}}})") {
+Inspected inspected(const char* patch,
+                    const char* stored = R"({"NetworkSettings":{"Networks":{"lan":{}}}})") {
   Json json = Json::parse(R"({
     "Id": "0123456789abcdef", "Name": "/app", "Image": "sha256:aa", "State": {"Status": "running"},
     "Config": {"Image": "app:1", "Hostname": "0123456789ab", "Entrypoint": ["init"]},
@@ -27,7 +27,7 @@ Observed inspected(const char* patch,
   return *out;
 }
 
-Json body_of(const Observed& one) {
+Json body_of(const Inspected& one) {
   return Json::parse(one.body);
 }
 
@@ -52,7 +52,7 @@ TEST_CASE("same container: the host name stays, unless it is the host's or a too
 }
 
 TEST_CASE("same container: a chosen MAC address stays, and one that Docker has made up does not") {
-  const auto mac = [](const Observed& one) {
+  const auto mac = [](const Inspected& one) {
     CHECK_FALSE(body_of(one).contains("MacAddress"));
     return text_at(body_of(one)["Endpoints"]["lan"], "MacAddress");
   };
@@ -68,7 +68,7 @@ TEST_CASE("same container: a chosen MAC address stays, and one that Docker has m
 }
 
 TEST_CASE("same container: each engine gets MAC addresses where it reads them") {
-  const Observed one = inspected(
+  const Inspected one = inspected(
       R"({"NetworkSettings":{"Networks":{"back":{"MacAddress":"aa:00:00:00:00:02"}}}})", "");
   const CreateRequest old = create_request(one, {.version = "20.10.24"}, {});
   CHECK(text_at(Json::parse(old.body), "MacAddress") == "aa:00:00:00:00:01");
@@ -89,12 +89,13 @@ TEST_CASE(
     CHECK(provide({.host = {.version = version}}, order, {}, {}, plan).empty());
     return plan.jobs.at(0).error;
   };
-  const Observed part = inspected(
+  const Inspected part = inspected(
       R"({"HostConfig":{"Mounts":[{"Type":"volume","Target":"/d","VolumeOptions":{"Subpath":"a"}}]}})");
   CHECK(error_on("20.10.24+dfsg1", part).find("subpath of container app. Upgrade it to 26") !=
         std::string::npos);
   CHECK(error_on("26.1.5", part).empty());
-  const Observed routed = inspected(R"({"NetworkSettings":{"Networks":{"vpn":{"GwPriority":1}}}})");
+  const Inspected routed =
+      inspected(R"({"NetworkSettings":{"Networks":{"vpn":{"GwPriority":1}}}})");
   CHECK(error_on("26.1.5", routed).find("gw_priority") != std::string::npos);
   CHECK(error_on("28.5.2", routed).empty());
   CHECK(error_on("20.10.24",
@@ -118,7 +119,7 @@ TEST_CASE("same container: an anonymous volume in Binds is mounted once, by its 
 }
 
 TEST_CASE("same container: one that is disconnected from all networks stays so") {
-  const Observed one = inspected(R"({"NetworkSettings":{"Networks":{"lan":null}}})");
+  const Inspected one = inspected(R"({"NetworkSettings":{"Networks":{"lan":null}}})");
   CHECK(text_at(body_of(one)["HostConfig"], "NetworkMode") == "none");
 }
 
@@ -129,7 +130,7 @@ TEST_CASE("same container: a limit on a disk needs that disk") {
 
 TEST_CASE("same container: an earlier one that Docker would start again is not reused as stopped") {
   const auto reused = [](const char* stored, bool wanted) {
-    Observed earlier = inspected(R"({"State":{"Status":"exited","ExitCode":255}})", stored);
+    Inspected earlier = inspected(R"({"State":{"Status":"exited","ExitCode":255}})", stored);
     earlier.network_ids.clear();
     Definition definition{.containers = {earlier}};
     definition.containers[0].wanted = wanted;
@@ -206,8 +207,8 @@ struct Network {
         R"({"IPAM":{"Config":[{"Subnet":"fd00::/64"},{"Subnet":"10.1.0.0/24","IPRange":")" + range +
         "\"}]}}";
   }
-  Observed& add(const std::string& name, const std::string& fixed = {}) {
-    Observed& one = docker.containers[name];
+  Inspected& add(const std::string& name, const std::string& fixed = {}) {
+    Inspected& one = docker.containers[name];
     one.id = one.name = one.service = name;
     one.networks = {"lan"};
     Json body;
@@ -222,7 +223,7 @@ struct Network {
     Names owed;
     for (auto& [id, one] : docker.containers) {
       owed.insert(id);
-      one.state = Observed::State::kCreated;
+      one.state = Inspected::State::kCreated;
     }
     std::string out;
     while (!owed.empty()) {
@@ -234,7 +235,7 @@ struct Network {
       for (const std::string& id : wave) {
         out += id + " ";
         owed.erase(id);
-        docker.containers.at(id).state = Observed::State::kRunning;
+        docker.containers.at(id).state = Inspected::State::kRunning;
       }
       out += "| ";
     }
@@ -278,7 +279,7 @@ TEST_CASE("same container: the plan warns of all that is different after a move"
   sight.docker.host.cards["eth0"].addresses = {*Ipv4::parse("10.0.0.1")};
   sight.docker.volumes["films"].remote = true;
   sight.paths[{"/srv/compose.yaml", PathQuestion::Detail::kText}].text = "post_start:\n";
-  Observed caller = inspected(
+  Inspected caller = inspected(
       R"({"Config":{"Env":["A=10.0.0.10","B=110.0.0.1","URL=http://u:secret@10.0.0.1:80"]},
       "HostConfig":{"ExtraHosts":["nas:10.0.0.1"],"RestartPolicy":{"Name":"no"}},
       "Mounts":[{"Type":"volume","Name":"films","Destination":"/f"},
@@ -287,9 +288,9 @@ TEST_CASE("same container: the plan warns of all that is different after a move"
   sight.docker.containers["b"] =
       inspected(R"({"Name":"/matrix","HostConfig":{"AutoRemove":true}})");
   Step step(sight, {{}, {60'000}});
-  const Observed plain = inspected("{}");
+  const Inspected plain = inspected("{}");
   CHECK(caveats_of(step, std::vector{&plain}).empty());
-  std::set<Caveat> caveats = caveats_of(step, std::vector<const Observed*>{&caller});
+  std::set<Caveat> caveats = caveats_of(step, std::vector<const Inspected*>{&caller});
   caveats.merge(passing_containers(step));
   std::string codes;
   std::string text;

@@ -48,13 +48,13 @@ HostTraits nuc() {
 // --- Containers ----------------------------------------------------------------------------------
 
 /// As the host records the container that Docker has made from that request.
-Observed run_on(const HostTraits& host, Json request) {
+Inspected run_on(const HostTraits& host, Json request) {
   Json inspection = {{"Id", "0123456789abcdef"}, {"Name", "/app"}, {"Image", "sha256:aa"}};
   inspection["HostConfig"] = request["HostConfig"];
   inspection["Mounts"] = {{{"Type", "bind"}, {"Source", "/var/run/docker.sock"}}};
   request.erase("HostConfig");
   inspection["Config"] = request;
-  Observed out = read_container(with_image_name(dump(inspection)), {}).value();
+  Inspected out = read_container(with_image_name(dump(inspection)), {}).value();
   note_host(out, host);
   return out;
 }
@@ -99,10 +99,10 @@ TEST_CASE("translation: the standby gets its own values, and the home gets the o
   };
   for (const Row& row : rows) {
     CAPTURE(row.home);
-    const Observed own = run_on(nas(), request_with("{\"" + row.key + "\":" + row.home + "}"));
+    const Inspected own = run_on(nas(), request_with("{\"" + row.key + "\":" + row.home + "}"));
     const Json there = request_on(nuc(), own);
     CHECK(dump(field(there, {"HostConfig", row.key.c_str()})) == row.standby);
-    const Observed guest = run_on(nuc(), there);
+    const Inspected guest = run_on(nuc(), there);
     const Json back = request_on(nas(), guest);
     CHECK(dump(field(back, {"HostConfig", row.key.c_str()})) == row.home);
     CHECK(field(back, {"Labels"}).empty());
@@ -162,7 +162,7 @@ TEST_CASE("translation: a port follows the LAN address of hosts that talk over a
   HostTraits standby = nuc();
   home.address = "100.64.0.1";
   standby.address = "100.64.0.2";
-  const Observed own =
+  const Inspected own =
       run_on(home, request_with(R"({"PortBindings":{"a":[{"HostIp":"192.168.1.2"}]}})"));
   CHECK(request_on(standby, own)["HostConfig"]["PortBindings"]["a"][0]["HostIp"] == "192.168.1.3");
   standby.main_card = "eth0";
@@ -170,7 +170,7 @@ TEST_CASE("translation: a port follows the LAN address of hosts that talk over a
 }
 
 TEST_CASE("translation: a record of 0.4.0 keeps its values, and an unknown field is passed on") {
-  Observed own =
+  Inspected own =
       run_on(nas(), request_with(R"({"Runtime":"runc","Future":[1],"GroupAdd":["998"]})"));
   own.of_host.clear();
   const Json there = request_on(nuc(), own);
@@ -182,7 +182,7 @@ TEST_CASE("translation: a record of 0.4.0 keeps its values, and an unknown field
 TEST_CASE("translation: a container that is created by its image's ID keeps its tag") {
   const Json there = request_on(nuc(), run_on(nas(), request_with("{}")), true);
   CHECK(there["Image"] == "sha256:bb");
-  const Observed guest = run_on(nuc(), there);
+  const Inspected guest = run_on(nuc(), there);
   CHECK(guest.tag == "app:1");
   CHECK(request_on(nas(), guest)["Image"] == "app:1");
 }
@@ -207,7 +207,7 @@ TEST_CASE("translation: Compose finds its own name for the image in the label") 
 
 TEST_CASE("translation: a name with a digest is kept, also where it means no image") {
   const std::string name = "app:1@sha256:dd";
-  const Observed own = run_on(nas(), {{"Image", name}, {"HostConfig", Json::object()}});
+  const Inspected own = run_on(nas(), {{"Image", name}, {"HostConfig", Json::object()}});
   CHECK(own.tag.empty());
   CHECK(request_on(nuc(), own)["Image"] == name);
   const Json there = request_on(nuc(), own, true);
@@ -216,7 +216,7 @@ TEST_CASE("translation: a name with a digest is kept, also where it means no ima
 }
 
 TEST_CASE("translation: a twin is given up once its host has another group") {
-  const Observed own = run_on(nas(), request_with(R"({"GroupAdd":["998"]})"));
+  const Inspected own = run_on(nas(), request_with(R"({"GroupAdd":["998"]})"));
   HostTraits changed = nuc();
   changed.groups["/var/run/docker.sock"] = 5;
   CHECK_FALSE(is_translation(run_on(nuc(), request_on(nuc(), own)), own, changed));
@@ -258,8 +258,8 @@ struct Hosts {
         {.id = "old", .name = "app", .body = dump(body), .networks = {network}});
   }
 
-  Observed& add_container(const std::string& project) {
-    Observed& out = standby.containers[project];
+  Inspected& add_container(const std::string& project) {
+    Inspected& out = standby.containers[project];
     out.id = out.name = out.project = project;
     return out;
   }

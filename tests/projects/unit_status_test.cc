@@ -484,7 +484,7 @@ TEST_CASE_FIXTURE(Home, "homecoming: what does not run here, or stays in place, 
     make_mail(Fate::kHeld, "its disk is gone");
   }
   SUBCASE("only read") {
-    docs[kNas].copies[data_of("mail")].copy.in_place = true;
+    docs[kNas].copies[data_of("mail")].copy.at_own_path = true;
   }
   CHECK(obstacle() == "");
 }

@@ -6,7 +6,7 @@ namespace kith::sim {
 namespace {
 
 using namespace std::chrono_literals;
-using inplace::Observed;
+using inplace::Inspected;
 
 constexpr Duration kUnitLook = 500ms;
 /// For a project whose host has the permit and its data.
@@ -282,7 +282,7 @@ uint64_t UnitChecker::version_in(const Folder& folder, const std::string& app) c
   return 0;
 }
 
-void UnitChecker::passed(size_t host, const Observed& container) {
+void UnitChecker::passed(size_t host, const Inspected& container) {
   const FakeCopiers::Disk& disk = copiers_.disk(host);
   for (const auto& [item, writes] : container.mounts)
     expect(world_, "starts", !disk.markers.contains(item), [&, &source = item] {
@@ -291,7 +291,7 @@ void UnitChecker::passed(size_t host, const Observed& container) {
     });
 }
 
-void UnitChecker::started(size_t host, const Observed& container) {
+void UnitChecker::started(size_t host, const Inspected& container) {
   const FakeCopiers::Disk& disk = copiers_.disk(host);
   const Wish& wish = wishes_.at(container.project);
   for (const auto& [item, writes] : container.mounts) {
@@ -312,7 +312,7 @@ void UnitChecker::started(size_t host, const Observed& container) {
   write(host, container);
 }
 
-void UnitChecker::write(size_t host, const Observed& container) {
+void UnitChecker::write(size_t host, const Inspected& container) {
   const auto is_there = [&](const auto& mount) {
     return copiers_.disk(host).in_place(mount.first) != nullptr;
   };
@@ -391,7 +391,7 @@ void UnitChecker::check_standby(size_t host, const std::vector<StorageItem>& ite
 
 // --- Containers and the list ---------------------------------------------------------------------
 
-void UnitChecker::check_removal(size_t host, const Observed& container, bool replaced) {
+void UnitChecker::check_removal(size_t host, const Inspected& container, bool replaced) {
   const Wish& wish = wishes_.at(container.project);
   expect(world_, "removals", replaced || wish.was_down, [&] {
     return name(host) + " removes " + container.name + ", which its owner has not removed";

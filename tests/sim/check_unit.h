@@ -80,12 +80,12 @@ class UnitChecker final : public Checker {
     Instant servable_since = kNever;  ///< on a host that has the permit
   };
 
-  void passed(size_t host, const inplace::Observed& container);
-  void started(size_t host, const inplace::Observed& container);
-  void write(size_t host, const inplace::Observed& container);
+  void passed(size_t host, const inplace::Inspected& container);
+  void started(size_t host, const inplace::Inspected& container);
+  void write(size_t host, const inplace::Inspected& container);
   void check_content(size_t host, const StorageItem& item);
   void check_standby(size_t host, const std::vector<StorageItem>& items);
-  void check_removal(size_t host, const inplace::Observed& container, bool replaced);
+  void check_removal(size_t host, const inplace::Inspected& container, bool replaced);
   void check_edit(size_t host, const HostUnit& before, const HostUnit& next);
   void check_progress(const Wish& wish, std::optional<size_t> serving);
   void note_disorder(size_t host);

@@ -5,7 +5,7 @@
 namespace kith::sim {
 namespace {
 
-using ContainerState = inplace::Observed::State;
+using ContainerState = inplace::Inspected::State;
 using GateMark = inplace::UnitMarks::Kind;
 
 }  // namespace
@@ -15,10 +15,10 @@ UnitImage ComposeFile::image() const {
   return {project + ":latest", key, key};
 }
 
-std::vector<inplace::Observed> ComposeFile::containers() const {
+std::vector<inplace::Inspected> ComposeFile::containers() const {
   const auto of_service = [&](const std::string& service) {
-    inplace::Observed one;
-    one.kind = inplace::Observed::Kind::kCompose;
+    inplace::Inspected one;
+    one.kind = inplace::Inspected::Kind::kCompose;
     one.project = project;
     one.folder = folder;
     one.name = project + "-" + service + "-1";
@@ -31,7 +31,7 @@ std::vector<inplace::Observed> ComposeFile::containers() const {
     one.restarts = true;
     return one;
   };
-  std::vector<inplace::Observed> out = {of_service("db")};
+  std::vector<inplace::Inspected> out = {of_service("db")};
   out[0].mounts = mounts;
   if (port == 0) return out;
   out.push_back(of_service("web"));
@@ -68,7 +68,7 @@ bool FakeDocker::mounts(const StorageItem& item) const {
   });
 }
 
-bool FakeDocker::works(const Observed& container) const {
+bool FakeDocker::works(const Inspected& container) const {
   return container.active() &&
          !(frozen_ && marks.of_kind[static_cast<size_t>(GateMark::kLive)].contains(container.id));
 }
@@ -77,7 +77,7 @@ void FakeDocker::create_network(const std::string& name) {
   view_.networks.try_emplace(name, inplace::DockerView::Network{std::to_string(++last_id_), "{}"});
 }
 
-Result<std::string> FakeDocker::create(Observed container) {
+Result<std::string> FakeDocker::create(Inspected container) {
   for (const auto& [id, other] : view_.containers)
     if (other.name == container.name) return fail("the name " + other.name + " is in use");
   if (!images.contains(container.image.key)) return fail("no such image " + container.image.key);
@@ -96,7 +96,7 @@ Result<std::string> FakeDocker::create(Observed container) {
 }
 
 /// As `unit` in the script.
-Status FakeDocker::pass_gate(const Observed& container) {
+Status FakeDocker::pass_gate(const Inspected& container) {
   for (const inplace::GateRule& rule : gate) {
     if (!rule.matches(container)) continue;
     const std::set<std::string> projects = rule.projects_of(container);
@@ -115,7 +115,7 @@ Status FakeDocker::pass_gate(const Observed& container) {
 Status FakeDocker::start(const std::string& id) {
   const auto at = view_.containers.find(id);
   if (at == view_.containers.end()) return fail(ErrorCode::kNotFound, "no such container");
-  Observed& container = at->second;
+  Inspected& container = at->second;
   if (container.active()) return {};
   stopped_by_hand_.erase(id);
   view_.stopped.erase(id);
@@ -149,7 +149,7 @@ void FakeDocker::stop(const std::string& id, int exit_code) {
 }
 
 Status FakeDocker::remove(const std::string& id) {
-  if (const Observed* seen = view_.find(id); seen != nullptr && seen->active())
+  if (const Inspected* seen = view_.find(id); seen != nullptr && seen->active())
     return fail("container " + seen->name + " is running");
   view_.stopped.erase(id);
   stopped_by_hand_.erase(id);
@@ -165,7 +165,7 @@ Status FakeDocker::compose_up(const ComposeFile& file, bool starts) {
   tags[image.name] = image;
   create_network(file.project + "_default");
   std::vector<std::string> ids;
-  for (const Observed& wanted : file.containers()) {
+  for (const Inspected& wanted : file.containers()) {
     const auto old = std::ranges::find_if(
         view_.containers, [&](const auto& one) { return one.second.name == wanted.name; });
     if (old != view_.containers.end()) {

@@ -31,35 +31,35 @@ struct ComposeFile {
   bool operator==(const ComposeFile&) const = default;
 
   [[nodiscard]] UnitImage image() const;
-  [[nodiscard]] std::vector<inplace::Observed> containers() const;
+  [[nodiscard]] std::vector<inplace::Inspected> containers() const;
 };
 [[nodiscard]] uint64_t version_of(const inplace::Container& container);
 
 /// One host's Docker with its owner's containers, and the gate and the watchdog of one unit.
 class FakeDocker {
  public:
-  using Observed = inplace::Observed;
+  using Inspected = inplace::Inspected;
 
   struct Events {
     std::function<void()> changed = [] {};
     /// The gate has let it through. Its start may still fail.
-    std::function<void(const Observed&)> passed = [](const Observed&) {};
-    std::function<void(const Observed&)> started = [](const Observed&) {};
+    std::function<void(const Inspected&)> passed = [](const Inspected&) {};
+    std::function<void(const Inspected&)> started = [](const Inspected&) {};
     /// It has got SIGTERM, and can still write.
-    std::function<void(const Observed&)> stopping = [](const Observed&) {};
+    std::function<void(const Inspected&)> stopping = [](const Inspected&) {};
   } events;
 
   FakeDocker(std::string host, FakePlaces& disks) : places(disks), host_(std::move(host)) {}
 
   // --- Docker's API ----------------------------------------------------------------------------
-  [[nodiscard]] const std::map<std::string, Observed>& containers() const {
+  [[nodiscard]] const std::map<std::string, Inspected>& containers() const {
     return view_.containers;
   }
   [[nodiscard]] std::vector<std::string> ids_of(const std::string& project) const;
   [[nodiscard]] inplace::DockerView view() const;
   [[nodiscard]] bool mounts(const StorageItem& item) const;
   /// Gives the ID.
-  [[nodiscard]] Result<std::string> create(Observed container);
+  [[nodiscard]] Result<std::string> create(Inspected container);
   void create_network(const std::string& name);
   [[nodiscard]] Status start(const std::string& id);
   void stop(const std::string& id, int exit_code = 0);
@@ -93,7 +93,7 @@ class FakeDocker {
   [[nodiscard]] bool has_permit() const { return permitted_; }
   [[nodiscard]] bool gate_open() const { return permitted_ && !frozen_; }
   /// It runs, and is not frozen.
-  [[nodiscard]] bool works(const Observed& container) const;
+  [[nodiscard]] bool works(const Inspected& container) const;
   [[nodiscard]] bool up() const { return up_; }
 
   FakePlaces& places;
@@ -110,7 +110,7 @@ class FakeDocker {
   std::map<StorageItem, Clearance> clearances;
 
  private:
-  [[nodiscard]] Status pass_gate(const Observed& container);
+  [[nodiscard]] Status pass_gate(const Inspected& container);
 
   std::string host_;
   inplace::DockerView view_;  ///< without the volumes

@@ -344,8 +344,8 @@ void FakeUnit::try_to_start(const std::string& project, size_t at) {
   world_.tell(world_.host(at).name() + ": " + project + " is started where it is not");
   count("starts on the wrong host");
   for (const std::string& id : docker.ids_of(project)) (void)docker.start(id);
-  inplace::Observed shell;
-  shell.kind = inplace::Observed::Kind::kPassing;
+  inplace::Inspected shell;
+  shell.kind = inplace::Inspected::Kind::kPassing;
   shell.name = "shell";
   shell.project = project;
   shell.image = wish.file.image();
@@ -482,7 +482,7 @@ void FakeUnit::run_systemd_units(bool up) {
     if (!up && !ids.empty()) {
       ComposeFile& file = taken_down_[project] = wish.file;
       for (const std::string& id : ids)
-        if (const inplace::Observed& one = docker.containers().at(id); one.service == "db")
+        if (const inplace::Inspected& one = docker.containers().at(id); one.service == "db")
           file.version = version_of(one), file.mounts = one.mounts;
       docker.compose_down(project);
     } else if (up && ids.empty() && taken_down_.contains(project)) {

@@ -212,12 +212,12 @@ void KeeperDriver::prepare(const inplace::Create& effect) {
 
 void KeeperDriver::create(inplace::Creation& job, const inplace::Definition& definition) {
   if (!job.id.empty() || !job.error.empty()) return;
-  inplace::Observed container;
+  inplace::Inspected container;
   static_cast<inplace::Container&>(container) = job.recorded;
   container.copied.clear();
   container.twins.clear();
   container.wanted = container.sound = false;
-  container.kind = inplace::Observed::Kind::kCompose;
+  container.kind = inplace::Inspected::Kind::kCompose;
   container.project = job.project;
   container.folder = definition.folder;
   const auto made = docker_.up() ? docker_.create(container) : fail("Docker does not answer");

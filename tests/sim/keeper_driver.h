@@ -25,7 +25,7 @@ class KeeperDriver {
   [[nodiscard]] const inplace::Keeper& keeper() const { return keeper_; }
 
   /// Before the keeper's removal of a container. `replaced`: it is about to create its successor.
-  std::function<void(const inplace::Observed&, bool replaced)> removing;
+  std::function<void(const inplace::Inspected&, bool replaced)> removing;
   /// When a pass does not come to an end.
   std::function<void()> spins;
 

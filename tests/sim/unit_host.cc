@@ -308,7 +308,7 @@ StorageAnswer UnitHost::answer(const StorageQuestion& question) const {
   for (const auto& [unit, memory] : docker.memory)
     out.host->served.insert(memory.served.projects.begin(), memory.served.projects.end());
   for (const auto& [id, one] : docker.containers()) {
-    const bool created = one.state == inplace::Observed::State::kCreated;
+    const bool created = one.state == inplace::Inspected::State::kCreated;
     out.users.push_back({id, one.name, created ? "created" : "exited", one.project, {}, {}, {}});
   }
   return out;

@@ -41,7 +41,7 @@ class UnitHost final : private FakePlaces {
   [[nodiscard]] bool is_open(const std::string& project);
 
   FakeDocker docker;
-  std::function<void(const inplace::Observed&, bool replaced)> removing;
+  std::function<void(const inplace::Inspected&, bool replaced)> removing;
   std::function<void(const HostUnit& before, const HostUnit& next)> editing;
   /// Called once, after so many further actions of the keeper.
   std::function<void()> interruption;

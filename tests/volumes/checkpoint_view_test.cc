@@ -59,7 +59,7 @@ struct Album {
       if (one.kind == WorkSpace::Kind::kCheckpoint && one.name == "album") bytes += one.bytes;
     return bytes;
   }
-  [[nodiscard]] Stamp seen(const std::string& name) const {
+  [[nodiscard]] FileStamp seen(const std::string& name) const {
     struct stat info {};
     REQUIRE(lstat((view + "/" + name).c_str(), &info) == 0);
     return stamp_of(info);
@@ -87,8 +87,8 @@ TEST_CASE_FIXTURE(Album,
   put_file(path("2026/later"), random_text(kPhoto, 9));
   put_file(path("note"), "later");
   CHECK(difference(instant, describe(view)) == "");
-  const Stamp unchanged = seen("2026/b");
-  const Stamp changed = seen("2026/c");
+  const FileStamp unchanged = seen("2026/b");
+  const FileStamp changed = seen("2026/c");
   CHECK(release() == "");
   CHECK_FALSE(fs::exists(view));
 
@@ -153,7 +153,7 @@ TEST_CASE_FIXTURE(Album, "view: a source or a checkpoint that has gone is never 
 TEST_CASE_FIXTURE(Album, "view: the second attempt needs nothing of the source") {
   if (!has_views(ViewKind::kLazy)) return;
   (void)take();
-  const Stamp first = seen("2026/c");
+  const FileStamp first = seen("2026/c");
   put_file(path("2026/b"), "busy");
   CHECK(release() != "");
   job.copying = Copying::kChanged;

@@ -86,7 +86,7 @@ void TestHost::enter() const {
 }
 
 void TestHost::run(CopyJob job) {
-  job.in_place = in_place;
+  job.at_own_path = at_own_path;
   if (job.kept.empty()) job.items = items;
   REQUIRE(answer_job(*copier, job).error == "");
 }
@@ -107,7 +107,7 @@ TestLink::TestLink(TestHost& from, TestHost& to, Duration interval,
                                  .from = from.identity.id(),
                                  .own_name = "home",
                                  .parts = parts,
-                                 .in_place = to.in_place,
+                                 .at_own_path = to.at_own_path,
                                  .expendable = to.expendable}}},
                               {to.identity, keys_});
   change_order([&](SendOrder& order) {

@@ -37,7 +37,7 @@ class TestHost {
 
   const StorageItem item{StorageItem::Kind::kVolume, "db"};
   Items items = {item};  ///< of its jobs and links
-  Items in_place;        ///< of those
+  Items at_own_path;     ///< of those
   Items expendable;      ///< of its later links
   const std::string root;
   const std::string volume = root + "/volumes/db/_data";

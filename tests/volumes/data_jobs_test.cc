@@ -42,7 +42,7 @@ StorageItem path_item(const std::string& path) {
   return {StorageItem::Kind::kPath, path};
 }
 
-Stamp stamp_at(const std::string& path) {
+FileStamp stamp_at(const std::string& path) {
   struct stat info {};
   REQUIRE(lstat(path.c_str(), &info) == 0);
   return stamp_of(info);
@@ -183,7 +183,7 @@ TEST_CASE_FIXTURE(Project, "checkpoint: an unchanged copy is neither read nor to
   const DataTree first = checkpoint().front();
   CHECK(first.files == 3);
   CHECK(first.bytes == kSize + 6);
-  const Stamp before = stamp_at(first.path + "/album/photo");
+  const FileStamp before = stamp_at(first.path + "/album/photo");
   put_file(host.volume + "/rows", "new");
   host.restart();
   const int64_t read = bytes_read();

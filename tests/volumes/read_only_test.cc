@@ -44,7 +44,7 @@ struct Project {
     fs::create_symlink("archive/cert1", cert);
     fs::create_directories(other.own_folder);
     home.items = other.items = {home.item, cert_item, keys_item};
-    home.in_place = {cert_item, keys_item};
+    home.at_own_path = {cert_item, keys_item};
     run(home, {.kind = Job::kClaim, .items = {}});
     TestLink(home, other).wait_current();
     inode = identity_of(keys);
@@ -52,7 +52,7 @@ struct Project {
   }
   static CopyJobEnd ask(TestHost& host, CopyJob job) {
     if (job.items.empty()) job.items = host.items;
-    job.in_place = host.in_place;
+    job.at_own_path = host.at_own_path;
     return std::async(std::launch::async,
                       [&] { return host.enter(), answer_job(*host.copier, job); })
         .get();
@@ -142,11 +142,11 @@ TEST_CASE_FIXTURE(Project, "read-only: it stays in place, without a second copy"
     }
     CHECK(difference(before, describe(home.own_folder)) == "");
     home.restart();
-    home.in_place.clear();  // it leaves the list
+    home.at_own_path.clear();  // it leaves the list
   }
   hand_over(other, home);
   CHECK(identity_of(keys) == inode);
-  CHECK_FALSE(record(home, keys_item).in_place);
+  CHECK_FALSE(record(home, keys_item).at_own_path);
   check_copied_back();
   CHECK(home.kept().empty());
   CHECK(other.kept().empty());
@@ -170,7 +170,7 @@ TEST_CASE_FIXTURE(Project, "read-only: what only the home changes survives, and 
   }
   SUBCASE("and its manifests are lost") {
     fail_over(home, other, renew), renewed = true;
-    for (const StorageItem& item : home.in_place) home.copier->trackers.remove(item);
+    for (const StorageItem& item : home.at_own_path) home.copier->trackers.remove(item);
   }
   {
     const TestLink link(other, home);
@@ -352,7 +352,7 @@ TEST_CASE_FIXTURE(Project,
                                      .copies = {before},
                                      .round = 5,
                                      .bases = {before.round},
-                                     .in_place = {keys_item}})));
+                                     .at_own_path = {keys_item}})));
   put_file(keys + "/old/added", "after the boot");
   home.restart();
   run(home, {.kind = Job::kForget, .items = {}});
@@ -419,7 +419,7 @@ TEST_CASE_FIXTURE(Project, "read-only: rounds go on while items vanish and retur
 TEST_CASE_FIXTURE(Project, "read-only: a missing folder that containers may write to is refused") {
   if (!start()) return;
   fail_over(home, other, [&] { fs::rename(keys, keys + ".away"); });
-  home.in_place.clear();
+  home.at_own_path.clear();
   const TestLink link(other, home);
   link.wait_until([&] { return link.state().lasting; });
   CHECK(link.state().error.c_str() == Contains("was removed there"));
@@ -442,11 +442,11 @@ TEST_CASE_FIXTURE(Project, "read-only: its removal leaves the project's other co
 
 TEST_CASE_FIXTURE(Project, "read-only: a withdrawn copy returns when it enters the list") {
   if (!start()) return;
-  const Items listed = std::exchange(home.in_place, {});
+  const Items listed = std::exchange(home.at_own_path, {});
   hand_over(home, other);
   TestLink(other, home).wait_current();
   REQUIRE(is_standby_marker(keys));
-  home.in_place = listed;
+  home.at_own_path = listed;
   {
     const TestLink link(other, home);
     link.wait_current();
@@ -462,7 +462,7 @@ TEST_CASE_FIXTURE(Project, "read-only: what containers write is never left out")
   if (!start()) return;
   hand_over(home, other);
   TestLink(other, home).wait_current();
-  home.in_place.clear();
+  home.at_own_path.clear();
   put_file(keys + "/config", "at home");
   put_file(other_keys + "/config", "elsewhere");
   {
@@ -481,11 +481,11 @@ TEST_CASE_FIXTURE(Project, "read-only: no job moves it, and it needs no record")
   const Description before = describe(home.own_folder);
   fail_over(home, other);
   SUBCASE("it is set aside") {
-    run(home, {.kind = Job::kSetAside, .items = home.in_place});
+    run(home, {.kind = Job::kSetAside, .items = home.at_own_path});
   }
   SUBCASE("it is discarded") {
     TestLink(other, home).wait_current();
-    run(home, {.kind = Job::kDiscard, .items = home.in_place});
+    run(home, {.kind = Job::kDiscard, .items = home.at_own_path});
   }
   REQUIRE_FALSE(home.copier->ledger.find(keys_item));
   CHECK(difference(before, describe(home.own_folder)) == "");

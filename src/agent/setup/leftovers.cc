@@ -124,7 +124,7 @@ class LeftoverSearch {
       if (path == places.standby(item, copy)) one.paths = {hiding_place(path)};
       if (!one.paths.empty() && item.kind == StorageItem::Kind::kPath && is_standby_marker(marker))
         one.paths.push_back(marker);
-      keeps_standby_ = keeps_standby_ || (!one.remove && !copy.in_place);
+      keeps_standby_ = keeps_standby_ || (!one.remove && !copy.at_own_path);
     }
   }
 
@@ -203,7 +203,8 @@ class LeftoverSearch {
     one.remove = [shelf = shelf_, working]() -> Status {
       // An earlier removal may have failed.
       for (const auto& [item, copy] : shelf->ledger.state().copies)
-        if (copy.role == CopyRole::kStandby && !copy.in_place) return fail("a standby copy stays");
+        if (copy.role == CopyRole::kStandby && !copy.at_own_path)
+          return fail("a standby copy stays");
       for (const std::string& path : working)
         if (Status removed = volumes::remove_tree(path); !removed) return removed;
       return {};

@@ -109,7 +109,7 @@ std::string DockerState::stored_record(const std::string& container) {
 
 /// In the containerd store, each build has a new ID, and Docker drops the one that it replaces.
 /// Compose keeps the container if the manifest is the same.
-Status DockerState::find_image(Observed& container) {
+Status DockerState::find_image(Inspected& container) {
   auto found = image(container.image.id, container.image.name);
   if (found && found->key.empty() && !container.manifest.empty() && !container.tag.empty()) {
     found = image(container.tag, container.tag);

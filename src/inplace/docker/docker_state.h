@@ -57,7 +57,7 @@ class DockerState {
   /// Fails only if Docker as a whole does.
   [[nodiscard]] Status inspect_image(const std::string& reference);
   /// Leaves the container's image as it is if Docker no longer has it.
-  [[nodiscard]] Status find_image(Observed& container);
+  [[nodiscard]] Status find_image(Inspected& container);
   /// Empty if it cannot be read.
   [[nodiscard]] std::string stored_record(const std::string& container);
 

@@ -374,7 +374,7 @@ Result<UnitCandidates> HostKeeper::look(const HostUnit& unit) {
   if (Status seen = consider([&](Step& step) { found = keeper_.survey(step, unit, *root); }); !seen)
     return fail(seen.error());
   for (const auto& [id, bytes] : docker_.layer_sizes())
-    if (const Observed* one = sight_.docker.find(id);
+    if (const Inspected* one = sight_.docker.find(id);
         one != nullptr && bytes >= kNotableLayer && found->contains(one->project) &&
         found->at(one->project).summary.containers.contains(one->name))
       found->at(one->project).unmounted[one->name] = bytes;

@@ -34,7 +34,7 @@ struct FileFacts {
 
 /// Compose copies it when it has created the container, or just before it starts it. Docker may
 /// have started it again since, and then only Compose's default mode is left to go by.
-bool looks_injected(const FileFacts& file, const Observed& container) {
+bool looks_injected(const FileFacts& file, const Inspected& container) {
   const int64_t age = file.modified - container.created.ms / 1000;
   return file.whole_seconds && age >= -kInjectedWithinSeconds &&
          (age <= kInjectedWithinSeconds || (file.mode & 0777) == 0444 ||
@@ -53,7 +53,7 @@ int64_t seconds_of(const std::string& time) {
   return time[sign] == '+' ? local - offset : local + offset;
 }
 
-FileFacts running_file(const Observed& container, const std::string& path) {
+FileFacts running_file(const Inspected& container, const std::string& path) {
   struct stat info {};
   if (lstat(("/proc/" + std::to_string(container.pid) + "/root" + path).c_str(), &info) != 0)
     return {};
@@ -84,7 +84,7 @@ Result<FileFacts> stored_file(const std::string& socket, const std::string& targ
 }
 
 /// Of a container's changes: those that may be files of its own, the likeliest first.
-std::vector<std::string> changed_files(const Observed& container, const ComposeText& text,
+std::vector<std::string> changed_files(const Inspected& container, const ComposeText& text,
                                        const std::string& changes) {
   constexpr int kDeleted = 2;
   std::set<std::string> paths;
@@ -124,7 +124,7 @@ std::string rooted(std::string archive, const std::string& folder) {
 }  // namespace
 
 Result<std::vector<std::string>> injected_files(const DockerState& docker,
-                                                const Observed& container) {
+                                                const Inspected& container) {
   std::vector<std::string> out;
   const ComposeText text(container.compose_files, [](const std::string& path) {
     const auto read = volumes::read_file(path);

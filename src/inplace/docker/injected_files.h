@@ -8,6 +8,6 @@ namespace kith::inplace {
 /// container, and Docker does not list those. They are found by their targets in the Compose files,
 /// or else by their times. A file of more than 1 MiB is left out.
 [[nodiscard]] Result<std::vector<std::string>> injected_files(const DockerState& docker,
-                                                              const Observed& container);
+                                                              const Inspected& container);
 
 }  // namespace kith::inplace

@@ -282,7 +282,7 @@ class Recreation {
   }
 
   void check_image(Job& job) {
-    const Observed* seen = docker_.view.find(job.id);
+    const Inspected* seen = docker_.view.find(job.id);
     if (seen == nullptr || seen->image.id == job.image_id ||
         seen->image.key == job.recorded->image.key || seen->image.key.empty())
       return;

@@ -598,7 +598,7 @@ void CopyController::send(CopyJob job, JobDone done) {
 }
 
 CopyJob CopyController::job_for(const CopySet& set, CopyJob job) const {
-  job.in_place = at_own_path(set, ctx_.self(), ctx_.setup.name);
+  job.at_own_path = at_own_path(set, ctx_.self(), ctx_.setup.name);
   return in_parts(std::move(job), set);
 }
 

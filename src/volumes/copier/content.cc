@@ -9,6 +9,7 @@
 
 #include "base/size_text.h"
 #include "io/loop.h"
+#include "state/host_paths.h"
 #include "volumes/copier/folder_probe.h"
 #include "volumes/copier/mounts.h"
 #include "volumes/parents.h"
@@ -101,9 +102,7 @@ class PrimaryPlace {
                                                                        : Disk::kUnsure;
     if (copy_.mount == "/" || is_mounted(copy_.mount)) return other;
     // Files below a bare mount point are from before that disk, or from a start without it.
-    const auto below = [&](const std::string& path) {
-      return (path + "/").starts_with(copy_.mount + "/");
-    };
+    const auto below = [&](const std::string& path) { return path_within(path, copy_.mount); };
     return filled() && !below(real) && !below(item_.name) ? Disk::kThere : Disk::kMissing;
   }
 

@@ -5,6 +5,7 @@
 
 #include "io/http_client.h"
 #include "state/copies_json.h"
+#include "state/host_paths.h"
 #include "volumes/tree/freezer.h"
 #include "volumes/tree/root.h"
 
@@ -24,11 +25,6 @@ std::string text(const Json& value) {
 
 Json parsed(const std::string& body) {
   return Json::parse(body, nullptr, false);
-}
-
-bool within(std::string_view path, std::string_view folder) {
-  return !folder.empty() && path.starts_with(folder) &&
-         (path.size() == folder.size() || path[folder.size()] == '/');
 }
 
 bool in_work_folder(std::string_view path) {
@@ -58,7 +54,8 @@ bool Engine::Container::mounts(const StorageItem& item, const std::string& path,
   const auto is_it = [&](const StorageItem& mount) {
     if (in_work_folder(mount.name)) return false;
     return mount == item || (mount.kind == StorageItem::Kind::kPath &&
-                             (within(mount.name, item.name) || within(mount.name, path)));
+                             (path_within(mount.name, item.name) ||
+                              (!path.empty() && path_within(mount.name, path))));
   };
   return std::ranges::any_of(writes, is_it) || (!writable && std::ranges::any_of(reads, is_it));
 }

@@ -25,9 +25,9 @@ Fd reopened_for_writing(const Fd& file) {
 }
 
 /// Zero unless it is a regular file.
-Stamp regular_stamp(const Fd& file) {
+FileStamp regular_stamp(const Fd& file) {
   struct stat info {};
-  return fstat(file.get(), &info) == 0 && S_ISREG(info.st_mode) ? stamp_of(info) : Stamp{};
+  return fstat(file.get(), &info) == 0 && S_ISREG(info.st_mode) ? stamp_of(info) : FileStamp{};
 }
 
 }  // namespace

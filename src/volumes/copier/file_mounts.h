@@ -32,8 +32,8 @@ class FileMounts {
 
   /// A journal that has outlived its transaction's lock.
   struct Orphan {
-    Stamp database;
-    Stamp journal;
+    FileStamp database;
+    FileStamp journal;
     bool witnessed = false;  ///< it was seen so soon that nothing else has written to the database
   };
   struct File {

@@ -203,7 +203,7 @@ Status Places::check_replaceable(const StorageItem& item, const std::string& pat
 KeptCopy Places::new_kept(const StorageItem& item, const std::string& real,
                           const std::string& id) const {
   KeptCopy kept{item, id, real + kKeptSuffix + id, read_now().wall};
-  if (ledger_.find(item).value_or(Copy{}).in_place) (void)make_shelter(item, real);
+  if (ledger_.find(item).value_or(Copy{}).at_own_path) (void)make_shelter(item, real);
   if (is_volume(item))
     kept.path = folder_ + "/kept-" + id + "-" + item.name;
   else if (open_folder(AT_FDCWD, shelter_of(real)))

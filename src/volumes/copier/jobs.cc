@@ -59,7 +59,7 @@ Status check_standby(CopyHost& host, const StorageItem& item, const CopyJob& job
   for (const KeptCopy& kept : host.ledger.state().kept)
     if (move != 0 && kept.item == item && kept.refused == move && !(copy && copy->whole()))
       return damaged();
-  if (!copy || copy->role != CopyRole::kStandby || !copy->whole() || copy->in_place) return {};
+  if (!copy || copy->role != CopyRole::kStandby || !copy->whole() || copy->at_own_path) return {};
   const std::string path = host.places.locate(item, *copy);
   if (path.empty()) return {};
   const auto digest = digest_at_rest(host, item, *copy, path);
@@ -97,7 +97,7 @@ Result<bool> needs_installing(CopyHost& host, const StorageItem& item, const Cop
     if (content->displaced || content->path == host.ledger.find(item).value_or(copy).path)
       return false;
   }
-  if (const std::string found = copy.in_place ? host.places.locate(item, copy) : "";
+  if (const std::string found = copy.at_own_path ? host.places.locate(item, copy) : "";
       !found.empty() && found != host.places.standby(item, copy)) {
     const Status same = host.places.check_same_place(item, copy);
     return same ? Result<bool>(false) : fail(same.error());
@@ -357,7 +357,7 @@ Status probe(CopyHost& host, const CopyJob& job, Failed& failed) {
 
 Result<bool> has_own_writes(CopyHost& host, const CopyJob& job) {
   for (size_t i = 0; i < std::min(job.items.size(), job.winner.size()); ++i) {
-    if (std::ranges::count(job.in_place, job.items[i]) != 0) continue;
+    if (std::ranges::count(job.at_own_path, job.items[i]) != 0) continue;
     const auto content = open_content(host, job.items[i]);
     std::optional<Copy> copy = host.ledger.find(job.items[i]);
     if (!content || !copy) return content ? gone(job.items[i]) : fail(content.error());

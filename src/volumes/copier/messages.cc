@@ -6,9 +6,9 @@
 namespace kith::volumes {
 
 KITH_JSON_ENUM(Message::Kind, kDone)
-KITH_JSON(Message, kind, text, items, copies, bytes, round, exact, lasting, bases, last, manifests,
-          digests, patched, kept, parents, parts, set, keep, behind, apart, in_place, stream,
-          no_room, arrivals, names, changed)
+KITH_JSON_WITH_KEY(Message, at_own_path, "in_place", kind, text, items, copies, bytes, round, exact,
+                   lasting, bases, last, manifests, digests, patched, kept, parents, parts, set,
+                   keep, behind, apart, stream, no_room, arrivals, names, changed)
 
 std::string encode(const Message& message) {
   return json_text(message);

@@ -61,8 +61,8 @@ struct Message {
   bool behind = false;
   /// Of the answer to kSizes: the standby has its own version of these, and gets no op for them.
   std::vector<StorageItem> apart = {};
-  std::vector<StorageItem> in_place =
-      {};  ///< only in a journal: each Copy::in_place that it changes
+  /// Only in a journal: each Copy::at_own_path that it changes.
+  std::vector<StorageItem> at_own_path = {};
   /// Of a greeting: a kQuiet on another connection can speak for this one by that number. 0.4.0
   /// gives none, and no set but a unit has one.
   uint32_t stream = 0;

@@ -1,4 +1,5 @@
 #include "volumes/copier/mounts.h"
+#include "state/host_paths.h"
 
 #include <fcntl.h>
 
@@ -57,7 +58,7 @@ std::string path_on_host(const std::vector<MountLine>& host, const MountLine& mo
                                  ? parent_of(mount.source.substr(0, mount.source.rfind("//")))
                                  : mount.source;
   for (const MountLine& own : host) {
-    if (own.device != mount.device || !(source + "/").starts_with(own.source + "/")) continue;
+    if (own.device != mount.device || !path_within(source, own.source)) continue;
     for (std::string path = own.point + source.substr(own.source.size()); !path.empty();
          path = path == own.point ? "" : split_path(path).first)
       if (inode_of(AT_FDCWD, path) == inode) return path;
@@ -127,8 +128,7 @@ std::optional<MountedFiles> files_mounted_by(int pid) {
       out.layer = mount_path(rest.substr(0, rest.find(',')));
     }
     const auto is_in_the_way = [&](const MountLine& other) {
-      return !other.point.empty() && may_hang(other) &&
-             (mount.point + "/").starts_with(other.point + "/");
+      return !other.point.empty() && may_hang(other) && path_within(mount.point, other.point);
     };
     if (mount.point.empty() || mount.source.empty() || !mount.options.starts_with("rw") ||
         std::ranges::any_of(mounts, is_in_the_way))
@@ -154,9 +154,7 @@ std::string find_renamed(const std::string& path, const std::string& inode) {
   int names = 0;
   (void)each_name(folder->get(), [&](const char* name) -> Status {
     const std::string inner = name + path.substr(missing.size());
-    const auto is_in_the_way = [&](const std::string& point) {
-      return (inner + "/").starts_with(point + "/");
-    };
+    const auto is_in_the_way = [&](const std::string& point) { return path_within(inner, point); };
     if (std::ranges::none_of(mounts, is_in_the_way)) {
       const auto [between, last] = split_path(inner);
       if (inode_of(open_beneath(folder->get(), between).get(), last) == inode)

@@ -52,8 +52,8 @@ Result<Root> open_copy(const std::string& path, const Copy& copy) {
 
 std::string Places::locate(const StorageItem& item, const Copy& copy) const {
   // Its owner may replace it, or change a link to it. An empty folder may be a bare mount point.
-  if (copy.in_place && (copy.disk.empty() ? identity_of(parent_of(copy.path)) == copy.above
-                                          : identity_of(copy.mount) == copy.disk)) {
+  if (copy.at_own_path && (copy.disk.empty() ? identity_of(parent_of(copy.path)) == copy.above
+                                             : identity_of(copy.mount) == copy.disk)) {
     std::string real = real_path(item).value_or("");
     if (struct stat info{};
         lstat(real.c_str(), &info) == 0 &&
@@ -79,7 +79,7 @@ std::string Places::locate(const StorageItem& item, const Copy& copy) const {
 Status Places::check_same_place(const StorageItem& item, const Copy& copy) const {
   const auto real = real_path(item);
   if (!real) return fail(real.error());
-  if (is_volume(item) || *real == copy.path || (copy.in_place && *real == locate(item, copy)))
+  if (is_volume(item) || *real == copy.path || (copy.at_own_path && *real == locate(item, copy)))
     return {};
   return fail(ErrorCode::kInvalid,
               item.name + " now leads to " + *real + " there, but its copy is of " + copy.path +
@@ -109,7 +109,7 @@ Status Places::keep(KeptCopy kept, const std::string& from) {
 Status Places::set_aside(const StorageItem& item, Why why, uint64_t refused) {
   const Copy own = *ledger_.find(item);
   if (const std::string found = locate(item, own);
-      found != standby(item, own) && (own.in_place || !check_outside(item, own.path)))
+      found != standby(item, own) && (own.at_own_path || !check_outside(item, own.path)))
     return ledger_.forget(item);
   if (own.file && !locate(item, own).empty())
     if (Status moved = withdraw(item); !moved) return moved;
@@ -133,7 +133,7 @@ Status Places::set_aside(const StorageItem& item, Why why, uint64_t refused) {
 
 Status Places::discard(const StorageItem& item) {
   std::optional<Copy> copy = ledger_.find(item);
-  if (copy && copy->in_place) (void)remove_tree(stage(item, *copy));
+  if (copy && copy->at_own_path) (void)remove_tree(stage(item, *copy));
   if (copy && copy->role == CopyRole::kStandby && locate(item, *copy) == standby(item, *copy)) {
     copy->round = 0;
     if (Status noted = ledger_.put(item, *copy); !noted) return noted;

@@ -5,6 +5,7 @@
 #include <algorithm>
 
 #include "io/loop.h"
+#include "state/host_paths.h"
 #include "volumes/copier/checkpoint/checkpoint_store.h"
 
 namespace kith::volumes {
@@ -70,9 +71,7 @@ std::vector<WorkSpace> measure_work_space(const CopyHost& host) {
   for (const std::string& path : paths_in(host.places.folder())) {
     const std::string name = split_path(path).second;
     const auto is = [&](std::string_view prefix) { return name.starts_with(prefix); };
-    const auto keeps = [&](const KeptCopy& kept) {
-      return (kept.path + "/").starts_with(path + "/");
-    };
+    const auto keeps = [&](const KeptCopy& kept) { return path_within(kept.path, path); };
     if (is("copy-") || std::ranges::any_of(state.kept, keeps)) continue;
     if (is(kCheckpointPrefix)) {
       for (const std::string& entry : paths_in(path))

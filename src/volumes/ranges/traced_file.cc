@@ -58,8 +58,8 @@ BlockSet TracedFile::plan(int fd, const std::optional<Manifest::Known>& known,
   return dirty_;
 }
 
-void TracedFile::was_read(int fd, const Entry& entry, const Stamp& stamp, const BlockSet& changed,
-                          bool flushed) {
+void TracedFile::was_read(int fd, const Entry& entry, const FileStamp& stamp,
+                          const BlockSet& changed, bool flushed) {
   struct stat after {};
   stamp_after_ = fstat(fd, &after) == 0 ? stamp_of(after) : stamp;
   by_ranges_ = !dirty_.all;

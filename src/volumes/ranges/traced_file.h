@@ -26,7 +26,7 @@ class TracedFile {
                                                 const struct stat& info) const;
   [[nodiscard]] BlockSet plan(int fd, const std::optional<Manifest::Known>& known,
                               const struct stat& info);
-  void was_read(int fd, const Entry& entry, const Stamp& stamp, const BlockSet& changed,
+  void was_read(int fd, const Entry& entry, const FileStamp& stamp, const BlockSet& changed,
                 bool flushed);
 
   /// Not all of it was compared since a change that was read by ranges.
@@ -62,8 +62,8 @@ class TracedFile {
   Instant collected_at_;
   // Of the last reading:
   Hash128 content_;
-  Stamp stamp_;
-  Stamp stamp_after_;
+  FileStamp stamp_;
+  FileStamp stamp_after_;
   bool by_ranges_ = false;
   Instant changed_at_;
 

@@ -187,7 +187,7 @@ Status Follower::stamp() {
     const auto name = finder.find(row->path);
     if (!name) return fail(name.error());
     Known now = row->known;
-    now.stamp = *name ? stamp_of((*name)->info) : Stamp{};
+    now.stamp = *name ? stamp_of((*name)->info) : FileStamp{};
     bool right =
         *name && (!now.is(Entry::Kind::kFile) || std::cmp_equal(now.stamp.size, now.entry.size));
     if (right && now.is(Entry::Kind::kHardLink)) {

@@ -14,15 +14,15 @@
 namespace kith::volumes {
 
 /// Changes whenever a settled file does.
-struct Stamp {
+struct FileStamp {
   uint64_t inode = 0;
   int64_t size = 0;
   int64_t ctime_s = 0;
   int64_t ctime_ns = 0;
-  bool operator==(const Stamp&) const = default;
+  bool operator==(const FileStamp&) const = default;
 };
 
-[[nodiscard]] inline Stamp stamp_of(const struct stat& info) {
+[[nodiscard]] inline FileStamp stamp_of(const struct stat& info) {
   return {info.st_ino, info.st_size, info.st_ctim.tv_sec, info.st_ctim.tv_nsec};
 }
 
@@ -48,7 +48,7 @@ class Manifest {
  public:
   struct Known {
     Entry entry;
-    Stamp stamp = {};
+    FileStamp stamp = {};
     Trust trust = Trust::kUnread;
     bool pending = false;  ///< a hard link or folder that is sent at the end of the round
     /// Its path in a kept copy that still needs this content; kSamePath if it has not moved.

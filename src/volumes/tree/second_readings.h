@@ -27,7 +27,7 @@ class SecondReadings {
   bool busy_ = false;
   int64_t settled_ = 0;
   std::optional<std::string> done_;  ///< the last name that is finished
-  Stamp reading_;
+  FileStamp reading_;
   uint64_t chunk_ = 0;  ///< of `reading_`
 };
 

@@ -33,7 +33,7 @@ class Stillness {
 
   struct Seen {
     dev_t device = 0;
-    Stamp stamp = {};
+    FileStamp stamp = {};
     int error = 0;
     bool operator==(const Seen&) const = default;
   };

@@ -14,14 +14,14 @@ constexpr std::chrono::milliseconds kYoungFile = std::chrono::hours(1);
 constexpr int64_t kLeastMargin = 32 << 20;
 constexpr int64_t kMarginShare = 50;  ///< a fiftieth of the tree
 
-int64_t changed_ms(const Stamp& file) {
+int64_t changed_ms(const FileStamp& file) {
   constexpr int64_t kFarFuture = int64_t{1} << 40;
   return std::clamp<int64_t>(file.ctime_s, 0, kFarFuture) * 1000 + file.ctime_ns / 1'000'000;
 }
 
 }  // namespace
 
-bool BusyFiles::must_copy(const Stamp& file, int64_t bytes) const {
+bool BusyFiles::must_copy(const FileStamp& file, int64_t bytes) const {
   return bytes <= kSmallFile ||
          (facts_.open.contains(file.inode) &&
           std::abs(facts_.begun.ms - changed_ms(file)) < kOpenFileInUse.count());
@@ -32,7 +32,7 @@ void BusyFiles::allow(int64_t& spare, int64_t tree_bytes) {
   margin_ = std::max(kLeastMargin, tree_bytes / kMarginShare);
 }
 
-bool BusyFiles::copies(const Stamp& file, int64_t bytes, const std::optional<Stamp>& copied,
+bool BusyFiles::copies(const FileStamp& file, int64_t bytes, const std::optional<FileStamp>& copied,
                        WallTime now) {
   if (bytes <= kSmallFile || chosen_.contains(file.inode)) return true;
   // A time in the future stems from before a step of the clock.

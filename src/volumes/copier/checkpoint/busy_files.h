@@ -28,13 +28,13 @@ class BusyFiles {
   explicit BusyFiles(Facts facts) : facts_(std::move(facts)) {}
 
   /// There is no checkpoint without room for these.
-  [[nodiscard]] bool must_copy(const Stamp& file, int64_t bytes) const;
+  [[nodiscard]] bool must_copy(const FileStamp& file, int64_t bytes) const;
   /// `spare`: the room beyond those, which the trees of one disk share. It must outlive this.
   void allow(int64_t& spare, int64_t tree_bytes);
   /// `copied`: the stamp under which the checkpoint has a copy at that path. Once it has said yes
   /// to a file, it stays with that.
-  [[nodiscard]] bool copies(const Stamp& file, int64_t bytes, const std::optional<Stamp>& copied,
-                            WallTime now);
+  [[nodiscard]] bool copies(const FileStamp& file, int64_t bytes,
+                            const std::optional<FileStamp>& copied, WallTime now);
 
  private:
   Facts facts_;

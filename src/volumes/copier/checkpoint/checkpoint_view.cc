@@ -64,7 +64,7 @@ ViewKind try_views(const std::string& folder, int source) {
 /// While it had another name, its path may have led to other files. A rename changes the folder
 /// above it, and leaves its own modification time alone.
 bool may_have_been_renamed(Manifest& manifest, Finder& finder, const std::string& path,
-                           const Stamp& stamp, const struct stat& info) {
+                           const FileStamp& stamp, const struct stat& info) {
   if (path.empty() || stamp_of(info) == stamp ||
       (info.st_mtim.tv_sec == info.st_ctim.tv_sec && info.st_mtim.tv_nsec == info.st_ctim.tv_nsec))
     return false;

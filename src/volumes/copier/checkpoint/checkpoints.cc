@@ -329,7 +329,7 @@ class Checkpointer {
     return {};
   }
 
-  static bool stays_in_place(Part& part, const Stamp& stamp, int64_t bytes,
+  static bool stays_in_place(Part& part, const FileStamp& stamp, int64_t bytes,
                              const std::optional<Manifest::Known>& known) {
     const bool copied = known && known->entry.content != kContentInPlace;
     return part.view != ViewKind::kNone &&

@@ -167,8 +167,8 @@ class Preparation {
 
   /// It has become read-only since it was withdrawn.
   [[nodiscard]] bool returns_to_its_place() const {
-    return own_->whole() && std::ranges::count(order_.in_place, item_) != 0 && !is_volume(item_) &&
-           is_standby_marker(path_);
+    return own_->whole() && std::ranges::count(order_.at_own_path, item_) != 0 &&
+           !is_volume(item_) && is_standby_marker(path_);
   }
 
   /// If the folder of a known copy is missing, so is its disk. A user who moves one service by hand

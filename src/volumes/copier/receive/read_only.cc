@@ -126,16 +126,16 @@ std::string forget_command(const StorageItem& item, const std::string& own_name)
 }  // namespace
 
 Status close_in_place(CopyHost& host, const CopyJob& job) {
-  if (job.in_place.empty()) return {};
+  if (job.at_own_path.empty()) return {};
   const bool yields = job.kind == CopyJob::Kind::kRetire || job.kind == CopyJob::Kind::kSetAside;
   return host.ledger.change([&](LedgerState& state) {
-    for (const StorageItem& item : job.in_place) {
+    for (const StorageItem& item : job.at_own_path) {
       const auto at = state.copies.find(item);
       if (at == state.copies.end() || std::ranges::count(job.items, item) == 0) continue;
       Copy& copy = at->second;
       if (yields && copy.role == CopyRole::kPrimary)
         copy.role = CopyRole::kClosed, copy.round = copy.lineage.branch();
-      if (copy.role == CopyRole::kClosed) copy.in_place = true;
+      if (copy.role == CopyRole::kClosed) copy.at_own_path = true;
     }
     return Status{};
   });
@@ -144,8 +144,8 @@ Status close_in_place(CopyHost& host, const CopyJob& job) {
 std::optional<Copy> record_in_place(const CopyHost& host, const StorageItem& item,
                                     const std::string& path) {
   const auto own = host.ledger.find(item);
-  if (own && own->in_place) return own;
-  if (is_volume(item) || std::ranges::count(host.links.source_of(item).in_place, item) == 0)
+  if (own && own->at_own_path) return own;
+  if (is_volume(item) || std::ranges::count(host.links.source_of(item).at_own_path, item) == 0)
     return std::nullopt;
   if (own)
     return own->role != CopyRole::kStandby || host.places.locate(item, *own) == path ? own
@@ -164,7 +164,8 @@ std::optional<Copy> record_in_place(const CopyHost& host, const StorageItem& ite
 }
 
 bool is_missing(const CopyHost& host, const StorageItem& item, const Copy& copy) {
-  return copy.in_place && copy.role != CopyRole::kPrimary && host.places.locate(item, copy).empty();
+  return copy.at_own_path && copy.role != CopyRole::kPrimary &&
+         host.places.locate(item, copy).empty();
 }
 
 std::optional<Copy> record_if_missing(const CopyHost& host, const StorageItem& item) {
@@ -173,8 +174,8 @@ std::optional<Copy> record_if_missing(const CopyHost& host, const StorageItem& i
   // A copy that was still withdrawn returns to its place when its disk does.
   const bool returns = !is_volume(item) && own->role == CopyRole::kStandby && own->whole() &&
                        identity_of(parent_of(own->path)) != own->above &&
-                       std::ranges::count(host.links.source_of(item).in_place, item) != 0;
-  if (!own->in_place && !returns) return std::nullopt;
+                       std::ranges::count(host.links.source_of(item).at_own_path, item) != 0;
+  if (!own->at_own_path && !returns) return std::nullopt;
   return own;
 }
 
@@ -192,10 +193,10 @@ std::string missing_text(const StorageItem& item, const Copy& copy, const std::s
 Result<InPlace> stand_by_in_place(CopyHost& host, const StorageItem& item, Copy own,
                                   const Copy& source, OpSink& progress) {
   const ReceiveOrder order = host.links.source_of(item);
-  const bool only_read = std::ranges::count(order.in_place, item) != 0;
+  const bool only_read = std::ranges::count(order.at_own_path, item) != 0;
   if (own.role == CopyRole::kPrimary) own.round = own.lineage.branch();
   own.role = CopyRole::kStandby;
-  own.in_place = true;
+  own.at_own_path = true;
   own.successor = {};
   own.boot.clear();
   const std::string found = host.places.locate(item, own);
@@ -331,13 +332,13 @@ Status OwnChanges::check_again() const {
 
 Status keep_later_writes(CopyHost& host, const Journal& journal, const Message& commit) {
   for (size_t i = 0; i < commit.items.size(); ++i)
-    if (std::ranges::count(commit.in_place, commit.items[i]) != 0)
+    if (std::ranges::count(commit.at_own_path, commit.items[i]) != 0)
       if (Status kept = keep_later_writes_of(host, journal, commit, i); !kept) return kept;
   return {};
 }
 
 Status place_single_files(const CopyHost& host, const Message& commit) {
-  for (const StorageItem& item : commit.in_place) {
+  for (const StorageItem& item : commit.at_own_path) {
     const Copy copy = host.ledger.find(item).value_or(Copy{});
     const Fd stage = copy.file ? open_folder(AT_FDCWD, host.places.stage(item, copy)) : Fd();
     if (!stage || !open_file_beneath(stage.get(), kSingleName)) continue;

@@ -14,8 +14,8 @@
 
 namespace kith::volumes {
 
-/// Before a job: marks its CopyJob::in_place that are no longer the primary, and closes those that
-/// it would retire or set aside.
+/// Before a job: marks its CopyJob::at_own_path that are no longer the primary, and closes those
+/// that it would retire or set aside.
 [[nodiscard]] Status close_in_place(CopyHost& host, const CopyJob& job);
 
 /// The item's record if it is to stay at `path`, where containers find it. A folder that the ledger

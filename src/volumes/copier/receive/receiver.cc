@@ -143,7 +143,7 @@ class Receiver {
     for (size_t i = 0; i < items_.size(); ++i) {
       const Copy copy = *host_.ledger.find(items_[i]);
       const bool journaled =
-          !bases_.apart[i] && (copy.whole() || copy.in_place || bases_.rewinds[i]);
+          !bases_.apart[i] && (copy.whole() || copy.at_own_path || bases_.rewinds[i]);
       stages.push_back(wanted && journaled ? host_.places.stage(items_[i], copy) : "");
     }
     if (!gather_arrivals(stages, Journal::draft(journal_path(host_, items_))))
@@ -233,7 +233,7 @@ class Receiver {
       const Instant begun = read_now().mono;
       if (!bases_.missing[i].empty() && !is_missing(host_, items_[i], copy))
         return fail(items_[i].text() + " is there again, so its copier reconnects");
-      if (!copy.whole() || copy.in_place ||
+      if (!copy.whole() || copy.at_own_path ||
           (!walks && !tracker.changes.watched() && begun < tracker.next_walk))
         continue;
       if (walks) tracker.changes.suspect_all();
@@ -247,7 +247,7 @@ class Receiver {
     for (size_t i = 0; i < items_.size() && stream_ != 0 && still.possible(); ++i) {
       const Copy copy = *host_.ledger.find(items_[i]);
       if (!is_volume(items_[i])) still.add_name(items_[i].name);
-      if (!copy.in_place)
+      if (!copy.at_own_path)
         still.add_tree(bases_.trackers[i]->changes, (*roots)[i],
                        host_.places.locate(items_[i], copy));
     }

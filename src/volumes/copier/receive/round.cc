@@ -45,8 +45,8 @@ Status Round::open() {
     Part& part = parts_.emplace_back();
     part.root = std::move(*root);
     part.base = copy.round;
-    part.journaled = copy.whole() || rewind || copy.in_place;
-    if (copy.in_place) part.own_changes.emplace(manifest, part.root);
+    part.journaled = copy.whole() || rewind || copy.at_own_path;
+    if (copy.at_own_path) part.own_changes.emplace(manifest, part.root);
     part.room = usable_bytes(part.root.fd.get());
     const std::string stage = host_.places.stage(items_[i], copy);
     auto kept = rewind ? rewind->kept : find_kept(host_.ledger, manifest.note(kOwedNote));
@@ -56,7 +56,7 @@ Status Round::open() {
                           rewind ? rewind->rule : Keeper::WithoutRoom::kSkip);
     part.intake.emplace(static_cast<uint8_t>(i), manifest, part.root, stage,
                         part.journaled ? &journal_ : nullptr, part.keeper ? &*part.keeper : nullptr,
-                        copy.in_place);
+                        copy.at_own_path);
     if (bases_.arrived[i] != 0) part.intake->use_arrivals();
   }
   write_back_at_ = read_now().mono + 2 * kWriteBackEvery;
@@ -197,7 +197,7 @@ Status Round::seal(size_t index, Message& commit) {
   if (Status sealed = part.intake->seal(); !sealed) return sealed;
   if (part.own_changes && part.own_changes->has_ops()) {
     if (Status same = part.own_changes->check_again(); !same) return same;
-    commit.in_place.push_back(items_[index]);
+    commit.at_own_path.push_back(items_[index]);
   }
   if (part.intake->journaled_bytes() > usable_bytes(part.root.fd.get()))
     return no_room(index, part.intake->journaled_bytes());
@@ -228,7 +228,7 @@ bool Round::is_routine(const Message& commit) const {
         own.content != commit.copies[i].content)
       return false;
   }
-  return before_ != 0 && !commit.last && commit.kept.empty() && commit.in_place.empty();
+  return before_ != 0 && !commit.last && commit.kept.empty() && commit.at_own_path.empty();
 }
 
 Status Round::settle() {
@@ -265,7 +265,7 @@ Status Round::commit(Message message, WallTime taken) {
 Status Round::store(Message message, WallTime taken) {
   if (Status opened = open(); !opened) return opened;
   if (message.items != items_ || message.round == 0 || !message.bases.empty() ||
-      !message.kept.empty() || !message.in_place.empty())
+      !message.kept.empty() || !message.at_own_path.empty())
     return fail(ErrorCode::kInvalid, "damaged copy data: a commit");
   for (size_t i = 0; i < items_.size(); ++i) {
     if (Status sealed = note_dispute(i, seal(i, message)); !sealed) return sealed;

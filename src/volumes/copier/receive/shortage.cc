@@ -21,7 +21,7 @@ std::optional<size_t> copy_in_the_way(const CopyHost& host, const Items& items, 
       out = i, most = weight;
   }
   // The host's own programs use a copy in place.
-  if (!out || is_definition(items[*out]) || host.ledger.find(items[*out])->in_place)
+  if (!out || is_definition(items[*out]) || host.ledger.find(items[*out])->at_own_path)
     return std::nullopt;
   // Otherwise the disk was full only for a moment, or lacks something else, such as inodes.
   const auto roots = open_copies(host, {items[*out]});

@@ -36,8 +36,8 @@ Result<std::vector<Root>> open_changed(const CopyHost& host, const Message& comm
   std::vector<Root> out(commit.items.size());
   for (size_t i = 0; i < out.size(); ++i) {
     const StorageItem& item = commit.items[i];
-    if (host.ledger.find(item).value_or(Copy{}).in_place &&
-        std::ranges::count(commit.in_place, item) == 0)
+    if (host.ledger.find(item).value_or(Copy{}).at_own_path &&
+        std::ranges::count(commit.at_own_path, item) == 0)
       continue;
     auto one = open_copies(host, {item});
     if (!one) return fail(one.error());
@@ -58,9 +58,9 @@ Status change_copies(CopyHost& host, const Message& commit, const Applier::Refus
     const Copy copy = *host.ledger.find(items[i]);
     stages.push_back(host.places.stage(items[i], copy));
     // The folder around a single file in its place is no part of the copy.
-    if (copy.in_place && copy.file) (*roots)[i].fd = open_folder(AT_FDCWD, stages.back());
+    if (copy.at_own_path && copy.file) (*roots)[i].fd = open_folder(AT_FDCWD, stages.back());
     fds.push_back((*roots)[i].fd.get());
-    if (Status alone = copy.in_place ? Status{} : lock_standby(fds.back()); !alone) return alone;
+    if (Status alone = copy.at_own_path ? Status{} : lock_standby(fds.back()); !alone) return alone;
   }
   Applier applier(std::move(fds), std::move(stages));
   applier.refused = refused;
@@ -109,8 +109,8 @@ Status sync_records(CopyHost& host, const RoundLog::Records& records) {
 bool was_deleted(const CopyHost& host, const StorageItem& item) {
   const auto copy = host.ledger.find(item);
   return copy &&
-         (copy->in_place ? host.places.locate(item, *copy)
-                         : identity_of(host.places.standby(item, *copy)))
+         (copy->at_own_path ? host.places.locate(item, *copy)
+                            : identity_of(host.places.standby(item, *copy)))
              .empty() &&
          identity_of(host.places.above(item, copy->path)) == copy->above;
 }

@@ -27,10 +27,6 @@ using SwapPhase = Replacement::Phase;
 /// The oldest finished ones are forgotten.
 constexpr size_t kMaxReplacements = 64;
 
-bool lies_within(const std::string& path, const std::string& folder) {
-  return (path + "/").starts_with(folder + "/");
-}
-
 ItemLocks::Hold hold_replacement(CopyHost& host, const std::string& id) {
   return host.locks.hold({{StorageItem::Kind::kPath, host.places.folder() + "/restore-" + id}},
                          nullptr);
@@ -365,7 +361,7 @@ void outrank_old_data(const CopyHost& host, const Replacement& one, CopyRank hig
     if (own == copies.end()) continue;
     Copy& copy = own->second;
     const auto swap = std::ranges::find_if(one.swaps, [&](const Swap& some) {
-      return some.item == item || lies_within(copy.path, some.place);
+      return some.item == item || path_within(copy.path, some.place);
     });
     if (swap != one.swaps.end()) {
       if (swap->item == item) copy.path = swap->place, copy.file = swap->file;
@@ -480,7 +476,7 @@ Result<Staging> create_stages(CopyHost& host, const DataJob& job) {
     auto swap = plan_swap(host, job, tree);
     if (!swap) return fail(swap.error());
     for (const Swap& other : one.swaps)
-      if (lies_within(swap->place, other.place) || lies_within(other.place, swap->place))
+      if (path_within(swap->place, other.place) || path_within(other.place, swap->place))
         return fail(ErrorCode::kInvalid, tree.item.text() + " and " + other.item.text() +
                                              " overlap on this host. Restore into a folder");
     const auto downloads = one.undoes.empty() ? true : plan_undo(host, job.stage, *swap);

@@ -9,6 +9,7 @@
 #include <unordered_set>
 
 #include "base/hash.h"
+#include "state/host_paths.h"
 #include "state/json_read.h"
 #include "volumes/copier/restore/linked_trees.h"
 #include "volumes/copier/room.h"
@@ -221,7 +222,7 @@ Status remove_lost(const RestoreNotes& notes, const Swap& swap,
   const Placeholders tree(notes, swap);
   std::map<ino_t, std::string> several;
   for (const std::string& location : locations) {
-    if (location == swap.stored || swap.stored.starts_with(location + "/") || location == "/")
+    if (path_within(swap.stored, location) || location == "/")
       return fail(ErrorCode::kInvalid,
                   "all of " + swap.item.text() + " is damaged. Leave it out with --keep");
     const std::string path = path_in_swap(swap, location);
