@@ -34,7 +34,7 @@ from random_runs.chaos_history import PROTECTED, History, Usage
 from random_runs.chaos_scene import Scene, Step, recovers
 from random_runs.chaos_snapshots import Snapshots
 from random_runs.chaos_workload import DISK_MB, IMAGES, NO_ANSWER, Cluster
-from random_runs.life_steps import STEPS
+from random_runs.life import STEPS
 from runner import positive
 
 LOGS = Path(REPO, "build", "logs", "chaos")

@@ -2,7 +2,10 @@
 
 import contextlib
 import shutil
+import statistics
+import time
 import traceback
+from collections.abc import Callable
 from pathlib import Path
 
 import outside
@@ -11,11 +14,25 @@ import unlike
 import versions
 from lab import Lab
 from owner import DISK_MB
-from random_runs.life_steps import FEWEST, STEPS, add, give_up_the_standby, pull_restic, settle_at_home
+from random_runs import life_cluster, life_steps, life_tools
+from random_runs.life_steps import FEWEST, add, give_up_the_standby, lose_host, pull_restic, settle_at_home
 from random_runs.life_world import World
 
 LOG_LINES = 30
 ENGINES = [name for name in unlike.ENGINES if name != "20.10"]  # its prune also deletes named volumes, unlike the twin's
+# How often each is tried.
+STEPS: dict[str, tuple[Callable[[World], bool], int]] = {
+    "add": (add, 7), "update": (life_steps.update, 5), "grow": (life_steps.grow, 2), "drop-volume": (life_steps.drop_volume, 2),
+    "rename": (life_steps.rename, 3), "stop": (life_steps.stop, 3), "start": (life_steps.start, 6), "remove": (life_steps.remove, 5),
+    "add-tool": (life_tools.add_tool, 8), "break": (life_tools.break_tool, 5), "remove-tool": (life_tools.remove_tool, 3),
+    "prune": (life_steps.prune, 4), "snapshot": (life_steps.snapshot, 3), "restore": (life_steps.restore, 5),
+    "tidy": (life_steps.tidy, 4), "on-copy": (life_steps.start_on_copy, 6),
+    "link": (life_steps.toggle_link, 1), "occupy-port": (life_steps.occupy_port, 3),
+    "shutdown": (lambda world: lose_host(world, orderly=True), 3), "power-cut": (lambda world: lose_host(world, orderly=False), 5),
+    "reboot": (life_steps.reboot, 2), "boot": (life_steps.boot, 12), "blackout": (life_steps.blackout, 1),
+    "drill": (life_steps.drill, 1), "move": (life_steps.move_on_purpose, 2),
+    "witness": (life_cluster.change_witness, 3), "home": (life_cluster.change_home, 2),
+}
 
 
 def live(world: World, steps: int, kinds: list[str], done: list[str]) -> None:
@@ -25,7 +42,9 @@ def live(world: World, steps: int, kinds: list[str], done: list[str]) -> None:
     pull_restic(world)
     world.run(world.primary, f"kith snapshot setup --env-file {world.backups.env_file()} --at @yearly")
     world.check()
+    seconds: dict[str, list[float]] = {}
     while len(done) < steps:
+        began = time.monotonic()
         for kind in sorted(kinds, key=lambda kind: world.dice.expovariate(STEPS[kind][1])):
             world.heading = f"{len(done) + 1}. {kind}"
             done.append(kind)
@@ -36,6 +55,9 @@ def live(world: World, steps: int, kinds: list[str], done: list[str]) -> None:
             raise AssertionError(f"none of these steps is possible: {', '.join(kinds)}")
         world.say("")
         world.check()
+        seconds.setdefault(kind, []).append(time.monotonic() - began)
+    world.say(f"A step takes {sum(map(sum, seconds.values())) / steps:.0f} s on average: "
+              + ", ".join(f"{kind} {statistics.mean(times):.0f}" for kind, times in sorted(seconds.items())))
     world.heading = "At the end, the projects go home"
     settle_at_home(world)
     world.check()

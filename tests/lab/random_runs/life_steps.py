@@ -1,4 +1,4 @@
-"""The steps of a `--life` run. Each either returns False at once, because it is not possible now, or happens."""
+"""The steps of a `--life` run for apps and lost hosts. Each either returns False at once, because it is not possible now, or happens."""
 
 import dataclasses
 import json
@@ -11,14 +11,15 @@ import bare_host
 import images
 import suggestions
 import versions
-from homelab import UNIT
+from homelab import UNIT, running
 from host import CommandFailed, Host
-from random_runs.life_twin import PROJECT_LABEL, Project, containers_of, impose
-from random_runs.life_world import LONGEST_RETURN_S, PATIENCE_S, READS, World
+from random_runs.life_twin import PROJECT_LABEL, Project, Role, containers_of, impose
+from random_runs.life_world import LEASE_S, LONGEST_RETURN_S, PATIENCE_S, READS, World
 from systemd_host import SystemdHost
 
 NAMES = ("blog", "books", "chat", "films", "git", "mail", "music", "notes", "photos", "recipes", "shop", "todo", "vault", "wiki")
-FEWEST, MOST = 2, 5
+FEWEST, MOST = 2, 5  # apps
+MOST_PROJECTS = 6
 MEDIA_BYTES = 16 << 20  # half a minute on the slow link
 PRUNE = "docker system prune -af --volumes"
 # Without an order, the unit and the handover stop side by side.
@@ -36,12 +37,24 @@ WantedBy=multi-user.target
 """
 # What status may suggest besides commands that only read. Each has its own step.
 WAY_HOME, ON_COPY, HOST_IS_GONE = r"kith move --all .*{host}", r"kith start .*--on-copy.*", r"kith node rm .*"
-Step = Callable[[World], bool]
+NEW_WITNESS = r"kith (invite|install).*"
 
 
 def pick(world: World, fits: Callable[[Project], object] = bool) -> Project | None:
     chosen = [project for project in world.here() if fits(project)]
     return world.dice.choice(chosen) if chosen else None
+
+
+def apps(world: World) -> list[Project]:
+    return [project for project in world.owned.values() if not project.is_tool]
+
+
+def another_app_runs(world: World, project: Project) -> bool:
+    return any(other.runs and not other.is_tool for other in world.here() if other is not project)
+
+
+def is_viewed(world: World, project: Project) -> bool:
+    return any(other.viewed == project.name for other in world.owned.values())
 
 
 def free_name(world: World) -> str:
@@ -59,8 +72,8 @@ def up(world: World, project: Project, pull: bool = False) -> None:
         if pull or not has_image(host, project.image):
             project.pull(world, host)
 
-    if project.name in world.occupied and world.serving is world.standby:  # it has followed while it was stopped
-        free_ports(world)
+    if world.obstacle(project) and world.serving is world.standby:  # it has followed while it was stopped
+        remove_obstacles(world)
     world.on_both(prepare)
     world.type(f"cd {project.name}; docker compose up -d")
     project.runs = True
@@ -77,10 +90,38 @@ def may_grow(world: World) -> bool:
     return sum(bool(project.media) for project in world.owned.values()) < 2
 
 
+def add_unit(world: World, project: Project) -> None:
+    world.primary.path(f"/etc/systemd/system/{project.name}.service").write_text(UNIT_FILE.format(
+        after=world.dice.choice(("", "kith-handover.service")), lenient=world.dice.choice(("", "-")),
+        folder=f"{world.folder}/{project.name}", compose=versions.compose()))
+    world.run(world.primary, f"systemctl daemon-reload; systemctl enable --now {project.name}")
+
+
+def make_room(world: World) -> None:
+    """A tool may be refused while the other host has files of its own in the parent folder. The owner then moves those away."""
+    def verdict(tool: Project) -> list[str]:
+        one = world.listed()[tool.name]
+        assert one["behind"] or one["fate"] == "unfit" or one["lag_ms"] is not None, one["summary"]
+        return [one["behind"] or one["summary"] * (one["fate"] == "unfit")]
+
+    known = {*world.remnants, *(folder for project in world.owned.values() for folder in project.folders)}
+    for tool in world.here():
+        if not tool.mounts_parent or world.obstacle(tool):
+            continue
+        if reason := world.until(lambda: verdict(tool), f"kith decides about {tool.name}")[0]:
+            own = sorted(one.name for one in world.file(world.idle, "").iterdir()
+                         if not one.is_symlink() and ".kith-" not in one.name and one.name not in known)
+            assert own and world.folder in reason, f"{tool.name} is refused, and {world.idle.name} has {own} in its folder: {reason}"
+            world.say(f"    {tool.name} is refused until {world.idle.name} has given up {', '.join(own)}")
+            world.run(world.idle, f"mv {' '.join(own)} $(mktemp -d -p ..)")
+            world.own_files = {(host, name) for host, name in world.own_files if host is not world.idle}
+            world.until(lambda: verdict(tool) == [""], f"{tool.name} is accepted")
+
+
 # The owner
 
 def add(world: World) -> bool:
-    if len(world.owned) >= MOST:
+    if len(apps(world)) >= MOST or len(world.owned) >= MOST_PROJECTS:
         return False
     chance = world.dice.random
     unit = chance() < 0.3 and world.serving is world.primary
@@ -94,10 +135,7 @@ def add(world: World) -> bool:
     up(world, project)
     world.owned[project.name] = project
     if unit:
-        world.primary.path(f"/etc/systemd/system/{project.name}.service").write_text(UNIT_FILE.format(
-            after=world.dice.choice(("", "kith-handover.service")), lenient=world.dice.choice(("", "-")),
-            folder=f"{world.folder}/{project.name}", compose=versions.compose()))
-        world.run(world.primary, f"systemctl daemon-reload; systemctl enable --now {project.name}")
+        add_unit(world, project)
     return True
 
 
@@ -110,16 +148,25 @@ def update(world: World) -> bool:
 
 
 def grow(world: World) -> bool:
-    if project := pick(world, lambda one: not one.media and may_grow(world)):
+    if project := pick(world, lambda one: not one.is_tool and not one.media and may_grow(world)):
         world.say(f"    {project.name} gets a large folder")
         fill_media(world, project)
         up(world, project)
     return bool(project)
 
 
+def drop_volume(world: World) -> bool:
+    if project := pick(world, lambda one: one.volume and one.runs):
+        world.say(f"    of {project.name}")
+        project.volume = False
+        world.type(f"cd {project.name}; docker compose down -v")
+        up(world, project)
+    return bool(project)
+
+
 def rename(world: World) -> bool:
     """Compose gives the new name new volumes."""
-    if project := pick(world, lambda one: not one.unit and one.name not in world.occupied):
+    if project := pick(world, lambda one: not one.unit and not world.obstacle(one) and not is_viewed(world, one)):
         old, new = project.name, free_name(world)
         keeps = project.volume and world.dice.random() < 0.5 and not world.remnants
         world.say(f"    {old} to {new}" + ", and its old volume stays" * keeps)
@@ -133,8 +180,8 @@ def rename(world: World) -> bool:
 
 
 def stop(world: World) -> bool:
-    """One project always runs. A unit would start its project at the next boot, and the twin never boots."""
-    if project := pick(world, lambda one: one.runs and not one.unit and sum(other.runs for other in world.here()) > 1):
+    """One app always runs. A unit would start its project at the next boot, and the twin never boots."""
+    if project := pick(world, lambda one: one.runs and not one.unit and another_app_runs(world, one)):
         verb = world.dice.choice(("stop", "stop", "down", "down -v"))
         world.say(f"    {project.name}: {verb}")
         world.type(f"cd {project.name}; docker compose {verb}")
@@ -150,20 +197,24 @@ def start(world: World) -> bool:
 
 
 def remove(world: World) -> bool:
-    project = pick(world, lambda one: len(world.owned) > FEWEST and (not one.unit or world.serving is world.primary)
-                   and any(other.runs for other in world.here() if other is not one))
-    if not project:
-        return False
-    world.say(f"    {project.name}")
+    project = pick(world, lambda one: not one.is_tool and len(apps(world)) > FEWEST and (not one.unit or world.serving is world.primary)
+                   and another_app_runs(world, one) and not is_viewed(world, one))
+    if project:
+        world.say(f"    {project.name}")
+        delete(world, project)
+    return bool(project)
+
+
+def delete(world: World, project: Project) -> None:
     if project.unit:
         world.run(world.primary, f"systemctl disable --now {project.name}; rm /etc/systemd/system/{project.name}.service")
-    world.type(f"cd {project.name}; docker compose down -v; cd ..; rm -r {project.name} {project.media}")
+    world.type(f"cd {project.name}; docker compose down -v; cd ..; rm -r {' '.join(project.folders)}")
     del world.owned[project.name]
+    world.broken.pop(project.name, None)
     world.snapshot.pop(project.number, None)
     for name in set(world.remnants) - world.left:
         world.type(f"docker volume rm {name}_rows")
         del world.remnants[name]
-    return True
 
 
 def run_prune(world: World, host: Host) -> None:
@@ -188,8 +239,6 @@ def run_prune(world: World, host: Host) -> None:
 def prune(world: World) -> bool:
     """On the host that does not serve, it must cost nothing."""
     host = world.dice.choice(world.data_hosts)
-    if host is world.idle and world.left:
-        return False
     world.say(f"    on {host.name}")
     run_prune(world, host)
     if host is world.serving:
@@ -216,15 +265,20 @@ def snapshot(world: World) -> bool:
 
 
 def restore(world: World) -> bool:
+    """Only that project goes back, without the shelf that it only reads. The tools that mount its data may restart."""
     project = pick(world, lambda one: one.number in world.snapshot and world.snapshot[one.number][0].name == one.name)
     if not project or not world.idle.init or world.left:
         return False
-    world.say(f"    {project.name}")
+    world.say(f"    {project.name}, {project.role}")
+    saved, state = world.snapshot[project.number]
+    if project.role == Role.PLAYER:
+        world.type(f"echo by hand > {project.shelf}/film-{next(world.numbers)}")
+        state.files |= {key: content for key, content in world.state(world.twin, project).files.items() if key[0] == "shelf"}
     clear_the_way(world)
     pull_restic(world)
-    world.run(world.serving, f"kith snapshot restore {project.name} --yes")
-    forget_media(world, project, world.snapshot[project.number][0])
-    saved, state = world.snapshot[project.number]
+    with world.sparing([other for other in world.here() if other is not project and not other.sees(project.name)]):
+        world.run(world.serving, f"kith snapshot restore {project.name} --yes")
+    forget_media(world, project, saved)
     world.owned[project.name] = dataclasses.replace(saved)
     impose(world, world.twin, saved, state)
     world.changed_at = time.monotonic()
@@ -239,7 +293,7 @@ def forget_media(world: World, project: Project, earlier: Project) -> None:
 
 def tidy(world: World) -> bool:
     """Runs what status suggests, unless it belongs to another step. None of it may change a project."""
-    others = re.compile("|".join((WAY_HOME.format(host=""), ON_COPY, HOST_IS_GONE)))
+    others = re.compile("|".join((WAY_HOME.format(host=""), ON_COPY, HOST_IS_GONE, NEW_WITNESS)))
     if not world.idle.init:
         return False
     suggested = world.suggested()
@@ -254,25 +308,38 @@ def tidy(world: World) -> bool:
 
 def start_on_copy(world: World) -> bool:
     """The owner gives up the newest data. The oracle is told, and then the project must stay as it is."""
-    commands = {command.split()[-1]: command for command in world.suggested() if re.fullmatch(ON_COPY, command)} if world.left else {}
-    names = sorted(name for name in commands if name in world.owned and world.owned[name].runs)
-    if not names or world.idle.init:
+    if not world.left or world.idle.init:
+        return False
+    commands = {name: f"kith start --on-copy -p {name}" for name in world.left & set(world.reasons)}
+    commands |= {command.split()[-1]: command for command in world.suggested() if re.fullmatch(ON_COPY, command)}
+    names = sorted(name for name in commands if name in world.owned and world.owned[name].runs and not world.awaited_by(world.owned[name]))
+    if not names:
         return False
     project = world.owned[world.dice.choice(names)]
-    world.say(f"    `{commands[project.name]}`")
-    free_ports(world)
+    command = commands[project.name]
+    world.say(f"    `{command}`")
+
+    def refused() -> bool:
+        status, output = suggestions.attempt(world.serving, command, limit=PATIENCE_S, answer="y")
+        assert status == 0 or status == 1 and world.listed()[project.name]["fate"] == "left", \
+            f"{project.name} cannot run here, so its newest data must not be given up: {world.hear(command, output)}"
+        return status == 1
+
     if project.name in world.pruned_while_left:
-        outcome = suggestions.attempt(world.serving, commands[project.name], limit=PATIENCE_S, answer="y")
-        assert outcome.status == 1 and world.listed()[project.name]["fate"] == "left", \
-            f"{project.name} cannot run without its image, so its newest data must not be given up: {outcome.output}"
+        assert refused(), f"{project.name} has started without its image"
         return True
-    world.follow(commands[project.name])
+    # The copy can be from before the obstacle.
+    if not (world.obstacle(project) and world.serving is world.standby) or refused():
+        remove_obstacles(world)
+        world.follow(command)
     container = world.until(lambda: containers_of(world.serving)[project.name][project.container], f"{project.name} has its container")
     world.until(lambda: world.listed()[project.name]["fate"] != "left" and "is starting" not in json.dumps(world.listed()[project.name]),
                 f"{project.name} has started")
     media = [mount["Source"].rpartition("/")[2] for mount in container["Mounts"] if mount["Destination"] == "/media"]
     version = dict(setting.split("=", 1) for setting in container["Config"]["Env"])["VERSION"]
     earlier = dataclasses.replace(project, media="".join(media), version=int(version),
+                                  volume=any(mount["Destination"] == "/rows" for mount in container["Mounts"]),
+                                  device=project.device * bool(container["HostConfig"]["Devices"]),
                                   runs=containers_of(world.serving)[project.name][project.container]["State"]["Running"])
     assert earlier.version <= project.version, container
     forget_media(world, project, earlier)
@@ -295,7 +362,7 @@ def toggle_link(world: World) -> bool:
 
 def occupy_port(world: World) -> bool:
     """A program on the standby listens on the port of a project."""
-    project = pick(world, lambda one: one.runs and sum(other.runs for other in world.here()) > 1)
+    project = pick(world, lambda one: one.runs and another_app_runs(world, one))
     if not project or world.occupied or world.serving is not world.primary or not world.standby.init or not world.has_fates():
         return False
     world.say(f"    that of {project.name}")
@@ -306,7 +373,10 @@ def occupy_port(world: World) -> bool:
     return True
 
 
-def free_ports(world: World) -> None:
+def remove_obstacles(world: World) -> None:
+    world.reasons.clear()
+    while world.broken and world.standby.init:
+        world.run(world.standby, f"ln -s /dev/null {world.broken.popitem()[1]}")
     while world.occupied:
         process = world.occupied.popitem()[1]
         process.terminate()
@@ -314,7 +384,7 @@ def free_ports(world: World) -> None:
 
 
 def clear_the_way(world: World) -> None:
-    free_ports(world)
+    remove_obstacles(world)
     world.set_link(slow=False)
     world.wait_copied(all_of_them=True)
 
@@ -330,14 +400,34 @@ def switch_off(world: World, host: Host, orderly: bool) -> None:
         world.occupied.clear()
 
 
+def outlast_the_lease(world: World) -> None:
+    """Two hosts have no majority to lose."""
+    project = next(project for project in world.here() if project.runs)
+    deadline = time.monotonic() + LEASE_S + 2
+    while time.monotonic() < deadline:
+        assert world.store(project, world.floating), f"{project.name} has stopped with the loss of its standby"
+        time.sleep(1)
+
+
+def fail_over_by_hand(world: World, lost: Host) -> None:
+    """A shutdown has handed the projects over already."""
+    world.until(lambda: lost.name not in world.idle.ready_nodes(), f"{world.idle.name} misses {lost.name}")
+    if world.idle.kith.get("/kith/v1/hosts")[0]["primary"] == lost.name:
+        world.run(world.idle, f"kith move --all {world.idle.name} --yes")
+
+
 def lose_host(world: World, orderly: bool) -> bool:
     """A shutdown comes at any time. A power cut waits until the standby has the owner's commands, but not the visitors' writes."""
     if not world.idle.init:
         return False
     host = world.serving if world.dice.random() < 0.7 else world.idle
     world.say(f"    of {host.name}, which {'serves' if host is world.serving else 'does not serve'}")
+    if world.witness_is_new:
+        world.wait_copied()
     if host is world.idle:
         switch_off(world, host, orderly)
+        if not world.witness:
+            outlast_the_lease(world)
         return True
     if not orderly:
         copied = world.wait_copied()
@@ -346,9 +436,13 @@ def lose_host(world: World, orderly: bool) -> bool:
                 world.store(project, host.address)
     world.sent_away = False
     before = world.listed()
-    promised = {name for name, one in before.items() if one["protection"] == "protected"}
+    promised = {name for name, one in before.items() if one["protection"] == world.safe}
+    world.reasons = {project.name: world.obstacle(project) for project in world.here()
+                     if world.obstacle(project) and before[project.name].get("fate") == "unfit"}
     switch_off(world, host, orderly)
     with world.visitors():
+        if not world.witness:
+            fail_over_by_hand(world, host)
         world.wait_serving(world.idle)
     after, world.pruned_while_left = world.listed(), set()
     if world.has_fates():
@@ -389,6 +483,13 @@ def come_home(world: World) -> None:
     world.left = set()
 
 
+def try_to_uninstall(world: World, host: Host) -> None:
+    """On the host with the only newest data of the left projects. Once all have returned, it need not name those."""
+    said = world.refused(host, "kith uninstall")
+    assert any(name in said for name in world.left) or any(project.container in running(host) for project in world.here()), \
+        f"`kith uninstall` does not name {sorted(world.left)}: {said}"
+
+
 def boot(world: World) -> bool:
     if world.idle.init:
         return False
@@ -396,10 +497,13 @@ def boot(world: World) -> bool:
     world.say(f"    of {host.name}")
     with world.visitors():
         power_on(world, host)
-    if world.dice.random() < 0.3 and not world.left:
+    if world.dice.random() < (0.6 if world.left else 0.3):
         world.say("    its nightly prune runs")
         run_prune(world, host)
+    if world.left and world.has_fates():
+        try_to_uninstall(world, host)
     world.changed_at = time.monotonic()
+    make_room(world)
     if host is world.primary:
         come_home(world)
     elif world.left:  # they start once the others have been with them
@@ -465,13 +569,3 @@ def give_up_the_standby(world: World) -> None:
     if any(re.fullmatch(HOST_IS_GONE, command) for command in world.advice):
         world.cut_power(world.standby)
         world.take_advice(HOST_IS_GONE)
-
-
-# How often each is tried.
-STEPS: dict[str, tuple[Step, int]] = {
-    "add": (add, 8), "update": (update, 6), "grow": (grow, 2), "rename": (rename, 4), "stop": (stop, 4), "start": (start, 6),
-    "remove": (remove, 6), "prune": (prune, 4), "snapshot": (snapshot, 2), "restore": (restore, 3), "tidy": (tidy, 4),
-    "on-copy": (start_on_copy, 6), "link": (toggle_link, 1), "occupy-port": (occupy_port, 3),
-    "shutdown": (lambda world: lose_host(world, orderly=True), 3), "power-cut": (lambda world: lose_host(world, orderly=False), 5),
-    "reboot": (reboot, 2), "boot": (boot, 11), "blackout": (blackout, 1), "drill": (drill, 1), "move": (move_on_purpose, 2),
-}

@@ -1,6 +1,7 @@
 """The projects of a `--life` run, and how a host's projects are compared with those of the plain twin."""
 
 import dataclasses
+import enum
 import json
 import shutil
 from pathlib import Path
@@ -11,13 +12,25 @@ from host import Host
 from unlike import OWN_PROJECT
 
 PROJECT_LABEL = "com.docker.compose.project"
-# A request for /cgi-bin/add?N leaves the file row-N, with the image's version, in each mount.
-SERVER = """mkdir -p /tmp/www/cgi-bin; cat > /tmp/www/cgi-bin/add <<'END'
+# A request for /cgi-bin/add?N leaves the file row-N, with the image's version, in each mount. /other serves what a tool sees.
+SERVER = """mkdir -p /tmp/www/cgi-bin; ln -sfn /other /tmp/www/other; cat > /tmp/www/cgi-bin/add <<'END'
 #!/bin/sh
-for place in /data /rows /scratch /media; do test ! -d $$place || echo $$VERSION > $$place/row-$$QUERY_STRING || exit; done
+for place in /data /rows /scratch /media /other/shelf$$APP; do
+  test ! -d $$place || echo $$VERSION > $$place/row-$$QUERY_STRING || exit
+done
 printf 'Content-Type: text/plain\\n\\nstored'
 END
 chmod +x /tmp/www/cgi-bin/add; httpd -p 80 -h /tmp/www"""
+
+
+class Role(enum.StrEnum):
+    """All but an app are *tools*, which mount a folder that is not their own."""
+
+    APP = "app"
+    BACKUP = "backup"  # reads the parent of all projects' folders
+    MANAGER = "manager"  # may write to that parent, and keeps its shelf there
+    VIEWER = "viewer"  # reads the data of one app
+    PLAYER = "player"  # reads its shelf, which the owner fills by hand
 
 
 @dataclasses.dataclass
@@ -31,6 +44,30 @@ class Project:
     media: str = ""  # a large folder beside its own
     version: int = 1
     runs: bool = True
+    role: Role = Role.APP
+    viewed: str = ""  # the app that a viewer reads
+    device: str = ""  # a path on the host
+
+    @property
+    def is_tool(self) -> bool:
+        return self.role != Role.APP
+
+    @property
+    def mounts_parent(self) -> bool:
+        return self.role in (Role.BACKUP, Role.MANAGER)
+
+    @property
+    def shelf(self) -> str:
+        """A small folder beside its own."""
+        return f"shelf{self.number}" if self.role in (Role.MANAGER, Role.PLAYER) else ""
+
+    @property
+    def folders(self) -> list[str]:
+        return list(filter(None, (self.name, self.media, self.shelf)))
+
+    def sees(self, name: str) -> bool:
+        """Whether it mounts the data of that other project."""
+        return name != self.name and (self.mounts_parent or name == self.viewed)
 
     @property
     def port(self) -> int:
@@ -48,8 +85,11 @@ class Project:
         home.release(self.image, self.version, host, f"ENV APP={self.number}")
 
     def compose_file(self) -> str:
-        mounts = {"./data:/data": True, "rows:/rows": self.volume, "/scratch": self.anonymous_volume, f"../{self.media}:/media": self.media}
+        mounts = {"./data:/data": True, "rows:/rows": self.volume, "/scratch": self.anonymous_volume, f"../{self.media}:/media": self.media,
+                  "..:/other:ro": self.role == Role.BACKUP, "..:/other": self.role == Role.MANAGER,
+                  f"../{self.viewed}/data:/other:ro": self.viewed, f"../{self.shelf}:/other:ro": self.role == Role.PLAYER}
         app = service(SERVER, image=self.image, ports=[f"{self.port}:80"], volumes=[mount for mount, used in mounts.items() if used],
+                      **{"devices": [f"{self.device}:/dev/gpu"]} if self.device else {},
                       **{} if self.own_network else {"network_mode": "bridge"})
         return json.dumps({"services": {"app": app}, "volumes": {"rows": {}} if self.volume else {}}, indent=1)
 
@@ -87,10 +127,13 @@ def containers_of(host: Host) -> dict[str, dict[str, Json]]:
     return found
 
 
+def named_volumes(host: Host) -> set[str]:
+    return {one["Name"] for one in host.engine.get("/volumes")["Volumes"] or () if one["Name"].endswith("_rows")}
+
+
 def places(home: Homelab, host: Host, project: Project, containers: dict[str, Any]) -> dict[str, Path]:
     found = {"folder": home.file(host, project.name), "rows": host.path(f"{host.docker_root}/volumes/{project.name}_rows/_data")}
-    if project.media:
-        found["media"] = home.file(host, project.media)
+    found |= {place: home.file(host, folder) for place, folder in (("media", project.media), ("shelf", project.shelf)) if folder}
     return found | {"scratch": host.path(mount["Source"]) for one in containers.values() for mount in one["Mounts"]
                     if mount["Destination"] == "/scratch"}
 
@@ -108,7 +151,7 @@ def impose(home: Homelab, twin: Host, project: Project, state: State) -> None:
     home.write(f"{project.name}/compose.yaml", project.compose_file(), twin)
     home.compose(project.name, "create", twin)
     roots = places(home, twin, project, containers_of(twin)[project.name])
-    for place in {"folder", "media"} & set(roots):
+    for place in {"folder", "media", "shelf"} & set(roots):
         shutil.rmtree(roots[place], ignore_errors=True)
     for (place, name), content in state.files.items():
         (roots[place] / name).parent.mkdir(parents=True, exist_ok=True)

@@ -14,21 +14,27 @@ from typing import Any
 import suggestions
 import versions
 from docker_http import ApiError
-from homelab import UNIT, Homelab, Json, fenced, running
+from homelab import UNIT, Homelab, Json, fenced, running, starts
 from host import CommandFailed, Host
 from lab import Lab
 from outside import RestServer
 from polling import wait_for
 from random_runs.chaos_events import COPIER_PORT
-from random_runs.life_twin import Project, State, containers_of, state_of
+from random_runs.life_twin import Project, Role, State, containers_of, named_volumes, state_of
 
 PATIENCE_S = int(os.environ.get("KITH_LIFE_PATIENCE", 240))  # several runs may share two cores
+LEASE_S = 10  # longer than the default, because a busy machine must not cause a failover of its own
 RETURN_AFTER_S, LONGEST_RETURN_S = 5, 24  # returns in quick succession double the wait
 NOTICE_S = 3  # a round this long after a command has that command's result
 NO_ANSWER = (OSError, http.client.HTTPException, ApiError)
 INTERNAL = re.compile(r"_containers|\bslots?\b|\bvoters?\b|As above")  # kith's own words, which mean nothing to the owner
 REPORTS = "status", "doctor", "ps --all", "events", "conflicts", "volume ls", "service ls"
 READS = re.compile(r"kith (status|doctor|conflicts|events|explain|volume ls|node ls|service ps|snapshot ls)|docker (logs|ps)")
+
+
+def own_container(host: Host) -> str:
+    """Each data host has one that kith must leave alone, wherever the home is."""
+    return f"local-{host.name}"
 
 
 class World(Homelab):
@@ -38,7 +44,8 @@ class World(Homelab):
         super().__init__(lab)
         self.dice, self.began = random.Random(seed), time.monotonic()
         self.twin, self.backups = lab[3], RestServer(lab)
-        self.primary.boot_states = ("running", "starting", "degraded")  # the gate refuses the start by a project's unit
+        for host in (self.primary, self.standby):
+            host.boot_states = ("running", "starting", "degraded")  # the gate refuses the start by a project's unit
         lab.add_plugin(versions.compose())
         self.serving: Host = self.primary
         self.owned: dict[str, Project] = {}
@@ -46,6 +53,12 @@ class World(Homelab):
         self.left: set[str] = set()  # on the other host
         self.pruned_while_left: set[str] = set()  # the host that serves has lost their images
         self.occupied: dict[str, Any] = {}  # a program on the standby has the port of these projects
+        self.broken: dict[str, str] = {}  # the standby lacks this device of these projects
+        self.reasons: dict[str, str] = {}  # the port or the device for which a project was left
+        self.own_files: set[tuple[Host, str]] = set()  # of no project, in the parent of the projects' folders
+        self.volumes: set[str] = set()  # the twin's, at the last check
+        self.removed_volumes: set[tuple[Host, str]] = set()  # with the host on which the owner has removed each
+        self.witness_is_new = False  # it may not have its vote yet
         self.snapshot: dict[int, tuple[Project, State]] = {}
         self.changed_at = time.monotonic()
         self.slow = False
@@ -73,7 +86,20 @@ class World(Homelab):
         return [host for host in (self.primary, self.standby) if host.init]
 
     def here(self) -> list[Project]:
-        return [project for name, project in sorted(self.owned.items()) if name not in self.left]
+        return [project for name, project in sorted(self.owned.items()) if name not in self.left and not self.awaited_by(project)]
+
+    def awaited_by(self, project: Project) -> list[str]:
+        """The projects that were left, and whose data it mounts."""
+        return sorted(filter(project.sees, self.left))
+
+    def obstacle(self, project: Project) -> str:
+        """The device or the port for which the standby cannot run it, if any."""
+        return self.broken.get(project.name) or str(project.port) * (project.name in self.occupied)
+
+    @property
+    def safe(self) -> str:
+        """What kith calls a project that the standby could take over."""
+        return "protected" if self.witness else "manual"
 
     def until(self, condition: Callable[[], Any], what: str, seconds: float = PATIENCE_S) -> Any:
         return wait_for(condition, seconds, what, every=0.5)
@@ -105,10 +131,12 @@ class World(Homelab):
         self.on_both(lambda host: self.run(host, command.replace("docker compose", "docker compose --progress quiet")))
 
     def protect_all(self) -> None:
-        """A longer lease, because a busy machine must not cause a failover of its own."""
+        self.lab.each(lambda host: host.docker("run", "-d", f"--name={own_container(host)}", "--restart=always", self.lab.image),
+                      self.data_hosts)
         self.returns = "--return-after" in self.primary.cli("protect", "--help")
-        self.protect(f"--return-after {RETURN_AFTER_S}s" if self.returns else "")
-        self.primary.kith_docker("service", "update", "--label-add", "io.kith.lease=10s", f"{UNIT}_containers", timeout=PATIENCE_S)
+        self.protect(f"--skip {own_container(self.primary)}" + f" --return-after {RETURN_AFTER_S}s" * self.returns)
+        self.primary.kith_docker("service", "update", "--label-add", f"io.kith.lease={LEASE_S}s", f"{UNIT}_containers",
+                                 timeout=PATIENCE_S)
         self.wait_copied(all_of_them=True)
 
     def set_link(self, slow: bool) -> None:
@@ -196,21 +224,26 @@ class World(Homelab):
     def wait_copied(self, all_of_them: bool = False) -> dict[str, float]:
         """Until the other host has the owner's last command. Returns the instant of each project's copy.
 
-        Unless `all_of_them`, that leaves out a project whose large first copy is under way, or whose port is taken.
+        Unless `all_of_them`, that leaves out a project whose large first copy is under way, or that has an obstacle.
+        A tool that mounts such a project's data may be at risk.
         """
         def copied() -> list[dict[str, float]]:
             asked, listed, instants = time.monotonic(), self.listed(), {}
-            for project in self.here():
+            exposed: list[str] = []
+            for project in sorted(self.here(), key=lambda project: (project.mounts_parent, project.role == Role.BACKUP, project.is_tool)):
                 one = listed[project.name]
                 first_copy = one.get("fate") == "first_copy" or "first copy" in one["summary"]
-                if not all_of_them and (project.media and first_copy or project.name in self.occupied and one.get("fate") == "unfit"):
+                if not all_of_them and (project.media and first_copy or self.obstacle(project) and one.get("fate") == "unfit"):
+                    exposed.append(project.name)
                     continue
-                assert one["protection"] in ("protected", "stopped") and one.get("fate", "") in ("protected", ""), one["summary"]
+                assert one["protection"] in (self.safe, "stopped") or any(map(project.sees, exposed)), one["summary"]
+                assert one.get("fate", "") in ("protected", ""), one["summary"]
                 instants[project.name] = asked - one["lag_ms"] / 1000
                 assert instants[project.name] > self.changed_at + NOTICE_S, f"{project.name} lags by {one['lag_ms']} ms"
             return [instants]
 
         instants: dict[str, float] = self.until(copied, f"{self.idle.name} has the projects")[0]
+        self.witness_is_new = False
         return instants
 
     def suggested(self, by: str = "kith status") -> list[str]:
@@ -243,6 +276,72 @@ class World(Homelab):
     def state(self, host: Host, project: Project) -> State:
         return state_of(self, host, project, containers_of(host).get(project.name, {}))
 
+    @contextlib.contextmanager
+    def sparing(self, projects: list[Project]) -> Iterator[None]:
+        """Meanwhile none of these restarts, and none that was protected gets another fate. The other host must be up."""
+        copied, done = self.wait_copied(), threading.Event()
+        before = starts(self.serving)
+        protected = [project.name for project in projects if project.name in copied and not self.obstacle(project)]
+        harmed: dict[str, str] = {}
+
+        def watch() -> None:
+            while not done.wait(0.3):
+                with contextlib.suppress(*NO_ANSWER):
+                    harmed.update({name: one["summary"] for name, one in self.listed().items()
+                                   if name in protected and one.get("fate", "") not in ("protected", "")})
+
+        thread = threading.Thread(target=watch, daemon=True)
+        thread.start()
+        try:
+            yield
+        finally:
+            done.set()
+            thread.join()
+            assert not harmed, f"other projects have lost their protection: {harmed}"
+        after = starts(self.serving)
+        restarted = [project.name for project in projects if before.get(project.container) != after.get(project.container)]
+        assert not restarted, f"other projects were restarted: {restarted}"
+
+    def check_left(self) -> bool:
+        """Each data host says where a left project's data is, and the one that serves says why, and what each tool waits for."""
+        for host in self.data_hosts:
+            listed = self.projects(host)
+            for name in self.left & set(self.owned):
+                assert listed[name]["data_on"] == self.idle.name and self.idle.name in listed[name]["summary"], (host.name, listed[name])
+        status, listed, up = " ".join(self.read(self.serving, "kith status").split()), self.listed(), running(self.serving)
+        for name in self.left & set(self.reasons):
+            assert self.reasons[name] in status, f"status does not say that {name} was left for {self.reasons[name]}: {status}"
+        for tool in self.owned.values():
+            if not (awaited := self.awaited_by(tool)) or not tool.runs or tool.name in self.left:
+                continue
+            if tool.container in up:
+                assert tool.mounts_parent, f"{tool.name} runs on outdated data of {awaited}"
+            else:
+                said = listed[tool.name]["summary"]
+                assert any(name in said for name in awaited), f"{tool.name} is down, and kith does not say for what: {said}"
+        return True
+
+    def check_views(self) -> None:
+        """Each tool sees the latest row of each app that it mounts."""
+        latest = {name: row for _, name, row in self.acknowledged}
+        up = [project for project in self.here() if project.runs]
+        for tool, app in itertools.product(up, up):
+            if tool.sees(app.name):
+                path = f"/other/{f'{app.name}/data/' * tool.mounts_parent}{latest[app.name]}"
+                self.until(lambda: self.get(tool.port, path).strip() == str(app.version), f"{tool.name} sees {path} of {app.name}")
+
+    def check_choices(self) -> None:
+        """What the owner has removed stays removed, and each host keeps what is its own."""
+        earlier, self.volumes = self.volumes, named_volumes(self.twin)
+        self.removed_volumes |= {(self.serving, name) for name in earlier}
+        self.removed_volumes = {(host, name) for host, name in self.removed_volumes if name not in self.volumes}
+        for host in self.data_hosts:
+            back = [name for name in named_volumes(host) if (host, name) in self.removed_volumes]
+            assert not back, f"{host.name} has volumes again that its owner has removed: {back}"
+            self.until(lambda: own_container(host) in running(host), f"{host.name} runs its own container")
+            gone = [name for owner, name in self.own_files if owner is host and not self.file(host, name).is_file()]
+            assert not gone, f"{host.name}'s own files are no longer in their place: {gone}"
+
     def check(self) -> None:
         """The host that serves is as the twin, apart from the projects that it lists as left on the other host."""
         assert not self.faults, self.faults
@@ -262,7 +361,7 @@ class World(Homelab):
 
         def all_listed() -> bool:
             listed = self.listed()
-            assert set(self.owned) <= set(listed) <= {*self.owned, *self.remnants}, (sorted(listed), sorted(self.owned))
+            assert set(self.owned) <= set(listed) <= {*self.owned, *self.remnants}, f"it lists {sorted(listed)} for {sorted(self.owned)}"
             for project in self.here():
                 one = listed[project.name]
                 assert not one["behind"], one["behind"]
@@ -277,6 +376,10 @@ class World(Homelab):
         for project in self.here():
             if project.runs:
                 self.until(lambda: self.store(project, self.floating), f"{project.name} answers at the floating address")
+        self.check_views()
+        self.check_choices()
+        if self.left and self.has_fates():
+            self.until(self.check_left, "status explains the projects that are down")
         self.read(self.serving, "; ".join(f"kith {report} || :" for report in REPORTS))
         if self.idle.init:
             self.read(self.idle, "kith status || :; kith events")
