@@ -98,6 +98,26 @@ Status spare_unprotected(RestoreRecord& record, const RestoreSource& source,
   return {};
 }
 
+/// A project whose data the snapshot lacks would start again on an empty or a foreign folder.
+Status check_newer_projects(const RestoreRecord& record, const RestoreSource& source,
+                            const RestoreSite& site) {
+  const HostUnit then = unit_in(source.definitions, record.project);
+  for (const auto& [name, project] : unit_in(site.definitions, record.project).projects)
+    for (const StorageItem& item : project.items) {
+      if (project.read_only.contains(item) ||
+          (then.projects.contains(name) && then.projects.at(name).has_data_in(item)))
+        continue;
+      for (const DataTree& tree : source.parts.front().trees)
+        if (lies_in(item, tree.item) &&
+            (record.path.empty() || path_within(item.name, record.path)))
+          return fail(ErrorCode::kConflict,
+                      "this would replace " + item.text() + " of " + name +
+                          ", which the snapshot lacks. Restore other folders with --path, or get "
+                          "the files with --into FOLDER");
+    }
+  return {};
+}
+
 /// The named project, those that return with it, and those that mount what is replaced. Empty
 /// unless the unit runs, and all agents know how to stop single projects of it.
 std::set<std::string> projects_to_stop(const RestoreRecord& record, const RestoreSource& source,
@@ -566,6 +586,7 @@ Result<RestorePlan> plan_project_restore(RestoreRecord record, const RestoreSour
     if (Status safe = spare_unprotected(record, source, site); !safe) return fail(safe.error());
   }
   const RestoreSource rest = source.without_spared(record);
+  if (Status safe = check_newer_projects(record, rest, site); !safe) return fail(safe.error());
   record.decisions = decisions_about(rest, site);
   record.stops = projects_to_stop(record, rest, site);
   auto fitted = fit_definitions(record, rest, site);

@@ -190,7 +190,7 @@ TEST_CASE_FIXTURE(HostScene, "restore: one project of a host names and stops no 
   SUBCASE("it is there") {}
   SUBCASE("it was removed") now.projects.erase("blog");
   SUBCASE("another one mounts its data now") {
-    now.projects["news"] = {.items = {data_of("blog")}};
+    now.projects["news"] = {.items = {data_of("blog")}, .read_only = {data_of("blog")}};
     stops.insert("news");
   }
   SUBCASE("an agent is of 0.4.0") {
@@ -210,6 +210,15 @@ TEST_CASE_FIXTURE(HostScene, "restore: one project of a host names and stops no 
   CHECK(restored().origin == now.origin);
   CHECK(fitted().id == id_of("protected again"));
   CHECK(*restore_record_from_json(to_json(record)) == record);
+}
+
+TEST_CASE_FIXTURE(HostScene, "restore: it replaces no data of a project that the snapshot lacks") {
+  HostUnit now = then;
+  now.projects["news"] = {.containers = {"news"}, .items = {data_of("blog")}};
+  served_by_nuc(now);
+  CHECK(plan().starts_with("this would replace volume blog of news, which the snapshot lacks"));
+  record.spared = {"blog"};
+  CHECK(plan() == "nuc");
 }
 
 TEST_CASE_FIXTURE(HostScene, "restore: the data of a project that stays behind replaces nothing") {
