@@ -63,7 +63,7 @@ Status DataJobs::check_primary(const Items& items) const {
   if (!node_.synced() || node_.leaving())
     return fail(ErrorCode::kUnavailable, "the agent is starting or stopping");
   for (const CopySet* set : sets_of(items)) {
-    const std::string data = "the data of " + set->name();
+    const std::string data = "the data of " + set->subject().text();
     if (set->phase == kUnclaimed) continue;
     if (set->phase == kSplit) return fail(ErrorCode::kInvalid, data + ": " + set->fault.text());
     if (set->host != node_.self() && set->primary != node_.self())

@@ -9,7 +9,6 @@
 #include "cli/host_view.h"
 #include "cli/report.h"
 #include "cli/table.h"
-#include "projects/owners_words.h"
 
 namespace kith {
 namespace {
@@ -97,15 +96,20 @@ std::string CauseView::headline(const FaultAnswer& cause, bool fix) const {
       });
     }
   if (out.empty()) out = cause.title;
+  for (std::string& name : projects) name = project_subject(hosts_, name).text();
   if (!projects.empty())
     add_sentence(out, "This affects " + (projects.size() > 3 ? counted(projects.size(), "project")
                                                              : listed(projects)));
   if (fix && !cause.symptoms.empty()) add_sentence(out, cause.symptoms.front().text);
-  return in_owners_words(out, unit_names(hosts_));
+  return out;
 }
 
 bool CauseView::tells(const ProtectedHost& host) const {
   return !host.lost_host.empty() && of_failed_host(host.lost_host) != nullptr;
+}
+
+bool CauseView::is_protected_host(const std::string& project) const {
+  return project_subject(hosts_, project).is_host();
 }
 
 const FaultAnswer* CauseView::of_failed_host(const std::string& name) const {

@@ -26,6 +26,7 @@ class CauseView {
   [[nodiscard]] std::string headline(const FaultAnswer& cause, bool fix = true) const;
   /// Whether its story is in the headline of a cause.
   [[nodiscard]] bool tells(const ProtectedHost& host) const;
+  [[nodiscard]] bool is_protected_host(const std::string& project) const;
   /// Empty if there is no project. It ends with a blank line.
   [[nodiscard]] const std::string& project_table() const { return table_; }
 

@@ -17,7 +17,6 @@
 #include "cli/terminal.h"
 #include "io/http.h"
 #include "io/loop.h"
-#include "projects/owners_words.h"
 #include "report/answers.h"
 
 namespace kith {
@@ -86,14 +85,6 @@ void add_protected_rows(const ProtectedHost& host, bool all, Format format, Tabl
                    project.name});
 }
 
-/// Their names, from any agent that has protected hosts.
-std::vector<std::string> ask_unit_names(const AgentClient& agent) {
-  std::vector<std::string> out;
-  for (const Json& host : ask_list(agent, "/kith/v1/hosts?verdict=0").value_or(Json()))
-    out.push_back(text_at(host, "name"));
-  return out;
-}
-
 }  // namespace
 
 int list_nodes(const AgentClient& agent, Format format) {
@@ -123,7 +114,7 @@ int list_services(const AgentClient& agent, Format format) {
   if (format == Format::kJson) return report_json(*services);
   Table table({"ID", "NAME", "MODE", "REPLICAS", "IMAGE", "PORTS", "UPDATE"});
   for (const Json& one : *services)
-    if (!is_unit_service(text(one, "name")))
+    if (!Subject::of(text(one, "name")).is_host())
       table.add({short_id(one, "id", format), text(one, "name"), text(one, "mode"), replicas(one),
                  text(one, "image"), text(one, "ports"), text(one, "update")});
   print(table.text());
@@ -227,14 +218,12 @@ int show_name(const AgentClient& agent, const std::string& name, const std::stri
 int show_events(const AgentClient& agent, bool follow, const std::string& since, Format format) {
   std::string target = "/kith/v1/events?follow=" + std::string(follow ? "1" : "0");
   if (!since.empty()) target += "&since=" + percent_encode(since);
-  const std::vector<std::string> units =
-      format == Format::kJson ? std::vector<std::string>{} : ask_unit_names(agent);
   const auto show = [&](std::string_view line) {
     if (format == Format::kJson) {
       print(std::string(line) + "\n");
     } else if (const auto json = parse_json(line)) {
       const auto event = answer_from<EventAnswer>(*json);
-      print(event.at + "  " + one_line(in_owners_words(event.text, units), 1000, format) + "\n");
+      print(event.at + "  " + one_line(event.text, 1000, format) + "\n");
     }
     std::fflush(stdout);
   };
@@ -252,13 +241,12 @@ void print_waiting(const Json& slots, const Json& nodes) {
         text(node, "availability") == "active" && !text(node, "engine").empty())
       others.push_back(text(node, "name"));
   for (size_t i = 0; i < std::min(slots.size(), kMostShown); ++i) {
-    const std::string slot = text_of(&slots[i]);
-    print(in_owners_words(
-        slot +
-        " waits for this host, which has its data. To take that along, start kith here again and "
-        "run " +
-        move_commands(slot, others) +
-        ". With --no-copy, it starts there without this host's data\n"));
+    const Subject slot = Subject::of(text_of(&slots[i]));
+    print(slot.text() +
+          " waits for this host, which has its data. To take that along, start kith here again and "
+          "run " +
+          move_commands(slot.move_arguments(), others) +
+          ". With --no-copy, it starts there without this host's data\n");
   }
   if (slots.size() > kMostShown)
     print("... and so do " + std::to_string(slots.size() - kMostShown) + " more\n");

@@ -181,6 +181,9 @@ void print_conflict(const AgentClient& agent, const ConflictAnswer& conflict,
   const std::string& at = conflict.lost_at;
   std::string subject = conflict.key;
   if (subject.starts_with("volume//")) subject.replace(0, subject.find('/') + 1, "folder ");
+  if (const Subject service = Subject::of(subject.substr(subject.find('/') + 1));
+      subject.starts_with("service/") && service.is_host())
+    subject = service.text();
   print(one_line((id.empty() ? "" : id + "  ") + subject + ": " + conflict.reason, 0,
                  Format::kFullTable) +
         "\n");

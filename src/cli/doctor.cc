@@ -23,7 +23,6 @@
 #include "cli/terminal.h"
 #include "io/command.h"
 #include "io/loop.h"
-#include "projects/owners_words.h"
 
 namespace kith {
 namespace {
@@ -172,7 +171,7 @@ void check_failover(const Json& services, std::vector<Check>& out) {
 
 void check_protected_host(const ProtectedHost& host, std::vector<Check>& out) {
   const size_t before = out.size();
-  const std::string projects = projects_of_unit(host.name);
+  const std::string subject = Subject::of_unit(host.name).text();
   if (host.state == "down")
     out.push_back({"service", false, host.story, false, host.service});
   else if (!host.story.empty())
@@ -180,7 +179,7 @@ void check_protected_host(const ProtectedHost& host, std::vector<Check>& out) {
   for (const HostFinding& risk : host.risks)
     out.push_back(
         {"failover", risk.passing,
-         projects + (risk.passing ? " are not protected yet: " : " are at risk: ") + risk.text,
+         subject + (risk.passing ? " is not protected yet: " : " is at risk: ") + risk.text,
          risk.passing, host.name, risk.text});
   for (const ProtectedProject& project : host.projects)
     for (const HostFinding& one : project.findings) {
@@ -408,8 +407,8 @@ bool adds_advice(const Check& one, const std::string& headline, bool dead, Cause
       return view.adds_service(service);
   if (one.what == "link" || one.what == "path") return !dead;
   // Of a protected host. No row has its risks, and the headline has its story.
-  if (one.what == "failover" && one.found.starts_with(projects_of_unit(one.subject))) return true;
-  if (one.what == "project" || (one.what == "service" && is_unit_service(one.subject)))
+  if (one.what == "failover" && view.is_protected_host(one.subject)) return true;
+  if (one.what == "project" || (one.what == "service" && Subject::of(one.subject).is_host()))
     return headline.find(one.found) == std::string::npos;
   return one.what == "warning" ? view.adds_command(one.found) : one.what != "failover";
 }
@@ -455,7 +454,7 @@ void print_checks(const AgentClient& agent, std::vector<Check> all,
       if (verdict == "ok" && routine && !verbose)
         ++unlisted;
       else
-        print_check(one.verdict(), one.what, in_owners_words(one.found, unit_names(hosts)));
+        print_check(one.verdict(), one.what, one.found);
     }
   if (unlisted != 0)
     print_check("ok", "other", counted(unlisted, "check") + " passed. --verbose shows everything");

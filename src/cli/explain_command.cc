@@ -115,8 +115,9 @@ int explain_service(const AgentClient& agent, const std::string& name, Format fo
   const auto inspected = ask_json(agent, "/services/" + percent_encode(name));
   if (!inspected) {
     const auto hosts = ask_protected_hosts(agent).value_or(std::vector<ProtectedHost>{});
-    if (const ProtectedHost* host = host_with(hosts, name))
-      return explain_host(*host, name, format);
+    for (const std::string& meant : {name, unit_name_of(name)})
+      if (const ProtectedHost* host = host_with(hosts, meant))
+        return explain_host(*host, meant, format);
     return fail_with(inspected.error().message +
                      (refused(inspected.error()) ? near_name_hint(agent, name) : ""));
   }

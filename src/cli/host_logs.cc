@@ -117,7 +117,8 @@ std::optional<int> show_protected_logs(const AgentClient& agent, const StackChoi
                                        const LogChoice& choice) {
   const auto hosts = ask_protected_hosts(agent, true);
   if (!hosts || hosts->empty()) return std::nullopt;
-  const std::string chosen = running_project(agent, stack).value_or("");
+  const std::string chosen = stack.name.empty() ? running_project(agent, stack).value_or("")
+                                                : project_meant(agent, stack.name);
   const bool is_protected = host_with(*hosts, chosen) != nullptr;
   if (!is_protected && (names.empty() || names_project(stack))) return std::nullopt;
   const auto in_project = [](const std::string& name) {
@@ -142,7 +143,8 @@ std::optional<int> show_protected_logs(const AgentClient& agent, const StackChoi
       continue;
     if (!is_protected) return std::nullopt;
     const std::string near = nearest(name, services);
-    return fail_with("no such service: " + name + ". Project " + chosen + " has " +
+    return fail_with("no such service: " + name + ". Project " +
+                     project_subject(*hosts, chosen).name + " has " +
                      (services.empty() ? "no container" : listed(services)) +
                      (near.empty() ? near_name_hint(agent, name) : ". Did you mean " + near + "?"));
   }

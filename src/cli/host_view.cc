@@ -9,7 +9,6 @@
 #include "base/suggest.h"
 #include "cli/report.h"
 #include "cli/table.h"
-#include "projects/owners_words.h"
 
 namespace kith {
 namespace {
@@ -42,11 +41,9 @@ const ProtectedHost* host_with(std::span<const ProtectedHost> hosts, const std::
   return at == hosts.end() ? nullptr : &*at;
 }
 
-std::vector<std::string> unit_names(std::span<const ProtectedHost> hosts) {
-  std::vector<std::string> out;
-  out.reserve(hosts.size());
-  for (const ProtectedHost& host : hosts) out.push_back(host.name);
-  return out;
+Subject project_subject(std::span<const ProtectedHost> hosts, const std::string& project) {
+  return Subject::of_project(project,
+                             std::ranges::count(hosts, project, &ProtectedHost::name) != 0);
 }
 
 Json without_hosts(const Json& list, std::span<const ProtectedHost> hosts) {
@@ -61,19 +58,15 @@ Json without_hosts(const Json& list, std::span<const ProtectedHost> hosts) {
 
 bool is_told_by(std::span<const ProtectedHost> hosts, const std::string& warning) {
   return std::ranges::any_of(hosts, [&](const ProtectedHost& host) {
-    const auto has_it = [&](const HostFinding& risk) {
-      // A risk begins with the plural of the warning's first two words.
-      return in_owners_words(warning).ends_with(
-          risk.text.substr(risk.text.find(' ', risk.text.find(' ') + 1) + 1));
+    const auto has_it = [&](const HostFinding& one) { return warning.ends_with(one.text); };
+    const auto shows_it = [&](const ProtectedProject& project) {
+      return std::ranges::any_of(project.findings, has_it);
     };
-    const auto shows_it = [words = in_owners_words(warning)](const ProtectedProject& project) {
-      return std::ranges::any_of(project.findings,
-                                 [&](const HostFinding& one) { return words.ends_with(one.text); });
-    };
-    const bool about_it = warning.find(host.service) != std::string::npos;
-    return about_it && (host.state == "moving" || std::ranges::any_of(host.risks, has_it) ||
-                        std::ranges::any_of(host.projects, shows_it) ||
-                        (host.state == "down" && !warning.starts_with("data of ")));
+    const std::string subject = " " + Subject::of_unit(host.name).text();
+    return (" " + warning).find(subject) != std::string::npos &&
+           (host.state == "moving" || std::ranges::any_of(host.risks, has_it) ||
+            std::ranges::any_of(host.projects, shows_it) ||
+            (host.state == "down" && !warning.starts_with("data of ")));
   });
 }
 
@@ -131,14 +124,14 @@ std::string host_table(const ProtectedHost& host, Format format, const std::stri
 
 std::string near_name_hint(const AgentClient& agent, const std::string& name) {
   std::vector<std::string> names;
-  for (const ProtectedHost& host :
-       ask_protected_hosts(agent).value_or(std::vector<ProtectedHost>{})) {
+  const auto hosts = ask_protected_hosts(agent).value_or(std::vector<ProtectedHost>{});
+  for (const ProtectedHost& host : hosts) {
     for (const ProtectedProject& project : host.projects) names.push_back(project.name);
     for (const ProtectedProject& project : host.projects)
       for (const ProtectedContainer& one : project.containers) names.push_back(one.name);
-    names.push_back(host.name);
   }
-  for (const Json& service : ask_health(agent, false).value_or(Json()))
+  const Json services = without_hosts(ask_health(agent, false).value_or(Json()), hosts);
+  for (const Json& service : services)
     for (const char* key : {"stack", "name"}) names.push_back(text_at(service, key));
   const std::string near = nearest(name, names);
   return near.empty() || near == name ? "" : ". Did you mean " + near + "?";

@@ -8,6 +8,7 @@
 
 #include "cli/commands.h"
 #include "projects/hosts/protected_host.h"
+#include "state/subject.h"
 
 namespace kith {
 
@@ -18,8 +19,8 @@ namespace kith {
 /// Of the host that has the project, or is called that. Null if there is none.
 [[nodiscard]] const ProtectedHost* host_with(std::span<const ProtectedHost> hosts,
                                              const std::string& name);
-/// For `in_owners_words`.
-[[nodiscard]] std::vector<std::string> unit_names(std::span<const ProtectedHost> hosts);
+[[nodiscard]] Subject project_subject(std::span<const ProtectedHost> hosts,
+                                      const std::string& project);
 /// The elements of /projects or /health that the hosts do not stand for.
 [[nodiscard]] Json without_hosts(const Json& list, std::span<const ProtectedHost> hosts);
 /// Whether a warning of /status is about a host's service, and so is in its story or its risks.

@@ -927,12 +927,14 @@ class CommandLine {
     CLI::App* operation =
         add(app_, "operation", "List, follow or cancel drills, moves and restores", [&o] {
           if (!o.slot.empty() && o.slot != "follow" && o.slot != "cancel") {
-            if (!o.stack.name.empty() || !project_state(o.agent(), o.slot)) {
+            if (!o.stack.name.empty() ||
+                !project_state(o.agent(), project_meant(o.agent(), o.slot))) {
               print_err("kith: '%s' is not follow, cancel or a known project\n", o.slot.c_str());
               return 2;
             }
             o.stack.name = std::exchange(o.slot, {});
           }
+          o.stack.name = unit_or_project(o.agent(), project_meant(o.agent(), o.stack.name));
           const auto name = o.slot.empty() ? o.stack.name : project_name(o.agent(), o.stack);
           return name ? operation_command(o.agent(), o.slot, *name) : fail_with(name.error());
         });

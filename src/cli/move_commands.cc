@@ -11,7 +11,7 @@
 #include "cli/table.h"
 #include "cli/terminal.h"
 #include "io/http.h"
-#include "projects/owners_words.h"
+#include "state/subject.h"
 
 namespace kith {
 namespace {
@@ -22,7 +22,8 @@ Result<std::string> chosen(const AgentClient& agent, const std::string& slot) {
   if (!story) return fail(story.error());
   for (const Json& step : (*story)["walk"])
     if (step["chosen"] == true) return text_of(member(step, "node"));
-  return fail("no host is chosen for " + slot + ", as `kith explain " + slot +
+  const Subject subject = Subject::of(slot);
+  return fail("no host is chosen for " + subject.text() + ", as `kith explain " + subject.name +
               "` shows. Name a host");
 }
 
@@ -67,8 +68,8 @@ Status move(const AgentClient& agent, const std::string& slot, const std::string
   if (const Json* data = member(moves, "data")) {
     if (Status there = follow_transfer(agent, moving, to, *data); !there) return there;
   } else if (const std::string home = text_of(member(moves, "home")); !home.empty()) {
-    print_err("%s: its volumes and folders stay on %s, and are not copied\n", moving.c_str(),
-              home.c_str());
+    print_err("%s: its volumes and folders stay on %s, and are not copied\n",
+              Subject::of(moving).text().c_str(), home.c_str());
   }
   return follow_start(agent, moving.empty() ? slot : moving, to.empty() ? node : to);
 }
@@ -82,9 +83,11 @@ Result<bool> check_settled(const AgentClient& agent) {
     const std::string slot = text_of(member(service, "unsettled"));
     if (slot.empty()) continue;
     settled = false;
+    const Subject subject = Subject::of(slot);
     print_err(
         "%s is not rebalanced while %s is down, moving or being updated: see `kith explain %s`\n",
-        text_of(member(service, "name")).c_str(), slot.c_str(), slot.c_str());
+        Subject::of(text_of(member(service, "name"))).text().c_str(), subject.text().c_str(),
+        subject.name.c_str());
   }
   return settled;
 }
@@ -117,7 +120,7 @@ int move_slot(const AgentClient& agent, const std::string& slot, const std::stri
   if (!consent_to_move(agent, {slot}, *to, no_copy, yes)) return 1;
   const Status moved = move(agent, slot, *to, no_copy, binds);
   if (!moved) return fail_with(moved.error().message);
-  print(in_owners_words(slot + " runs on " + *to) + "\n");
+  print(Subject::of(slot).text() + " runs on " + *to + "\n");
   return 0;
 }
 

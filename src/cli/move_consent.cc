@@ -11,7 +11,6 @@
 #include "cli/report.h"
 #include "cli/terminal.h"
 #include "io/http.h"
-#include "projects/owners_words.h"
 
 namespace kith {
 
@@ -40,11 +39,11 @@ bool consent_to_move(const AgentClient& agent, const std::vector<std::string>& s
     if (const Json& age = field(*preview, {"age_ms"}); age.is_number())
       discards += " The copy on " + node + " was last updated " +
                   span_text(std::chrono::milliseconds(age.get<int64_t>())) + " ago.";
-    print(in_owners_words(discards) + "\n");
+    print(discards + "\n");
     rollback = rollback || field(*preview, {"rollback"}) == true;
   }
   const bool at_terminal = isatty(STDIN_FILENO) != 0 && isatty(STDOUT_FILENO) != 0;
-  print(in_owners_words(others));
+  print(others);
   return (said.empty() && others.empty()) || (!at_terminal && !rollback && leaves.empty()) ||
          confirm(!said.empty()    ? "Discard those writes?"
                  : leaves.empty() ? "Move all the same?"

@@ -15,7 +15,7 @@
 #include "cli/report.h"
 #include "cli/terminal.h"
 #include "io/http.h"
-#include "projects/owners_words.h"
+#include "state/subject.h"
 
 namespace kith {
 namespace {
@@ -134,22 +134,22 @@ Result<Json> ask_progress(const AgentClient& agent, const std::string& slot,
   return progress;
 }
 
-void report_transfer(const Json& progress, const std::string& slot, WaitReport& report) {
+void report_transfer(const Json& progress, const std::string& subject, WaitReport& report) {
   const std::string state = text_at(progress, "state");
   const std::string error = text_at(progress, "error");
   const std::string reason = text_at(progress, "reason");
   const std::string from = text_at(progress, "from");
   const std::string to = text_at(progress, "node");
-  const std::string outlook = reason.empty() ? "" : slot + " " + reason;
+  const std::string outlook = reason.empty() ? "" : subject + " " + reason;
   if (!error.empty()) return report.fault(error, outlook);
-  if (!outlook.empty()) return report.fault(slot + " cannot move yet", outlook);
+  if (!outlook.empty()) return report.fault(subject + " cannot move yet", outlook);
   if (state == "copying") {
     report.copied(progress);
     return report.step(from + " to copy the data to " + to);
   }
   report.end_line();
   if (state == "stopping")
-    report.step(from + " to stop " + slot + " and send the last changes");
+    report.step(from + " to stop " + subject + " and send the last changes");
   else if (state == "switching")
     report.step(to + " to switch to its copy");
   else
@@ -199,29 +199,32 @@ Result<Arrival> ask_arrival(const AgentClient& agent, const std::string& slot,
   return out;
 }
 
-void report_start(const Arrival& now, const std::string& slot, const std::string& node,
+void report_start(const Arrival& now, const std::string& subject, const std::string& node,
                   WaitReport& report) {
   const std::string error =
-      now.task_error.empty() ? "" : slot + " on " + node + ": " + now.task_error;
+      now.task_error.empty() ? "" : subject + " on " + node + ": " + now.task_error;
   if (!now.host_fault.empty())
     report.fault(now.host_fault, error);
   else if (!error.empty())
     report.fault(error);
   else if (now.runs)
-    report.step(slot + " to stop on " + now.other_host);
+    report.step(subject + " to stop on " + now.other_host);
   else
-    report.step(slot + " to start on " + node +
+    report.step(subject + " to start on " + node +
                 (now.other_host.empty() ? "" : "; it still runs on " + now.other_host));
 }
 
-void announce(const std::string& slot, const std::string& node, const Json& data,
+void announce(const Subject& subject, const std::string& node, const Json& data,
               const std::string& stack) {
   const std::string from = text_of(member(data, "from"));
-  const auto uncopied = data.value("uncopied", std::vector<std::string>{});
+  auto uncopied = data.value("uncopied", std::vector<std::string>{});
   auto names = data.value("items", std::vector<std::string>{});
   for (const std::string& name : uncopied) std::erase(names, name);
+  std::erase_if(uncopied,
+                [](const std::string& name) { return name.starts_with(kDefinitionsLink); });
   // Of a protected host, most items are kith's own records.
-  const bool of_host = is_unit_service(slot.substr(0, slot.rfind('.')));
+  const bool of_host = subject.is_host();
+  const std::string slot = subject.text();
   const std::string items = of_host         ? "the data of " + slot
                             : stack.empty() ? listed(names)
                                             : stack + "'s data";
@@ -245,7 +248,7 @@ void announce(const std::string& slot, const std::string& node, const Json& data
   if (!uncopied.empty())
     out += "\n" + node + " has no whole standby copy of " + listed(uncopied) +
            ". That starts empty, unless the host has other data under that name.";
-  print(in_owners_words(out) + "\n");
+  print(out + "\n");
   (void)std::fflush(stdout);
 }
 
@@ -265,7 +268,8 @@ Result<std::string> request_move(const AgentClient& agent, const std::string& ro
 
 Status follow_transfer(const AgentClient& agent, const std::string& slot, const std::string& node,
                        const Json& data, const std::string& stack) {
-  announce(slot, node, data, stack);
+  const Subject subject = Subject::of(slot);
+  announce(subject, node, data, stack);
   const auto move = data.value("move", uint64_t{0});
   WaitReport report;
   const auto give_up = [&](const std::string& why) {
@@ -287,16 +291,18 @@ Status follow_transfer(const AgentClient& agent, const std::string& slot, const 
     }
     const std::string state = text_at(*progress, "state");
     const std::string error = text_at(*progress, "error");
-    if (latest > move) return give_up("another `kith move` of " + slot + " has replaced this one");
+    if (latest > move)
+      return give_up("another `kith move` of " + subject.text() + " has replaced this one");
     if (state == "done") break;
     if (state == "ended" && (!error.empty() || silent > kToAgree))
-      return give_up(slot +
+      return give_up(subject.text() +
                      " was not moved: " + (error.empty() ? "the move was cancelled" : error));
     if (!stack.empty() && text_at(*progress, "reason_code") == "primary_down")
-      return give_up(error + ". The move goes on when it is back. `kith move --stack " + stack +
-                     " " + node + "` now takes the standby's copy, without the last writes");
+      return give_up(error + ". The move goes on when it is back. " +
+                     subject.whole(stack).move_command(node) +
+                     " now takes the standby's copy, without the last writes");
     if (state != "ended") going = read_now().mono;
-    report_transfer(*progress, slot, report);
+    report_transfer(*progress, subject.text(), report);
   }
   report.end_line();
   return {};
@@ -306,6 +312,7 @@ Status follow_start(const AgentClient& agent, const std::string& slot, const std
   for (const Json& service : ask_health(agent, false).value_or(Json()))
     if (text_at(service, "state") == "scheduled" && slot == text_at(service, "name") + ".1")
       return {};
+  const Subject subject = Subject::of(slot);
   WaitReport report;
   const Instant begun = read_now().mono;
   for (Instant answered = begun; read_now().mono - begun < kStartPatience;
@@ -319,11 +326,12 @@ Status follow_start(const AgentClient& agent, const std::string& slot, const std
     answered = read_now().mono;
     if (now->runs && now->other_host.empty()) return {};
     if (now->target_down && now->other_stays)
-      return fail(node + " is down, and " + slot + " runs on " + now->other_host +
+      return fail(node + " is down, and " + subject.text() + " runs on " + now->other_host +
                   ". Run the command again when " + node + " is back");
-    report_start(*now, slot, node, report);
+    report_start(*now, subject.text(), node, report);
   }
-  return fail(slot + " did not start on " + node + "; `kith explain " + slot + "` shows why");
+  return fail(subject.text() + " did not start on " + node + "; `kith explain " + subject.name +
+              "` shows why");
 }
 
 }  // namespace kith

@@ -7,7 +7,6 @@
 #include "cli/table.h"
 #include "cli/terminal.h"
 #include "io/loop.h"
-#include "projects/owners_words.h"
 #include "report/answers.h"
 
 namespace kith {
@@ -49,7 +48,7 @@ int report_json(const Json& json) {
 }
 
 std::string one_line(const std::string& text, size_t width, Format format) {
-  const std::string escaped = in_owners_words(escape_controls(text));
+  const std::string escaped = escape_controls(text);
   return format == Format::kFullTable ? escaped : shortened(escaped, width);
 }
 

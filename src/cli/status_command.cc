@@ -16,7 +16,6 @@
 #include "cli/table.h"
 #include "cli/terminal.h"
 #include "io/loop.h"
-#include "projects/owners_words.h"
 #include "snapshots/definitions.h"
 
 namespace kith {
@@ -35,10 +34,6 @@ void print_field(std::string name, const std::string& value) {
   print(name + one_line(value, 0, Format::kFullTable) + "\n");
 }
 
-std::string shown_name(const Json& service, bool verbose) {
-  return verbose ? text_at(service, "name") : in_owners_words(text_at(service, "name"));
-}
-
 void print_services(const Json& services, CauseView& view, bool verbose, Format format) {
   std::string summary;
   Table table({"SERVICE", "STATE", "REPLICAS", "REASON"});
@@ -54,7 +49,7 @@ void print_services(const Json& services, CauseView& view, bool verbose, Format 
       rows = true;
       // The reason of a wait ends with a command, which must not be cut.
       const bool waits = text_at(service, "problem") == "waiting";
-      table.add({shown_name(service, verbose), state, replicas_text(service),
+      table.add({text_at(service, "name"), state, replicas_text(service),
                  one_line(reason, waits ? kWarningWidth : kReasonWidth, format)});
     }
     if (count != 0) summary += (summary.empty() ? "" : ", ") + std::to_string(count) + " " + state;
@@ -105,8 +100,7 @@ void print_survival(const Json& services, const Json& nodes, const CauseView& vi
   if (shown.empty()) return;
   Table table({"SERVICE", "NEEDS", "REASON"});
   for (const Json* service : shown)
-    table.add({shown_name(*service, verbose),
-               listed(strings_in(field(*service, {"critical_hosts"}))),
+    table.add({text_at(*service, "name"), listed(strings_in(field(*service, {"critical_hosts"}))),
                one_line(text_at(*service, "survival_reason"), kWarningWidth, format)});
   print(table.indented());
 }
@@ -127,10 +121,11 @@ void print_outlook(const ProtectedHost& host, const CauseView& view, bool named)
     add_sentence(out, "The last failover was " + from_now(rfc3339({last->at_ms})) + ", from " +
                           last->from + " to " + last->to);
   if (!out.empty())
-    print_field("Failover", (named ? "for " + projects_of_unit(host.name) + ", " : "") + out);
+    print_field("Failover",
+                (named ? "for " + Subject::of_unit(host.name).text() + ", " : "") + out);
 }
 
-void print_snapshots(const Json& unattended, std::span<const std::string> units, bool verbose,
+void print_snapshots(const Json& unattended, std::span<const ProtectedHost> hosts, bool verbose,
                      Format format) {
   const std::string state = text_at(unattended, "snapshot_state");
   if (state == "off")
@@ -139,6 +134,9 @@ void print_snapshots(const Json& unattended, std::span<const std::string> units,
   const Json& all = field(unattended, {"snapshots"});
   const bool brief = !verbose && all.size() > kMaxRoutineRows;
   const auto taken = [](const Json& one) { return field(one, {"last_success"}); };
+  const auto subject = [&](const Json& one) {
+    return project_subject(hosts, text_at(one, "project"));
+  };
   const auto oldest = std::min_element(
       all.begin(), all.end(), [&](const Json& a, const Json& b) { return taken(a) < taken(b); });
   const auto note_on = [](const Json& one) -> std::string {
@@ -149,17 +147,17 @@ void print_snapshots(const Json& unattended, std::span<const std::string> units,
                                              : "without " + listed(left_out);
   };
   // The table of a protected host's projects is long enough.
-  if (!verbose && all.size() == 1 && std::ranges::count(units, text_at(all[0], "project")) != 0) {
+  if (!verbose && all.size() == 1 && subject(all[0]).is_host()) {
     std::string line = state + ". Last good one: " + from_now(taken(all[0]), "never") +
                        ". Next: " + from_now(field(all[0], {"next"})) +
                        ". Verified: " + verified_text(field(all[0], {"verified"}));
     if (const std::string note = note_on(all[0]); !note.empty()) line += ". Note: " + note;
     return print_field("Snapshots", line);
   }
-  print_field("Snapshots",
-              !brief ? state
-                     : state + ". Longest without a good one: " + text_at(*oldest, "project") +
-                           " (" + from_now(taken(*oldest), "never") + ")");
+  print_field("Snapshots", !brief ? state
+                                  : state +
+                                        ". Longest without a good one: " + subject(*oldest).text() +
+                                        " (" + from_now(taken(*oldest), "never") + ")");
   bool rows = false;
   Table table({"PROJECT", "LAST GOOD", "ID", "NEXT", "VERIFIED", "NOTE"});
   for (const Json& one : all) {
@@ -168,8 +166,8 @@ void print_snapshots(const Json& unattended, std::span<const std::string> units,
     std::string note = note_on(one);
     if (note.empty() && text_at(one, "project") == kClusterProject)
       note = "what belongs to no project";
-    table.add({one_line(in_owners_words(text_at(one, "project"), units), kReasonWidth, format),
-               from_now(taken(one), "never"), text_at(one, "id"), from_now(field(one, {"next"})),
+    table.add({one_line(subject(one).text(), kReasonWidth, format), from_now(taken(one), "never"),
+               text_at(one, "id"), from_now(field(one, {"next"})),
                verified_text(field(one, {"verified"})), one_line(note, kReasonWidth, format)});
   }
   if (rows) print(table.indented());
@@ -189,11 +187,11 @@ void print_schedule_rows(const Json& schedules, bool verbose) {
   print(table.indented());
 }
 
-void print_unattended(const Json& unattended, std::span<const std::string> units, bool verbose,
+void print_unattended(const Json& unattended, std::span<const ProtectedHost> hosts, bool verbose,
                       Format format) {
   if (!unattended.is_object()) return;
   print_schedule_rows(field(unattended, {"schedules"}), verbose);
-  print_snapshots(unattended, units, verbose, format);
+  print_snapshots(unattended, hosts, verbose, format);
   const size_t receivers = unattended.value("alert_receivers", size_t{0});
   print_field("Alerts", receivers == 0 ? "not set up. Run `kith alerts add` to hear of failures"
                                        : counted(receivers, "receiver"));
@@ -231,19 +229,19 @@ void print_floating(const Json& addresses, const Json& projects,
           return has_it(one) && !text_at(one, "directory").empty();
         }))
       continue;
+    std::vector<std::string> users = strings_in(field(floating, {"services"}));
+    for (std::string& name : users) name = Subject::of(name).text();
     print_field("Floating", text_at(floating, "address") + " on " +
                                 (holders.empty() ? "no host" : listed(holders)) + ", for " +
-                                listed(strings_in(field(floating, {"services"}))));
+                                listed(users));
   }
 }
 
 void print_warnings(const Json& status, const Json& projects, std::span<const ProtectedHost> hosts,
                     CauseView& view, bool verbose, Format format) {
   std::string out;
-  const std::vector<std::string> units = unit_names(hosts);
   const auto add = [&](const std::string& words, const char* before = "WARNING: ") {
-    if (!words.empty())
-      out += before + one_line(in_owners_words(words, units), kWarningWidth, format) + "\n";
+    if (!words.empty()) out += before + one_line(words, kWarningWidth, format) + "\n";
   };
   std::vector<std::string> warnings = strings_in(field(status, {"warnings"}));
   std::erase_if(warnings, [&](const std::string& one) { return is_told_by(hosts, one); });
@@ -257,7 +255,8 @@ void print_warnings(const Json& status, const Json& projects, std::span<const Pr
     if (!view.tells(host))
       add(host.story, host.state == "down" || !host.lost_host.empty() ? "WARNING: " : "Note: ");
     for (const HostFinding& risk : host.risks)
-      if (warns_of(risk, view)) add(projects_of_unit(host.name) + " are at risk: " + risk.text);
+      if (warns_of(risk, view))
+        add(Subject::of_unit(host.name).text() + " is at risk: " + risk.text);
     if (const std::string troubled = troubled_projects(host); !troubled.empty())
       add(troubled + ". The table says why");
   }
@@ -334,7 +333,7 @@ int show_status(const AgentClient& agent, bool verbose, Format format) {
   print_survival(*services, *nodes, view, verbose, format);
   print_field("Hosts", hosts_summary(*nodes));
   print_floating(field(*status, {"floating"}), *projects, *hosts, verbose);
-  print_unattended(*unattended, unit_names(*hosts), verbose, format);
+  print_unattended(*unattended, *hosts, verbose, format);
   print_field("Cluster", text_at(*status, "cluster") + ", as seen from " +
                              text_at(*status, "node") + " (kith " + text_at(*status, "version") +
                              ")");

@@ -4,7 +4,6 @@
 #include <cstdlib>
 
 #include "base/escape.h"
-#include "projects/owners_words.h"
 
 namespace kith {
 namespace {
@@ -20,8 +19,7 @@ namespace {
 }  // namespace
 
 void print(std::string_view text, std::FILE* to) {
-  const std::string safe = escape_controls(text, "\n\t");
-  std::fputs((to == stderr ? in_owners_words(safe) : safe).c_str(), to);
+  std::fputs(escape_controls(text, "\n\t").c_str(), to);
 }
 
 void print_out(const char* format, ...) {

@@ -14,13 +14,13 @@
 #include "base/size_text.h"
 #include "base/suggest.h"
 #include "base/time_text.h"
+#include "cli/projects/host_commands.h"
 #include "cli/report.h"
 #include "cli/table.h"
 #include "cli/terminal.h"
 #include "io/http.h"
 #include "io/loop.h"
 #include "projects/hosts/unit_request.h"
-#include "projects/owners_words.h"
 #include "volumes/archive.h"
 
 namespace kith {
@@ -69,8 +69,8 @@ std::string users_of(const VolumeRow& volume) {
   if (volume.orphan) return "(orphan)";
   std::string out;
   for (const std::string& service : volume.services)
-    if (volume.projects.empty() || !is_unit_service(service))
-      out += (out.empty() ? "" : ", ") + in_owners_words(service);
+    if (const Subject user = Subject::of(service); volume.projects.empty() || !user.is_host())
+      out += (out.empty() ? "" : ", ") + user.text();
   for (const std::string& container : volume.containers)
     out += (out.empty() ? "container " : ", container ") + container;
   return out;
@@ -130,9 +130,9 @@ void print_volumes(std::vector<VolumeRow> volumes) {
   print(table.text());
 }
 
-std::string purpose_of(const Json& use) {
+std::string purpose_of(const AgentClient& agent, const Json& use) {
   const std::string kind = text_of(member(use, "kind"));
-  const std::string name = text_of(member(use, "name"));
+  const std::string name = project_subject(agent, text_of(member(use, "name"))).text();
   if (kind == "checkpoint") return "checkpoint of " + name;
   if (kind == "restore") return "restore staging" + (name.empty() ? "" : " for " + name);
   return kind == "rounds" ? "logs of copy rounds" : "file lists and records";
@@ -152,7 +152,7 @@ void print_work_space(const AgentClient& agent) {
               text_at(host, "node").c_str(), text_at(host, "why").c_str());
   std::set<std::vector<std::string>> rows;
   for (const Json& use : field(*answer, {"uses"}))
-    rows.insert({purpose_of(use), text_at(use, "node"),
+    rows.insert({purpose_of(agent, use), text_at(use, "node"),
                  (field(use, {"bytes_partial"}) == true ? "over " : "") +
                      size_text(use.value("bytes", int64_t{0}))});
   Table table({"KITH'S WORKING FILES", "HOST", "SIZE"});

@@ -111,9 +111,8 @@ void Actions::post(const ExchangePtr& exchange, std::string target, std::string 
   calls_.ask(cluster_.self(), {"POST", std::move(target), {}, std::move(body)}, kActionTimeout,
              [this, exchange](const Answer<std::string>& answer) {
                if (!answer)
-                 return send_private(
-                     exchange, answer.error().status,
-                     with_owners_words(cluster_, message_json(answer.error().message)));
+                 return send_private(exchange, answer.error().status,
+                                     message_json(answer.error().message));
                changed_();
                send_private(exchange, 200, answer->empty() ? "{}" : *answer);
              });

@@ -120,7 +120,7 @@ class Dashboard::Server {
                c, [&] { return survival_json(s.cluster_, read_now().wall); }, kSurvivalAge);
          }},
         {{"GET", "/ui/api/projects", kAdmin},
-         [](Server& s, const Call& c) { s.reword(c, kProjectsRoute, kProjectsAge); }},
+         [](Server& s, const Call& c) { s.relay(c, kProjectsRoute, kProjectsAge); }},
         {{"GET", "/ui/api/protected", kAdmin},
          [](Server& s, const Call& c) { s.relay(c, kProtectedRoute, kProjectsAge); }},
         {{"GET", "/ui/api/protected/{name}/move", kAdmin},
@@ -129,7 +129,7 @@ class Dashboard::Server {
          [](Server& s, const Call& c) { s.container_logs(c); }},
         {{"GET", "/ui/api/primaries", kAdmin}, [](Server& s, const Call& c) { s.primaries(c); }},
         {{"GET", "/ui/api/writers", kAdmin},
-         [](Server& s, const Call& c) { s.reword(c, "/kith/v1/storage/writers", kWritersAge); }},
+         [](Server& s, const Call& c) { s.relay(c, "/kith/v1/storage/writers", kWritersAge); }},
         {{"GET", "/ui/api/events", kAdmin},
          [](Server& s, const Call& c) { s.share(c, [&] { return events_json(s.cluster_); }); }},
         {{"GET", "/ui/api/usage", kAdmin}, [](Server& s, const Call& c) { s.all_usage(c); }},
@@ -235,17 +235,6 @@ class Dashboard::Server {
   void relay(const Call& call, const std::string& target, Duration max_age) {
     answers_.answer(call.exchange, target, max_age, [&](SharedAnswers::Done done) {
       calls_.ask(cluster_.self(), {"GET", target, {}, {}}, kRelayTimeout, std::move(done));
-    });
-  }
-
-  /// Relays an answer whose sentences call a protected host by the name of its service.
-  void reword(const Call& call, const std::string& target, Duration max_age) {
-    answers_.answer(call.exchange, target, max_age, [&](const SharedAnswers::Done& done) {
-      calls_.ask(cluster_.self(), {"GET", target, {}, {}}, kRelayTimeout,
-                 [this, done](Answer<std::string> answer) {
-                   if (answer) answer = with_owners_words(cluster_, std::move(*answer));
-                   done(std::move(answer));
-                 });
     });
   }
 

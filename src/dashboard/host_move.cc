@@ -10,7 +10,6 @@
 #include "base/size_text.h"
 #include "dashboard/shared_answers.h"
 #include "projects/operations/operation.h"
-#include "projects/owners_words.h"
 #include "state/in_place.h"
 
 namespace kith {
@@ -34,10 +33,10 @@ MovePreview move_preview_from(const std::string& answer, const std::string& to) 
   if (const Json& age = field(json, {"age_ms"}); out.discards && age.is_number_integer())
     discarded += " The copy on " + to + " was last updated " +
                  span_text(std::chrono::milliseconds(age.get<int64_t>())) + " ago.";
-  if (out.discards) out.warnings.push_back(in_owners_words(discarded));
+  if (out.discards) out.warnings.push_back(discarded);
   for (const auto& [project, sentence] : stays) {
     accepted.push_back(project);
-    out.warnings.push_back(in_owners_words(sentence) + ".");
+    out.warnings.push_back(sentence + ".");
   }
   if (!displaced.empty())
     out.warnings.push_back(to + " has files of its own in " + listed(displaced) +
@@ -61,6 +60,7 @@ void plan_host_move(const Cluster& cluster, AgentCalls& calls, const std::string
   const NodeView& target = (*node)->view;
   const Operation move{.project = name,
                        .kind = Operation::Kind::kMove,
+                       .of_host = true,
                        .patience = std::chrono::minutes(10),
                        .move = {.to = target.id, .to_name = target.name}};
   const std::string preview =

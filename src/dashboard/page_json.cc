@@ -20,7 +20,6 @@
 #include "engine/plan.h"
 #include "failover/forecast.h"
 #include "failover/policy.h"
-#include "projects/owners_words.h"
 #include "projects/project.h"
 #include "projects/readiness.h"
 #include "projects/service_view.h"
@@ -35,26 +34,6 @@ constexpr size_t kEventsInState = 8;
 
 std::string id_or_empty(const NodeId& node) {
   return node.none() ? std::string() : node.docker_id();
-}
-
-std::vector<std::string> units_among(std::span<const ServiceEntry> services) {
-  std::vector<std::string> out;
-  for (const ServiceEntry& service : services)
-    if (service.doc.spec.labels.contains(kInPlaceLabel)) out.push_back(stack_of(service.doc.spec));
-  return out;
-}
-
-Json reworded(Json json, std::span<const std::string> units) {
-  constexpr std::array kSentences = {"text", "error", "summary", "reason", "message"};
-  if (units.empty() || !json.is_structured()) return json;
-  for (const auto& entry : json.items()) {
-    Json& value = entry.value();
-    if (value.is_string() && std::ranges::count(kSentences, entry.key()) != 0)
-      value = in_owners_words(text_of(&value), units);
-    else
-      value = reworded(std::move(value), units);
-  }
-  return json;
 }
 
 Json host_row(const NodeEntry& node, const std::vector<LinkEntry>& links) {
@@ -166,7 +145,7 @@ void add_anonymous_rows(const ServiceDoc& doc, std::span<const TaskRecord> tasks
 /// in the service of a protected host.
 bool is_minor_event(const ClusterEvent& event) {
   return event.type == "config" || event.type == "secret" || event.action == "starting" ||
-         (event.type == "service" && event.action == "update" && is_unit_service(event.name));
+         (event.type == "service" && event.action == "update" && Subject::of(event.name).is_host());
 }
 
 Json newest_events(const std::vector<ClusterEvent>& events, size_t most) {
@@ -212,9 +191,13 @@ std::string state_json(Cluster& cluster, WallTime now) {
   JsonList service_rows;
   JsonList task_rows;
   JsonList anonymous_rows;
+  bool protects = false;
   for (size_t i = 0; i < services.size(); ++i) {
     const ServiceDoc& doc = services[i].doc;
-    if (doc.spec.labels.contains(kInPlaceLabel)) continue;
+    if (doc.spec.labels.contains(kInPlaceLabel)) {
+      protects = true;
+      continue;
+    }
     service_rows.add(service_row(services[i], seen.health[i], tasks, now));
     add_anonymous_rows(doc, seen.known_tasks(), anonymous_rows);
     for (const TaskRecord& task : tasks_of(doc, tasks))
@@ -223,15 +206,13 @@ std::string state_json(Cluster& cluster, WallTime now) {
   }
   std::vector<ClusterEvent> events = cluster.recent_events();
   std::erase_if(events, is_minor_event);
-  const std::vector<std::string> units = units_among(services);
-  std::string out =
-      dump({{"build", dashboard_build()},
-            {"cluster", status.cluster},
-            {"self", status.node_name},
-            {"protects", !units.empty()},
-            {"causes", reworded(cause_rows(seen.faults(unattended.symptoms), nodes), units)},
-            {"unattended", to_json(unattended)},
-            {"events", reworded(newest_events(events, kEventsInState), units)}});
+  std::string out = dump({{"build", dashboard_build()},
+                          {"cluster", status.cluster},
+                          {"self", status.node_name},
+                          {"protects", protects},
+                          {"causes", cause_rows(seen.faults(unattended.symptoms), nodes)},
+                          {"unattended", to_json(unattended)},
+                          {"events", newest_events(events, kEventsInState)}});
   out.pop_back();  // the long lists are never held as a tree
   return out + R"(,"hosts":)" + host_rows.finish() + R"(,"services":)" + service_rows.finish() +
          R"(,"tasks":)" + task_rows.finish() + R"(,"anonymous":)" + anonymous_rows.finish() + "}";
@@ -264,8 +245,7 @@ std::string usage_json(const HostLoad& load, Cluster& cluster) {
 }
 
 std::string events_json(const Cluster& cluster) {
-  return dump(reworded(newest_events(cluster.recent_events(), kMaxRecentEvents),
-                       units_among(cluster.services())));
+  return dump(newest_events(cluster.recent_events(), kMaxRecentEvents));
 }
 
 Answer<std::string> service_detail_json(const Cluster& cluster, const std::string& service) {
@@ -298,15 +278,7 @@ Answer<std::string> host_loss_json(Cluster& cluster, const std::string& host) {
              {"kind", to_string(fate.kind)},
              {"to", id_or_empty(fate.replaced() ? fate.to : NodeId{})},
              {"reason", fate.reason.text()}});
-  return with_owners_words(cluster, out.finish());
-}
-
-std::string with_owners_words(const Cluster& cluster, std::string json) {
-  constexpr size_t kMaxValues = 1'000'000;
-  const std::vector<std::string> units = units_among(cluster.services());
-  if (units.empty()) return json;
-  auto parsed = parse_json(json, kMaxValues);
-  return parsed ? dump(reworded(std::move(*parsed), units)) : json;
+  return out.finish();
 }
 
 }  // namespace kith

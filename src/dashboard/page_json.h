@@ -28,7 +28,4 @@ namespace kith {
 /// What would become of each task if the host died now.
 [[nodiscard]] Answer<std::string> host_loss_json(Cluster& cluster, const std::string& host);
 
-/// `json` with its sentences passed through `in_owners_words`. Names stay as they are.
-[[nodiscard]] std::string with_owners_words(const Cluster& cluster, std::string json);
-
 }  // namespace kith

@@ -7,6 +7,7 @@
 #include "base/defects.h"
 #include "lease/lease.h"
 #include "state/job.h"
+#include "state/subject.h"
 
 namespace kith {
 namespace {
@@ -15,11 +16,12 @@ bool ending(const Task& task) {
   return task.phase == TaskPhase::kLeading || task.phase == TaskPhase::kStopping;
 }
 
-std::string_view why_of(const Action& action) {
+std::string why_of(const Action& action, const SlotKey& slot) {
   if (action.kind == ActionKind::kYield) return "the task on another host stays";
   if (action.kind == ActionKind::kDrop) return "a healthy task runs elsewhere";
   if (action.kind == ActionKind::kReplace) return "updated";
-  if (action.kind == ActionKind::kLapse) return "no majority of its voters confirms its lease";
+  if (action.kind == ActionKind::kLapse)
+    return "no majority of " + Subject::of(slot).voters() + " confirms its lease";
   if (action.row == 4) return "it moves";
   return action.row == 7 ? "it is no longer needed here" : "replaced";
 }
@@ -399,7 +401,8 @@ void Reconciler::apply(const Action& action, const SlotView& view, LocalSlot& lo
       const bool reordered =
           task.record.exclusive_volumes && rollout_config(*view.service).start_first;
       stop(local, action.task_id, true,
-           reordered ? "updated stop-first, because it has an anonymous volume" : why_of(action),
+           reordered ? "updated stop-first, because it has an anonymous volume"
+                     : why_of(action, view.slot),
            now, out);
       local.restarts = {};
       local.not_before = Instant::min();
@@ -412,10 +415,11 @@ void Reconciler::apply(const Action& action, const SlotView& view, LocalSlot& lo
       if (const Task* ends = find(action.task_id).task; ends && ends->phase == TaskPhase::kRunning)
         local.restarts = {.attempts = local.restarts.attempts};
       return stop(local, action.task_id, true,
-                  leaving_ ? "its host is leaving the cluster" : why_of(action), now, out);
+                  leaving_ ? "its host is leaving the cluster" : why_of(action, view.slot), now,
+                  out);
     case ActionKind::kDrop:
     case ActionKind::kLapse:
-      return stop(local, action.task_id, false, why_of(action), now, out);
+      return stop(local, action.task_id, false, why_of(action, view.slot), now, out);
     case ActionKind::kAsk:
       do task.record.ask = rng_.next();
       while (task.record.ask == 0);

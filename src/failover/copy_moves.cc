@@ -77,7 +77,8 @@ class MovePlanner {
 
   Planned alone() {
     const auto refuse_start = [&](const std::string& why) {
-      return fail(ErrorCode::kConflict, wish_.slot.service + " cannot start alone here: " + why);
+      return fail(ErrorCode::kConflict,
+                  Subject::of(wish_.slot.service).text() + " cannot start alone here: " + why);
     };
     if (set_ == nullptr || set_->since.empty() || !find_group() || !hosts_.find(wish_.to))
       return refuse_start("it has no standby copies");
@@ -277,8 +278,8 @@ class MovePlanner {
   }
 
   Planned refuse(const std::string& why) const {
-    return fail(ErrorCode::kConflict,
-                wish_.slot.text() + " cannot move to " + hosts_.name(to_) + ": " + why);
+    return fail(ErrorCode::kConflict, Subject::of(wish_.slot).text() + " cannot move to " +
+                                          hosts_.name(to_) + ": " + why);
   }
   std::string or_no_copy() const {
     return ", or add --no-copy to start " + no_copy_outcome(hosts_, group_, items_, to_);

@@ -317,7 +317,7 @@ class CopyPlanner {
           sides.push_back(hosts_.name(host));
       if (any)
         set_.fault = reason(Code::kPrimariesSplit, {},
-                            {move_commands("--no-copy " + set_.name(), std::move(sides))});
+                            {move_commands("--no-copy " + set_.subject().name, std::move(sides))});
       return;
     }
     primary_ = winners.begin()->first;
@@ -808,7 +808,7 @@ std::string no_copy_moves(const StorageHosts& hosts, const SlotKey& slot,
   std::vector<std::string> names;
   for (const uint32_t host : among)
     if (hosts.usable(host)) names.push_back(hosts.name(host));
-  return move_commands("--no-copy " + slot.text(), std::move(names));
+  return move_commands("--no-copy " + Subject::of(slot).name, std::move(names));
 }
 
 std::string no_copy_outcome(const StorageHosts& hosts, const StorageGroup& group,

@@ -243,8 +243,9 @@ std::vector<TaskFate> HostLoss::without(const NodeId& host) {
 std::string ServiceForecast::sentence() const {
   if (!reason) return {};
   const std::string text = reason.text();
-  return "If " + host + " fails, " + (slot.node.none() ? slot.text() : "its task there") + " " +
-         text + (text.ends_with('.') ? "" : ".");
+  return "If " + host + " fails, " +
+         (slot.node.none() ? Subject::of(slot).text() : "its task there") + " " + text +
+         (text.ends_with('.') ? "" : ".");
 }
 
 Forecasts forecast_services(const FailoverInput& input) {

@@ -8,8 +8,9 @@
 namespace kith {
 namespace {
 
-/// `{slot}`, `{host}` and `{item}` stand for a Reason's fields, `{name}` for the item's bare name,
-/// and `{0}` to `{2}` for its details. `{waits}` is that verb, in the mood that the caller needs.
+/// `{host}` and `{item}` stand for a Reason's fields, `{name}` for the item's bare name, and `{0}`
+/// to `{2}` for its details. `{slot}`, `{move}` and `{project}` name its Subject in a command; the
+/// project is the first detail. `{waits}` is that verb, in the mood that the caller needs.
 struct Wording {
   ReasonCode code;
   std::string_view name;
@@ -95,7 +96,7 @@ constexpr std::array kWordings = {
             "{waits} for {0}: there are copies on {1}, and kith does not know which was used last. "
             "{2}"},
     Wording{Code::kHomeDown, "home_down",
-            "{waits} for its home{0}; `kith move {slot} {1}` starts it elsewhere, without what it "
+            "{waits} for its home{0}; `kith move {move} {1}` starts it elsewhere, without what it "
             "may have written there"},
     Wording{Code::kHomeRemoved, "home_removed",
             "{waits} for its home {0}. Bring its data to a host and run {1}; what that host lacks "
@@ -134,7 +135,7 @@ constexpr std::array kWordings = {
     Wording{Code::kGroupHostGone, "group_host_gone", "{waits} for its group, whose host is gone"},
     Wording{
         Code::kPrimaryDown, "primary_down",
-        "{waits} for {0}, which has its data. `kith move {slot} {1}` starts it on the copy that "
+        "{waits} for {0}, which has its data. `kith move {move} {1}` starts it on the copy that "
         "{1} has, without the writes since that was made{2}"},
     Wording{Code::kPrimaryDownPartlyCopied, "primary_down_partly_copied",
             "{waits} for {0}, which has its data. `kith move --no-copy {slot} {1}` starts it {2}. "
@@ -144,17 +145,17 @@ constexpr std::array kWordings = {
     Wording{Code::kPrimaryDownUncopied, "primary_down_uncopied",
             "{waits} for {0}, which has its data. No host that is up has a whole copy"},
     Wording{Code::kSuccessorDown, "successor_down",
-            "{waits} for {0}, which has its data. `kith move {slot} {1}` starts it where it ran "
+            "{waits} for {0}, which has its data. `kith move {move} {1}` starts it where it ran "
             "before, without any writes on {host}. To keep those, bring {host} back instead"},
     Wording{Code::kFailoverDelayed, "failover_delayed",
             "fails over to {host} once its host has been down for {0}, if half of the hosts are "
-            "up. `kith move {slot} {host}` does that now, without the writes that were not copied"},
+            "up. `kith move {move} {host}` does that now, without the writes that were not copied"},
     Wording{Code::kStandbyUnheard, "standby_unheard",
             "{waits} to hear from {0}, whose copy may have been promoted while {host} was down. If "
-            "it was not, run `kith move {slot} {host}`"},
+            "it was not, run `kith move {move} {host}`"},
     Wording{Code::kNoMajority, "no_majority",
             "{waits} for a majority of the hosts. If the unreachable ones are off, run `kith start "
-            "--alone -p {0}` on {host}"},
+            "--alone -p {project}` on {host}"},
     Wording{
         Code::kNothingToCopy, "nothing_to_copy",
         "it has nothing to copy: it has no local volume, or each replica has its own under the "
@@ -215,10 +216,10 @@ constexpr std::array kWordings = {
     Wording{Code::kPinned, "pinned", "waits for {host}, to which it is pinned"},
     Wording{Code::kDataOnlyThere, "data_only_there", "waits for {host}, which has its {0}"},
     Wording{Code::kManualFailover, "manual_failover",
-            "waits for `kith move {slot} {host}`, because its failover is manual. That starts it "
+            "waits for `kith move {move} {host}`, because its failover is manual. That starts it "
             "without the data that is only on {0}"},
     Wording{Code::kNoQuorum, "no_quorum",
-            "waits for `kith move {slot} {host}`, because more than half of the hosts would be "
+            "waits for `kith move {move} {host}`, because more than half of the hosts would be "
             "down. That starts it without the writes that were not copied"},
     Wording{Code::kVotersDown, "voters_down",
             "stops, because too few hosts would be left for a majority{0}"},
@@ -256,7 +257,9 @@ static_assert(wordings_follow_codes());
 std::optional<std::string> placeholder(const Reason& reason, std::string_view key,
                                        std::string_view waits) {
   if (key == "waits") return std::string(waits);
-  if (key == "slot") return reason.slot.text();
+  if (key == "slot") return reason.subject().name;
+  if (key == "move") return reason.subject().move_arguments();
+  if (key == "project") return reason.subject().whole(reason.details.at(0)).name;
   if (key == "host") return reason.host;
   if (key == "item") return reason.item.text();
   if (key == "name") return shell_word(reason.item.name);

@@ -9,6 +9,7 @@
 
 #include "base/ids.h"
 #include "state/storage.h"
+#include "state/subject.h"
 
 namespace kith {
 
@@ -146,7 +147,8 @@ struct Reason {
   [[nodiscard]] bool lasting() const { return code > ReasonCode::kSwitching; }
   /// `disk_not_mounted`. It is part of the API, and never changes.
   [[nodiscard]] std::string_view name() const;
-  /// Empty for kNone.
+  [[nodiscard]] Subject subject() const { return Subject::of(slot); }
+  /// It follows the subject. Empty for kNone.
   [[nodiscard]] std::string text() const;
   /// The text for a service that is not deployed yet: `would wait for volume db`.
   [[nodiscard]] std::string draft_text() const;

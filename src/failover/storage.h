@@ -200,6 +200,7 @@ struct CopySet {
   /// The slot that stands for the set in commands.
   [[nodiscard]] SlotKey slot() const;
   [[nodiscard]] std::string name() const { return slot().text(); }
+  [[nodiscard]] Subject subject() const { return Subject::of(slot()); }
   /// Those of the transfer, which include the others.
   [[nodiscard]] const std::vector<StorageItem>& all_items() const {
     return transfer ? transfer->items : items;

@@ -81,14 +81,15 @@ GateRule Keeper::rule_of(const DockerView& docker, GateRule served, const std::s
                          const UnitOrder& order) const {
   GateRule rule = std::move(served);
   rule.unit = unit;
+  const Subject subject = Subject::of_unit(unit);
   rule.refusal =
       order.runs_on.empty()
           ? "this container is moving, or this host has yet to learn that it has the newest "
             "data. kith then starts it, or `kith status` says why not. If that shows the other "
             "hosts as down and they are off, run `kith start --alone -p " +
-                unit + "`"
-          : "this container's project runs on " + order.runs_on +
-                ". To run it here, use `kith move --all -p " + unit + " " + orders_.host + "`";
+                subject.name + "`"
+          : "this container's project runs on " + order.runs_on + ". To run it here, use " +
+                subject.move_command(orders_.host);
   if (order.goal == UnitOrder::Goal::kApart || !order.unit || order.first) return rule;
   auto present = docker.projects();
   const std::set<StorageItem>& unchecked = order.unit->unchecked;

@@ -23,7 +23,7 @@ constexpr std::string_view kOwnAddress = "host";
 constexpr std::string_view kLanAddress = "lan ";  ///< before the address
 
 /// The container that a value is of.
-struct Subject {
+struct Translated {
   const Container& container;
   const Json& body;
 };
@@ -31,11 +31,11 @@ struct Subject {
 /// A key of HostConfig. Its portable form names the host's part instead of holding it.
 struct HostSetting {
   const char* key;
-  Json (*portable)(const Json& value, const Subject& of, const HostTraits& host);
+  Json (*portable)(const Json& value, const Translated& of, const HostTraits& host);
   Json (*concrete)(const Json& own, const HostTraits& host);
 };
 
-Json owners_value(const Json& value, const Subject&, const HostTraits&) {
+Json owners_value(const Json& value, const Translated&, const HostTraits&) {
   return value;
 }
 
@@ -97,7 +97,7 @@ bool asks_for_gpu(const Json& body) {
   return !value.empty() && value != "void" && value != "none";
 }
 
-Json portable_runtime(const Json& value, const Subject& of, const HostTraits& host) {
+Json portable_runtime(const Json& value, const Translated& of, const HostTraits& host) {
   if (host.runtime.empty() || value != host.runtime) return value;
   Json out = {{"default", true}};
   if (value == "nvidia" && asks_for_gpu(of.body)) out["or"] = value;
@@ -116,7 +116,7 @@ std::map<std::string, std::string> log_options_in(const Json& config) {
   return out;
 }
 
-Json portable_logging(const Json& value, const Subject&, const HostTraits& host) {
+Json portable_logging(const Json& value, const Translated&, const HostTraits& host) {
   const std::string driver = text_at(value, "Type");
   if (driver.empty() || driver != host.log_driver) return value;
   const std::map<std::string, std::string> options = log_options_in(value);
@@ -144,7 +144,7 @@ Json logging_on(const Json& own, const HostTraits& host) {
 // A host's group is an object: the paths that it is "of", and its "number" there. With "beside",
 // the container has that number anyway, and gets the other host's in addition.
 
-Json paths_of_group(const std::string& number, const Subject& of, const HostTraits& host) {
+Json paths_of_group(const std::string& number, const Translated& of, const HostTraits& host) {
   const Json& config = field(of.body, {"HostConfig"});
   std::vector<std::string> given;
   for (const auto& [item, writes] : of.container.mounts)
@@ -162,7 +162,7 @@ Json paths_of_group(const std::string& number, const Subject& of, const HostTrai
   return out;
 }
 
-Json portable_groups(const Json& value, const Subject& of, const HostTraits& host) {
+Json portable_groups(const Json& value, const Translated& of, const HostTraits& host) {
   Json out = Json::array();
   // The user's own group owns the files that it creates, and root's group opens much else.
   const auto add_beside = [&](const std::string& number) {
@@ -213,7 +213,7 @@ const Card* main_card_of(const HostTraits& host) {
   return at == host.cards.end() || at->second.addresses.empty() ? nullptr : &at->second;
 }
 
-Json portable_ports(const Json& value, const Subject&, const HostTraits& host) {
+Json portable_ports(const Json& value, const Translated&, const HostTraits& host) {
   const Card* card = main_card_of(host);
   return with_bound_addresses(value, [&](const std::string& address) {
     if (address == host.address) return std::string(kOwnAddress);

@@ -141,8 +141,8 @@ std::string waiting_words(const Context& ctx, const SlotTarget& slot, const Task
     return set->waits.text();
   const std::string waits = "waits for " + catalog.name_of(last.node);
   if (slot.target.none()) return waits + "; no other host can run it";
-  return waits + "; `kith move " + slot.slot.text() + " " + catalog.name_of(slot.target) +
-         "` runs it elsewhere (its failover is manual), without the data that is only on that host";
+  return waits + "; " + Subject::of(slot.slot).move_command(catalog.name_of(slot.target)) +
+         " runs it elsewhere (its failover is manual), without the data that is only on that host";
 }
 
 /// The last copy of a slot that has ended for good; null: it has not.
@@ -562,6 +562,7 @@ Result<Explanation> explain(const Context& ctx, const SlotKey& slot) {
   if (!why) return fail(why.error());
   Explanation out;
   out.slot = slot.text();
+  const std::string subject = Subject::of(slot).text();
   const auto service = ctx.catalog.services().find(slot.service);
   const bool there = service != ctx.catalog.services().end();
   const TaskRecord* ended = there && !is_scheduled(service->second->spec)
@@ -569,7 +570,7 @@ Result<Explanation> explain(const Context& ctx, const SlotKey& slot) {
                                              seen_nodes_of(*service->second, ctx.catalog, ctx.work))
                                 : nullptr;
   if (ended != nullptr) {
-    out.verdict = slot.text() + " " + ended_words(ctx.catalog, *ended);
+    out.verdict = subject + " " + ended_words(ctx.catalog, *ended);
     return out;
   }
   out.verdict = why->verdict;
@@ -577,7 +578,7 @@ Result<Explanation> explain(const Context& ctx, const SlotKey& slot) {
   if (const std::string wait = why->slot.seated ? "" : storage_wait(ctx, why->slot);
       !wait.empty()) {
     const bool lasts = why->slot.target.none() && storage->wait_of(slot.index).lasting();
-    out.verdict = slot.text() + (lasts ? " " : ": ") + wait;
+    out.verdict = subject + (lasts ? " " : ": ") + wait;
   }
   for (const auto& [node, tasks] : ctx.catalog.tasks()) {
     for (const auto& [id, task] : tasks) {
@@ -596,7 +597,7 @@ Result<Explanation> explain(const Context& ctx, const SlotKey& slot) {
         !words.empty())
       out.verdict += "; " + words;
   const TaskRecord* last = there ? ctx.work.awaited(*service->second, slot, ctx.catalog) : nullptr;
-  if (last != nullptr) out.verdict = slot.text() + " " + waiting_words(ctx, why->slot, *last);
+  if (last != nullptr) out.verdict = subject + " " + waiting_words(ctx, why->slot, *last);
   const char* chosen = last != nullptr ? "the first that can run it" : "chosen";
   for (const NodeVerdict& step : why->walk) {
     out.walk.push_back({step.name, step.target, step.target ? chosen : step.reason});

@@ -11,6 +11,7 @@
 #include "placement/eligibility.h"
 #include "placement/wishes.h"
 #include "state/job.h"
+#include "state/subject.h"
 
 namespace kith {
 namespace {
@@ -299,7 +300,7 @@ UnmetWish Explainer::unmet_wish(bool preference) const {
 }
 
 std::string Explainer::verdict(const SlotExplanation& so_far) const {
-  const std::string slot = slot_.slot.text();
+  const std::string slot = Subject::of(slot_.slot).text();
   if (slot_.target.none())
     return slot + (slot_.waiting == Waiting::kHomeAway ? " " : " waits: ") + so_far.error;
   const std::string where = name_of(slot_.target);
@@ -320,7 +321,7 @@ std::string Explainer::verdict(const SlotExplanation& so_far) const {
 
 std::string Explainer::wait_for_home() const {
   const std::string waits = "waits for its home " + name_of(slot_.waits_for);
-  const std::string slot = slot_.slot.text();
+  const Subject slot = Subject::of(slot_.slot);
   std::vector<std::string> others;
   for (uint32_t other = 0; other < view_.nodes.size(); ++other)
     if (candidates_.bar[other] == Bar::kNone && view_.nodes[other].id != slot_.waits_for &&
@@ -328,7 +329,8 @@ std::string Explainer::wait_for_home() const {
       others.push_back(view_.nodes[other].name);
   const auto home = find_node(view_, slot_.waits_for);
   if (!home)
-    return waits + ": no longer in the cluster; " + move_commands("--no-copy " + slot, others) +
+    return waits + ": no longer in the cluster; " +
+           move_commands("--no-copy " + slot.name, others) +
            " moves it to another host, without the data on its home";
   const auto objection = judge(*home);
   const std::string why = objection ? objection->full : "not available";
@@ -337,7 +339,8 @@ std::string Explainer::wait_for_home() const {
   // A host that has failed cannot send the data.
   if (!idle && bar != Bar::kConstraint && bar != Bar::kNone) return waits + ": " + why;
   std::vector<std::string> fixes;
-  if (!others.empty()) fixes.push_back("move it and its data with " + move_commands(slot, others));
+  if (!others.empty())
+    fixes.push_back("move it and its data with " + move_commands(slot.move_arguments(), others));
   if (idle)
     fixes.push_back("run `docker node update --availability active " + name_of(slot_.waits_for) +
                     "`");
@@ -352,7 +355,8 @@ std::string Explainer::wait_for_home() const {
 std::string Explainer::error(const std::map<std::string, size_t>& reasons) const {
   if (slot_.all_refused) {
     const Refusal* refused = refusal(view_, doc_, slot_.slot, slot_.target);
-    return "every node refused, tried again with back-off" +
+    return (Subject::of(slot_.slot).is_host() ? "kith keeps trying"
+                                              : "every node refused, tried again with back-off") +
            (refused == nullptr ? "" : ": " + refused->reason);
   }
   if (!slot_.target.none()) return "";

@@ -183,13 +183,14 @@ std::vector<Place> places_of(const Project& project, const ClusterView& view, co
 
 Status check_in_reach(const Place& place, const std::string& project, const ClusterView& view) {
   if (place.doubt.empty() || !place.has_data) return {};
-  return fail("the newest data of " + place.name + " is out of reach: " + place.doubt +
+  const Subject service = Subject::of(place.name);
+  return fail("the newest data of " + service.text() + " is out of reach: " + place.doubt +
               ". Bring that host back, or " +
               (place.copied_to.empty()
                    ? "remove it with `kith node rm " + view.name_of(place.doubted_host) +
                          "` if it is gone for good"
-                   : "accept the standby's copy with `kith move --stack " + project + " " +
-                         place.copied_to.front() + "`"));
+                   : "accept the standby's copy with " +
+                         service.whole(project).move_command(place.copied_to.front())));
 }
 
 Json places_json(const Project& project, const ClusterView& view, const NodeView& to) {

@@ -75,6 +75,7 @@ struct Project {
   const Operation* operation = nullptr;    ///< see Operations::latest
   const RestoreRecord* restore = nullptr;  ///< its latest
 
+  [[nodiscard]] Subject subject() const { return Subject::of_project(name, unit != nullptr); }
   /// Null if the project has no such service.
   [[nodiscard]] const ServiceEntry* service(const std::string& service_name) const;
   /// In the order of `services`, without forecasts.

@@ -185,9 +185,10 @@ class ProjectJudge {
     const bool passing = health.state == kStarting || health.state == kUpdating;
     if (!passing && health.state != kDown && health.state != kDegraded) return;
     const std::string state(to_string(health.state));
-    out.objections.push_back({"service_" + state,
-                              spec.name + " is " + state + (passing ? "" : ": " + health.reason),
-                              passing});
+    out.objections.push_back(
+        {"service_" + state,
+         Subject::of(spec.name).text() + " is " + state + (passing ? "" : ": " + health.reason),
+         passing});
   }
 
   static void check_forecast(const ServiceHealth& health, ProjectStatus& out) {
@@ -240,8 +241,8 @@ std::string ProjectStatus::summary() const {
       return "is protected" + (address.empty() ? "" : " at " + address);
     case ProjectState::kManual:
       if (successor.empty()) return "does not fail over, because no other host runs Docker";
-      return "does not fail over by itself. If " + primary + " fails, run `kith move " +
-             (unit.empty() ? "--stack " + name : "--all -p " + unit) + " " + successor + "`";
+      return "does not fail over by itself. If " + primary + " fails, run " +
+             (unit.empty() ? subject() : Subject::of_unit(unit)).move_command(successor);
     case ProjectState::kSyncing:
       return "is not protected yet: " + objections.front().text;
     case ProjectState::kAtRisk:
@@ -280,7 +281,7 @@ Json to_json(const ProjectStatus& project) {
   Json out = {{"name", project.name},
               {"services", project.services},
               {"protection", to_string(project.state)},
-              {"summary", project.name + " " + project.summary()},
+              {"summary", project.subject().text() + " " + project.summary()},
               {"stateless", project.stateless},
               {"failover", project.failover},
               {"address", project.address},

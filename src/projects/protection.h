@@ -62,6 +62,7 @@ struct ProjectStatus {
 
   /// Completes "The project ...".
   [[nodiscard]] std::string summary() const;
+  [[nodiscard]] Subject subject() const { return Subject::of_project(name, name == unit); }
 };
 
 /// By name. It runs placement once for every host that is up.

@@ -115,7 +115,8 @@ class ProjectChecker {
 
   [[nodiscard]] ProjectNeeds needs_of(const Unit& unit) const {
     // With fates, a container in the way of one project's data concerns only that project.
-    ProjectNeeds out{.name = unit.project, .copied = unit.set->lead()};
+    ProjectNeeds out{.name = projects_.at(unit.project).subject().text(),
+                     .copied = unit.set->lead()};
     for (const ServiceEntry& service : services_) {
       const ServiceSpec& spec = service.doc.spec;
       const bool own = stack_of(spec) == unit.project;
@@ -216,7 +217,7 @@ Status check_devices_follow(const Operation& operation, const ClusterView& view)
   const ProjectChecks checks = check_projects(view)[operation.project];
   for (const Objection& one : checks.of_hosts)
     if (one.code == kDeviceMissing && one.host == view.name_of(operation.move.to))
-      return fail(ErrorCode::kConflict, operation.project + " was not moved: " + one.text);
+      return fail(ErrorCode::kConflict, operation.subject().text() + " was not moved: " + one.text);
   return {};
 }
 
@@ -234,7 +235,7 @@ std::vector<Symptom> project_symptoms(const ClusterView& view) {
         if (!one.passing && !has_own_fault(one.host))
           out.push_back({.code = one.code,
                          .subject = name,
-                         .text = name + " is at risk. " + one.text,
+                         .text = projects.at(name).subject().text() + " is at risk. " + one.text,
                          .host = one.host,
                          .project = name});
     // A protected host goes home by itself, or is elsewhere on purpose.

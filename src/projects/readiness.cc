@@ -151,7 +151,8 @@ class ReplicaJudge {
   void judge_coming(const TaskRecord& task) {
     if (task.frozen)
       return say(ServiceProblem::kWaiting, task,
-                 "is frozen" + on(task) + " until a majority of its voters confirms its lease");
+                 "is frozen" + on(task) + " until a majority of " +
+                     Subject::of(task.slot).voters() + " confirms its lease");
     const bool unscheduled = task.message == kUnscheduledMessage;
     if (unscheduled && !task.error.empty())
       return say(ServiceProblem::kWaiting, task, (task.waits ? "" : "is pending: ") + task.error);
@@ -224,7 +225,8 @@ class ReplicaJudge {
     const SlotKey& slot = task.slot;
     out_.problem = problem;
     out_.reason = as_sentence(
-        (slot.node.none() ? slot.text() : slot.service + "." + host(slot.node)) + " " + text);
+        (slot.node.none() ? Subject::of(slot).text() : slot.service + "." + host(slot.node)) + " " +
+        text);
   }
 
   const ServiceDoc& doc_;
@@ -242,8 +244,8 @@ void judge_host(const StoragePlan& plan, const SlotKey& slot, const NodesById& n
   const auto unfit = set->unfit.find(replica.serving->node);
   if (unfit == set->unfit.end() || !nodes.contains(unfit->first)) return;
   replica.problem = std::max(replica.problem, ServiceProblem::kWaiting);
-  replica.reason = as_sentence(slot.text() + " runs on " + nodes.at(unfit->first)->name + ", but " +
-                               unfit->second.cause);
+  replica.reason = as_sentence(Subject::of(slot).text() + " runs on " +
+                               nodes.at(unfit->first)->name + ", but " + unfit->second.cause);
 }
 
 /// The tasks of each slot that the service still asks for.

@@ -214,7 +214,8 @@ class SnapshotPlanner {
     if (set != nullptr && !set->primary.none()) {
       if (!needed || !up(set->primary)) return set->primary;
       if (set->phase != CopySet::Phase::kServing && set->phase != CopySet::Phase::kCopying)
-        object(doc.name + " " + (set->waits ? set->waits.text() : "is changing hosts"));
+        object(Subject::of(doc.name).text() + " " +
+               (set->waits ? set->waits.text() : "is changing hosts"));
       if (set->fails_over() && view_.quorum == Quorum::kMinority)
         object("most hosts are unreachable, and a standby may have newer data");
       return set->primary;
@@ -368,7 +369,8 @@ class SnapshotPlanner {
     for (const auto& [slot, host] : doc.homes)
       if (needed && !known.contains(slot) && slot <= std::max(doc.spec.replicas, 1U) && !up(host) &&
           view_.plan.copy_set_of({doc.name, slot, {}}) == nullptr)
-        add_gap("any anonymous volume of " + doc.name + ": " + name(host) + " is down");
+        add_gap("any anonymous volume of " + Subject::of(doc.name).text() + ": " + name(host) +
+                " is down");
   }
 
   void add_part(const NodeId& host, const std::map<StorageItem, Wish>& wishes) {

@@ -55,10 +55,12 @@ SnapshotControl snapshot_control(const std::vector<ActionRecord>& records) {
 }
 
 SnapshotLog::SnapshotLog(const std::vector<ActionRecord>& records, std::string repository_id,
-                         Schedule schedule, std::map<std::string, WallTime> projects, WallTime now)
+                         Schedule schedule, std::map<std::string, WallTime> projects, WallTime now,
+                         std::set<std::string> units)
     : repository_id_(std::move(repository_id)),
       schedule_(std::move(schedule)),
       projects_(std::move(projects)),
+      units_(std::move(units)),
       now_(now),
       control_(snapshot_control(records)),
       upkeep_{.repository_id = repository_id_} {
@@ -192,23 +194,25 @@ std::string SnapshotLog::due_verification() const {
 void SnapshotLog::add_verify_symptoms(std::vector<Symptom>& out) const {
   for (const auto& [project, created] : projects_) {
     const VerifyRecord last = verification(project);
+    const Subject subject = Subject::of_project(project, units_.contains(project));
     std::vector<std::string> files;
     std::ranges::transform(last.damage.files, std::back_inserter(files), plain_path_at);
     if (!last.damage.snapshot.empty())
       out.push_back({.code = "snapshot_damaged",
                      .subject = project,
-                     .text = "Snapshot " + last.damage.snapshot + " of " + project +
+                     .text = "Snapshot " + last.damage.snapshot + " of " + subject.text() +
                              " is damaged, and later ones may be too. Run `restic check "
                              "--read-data` and the repair that it names. Then run `kith snapshot "
                              "create " +
-                             project + "` and `kith snapshot verify " + project + " --budget all`",
+                             subject.name + "` and `kith snapshot verify " + subject.name +
+                             " --budget all`",
                      .output = listed(files),
                      .project = project});
     else if (last.setback.count != 0)
       out.push_back({.code = "snapshot_verify_failed",
                      .subject = project,
-                     .text = "Snapshot " + last.tried + " of " + project +
-                             " has failed its verification. `kith snapshot verify " + project +
+                     .text = "Snapshot " + last.tried + " of " + subject.text() +
+                             " has failed its verification. `kith snapshot verify " + subject.name +
                              "` tries again, and shows the cause",
                      .output = last.setback.error,
                      .project = project});
@@ -230,12 +234,13 @@ std::vector<Symptom> SnapshotLog::symptoms() const {
     }
     const SnapshotRecord last = record(project);
     const bool failed = last.setback.count != 0;
+    const Subject subject = Subject::of_project(project, units_.contains(project));
     if (active() && last.good.gaps)
       out.push_back(
           {.code = "snapshot_has_gaps",
            .subject = project,
            .text =
-               "The last snapshot of " + project +
+               "The last snapshot of " + subject.text() +
                " lacks data or an image that was out of reach. `kith snapshot setup` shows which",
            .project = project});
     if (!active() || (!failed && !overdue(project))) continue;
@@ -243,10 +248,10 @@ std::vector<Symptom> SnapshotLog::symptoms() const {
     out.push_back(
         {.code = failed ? "snapshot_failed" : "snapshot_overdue",
          .subject = project,
-         .text = "The snapshot of " + project + (failed ? " has failed" : " is overdue") +
+         .text = "The snapshot of " + subject.text() + (failed ? " has failed" : " is overdue") +
                  (last.good.id.empty() ? ", and it has no good one"
                                        : ", and its last good one is " + span_text(age) + " old") +
-                 ". `kith snapshot create " + project + "` tries now, and shows the cause",
+                 ". `kith snapshot create " + subject.name + "` tries now, and shows the cause",
          .output = last.setback.error,
          .host = last.setback.host,
          .project = project});

@@ -111,9 +111,11 @@ struct VerifyRecord {
 /// The merged records about one repository, at one time.
 class SnapshotLog {
  public:
-  /// `projects`: those that get snapshots, and when each was created.
+  /// `projects`: those that get snapshots, and when each was created. `units`: the protected hosts
+  /// among them.
   SnapshotLog(const std::vector<ActionRecord>& records, std::string repository_id,
-              Schedule schedule, std::map<std::string, WallTime> projects, WallTime now);
+              Schedule schedule, std::map<std::string, WallTime> projects, WallTime now,
+              std::set<std::string> units = {});
 
   [[nodiscard]] const SnapshotControl& control() const { return control_; }
   [[nodiscard]] const UpkeepRecord& upkeep() const { return upkeep_; }
@@ -161,6 +163,7 @@ class SnapshotLog {
   std::string repository_id_;
   Schedule schedule_;
   std::map<std::string, WallTime> projects_;
+  std::set<std::string> units_;
   WallTime now_;
   SnapshotControl control_;
   UpkeepRecord upkeep_;

@@ -13,11 +13,12 @@ KITH_JSON(RestorePart, restic_id, from, host)
 struct StoredRestore : RestoreRecord {};
 KITH_JSON(StoredRestore, project, serial, phase, id, snapshot, parts, renames, running, mixed,
           decisions, spared, needs_images, written, kept, path, undoes, skips, incomplete, member,
-          stops)
+          stops, of_host)
 
 /// A record without a member is written as 0.4.0 wrote it.
 inline void to_json(nlohmann::json& out, const RestoreRecord& record) {
   out = StoredRestore{record};
+  if (!record.of_host) out.erase("of_host");
   if (record.member.empty()) out.erase("member"), out.erase("stops");
 }
 inline void from_json(const nlohmann::json& in, RestoreRecord& record) {

@@ -240,14 +240,17 @@ class RestorePlanner {
     if (part.host.empty() ||
         (keeper != nullptr && takes_data(*keeper) && (primary == nullptr || primary == keeper)))
       return keeper;
-    return fail(
-        ErrorCode::kConflict,
-        "what the restore has replaced is on " +
-            (keeper == nullptr ? "a removed host"
-             : !takes_data(*keeper)
-                 ? keeper->name + ", which is down"
-                 : keeper->name + ". Run " +
-                       move_commands("--stack " + out_.record.project, {keeper->name}) + " first"));
+    return fail(ErrorCode::kConflict,
+                "what the restore has replaced is on " +
+                    (keeper == nullptr      ? "a removed host"
+                     : !takes_data(*keeper) ? keeper->name + ", which is down"
+                                            : keeper->name + ". Run " +
+                                                  whole().move_command(keeper->name) + " first"));
+  }
+
+  /// The project, also if only one member of it is restored.
+  [[nodiscard]] Subject whole() const {
+    return Subject::of_project(out_.record.project, out_.record.of_host);
   }
 
   /// A service that the restore does not stop must not be in its way.
@@ -262,7 +265,7 @@ class RestorePlanner {
     if (replaced) return refuse("exists, and is not part of " + project + ". Remove it first");
     for (const PartContents& part : source_.parts)
       if (!is_stopped(other.spec) && !is_job(other.spec) && mounts_part(other, part))
-        return refuse("mounts data of " + project +
+        return refuse("mounts data of " + whole().text() +
                       " too. Stop it first, or leave that data out with --keep");
     const auto clash = [](const PortSpec& a, const PortSpec& b) {
       return a.published != 0 && a.protocol == b.protocol && a.published <= b.last() &&
@@ -287,23 +290,24 @@ class RestorePlanner {
 
   /// Null if the part's data has no standby copies.
   Result<const NodeView*> primary_of(const PartContents& contents) {
-    const std::string& project = out_.record.project;
+    const Subject project = whole();
 
     const NodeView* primary = nullptr;
     for (const CopySet* set : sets_of_part(contents, site_)) {
-      const std::string move = move_commands("--stack " + project, hosts_with(*set));
+      const std::string move = move_commands(project.move_arguments(), hosts_with(*set));
       const bool fails_over = set->how == CopySet::Succession::kFailover;
       const NodeView* host = site_.node((fails_over ? set->heir : set->owner()).docker_id());
       if (host == nullptr || !takes_data(*host))
         return fail(ErrorCode::kConflict,
-                    "the data of " + project + " is on " +
+                    "the data of " + project.text() + " is on " +
                         (host == nullptr ? "a removed host" : host->name + ", which is down") +
-                        ". Promote a standby with " + move +
-                        ". If none is left, run `docker stack rm " + project + "` first");
+                        ". Promote a standby with " + move + ". If none is left, run " +
+                        (project.is_host() ? "`kith eject --all -p " : "`docker stack rm ") +
+                        project.name + "` first");
       if (set->transfer || (primary != nullptr && primary != host))
-        return fail(
-            ErrorCode::kConflict,
-            "the data of " + project + " is moving, or on several hosts. Run " + move + " first");
+        return fail(ErrorCode::kConflict, "the data of " + project.text() +
+                                              " is moving, or on several hosts. Run " + move +
+                                              " first");
       if (fails_over) out_.promote = host->name;
       primary = host;
     }
@@ -353,8 +357,8 @@ class RestorePlanner {
       });
       return fail(
           ErrorCode::kConflict,
-          "no host that is up suits the services of " + out_.record.project +
-              " whose data was on " + part.from +
+          "no host that is up suits the services of " + whole().text() + " whose data was on " +
+              part.from +
               (other == fitted_.nodes.end()
                    ? ". Add a host with Docker"
                    : ". Add --host " + part.from + "=" + other->name +
@@ -381,8 +385,8 @@ class RestorePlanner {
       host = out_.record.path.empty() ? free_choice(part, contents) : user_of(part, contents);
     if (!host) return fail(host.error());
     if (!out_.promote.empty() && !out_.record.path.empty())
-      return fail(ErrorCode::kConflict, out_.record.project + " is failing over to " +
-                                            out_.promote + ". Try again once it runs there");
+      return fail(ErrorCode::kConflict, whole().text() + " is failing over to " + out_.promote +
+                                            ". Try again once it runs there");
     if (*host == nullptr) {
       fitted_.notes.insert("the data from " + part.from +
                            " is not restored, since no host is left for it. Get it with --into");
@@ -447,7 +451,9 @@ class RestorePlanner {
     const RestoreRecord& record = out_.record;
     const HostUnit present = unit_in(site_.definitions, record.project);
     if (record.stops.empty())
-      return present.projects.empty() ? "" : "all projects of " + record.project + " restart";
+      return present.projects.empty()
+                 ? ""
+                 : "all projects of " + Subject::of_unit(record.project).name + " restart";
     std::vector<std::string> names;
     for (const std::string& name : record.stops)
       if (present.projects.contains(name)) names.push_back(name);
@@ -609,7 +615,8 @@ Status check_replaced(const RestoreRecord& record, const RestoreSource& source,
   for (size_t i = 0; i < source.parts.size(); ++i)
     for (const CopySet* set : sets_of_part(source.parts[i], site))
       if (set->host.docker_id() != record.parts[i].host)
-        return fail(ErrorCode::kConflict, record.project + " has changed hosts during the restore");
+        return fail(ErrorCode::kConflict,
+                    record.subject().text() + " has changed hosts during the restore");
   return {};
 }
 

@@ -22,8 +22,12 @@ bool RestoreRecord::continues_as(const RestoreRecord& planned) const {
          std::ranges::equal(parts, planned.parts, {}, &RestorePart::host, &RestorePart::host);
 }
 
+Subject RestoreRecord::subject() const {
+  return Subject::of_project(member.empty() ? project : member, of_host && member.empty());
+}
+
 std::string RestoreRecord::command() const {
-  const std::string start = "kith snapshot restore " + subject();
+  const std::string start = "kith snapshot restore " + subject().name;
   if (!undoes.empty()) return start + " --undo";
   return start + " " + snapshot + (path.empty() ? "" : " --path " + shell_word(path)) +
          (skips ? " --skip-damaged" : "");

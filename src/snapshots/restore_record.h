@@ -13,6 +13,7 @@
 #include "base/instant.h"
 #include "base/result.h"
 #include "state/action_record.h"
+#include "state/subject.h"
 
 namespace kith {
 
@@ -59,6 +60,7 @@ struct RestoreRecord {
   std::string member = {};  ///< of a protected host: the project that the user has named
   /// The projects of that host that stay stopped while it `holds`. Empty: the whole unit stops.
   std::set<std::string> stops = {};
+  bool of_host = false;  ///< `project` is a protected host; only for messages
   bool operator==(const RestoreRecord&) const = default;
 
   /// No service of the project may start, or none of `stops`.
@@ -72,7 +74,7 @@ struct RestoreRecord {
   [[nodiscard]] bool continues_as(const RestoreRecord& planned) const;
   [[nodiscard]] std::string command() const;
   /// What the user has named.
-  [[nodiscard]] const std::string& subject() const { return member.empty() ? project : member; }
+  [[nodiscard]] Subject subject() const;
 };
 
 /// With RestoreRecord::id, the UnitProject::trouble by which a keeper confirms that a project has

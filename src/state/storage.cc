@@ -8,6 +8,7 @@
 
 #include "base/hash.h"
 #include "gossip/crypto.h"
+#include "state/in_place.h"
 #include "state/json_read.h"
 
 namespace kith {
@@ -41,6 +42,8 @@ void read_items(const Value& from, StorageItem::Kind kind, Fault& fault, Storage
 }  // namespace
 
 std::string StorageItem::text() const {
+  if (is_anchor(*this)) return "kith's own record";
+  if (is_definition(*this)) return "kith's record of " + name.substr(name.find('.') + 1);
   if (kind == Kind::kPath) return name;
   return (kind == Kind::kVolume ? "volume " : "network ") + name;
 }

@@ -29,7 +29,7 @@ struct StorageItem {
   std::string name;  ///< a path is absolute and normalised
   auto operator<=>(const StorageItem&) const = default;
 
-  /// For people: `volume db`, `/srv/media`, `network lan`.
+  /// For people: `volume db`, `/srv/media`, `network lan`, `kith's record of wiki`.
   [[nodiscard]] std::string text() const;
   [[nodiscard]] uint64_t hash() const;
 };

@@ -129,10 +129,9 @@ struct HostAgent : test::ScriptedAgent {
     host.lost_host = "nas";
     host.story = "nas went down at 06:18. Its 12 projects run on nuc";
     host.outlook = "at risk";
-    host.risks = {{"too_few_copies", "they have 1 of 2 copies"}};
-    answers["/kith/v1/status"]["warnings"] =
-        Json::array({"data of host-nas_containers.1: it has 1 of 2 copies",
-                     "1 copy of a volume was set aside"});
+    host.risks = {{"too_few_copies", "it has 1 of 2 copies"}};
+    answers["/kith/v1/status"]["warnings"] = Json::array(
+        {"data of nas's workload: it has 1 of 2 copies", "1 copy of a volume was set aside"});
     answers["/kith/v1/faults"].push_back({{"code", "host_down"},
                                           {"host", "nas"},
                                           {"title", "nas is down"},
@@ -216,6 +215,32 @@ TEST_CASE_FIXTURE(HostAgent, "protected host: a move names what is not protected
   CHECK(has(said, "find what nuc has there: /srv/films"));
   host.runs_on = "nuc";
   CHECK_FALSE(has(ask({"move", "--all", "nas"}).out, "stays behind"));
+}
+
+TEST_CASE_FIXTURE(HostAgent, "protected host: commands take the host's name, and show no other") {
+  const Json other = {{"name", "host-nuc"}, {"projects", Json::array({"shop"})}};
+  answers["/kith/v1/hosts"] = Json::array({{{"name", host.name}, {"primary", "nas"}}, other});
+  answers["/kith/v1/operations"] = Json::array();
+  host.projects[3].behind = "It uses a device";
+  CHECK(has(ask({"move", "--all", "nuc"}).error, "Add one of -p nas and -p nuc"));
+  for (const char* name : {"nas", "host-nas"}) {
+    CAPTURE(name);
+    CHECK(has(ask({"move", "--all", "-p", name, "nuc"}).out, "house stays behind on nas"));
+    CHECK(has(ask({"explain", name}).out, "12 containers"));
+    CHECK(ask({"operation", "follow", "-p", name}).out ==
+          "No operation on nas's workload is under way.\n");
+  }
+  // A project of another host has that name too.
+  answers["/kith/v1/hosts"][1]["projects"].push_back("nas");
+  CHECK(has(ask({"move", "--all", "-p", "nas", "nuc"}).error, "-p host-nas and -p host-nuc"));
+}
+
+TEST_CASE_FIXTURE(HostAgent, "protected host: a standby's failure names it in the owner's words") {
+  answers["/kith/v1/faults"].push_back({{"code", "host_down"},
+                                        {"host", "nuc"},
+                                        {"title", "nuc is down"},
+                                        {"projects", Json::array({"host-nas", "host-tools"})}});
+  CHECK(has(ask({"status"}).out, "nuc is down. This affects nas's workload and host-tools"));
 }
 
 TEST_CASE_FIXTURE(HostAgent, "protected host: volumes are listed by project, without records") {

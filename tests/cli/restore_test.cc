@@ -50,6 +50,21 @@ TEST_CASE("restore: a removed project is found in the last snapshot that has it"
   }
 }
 
+TEST_CASE("restore: a host's name means all its projects, unless a project has that name") {
+  test::ScriptedAgent agent;
+  agent.answers["/kith/v1/restores"] = {{"restores", Json::object()}};
+  agent.answers["/kith/v1/restores/read"] = {{"members", Json::object()}};
+  const auto error = [&](const char* name, const char* id) {
+    return agent.run({"snapshot", "restore", name, id, "--dry-run"}).error;
+  };
+  agent.answers["/kith/v1/snapshots"] = Json::array({host_snapshot("aa", {"links"})});
+  for (const char* name : {"nas", "host-nas"})
+    CHECK(error(name, "bb").c_str() == Contains("has no snapshot bb of nas's workload"));
+  CHECK(agent.run({"snapshot", "ls"}).out.find("host-nas") == std::string::npos);
+  agent.answers["/kith/v1/snapshots"] = Json::array({host_snapshot("aa", {"links", "nas"})});
+  CHECK(error("nas", "aa").c_str() == Contains("snapshot aa lacks nas"));
+}
+
 Json undo_that_is(Operation::State state) {
   const Operation undo{.project = "shop",
                        .kind = Operation::Kind::kRestore,

@@ -263,10 +263,6 @@ TEST_CASE("dashboard: the service that stands for a protected host is not among 
   CHECK(state.at("protects") == true);
   CHECK(state.at("services").size() == 1);
   CHECK(dump(state.at("tasks")).find("_containers") == std::string::npos);
-  const Json shown = Json::parse(with_owners_words(
-      site.cluster, R"([{"name":"host-ant","drill":{"error":"host-ant is down"}}])"));
-  CHECK(shown.at(0).at("name") == "host-ant");
-  CHECK(shown.at(0).at("drill").at("error") == "ant's projects are down");
 }
 
 TEST_CASE("dashboard: only a protected container's log is shown, and without Docker's details") {

@@ -16,7 +16,6 @@
 #include "projects/hosts/unit_on_copy.h"
 #include "projects/hosts/unit_request.h"
 #include "projects/operations/drill_plan.h"
-#include "projects/owners_words.h"
 #include "projects/protection_checks.h"
 #include "state/copy_standing.h"
 #include "state/host_facts.h"
@@ -324,7 +323,7 @@ TEST_CASE_FIXTURE(Home, "unit status: a held project is down, with a command for
   make_mail(Fate::kHeld, "/srv/mail is gone");
   CHECK(troubled().summary() ==
         "is down: mail cannot run on nas: /srv/mail is gone. Once that is repaired, it starts by "
-        "itself. To start it on the copy on nuc instead, run `kith move --all -p host-nas nuc && "
+        "itself. To start it on the copy on nuc instead, run `kith move --all -p nas nuc && "
         "kith start --on-copy -p mail`. To end its protection, run `kith protect --all --skip "
         "mail` on nas");
   unit->all = false;
@@ -750,27 +749,49 @@ TEST_CASE_FIXTURE(Owner, "owner: a listed container has its ports, and only a pr
   CHECK(dump(to_json(host)).find("secret") == std::string::npos);
 }
 
-TEST_CASE("owner: sentences about a protected host's service name its projects") {
-  const std::vector<std::pair<std::string, std::string>> sentences = {
-      {"host-nas_containers.1 waits for its lease from its voters (nas, pi): it may take 20 s",
-       "nas's projects wait for their lease from the hosts (nas, pi): it may take 20 s"},
-      {"the move of host-nas was undone: host-nas_containers.1 is frozen",
-       "the move of nas's projects was undone: nas's projects are frozen"},
-      {"service host-nas_containers updated", "nas's projects updated"},
-      {"`kith move host-nas_containers.1 nuc` or `kith move --no-copy host-nas_containers.1 nuc`",
-       "`kith move --all -p host-nas nuc` or `kith move --no-copy host-nas nuc`"},
-      {"host-h1_containers and host-h10_containers.1 stop",
-       "h1's projects and h10's projects stop"},
-      {"host-tools is down, and my-host-nas_containers.1 has lost its voters", ""},
-      {"`docker service update host-nas_containers`", ""}};
-  for (const auto& [said, shown] : sentences)
-    CHECK(in_owners_words(said) == (shown.empty() ? said : shown));
-  const std::vector<std::string> units = {"host-nas"};
-  CHECK(in_owners_words("host-nas is at risk. See /srv/host-nas", units) ==
-        "nas's projects are at risk. See /srv/host-nas");
+TEST_CASE("subject: only a protected host has another name, and other commands") {
+  for (const char* name : {"host-nas_containers", "host-nas_containers.1"}) {
+    const Subject host = Subject::of(name);
+    CHECK(host.with_kind() == "nas's workload");
+    CHECK(host.whole("host-nas").move_command("nuc") == "`kith move --all -p nas nuc`");
+    CHECK(host.tasks_command() == "`kith explain nas`");
+    CHECK(host.logs_command() == "`kith logs -p nas`");
+  }
+  for (const std::string name : {"web.1", "host-nas", "host-nas_web", "my-host-nas_containers.1",
+                                 "host-nas_containers2", "nas_containers"}) {
+    CHECK(Subject::of(name).with_kind() == "service " + name);
+    CHECK(Subject::of(name).move_command("nuc") == "`kith move " + name + " nuc`");
+  }
+  CHECK(Subject::of_project("host-tools", false).move_command("nuc") ==
+        "`kith move --stack host-tools nuc`");
   const HostUnit unit{"host-nas"};
-  CHECK(in_owners_words(unit.anchor().name + " and " + unit.definition("wiki").name, units) ==
-        "kith's own records and kith's record of wiki");
+  CHECK(unit.anchor().text() == "kith's own record");
+  CHECK(unit.definition("wiki").text() == "kith's record of wiki");
+}
+
+TEST_CASE("subject: no reason of a protected host has the name of its service or project") {
+  const SlotKey slot{"host-nas_containers", 1, {}};
+  for (uint8_t code = 0; code < static_cast<uint8_t>(ReasonCode::kCount); ++code) {
+    const Reason reason{static_cast<ReasonCode>(code), slot, "nuc", {"a", "b", "c"}};
+    CHECK_MESSAGE(reason.text().find("host-nas") == std::string::npos, reason.text());
+  }
+  CHECK(Reason{ReasonCode::kNoMajority, slot, "nuc", {"host-nas"}}.text() ==
+        Contains("`kith start --alone -p nas` on nuc"));
+  CHECK(Reason{ReasonCode::kStandbyUnheard, slot, "nas", {"nuc"}}.text() ==
+        Contains("`kith move --all -p nas nas`"));
+}
+
+TEST_CASE("subject: the records of operations keep whether they are about a protected host") {
+  Operation move{.project = "host-nas", .kind = Operation::Kind::kMove};
+  CHECK(move.title() == "the move of host-nas");
+  CHECK(to_json(move).find("of_host") == std::string::npos);
+  move.of_host = true;
+  CHECK(operation_from_json(to_json(move))->title() == "the move of nas's workload");
+  RestoreRecord record{
+      .project = "host-nas", .snapshot = "1a", .parts = {{"ab", "nas"}}, .of_host = true};
+  CHECK(restore_record_from_json(to_json(record))->command() == "kith snapshot restore nas 1a");
+  record.member = "wiki";
+  CHECK(record.command() == "kith snapshot restore wiki 1a");
 }
 
 TEST_CASE_FIXTURE(Owner, "protected host: the story has an update that the failover has undone") {

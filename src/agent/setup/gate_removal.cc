@@ -26,8 +26,8 @@ Status remove_gate(const Config& config) {
   const inplace::HostReport report = keeper.pass(orders, {});
   for (const auto& [unit, ended] : report.units)
     if (!ended || report.served.contains(unit))
-      return fail(std::string(inplace::kGatePath) + " stays, because the containers of " + unit +
-                  " cannot be checked: " +
+      return fail(std::string(inplace::kGatePath) + " stays, because the containers of " +
+                  Subject::of_unit(unit).text() + " cannot be checked: " +
                   (ended ? "Docker has not removed the outdated ones" : ended.error().message) +
                   ". Start Docker, and run `kith uninstall` again");
   return inplace::install_gate({});

@@ -32,12 +32,15 @@ Remainder remainder_of(const Json& nodes) {
 
 /// Empty if the project does without this host.
 std::string stranding(const Json& project, const Json& places, const Remainder& rest) {
-  const std::string name = text_at(project, "name");
+  const std::string key = text_at(project, "name");
+  const Subject subject = Subject::of_project(key, text_at(project, "unit") == key);
+  const std::string name = subject.text();
   const std::string folder = text_at(project, "directory");
-  const std::string eject = !text_at(project, "unit").empty()
-                                ? "To end its protection, run `kith eject --all -p " + name + "`"
-                                : "To hand it back to Docker Compose, run `kith eject` in " +
-                                      (folder.empty() ? "its folder" : folder);
+  const std::string eject =
+      !text_at(project, "unit").empty()
+          ? "To end its protection, run `kith eject --all -p " + subject.name + "`"
+          : "To hand it back to Docker Compose, run `kith eject` in " +
+                (folder.empty() ? "its folder" : folder);
   const bool outvoted = text_at(project, "failover") == "majority" && !rest.majority;
   for (const Json& place : field(places, {"services"})) {
     if (field(place, {"has_data"}) != true || text_at(place, "host") != text_at(places, "to"))
@@ -47,8 +50,8 @@ std::string stranding(const Json& project, const Json& places, const Remainder& 
         field(place, {"spread"}) == true)
       return line;
     const std::vector<std::string> standbys = strings_in(field(place, {"copied_to"}));
-    return line + ". To keep it in kith, run `kith move --stack " + name + " " +
-           (standbys.empty() ? rest.workers : standbys).front() + "`";
+    return line + ". To keep it in kith, run " +
+           subject.move_command((standbys.empty() ? rest.workers : standbys).front());
   }
   if (field(places, {"services"}).empty()) return {};
   if (outvoted)

@@ -11,7 +11,6 @@
 #include "failover/terms.h"
 #include "failover/unit_moves.h"
 #include "projects/hosts/unit_history.h"
-#include "projects/owners_words.h"
 #include "projects/project.h"
 #include "state/protection.h"
 #include "state/unit_service.h"
@@ -23,18 +22,7 @@ namespace {
 std::string project_or_service(const ServiceDoc& doc) {
   const auto stack = doc.spec.labels.find(kStackNameLabel);
   if (stack == doc.spec.labels.end()) return doc.name;
-  return is_unit_service(doc.name) ? projects_of_unit(stack->second) : stack->second;
-}
-
-void reword_for_owner(const Cluster& cluster, std::vector<Fault>& faults) {
-  std::vector<std::string> units;
-  if (faults.empty()) return;
-  for (const ServiceEntry& service : cluster.services())
-    if (is_unit_service(service.doc.name)) units.push_back(stack_of(service.doc.spec));
-  for (Fault& fault : faults) {
-    fault.title = in_owners_words(fault.title, units);
-    for (Symptom& symptom : fault.symptoms) symptom.text = in_owners_words(symptom.text, units);
-  }
+  return Subject::of(doc.name).whole(stack->second).text();
 }
 
 /// Empty unless the set is a protected host that has left its home, and will go back.
@@ -58,9 +46,9 @@ std::vector<std::string> last_legs(Cluster& cluster) {
 void shorten_title(Fault& fault) {
   if (fault.code == "crash_loop" && !fault.services.empty()) {
     const std::string& service = fault.services.front();
-    fault.title = service + " keeps failing";
-    fault.symptoms.push_back(
-        {fault.code, service, "`kith logs " + service + "` shows its output."});
+    const Subject subject = Subject::of(service);
+    fault.title = subject.text() + " keeps failing";
+    fault.symptoms.push_back({fault.code, service, subject.logs_command() + " shows its output."});
     return;
   }
   size_t end = fault.title.find(". ");
@@ -127,7 +115,6 @@ const CopiesDoc* overtaken_primary(const ClusterCopies& copies, const CopySet& s
 
 std::vector<Fault> faults_to_send(Cluster& cluster, std::vector<Fault> faults) {
   std::erase_if(faults, [](const Fault& one) { return one.code == alerts::kRolledBack; });
-  reword_for_owner(cluster, faults);
   std::optional<std::vector<std::string>> exposed;
   for (Fault& fault : faults) {
     shorten_title(fault);
@@ -148,10 +135,11 @@ std::vector<alerts::Event> events_to_send(Cluster& cluster, WallTime since) {
   for (const ServiceEntry& service : cluster.services())
     if (const ServiceDoc& doc = service.doc;
         doc.rolled_back && doc.rollout.step != 0 && doc.updated >= since)
-      out.push_back({"rollback/" + doc.name + "." + std::to_string(doc.rollout.stamp.value),
-                     alerts::kRolledBack,
-                     "The update of " + doc.name + " failed and was rolled back.",
-                     "`kith service ps " + doc.name + "` shows why."});
+      out.push_back(
+          {"rollback/" + doc.name + "." + std::to_string(doc.rollout.stamp.value),
+           alerts::kRolledBack,
+           "The update of " + Subject::of(doc.name).text() + " failed and was rolled back.",
+           Subject::of(doc.name).tasks_command() + " shows why."});
   if (cluster.storage() == nullptr) return out;
   const ClusterCopies& copies = cluster.storage()->copies();
   for (const CopySet& set : copies.plan().copy_sets) {

@@ -281,7 +281,7 @@ class CauseFinder {
     for (const auto& [index, slot] : storage->slots)
       if (!wait->lasting()) wait = &slot.waits;
     if (!wait->lasting()) return {};
-    return add_reason(*wait, doc.name + " " + wait->text());
+    return add_reason(*wait, Subject::of(doc.name).text() + " " + wait->text());
   }
 
   /// The members of a copy set stop and start together, in a failover as in a move.
@@ -372,8 +372,9 @@ class CauseFinder {
       if (needed != indexes_.end() && guarded(needed->second)) return;
     }
     if (!risks_.emplace(key, reason.code).second) return;
-    Symptom symptom =
-        symptom_of(reason, (health.stack.empty() ? health.name : health.stack) + " is at risk. ");
+    const Subject whole =
+        Subject::of(health.name).whole(health.stack.empty() ? health.name : health.stack);
+    Symptom symptom = symptom_of(reason, whole.text() + " is at risk. ");
     symptom.service = health.name;
     // These quote a host's refusal of a task, or the paths of secrets.
     const bool quotes = reason.code == kUnplaceable || reason.code == kFilesNotCurrent;

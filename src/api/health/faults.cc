@@ -32,7 +32,7 @@ void add_spec_symptoms(const ClusterView& view, std::span<const ServiceEntry> se
     if (doc.rolled_back && doc.rollout.step != 0)
       out.push_back({.code = "rolled_back",
                      .subject = doc.name,
-                     .text = "The last update of " + doc.name +
+                     .text = "The last update of " + Subject::of(doc.name).text() +
                              " failed and was rolled back. `kith status` says why",
                      .output = service.rollout ? service.rollout->cause.error : "",
                      .service = doc.name,

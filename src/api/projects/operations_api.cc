@@ -126,11 +126,13 @@ void OperationsApi::cancel(const ExchangePtr& exchange) {
   const Operations present = operations_of(cluster_);
   const Operation* one = present.latest(project);
   if (one == nullptr || !present.live(*one))
-    return cluster_.dismiss_operations(project, [exchange, project](const Status& done) {
-      if (!done && done.error().code == ErrorCode::kNotFound)
-        return exchange->send_error(404, project + " has no operation to cancel");
-      done ? exchange->send_json(200, "{}") : refuse_operation(exchange, done.error());
-    });
+    return cluster_.dismiss_operations(
+        project,
+        [exchange, name = one == nullptr ? project : one->subject().text()](const Status& done) {
+          if (!done && done.error().code == ErrorCode::kNotFound)
+            return exchange->send_error(404, name + " has no operation to cancel");
+          done ? exchange->send_json(200, "{}") : refuse_operation(exchange, done.error());
+        });
   if (one->attached() && one->kind != Operation::Kind::kDeploy)
     return refuse_operation(exchange, present.check(Activity::kEject, project).error());
   if (one->owner != cluster_.self()) return forward_(exchange, one->owner);

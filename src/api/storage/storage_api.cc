@@ -61,15 +61,15 @@ std::string objection(const VolumeCopy& copy, bool only_copy, bool force) {
                  : copy.host + " " + copy.silent + ", so " + copy.item.text() +
                        " cannot be removed there. If it is gone for good, --force makes the "
                        "cluster forget it, and a service that waits for it may then start empty";
+  const std::string users = Subject::of(listed(copy.services)).with_kind();
   if (copy.role == "standby" && !copy.services.empty() && !force)
-    return what + " is a standby copy of service " + listed(copy.services) +
-           ". Add --force to delete it";
+    return what + " is a standby copy of " + users + ". Add --force to delete it";
   if (copy.of_copier()) return {};
   if (folder && copy.facts.presence != Presence::kMissing &&
       copy.facts.presence != Presence::kEmpty)
     return "kith does not delete folders or files. Remove " + what + " yourself";
   if (!copy.services.empty() && (only_copy || copy.last_used || copy.role == "primary") && !force)
-    return what + " holds the data of service " + listed(copy.services) +
+    return what + " holds the data of " + users +
            ". Remove the service first, or add --force to delete that data. " + kRemovalDeletes;
   return {};
 }

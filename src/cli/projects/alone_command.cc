@@ -61,19 +61,18 @@ int start_services_alone(const AgentClient& agent, const StackChoice& stack,
   const Json& copies = field(*plan, {"copies"});
   if (copies.empty()) return start();
 
+  const std::string subject = Subject::of_project(project->name, !unit.empty()).text();
   for (const Json& copy : copies)
-    print(words_for(unit, (copies.size() == 1 ? project->name : text(copy, "slot")) + " " +
-                              own_copy_words(copy) + ".\n"));
+    print((copies.size() == 1 ? subject : text(copy, "slot")) + " " + own_copy_words(copy) + ".\n");
   for (const Json& copy : copies) {
     for (const Json& sentence : field(copy, {"stays"})) print(text_of(&sentence) + ".\n");
     awaited.staying.merge(staying_projects(copy));
   }
   const auto others = plan->value("unreachable", std::vector<std::string>{});
   if (!others.empty())
-    print("This host cannot reach " + listed(others) + ". " +
-          words_for(unit, "If " + project->name +
-                              " runs there too, there will be two histories of its data, and only "
-                              "one can stay in use.\n"));
+    print("This host cannot reach " + listed(others) + ". If " + subject +
+          " runs there too, there will be two histories of its data, and only "
+          "one can stay in use.\n");
   const std::string question =
       others.empty() ? "Start it without a majority?"
                      : (others.size() == 1 ? "Is " : "Are ") + listed(others) + " switched off?";
@@ -85,8 +84,7 @@ int start_services_alone(const AgentClient& agent, const StackChoice& stack,
       return fail_with(begun.error());
   const int status = start();
   if (status == 0)
-    print(words_for(unit, project->name + " runs alone. ") + (unit.empty() ? "Its" : "Their") +
-          " protection resumes when the other hosts are back.\n");
+    print(subject + " runs alone. Its protection resumes when the other hosts are back.\n");
   return status;
 }
 

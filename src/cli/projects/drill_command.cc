@@ -39,15 +39,15 @@ Result<Json> follow_drill(const AgentClient& agent, const std::string& name, Jso
   return drill;
 }
 
-/// `unit`: the same as `name` for a protected host, and else empty.
-Result<Json> run_drill(const AgentClient& agent, const std::string& name, const std::string& unit) {
+Result<Json> run_drill(const AgentClient& agent, const std::string& name, const Subject& subject) {
   const auto begun = agent.ask("POST", drill_route(name));
   if (!begun) return fail(begun.error());
   auto drill = parse_json(*begun);
   if (!drill) return drill;
-  print(words_for(unit, name + " restarts on ") + text_at(*drill, "to") + ", and again on " +
+  print(subject.text() + " restarts on " + text_at(*drill, "to") + ", and again on " +
         text_at(*drill, "from") + ". The drill goes on without this command.\n");
-  explain_interrupt({.project = name, .kind = Operation::Kind::kDrill});
+  explain_interrupt(
+      {.project = name, .kind = Operation::Kind::kDrill, .of_host = subject.is_host()});
   return follow_drill(agent, name, std::move(*drill));
 }
 
@@ -84,27 +84,25 @@ int drill_project(const AgentClient& agent, const StackChoice& choice) {
       !host && host.error().code == ErrorCode::kConflict)
     return fail_with(host.error());
   if (!name) return fail_with(name.error(), name.error().code == ErrorCode::kInvalid);
+  const Subject subject = Subject::of_project(*name, !unit.empty());
   const Json earlier = ask_json(agent, drill_route(*name)).value_or(Json());
-  auto drill = run_drill(agent, *name, unit);
+  auto drill = run_drill(agent, *name, subject);
   // The rest of an interrupted drill only brings the project home, and proves nothing.
   if (drill && field(*drill, {"id"}) == field(earlier, {"id"}) &&
       field(*drill, {"interrupted"}) == true) {
-    print("That drill was interrupted: " + words_for(unit, text_at(*drill, "error")) +
-          ". A new one follows.\n");
+    print("That drill was interrupted: " + text_at(*drill, "error") + ". A new one follows.\n");
     if (const auto ready = await_protected(agent, *name); !ready) return fail_with(ready.error());
-    drill = run_drill(agent, *name, unit);
+    drill = run_drill(agent, *name, subject);
   }
-  if (!drill) return fail_with(words_for(unit, drill.error().message));
+  if (!drill) return fail_with(drill.error().message);
   if (text_at(*drill, "result") != "passed") {
     const std::string home = text_at(*drill, "from");
     const std::string host = text_at(project_state(agent, *name).value_or(Json()), "primary");
-    return fail_with(words_for(
-        unit,
-        "the drill of " + *name + " has failed: " + text_at(*drill, "error") +
-            (host.empty() ? "" : ". Its data is on " + host) +
-            (host.empty() || host == home
-                 ? ""
-                 : ". Once that is repaired, run `kith move --stack " + *name + " " + home + "`")));
+    return fail_with("the drill of " + subject.text() + " has failed: " + text_at(*drill, "error") +
+                     (host.empty() ? "" : ". Its data is on " + host) +
+                     (host.empty() || host == home
+                          ? ""
+                          : ". Once that is repaired, run " + subject.move_command(home)));
   }
   print_drilled_ports(*drill);
   print(text_at(*drill, "summary") + ".\n");

@@ -20,7 +20,6 @@
 #include "io/http.h"
 #include "io/loop.h"
 #include "projects/hosts/unit_request.h"
-#include "projects/owners_words.h"
 #include "state/host_paths.h"
 
 namespace kith {
@@ -163,7 +162,8 @@ Result<std::vector<Json>> unit_members(const AgentClient& agent, const std::stri
   std::vector<Json> out;
   for (const Json& one : *all)
     if (text_at(one, "unit") == unit && text_at(one, "behind").empty()) out.push_back(one);
-  if (out.empty()) return fail(ErrorCode::kNotFound, unit + " is no longer protected");
+  if (out.empty())
+    return fail(ErrorCode::kNotFound, Subject::of_unit(unit).text() + " is no longer protected");
   return out;
 }
 
@@ -269,13 +269,25 @@ std::string project_of_compose(const AgentClient& agent, const StackChoice& choi
 
 }  // namespace
 
-std::string words_for(const std::string& unit, std::string text) {
-  return in_owners_words(std::move(text), {&unit, unit.empty() ? size_t{0} : size_t{1}});
+Subject project_subject(const AgentClient& agent, const std::string& project) {
+  const Json hosts = protected_hosts(agent);
+  const auto is_it = [&](const Json& host) { return text_at(host, "name") == project; };
+  return Subject::of_project(project, std::any_of(hosts.begin(), hosts.end(), is_it));
+}
+
+std::string project_meant(const AgentClient& agent, const std::string& name) {
+  const std::string unit = unit_name_of(name);
+  const bool means_host = project_subject(agent, unit).is_host() &&
+                          unit_or_project(agent, name) == name &&
+                          project_services(agent, name).value_or(Json()).empty();
+  return means_host ? unit : name;
 }
 
 std::string slot_called(const AgentClient& agent, const std::string& name) {
   for (const Json& host : protected_hosts(agent))
-    if (text_at(host, "name") == name) return HostUnit{name}.service() + ".1";
+    if (const std::string unit = text_at(host, "name");
+        unit == name || Subject::of_unit(unit).name == name)
+      return HostUnit{unit}.service() + ".1";
   return name;
 }
 
@@ -335,7 +347,7 @@ int protect_in_place(const AgentClient& agent, const StackChoice& choice) {
   if (const std::string state = text_at(*host, "protection");
       stranded.contains(*project) || stranded.size() >= field(*host, {"projects"}).size() ||
       (state != "protected" && state != "manual" && field(*host, {"objections"}).empty()))
-    return fail_with(words_for(text_at(*plan, "name"), text_at(*host, "summary")));
+    return fail_with(text_at(*host, "summary"));
   print_protected(*host, *plan, stranded.size());
   warn_of_objections(*host);
   return 0;
@@ -369,7 +381,9 @@ Result<Json> chosen_host(const AgentClient& agent, const StackChoice& choice) {
   if (!hosts && !unknown_route(hosts.error())) return hosts;
   std::vector<Json> fitting;
   for (const Json& host : hosts.value_or(Json()))
-    if (choice.name.empty() || has_project(host, choice.name)) fitting.push_back(host);
+    if (choice.name.empty() || has_project(host, choice.name) ||
+        text_at(host, "name") == unit_name_of(choice.name))
+      fitting.push_back(host);
   if (fitting.size() == 1) return fitting.front();
   if (fitting.empty())
     return fail(ErrorCode::kNotFound,
@@ -380,16 +394,22 @@ Result<Json> chosen_host(const AgentClient& agent, const StackChoice& choice) {
                          : near_name_hint(agent, choice.name)));
   std::vector<std::string> options;
   options.reserve(fitting.size());
-  for (const Json& host : fitting) options.push_back("-p " + text_at(host, "name"));
+  // Only the unit's name tells a host from another host's project of the same name.
+  for (const Json& host : fitting)
+    options.push_back("-p " + Subject::of_project(text_at(host, "name"), choice.name.empty()).name);
   return fail(ErrorCode::kConflict,
               "several hosts are protected in place. Add one of " + listed(options));
 }
 
 std::string unit_meant(const AgentClient& agent, const StackChoice& choice) {
-  if (protected_hosts(agent).empty()) return {};
-  StackChoice named;
-  named.name = running_project(agent, choice).value_or("");
-  return text_at(chosen_host(agent, named).value_or(Json()), "name");
+  const Json hosts = protected_hosts(agent);
+  if (hosts.empty()) return {};
+  const std::string name = choice.name.empty() ? running_project(agent, choice).value_or("")
+                                               : project_meant(agent, choice.name);
+  std::vector<std::string> fitting;
+  for (const Json& host : hosts)
+    if (name.empty() || has_project(host, name)) fitting.push_back(text_at(host, "name"));
+  return fitting.size() == 1 ? fitting.front() : "";
 }
 
 std::string unit_or_project(const AgentClient& agent, const std::string& project) {
@@ -481,8 +501,8 @@ int eject_host(const AgentClient& agent, const StackChoice& choice, bool yes) {
     for (const Json& place : field(*places, {"services"}))
       if (!text_at(place, "doubt").empty())
         return fail_with("the newest data may not be here: " + text_at(place, "doubt") +
-                         ". To go on with this host's copy, run `kith start --alone -p " + name +
-                         "` first");
+                         ". To go on with this host's copy, run `kith start --alone -p " +
+                         Subject::of_unit(name).name + "` first");
     if (primary != here || field(*host, {"serving"}) != true)
       if (const int status = move_unit(agent, name, here, false, yes, {})) return status;
   }

@@ -7,6 +7,7 @@
 
 #include "base/json_fwd.h"
 #include "cli/stack_commands.h"
+#include "state/subject.h"
 
 namespace kith {
 
@@ -31,9 +32,11 @@ struct AwaitedProjects {
                                       const AwaitedProjects& awaited = {});
 /// The keys of `stays` in the preview of a move or of a start alone.
 [[nodiscard]] std::set<std::string> staying_projects(const Json& preview);
-/// `in_owners_words` for a text about that unit, which may be empty.
-[[nodiscard]] std::string words_for(const std::string& unit, std::string text);
-/// The slot of the unit of that name, or else the name itself.
+[[nodiscard]] Subject project_subject(const AgentClient& agent, const std::string& project);
+/// For a name that the user has typed: the unit of the protected host that is called so, unless a
+/// project is too. Otherwise the name itself.
+[[nodiscard]] std::string project_meant(const AgentClient& agent, const std::string& name);
+/// The slot of the unit or the protected host of that name, or else the name itself.
 [[nodiscard]] std::string slot_called(const AgentClient& agent, const std::string& name);
 /// The project of `choice`, or the name that Compose has given to the containers of this folder.
 [[nodiscard]] Result<std::string> running_project(const AgentClient& agent,

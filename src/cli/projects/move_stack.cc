@@ -8,7 +8,6 @@
 #include "cli/report.h"
 #include "cli/terminal.h"
 #include "io/http.h"
-#include "projects/owners_words.h"
 
 namespace kith {
 
@@ -59,19 +58,19 @@ int move_stack(const AgentClient& agent, const std::string& name, const std::str
     if (place["has_data"] == true && place["movable"] == true && place["spread"] != true)
       slots.push_back(text_at(place, "slot"));
   if (!consent_to_move(agent, slots, node, false, yes, leaves)) return 1;
-  Operation move{.project = name,
-                 .kind = Operation::Kind::kMove,
-                 .patience = std::chrono::minutes(10),
-                 .move = move_order(*places)};
+  Operation move{
+      .project = name,
+      .kind = Operation::Kind::kMove,
+      .of_host = Subject::of(text_at(field(*places, {"services"}).front(), "name")).is_host(),
+      .patience = std::chrono::minutes(10),
+      .move = move_order(*places)};
   move.move.sets_home = home;
   move.move.leaves = leaves;
   // It takes the place of an earlier move, and finds what that has done.
-  const bool of_host = is_unit_service(text_at(field(*places, {"services"}).front(), "name"));
-  const std::string unit = of_host ? name : "";
   if (const Status moved = run_operation(agent, move); !moved)
-    return fail_with(words_for(unit, moved.error().message));
-  print(words_for(
-      unit, name + " is on " + move.move.to_name + (home ? ", which is its home now\n" : "\n")));
+    return fail_with(moved.error().message);
+  print(move.subject().text() + " is on " + move.move.to_name +
+        (home ? ", which is its home now\n" : "\n"));
   return 0;
 }
 

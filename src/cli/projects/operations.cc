@@ -12,11 +12,11 @@
 
 #include "base/json_path.h"
 #include "cli/move_progress.h"
+#include "cli/projects/host_commands.h"
 #include "cli/projects/project.h"
 #include "cli/report.h"
 #include "cli/terminal.h"
 #include "io/http.h"
-#include "projects/owners_words.h"
 
 namespace kith {
 namespace {
@@ -58,19 +58,18 @@ class OperationReport {
 
   void show(const Operation& operation, const std::string& progress) {
     constexpr Duration kProgressEvery = std::chrono::seconds(4);
-    for (; notes_ < operation.notes.size(); ++notes_)
-      print(in_owners_words(operation.notes[notes_]) + "\n");
+    for (; notes_ < operation.notes.size(); ++notes_) print(operation.notes[notes_] + "\n");
     if (!operation.active()) return;
     const Instant now = read_now().mono;
-    const std::string who = named_ ? operation.project + ": " : "";
+    const std::string who = named_ ? operation.subject().text() + ": " : "";
     // Most steps find nothing to do.
     if (std::exchange(step_, operation.doing) != operation.doing) seen_ = now;
     if (now - seen_ >= kNoticeable && std::exchange(said_, step_) != step_) {
-      print(who + in_owners_words(sentence_of(step_)) + "\n");
+      print(who + sentence_of(step_) + "\n");
       said_at_ = now;
     }
     if (!progress.empty() && progress != progress_ && now - said_at_ >= kProgressEvery) {
-      print(who + "  " + in_owners_words(progress_ = progress) + "\n");
+      print(who + "  " + (progress_ = progress) + "\n");
       said_at_ = now;
     }
   }
@@ -114,10 +113,10 @@ int list_operations(const AgentClient& agent, const std::string& project) {
   for (const Json& one : *all)
     if (const std::string state = text_at(one, "state");
         state == "running" || state == "undoing" || state == "failed")
-      lines[text_at(one, "project")] += text_at(one, "project") + "  " + text_at(one, "summary") +
-                                        (state == "failed" ? ": " + text_at(one, "error") : "") +
-                                        "\n";
-  for (const auto& [name, text] : lines) print(in_owners_words(text));
+      lines[text_at(one, "project")] +=
+          project_subject(agent, text_at(one, "project")).text() + "  " + text_at(one, "summary") +
+          (state == "failed" ? ": " + text_at(one, "error") : "") + "\n";
+  for (const auto& [name, text] : lines) print(text);
   if (lines.empty()) print("No operation is under way.\n");
   return 0;
 }
@@ -216,8 +215,8 @@ Status follow_operations(const AgentClient& agent, std::span<Operation> operatio
     if (lack.empty()) heard = read_now().mono;
     if (read_now().mono - heard >= kAgentReturns)
       return fail(lack + ". " + sentence_of(first.title()) +
-                  " goes on when its agent is back. `kith operation follow -p " + first.project +
-                  "` follows it");
+                  " goes on when its agent is back. `kith operation follow -p " +
+                  first.subject().name + "` follows it");
   }
 }
 
@@ -238,7 +237,7 @@ Status outcome_of(const Operation& operation) {
 }
 
 void explain_interrupt(const Operation& operation) {
-  const std::string of = " -p " + operation.project + "`";
+  const std::string of = " -p " + operation.subject().name + "`";
   const std::string text =
       std::string("\nThe agent ") +
       (operation.by_command() ? "finishes or undoes " : "goes on with ") + operation.title() +
@@ -319,7 +318,9 @@ int operation_command(const AgentClient& agent, const std::string& verb,
   if (auto last = live.empty() ? last_operation(agent, project) : std::nullopt;
       last && (verb != "cancel" || last->state == Operation::State::kInterrupted))
     live.push_back(std::move(*last));
-  if (live.empty()) return print("No operation on " + project + " is under way.\n"), 0;
+  if (live.empty())
+    return print("No operation on " + project_subject(agent, project).text() + " is under way.\n"),
+           0;
   if (const Status known = follow_operations(agent, live); !known) return fail_with(known.error());
   int status = 0;
   for (const Operation& one : live) {
@@ -327,7 +328,7 @@ int operation_command(const AgentClient& agent, const std::string& verb,
     if (outcome)
       print(sentence_of(one.title()) + " has finished." + copy_progress(agent, one) + "\n");
     else if (verb == "cancel" && one.state != Operation::State::kFailed)
-      print(in_owners_words(sentence_of(outcome.error().message)) + ".\n");
+      print(sentence_of(outcome.error().message) + ".\n");
     else
       status = fail_with(outcome.error());
   }

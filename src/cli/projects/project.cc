@@ -16,6 +16,7 @@
 #include "io/http.h"
 #include "io/loop.h"
 #include "snapshots/definitions.h"
+#include "state/subject.h"
 
 namespace kith {
 namespace {
@@ -258,7 +259,8 @@ Result<Json> await_protected(const AgentClient& agent, const std::string& name, 
       changed_at = now;
     if (now - changed_at < patience && now - syncing_at < kObjectionLasts) continue;
     progress.end();
-    std::string message = name + " is not protected yet:";
+    const Subject subject = Subject::of_project(name, text_at(*project, "unit") == name);
+    std::string message = subject.text() + " is not protected yet:";
     for (const Json& objection : field(*project, {"objections"}))
       message += "\n  " + text_at(objection, "text");
     return fail(message + "\nkith keeps trying. Run " +

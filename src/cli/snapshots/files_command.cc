@@ -58,7 +58,8 @@ Result<RestoreRecord> open_for_listing(SnapshotCatalog& catalog, const std::stri
   if (!others) return fail(others.error());
   record.spared = *others;
   print_err("Snapshot %s of %s, from %s\n", record.snapshot.c_str(),
-            catalog.client.subject(record.project).c_str(), text_at(*snapshot, "time").c_str());
+            catalog.client.subject(record.project).text().c_str(),
+            text_at(*snapshot, "time").c_str());
   return record;
 }
 

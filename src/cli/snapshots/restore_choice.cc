@@ -16,7 +16,7 @@ namespace kith {
 
 Result<std::string> SnapshotCatalog::name_project(const std::string& project) {
   StackChoice here;
-  here.name = project;
+  here.name = typed_ = project;
   auto name = project_name(client.agent, here);
   if (!name) return name;
   if (std::string unit = unit_or_project(client.agent, *name); unit != *name)
@@ -25,6 +25,15 @@ Result<std::string> SnapshotCatalog::name_project(const std::string& project) {
 }
 
 std::string SnapshotCatalog::name_by_restore(const std::string& project) {
+  // The host's name means its last restore, if that was of all its projects.
+  const std::string unit = unit_name_of(typed_);
+  if (client.units.contains(unit) &&
+      text_at(field(state, {"restores", unit.c_str()}), "member").empty() &&
+      (project == unit || (project == typed_ && !field(state, {"restores"}).contains(project) &&
+                           project_services(client.agent, project).value_or(Json()).empty()))) {
+    client.member.clear();
+    return unit;
+  }
   if (!client.member.empty() || !project_services(client.agent, project).value_or(Json()).empty())
     return project;
   for (const Json& record : field(state, {"restores"}))
@@ -57,24 +66,26 @@ Result<std::string> SnapshotCatalog::name_by_snapshots(const std::string& projec
         (*one)["has"] = Json::array();
         for (const auto& member : field(*read, {"members"}).items())
           (*one)["has"].push_back(member.key());
+        if (snapshot_subject(*one).is_host()) client.units.insert(name);
       }
       if (std::ranges::count(strings_in(field(*one, {"has"})), project) == 0) continue;
       client.member = project;
       last_with_member_ = text_at(*one, "id");
       return name;
     }
-  return project;
+  const std::string unit = unit_name_of(typed_);
+  return project == typed_ && client.units.contains(unit) ? unit : project;
 }
 
 std::string SnapshotCatalog::near_name(const std::string& project) const {
   std::set<std::string> names;
   for (const Json& one : snapshots) {
-    names.insert(text_at(one, "project"));
+    names.insert(snapshot_subject(one).name);
     for (const std::string& name : strings_in(field(one, {"has"}))) names.insert(name);
   }
   for (const Json& one : ask_list(client.agent, "/kith/v1/projects").value_or(Json()))
     names.insert(text_at(one, "name"));
-  if (names.contains(project)) return {};
+  if (names.contains(project) || client.units.contains(project)) return {};
   const std::string near = nearest(project, {names.begin(), names.end()});
   return near.empty() ? "" : " Did you mean " + near + "?";
 }
@@ -87,6 +98,8 @@ Status SnapshotCatalog::read_state() {
   if (!answer) return fail(answer.error());
   state = std::move(*answer);
   client.reader = text_at(state, "reader");
+  for (const Json& record : field(state, {"restores"}))
+    if (field(record, {"of_host"}) == true) client.units.insert(text_at(record, "project"));
   return {};
 }
 
@@ -95,7 +108,10 @@ Status SnapshotCatalog::read_snapshots() {
                                      std::max(client.patience, AgentClient::kPatience));
   if (!body) return fail(body.error());
   snapshots = Json::parse(*body, nullptr, false);
-  return snapshots.is_array() ? Status{} : fail("the agent's list of snapshots is not a JSON list");
+  if (!snapshots.is_array()) return fail("the agent's list of snapshots is not a JSON list");
+  for (const Json& one : snapshots)
+    if (snapshot_subject(one).is_host()) client.units.insert(text_at(one, "project"));
+  return {};
 }
 
 // Another cluster may use the repository too, and have a project of that name.
@@ -105,7 +121,7 @@ Result<Json> SnapshotCatalog::choose(const std::string& project, std::string id,
   Json chosen;
   for (const Json& one : snapshots) {
     if (text_at(one, "id") == project)
-      return fail("name the project first, and then the snapshot: " + text_at(one, "project") +
+      return fail("name the project first, and then the snapshot: " + snapshot_subject(one).name +
                   " " + project);
     if (text_at(one, "project") != project) continue;
     if (!last_with_member_.empty() && last_with_member_ != text_at(one, "id")) continue;
@@ -114,19 +130,20 @@ Result<Json> SnapshotCatalog::choose(const std::string& project, std::string id,
                    : id == text_at(one, "id"))
       chosen = one;
   }
-  const std::string subject = client.subject(project);
+  const Subject subject = client.subject(project);
   const std::vector<std::string> lacks = strings_in(field(chosen, {"lacks"}));
   const bool of_others =
       !client.member.empty() && !lacks.empty() && std::ranges::count(lacks, client.member) == 0;
   if (id.empty() && !with_gaps && field(chosen, {"gaps"}) == true && !of_others)
-    return fail("the latest snapshot of " + subject +
-                " lacks something that was out of reach. `kith snapshot restore " + subject + " " +
-                text_at(chosen, "id") + "` shows what, and `kith snapshot ls` lists older ones");
+    return fail("the latest snapshot of " + subject.text() +
+                " lacks something that was out of reach. `kith snapshot restore " + subject.name +
+                " " + text_at(chosen, "id") +
+                "` shows what, and `kith snapshot ls` lists older ones");
   if (field(chosen, {"good"}) == true) return chosen;
   return fail((!chosen.is_null() ? "snapshot " + id + " is incomplete"
-               : id.empty()      ? "the repository has no good snapshot of " + subject
-                                 : "the repository has no snapshot " + id + " of " + subject) +
-              "." + near_name(subject) + " `kith snapshot ls` lists the good ones");
+               : id.empty()      ? "the repository has no good snapshot of " + subject.text()
+                            : "the repository has no snapshot " + id + " of " + subject.text()) +
+              "." + near_name(subject.name) + " `kith snapshot ls` lists the good ones");
 }
 
 Result<std::set<std::string>> SnapshotCatalog::neighbours_in(const Json& read,
@@ -155,8 +172,13 @@ Result<Json> SnapshotCatalog::locate(const RestoreRecord& record, const std::str
   return found;
 }
 
+Subject snapshot_subject(const Json& snapshot) {
+  return Subject::of_project(text_at(snapshot, "project"), !field(snapshot, {"has"}).empty());
+}
+
 RestoreRecord attempt_at(const Json& snapshot) {
   RestoreRecord out{text_at(snapshot, "project")};
+  out.of_host = snapshot_subject(snapshot).is_host();
   out.snapshot = text_at(snapshot, "id");
   out.id = out.snapshot + "-" + std::to_string(std::random_device()());
   for (const Json& part : field(snapshot, {"parts"}))

@@ -41,9 +41,12 @@ class SnapshotCatalog {
   Json snapshots;  ///< oldest first
 
  private:
+  std::string typed_;             ///< the project, unless it is that of this folder
   std::string last_with_member_;  ///< the ID of the latest snapshot with a removed project
 };
 
+/// Of an element of GET /kith/v1/snapshots.
+[[nodiscard]] Subject snapshot_subject(const Json& snapshot);
 /// With a new ID.
 [[nodiscard]] RestoreRecord attempt_at(const Json& snapshot);
 /// For the steps that take a path as the user has typed it.

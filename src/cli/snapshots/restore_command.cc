@@ -49,9 +49,10 @@ class RestoreCommand {
     else if (whole && !choice_.snapshot.empty() && choice_.path.empty())
       print("Any later snapshot still counts as the latest, until you run `kith snapshot create " +
             choice_.project + "`.\n");
-    if (!failed_.empty() && choice_.all)
-      fail_with(listed({failed_.begin(), failed_.end()}) +
-                " could not be restored. Run the command again");
+    std::vector<std::string> names(failed_.begin(), failed_.end());
+    for (std::string& name : names) name = client_.subject(name).text();
+    if (!names.empty() && choice_.all)
+      fail_with(listed(names) + " could not be restored. Run the command again");
     return whole ? 0 : 1;
   }
 
@@ -270,12 +271,14 @@ class RestoreCommand {
       if (stored.erase(name) == 0)
         print_err("warning: %s has no good snapshot, and is not restored\n", name.c_str());
       else if (!services->empty() && !unfinished(name))
-        print(name + " has services here, and stays as it is. Name it to restore it.\n");
+        print(client_.subject(name).text() +
+              " has services here, and stays as it is. Name it to restore it.\n");
       else
         out.push_back(name);
     }
     for (const std::string& name : stored)
-      print(name + " was gone by the newest snapshot. Name it to restore it.\n");
+      print(client_.subject(name).text() +
+            " was gone by the newest snapshot. Name it to restore it.\n");
     return out;
   }
 
@@ -311,11 +314,11 @@ class RestoreCommand {
   [[nodiscard]] Result<RestoreRecord> undo_of(const RestoreRecord& latest) const {
     if (unfinished(latest.project) && !latest.undoes.empty()) return latest;
     if (latest.holds())
-      return fail("the restore of " + latest.subject() + " is unfinished. Run `" +
+      return fail("the restore of " + latest.subject().text() + " is unfinished. Run `" +
                   latest.command() + "` first, or add --abandon to that");
     if (part_host(latest).empty())
-      return fail(client_.subject(latest.project) + " has no restore to undo." +
-                  catalog_.near_name(client_.subject(latest.project)));
+      return fail(client_.subject(latest.project).text() + " has no restore to undo." +
+                  catalog_.near_name(client_.subject(latest.project).name));
     const auto answer = client_.step("last", part_host(latest), latest);
     if (!answer)
       if (const auto node = ask_json(agent_, "/nodes/" + part_host(latest));
@@ -340,7 +343,8 @@ class RestoreCommand {
                                .kept = last->kept,
                                .path = last->path,
                                .undoes = last->undoes,
-                               .member = last->member};
+                               .member = last->member,
+                               .of_host = last->of_host};
     const auto read = client_.step("read", part_host(wanted), wanted);
     if (!read) return fail(read.error());
     const auto others = client_.member == last->member
@@ -348,8 +352,9 @@ class RestoreCommand {
                             : catalog_.neighbours_in(*read, last->snapshot);
     if (!others) return fail(others.error());
     if (!others->empty() && others->size() == field(*read, {"items"}).size())
-      return fail("the last restore on " + project + " was not of " + client_.member +
-                  ". `kith snapshot restore " + last->subject() + " --undo` undoes it");
+      return fail("the last restore on " + Subject::of_unit(project).text() + " was not of " +
+                  client_.member + ". `kith snapshot restore " + last->subject().name +
+                  " --undo` undoes it");
     client_.member = last->member;
     client_.reader = part_host(wanted);
     return add_restore(wanted, rfc3339(last->written));

@@ -61,7 +61,7 @@ Status restore_into(const RestoreClient& client, const RestoreRecord& record,
   if (const std::string losses = text_at(*done, "losses"); !losses.empty())
     return fail(losses + ". " + *path + " has the other files");
   const std::string subject =
-      "snapshot " + record.snapshot + " of " + record.project + ", from " + taken + ".";
+      "snapshot " + record.snapshot + " of " + record.subject().text() + ", from " + taken + ".";
   print(*path + " has " +
         (record.path.empty() ? subject + " It includes the project's secrets.\n"
                              : record.path + " of " + subject + "\n"));

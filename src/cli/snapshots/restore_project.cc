@@ -23,16 +23,21 @@ constexpr Duration kRestoreReport = std::chrono::seconds(4);
 void print_added_services(const Json& places, const std::vector<std::string>& restored) {
   for (const Json& place : field(places, {"services"}))
     if (const std::string name = text_at(place, "name"); std::ranges::count(restored, name) == 0)
-      print("- service " + name +
+      print("- " + Subject::of(name).with_kind() +
             (field(place, {"anonymous"}).empty()
                  ? "\n"
                  : " is taken down, and keeps its anonymous volumes\n"));
 }
 
+/// Its name in /kith/v1/projects or /kith/v1/hosts.
+const std::string& restored_name(const RestoreRecord& record) {
+  return record.member.empty() ? record.project : record.member;
+}
+
 /// Of a protected host. One that is left or held does not count, unless the restore has it.
 std::set<std::string> restored_projects(const RestoreClient& client, const RestoreRecord& record) {
   std::set<std::string> out = record.stops;
-  out.insert(record.subject());
+  out.insert(restored_name(record));
   if (!record.member.empty()) return out;
   for (const Json& one : ask_list(client.agent, "/kith/v1/projects").value_or(Json()))
     if (const std::string fate = text_at(one, "fate"); fate != "left" && fate != "held")
@@ -44,7 +49,7 @@ std::set<std::string> restored_projects(const RestoreClient& client, const Resto
 
 /// The agent has waited for the standby, but asks no host for its networks and ports.
 bool report_protection(const RestoreClient& client, const RestoreRecord& record) {
-  const Json state = project_state(client.agent, record.subject()).value_or(Json());
+  const Json state = project_state(client.agent, restored_name(record)).value_or(Json());
   if (!text_at(state, "behind").empty()) return true;
   if (!text_at(state, "unit").empty())
     if (const Status up = await_containers(client.agent, record.project,
@@ -54,7 +59,7 @@ bool report_protection(const RestoreClient& client, const RestoreRecord& record)
   if (field(state, {"standbys"}).empty()) return true;
   // An unhealthy container may have been so before, and its protection does not suffer.
   const auto ready = await_protected(
-      client.agent, record.subject(), client.patience,
+      client.agent, restored_name(record), client.patience,
       record.member.empty() ? stranded_codes() : std::set<std::string>{"container_failing"});
   if (!ready) return fail_with(ready.error()), false;
   if (field(*ready, {"objections"}).empty()) print(text_at(*ready, "summary") + "\n");
@@ -69,9 +74,10 @@ bool report_services(const RestoreClient& client, const Operation& ended) {
   for (const Json& service : ask_health(client.agent, false).value_or(Json::array()))
     if (const std::string name = text_at(service, "name");
         has_problem(service) && std::ranges::count(ended.services, name) != 0) {
-      fail_with(name + " is " + text_at(service, "state") + " now. `kith service ps " + name +
-                "` shows why, and `kith snapshot restore " + ended.restore.record.subject() +
-                " --undo` reverses the restore");
+      const Subject subject = Subject::of(name);
+      fail_with(subject.text() + " is " + text_at(service, "state") + " now. " +
+                subject.tasks_command() + " shows why, and `kith snapshot restore " +
+                ended.restore.record.subject().name + " --undo` reverses the restore");
       up = false;
     }
   return up;
@@ -117,8 +123,8 @@ Result<Operation> plan_restore_of(const RestoreClient& client, RestoreRecord lat
   // The record of a restore is all that keeps single projects of a host stopped.
   if (latest.holds() && ((latest.path != wanted.path && !whole) ||
                          (!latest.stops.empty() && latest.member != wanted.member)))
-    return fail("the restore of " + latest.subject() + " is unfinished. Run `" + latest.command() +
-                "` first, or add --abandon to that");
+    return fail("the restore of " + latest.subject().text() + " is unfinished. Run `" +
+                latest.command() + "` first, or add --abandon to that");
   const std::string subject = wanted.undoes.empty() ? "snapshot " + wanted.snapshot + " of " + taken
                                                     : "what it had before the restore of " + taken;
   const auto read = client.step("read", client.reader, wanted);
@@ -135,7 +141,7 @@ Result<Operation> plan_restore_of(const RestoreClient& client, RestoreRecord lat
   order.record = latest;
   // It has run on the restored data since, so that must not be replaced again.
   if (latest.phase == kStarting && latest.continues_as(planned)) {
-    print(latest.subject() + " was started on " + subject +
+    print(latest.subject().text() + " was started on " + subject +
           ". Only the final checks are left, and no data is replaced again. To restore it anew, "
           "run the command with --abandon first.\n");
     return out;
@@ -155,8 +161,8 @@ Result<Operation> plan_restore_of(const RestoreClient& client, RestoreRecord lat
       ask_places(client.agent, out.project, promote.empty() ? client.reader : promote);
   if (!places) return fail(places.error());
   const bool continues = latest.phase != kStarting && latest.continues_as(*placed);
-  print((whole ? "" : "One path of ") + client.subject(out.project) + " goes back to " + subject +
-        (continues ? ", as an earlier command has begun:\n" : ":\n"));
+  print((whole ? "" : "One path of ") + client.subject(out.project).text() + " goes back to " +
+        subject + (continues ? ", as an earlier command has begun:\n" : ":\n"));
   if (whole) print_added_services(*places, out.services);
   for (const std::string& line : strings_in(field(*answer, {"lines"}))) print(line + "\n");
   if (continues) {
@@ -189,7 +195,8 @@ void pull_private_images(const RestoreClient& client, const RestoreRecord& recor
 
 bool report_restore(const RestoreClient& client, const Operation& ended) {
   const RestoreRecord& record = ended.restore.record;
-  const std::string project = client.subject(ended.project);
+  const Subject named = client.subject(ended.project);
+  const std::string project = named.text();
   const Status outcome = outcome_of(ended);
   if (outcome) {
     const bool covered = report_protection(client, record) && report_services(client, ended);
@@ -218,7 +225,7 @@ bool report_restore(const RestoreClient& client, const Operation& ended) {
     print_err(
         "kith: %s is in place, but %s has not passed its checks. `kith snapshot restore %s "
         "--abandon` ends the restore, and changes no data\n",
-        record.path.c_str(), project.c_str(), project.c_str());
+        record.path.c_str(), project.c_str(), named.name.c_str());
   else if (record.phase == RestoreRecord::Phase::kStarting)
     print_err(
         "kith: %s has the snapshot's data and images, but has not passed its checks. For the next "
@@ -257,9 +264,9 @@ Status abandon_restore(const RestoreClient& client, const std::string& project) 
       return ended;
     intact = ending.restore.intact;
   } else if (!cancelled) {
-    return fail("no restore of " + client.subject(project) + " is unfinished");
+    return fail("no restore of " + client.subject(project).text() + " is unfinished");
   }
-  const std::string& subject = latest.subject();
+  const std::string subject = latest.subject().text();
   print(intact ? subject + " is as it was before the restore.\n"
         : latest.holds() && !latest.stops.empty()
             ? subject +

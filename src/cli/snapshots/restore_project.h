@@ -1,5 +1,6 @@
 #pragma once
 
+#include <set>
 #include <string>
 
 #include "base/json.h"
@@ -12,13 +13,15 @@ namespace kith {
 struct RestoreClient {
   const AgentClient& agent;
   Duration patience;
-  std::string reader = {};  ///< the ID of a host that can run restic
-  bool quiet = false;       ///< it prints no progress
-  std::string member = {};  ///< the one project of a unit that is meant
+  std::string reader = {};           ///< the ID of a host that can run restic
+  bool quiet = false;                ///< it prints no progress
+  std::string member = {};           ///< the one project of a unit that is meant
+  std::set<std::string> units = {};  ///< the protected hosts that have snapshots or restores
 
   /// What the user has named.
-  [[nodiscard]] std::string subject(const std::string& project) const {
-    return member.empty() ? project : member;
+  [[nodiscard]] Subject subject(const std::string& project) const {
+    return Subject::of_project(member.empty() ? project : member,
+                               member.empty() && units.contains(project));
   }
   /// Repeats a step of snapshots/restic/restore_steps.h until it is done. `host` empty: this one.
   [[nodiscard]] Result<Json> step(const std::string& name, const std::string& host,

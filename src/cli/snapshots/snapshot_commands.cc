@@ -7,6 +7,7 @@
 #include "base/listed.h"
 #include "base/size_text.h"
 #include "cli/projects/host_commands.h"
+#include "cli/projects/project.h"
 #include "cli/report.h"
 #include "cli/snapshots/recovery_file.h"
 #include "cli/snapshots/restore_choice.h"
@@ -96,7 +97,7 @@ Result<Json> posted_snapshot_setting(const AgentClient& agent, SnapshotSetup& se
   return out;
 }
 
-void print_snapshot_setting(const Json& setting) {
+void print_snapshot_setting(const AgentClient& agent, const Json& setting) {
   for (const std::string& note : texts_at(setting, "notes")) print(note + ".\n");
   print("Repository: " + text_at(setting, "repository") +
         "\nImage:      " + text_at(setting, "image") + "\nSchedule:   " + text_at(setting, "at") +
@@ -117,8 +118,9 @@ void print_snapshot_setting(const Json& setting) {
   Table table({"PROJECT", "LAST GOOD (UTC)", "NEXT (UTC)"});
   std::string remarks;
   for (const Json& project : field(setting, {"projects"})) {
-    const std::string name = text_at(project, "name");
-    table.add({name, snapshot_time(project, "last"), snapshot_time(project, "next")});
+    const Subject subject = project_subject(agent, text_at(project, "name"));
+    const std::string name = subject.text();
+    table.add({subject.name, snapshot_time(project, "last"), snapshot_time(project, "next")});
     if (const std::string error = text_at(project, "error"); !error.empty())
       remarks += "The last snapshot of " + name + " has failed: " + error + "\n";
     for (const std::string& what : texts_at(project, "left_out"))
@@ -135,7 +137,8 @@ void explain_no_snapshot(const AgentClient& agent, const std::string& project) {
   const std::string unit = catalog.name_by_snapshots(project, {}).value_or(project);
   print(unit == project
             ? "There is no snapshot of " + project + "." + catalog.near_name(project) + "\n"
-            : project + " is in snapshots that `kith snapshot ls " + unit + "` lists.\n",
+            : project + " is in snapshots that `kith snapshot ls " + Subject::of_unit(unit).name +
+                  "` lists.\n",
         stderr);
 }
 
@@ -156,7 +159,7 @@ int set_up_snapshots(const AgentClient& agent, const SnapshotSetup& options) {
     return fail_with(
         "the agent has ignored --exclude, --option and --limit-upload, which need kith 0.4.0 or "
         "later on every host. `kith node ls` shows the versions");
-  if (setup.recovery_file != "-") print_snapshot_setting(*setting);
+  if (setup.recovery_file != "-") print_snapshot_setting(agent, *setting);
   // A restore has its file already.
   const Status kept = !setup.recovery_file.empty() ? write_recovery_file(agent, setup.recovery_file)
                       : posted->empty() || options.existing ? Status{}
@@ -171,7 +174,7 @@ int switch_snapshots(const AgentClient& agent, const std::string& word) {
   word == "off" ? print(
                       "Snapshots are off, and the cluster has forgotten the password. The "
                       "repository is unchanged.\n")
-                : print_snapshot_setting(*setting);
+                : print_snapshot_setting(agent, *setting);
   return 0;
 }
 
@@ -179,6 +182,7 @@ Result<std::string> take_snapshot(const AgentClient& agent, const std::string& p
                                   const std::string& kind) {
   using enum SnapshotNews::State;
   const bool terminal = isatty(STDOUT_FILENO) != 0;
+  const std::string subject = project_subject(agent, project).text();
   SnapshotNews last;
   bool repeated = false;
   const Status followed = agent.follow(
@@ -187,21 +191,21 @@ Result<std::string> take_snapshot(const AgentClient& agent, const std::string& p
         const SnapshotNews before = std::exchange(last, SnapshotNews::read(line));
         repeated = repeated || last.again;
         if (!last.ends() && !last.error.empty() && last.error != before.error)
-          print(project + (last.again ? " begins again: " : " waits: ") + last.error + ".\n");
+          print(subject + (last.again ? " begins again: " : " waits: ") + last.error + ".\n");
         if (terminal) {
           const std::string read = last.total == 0
                                        ? "preparing"
                                        : size_text(last.bytes) + " of " + size_text(last.total);
-          print_out("%-70s", last.state == kRunning ? (project + ": " + read).c_str() : "");
+          print_out("%-70s", last.state == kRunning ? (subject + ": " + read).c_str() : "");
           rewind_line();
         }
         (void)std::fflush(stdout);
       },
       "POST");
   if (last.state != kGood)
-    return fail("no snapshot of " + project +
+    return fail("no snapshot of " + subject +
                 " was taken: " + (followed ? last.error : followed.error().message));
-  print("Snapshot " + last.id + " of " + project + " holds " + size_text(last.total) + "; " +
+  print("Snapshot " + last.id + " of " + subject + " holds " + size_text(last.total) + "; " +
         size_text(last.uploaded) + " uploaded" + (repeated ? " in the last attempt.\n" : ".\n"));
   for (const std::string& what : last.left_out) print("Left out: " + what + "\n");
   if (last.gaps)
@@ -218,16 +222,25 @@ int create_snapshots(const AgentClient& agent, std::vector<std::string> projects
   }
   int status = 0;
   for (const std::string& project : projects)
-    if (const auto id = take_snapshot(agent, unit_or_project(agent, project), "manual"); !id)
+    if (const auto id =
+            take_snapshot(agent, unit_or_project(agent, project_meant(agent, project)), "manual");
+        !id)
       status = fail_with(id.error());
   return status;
 }
 
 int show_snapshots(const AgentClient& agent, const std::string& project, bool all, Format format) {
-  const auto list = ask_snapshots(
-      agent, "GET",
-      "/kith/v1/snapshots?project=" + percent_encode(unit_or_project(agent, project)) +
-          (all ? "&all=1" : ""));
+  const auto ask = [&](const std::string& name) {
+    return ask_snapshots(
+        agent, "GET", "/kith/v1/snapshots?project=" + percent_encode(name) + (all ? "&all=1" : ""));
+  };
+  auto list = ask(unit_or_project(agent, project));
+  // The name of a protected host, which this cluster may no longer have.
+  if (list && list->empty() && !project.empty() &&
+      project_services(agent, project).value_or(Json()).empty())
+    if (auto of_host = ask(unit_name_of(project));
+        of_host && !of_host->empty() && snapshot_subject(of_host->back()).is_host())
+      list = std::move(of_host);
   if (!list) return fail_with(list.error());
   if (format == Format::kJson) return report_json(*list);
   Table table({"ID", "PROJECT", "TIME (UTC)", "KIND", "SIZE", "HOSTS", "NOTE"});
@@ -238,7 +251,7 @@ int show_snapshots(const AgentClient& agent, const std::string& project, bool al
     if (field(one, {"good"}) != true) notes.emplace_back("incomplete");
     if (field(one, {"gaps"}) == true) notes.emplace_back("with gaps");
     if (field(one, {"own"}) != true) notes.emplace_back("from another cluster");
-    table.add({text_at(one, "id"), text_at(one, "project"), snapshot_time(one, "time"),
+    table.add({text_at(one, "id"), snapshot_subject(one).name, snapshot_time(one, "time"),
                text_at(one, "kind"), size_text(count_at(one, "bytes")), listed(hosts),
                listed(notes)});
   }

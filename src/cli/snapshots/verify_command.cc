@@ -44,7 +44,8 @@ Status verify_one(const SnapshotCatalog& catalog, const std::string& project, co
   const auto snapshot = catalog.choose(project, id, true);
   if (!snapshot) return fail(snapshot.error());
   const RestoreRecord record = attempt_at(*snapshot);
-  const std::string subject = record.snapshot + " of " + project;
+  const std::string whole = record.subject().text();
+  const std::string subject = record.snapshot + " of " + whole;
   const auto read = catalog.client.step("verify", catalog.client.reader, record,
                                         "&budget=" + std::to_string(budget));
   if (!read)
@@ -57,7 +58,7 @@ Status verify_one(const SnapshotCatalog& catalog, const std::string& project, co
   if (field(*snapshot, {"gaps"}) == true)
     return fail("snapshot " + subject + " lacks something that was out of reach");
   if (id.empty() && field(*read, {"damaged"}) == true)
-    return fail("this has not ruled out the damage that was seen in " + project +
+    return fail("this has not ruled out the damage that was seen in " + whole +
                 ". Add --budget all");
   return {};
 }

@@ -91,7 +91,7 @@ std::optional<FailoverRecord> failover_record(const Context& ctx, const CopySet&
 
 /// For a primary whose data is not in its place.
 std::string start_choices(const Context& ctx, const CopySet& set) {
-  const std::string move = "`kith move --no-copy " + set.name() + " ";
+  const std::string move = "`kith move --no-copy " + set.subject().name + " ";
   std::string out = ". " + move + ctx.setup.name + "` starts on what is there now";
   std::string others;
   for (const auto& [node, doc] : ctx.catalog.copies()) {
@@ -112,10 +112,10 @@ void CopyController::handle(const CopierFacts& facts) {
   if (facts.up && !facts_.up) orders_.reset();
   for (const KeptCopy& kept : facts.kept)
     if (facts_.up && std::ranges::count(facts_.kept, kept.id, &KeptCopy::id) == 0)
-      ctx_.events.note(
-          "cluster", "kept", kept.id, kept.item.name,
-          ctx_.setup.name + " has set a copy of " + kept.item.text() + " aside as " + kept.name(),
-          ctx_.now);
+      ctx_.events.note("cluster", "kept", kept.id, kept.item.name,
+                       ctx_.setup.name + " has set a copy of " + kept.item.text() + " aside" +
+                           (is_definition(kept.item) ? "" : " as " + kept.name()),
+                       ctx_.now);
   Copies unplaced;
   for (const auto& [name, part] : parts_)
     for (const StorageItem& item : part.installing)
@@ -682,7 +682,7 @@ void CopyController::promote(const CopySet& set, Part& part, CopyJob job) {
   if (at_risk > Duration{}) about["at_risk"] = span_text(*at_risk);
   const auto lag = source.none() && !reported ? facts_of(set, part).lag : std::nullopt;
   const std::string text =
-      ctx_.setup.name + " has the primary copy of " + set.name() + " now" +
+      ctx_.setup.name + " has the primary copy of " + set.subject().text() + " now" +
       (lag ? "; changes of the last " + span_text(*lag) + " on the old primary may be missing"
            : "");
   run(set, part, std::move(job),

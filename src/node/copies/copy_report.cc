@@ -62,8 +62,8 @@ std::string way_out(const Context& ctx, const CopySet& set) {
     if (set.fails_over() && state != StandbyState::kStale && state != StandbyState::kCopying)
       return (set.record.standbys.size() > 1 ? "A standby" : name) + " takes over after " +
              span_text(Fitness::kPatience);
-    return "After " + span_text(Fitness::kPatience) + ", `kith move " + set.name() + " " + name +
-           "` starts it on the copy there, without the writes since that was made. To keep "
+    return "After " + span_text(Fitness::kPatience) + ", " + set.subject().move_command(name) +
+           " starts it on the copy there, without the writes since that was made. To keep "
            "those writes, repair " +
            ctx.catalog.name_of(set.owner()) + " instead";
   }
@@ -93,9 +93,9 @@ std::set<std::string> projects_of(const Context& ctx, const CopySet& set) {
 
 void report_set(const Context& ctx, const CopySet& set, const CopierFacts& facts,
                 const std::vector<CopyLag>& lags, StatusReport& report) {
-  const auto warn = [&](const Reason& reason) {
-    report.warn("data of " + set.name() + ": ", reason);
-  };
+  const Subject subject = set.subject();
+  const std::string about = "data of " + subject.text() + ": ";
+  const auto warn = [&](const Reason& reason) { report.warn(about, reason); };
   if (set.fault) warn(set.fault);
   if (!set.alone.none()) warn({ReasonCode::kRunsAlone, set.slot(), ctx.catalog.name_of(set.alone)});
   for (const auto& [node, doc] : ctx.catalog.copies())
@@ -107,8 +107,7 @@ void report_set(const Context& ctx, const CopySet& set, const CopierFacts& facts
       if (const auto trouble = doc->troubles.find(part.items.front().name);
           trouble != doc->troubles.end() && !ctx.work.hidden(node) && !part.projects.empty()) {
         const Reason reason{ReasonCode::kCopierTrouble, {}, doc->name, {trouble->second}};
-        report.warn(kProjectCopyWarning, set.name(), "data of " + set.name() + ": " + reason.text(),
-                    doc->name);
+        report.warn(kProjectCopyWarning, set.name(), about + reason.text(), doc->name);
       }
   if (set.items.empty()) return;
   for (const auto& [node, doc] : ctx.catalog.copies())
@@ -116,7 +115,7 @@ void report_set(const Context& ctx, const CopySet& set, const CopierFacts& facts
       if (set.record.standbys.contains(node) && std::ranges::binary_search(set.items, data.item))
         report.warn(
             "data_ignored", data.item.name,
-            ignored_data_text(data, doc->name, projects_of(ctx, set), set.name(), ctx.now.wall),
+            ignored_data_text(data, doc->name, projects_of(ctx, set), subject, ctx.now.wall),
             doc->name);
   if (const auto unfit = set.unfit.find(set.owner()); unfit != set.unfit.end())
     warn({ReasonCode::kPrimaryUnfit,
@@ -127,7 +126,8 @@ void report_set(const Context& ctx, const CopySet& set, const CopierFacts& facts
     if (node != set.owner() && !set.record.standbys.contains(node)) {
       const std::string host = ctx.catalog.name_of(node);
       report.warn("host_unfit", host,
-                  host + " can no longer hold a copy of " + set.name() + ": " + unfit.cause, host);
+                  host + " can no longer hold a copy of " + subject.text() + ": " + unfit.cause,
+                  host);
     }
   CopySetEntry entry{set.name(), set.policy.count,
                      set.primary.none() || ctx.work.hidden(set.primary) ? 0U : 1U};
@@ -214,10 +214,10 @@ void report_projects(const Context& ctx, const CopySet& set, const CopierFacts& 
     // With fates, that is an objection of the project that it concerns.
     if (set.has_fates() || ctx.work.hidden(node)) continue;
     if (const CopyStanding whole = witness.standing(set.items); whole.room_warning() != nullptr)
-      report.warn(
-          whole.room_warning(), set.name(),
-          "the copy of " + set.name() + " on " + there + " is behind. " + whole.backlog.text(),
-          there);
+      report.warn(whole.room_warning(), set.name(),
+                  "the copy of " + set.subject().text() + " on " + there + " is behind. " +
+                      whole.backlog.text(),
+                  there);
   }
 }
 

@@ -125,7 +125,7 @@ std::string DurabilityController::explain(const ServiceDoc& service, bool waits)
 void DurabilityController::report(StatusReport& report) const {
   for (const CopySet& set : ctx_.work.storage().copy_sets) {
     if (set.items.empty()) continue;
-    const std::string subject = "data of " + set.name() + ": ";
+    const std::string subject = "data of " + set.subject().text() + ": ";
     if (const Reason reason = objection(&set)) report.warn(subject, reason);
     for (const NodeView& node : ctx_.work.nodes()) {
       const NodeInfo* info = ctx_.catalog.info(node.id);

@@ -48,10 +48,11 @@ bool FailoverReport::finish(Context& ctx, const CopySet& set, const LocalTasks& 
   const auto after = [&](Instant at) { return std::to_string(whole_ms(at - began_.mono)); };
   const std::string left = left_projects_text(set);
   const std::string text =
-      set.name() + (set.members.size() > 1 ? " and its group" : "") + " failed over from " + from_ +
-      " to " + ctx.setup.name + (well ? " in " : ", but did not become healthy in ") +
-      tenths_text(now - began_.mono) + ". The data is from " + tenths_text(at_risk_) + " before " +
-      from_ + " was lost, and later writes may be missing" + (left.empty() ? "" : ". " + left);
+      set.subject().text() + (set.members.size() > 1 ? " and its group" : "") +
+      " failed over from " + from_ + " to " + ctx.setup.name +
+      (well ? " in " : ", but did not become healthy in ") + tenths_text(now - began_.mono) +
+      ". The data is from " + tenths_text(at_risk_) + " before " + from_ +
+      " was lost, and later writes may be missing" + (left.empty() ? "" : ". " + left);
   ctx.events.note("cluster", "failover", {}, set.name(), text, ctx.now,
                   {{"from", from_},
                    {"node", ctx.setup.name},

@@ -8,7 +8,7 @@
 namespace kith {
 
 std::string ignored_data_text(const IgnoredData& data, const std::string& host,
-                              const std::set<std::string>& projects, const std::string& set,
+                              const std::set<std::string>& projects, const Subject& set,
                               WallTime now) {
   const auto extent = [&](const IgnoredData::Extent& one) {
     const std::chrono::milliseconds age(std::max<int64_t>(0, now.ms - one.written.ms));
@@ -28,12 +28,13 @@ std::string ignored_data_text(const IgnoredData& data, const std::string& host,
     return out;
   };
   // The move comes first, so that the set's other items lose no write.
-  const std::string use =
-      projects.empty()
-          ? "run that and `kith move " + set + " " + host +
-                "`, stop its services, and start them again after `" + swap + "`"
-          : "run `" + clear + " && kith move --stack " + *projects.begin() + " " + host +
-                for_each("stop") + " && " + swap + for_each("start") + "` there";
+  const std::string use = projects.empty() || set.is_host()
+                              ? "run that and " + set.move_command(host) + ", stop its " +
+                                    (set.is_host() ? "containers" : "services") +
+                                    ", and start them again after `" + swap + "`"
+                              : "run `" + clear + " && kith move --stack " + *projects.begin() +
+                                    " " + host + for_each("stop") + " && " + swap +
+                                    for_each("start") + "` there";
   return host + " is a standby, so kith does not use the files in " + data.path + " there (" +
          extent(data.found) + "). A failover sets them aside and starts on kith's copy (" +
          extent(data.copy) + "). To go on with kith's copy, run `" + clear + "` on " + host +

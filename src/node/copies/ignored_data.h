@@ -4,6 +4,7 @@
 #include <string>
 
 #include "state/lineage.h"
+#include "state/subject.h"
 
 namespace kith {
 
@@ -11,6 +12,6 @@ namespace kith {
 /// each choice. `projects` is empty if a service of the set belongs to none.
 [[nodiscard]] std::string ignored_data_text(const IgnoredData& data, const std::string& host,
                                             const std::set<std::string>& projects,
-                                            const std::string& set, WallTime now);
+                                            const Subject& set, WallTime now);
 
 }  // namespace kith

@@ -109,7 +109,7 @@ void TwoHosts::report(StatusReport& report) const {
   for (const CopySet& set : ctx_.work.storage().copy_sets)
     if (concerns(set) && set.heir == ctx_.self())
       report.warn_here("failover_held", set.name(),
-                       set.name() + " fails over only after " +
+                       set.subject().text() + " fails over only after " +
                            span_text(std::max(kLongestHold, set.policy.delay)) + ", because " +
                            peer +
                            " answers on the LAN and may still run it. Start the agent there, "

@@ -105,7 +105,7 @@ Status give_voters(ServiceDoc& doc, const ServiceDoc* before, const Drafting& ho
 Status note_storage(ServiceDoc& doc, const ServiceDoc* before, const NodeId& self) {
   const StorageNeeds needs = storage_needs(doc);
   if (needs.items.size() >= kMaxStorageNeeds)
-    return fail(ErrorCode::kInvalid, "service " + doc.name + " has " +
+    return fail(ErrorCode::kInvalid, Subject::of(doc.name).with_kind() + " has " +
                                          std::to_string(kMaxStorageNeeds) +
                                          " or more volumes, bind sources and devices, counting "
                                          "each replica's own; use fewer replicas or mounts");

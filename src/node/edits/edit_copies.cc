@@ -32,7 +32,7 @@ Result<std::optional<Drafted>> draft_transfer(const MoveSlot& edit, const Catalo
                   "--bind " + name +
                       (edit.no_copy
                            ? " contradicts --no-copy"
-                           : ": " + edit.slot.text() +
+                           : ": " + Subject::of(edit.slot).text() +
                                  " binds no such folder or file, or it is a system "
                                  "folder such as / or /etc. Name a bind mount's source or target"));
   }
@@ -42,7 +42,8 @@ Result<std::optional<Drafted>> draft_transfer(const MoveSlot& edit, const Catalo
   const bool by_kith = edit.for_link || edit.for_wish;
   if (by_kith && (!*transfer || (*transfer)->mode != TransferDoc::Mode::kCarry || set == nullptr ||
                   set->transfer))
-    return fail(ErrorCode::kConflict, edit.slot.text() + " cannot move with all its writes now");
+    return fail(ErrorCode::kConflict,
+                Subject::of(edit.slot).text() + " cannot move with all its writes now");
   if (!*transfer) return std::nullopt;
   (*transfer)->for_link = edit.for_link;
   (*transfer)->for_wish = edit.for_wish;
@@ -51,7 +52,8 @@ Result<std::optional<Drafted>> draft_transfer(const MoveSlot& edit, const Catalo
     if (const NodeInfo* info = catalog.info(node);
         info != nullptr && std::ranges::count(info->capabilities.features, kCopiesFeature) == 0)
       return fail(ErrorCode::kInvalid,
-                  "the data of " + edit.slot.text() + " cannot be copied while " + info->name +
+                  "the data of " + Subject::of(edit.slot).text() + " cannot be copied while " +
+                      info->name +
                       " runs an older kith. Upgrade it, or add --no-copy to start on whatever " +
                       catalog.name_of(edit.to) + " has, or empty if it has nothing");
   const std::string body = to_json(**transfer);
@@ -87,7 +89,7 @@ Result<Drafted> draft_end(const EndTransfer& edit, const Catalog& catalog) {
   const auto at = catalog.transfers().find(transfer_key(edit.slot));
   if (at == catalog.transfers().end() || at->second->decisions != edit.decisions)
     return fail(ErrorCode::kConflict,
-                "another move of " + edit.slot.text() + " has replaced this one");
+                "another move of " + Subject::of(edit.slot).text() + " has replaced this one");
   TransferDoc doc = *at->second;
   doc.refused = edit.refused;
   return Drafted{

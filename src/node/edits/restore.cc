@@ -83,6 +83,8 @@ class Plan {
   RestoreStep begin(const Backup::Entry& entry) const {
     std::string name = entry.key;
     std::ranges::replace(name, '/', ' ');
+    if (const std::string prefix = service_key({}); entry.key.starts_with(prefix))
+      name = Subject::of(entry.key.substr(prefix.size())).with_kind();
     return {What::kCreate, entry.key, std::move(name), entry.body, {}};
   }
 
@@ -123,9 +125,10 @@ class Plan {
       if (!wants(doc, slot) || catalog_.roster().contains(home)) continue;
       const auto name = names_.find(home);
       const std::string host = name == names_.end() ? home.docker_id() : name->second;
-      note = "the data of " + slot.text() + " is on " + host +
-             ", which is not in the cluster. Run `kith move " + slot.text() + " " + host +
-             "` once it has joined";
+      const Subject subject = Subject::of(slot);
+      note = "the data of " + subject.text() + " is on " + host +
+             ", which is not in the cluster. Run " + subject.move_command(host) +
+             " once it has joined";
       return;  // `kith explain` tells of the others
     }
   }
@@ -178,7 +181,7 @@ class Plan {
     doc.voters = needs_lease(doc) ? host_.voters : 0;
     if (needs_lease(doc) && doc.voters == 0)
       return fail(ErrorCode::kInvalid,
-                  "service " + doc.name + " cannot be restored: " + host_.no_voters);
+                  Subject::of(doc.name).with_kind() + " cannot be restored: " + host_.no_voters);
     for (const auto& [slot, home] : std::exchange(doc.homes, {})) send_slot(doc, slot, home);
     settle_homes(doc, catalog_, work_, nullptr);
     return doc;

@@ -67,7 +67,8 @@ std::string cannot_freeze(const Context& ctx, const CopySet& set, const VoterLis
   for (const NodeId& voter : voters.voters)
     if (const NodeInfo* info = ctx.catalog.info(voter);
         info != nullptr && std::ranges::count(info->capabilities.features, kShortLeaseFeature) == 0)
-      return "the voter " + info->name + " runs kith " + info->version + "; upgrade it";
+      return (set.subject().is_host() ? "" : "the voter ") + info->name + " runs kith " +
+             info->version + "; upgrade it";
   for (const SlotKey& member : set.members)
     if (const ServiceDoc* service = leased_service(ctx, member.service))
       if (std::string why = escapes_freeze(ctx, *service); !why.empty()) return why;
@@ -139,7 +140,8 @@ LeaseChoice choose_lease(const Context& ctx, const CopySet& set, const VoterList
     at_least(kLeaseTime, "it is copied only every " + span_text(set.policy.interval));
   if (!labelled && std::ranges::any_of(set.record.standbys, lags))
     at_least(kLeaseTime, "its standby lags");
-  at_least(shortest_lease(round_trip_to(ctx, voters)), "its voters are slow to reach");
+  at_least(shortest_lease(round_trip_to(ctx, voters)),
+           set.subject().voters() + " are slow to reach");
   const Duration stall = facts.stalls.usual(ctx.now.mono);
   at_least(as_lease(4 * stall), "this host has often stalled in the last hour, for up to " +
                                     span_text(stall) + "; check its load and its swap");

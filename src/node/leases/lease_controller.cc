@@ -148,13 +148,14 @@ Instant LeaseController::remembers_since() const {
 /// For people; `waits`: no copy runs.
 std::string LeaseController::explain(const ServiceDoc& service, bool waits) const {
   if (!needs_lease(service) || service.policy_change != 0) return {};
+  const std::string voters = Subject::of(service.name).voters();
   const auto at = leases_.find(service.voters);
-  if (at == leases_.end()) return "waits for its lease: its voters are not known here yet";
+  if (at == leases_.end()) return "waits for its lease: " + voters + " are not known here yet";
   const VoterList& list = at->second.list();
   const std::string names = names_of(ctx_, list);
   const CopySet* set = ctx_.work.storage().copy_set_of({service.name, 1, {}});
   if (set != nullptr && !set->alone.none())
-    return waits ? "" : "it was started alone, and needs no lease until its voters are back";
+    return waits ? "" : "it was started alone, and needs no lease until " + voters + " are back";
   if (!can_vote(ctx_, list)) {
     std::string way_out = set == nullptr ? "" : alone_advice(ctx_, *set);
     if (way_out.empty())
@@ -162,14 +163,14 @@ std::string LeaseController::explain(const ServiceDoc& service, bool waits) cons
           ". If they are gone for good, remove them with `kith node rm`, then recreate the "
           "service. " +
           std::string(kRemovalDeletes);
-    return "needs a lease from " + std::to_string(list.majority()) + " of its voters (" + names +
-           "), and fewer are reachable" + way_out;
+    return "needs a lease from " + std::to_string(list.majority()) + " of " + voters + " (" +
+           names + "), and fewer are reachable" + way_out;
   }
   if (waits && is_scheduled(service.spec)) return {};
   if (waits)
-    return "waits for its lease from its voters (" + names +
+    return "waits for its lease from " + voters + " (" + names +
            "): a previous holder may keep it for up to 20 s";
-  const std::string held = "it has a lease from its voters (" + names + ")";
+  const std::string held = "it has a lease from " + voters + " (" + names + ")";
   if (running_task(ctx_.catalog, service.name, ctx_.self()) == nullptr) return held;
   const LeaseKind kind = choice_for(service).kind;
   return held + " for " + span_text(kind.length) + " at a time, and " +

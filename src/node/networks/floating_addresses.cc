@@ -104,7 +104,7 @@ std::string FloatingAddresses::stranded(const Users::value_type& floating) const
     for (const ServiceDoc* service : floating.second)
       if (has_local_ports(service->spec) &&
           running_task(ctx_.catalog, service->name, node) != nullptr)
-        return service->name + " runs on " + info->name;
+        return Subject::of(service->name).text() + " runs on " + info->name;
   }
   return {};
 }

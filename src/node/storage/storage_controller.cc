@@ -419,7 +419,8 @@ void StorageController::publish(const std::string& service, Now now) {
 void StorageController::report(StatusReport& report) const {
   const StoragePlan& plan = ctx_.work.storage();
   for (const auto& [name, storage] : plan.services)
-    if (const Reason* wait = lasting_wait(storage)) report.warn("service " + name + " ", *wait);
+    if (const Reason* wait = lasting_wait(storage))
+      report.warn(Subject::of(name).with_kind() + " ", *wait);
   for (const std::vector<SlotKey>& group : plan.groups) {
     std::set<NodeId> hosts;
     std::vector<std::string> places;

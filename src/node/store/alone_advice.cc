@@ -22,8 +22,8 @@ std::string alone_advice(const Context& ctx, const CopySet& set) {
       host = node.name;
   }
   if (host.empty() || project == labels.end()) return {};
-  return ". If the unreachable hosts are off, run `kith start --alone -p " + project->second +
-         "` on " + host;
+  return ". If the unreachable hosts are off, run `kith start --alone -p " +
+         set.subject().whole(project->second).name + "` on " + host;
 }
 
 }  // namespace kith

@@ -108,8 +108,9 @@ void Replica::document_changed(const std::string& key, Now now) {
   if (!was_about && !is_about) return;
   const Catalog::Subject& about = is_about ? *is_about : *was_about;
   const char* verb = !was_about ? "create" : is_about ? "update" : "remove";
-  ctx_.events.note(about.type, verb, about.id, about.name,
-                   about.type + " " + about.name + " " + verb + "d", now);
+  const std::string subject =
+      about.type == "service" ? Subject::of(about.name).with_kind() : about.type + " " + about.name;
+  ctx_.events.note(about.type, verb, about.id, about.name, subject + " " + verb + "d", now);
 }
 
 /// Clients follow an update by the service's events.
@@ -128,7 +129,8 @@ void Replica::rollout_changed(const std::string& key, const std::string& name, N
   const std::string after = state();
   if (before == after || after.empty()) return;
   const ServiceDoc& service = *catalog_.services().at(name);
-  ctx_.events.note("service", "update", service.id, name, "service " + name + ": " + after, now,
+  ctx_.events.note("service", "update", service.id, name,
+                   Subject::of(name).with_kind() + ": " + after, now,
                    {{"updatestate.new", after}, {"updatestate.old", before}});
 }
 
@@ -225,12 +227,13 @@ void Replica::note_task(const TaskRecord* before, const TaskRecord& after, Now n
   const std::string state(to_string(after.state));
   const std::string node =
       after.node == ctx_.self() ? ctx_.setup.name : catalog_.name_of(after.node);
+  const std::string subject = Subject::of(after.slot).text();
   if (moves)
     ctx_.events.note("task", "move", after.id, after.slot.text(),
-                     after.slot.text() + " moves " + after.moved.words(node), now,
+                     subject + " moves " + after.moved.words(node), now,
                      {{"node", node}, {"from", after.moved.from}});
   if (!worth) return;
-  std::string text = after.slot.text() + " " + state + " on " + node;
+  std::string text = subject + " " + state + " on " + node;
   if (!after.error.empty()) text += ": " + after.error;
   if (after.backing_off) text += ", " + after.message;
   ctx_.events.note("task", state, after.id, after.slot.text(), std::move(text), now,

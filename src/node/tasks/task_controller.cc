@@ -149,7 +149,7 @@ void TaskController::carry_out(ReconcileEffects& effects, Now now) {
                                                         "stop",   "refused", "adopted"};
     if (std::find(kSteps.begin(), kSteps.end(), event.action) == kSteps.end()) continue;
     const std::string& host = ctx_.setup.name;
-    std::string text = event.slot.text();
+    std::string text = Subject::of(event.slot).text();
     if (event.action == "stop")
       text += " is stopping on " + host + ": " + event.text;
     else if (event.action == "refused")
@@ -186,7 +186,7 @@ void TaskController::report(StatusReport& report) const {
         ctx_.setup.name);
   if (ctx_.life.synced)
     for (const auto& [name, gone] : named_objects_gone(ctx_.catalog))
-      report.warn("service " + name + " ", gone);
+      report.warn(Subject::of(name).with_kind() + " ", gone);
   std::map<std::string, std::string> warned;  // slots by warning
   reconciler_.each_task([&](const TaskRecord& task) {
     const auto service = ctx_.catalog.services().find(task.slot.service);
@@ -194,10 +194,10 @@ void TaskController::report(StatusReport& report) const {
     if (present(task) && slot != nullptr && service != ctx_.catalog.services().end())
       if (const auto unmet = work_.unmet_constraint(*slot, service->second->spec))
         report.warn_here("constraint_unmet", task.slot.text(),
-                         task.slot.text() + " still runs on " + ctx_.setup.name +
+                         Subject::of(task.slot).text() + " still runs on " + ctx_.setup.name +
                              ", which does not meet its constraint " + *unmet +
-                             ". No other host can run it now; `kith explain " + task.slot.text() +
-                             "` says why");
+                             ". No other host can run it now; `kith explain " +
+                             Subject::of(task.slot).name + "` says why");
     if (task.warning.empty()) return;
     std::string& slots = warned[task.warning];
     slots += (slots.empty() ? "" : ", ") + task.slot.text();
@@ -226,7 +226,7 @@ std::string TaskController::stays(const ServiceDoc& service, const SlotKey& slot
 Status TaskController::take_over(const SlotKey& slot, Now now) {
   const auto no = [&](const std::string& why) {
     return fail(ErrorCode::kConflict,
-                slot.text() + " cannot be moved to " + ctx_.setup.name + ": " + why);
+                Subject::of(slot).text() + " cannot be moved to " + ctx_.setup.name + ": " + why);
   };
   const auto at = ctx_.catalog.services().find(slot.service);
   if (at == ctx_.catalog.services().end() || !wants(*at->second, slot))
@@ -234,7 +234,7 @@ Status TaskController::take_over(const SlotKey& slot, Now now) {
   if (work_.awaited(*at->second, slot, ctx_.catalog) == nullptr)
     if (const std::string why = stays(*at->second, slot); !why.empty()) return no(why);
   if (!work_.can_run(slot))
-    return no("this node cannot run it, as `kith explain " + slot.text() + "` says");
+    return no("this node cannot run it, as `kith explain " + Subject::of(slot).name + "` says");
   if (takeovers_.size() >= kMaxTakeovers)
     return no("too many tasks are already moving to this node");
   takeovers_[slot] = now.mono + kTakeover;

@@ -1,7 +1,6 @@
 #include "projects/hosts/unit_answer.h"
 
 #include <algorithm>
-#include <array>
 #include <utility>
 
 #include "base/json_path.h"
@@ -14,7 +13,6 @@
 #include "projects/hosts/unit_history.h"
 #include "projects/hosts/unit_status.h"
 #include "projects/operations/operation_report.h"
-#include "projects/owners_words.h"
 
 namespace kith {
 namespace {
@@ -64,18 +62,15 @@ class HostDescription {
     out_.story = story();
     out_.outlook = outlook();
     if (const Operation* one = host_.operation; one != nullptr && one->active())
-      out_.operation = words(
-          text_at(operation_json(*one, view_, view_.status().operations[one->id]), "summary"));
+      out_.operation =
+          text_at(operation_json(*one, view_, view_.status().operations[one->id]), "summary");
     return std::move(out_);
   }
 
  private:
-  [[nodiscard]] std::string words(std::string text) const {
-    return in_owners_words(std::move(text), {&unit_.name, 1});
-  }
-
   [[nodiscard]] std::string move_command(const std::string& arguments) const {
-    return "`kith move --all " + (only_one_ ? "" : "-p " + unit_.name + " ") + arguments + "`";
+    return "`kith move --all " + (only_one_ ? "" : "-p " + host_.subject().name + " ") + arguments +
+           "`";
   }
 
   [[nodiscard]] bool is_well(const NodeId& id) const {
@@ -154,8 +149,7 @@ class HostDescription {
         continue;
       own_texts_.insert(one.text);
       starts = starts || one.code == kProjectStarting;
-      if (one.code != kProjectStarting)
-        out.findings.push_back({one.code, words(one.text), one.passing});
+      if (one.code != kProjectStarting) out.findings.push_back({one.code, one.text, one.passing});
     }
     if (!protects) {
       const auto runs_it = [&](const NodeEntry& node) {
@@ -194,20 +188,12 @@ class HostDescription {
 
   /// The objections that no single project has. The story tells why the projects do not run.
   void add_risks() {
-    constexpr std::array<std::pair<std::string_view, std::string_view>, 5> kSubjects = {
-        {{"its ", "their "},
-         {"it has ", "they have "},
-         {"it does ", "they do "},
-         {"it was ", "they were "},
-         {"it may ", "they may "}}};
     for (const Objection& one : status_.objections) {
       if (own_texts_.contains(one.text) || out_.state == "moving" || one.code == "service_down" ||
           one.code == "service_starting" || one.code == "service_updating" ||
           (one.code == "service_degraded" && out_of_reach()))
         continue;
-      std::string text = words(one.text);
-      for (const auto& [singular, plural] : kSubjects)
-        if (text.starts_with(singular)) text.replace(0, singular.size(), plural);
+      std::string text = one.text;
       if (text.ends_with('.')) text.pop_back();
       out_.risks.push_back({one.code, std::move(text), one.passing});
     }
@@ -274,8 +260,7 @@ class HostDescription {
     if (set_.transfer) return start + "They are moving to " + view_.name_of(set_.transfer->to);
     const Refuge refuge = find_refuge(set_, view_.placement->storage);
     if (refuge.host.none())
-      return start + "Check its cable and the switch. They cannot move, because " +
-             words(refuge.obstacle);
+      return start + "Check its cable and the switch. They cannot move, because " + refuge.obstacle;
     if (const TransferDoc* move = view_.last_move(set_.slot());
         move != nullptr && move->to_unlinked && move->to == set_.primary)
       return start + "Check its cable, or run " + move_command(view_.name_of(refuge.host));
@@ -292,10 +277,9 @@ class HostDescription {
     if (waits.code == ReasonCode::kPrimaryDown)
       return start + "If " + waits.host + " is off, run " + move_command(waits.details.at(1)) +
              ". That starts them on the copy there, without the writes since it was made" +
-             words(waits.details.at(2));
-    std::string why = words(waits.lasting() ? set_.name() + " " + waits.text() : health_.reason);
-    if (const std::string projects = projects_of_unit(unit_.name); why.starts_with(projects))
-      why.replace(0, projects.size(), "They");
+             waits.details.at(2);
+    std::string why =
+        waits.lasting() ? host_.subject().text() + " " + waits.text() : health_.reason;
     if (why.ends_with('.')) why.pop_back();
     const bool takes_over = set_.how == CopySet::Succession::kFailover && !waits.lasting();
     return start + (takes_over ? view_.name_of(set_.heir) + " is to take over. " : "") + why;
@@ -353,7 +337,7 @@ class HostDescription {
       return stays ? "They stay there until you move them"
                    : "They return " + wait + " after " + node.name + " is back";
     if (const std::string refusal = unfit_part(set_, &theirs); !refusal.empty())
-      return "They cannot return, because " + words(refusal);
+      return "They cannot return, because " + refusal;
     // The verdict has that warning only while the move would be accepted.
     const std::string now =
         status_.away.empty() ? "" : ". To bring them back now, run " + move_command(node.name);
@@ -361,7 +345,7 @@ class HostDescription {
       return "They stay there until you move them, so scripts on " + node.name +
              " do not find their data" + now;
     if (const std::string why = way_home_obstacle(set_, node, theirs); !why.empty())
-      return "Their return waits, because " + words(why) + now;
+      return "Their return waits, because " + why + now;
     if (!plan_.due_ms || *plan_.due_ms <= view_.now.wall.ms)
       return "They return once " + node.name + " has been ready for " + wait + now;
     out_.returns_at_ms = plan_.due_ms;

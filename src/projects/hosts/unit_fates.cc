@@ -130,8 +130,8 @@ bool PartVerdict::could_start_on_copy(const NodeId& node) const {
 }
 
 std::string PartVerdict::move_command(const NodeId& to, bool as_home) const {
-  return std::string("kith move --all ") + (as_home ? "--home " : "") + "-p " + host_.name + " " +
-         view_.name_of(to);
+  return std::string("kith move --all ") + (as_home ? "--home " : "") + "-p " +
+         host_.subject().name + " " + view_.name_of(to);
 }
 
 std::string PartVerdict::skip_command() const {
@@ -139,7 +139,7 @@ std::string PartVerdict::skip_command() const {
   const auto other = std::ranges::find_if(
       all, [&](const auto& one) { return !part_.projects.contains(one.first); });
   if (other == all.end() && part_.state == FateState::kHeld)
-    return "kith eject --all -p " + host_.name;
+    return "kith eject --all -p " + host_.subject().name;
   std::string out = host_.unit->all || other == all.end()
                         ? "kith protect --all"
                         : "kith protect --in-place -p " + other->first;

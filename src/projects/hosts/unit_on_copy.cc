@@ -31,7 +31,7 @@ Result<LeftProject> find_left(const std::string& project, const ClusterView& vie
                     ". `kith status` shows its state");
     if (set.phase != CopySet::Phase::kServing)
       return refuse(
-          name + " " +
+          host.subject().text() + " " +
           (set.waits ? set.waits.text() : "is changing hosts. Try again when that is over"));
     if (Status free = view.operations.check(Activity::kStart, name); !free)
       return fail(free.error());

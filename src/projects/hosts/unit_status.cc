@@ -291,8 +291,7 @@ std::string unit_away(const Project& host, const NodeView& home, const ClusterVi
       !why.empty() && !host.unit->stay &&
       !moved_on_purpose(set, view.last_move(set.slot()), copies_on(view, set.primary)))
     out += ". Their return waits, because " + why;
-  return out + ". To bring them back now, run `kith move --all -p " + host.name + " " + home.name +
-         "`";
+  return out + ". To bring them back now, run " + host.subject().move_command(home.name);
 }
 
 std::vector<Symptom> unit_symptoms(const Project& host, const ClusterView& view) {

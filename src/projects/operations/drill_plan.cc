@@ -60,7 +60,7 @@ std::string move_instead(const Project& project, const ClusterView& view) {
     };
     if (is_reachable(node.view) && node.view.runs_tasks &&
         std::ranges::none_of(view.tasks, runs_there))
-      return ". Try `kith move --stack " + project.name + " " + node.view.name + "`";
+      return ". Try " + project.subject().move_command(node.view.name);
   }
   return {};
 }
@@ -86,8 +86,8 @@ std::string drill_obstacle(const Project& project, const ClusterView& view) {
   return {};
 }
 
-tl::unexpected<Error> cannot_drill(const std::string& project, const std::string& why) {
-  return fail(ErrorCode::kConflict, project + " cannot be drilled: " + why);
+tl::unexpected<Error> cannot_drill(const Subject& project, const std::string& why) {
+  return fail(ErrorCode::kConflict, project.text() + " cannot be drilled: " + why);
 }
 
 }  // namespace
@@ -99,7 +99,7 @@ Result<Operation> plan_drill(const Project& project, const ClusterView& view) {
     return fail(ErrorCode::kNotFound, "kith does not run the project " + project.name +
                                           ". `kith protect` in its folder starts it");
   if (const std::string why = drill_obstacle(project, view); !why.empty())
-    return cannot_drill(project.name, why);
+    return cannot_drill(project.subject(), why);
   const CopySet& set = *project.set;
   Drill drill{.id = project.last_drill ? project.last_drill->id + 1 : 1,
               .home = set.primary,
@@ -117,24 +117,28 @@ Result<Operation> plan_drill(const Project& project, const ClusterView& view) {
     drill.standby_name = node.view.name;
   }
   if (drill.standby.none())
-    return cannot_drill(project.name, "no standby is ready. `kith status` shows why");
+    return cannot_drill(project.subject(), "no standby is ready. `kith status` shows why");
   if (const MoveOutlook outlook =
           move_outlook(view.placement->storage, set, drill.standby, TransferDoc::Mode::kCarry);
       !outlook.displaced.empty())
-    return cannot_drill(project.name, drill.standby_name + " has files of its own in " +
-                                          listed(outlook.displaced) + ". Move them away there");
+    return cannot_drill(project.subject(), drill.standby_name + " has files of its own in " +
+                                               listed(outlook.displaced) +
+                                               ". Move them away there");
   if (const Unhealthy found = unhealthy_on(drill.home_name, project, view); !found.text.empty())
-    return cannot_drill(project.name, found.text);
-  return Operation{.project = project.name, .kind = Operation::Kind::kDrill, .drill = drill};
+    return cannot_drill(project.subject(), found.text);
+  return Operation{.project = project.name,
+                   .kind = Operation::Kind::kDrill,
+                   .of_host = project.subject().is_host(),
+                   .drill = drill};
 }
 
 Status check_drill_ports(const Operation& drill, const ClusterView& view) {
   const std::vector<DrillPort>& ports = drill.drill.ports;
   const auto open = [](const DrillPort& port) { return port.before != PortAnswer::kClosed; };
   if (ports.empty() || !ports.front().site.empty() || std::ranges::any_of(ports, open)) return {};
-  return cannot_drill(drill.project, "it does not answer at " +
-                                         drill_endpoint(ports.front(), view.self, view).text() +
-                                         " even now. See `kith logs` in its folder");
+  return cannot_drill(drill.subject(), "it does not answer at " +
+                                           drill_endpoint(ports.front(), view.self, view).text() +
+                                           " even now. See `kith logs` in its folder");
 }
 
 PortAnswer site_answer(const DrillPort& port, uint16_t status) {
@@ -170,7 +174,7 @@ Unhealthy unhealthy_on(const std::string& host, const Project& project, const Cl
         service.state == ServiceState::kScheduled ||
         (service.state == ServiceState::kUp && placed) || (!out.text.empty() && !loops))
       continue;
-    out = {service.name + " is not up", loops};
+    out = {Subject::of(service.name).text() + " is not up", loops};
     if (!service.reason.empty()) out.text += ": " + service.reason;
     if (out.text.ends_with('.')) out.text.pop_back();
   }

@@ -24,8 +24,9 @@ KITH_JSON(RestoreOrder, record, begun, earlier, spare_id, reader, running, batch
 KITH_JSON(OldContainer, id, name, service, restart_policy, ran, endpoints)
 KITH_JSON(ClusterObject, kind, name)
 KITH_JSON(WayBack, pid, checked, takes_over, new_setting, containers, networks, created, stopped)
-KITH_JSON(Operation, project, kind, id, owner, owner_name, boot, state, step, doing, started,
-          written, patience, within, services, error, notes, drill, move, restore, way_back)
+KITH_JSON(Operation, project, kind, of_host, id, owner, owner_name, boot, state, step, doing,
+          started, written, patience, within, services, error, notes, drill, move, restore,
+          way_back)
 
 namespace {
 
@@ -37,12 +38,16 @@ bool Operation::attached() const {
   return state == State::kRunning && step == kCommandStep;
 }
 
+Subject Operation::subject() const {
+  return Subject::of_project(project, of_host || restore.record.of_host);
+}
+
 std::string Operation::title() const {
   constexpr std::array kNouns = {"drill",      "move",       "restore",
                                  "deployment", "protection", "ejection"};
   const bool adopts = kind == Kind::kProtect && way_back.takes_over;
   return std::string("the ") + (adopts ? "adoption" : kNouns.at(static_cast<size_t>(kind))) +
-         " of " + (restore.record.member.empty() ? project : restore.record.member);
+         " of " + (restore.record.member.empty() ? subject().text() : restore.record.member);
 }
 
 std::string Operation::record_name() const {
@@ -75,6 +80,7 @@ std::string_view to_string(Operation::State state) {
 std::string to_json(const Operation& operation) {
   nlohmann::json out = operation;
   out["format"] = kOperationFormat;
+  if (!operation.of_host) out.erase("of_host");
   if (operation.kind != Operation::Kind::kDrill) out.erase("drill");
   if (operation.kind != Operation::Kind::kRestore) out.erase("restore");
   if (operation.move.leaves.empty()) out["move"].erase("leaves");

@@ -98,6 +98,7 @@ struct Operation {
   };
   std::string project;
   Kind kind = Kind::kDeploy;
+  bool of_host = false;  ///< `project` is a protected host. A restore has that in its record.
   std::string id = {};
   NodeId owner = {};  ///< the host that accepted it, and alone performs it
   std::string owner_name = {};
@@ -123,6 +124,8 @@ struct Operation {
   [[nodiscard]] bool by_command() const { return kind >= Kind::kDeploy; }
   /// Its command is still at work, as far as the record knows.
   [[nodiscard]] bool attached() const;
+  /// Its project, also if it restores only one member of that.
+  [[nodiscard]] Subject subject() const;
   /// `the drill of blog`
   [[nodiscard]] std::string title() const;
   /// Of its action record. A host has one for each project and kind.

@@ -25,7 +25,7 @@ bool still_harms(const Operation& failed,
 }
 
 std::string repair_of(const Operation& failed) {
-  const std::string dismiss = "`kith operation cancel -p " + failed.project + "`";
+  const std::string dismiss = "`kith operation cancel -p " + failed.subject().name + "`";
   if (failed.kind == Operation::Kind::kEject)
     return "In its folder on " + failed.owner_name +
            ", run `kith eject` again, or `kith deploy` to stay with kith";
@@ -42,8 +42,8 @@ Symptom left_restore(const RestoreRecord& record) {
                           : "";
   return {.code = "restore_unfinished",
           .subject = record.project,
-          .text = "The restore of " + record.subject() + " has not finished" + state + ". Run `" +
-                  record.command() + "` again, or add --abandon",
+          .text = "The restore of " + record.subject().text() + " has not finished" + state +
+                  ". Run `" + record.command() + "` again, or add --abandon",
           .project = record.project,
           .urgency = record.holds() ? Urgency::kLasting : Urgency::kPassing};
 }
@@ -79,13 +79,14 @@ std::vector<Symptom> operation_symptoms(const Operations& operations,
     if (operations.live(one) && one.kind == Operation::Kind::kRestore)
       restoring.insert(one.project);
     if (one.active() && !operations.live(one) && one.kind != Operation::Kind::kDeploy)
-      out.push_back(
-          {.code = "operation_stalled",
-           .subject = one.project,
-           .text = subject_of(one) + " waits for " + one.owner_name + ", which was " + one.doing +
-                   ". If that host stays down, run `kith operation cancel -p " + one.project + "`",
-           .host = one.owner_name,
-           .project = one.project});
+      out.push_back({.code = "operation_stalled",
+                     .subject = one.project,
+                     .text = subject_of(one) + " waits for " + one.owner_name + ", which was " +
+                             one.doing +
+                             ". If that host stays down, run `kith operation cancel -p " +
+                             one.subject().name + "`",
+                     .host = one.owner_name,
+                     .project = one.project});
     if (one.state == Operation::State::kFailed && still_harms(one, health))
       out.push_back(
           {.code = "operation_failed",

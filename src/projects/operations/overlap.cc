@@ -70,7 +70,7 @@ bool knows_step(const Operation& one) {
 }
 
 std::string in_the_way(const Operation& one) {
-  const std::string of = " -p " + one.project + "`";
+  const std::string of = " -p " + one.subject().name + "`";
   return one.title() + " is under way on " + one.owner_name + ": " + one.doing +
          ". `kith operation follow" + of + " follows it, and " +
          (one.attached() && one.kind != Operation::Kind::kDeploy
@@ -136,7 +136,7 @@ Status Operations::check(Activity activity, const std::string& project,
         overlap(record.holds() ? Present::kLeftHold : Present::kLeftDownload, activity) ==
             Overlap::kRefused)
       return fail(ErrorCode::kConflict,
-                  "the restore of " + record.subject() + " is unfinished" +
+                  "the restore of " + record.subject().text() + " is unfinished" +
                       (record.holds() ? ", so its data may not match its images. `" : ". `") +
                       record.command() + "` finishes that, and --abandon gives it up");
   }

@@ -56,7 +56,7 @@ class Mover {
           operation.services.push_back(place.name);
         out.push_back(std::move(place));
       } else if (place.has_data && !place.job && place.host != order_.to) {
-        return fail("the data of " + place.name +
+        return fail("the data of " + Subject::of(place.name).text() +
                     " cannot move, because it is stopped and not protected. Run `kith deploy` or "
                     "`kith protect` first");
       }
@@ -95,8 +95,9 @@ class Mover {
 
   [[nodiscard]] Next wait_for(const Place& place, const std::string& reason) const {
     if (!turn_.overdue(kArrivalLimit)) return Wait{reason};
-    return Fail{place.name + " has not reached " + order_.to_name + " within " +
-                span_text(kArrivalLimit) + ". `kith explain " + place.name + "` shows why"};
+    const Subject subject = Subject::of(place.name);
+    return Fail{subject.text() + " has not reached " + order_.to_name + " within " +
+                span_text(kArrivalLimit) + ". `kith explain " + subject.name + "` shows why"};
   }
 
   Next request(const Place& place) {
@@ -138,7 +139,7 @@ class Mover {
   Next transfer(const Place& place) {
     using enum Operation::State;
     const TransferDoc* move = turn_.view.last_move(place.slot);
-    const std::string slot = place.slot.text();
+    const std::string slot = Subject::of(place.slot).text();
     if (move == nullptr || move->decisions < memory_.decisions) return wait_for(place, {});
     if (move->decisions > memory_.decisions)
       return Fail{"another `kith move` of " + slot + " has replaced it", kInterrupted};
@@ -147,10 +148,9 @@ class Mover {
         set->transfer->decisions == move->decisions) {
       memory_.entered = turn_.view.now.mono;
       if (set->waits.code != ReasonCode::kPrimaryDown) return Wait{};
-      return Fail{turn_.view.name_of(move->from) +
-                      " is down. The move goes on when it is back. `kith move --stack " +
-                      turn_.project.name + " " + order_.to_name +
-                      "` now takes the standby's copy, without the last writes",
+      return Fail{turn_.view.name_of(move->from) + " is down. The move goes on when it is back. " +
+                      turn_.project.subject().move_command(order_.to_name) +
+                      " now takes the standby's copy, without the last writes",
                   kInterrupted};
     }
     const std::string refused =

@@ -100,7 +100,7 @@ void note_kept(const Json& answer, Operation& operation) {
             ".\n";
   if (record.path.empty() && record.member.empty())
     note += "Each replaced project file is kept as FILE.kith-kept-ID.\n";
-  operation.add_note(note + "`kith snapshot restore " + record.subject() +
+  operation.add_note(note + "`kith snapshot restore " + record.subject().name +
                      " --undo` puts it back, until the next restore.");
 }
 
@@ -258,7 +258,8 @@ Next advance(const Define& /*step*/, Turn& turn) {
                                std::ranges::count(operation.restore.running, name) == 0))
       continue;
     if (!turn.overdue(operation.patience)) return Wait{};
-    return Fail{"the restored " + name + " has not reached " + operation.owner_name};
+    return Fail{"the restored " + Subject::of(name).text() + " has not reached " +
+                operation.owner_name};
   }
   auto called = call_host(turn,
                           !defined ? "define"

@@ -40,8 +40,8 @@ Next await_stop(const std::vector<const ServiceEntry*>& left, const Turn& turn) 
     if (const TaskRecord* task = unended_task(turn.view, service->doc.name);
         task != nullptr && is_stopped(service->doc.spec) &&
         waited > service->doc.spec.stop_grace + kStopSlack)
-      return Fail{task->slot.text() + " has not stopped on " + turn.view.name_of(task->node) +
-                  ". Run `kith doctor` there"};
+      return Fail{Subject::of(task->slot).text() + " has not stopped on " +
+                  turn.view.name_of(task->node) + ". Run `kith doctor` there"};
   return Wait{};
 }
 
@@ -197,19 +197,21 @@ Next advance(const AwaitReady& step, Turn& turn) {
   if (auto next = after_failover(turn)) return std::move(*next);
   for (const std::string& name : operation.services)
     if (turn.project.service(name) == nullptr && !step.lenient)
-      return Fail{"service " + name + " was removed meanwhile", Operation::State::kInterrupted};
+      return Fail{Subject::of(name).with_kind() + " was removed meanwhile",
+                  Operation::State::kInterrupted};
   for (const ServiceHealth& health : turn.project.health(turn.view)) {
     if (std::ranges::count(operation.services, health.name) == 0) continue;
     const bool fails = is_troubled(health) && health.problem != ServiceProblem::kWaiting;
     if ((!is_troubled(health) && !is_coming(health)) || (step.lenient && fails)) continue;
     memory.steady_since = kNever;
     if (fails) memory.failing_since = turn.view.now.mono;
-    const std::string state = health.name + " is " + std::string(to_string(health.state));
+    const Subject subject = Subject::of(health.name);
+    const std::string state = subject.text() + " is " + std::string(to_string(health.state));
     if (health.problem != ServiceProblem::kUpdatePaused && !turn.overdue(operation.patience))
       return Wait{is_troubled(health) ? state + ": " + health.reason : ""};
     if (step.lenient) return Done{};
     return Fail{state + " at the timeout. " + (health.reason.empty() ? "" : health.reason + " ") +
-                "`kith service ps " + health.name + "` shows more"};
+                subject.tasks_command() + " shows more"};
   }
   if (containers_start(turn) && !turn.overdue(operation.patience)) return Wait{};
   const Duration steady = memory.failing_since == kNever ? kStaysUp : kStaysUpAfterFailure;
@@ -229,20 +231,20 @@ Next advance(const AwaitStandby& /*step*/, Turn& turn) {
   if (status == all.end() || status->objections.empty()) return Done{};
   const auto runs_tasks = [](const NodeEntry& node) { return node.view.runs_tasks; };
   if (status->standbys.empty() && std::ranges::count_if(turn.view.nodes, runs_tasks) < 2) {
-    turn.operation.add_note("warning: " + status->name +
+    turn.operation.add_note("warning: " + status->subject().text() +
                             " has no standby until a second host with Docker joins");
     return Done{};
   }
   // Such as the loss of the host that was the reason for the restore.
   if (status->state == ProjectState::kAtRisk && has_other_risk(*status, turn.project) &&
       turn.lasted(memory.failing_since) >= kStaysUpAfterFailure) {
-    turn.operation.add_note("warning: " + status->name + " " + status->summary());
+    turn.operation.add_note("warning: " + status->subject().text() + " " + status->summary());
     return Done{};
   }
   if (status->state == ProjectState::kSyncing)
     memory.failing_since = kNever;
   else if (turn.lasted(memory.failing_since) >= std::min(turn.operation.patience, kObjectionLasts))
-    return Fail{status->name + " " + status->summary()};
+    return Fail{status->subject().text() + " " + status->summary()};
   memory.refused = status->objections.front().text;
   return Wait{memory.refused};
 }

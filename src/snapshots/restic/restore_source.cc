@@ -81,7 +81,7 @@ Result<std::string> text_to_undo(const UndoNote& note, const RestoreRecord& undo
   // It has replaced the data already, and this agent has restarted since.
   if (note.record.undoes == undo.undoes) return note.source;
   if (note.record.id != undo.undoes)
-    return fail("another restore of " + undo.project + " has come between");
+    return fail("another restore of " + undo.subject().text() + " has come between");
   if (!undo.path.empty()) return note.source;
   return note.before + note.source.substr(std::min(note.source.find('\0'), note.source.size()));
 }
@@ -133,7 +133,7 @@ std::string SourceReading::undo_note(const RestoreRecord& record) const {
       note.obstacle = "an earlier attempt at it had been interrupted";
     else if (record.project != kClusterProject &&
              snapshot_services(cluster_, record.project).empty())
-      note.obstacle = record.project + " had no services before it";
+      note.obstacle = record.subject().text() + " had no services before it";
     else if (!record.member.empty() && !protects(cluster_, record))
       note.obstacle = record.member + " was not among the host's projects before it";
   }

@@ -169,7 +169,7 @@ class RestoreSteps::Impl {
 
   static Error overtaken(const RestoreRecord& record) {
     return {ErrorCode::kConflict,
-            "another command has taken over the restore of " + record.project};
+            "another command has taken over the restore of " + record.subject().text()};
   }
 
   /// Only the command that wrote the latest record changes anything, and only as that allows.

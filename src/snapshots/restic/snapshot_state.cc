@@ -28,6 +28,7 @@ Result<SnapshotSetting> snapshot_setting(const Cluster& cluster) {
 
 SnapshotLog snapshot_log(const Cluster& cluster, const SnapshotSetting& setting, WallTime now) {
   std::map<std::string, WallTime> projects = {{kClusterProject, {}}};
+  std::set<std::string> units;
   for (const ServiceEntry& service : cluster.services()) {
     const auto& labels = service.doc.spec.labels;
     if (labels.contains(kOneOffLabel) ||
@@ -35,13 +36,18 @@ SnapshotLog snapshot_log(const Cluster& cluster, const SnapshotSetting& setting,
       continue;
     WallTime& created = projects.try_emplace(project_of(labels), service.doc.created).first->second;
     created = std::min(created, service.doc.created);
+    if (Subject::of(service.doc.name).is_host()) units.insert(project_of(labels));
   }
   // A snapshot at another hour is better than none, on a host that lacks the zone.
   auto schedule = Schedule::parse(setting.at, setting.timezone, host_time_zone);
   if (!schedule) schedule = Schedule::parse(setting.at, {}, {});
   if (!schedule) schedule = Schedule::parse(SnapshotSetting{}.at, {}, {});
-  return {cluster.actions(kSnapshotActions), setting.repository_id, *schedule, std::move(projects),
-          now};
+  return {cluster.actions(kSnapshotActions),
+          setting.repository_id,
+          *schedule,
+          std::move(projects),
+          now,
+          std::move(units)};
 }
 
 std::vector<ServiceEntry> snapshot_services(const Cluster& cluster, const std::string& project) {

@@ -470,7 +470,7 @@ def see_projects_at_home(home, browser):
     browser.wait_text(".note", "metrics would stay down. 3 projects would move.")
     shoot_for_owner(browser, "what-if")
     browser.click("nav a", "Events")
-    browser.wait_text(".events", "nas's projects")
+    browser.wait_text(".events", "nas's workload")
     shoot_for_owner(browser, "events")
     browser.click("nav a", "Apps")
 

@@ -433,7 +433,7 @@ def a_project_belongs_to_one_host_even_if_its_folder_is_renamed(lab):
     home.up("blog", {"app": site(8002)}, nuc)
     home.protect()
     home.run(nuc, "kith protect --all --yes; kith move --all -p blog h1")
-    assert "-p host-h2" in home.refused(nuc, "kith drill")
+    assert "-p h2" in home.refused(nuc, "kith drill")
     home.run(nas, "mv blog pages")
     home.up("shop", {"app": service(volumes=["./data:/data"])})
     home.up("both", {"app": service(volumes=["../wiki/data:/wiki", "../blog/data:/blog"])})
@@ -450,7 +450,7 @@ def after_a_blackout_a_lone_host_starts_on_request(lab):
     lab.cut_power(*lab)
     home.boot(nas)
     said = home.refused(nas, "docker start wiki-app-1")
-    assert f"--alone -p {UNIT}" in said
+    assert "--alone -p h1" in said
     suggestions.follow(nas, said, "kith start", limit=200, answer="y\n")
     assert home.get(8001, address=nas.address) == "wiki ok"
 
@@ -561,7 +561,7 @@ def a_project_that_stays_behind_is_backed_up(lab):
     home.run(nas, "kith snapshot restore house --yes --into saved")
     assert home.run(nas, "cat saved/volumes/house_rooms/first; find saved -name wiki").split() == ["kitchen"]
     assert before.items() <= starts(nas).items(), (before, starts(nas))
-    home.run(nas, f"kith snapshot restore {UNIT} --yes")
+    assert "h1's workload is restored" in home.run(nas, "kith snapshot restore h1 --yes")
     assert home.file(nas, "house/data/index.html").read_text() == "later"
 
     lab.replace(*lab)

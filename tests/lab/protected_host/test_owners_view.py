@@ -43,7 +43,7 @@ def the_reports_tell_of_a_failover_and_the_return(lab):
     story = (r"WARNING: h1 went down at \d\d:\d\d \w+\. Its 2 projects run on h2, with data from (at most )?\d+ s before\. "
              r"They return 20 s after h1")
     wait_for(lambda: re.search(story, said(home, pi, "status")), 120, "the witness tells the story", every=1)
-    assert "with data from" in said(home, nuc, "doctor") and "h1's projects failed over from h1 to h2" in wait_for(
+    assert "with data from" in said(home, nuc, "doctor") and "h1's workload failed over from h1 to h2" in wait_for(
         lambda: "failed over" in (events := said(home, nuc, "events")) and events, 60, "the event")
 
     lab.heal(nas.name)

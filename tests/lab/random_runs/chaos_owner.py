@@ -111,7 +111,7 @@ def archive_by_cron(scene: Scene) -> None:
     if scene.primary("wiki") is home:
         scene.then("stays-off", STAYS_OFF, home)
     if recovers(scene.users):
-        scene.take_advice(home, rf"kith move (--stack|--all -p) (wiki|gallery|host-h2) {home.name}", unless=archived)
+        scene.take_advice(home, rf"kith move (--stack|--all -p) (wiki|gallery|h2) {home.name}", unless=archived)
         scene.history.see(f"whether the archive on {home.name} has the wiki's data", True, archived())
 
 
