@@ -92,8 +92,8 @@ struct Project {
 /// By project.
 [[nodiscard]] std::map<std::string, Protection> protection_settings(
     std::span<const DataEntry> configs);
-/// Whether the policy `auto` means `majority`. A project that has it keeps it when a host is
-/// removed.
+/// Whether the policy `auto` means `majority`. A project that has it keeps it here. Only the
+/// WitnessController takes it away, when that is safe.
 [[nodiscard]] bool is_witnessed(const std::string& project, std::span<const NodeEntry> nodes,
                                 std::span<const ServiceEntry> services);
 

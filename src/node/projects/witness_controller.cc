@@ -10,51 +10,60 @@
 namespace kith {
 namespace {
 
-/// The new host has stayed, and can vote, before any service restarts for it.
+/// The hosts have stayed as they are, and a new one can vote, before any service restarts for that.
 constexpr Duration kWitnessSettles = std::chrono::seconds(25);
 
-bool wants_witness(const ServiceDoc& service) {
-  return service.spec.failover == Failover::kManual &&
-         coverage_of(service.spec.labels).value_or(Coverage{}).wants_witness;
+/// The setting of a service whose `auto` has yet to become `majority`, or else `manual`.
+std::optional<Protection> setting_to_apply(const Catalog& catalog, const ServiceSpec& spec,
+                                           bool witnessed) {
+  const auto stack = spec.labels.find(kStackNameLabel);
+  if (spec.failover != (witnessed ? Failover::kManual : Failover::kMajority) ||
+      stack == spec.labels.end())
+    return std::nullopt;
+  const Coverage coverage = coverage_of(spec.labels).value_or(Coverage{});
+  const auto config =
+      catalog.data().find(data_key(DataKind::kConfig, protection_config_name(stack->second)));
+  if (!(witnessed ? coverage.wants_witness : coverage.member) || config == catalog.data().end())
+    return std::nullopt;
+  auto setting = protection_in(config->second->labels);
+  return setting && setting->failover == "auto" ? setting : std::nullopt;
 }
 
 }  // namespace
 
-/// One host makes the updates, so that they do not conflict.
+/// One host makes the updates, so that they do not conflict. The last two hosts must both be up:
+/// they are then most of the three voters, so the one that was removed has no lease.
 bool WitnessController::is_its_turn() const {
   std::vector<NodeId> members;
   for (const NodeView& node : ctx_.work.nodes()) {
-    if (node.liveness == Liveness::kLeft) continue;
     if (node.liveness == Liveness::kDead) return false;
-    members.push_back(node.id);
+    if (node.liveness != Liveness::kLeft) members.push_back(node.id);
   }
-  return members.size() >= kHostsForMajority && std::ranges::min(members) == ctx_.self() &&
-         ctx_.life.synced && !ctx_.life.leaving;
+  return members.size() >= kHostsForMajority - (witnessed() ? 0 : 1) &&
+         std::ranges::min(members) == ctx_.self() && ctx_.life.synced && !ctx_.life.leaving;
+}
+
+bool WitnessController::witnessed() const {
+  return ctx_.work.nodes().size() >= kHostsForMajority;
 }
 
 void WitnessController::reconcile(Now now) {
-  const bool wanted = !ctx_.work.storage().copy_sets.empty() && is_its_turn() &&
-                      std::ranges::any_of(ctx_.catalog.services(), [](const auto& service) {
-                        return wants_witness(*service.second);
-                      });
+  const bool wanted =
+      !ctx_.work.storage().copy_sets.empty() && is_its_turn() &&
+      std::ranges::any_of(ctx_.catalog.services(), [&](const auto& service) {
+        return setting_to_apply(ctx_.catalog, service.second->spec, witnessed()).has_value();
+      });
   due_ = wanted ? std::min(due_, now.mono + kWitnessSettles) : kNever;
 }
 
 void WitnessController::advance(Now now) {
   if (now.mono < due_) return;
   due_ = now.mono + kWitnessSettles;
-  for (const auto& [name, service] : ctx_.catalog.services()) {
-    const auto stack = service->spec.labels.find(kStackNameLabel);
-    if (!wants_witness(*service) || stack == service->spec.labels.end()) continue;
-    const auto config = ctx_.catalog.data().find(
-        data_key(DataKind::kConfig, protection_config_name(stack->second)));
-    const auto setting =
-        config == ctx_.catalog.data().end() ? std::nullopt : protection_in(config->second->labels);
-    if (!setting) continue;
-    if (auto spec = with_protection(service->spec_json, &*setting, true))
-      (void)ctx_.edits.submit(UpdateService{
-          service->id, index_of(ctx_.store.docs(), service_key(name)), std::move(*spec)});
-  }
+  for (const auto& [name, service] : ctx_.catalog.services())
+    if (const auto setting = setting_to_apply(ctx_.catalog, service->spec, witnessed()))
+      if (auto spec = with_protection(service->spec_json, &*setting, witnessed()))
+        (void)ctx_.edits.submit(UpdateService{
+            service->id, index_of(ctx_.store.docs(), service_key(name)), std::move(*spec)});
 }
 
 }  // namespace kith

@@ -6,7 +6,8 @@
 
 namespace kith {
 
-/// Makes the failover of protected projects automatic once a third host has joined.
+/// Makes the failover of protected projects automatic once a third host has joined, and manual once
+/// only two are left.
 class WitnessController final : public Controller {
  public:
   explicit WitnessController(Context& ctx) : ctx_(ctx) {}
@@ -17,6 +18,7 @@ class WitnessController final : public Controller {
 
  private:
   [[nodiscard]] bool is_its_turn() const;
+  [[nodiscard]] bool witnessed() const;
 
   Context& ctx_;
   Instant due_ = kNever;

@@ -105,8 +105,8 @@ def a_stack_restarts_once_and_later_deploys_keep_the_setting(lab):
     assert book.state(home)["protection"] == "off" and not {"io.kith.failover", "io.kith.protected"} & set(labels(home, "book_db"))
 
 
-@case(hosts=3, agents=False, seconds=400)
-def two_hosts_need_one_command_until_a_witness_joins(lab):
+@case(hosts=3, agents=False, seconds=600)
+def two_hosts_need_one_command_without_a_witness(lab):
     home, standby, witness = lab
     book = Notebook(lab, witness=False)
     overlapping = COMPOSE.replace("  web:", "    deploy: {update_config: {order: start-first}}\n  web:")
@@ -123,6 +123,16 @@ def two_hosts_need_one_command_until_a_witness_joins(lab):
     home.power_off()
     book.check_and_write(standby, "three")
     assert book.state(standby)["protection"] != "protected"
+
+    home.power_on()
+    home.start_agent(timeout=60)
+    book.wait_protected(standby)
+    witness.cli("leave")
+    wait_for(lambda: standby.cli("node", "rm", witness.name), 60, "the witness is removed", every=1)
+    wait_for(lambda: book.state(standby)["protection"] == "manual", 150, "the failover is manual", every=1)
+    home.power_off()
+    wait_for(lambda: down(standby, home.name), 60, "the other host is down")
+    book.check_and_write(standby, "four")
 
 
 def interrupt_at_each_step(lab, interrupt):
