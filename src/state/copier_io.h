@@ -64,6 +64,7 @@ struct ReceiveOrder {
 struct CopyOrders {
   std::vector<SendOrder> sends;
   std::vector<ReceiveOrder> receives;
+  std::vector<StorageItem> left = {};  ///< of projects that run nowhere; no prune may delete them
   bool operator==(const CopyOrders&) const = default;
 };
 

@@ -5,6 +5,7 @@
 #include "counter.h"
 #include "io/loop.h"
 #include "volumes/copier/jobs.h"
+#include "volumes/copier/left_volumes.h"
 
 namespace kith::volumes::unit_parts_test {
 namespace {
@@ -95,6 +96,30 @@ TEST_CASE_FIXTURE(TwoProjects, "parts: a checkpoint leaves out all of a project 
 
   fs::remove(files.clearance(unit.definition("shop")));
   CHECK(checkpoint().error.message != "");
+}
+
+TEST_CASE_FIXTURE(TwoProjects, "parts: a left volume lies where Docker deletes nothing") {
+  if (!start()) return;
+  const auto leave = [&](Items left) {
+    a.copier->links.set_orders({.left = std::move(left)},
+                               {a.identity, KeyRing(ClusterKey::generate()), {}});
+    must(shelter_left_volumes(*a.copier));
+  };
+  leave(parts.front().items);
+  CHECK(sheltered_volumes(a.root) == Items{site});
+  CHECK(fs::canonical(www) == fs::canonical(a.root) / "kith-left/www");
+  CHECK(a.copier->places.locate(site, *a.copier->ledger.find(site)) == www);
+  SUBCASE("it is no longer left") leave({});
+  SUBCASE("a job comes first") a.run({.kind = CopyJob::Kind::kResume, .items = {}});
+  SUBCASE("a crash has come before the link") {
+    fs::remove(www);
+    leave({site});
+    CHECK(fs::is_symlink(www));
+    leave({});
+  }
+  CHECK_FALSE(fs::is_symlink(www));
+  CHECK(read_file(www + "/page").value_or("") == "first");
+  CHECK_FALSE(fs::exists(a.root + "/kith-left"));
 }
 
 TEST_CASE_FIXTURE(TwoProjects, "parts: those at rest stay current without their threads") {

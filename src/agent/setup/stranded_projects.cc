@@ -41,6 +41,10 @@ std::string stranding(const Json& project, const Json& places, const Remainder& 
           ? "To end its protection, run `kith eject --all -p " + subject.name + "`"
           : "To hand it back to Docker Compose, run `kith eject` in " +
                 (folder.empty() ? "its folder" : folder);
+  if (const std::string here = text_at(places, "to");
+      text_at(project, "fate") == "left" && text_at(project, "data_on") == here)
+    return name + " was left here, and no other host has its newest data. To start it, run `kith " +
+           "move --all -p " + name + " " + here + "`";
   const bool outvoted = text_at(project, "failover") == "majority" && !rest.majority;
   for (const Json& place : field(places, {"services"})) {
     if (field(place, {"has_data"}) != true || text_at(place, "host") != text_at(places, "to"))

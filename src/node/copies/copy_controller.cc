@@ -478,6 +478,8 @@ void CopyController::mark(const CopySet& set) {
 
 void CopyController::follow(const CopySet& set, Part& part, CopyOrders& orders) {
   const NodeId& self = ctx_.self();
+  if (!set.elsewhere.empty() && !tasks_of(set).any)
+    std::ranges::copy(set.elsewhere, std::back_inserter(orders.left));
   if (set.primary == self && set.record.copy.role == CopyRole::kPrimary) {
     if (!part.role)
       part.role.emplace(ctx_, set, part.promoted_at.has_value(), std::exchange(part.source, {}));

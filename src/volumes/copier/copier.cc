@@ -20,6 +20,7 @@
 #include "volumes/copier/checkpoint/checkpoint_store.h"
 #include "volumes/copier/control.h"
 #include "volumes/copier/jobs.h"
+#include "volumes/copier/left_volumes.h"
 #include "volumes/copier/receive/earlier.h"
 #include "volumes/copier/receive/receiver.h"
 #include "volumes/copier/restore/replacements.h"
@@ -200,6 +201,11 @@ class Copier {
   void follow_orders(const Credentials& credentials) {
     host_->links.set_orders(orders_, credentials);
     stop_unordered();
+    if (std::exchange(left_, orders_.left) != orders_.left)
+      std::thread([this] {
+        if (const Status done = shelter_left_volumes(*host_); !done)
+          (void)std::fprintf(stderr, "kith: %s\n", done.error().message.c_str());
+      }).detach();
     auto before = std::exchange(senders_, {});
     for (const SendOrder& order : orders_.sends) {
       if (auto known = before.extract({identity_of_set(order.items), order.to})) {
@@ -316,6 +322,7 @@ class Copier {
   std::string folder_identity_;
   std::optional<CopyHost> host_;
   CopyOrders orders_;
+  std::optional<Items> left_;  ///< of the orders that were followed last
   std::map<std::pair<Items, NodeId>, Sending> senders_;
   std::set<std::shared_ptr<Receiving>> receivers_;
   uint16_t port_ = 0;

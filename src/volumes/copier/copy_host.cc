@@ -113,6 +113,11 @@ ReceiveOrder Links::source_of(const StorageItem& item) const {
   return {};
 }
 
+Items Links::left() const {
+  const std::lock_guard lock(mutex_);
+  return orders_.left;
+}
+
 void Links::revoke_permits(const Items& items) {
   const std::lock_guard lock(mutex_);
   for (ReceiveOrder& order : orders_.receives)

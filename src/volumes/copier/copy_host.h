@@ -42,6 +42,7 @@ class Links {
                                                           const NodeId& from) const;
   /// The order that brings the item here; an empty one if there is none.
   [[nodiscard]] ReceiveOrder source_of(const StorageItem& item) const;
+  [[nodiscard]] Items left() const;
   /// These copies have caught up, so they are not expendable until the agent says so again.
   void revoke_permits(const Items& items);
   /// The hosts that the item is sent to.

@@ -18,6 +18,7 @@
 #include "volumes/copier/folder_probe.h"
 #include "volumes/copier/installation.h"
 #include "volumes/copier/kept.h"
+#include "volumes/copier/left_volumes.h"
 #include "volumes/copier/receive/read_only.h"
 #include "volumes/copier/receive/standby.h"
 #include "volumes/copier/restore/replacements.h"
@@ -376,8 +377,10 @@ Result<bool> has_own_writes(CopyHost& host, const CopyJob& job) {
 /// Brings the copies to rest, and checks those that are to be used.
 Status prepare_job(CopyHost& host, const CopyJob& job) {
   using enum CopyJob::Kind;
-  for (const StorageItem& item : job.items)
+  for (const StorageItem& item : job.items) {
     if (Status settled = host.ledger.check_settled(item); !settled) return settled;
+    if (Status back = unshelter(parent_of(host.places.folder()), item); !back) return back;
+  }
   // A copy that has no room for its journal can still be deleted.
   if (Status finished = finish_journals(host, job.items); !finished) {
     if (job.kind != kDiscard) return finished;
