@@ -122,6 +122,13 @@ std::map<std::string, std::string> provide(const DockerView& docker, const UnitO
     out.replaced.erase(project);
   }
   std::erase_if(out.jobs, [&](const Creation& job) { return stuck.contains(job.project); });
+  // The owner has removed it on another host. The project would take it on again by its label.
+  for (const auto& [name, volume] : docker.volumes)
+    if (const auto owner = out.definitions.find(volume.project);
+        owner != out.definitions.end() && arriving.contains(volume.project) &&
+        served.contains(volume.project) && !owner->second.volumes.contains(name) &&
+        !covers(order.unit->items(), {StorageItem::Kind::kVolume, name}) && holds_no_data(volume))
+      out.volumes.emplace(name, Provision{Provision::Action::kRemove});
   out.networks = plan_networks(to, out.definitions);
   out.hosts_tags = hosts_tags(docker, projects, order.at_home);
   for (Creation& job : out.jobs) {

@@ -30,14 +30,17 @@ std::string volume_obstacle(const Destination& to, const std::string& name) {
       return differs + ", where container " + seen.name + " uses it. Rename one of the two volumes";
     earlier = true;
   }
-  // The local driver leaves a folder or a share alone. A plugin may delete what it holds.
-  if (earlier && text_at(request, "Driver") == "local" && (!volume.plain || volume.vacant))
-    return {};
+  if (earlier && holds_no_data(volume)) return {};
   return differs + ". If you do not need its data, run `docker volume rm " + shell_word(name) +
          "` there, after removing any stopped container that uses it";
 }
 
 }  // namespace
+
+bool holds_no_data(const DockerView::Volume& volume) {
+  return text_at(Json::parse(volume.request, nullptr, false), "Driver") == "local" &&
+         (!volume.plain || volume.vacant);
+}
 
 Provisions plan_volumes(const Destination& to, const Definition& definition,
                         const std::set<std::string>& excluded) {

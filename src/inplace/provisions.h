@@ -13,7 +13,7 @@ struct Provision {
     kKeep,
     kCreate,
     kReplace,  ///< it is from an earlier turn, and differs from the record
-    kRemove,   ///< it is from an earlier turn, is not recorded, and has a subnet that is needed
+    kRemove,   ///< it is from an earlier turn, is not recorded, and is in the way
     kRefuse,
   };
   Action action = Action::kKeep;
@@ -44,6 +44,10 @@ struct Destination {
 /// free, and otherwise a free one if no container has a fixed address in it.
 [[nodiscard]] Provisions plan_networks(const Destination& to,
                                        const std::map<std::string, Definition>& definitions);
+
+/// Removing it deletes no file. The local driver leaves a folder or a share alone, and a plugin may
+/// delete what it holds.
+[[nodiscard]] bool holds_no_data(const DockerView::Volume& volume);
 
 /// Of the volumes that the copier does not make. `excluded`: each host may have its own of these.
 [[nodiscard]] Provisions plan_volumes(const Destination& to, const Definition& definition,

@@ -150,9 +150,8 @@ class Recreation {
 
   void provide_volumes() {
     for (const auto& [name, volume] : order_.volumes) {
-      if (!volume.creates()) continue;
       Status done = volume.removes() ? docker_.engine.remove(name) : Status{};
-      if (done)
+      if (done && volume.creates())
         if (const auto made = docker_.engine.ask("POST", "/volumes/create", volume.request); !made)
           done = fail(made.error());
       const StorageItem item{StorageItem::Kind::kVolume, name};
