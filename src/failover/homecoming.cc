@@ -31,7 +31,10 @@ std::string refuge_obstacle(const CopySet& set, const StorageView::Host& standby
   if (node.liveness != Liveness::kAlive || !node.runs_tasks ||
       node.availability != Availability::kActive || standby.copies == nullptr)
     return node.name + " is down, drained or paused";
-  if (std::string why = way_home_obstacle(set, node, *standby.copies); !why.empty()) return why;
+  if (std::string why =
+          way_home_obstacle(set, node, *standby.copies, projects_to_leave(set, *standby.copies));
+      !why.empty())
+    return why;
   if (set.obstacles.contains(node.id)) return "on " + node.name + ", " + set.obstacles.at(node.id);
   if (const Unfit* doubt = start_doubt(standby.info))
     return "on " + node.name + ", " + doubt->cause;
@@ -109,7 +112,8 @@ bool moved_on_purpose(const CopySet& set, const TransferDoc* last_move, const Co
          (restored || commands_in(last_move->decisions) == commands_in(copy.rank.decisions));
 }
 
-std::string way_home_obstacle(const CopySet& set, const NodeView& home, const CopiesDoc& theirs) {
+std::string way_home_obstacle(const CopySet& set, const NodeView& home, const CopiesDoc& theirs,
+                              const std::set<std::string>& leaves) {
   if (const auto address = set.unlinked.find(home.id); address != set.unlinked.end())
     return home.name + " has no working link in the subnet of " + address->second.text();
   if (!set.has_fates()) return {};
@@ -121,22 +125,25 @@ std::string way_home_obstacle(const CopySet& set, const NodeView& home, const Co
     return home.name + " has not answered yet";
   if (theirs.unfit.contains(anchor)) return "on " + home.name + ", " + theirs.unfit.at(anchor);
   for (const PartFate& part : set.fates)
-    if (runs_on_primary(part))
+    if (runs_on_primary(part) && !is_among(part, leaves))
       if (std::string why = obstacle_of(set, part, home, theirs); !why.empty()) return why;
   return {};
 }
 
 Refuge find_refuge(const CopySet& set, const StorageView& view) {
-  NodeId best;
-  std::string obstacle = "there is no standby";
+  Refuge out{{}, "there is no standby"};
   for (const StorageView::Host& host : view.hosts) {
     if (host.node == nullptr || !set.record.standbys.contains(host.id)) continue;
-    if (std::string why = refuge_obstacle(set, host); !why.empty())
-      obstacle = std::move(why);
-    else if (best.none() || is_home_of(set, host.id, host.node->name))
-      best = host.id;
+    if (std::string why = refuge_obstacle(set, host); !why.empty()) {
+      if (out.host.none()) out.obstacle = std::move(why);
+      continue;
+    }
+    std::set<std::string> leaves = projects_to_leave(set, *host.copies);
+    if (out.host.none() ||
+        leaves.size() < out.leaves.size() + (is_home_of(set, host.id, host.node->name) ? 1 : 0))
+      out = {host.id, {}, std::move(leaves)};
   }
-  return {best, best.none() ? obstacle : ""};
+  return out;
 }
 
 }  // namespace kith

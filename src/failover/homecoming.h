@@ -43,16 +43,18 @@ class Homecoming {
                                     const CopiesDoc& primary);
 
 /// Why the set does not go to its home, or to another standby, by itself now, as a clause; empty if
-/// it may. `theirs`: that host's.
+/// it may. `theirs`: that host's. `leaves`: as in TransferDoc.
 [[nodiscard]] std::string way_home_obstacle(const CopySet& set, const NodeView& home,
-                                            const CopiesDoc& theirs);
+                                            const CopiesDoc& theirs,
+                                            const std::set<std::string>& leaves = {});
 
 /// Where a set can go when its primary is in CopySet::unlinked.
 struct Refuge {
-  NodeId host;           ///< a standby with that link, which can run all that runs now; or none
-  std::string obstacle;  ///< why there is none, as a clause
+  NodeId host;                        ///< a standby with that link, or none
+  std::string obstacle;               ///< why there is none, as a clause
+  std::set<std::string> leaves = {};  ///< the projects that it could not run
 };
-/// The home takes precedence.
+/// The standby that leaves the fewest projects, and of those the home.
 [[nodiscard]] Refuge find_refuge(const CopySet& set, const StorageView& view);
 
 }  // namespace kith

@@ -102,12 +102,18 @@ class FateFinder {
       }
     }
     if (part.state == PartState::kLeft) return;
+    const bool promotes = std::ranges::any_of(
+        pending, [](const auto& one) { return one.second != CopyJob::Kind::kClaim; });
     set_.pending.merge(pending);
     const CopiesDoc* own = hosts_[primary_].copies;
     if (const auto trouble = own->troubles.find(part.items.front().name);
         trouble != own->troubles.end())
       part.why = trouble->second;
-    judge_standbys(part);
+    // A promotion that fails must not hold up the move to the host that has the newer data.
+    if (promotes && !part.why.empty())
+      part.state = PartState::kHeld;
+    else
+      judge_standbys(part);
     for (const StorageItem& item : part.items) {
       outrank_others(item);
       if (const PublishedCopy* record = own->find(item); record && !record->trouble.empty()) {

@@ -73,6 +73,72 @@ TEST_CASE_FIXTURE(TroubledHost, "fates: a shutdown moves all projects but those 
   CHECK_FALSE(unit.checker().judged().contains("losses"));
 }
 
+TEST_CASE("fates: a start on a copy that fails does not block the way home") {
+  use_fake_crypto();
+  World world{1, kHostsOfALife};
+  FakeCopiers& copiers = add_copiers(world);
+  FakeUnit& unit = FakeUnit::add_to(world, copiers);
+  world.host(2).witness = true;
+  world.start_all();
+  within(world, 30s, "the hosts meet", [&] { return world.converged(); });
+  unit.add({.name = "base"});
+  unit.add({.name = "films", .on_usb = true});
+  world.run_for(3s);
+  unit.protect({.return_after = "5s"});
+  within(world, 60s, "it is protected", [&] { return unit.checker().unfinished().empty(); });
+  const auto runs = [&](const char* name, size_t host) {
+    return unit.checker().runs(unit.wishes().at(name), host);
+  };
+  copiers.set_usb_missing(1, true);
+  world.run_for(30s);
+  unit.cut_power(0);
+  within(world, 60s, "the other one moves", [&] { return runs("base", 1); });
+  world.run_for(5s);
+  REQUIRE(unit.start_on_copy("films"));
+  world.run_for(20s);
+  REQUIRE_FALSE(runs("films", 1));
+  unit.boot(0);
+  within(world, 120s, "both run at home", [&] { return runs("base", 0) && runs("films", 0); });
+  sound(world);
+}
+
+TEST_CASE("fates: two hosts need no majority without their witness, until a new one joins") {
+  use_fake_crypto();
+  World world{1, kHostsOfALife + 1};
+  FakeUnit& unit = FakeUnit::add_to(world, add_copiers(world));
+  world.host(2).witness = world.host(3).witness = true;
+  for (const size_t host : {0, 1, 2}) world.start(host);
+  within(world, 30s, "the hosts meet", [&] { return world.converged(); });
+  unit.add({.name = "base"});
+  world.run_for(3s);
+  unit.protect({.stay = true});
+  within(world, 60s, "it is protected", [&] { return unit.checker().unfinished().empty(); });
+  const auto stops = [&] { return !unit.checker().runs(unit.wishes().at("base"), 0); };
+  const std::string task = unit.host(0).set()->policy.unit->task;
+  const auto leased = [&] { return unit.host(0).set()->leased(); };
+
+  unit.cut_power(2);
+  CHECK_FALSE(world.run_until(std::not_fn(leased), 60s));
+  REQUIRE(world.ask(0, RemoveNode{world.host(2).id()}).result);
+  CHECK_FALSE(world.run_until(stops, 40s));
+  CHECK_FALSE(leased());
+  SUBCASE("the standby fails") unit.cut_power(1);
+  SUBCASE("it is cut off") world.net().partition({1}, world.size());
+  CHECK_FALSE(world.run_until(stops, 60s));
+  CHECK_FALSE(unit.host(1).docker.has_permit());
+  world.net().heal_all();
+  if (!world.host(1).up()) unit.boot(1);
+
+  world.start(3);
+  CHECK_FALSE(world.run_until(stops, 150s));
+  CHECK(leased());
+  CHECK(unit.host(0).set()->policy.unit->task == task);
+  unit.cut_power(0);
+  within(world, 60s, "it fails over",
+         [&] { return unit.checker().runs(unit.wishes().at("base"), 1); });
+  sound(world);
+}
+
 TEST_CASE("fates: a home that a third host has replaced is the standby again before the way home") {
   use_fake_crypto();
   World world{1, kHostsOfALife};

@@ -48,12 +48,12 @@ void LostLinkController::reconcile(Now now) {
     Watch& watch = watches_[set.slot()] = before[set.slot()];
     const bool linked = !set.unlinked.contains(ctx_.self());
     watch.had_link = watch.had_link || linked;
-    const NodeId refuge =
-        linked || !has_to_leave(set, watch.had_link)
-            ? NodeId{}
-            : find_refuge(set, storage_view(ctx_.catalog, ctx_.work.nodes())).host;
-    if (std::exchange(watch.refuge, refuge) != refuge)
-      watch.due = refuge.none() ? kNever : now.mono + kPatience;
+    const Refuge refuge = linked || !has_to_leave(set, watch.had_link)
+                              ? Refuge{}
+                              : find_refuge(set, storage_view(ctx_.catalog, ctx_.work.nodes()));
+    if (watch.refuge != refuge.host || watch.leaves != refuge.leaves)
+      watch = {watch.had_link, refuge.host, refuge.leaves,
+               refuge.host.none() ? kNever : now.mono + kPatience};
   }
 }
 
@@ -72,7 +72,8 @@ void LostLinkController::advance(Now now) {
                      ctx_.setup.name + " has no working link in the subnet of " + address +
                          ", so what runs at that address is moving to " + to,
                      now, {{"node", to}, {"address", address}});
-    (void)ctx_.edits.submit(MoveSlot{.slot = slot, .to = watch.refuge, .for_link = true});
+    (void)ctx_.edits.submit(
+        MoveSlot{.slot = slot, .to = watch.refuge, .for_link = true, .leaves = watch.leaves});
   }
 }
 

@@ -2,6 +2,7 @@
 
 #include <chrono>
 #include <map>
+#include <set>
 #include <string>
 
 #include "node/controller.h"
@@ -26,6 +27,7 @@ class LostLinkController final : public Controller {
   struct Watch {
     bool had_link = false;  ///< since this host has been the primary
     NodeId refuge;
+    std::set<std::string> leaves;
     Instant due = kNever;
   };
 

@@ -1,7 +1,7 @@
 """The hosts have a network between them, and the floating address is in another one, the LAN."""
 
 from cases import case
-from home_projects import HOME
+from home_projects import HOME, take_port, wait_fates, wait_running
 from homelab import Homelab, running, site, starts
 from lan import holders
 from polling import wait_for
@@ -36,7 +36,10 @@ def the_projects_follow_the_lan_to_the_standby_and_come_home_with_it(lab):
     add_lan(lab, hosts)
     home.floating = ADDRESS
     home.up("wiki", {"app": site(8001)})
+    home.up("mail", {"app": site(8002)})
     home.protect("--return-after 10s")
+    take_port(nuc, 8002)
+    wait_fates(home, nas, mail="unfit")
     home.wait_protected(nas, "wiki")
     before = starts(nas)
 
@@ -61,9 +64,11 @@ def the_projects_follow_the_lan_to_the_standby_and_come_home_with_it(lab):
     wait_for(moved, 120, "the projects move", every=0.3)
     assert holders_before_the_move and not any(holders_before_the_move), holders_before_the_move
     home.wait_page(8001, "the last write")
+    wait_fates(home, nuc, mail="left")
     assert wait_story(nas, f"Their return waits, because h1 has no working link in the subnet of {ADDRESS}")["runs_on"] == nuc.name
 
     cable(nas, "up")
+    wait_running(nas, "wiki", "mail")
     home.wait_protected(nas, "wiki")
     home.wait_page(8001, "the last write")
     wait_for(lambda: holders(hosts, ADDRESS) == [nas], 20, "only the home holds the address")
