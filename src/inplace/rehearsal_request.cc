@@ -12,8 +12,9 @@ struct PostedRehearsal {
   std::string unit = {};
   std::set<std::string> excluded = {};
   std::map<std::string, std::string> projects = {};
+  std::set<std::string> copies = {};  ///< instead of `projects`: see `on_copy_rehearsal`
 };
-KITH_JSON(PostedRehearsal, unit, excluded, projects)
+KITH_JSON(PostedRehearsal, unit, excluded, projects, copies)
 
 }  // namespace
 
@@ -41,7 +42,8 @@ Result<RehearsalRequest> rehearsal_request_from(std::string_view json) {
                                          " projects was asked for, and the limit is " +
                                          std::to_string(kMaxInPlaceItems) +
                                          ". Leave projects out with --skip");
-  RehearsalRequest out{posted->unit, posted->excluded};
+  RehearsalRequest out{posted->unit, posted->excluded, {}, !posted->copies.empty()};
+  for (const std::string& name : posted->copies) out.projects[name];
   for (const auto& [name, text] : posted->projects) {
     auto definition = definition_from_json(text);
     if (!definition) return fail(ErrorCode::kInvalid, name + ": " + definition.error().message);

@@ -10,6 +10,7 @@ struct RehearsalRequest {
   std::string unit;
   std::set<std::string> excluded = {};  ///< as in HostUnit
   std::map<std::string, Definition> projects = {};
+  bool on_copy = false;  ///< their definitions are blank, and the host's standby copies count
 };
 /// Without the containers' secrets, since the host that is asked may never become a standby.
 [[nodiscard]] std::string to_json(RehearsalRequest request);

@@ -260,9 +260,10 @@ std::map<std::string, Definition> standby_definitions(Step& step, const HostUnit
   return out;
 }
 
-}  // namespace
-
-StandbyVerdict standby_verdict(Step& step, const HostOrders& orders, const UnitOrder& order) {
+/// On this host's standby copies of these projects of the unit.
+std::map<std::string, StandbyJudge::Finding> judge_copies(Step& step, const HostOrders& orders,
+                                                          const UnitOrder& order,
+                                                          const std::set<std::string>& names) {
   const HostUnit& unit = *order.unit;
   StandbyJudge judge(
       step, {orders.host, orders.docker_root, orders.docker_starts, unit.excluded, order.floating});
@@ -270,18 +271,47 @@ StandbyVerdict standby_verdict(Step& step, const HostOrders& orders, const UnitO
   if (step.asks()) return {};
   judge.plan(copies);
   for (const auto& [name, project] : unit.projects) {
-    copies.contains(name) ? judge.judge(name, copies.at(name)) : judge.judge(name, project);
-    if (const auto* copy = step.definition(standby_copy_of(unit.definition(name)));
-        !*copy && copy->error().code == ErrorCode::kInvalid)
-      judge.object("On " + orders.host + ", " + copy->error().message);
-    if (const std::string why = copy_obstacle(step, unit.definition(name)); !why.empty())
-      judge.object("On " + orders.host + ", " + why + ". kith fetches it again");
+    if (!names.contains(name)) continue;
+    const Result<Definition>& copy = *step.definition(standby_copy_of(unit.definition(name)));
+    copy ? judge.judge(name, *copy) : judge.judge(name, project);
+    if (!copy && copy.error().code == ErrorCode::kInvalid)
+      judge.object("On " + orders.host + ", " + copy.error().message);
+    for (const Container& one : copy ? std::span(copy->containers) : std::span<const Container>())
+      if (one.wanted && !step.has_image(one.image))
+        judge.object("On " + orders.host + ", Docker lacks the image that container " + one.name +
+                     " ran, " + one.image.name +
+                     (order.judges() ? ". kith fetches it again" : ". Put that image there"));
   }
+  return judge.finish();
+}
+
+template <typename Map>
+std::set<std::string> names_in(const Map& projects) {
+  std::set<std::string> out;
+  for (const auto& [name, project] : projects) out.insert(name);
+  return out;
+}
+
+PlanVerdict verdict_of(Step& step, const std::map<std::string, StandbyJudge::Finding>& findings) {
+  PlanVerdict out;
+  for (const auto& [name, found] : findings)
+    if (found.complete) out.verdicts[name] = found.text();
+  out.trials = step.sight.trials.take_due();
+  return out;
+}
+
+}  // namespace
+
+StandbyVerdict standby_verdict(Step& step, const HostOrders& orders, const UnitOrder& order) {
+  const HostUnit& unit = *order.unit;
+  const auto findings = judge_copies(step, orders, order, names_in(unit.projects));
+  if (step.asks()) return {};
   StandbyVerdict out;
-  for (const auto& [name, found] : judge.finish())
+  for (const auto& [name, found] : findings)
     if (!found.objections.empty())
       out.unfit[unit.definition(name)] = refusal_entry(found.objections.front().code, found.text());
-    else if (found.complete && (copies.contains(name) || !unit.projects.at(name).runs))
+    else if (found.complete && (*step.definition(standby_copy_of(unit.definition(name))) ||
+                                !unit.projects.at(name).runs))
       out.accepted.insert(unit.definition(name));
   out.trials = step.sight.trials.take_due();
   return out;
@@ -290,6 +320,8 @@ StandbyVerdict standby_verdict(Step& step, const HostOrders& orders, const UnitO
 PlanVerdict plan_verdict(Step& step, const HostOrders& orders, const RehearsalRequest& request) {
   const auto known = orders.units.find(request.unit);
   const UnitOrder order = known == orders.units.end() ? UnitOrder{} : known->second;
+  if (request.on_copy && order.unit)
+    return verdict_of(step, judge_copies(step, orders, order, names_in(request.projects)));
   StandbyJudge judge(step, {orders.host, orders.docker_root, orders.docker_starts, request.excluded,
                             order.floating});
   std::map<std::string, Definition> fitted;
@@ -307,11 +339,7 @@ PlanVerdict plan_verdict(Step& step, const HostOrders& orders, const RehearsalRe
     judge.object(obstacle);
     if (!obstacle.empty()) fitted.erase(name);
   }
-  PlanVerdict out;
-  for (const auto& [name, found] : judge.finish())
-    if (found.complete) out.verdicts[name] = found.text();
-  out.trials = step.sight.trials.take_due();
-  return out;
+  return verdict_of(step, judge.finish());
 }
 
 UnfitProjects published_verdicts(const HostOrders& orders, const HostReport& report,
@@ -337,28 +365,8 @@ StorageItem standby_copy_of(const StorageItem& definition) {
 
 std::string on_copy_obstacle(Step& step, const HostOrders& orders, const UnitOrder& order,
                              const std::string& project) {
-  const StorageItem item = order.unit->definition(project);
-  const Result<Definition>* copy = step.definition(standby_copy_of(item));
-  if (copy == nullptr || !*copy) return {};
-  if (std::string why = copy_obstacle(step, item); !why.empty())
-    return why + ". Put that image there";
-  StandbyJudge judge(step, {orders.host, orders.docker_root, orders.docker_starts,
-                            order.unit->excluded, order.floating});
-  judge.plan({{project, **copy}});
-  judge.judge(project, **copy);
-  StandbyJudge::Finding found = judge.finish()[project];
-  std::erase_if(found.objections, [](const Objection& one) { return one.code == "port_taken"; });
-  return found.text();
-}
-
-std::string copy_obstacle(Step& step, const StorageItem& definition) {
-  const Result<Definition>* copy = step.definition(standby_copy_of(definition));
-  std::string out;
-  if (copy != nullptr && *copy)
-    for (const Container& one : (*copy)->containers)
-      if (one.wanted && !step.has_image(one.image))
-        out = "Docker lacks the image that container " + one.name + " ran, " + one.image.name;
-  return out;
+  const auto* copy = step.definition(standby_copy_of(order.unit->definition(project)));
+  return copy && *copy ? judge_copies(step, orders, order, {project})[project].text() : "";
 }
 
 }  // namespace kith::inplace

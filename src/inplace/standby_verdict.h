@@ -33,10 +33,8 @@ struct PlanVerdict {
 
 /// The folder of this host's standby copy of a definition.
 [[nodiscard]] StorageItem standby_copy_of(const StorageItem& definition);
-/// Why the project could not start on that copy. Empty if it could, or if there is none.
-[[nodiscard]] std::string copy_obstacle(Step& step, const StorageItem& definition);
-/// The whole verdict on a project that is left, as far as its trials have answers. A port that is
-/// taken does not count, because the start is repeated until it is free.
+/// Why a project that is left could not start on that copy, as far as its trials have answers.
+/// Empty if it could, or if there is none.
 [[nodiscard]] std::string on_copy_obstacle(Step& step, const HostOrders& orders,
                                            const UnitOrder& order, const std::string& project);
 

@@ -275,8 +275,10 @@ Json backlog_json(const Backlog& backlog) {
 
 Json to_json(const ProjectStatus& project) {
   Json objections = Json::array();
-  for (const Objection& one : project.objections)
+  for (const Objection& one : project.objections) {
     objections.push_back({{"code", one.code}, {"text", one.text}, {"passing", one.passing}});
+    if (!one.stuck.empty()) objections.back()["stuck"] = one.stuck;
+  }
   const Protection setting = project.setting.value_or(Protection{});
   Json out = {{"name", project.name},
               {"services", project.services},

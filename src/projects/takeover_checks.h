@@ -21,6 +21,8 @@ struct Objection {
   std::string text;  ///< with its fix
   bool passing = false;
   std::string host = {};  ///< the name of the host at fault, if known
+  /// Of a protected host: the project that this is about, if that waits for its owner.
+  std::string stuck = {};
 };
 using Objections = std::vector<Objection>;
 

@@ -47,6 +47,7 @@ HostUnit choices_of(HostUnit unit) {
   unit.taking = {};
   unit.unfit = {};
   unit.behind_on = {};
+  unit.home = {};
   unit.removed = {};
   return unit;
 }

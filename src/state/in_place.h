@@ -137,6 +137,7 @@ struct HostUnit {
   std::string restore = {};
   /// For snapshots: the folder and the data of each of `behind` that is on the home.
   std::map<std::string, UnitProject> behind_data = {};
+  NodeId home = {};  ///< the last one that has served it; none: `origin`
   bool operator==(const HostUnit&) const = default;
 
   [[nodiscard]] std::string service() const { return name + "_containers"; }

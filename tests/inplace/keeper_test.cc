@@ -1,6 +1,7 @@
 #include <doctest/doctest.h>
 
 #include "../sim/keeper_driver.h"
+#include "inplace/arrival.h"
 #include "inplace/standby_verdict.h"
 #include "snapshots/restore_record.h"
 
@@ -315,6 +316,29 @@ TEST_CASE_FIXTURE(Home, "keeper: an uninstall removes only stopped containers wi
   CHECK(runs("wiki") == serves);
 }
 
+TEST_CASE_FIXTURE(Home, "keeper: an arrival removes what is left of a removed volume") {
+  const std::string local = R"({"Driver":"local"})";
+  const DockerView::Volume empty{
+      .request = local, .project = "blog", .plain = true, .vacant = true};
+  DockerView here;
+  for (const char* name : {"removed", "recorded", "filled", "other"}) here.volumes[name] = empty;
+  here.volumes["filled"].vacant = false;
+  here.volumes["other"].project = "camera";
+  here.volumes["share"] = {.request = local, .project = "blog", .remote = true};
+  here.volumes["plugin"] = {.request = R"({"Driver":"rclone"})", .project = "blog"};
+  const auto removed = [&](const Names& served) {
+    Create plan;
+    plan.definitions["blog"].volumes["recorded"] = local;
+    CHECK(provide(here, order, {"blog"}, served, plan).empty());
+    Names out;
+    for (const auto& [name, volume] : plan.volumes)
+      if (volume.removes()) out.insert(name);
+    return out;
+  };
+  CHECK(removed({"blog"}) == Names{"removed", "share"});
+  CHECK(removed({}).empty());
+}
+
 // --- The owner's intent --------------------------------------------------------------------------
 
 TEST_CASE_FIXTURE(Home, "keeper: a stop during a shutdown is not the owner's") {
@@ -622,10 +646,15 @@ TEST_CASE_FIXTURE(Home, "keeper: a project that is left says whether its copy co
       copy.containers.at(0).body, R"({"HostConfig":{"Devices":[{"PathOnHost":"/dev/ttyUSB0"}]}})");
   wait(1s);
   CHECK(found("blog").summary.trouble.find("/dev/ttyUSB0, which nas lacks") != std::string::npos);
+  copy.containers.at(0).body =
+      R"({"HostConfig":{"PortBindings":{"80/tcp":[{"HostPort":"8096"}]}}})";
+  docker.taken_ports = {8096};
+  wait(1s);
+  CHECK(found("blog").summary.trouble.find("port 8096") != std::string::npos);
   copy.containers.at(0).body = body;
   copy.containers.at(0).image.key = "pruned";
   wait(1s);
-  CHECK(found("blog").summary.trouble.starts_with("Docker lacks the image"));
+  CHECK(found("blog").summary.trouble.starts_with("On nas, Docker lacks the image"));
   order.runs_on = "nuc";
   pass(Goal::kStandBy);
   CHECK(report.unfit.contains(item));

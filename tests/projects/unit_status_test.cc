@@ -339,8 +339,9 @@ TEST_CASE_FIXTURE(Home, "unit status: a left project is down until it starts on 
   serve_on(kNuc, kNas);
   make_mail(Fate::kLeft);
   CHECK(troubled().summary() ==
-        "is down: mail was left on nas, which has its newest data. It starts there when the "
-        "projects return. To start it on the copy on nuc, which is 12 min old, run `kith start "
+        "is down: mail was left on nas, which has its newest data. It starts when the projects "
+        "move there, as by `kith move --all -p nas nas`. To start it on the copy on nuc, "
+        "which is 12 min old, run `kith start "
         "--on-copy -p mail`");
   CHECK(troubled().data_on == "nas");
   CHECK(project_symptoms(view()).at(0).code == "project_left");
@@ -362,7 +363,62 @@ TEST_CASE_FIXTURE(Home, "unit status: a left project is down until it starts on 
 
   docs[kNuc].copies.erase(unit->definition("mail"));
   CHECK(plan_on_copy("mail", view()).error().message == Contains("no record of its containers"));
-  CHECK(troubled().summary().ends_with("nuc has no copy to start it on"));
+  CHECK(troubled().summary().ends_with("No other host has a complete copy"));
+}
+
+TEST_CASE_FIXTURE(Home, "unit status: a start on a copy goes by the newest rehearsal") {
+  serve_on(kNuc, kNas);
+  make_mail(Fate::kLeft);
+  CHECK(Json::parse(on_copy_rehearsal("mail", view())).at("copies") == Json::array({"mail"}));
+  CHECK(plan_on_copy("mail", view(), R"({"mail":"Its port is taken"})").error().message ==
+        Contains("nothing was changed. Its port is taken"));
+  unit->projects["mail"].trouble = "Its port is taken";
+  CHECK(troubled().summary() == Contains("nuc cannot run it now. Its port is taken"));
+  CHECK_FALSE(plan_on_copy("mail", view()));
+  CHECK(plan_on_copy("mail", view(), R"({"mail":""})")->next.projects.at("mail").trouble == "");
+}
+
+TEST_CASE_FIXTURE(Home, "unit status: a left project's copy is named on whichever host") {
+  make_mail(Fate::kLeft);
+  // A new machine has replaced nas, and only nuc has a copy.
+  NodeEntry old = test::make_node(10, "nas");
+  old.view.liveness = Liveness::kDead;
+  mail().host = old.view.id;
+  SUBCASE("the old one was removed") {}
+  SUBCASE("it is still listed") {
+    nodes.push_back(old);
+    docs[old.view.id] = {old.view.id, "nas"};
+  }
+  for (const StorageItem& item : mail().items) {
+    docs[kNuc].copies[item] = docs[kNas].copies[item];
+    docs[kNas].copies.erase(item);
+  }
+  const auto said = [&] { return host().members.at(0).objections.at(0).text; };
+  CHECK(said() ==
+        "mail has its newest data on no host of the cluster. To start it on the copy on nuc "
+        "instead, run `kith move --all -p nas nuc && kith start --on-copy -p mail`");
+  CHECK(plan_on_copy("mail", view()).error().message == Contains(said()));
+  nodes.at(1).view.liveness = Liveness::kDead;
+  CHECK(said().ends_with("nuc has a copy, and is down"));
+  docs[kNuc].copies.erase(unit->definition("mail"));
+  CHECK(said() == Contains("To give it up"));
+}
+
+TEST_CASE_FIXTURE(Home, "unit status: the host's objections name a project that needs its owner") {
+  std::string stuck = "mail";
+  SUBCASE("unfit") make_mail(Fate::kUnfit, "Its port is taken");
+  SUBCASE("left") make_mail(Fate::kLeft);
+  SUBCASE("without its image") {
+    make_mail(Fate::kFirstCopy);
+    docs[kNuc].unfit[unit->definition("mail")] = refusal_entry(kImageRefusal, "no image");
+  }
+  SUBCASE("a first copy ends by itself") {
+    make_mail(Fate::kFirstCopy);
+    stuck = "";
+  }
+  const Json objections = to_json(host()).at("objections");
+  REQUIRE_FALSE(objections.empty());
+  for (const Json& one : objections) CHECK(one.value("stuck", "") == stuck);
 }
 
 TEST_CASE_FIXTURE(Home, "unit status: a project that stays behind names its host") {
@@ -470,7 +526,10 @@ TEST_CASE_FIXTURE(Home, "homecoming: status suggests no move that would be refus
   serve_on(kNuc, kNas);
   make_mail(Fate::kUnfit, "Its port is taken");
   CHECK(obstacle() == "mail cannot follow. Its port is taken");
-  CHECK(host().away.ends_with("They cannot return, because " + obstacle()));
+  CHECK(host().away.ends_with("They cannot return, because " + obstacle() +
+                              ". To bring the others back, run `kith move --all -p nas nas`"));
+  docs[kNas].unfit[unit->definition("wiki")] = "Its port is taken too";
+  CHECK(host().away.find("kith move") == std::string::npos);
 }
 
 TEST_CASE_FIXTURE(Home, "homecoming: what does not run here, or stays in place, is no obstacle") {
@@ -500,7 +559,13 @@ TEST_CASE_FIXTURE(Home, "homecoming: a move for a lost link is undone once the l
   CHECK(host().away == "");
 }
 
-TEST_CASE_FIXTURE(Home, "lost link: the projects go only to a standby that can run all of them") {
+TEST_CASE_FIXTURE(Home, "lost link: a project that cannot follow holds back no other") {
+  make_mail(Fate::kUnfit, "Its port is taken");
+  CHECK(find_refuge(set, storage()).host == kNuc);
+  CHECK(find_refuge(set, storage()).leaves == std::set<std::string>{"mail"});
+}
+
+TEST_CASE_FIXTURE(Home, "lost link: the projects go only to a standby that is ready for them") {
   CHECK(find_refuge(set, storage()).host == kNuc);
   std::string expected;
   SUBCASE("it has no link either") {
@@ -511,8 +576,9 @@ TEST_CASE_FIXTURE(Home, "lost link: the projects go only to a standby that can r
     nodes.back().view.availability = Availability::kDrain;
     expected = "nuc is down, drained or paused";
   }
-  SUBCASE("a project is unfit") {
+  SUBCASE("all projects are unfit") {
     make_mail(Fate::kUnfit, "Its port is taken");
+    docs[kNuc].unfit[unit->definition("wiki")] = "Its port is taken too";
     expected = "mail cannot follow";
   }
   SUBCASE("a first copy") {
@@ -609,6 +675,40 @@ TEST_CASE_FIXTURE(Home, "unit follower: a project that stays behind has the late
   };
   CHECK(reason_after("CDI is off") == "CDI is off. It has no room");
   CHECK(reason_after("Docker does not know the device") == "Docker does not know the device");
+}
+
+TEST_CASE_FIXTURE(Home, "unit follower: a new home keeps the projects that it had before") {
+  using Names = std::set<std::string>;
+  unit->origin = kNuc;
+  unit->skipped = {"films"};
+  unit->behind = {{"gpu", "It uses a GPU"}};
+  unit->accepted = {"gpu"};
+  UnitCandidates found = {{"camera", {.lasts = true}}, {"new", {.created = {20}, .lasts = true}}};
+  const auto changes = [&] {
+    const ClusterView seen = view();
+    return changes_of(*unit, found, project_named(seen, unit->name), seen, {10});
+  };
+  const UnitChanges first = changes();
+  CHECK(first.next.skipped == Names{"camera", "films"});
+  CHECK(first.next.behind_on.at("gpu") == kNuc);
+  CHECK(first.next.accepted == Names{"gpu"});
+  CHECK(first.added.size() == 1);
+  CHECK(first.added.contains("new"));
+
+  // From then on it is like any home.
+  *unit = first.next;
+  found["later"] = {.lasts = true};
+  CHECK(changes().added.contains("later"));
+  CHECK_FALSE(changes().added.contains("camera"));
+}
+
+TEST_CASE_FIXTURE(Home, "unit plan: a partner that is gone is not named by its ID") {
+  const std::string id(64, 'a');
+  const UnitCandidates added = {{"mail", {.summary = unit->projects.at("mail"), .partners = {id}}}};
+  const SurveyOutcome survey{{{kNas, {}}, {kNuc, {}}}, {}};
+  const std::string why = plan_unit(*unit, added, {kNuc}, view(), survey).unit.unfit.at("mail");
+  CHECK(why.ends_with("Recreate mail"));
+  CHECK(why.find(id) == std::string::npos);
 }
 
 // --- What the owner is told ----------------------------------------------------------------------

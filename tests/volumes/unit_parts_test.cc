@@ -101,7 +101,7 @@ TEST_CASE_FIXTURE(TwoProjects, "parts: a checkpoint leaves out all of a project 
 TEST_CASE_FIXTURE(TwoProjects, "parts: a left volume lies where Docker deletes nothing") {
   if (!start()) return;
   const auto leave = [&](Items left) {
-    a.copier->links.set_orders({.left = std::move(left)},
+    a.copier->links.set_orders({{}, {}, std::move(left)},
                                {a.identity, KeyRing(ClusterKey::generate()), {}});
     must(shelter_left_volumes(*a.copier));
   };

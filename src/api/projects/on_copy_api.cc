@@ -23,15 +23,20 @@ void start_on_copy(Cluster& cluster, const ExchangePtr& exchange,
     return exchange->send_error(409, "the projects run on " + view.name_of(*host) + ", not on " +
                                          *on + ". Run the command again");
   if (*host != view.self) return forward(*host);
-  const auto start = plan_on_copy(*project, view);
-  if (!start) return refuse_start(start.error());
-  if (exchange->request().method != "POST") return exchange->send_json(200, start->json);
-  const ServiceEntry& service = *start->service;
-  cluster.update_service(service.doc.id, service.version_index,
-                         with_unit(service.doc.spec_json, start->next), false,
-                         [exchange, refuse_start, json = start->json](const Status& stored) {
-                           stored ? exchange->send_json(200, json) : refuse_start(stored.error());
-                         });
+  const auto rehearsed = [&cluster, exchange, refuse_start,
+                          name = *project](const Result<std::string>& verdicts) {
+    const ClusterView now = cluster_view(cluster);
+    const auto start = verdicts ? plan_on_copy(name, now, *verdicts) : fail(verdicts.error());
+    if (!start) return refuse_start(start.error());
+    if (exchange->request().method != "POST") return exchange->send_json(200, start->json);
+    const ServiceEntry& service = *start->service;
+    cluster.update_service(service.doc.id, service.version_index,
+                           with_unit(service.doc.spec_json, start->next), false,
+                           [exchange, refuse_start, json = start->json](const Status& stored) {
+                             stored ? exchange->send_json(200, json) : refuse_start(stored.error());
+                           });
+  };
+  cluster.rehearse(on_copy_rehearsal(*project, view), rehearsed);
 }
 
 }  // namespace kith

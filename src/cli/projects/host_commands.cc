@@ -133,7 +133,7 @@ int refuse_protection(const Json& plan) {
   return fail_with(message);
 }
 
-/// `stranded`: how many of its projects are left or held.
+/// `stranded`: how many of its projects wait for their owner.
 void print_protected(const Json& host, const Json& plan, size_t stranded) {
   const size_t count = field(host, {"projects"}).size() - stranded;
   const std::string address = text_at(host, "address");
@@ -224,6 +224,9 @@ int move_unit(const AgentClient& agent, const std::string& unit, const std::stri
   const Json preview = preview_move(agent, unit, node, leaves);
   print_unprotected(agent, unit, node);
   if (const int status = move_stack(agent, unit, node, home, yes, leaves)) return status;
+  if (home)
+    print("The projects that " + node + " had before stay unprotected. `kith protect --all " +
+          "--dry-run` there lists them as skipped.\n");
   const Status up = await_containers(agent, unit, {.staying = staying_projects(preview)});
   return up ? 0 : fail_with(up.error());
 }
@@ -338,12 +341,10 @@ int protect_in_place(const AgentClient& agent, const StackChoice& choice) {
   }
   const auto host = await_protected(agent, text_at(*plan, "name"),
                                     std::chrono::seconds(choice.timeout_s), stranded_codes());
-  const auto members = host ? unit_members(agent, text_at(*plan, "name")) : fail(host.error());
-  if (!members) return fail_with(members.error());
+  if (!host) return fail_with(host.error());
   std::set<std::string> stranded;
-  for (const Json& one : *members)
-    if (const std::string fate = text_at(one, "fate"); fate == "left" || fate == "held")
-      stranded.insert(text_at(one, "name"));
+  for (const Json& one : field(*host, {"objections"}))
+    if (one.contains("stuck")) stranded.insert(text_at(one, "stuck"));
   if (const std::string state = text_at(*host, "protection");
       stranded.contains(*project) || stranded.size() >= field(*host, {"projects"}).size() ||
       (state != "protected" && state != "manual" && field(*host, {"objections"}).empty()))

@@ -243,7 +243,9 @@ Result<Json> await_protected(const AgentClient& agent, const std::string& name, 
     auto project = project_state(agent, name);
     if (!project) return progress.end(), project;
     const Json& objections = field(*project, {"objections"});
-    const auto is_borne = [&](const Json& one) { return borne.contains(text_at(one, "code")); };
+    const auto is_borne = [&](const Json& one) {
+      return borne.contains(text_at(one, "code")) || (!borne.empty() && one.contains("stuck"));
+    };
     if (std::all_of(objections.begin(), objections.end(), is_borne)) return progress.end(), project;
     const auto passes = [&](const Json& one) {
       return is_borne(one) || field(one, {"passing"}) == true;

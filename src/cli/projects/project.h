@@ -54,7 +54,7 @@ namespace kith {
 [[nodiscard]] Result<Json> project_state(const AgentClient& agent, const std::string& name);
 /// Shows the progress until the project has no objection, and returns its state. Fails with the
 /// objections once they last, or after `patience` without progress. Those with a code in `borne` do
-/// not count.
+/// not count, and then neither do those about a project that waits for its owner.
 [[nodiscard]] Result<Json> await_protected(const AgentClient& agent, const std::string& name,
                                            Duration patience = std::chrono::minutes(5),
                                            const std::set<std::string>& borne = {});

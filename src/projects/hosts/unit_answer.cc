@@ -337,7 +337,10 @@ class HostDescription {
       return stays ? "They stay there until you move them"
                    : "They return " + wait + " after " + node.name + " is back";
     if (const std::string refusal = unfit_part(set_, &theirs); !refusal.empty())
-      return "They cannot return, because " + refusal;
+      return "They cannot return, because " + refusal +
+             (projects_to_leave(set_, theirs).empty()
+                  ? ""
+                  : ". To bring the others back, run " + move_command(node.name));
     // The verdict has that warning only while the move would be accepted.
     const std::string now =
         status_.away.empty() ? "" : ". To bring them back now, run " + move_command(node.name);

@@ -55,6 +55,14 @@ const CopiesDoc& copies_on(const ClusterView& view, const NodeId& host) {
   return at == hosts.end() || at->copies == nullptr ? kNone : *at->copies;
 }
 
+bool is_gone(const ClusterView& view, const NodeId& host) {
+  const auto succeeds_it = [&](const NodeEntry& other) {
+    return other.view.name == view.name_of(host) && view.reaches(other.view.id);
+  };
+  return view.node(host) == nullptr ||
+         (!view.reaches(host) && std::ranges::any_of(view.nodes, succeeds_it));
+}
+
 PartVerdict::PartVerdict(const Project& host, const PartFate& part, std::string name,
                          const ClusterView& view)
     : host_(host),
@@ -73,28 +81,27 @@ std::optional<Objection> PartVerdict::outage() const {
 }
 
 Objection PartVerdict::left() const {
-  const bool exists = view_.node(part_.host) != nullptr;
+  const bool exists = !is_gone(view_, part_.host);
   const std::string holder = view_.name_of(part_.host);
   std::string text = name_ + (exists ? " was left on " + holder + ", which has its newest data"
                                      : " has its newest data on no host of the cluster");
   if (part_.projects.empty()) return {kProjectLeft, text + ". Only Compose reads that"};
-  if (exists && host_.setting && host_.setting->home == holder)
-    text += ". It starts there when the projects return";
-  else if (view_.reaches(part_.host) && !set_.obstacles.contains(part_.host) &&
-           unfit_part(set_, &copies_on(view_, part_.host)).empty())
-    text += ". It starts there after `" + move_command(part_.host) + "`";
-  else if (exists)
-    text += ". It starts when the projects move there";
+  if (exists) text += ". It starts when the projects move there";
+  if (view_.reaches(part_.host) && !set_.obstacles.contains(part_.host))
+    text += ", as by `" + move_command(part_.host) + "`";
   if (!could_start_on_copy(set_.primary)) {
-    text += ". " + primary_ + " has no copy to start it on";
+    if (const std::string copy = other_copy(); !copy.empty()) return {kProjectLeft, text + copy};
+    text += ". No other host has a complete copy";
     if (!exists)
       text += ". To give it up, run `" + move_command(set_.primary, true) + " && " +
               skip_command() + "` on " + primary_;
     return {kProjectLeft, text};
   }
   for (const std::string& project : part_.projects)
-    if (const std::string& why = host_.unit->projects.at(project).trouble; !why.empty())
-      return {kProjectLeft, text + ". It cannot start on the copy on " + primary_ + ": " + why};
+    if (const std::string& why = host_.unit->projects.at(project).trouble; !why.empty()) {
+      text += ". " + primary_ + " cannot run it now. " + why;
+      break;
+    }
   const bool whole = whole_standbys({.id = set_.primary, .copies = &copies_on(view_, set_.primary)},
                                     part_.items) == part_.items;
   const std::optional<Duration> age = lag();
@@ -109,13 +116,7 @@ Objection PartVerdict::held() const {
   std::string text = name_ + " cannot be used on " + primary_ + ": " + part_.why;
   if (part_.projects.empty()) return {kProjectHeld, text};
   text = name_ + " cannot run on " + primary_ + ": " + part_.why +
-         ". Once that is repaired, it starts by itself";
-  for (const auto& [node, state] : set_.record.standbys)
-    if (view_.reaches(node) && could_start_on_copy(node)) {
-      text += ". To start it on the copy on " + view_.name_of(node) + " instead, run `" +
-              move_command(node) + " && kith start --on-copy -p " + name_ + "`";
-      break;
-    }
+         ". Once that is repaired, it starts by itself" + other_copy();
   // Only the home changes what is protected.
   if (host_.setting && host_.setting->home == primary_)
     text += ". To end its protection, run `" + skip_command() + "` on " + primary_;
@@ -127,6 +128,21 @@ bool PartVerdict::could_start_on_copy(const NodeId& node) const {
     const PublishedCopy* record = copies_on(view_, node).find(host_.unit->definition(project));
     return record != nullptr && record->copy.whole();
   });
+}
+
+/// A sentence about a copy that is neither the newest nor on the primary. Empty if there is none.
+std::string PartVerdict::other_copy() const {
+  std::string out;
+  for (const NodeEntry& node : view_.nodes) {
+    const NodeId& id = node.view.id;
+    if (id == set_.primary || id == part_.host || is_gone(view_, id) || !could_start_on_copy(id))
+      continue;
+    if (view_.reaches(id))
+      return ". To start it on the copy on " + node.view.name + " instead, run `" +
+             move_command(id) + " && kith start --on-copy -p " + name_ + "`";
+    out = ". " + node.view.name + " has a copy, and is down";
+  }
+  return out;
 }
 
 std::string PartVerdict::move_command(const NodeId& to, bool as_home) const {

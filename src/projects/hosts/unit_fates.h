@@ -23,6 +23,9 @@ constexpr const char* kCopySlowed = "copy_slowed";
 /// An empty one if the host has published none.
 [[nodiscard]] const CopiesDoc& copies_on(const ClusterView& view, const NodeId& host);
 
+/// The host was removed, or another machine has taken its name.
+[[nodiscard]] bool is_gone(const ClusterView& view, const NodeId& host);
+
 /// It points into its arguments.
 class PartVerdict {
  public:
@@ -50,6 +53,7 @@ class PartVerdict {
                                          const std::vector<StorageItem>& items) const;
   [[nodiscard]] std::vector<const CopyLink*> links_to(const NodeId& standby) const;
   [[nodiscard]] bool could_start_on_copy(const NodeId& node) const;
+  [[nodiscard]] std::string other_copy() const;
   [[nodiscard]] std::string move_command(const NodeId& to, bool as_home = false) const;
   [[nodiscard]] std::string skip_command() const;
 

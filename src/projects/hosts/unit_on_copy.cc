@@ -1,9 +1,8 @@
 #include "projects/hosts/unit_on_copy.h"
 
 #include <algorithm>
-#include <cassert>
 
-#include "base/json.h"
+#include "base/json_path.h"
 #include "failover/copy_sets.h"
 #include "projects/hosts/unit_fates.h"
 #include "projects/hosts/unit_status.h"
@@ -48,11 +47,18 @@ Result<NodeId> on_copy_host(const std::string& project, const ClusterView& view)
   return left ? Result<NodeId>(left->host.set->primary) : fail(left.error());
 }
 
-Result<OnCopyStart> plan_on_copy(const std::string& project, const ClusterView& view) {
+std::string on_copy_rehearsal(const std::string& project, const ClusterView& view) {
+  const auto left = find_left(project, view);
+  return left ? dump({{"unit", left->host.name}, {"copies", left->part->projects}}) : "";
+}
+
+Result<OnCopyStart> plan_on_copy(const std::string& project, const ClusterView& view,
+                                 const std::string& verdicts) {
   const auto left = find_left(project, view);
   if (!left) return fail(left.error());
   const auto& [host, part] = *left;
-  assert(host.set->primary == view.self);
+  if (host.set->primary != view.self)
+    return fail(ErrorCode::kConflict, "the projects have moved meanwhile. Run the command again");
   const std::string here = view.name_of(view.self);
   OnCopyStart out{host.service(host.unit->service()), *host.unit};
   std::vector<std::string> empty;
@@ -62,9 +68,8 @@ Result<OnCopyStart> plan_on_copy(const std::string& project, const ClusterView& 
       // Without a definition, the keeper would take the project for one that its owner has removed.
       if (is_definition(item))
         return fail(ErrorCode::kConflict,
-                    project + " cannot start on a copy: " + here +
-                        " has no record of its containers. It starts on the host that has its "
-                        "data, when the projects return there");
+                    here + " has no record of its containers, so nothing was changed. " +
+                        PartVerdict(host, *part, project, view).outage()->text);
       empty.push_back(item.name);
     }
     out.next.taking[item] = {view.self, highest_rank(view.placement->storage, {item}).generation,
@@ -72,11 +77,11 @@ Result<OnCopyStart> plan_on_copy(const std::string& project, const ClusterView& 
   }
   for (const std::string& name : part->projects) {
     UnitProject& summary = out.next.projects.at(name);
+    if (const Json all = Json::parse(verdicts, nullptr, false); all.contains(name))
+      summary.trouble = text_at(all, name.c_str());
     if (!summary.trouble.empty())
-      return fail(
-          ErrorCode::kConflict,
-          name + " cannot start on the copy on " + here + ": " + summary.trouble +
-              ". Try again a few seconds after that, or wait for the host that has its data");
+      return fail(ErrorCode::kConflict, name + " cannot start on the copy on " + here +
+                                            ", so nothing was changed. " + summary.trouble);
     summary.starting = true;
   }
   const std::optional<Duration> age = PartVerdict(host, *part, project, view).lag();
@@ -84,7 +89,7 @@ Result<OnCopyStart> plan_on_copy(const std::string& project, const ClusterView& 
       {{"unit", host.name},
        {"projects", part->projects},
        {"node", here},
-       {"data_on", view.name_of(part->host)},
+       {"data_on", is_gone(view, part->host) ? "" : view.name_of(part->host)},
        {"data_reachable", view.reaches(part->host)},
        {"age_ms", age ? Json(std::chrono::ceil<std::chrono::milliseconds>(*age).count()) : Json()},
        {"empty", empty}});

@@ -17,7 +17,10 @@ struct OnCopyStart {
 /// The host that serves the project's unit, and so has to plan the start. kNotFound: the project is
 /// not protected in place. kConflict: it is not left, or cannot start now.
 [[nodiscard]] Result<NodeId> on_copy_host(const std::string& project, const ClusterView& view);
-/// On that host.
-[[nodiscard]] Result<OnCopyStart> plan_on_copy(const std::string& project, const ClusterView& view);
+/// What that host has to rehearse first, for Cluster::rehearse.
+[[nodiscard]] std::string on_copy_rehearsal(const std::string& project, const ClusterView& view);
+/// On that host. `verdicts`: the answer to that, which is newer than those in the unit.
+[[nodiscard]] Result<OnCopyStart> plan_on_copy(const std::string& project, const ClusterView& view,
+                                               const std::string& verdicts = {});
 
 }  // namespace kith

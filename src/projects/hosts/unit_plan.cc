@@ -4,6 +4,7 @@
 #include <tuple>
 
 #include "base/json.h"
+#include "base/listed.h"
 #include "failover/storage_groups.h"
 #include "state/host_facts.h"
 
@@ -24,6 +25,16 @@ std::string sentences(const std::vector<std::string>& reasons) {
   for (const std::string& one : reasons)
     if (text.size() < kMaxBehindText) text += (text.empty() ? "" : ". ") + one;
   return text;
+}
+
+/// Docker knows only the ID of a partner that was removed, which means nothing to the owner.
+std::string partner_refusal(const UnitCandidate& candidate, const std::string& partner) {
+  if (constexpr size_t kId = 64; partner.size() != kId || !from_hex(partner))
+    return "It needs container " + partner +
+           ", which is gone or not protected. Protect that, or recreate it";
+  return "It uses the network or the volumes of a container that has been removed or recreated. "
+         "Recreate " +
+         listed({candidate.summary.containers.begin(), candidate.summary.containers.end()});
 }
 
 /// Fits projects onto one standby.
@@ -185,8 +196,7 @@ class UnitFitter {
             std::ranges::none_of(plan_.unit.projects, [&](const auto& other) {
               return other.second.containers.contains(partner);
             })) {
-          leave_behind(name, {"It needs container " + partner +
-                              ", which is gone or not protected. Protect that, or recreate it"});
+          leave_behind(name, {partner_refusal(candidate, partner)});
           return true;
         }
     return false;

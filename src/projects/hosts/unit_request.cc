@@ -19,18 +19,23 @@ namespace {
 /// Of a unit's JSON. It must fit a service's document, in which its quotes are escaped.
 constexpr size_t kMaxUnitSize = size_t{50} * 1024;
 
-/// On a home that has replaced the first. A project that stayed behind, and is missing when the
-/// others arrive, was lost with the old machine. It stays listed until its owner gives it up.
-void note_lost_projects(HostUnit& unit, const UnitCandidates& present, const ClusterView& view) {
-  const bool arrives = std::ranges::none_of(view.tasks, [&](const TaskRecord& task) {
-    return task.id == unit.task && task.node == view.self;
+/// On the home. A new one keeps the projects that it had before. A project that stayed behind is
+/// still on the old one, and stays listed until its owner gives it up or starts it here.
+void follow_home(HostUnit& unit, const UnitCandidates& present, const ClusterView& view,
+                 WallTime since) {
+  std::erase_if(unit.behind_on, [&](const auto& one) {
+    return present.contains(one.first) && is_gone(view, one.second);
   });
+  const NodeId before = unit.home.none() ? unit.origin : unit.home;
+  if (before == view.self) return;
+  unit.home = view.self;
   for (const auto& [name, why] : unit.behind)
-    if (present.contains(name) && unit.behind_on.contains(name) &&
-        unit.behind_on.at(name) == unit.origin)
-      unit.behind_on.erase(name);
-    else if (arrives && !present.contains(name) && unit.behind_on.emplace(name, unit.origin).second)
+    if (!present.contains(name) && unit.behind_on.emplace(name, before).second &&
+        is_gone(view, before))
       unit.accepted.erase(name);
+  const UnitCandidates guests = wanted_by(unit, present, since);
+  for (const auto& [name, candidate] : wanted_by(unit, present, std::nullopt))
+    if (!guests.contains(name) && !unit.behind.contains(name)) unit.skipped.insert(name);
 }
 
 /// Docker forwards such a port only at the address that it is bound to.
@@ -55,7 +60,8 @@ std::optional<UnitWarning> bound_ports_warning(const HostUnit& unit, const std::
   return out;
 }
 
-/// Without the projects that kith runs, or protects for another host. An item has only one set.
+/// Without the projects that kith runs or protects for another host, and those that this host's own
+/// unit skips. An item has only one set.
 UnitCandidates unclaimed(UnitCandidates found, const HostUnit& unit, const ClusterView& view) {
   for (const auto& [name, other] : all_projects(view)) {
     const bool concerns_this_host =
@@ -67,6 +73,9 @@ UnitCandidates unclaimed(UnitCandidates found, const HostUnit& unit, const Clust
                            : key == one.first && !project.services.empty());
     });
     if (other.set == nullptr || name == unit.name) continue;
+    if (other.unit && name == unit_name_of(view.name_of(view.self)))
+      for (const std::string& skipped : other.unit->skipped)
+        if (!unit.projects.contains(skipped)) found.erase(skipped);
     for (auto& [project, candidate] : found)
       for (const StorageItem& item : candidate.summary.items)
         if (std::ranges::any_of(other.set->items, [&](const StorageItem& theirs) {
@@ -199,9 +208,12 @@ Result<UnitProposal> UnitProposal::begin(const UnitRequest& request, const Clust
       return fail(ErrorCode::kConflict,
                   "the stack " + host.name + " has the name that kith needs. Deploy it as another");
     if (host.unit && !host.set->primary.none() && host.set->owner() != view.self)
-      return fail(ErrorCode::kConflict, "this host's projects run on " +
-                                            view.name_of(host.set->owner()) +
-                                            ". Run `kith move --all " + self + "` first");
+      return fail(ErrorCode::kConflict,
+                  "this host's projects run on " + view.name_of(host.set->owner()) +
+                      ". Run `kith move --all " + self +
+                      "` first. If they cannot return, make that host their home with `kith move "
+                      "--all --home " +
+                      view.name_of(host.set->owner()) + "`, and protect them there");
     if (host.unit) out.before_ = *host.unit;
   }
   HostUnit& unit = out.unit_ = out.before_;
@@ -407,14 +419,15 @@ bool may_follow_changes(const Project& host, const ClusterView& view) {
 UnitChanges changes_of(const HostUnit& unit, const UnitCandidates& found, const Project& host,
                        const ClusterView& view, WallTime since) {
   const bool at_home = is_home(unit, view);
+  UnitCandidates present = unclaimed(found, unit, view);
+  HostUnit next = unit;
+  if (at_home) follow_home(next, present, view, since);
   // A host that is protected itself takes its new projects, unless they are linked to its guests.
-  HostUnit asking = unit;
+  HostUnit asking = next;
   for (const auto& [name, other] : at_home ? std::map<std::string, Project>{} : all_projects(view))
     if (other.unit && other.unit->all && other.setting &&
         other.setting->home == view.name_of(view.self))
       asking.all = false;
-  UnitCandidates present = unclaimed(found, unit, view);
-  HostUnit next = unit;
   // Only the keeper's word that the owner has removed a project takes it off the list.
   std::set<std::string> removed;
   for (const auto& [name, project] : unit.projects) {
@@ -434,7 +447,6 @@ UnitChanges changes_of(const HostUnit& unit, const UnitCandidates& found, const 
   }
   UnitChanges out{std::move(next),
                   wanted_by(asking, present, at_home ? std::nullopt : std::optional(since))};
-  if (at_home && unit.origin != view.self) note_lost_projects(out.next, present, view);
   std::erase_if(out.next.behind, [&](const auto& one) {
     const auto on = out.next.behind_on.find(one.first);
     return on == out.next.behind_on.end() ? at_home && !out.added.contains(one.first)

@@ -36,7 +36,7 @@ bool is_reported(const Project& host, const ClusterView& view) {
 
 std::string stays_behind(const HostUnit& unit, const std::string& name, const ClusterView& view) {
   const auto on = unit.behind_on.find(name);
-  if (on != unit.behind_on.end() && on->second == unit.origin && !view.reaches(unit.origin))
+  if (on != unit.behind_on.end() && is_gone(view, on->second))
     return name + " was only on the host that was replaced. If a snapshot has it, " +
            "`kith snapshot restore " + name + " --into " + name +
            "-restored` gets its files. To give it up, " + "run `kith protect " +
@@ -135,8 +135,25 @@ void add_own(const Objections& own, ProjectStatus& status) {
   }
 }
 
-void add_to_host(const Objections& own, ProjectStatus& host) {
-  for (const Objection& one : own) {
+/// It is left or held, or no standby could run it. Waiting does not change that.
+bool needs_owner(const Project& host, const std::string& name, const Objections& own,
+                 const ClusterView& view) {
+  const PartFate* part = part_of(host, name);
+  const auto refuses = [&](const auto& standby) {
+    return !unfit_on(*host.unit, *part, &copies_on(view, standby.first)).empty();
+  };
+  const auto lasts = [](const Objection& one) {
+    return one.code == kProjectLeft || one.code == kProjectHeld || one.code == "data_in_use";
+  };
+  return std::ranges::any_of(own, lasts) ||
+         (part != nullptr && part->follows_to.empty() &&
+          std::ranges::any_of(host.set->record.standbys, refuses));
+}
+
+/// `stuck`: as in Objection.
+void add_to_host(Objections own, ProjectStatus& host, const std::string& stuck = {}) {
+  for (Objection& one : own) {
+    one.stuck = stuck;
     if (std::ranges::count(host.objections, one.text, &Objection::text) == 0)
       host.objections.push_back(one);
     host.state = std::max(host.state, one.passing ? ProjectState::kSyncing : ProjectState::kAtRisk);
@@ -207,10 +224,7 @@ Objections unit_project_objections(const Project& host, const std::string& name,
     return {restore_objection(host, name, view)};
   if (part != nullptr) {
     if (const auto outage = PartVerdict(host, *part, name, view).outage()) return {*outage};
-    if (awaits_promotion(*host.set, *part))
-      return {part->why.empty() || part->state == PartFate::State::kUnfit
-                  ? starting
-                  : Objection{kContainerDown, name + " cannot start: " + part->why}};
+    if (awaits_promotion(*host.set, *part)) return {starting};
   }
   const bool reported = is_reported(host, view);
   if (reported && project.trouble.ends_with(kSilentPath))
@@ -253,7 +267,7 @@ ProjectStatus unit_status(const Project& host, const ProjectStatus& whole,
         !own.empty() && (own.front().code == kProjectLeft || own.front().code == kProjectHeld);
     if (idle && !stranded) continue;
     add_own(own, one);
-    add_to_host(own, out);
+    add_to_host(own, out, needs_owner(host, name, own, view) ? name : "");
     if (!project.runs && one.objections.empty()) one.state = kStopped;
     if (stranded || !is_reported(host, view)) continue;
     for (const auto& [container, ailment] : project.not_up)
@@ -286,7 +300,10 @@ std::string unit_away(const Project& host, const NodeView& home, const ClusterVi
   std::string out = "The projects of " + home.name + " run on " + view.name_of(set.primary) +
                     ", so scripts on " + home.name + " do not find their data";
   if (const std::string refusal = unfit_part(set, &theirs); !refusal.empty())
-    return out + ". They cannot return, because " + refusal;
+    return out + ". They cannot return, because " + refusal +
+           (projects_to_leave(set, theirs).empty()
+                ? ""
+                : ". To bring the others back, run " + host.subject().move_command(home.name));
   if (const std::string why = way_home_obstacle(set, home, theirs);
       !why.empty() && !host.unit->stay &&
       !moved_on_purpose(set, view.last_move(set.slot()), copies_on(view, set.primary)))

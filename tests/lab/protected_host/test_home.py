@@ -119,10 +119,14 @@ def a_project_that_was_left_starts_on_its_copy_on_request(lab):
     program = take_port(nuc, 8002)
     wait_fates(home, nas, wiki="protected", mail="unfit")
     assert "8002" in home.refused(nas, "kith move --all h2")
+    said = home.run(nas, "timeout 30 kith protect --all --yes 2>&1")
+    assert "1 project is protected" in said and "warning: mail cannot follow" in said, said
     home.cut_power(nas)
     Path(nas.dir, "srv/stacks/mail/data/late").write_text("a write that the standby has missed")
     wait_running(nuc, "wiki")
     wait_fates(home, nuc, mail="left")
+    assert "8002" in home.refused(nuc, "kith start --on-copy -p mail --yes")
+    assert home.projects(nuc)["mail"]["fate"] == "left"
 
     program.terminate()
     program.wait()
@@ -138,6 +142,35 @@ def a_project_that_was_left_starts_on_its_copy_on_request(lab):
     home.wait_page(8002, "on the copy")
     assert not home.file(nas, "mail/data/late").exists()
     assert list(home.file(nas, "").rglob("late")), "the newer data of the home has not been set aside"
+
+
+@case(**SYSTEMD, patient=True)
+def a_prune_or_an_uninstall_takes_nothing_from_a_project_that_was_left(lab):
+    home = Homelab(lab)
+    nas, nuc = home.primary, home.standby
+    home.release("mail:latest", 1)
+    home.up("wiki", {"app": site(8001, volumes=["./data:/data", "old:/old"])}, volumes={"old": {}})
+    home.up("mail", {"app": site(8002, image="mail", volumes=["./data:/data", "rows:/rows", "/queue"])}, volumes={"rows": {}})
+    home.protect()
+    take_port(nuc, 8002)
+    wait_fates(home, nas, wiki="protected", mail="unfit")
+    for path in ("/rows/last", "/queue/last"):
+        store(nas, "mail", "only at home", path)
+    home.run(nas, "kith move --all h2 --yes")
+    wait_fates(home, nas, mail="left")
+    assert "mail was left here" in home.refused(nas, "kith uninstall")
+
+    # Meanwhile the owner removes a volume, which a stopped container on the home still names.
+    home.up("wiki", {"app": site(8001)}, nuc)
+    home.run(nuc, "docker volume rm wiki_old")
+    wait_for(lambda: "wiki_old" in nuc.cli("volume", "ls", "--orphans"), 60, "the removal is recorded")
+    home.run(nas, "docker rm mail-app-1; docker volume prune -f; docker volume prune -af; docker network prune -f; docker image prune -af")
+    home.run(nas, "kith move --all h1")
+    wait_running(nas, "wiki", "mail")
+    assert [stored(nas, "mail", path) for path in ("/rows/last", "/queue/last")] == ["only at home"] * 2
+    assert "wiki_old" not in nas.docker("volume", "ls", "-q")
+    home.compose("mail", "down -v")
+    assert nas.docker("volume", "ls", "-q") == ""
 
 
 @case(**HOME, hosts=2)
