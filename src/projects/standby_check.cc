@@ -31,8 +31,9 @@ bool has_content(Presence presence) {
   return presence == Presence::kData || presence == Presence::kFile;
 }
 
-std::string or_exclude(const ProjectMount& mount) {
-  return ", or leave it out with --exclude " + shell_word(mount.shown);
+std::string or_exclude(const ProjectMount& mount, const std::string& inner = {}) {
+  return ", or leave it out with --exclude " +
+         shell_word(inner.empty() || mount.mounted ? mount.shown : mount.shown + "/" + inner);
 }
 
 void check_disks(const std::vector<ProjectMount>& mounts, const DataHost& host, Refusals& out) {
@@ -60,7 +61,7 @@ void check_disks(const std::vector<ProjectMount>& mounts, const DataHost& host, 
       out.push_back(
           subject + " has another file system mounted inside it, at " + facts.disk.inner_mount +
           ", and kith copies only one. Mount that elsewhere and bind a folder of it separately" +
-          or_exclude(mount));
+          or_exclude(mount, facts.disk.inner_mount));
   }
   if (copies > host.most_copies)
     out.push_back(host.name + " would have " + std::to_string(copies) +

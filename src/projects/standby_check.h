@@ -20,6 +20,7 @@ struct ProjectMount {
   bool remote = false;      ///< a volume that any host can mount
   StorageFacts facts = {};  ///< on the primary
   bool creatable = true;    ///< Docker creates it where it is missing
+  bool mounted = true;      ///< false: it is copied as the project's folder
 
   [[nodiscard]] bool shared() const { return remote || facts.presence == Presence::kShared; }
   [[nodiscard]] bool copied() const { return role == MountRole::kData && !shared(); }

@@ -97,4 +97,13 @@ TEST_CASE("protection: folders share a disk's room, and an existing copy needs n
   CHECK(wears_flash(mounts, standby));
 }
 
+TEST_CASE("protection: the advice for a share in a project's folder leaves out only the share") {
+  ProjectMount folder = mount_at("/srv/scans", MountRole::kData, Presence::kData);
+  folder.mounted = false;
+  const DataHost nas{"nas", {}, {{folder.item, {.disk = {.inner_mount = "consume"}}}}};
+  const std::vector<std::string> lines = primary_refusals({folder}, nas);
+  REQUIRE(lines.size() == 1);
+  CHECK(lines.front().ends_with("--exclude /srv/scans/consume"));
+}
+
 }  // namespace kith::protection_test

@@ -112,8 +112,11 @@ void measure(const Folder& folder, dev_t device, int depth, Instant until, Stora
     }
     count(info, out);
     if (!S_ISDIR(info.st_mode)) continue;
+    const bool had_mount = !out.disk.inner_mount.empty();
     if (const Folder inner = open_folder(dirfd(folder.get()), name, O_NOFOLLOW))
       measure(inner, device, depth + 1, until, out);
+    if (!had_mount && !out.disk.inner_mount.empty())
+      out.disk.inner_mount.insert(0, name + std::string("/"));
   }
 }
 
