@@ -119,7 +119,7 @@ void DataJobs::checkpoint(const CheckpointOrder& order,
   if (std::ranges::any_of(order.items, is_definition))
     for (const CopySet* set : sets_of(order.items))
       for (const UnitPart& part : unit_or_empty(set->policy).parts())
-        if (!part.projects.empty()) job.parts.push_back(part.items);
+        if (!part.projects.empty() || !part.readers.empty()) job.parts.push_back(part.items);
   const auto running = checkpoints_.insert(checkpoints_.end(), order);
   if (!poll_.active()) poll_.start(kDataPoll);
   link_.run_data_job(std::move(job),

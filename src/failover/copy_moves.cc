@@ -329,7 +329,7 @@ class MovePlanner {
     if (out && set_ != nullptr)
       for (const PartFate& part : set_->fates)
         if (is_among(part, wish_.leaves))
-          (*out)->leaves.insert(part.projects.begin(), part.projects.end());
+          (*out)->leaves.insert(part.users().begin(), part.users().end());
     return out;
   }
 

@@ -57,11 +57,13 @@ void Homecoming::update(const CopySet& set, bool on_purpose, const NodeId& home,
   const Duration chosen = unit_or_empty(set.policy).return_after;
   first_wait_ = chosen == Duration{} ? kFirstWait : std::clamp(chosen, kShortestWait, kLongestWait);
   if (std::exchange(primary_, set.primary) != set.primary) tried_ = false;
-  const auto runs = [](const PartFate& part) {
-    return runs_on_primary(part) && !part.projects.empty();
+  const auto runs = [&](const PartFate& part) {
+    return runs_on_primary(part) && std::ranges::any_of(part.projects, [&](const auto& project) {
+             return awaited_by(set, project) == nullptr;
+           });
   };
   const auto waits_at_home = [&](const PartFate& part) {
-    return part.state == PartFate::State::kLeft && part.host == home && !part.projects.empty();
+    return part.state == PartFate::State::kLeft && part.host == home && !part.users().empty();
   };
   urgent_ = std::ranges::none_of(set.fates, runs) && std::ranges::any_of(set.fates, waits_at_home);
   const auto standby = set.record.standbys.find(home);

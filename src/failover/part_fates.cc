@@ -52,11 +52,15 @@ bool is_recent(StandbyState state) {
   return state == StandbyState::kCurrent || state == StandbyState::kLagging;
 }
 
-/// The first of the items that are copied at one instant with that one.
-const StorageItem& first_beside(const PartFate& part, const StorageItem& item) {
-  for (const ConsistencyGroup& group : part.groups)
-    if (std::ranges::binary_search(group.items, item)) return group.items.front();
-  return part.items.front();
+/// Whether the standby has all of the part from one instant.
+bool has_one_round(const HostUnit& unit, const PartFate& part, const CopiesDoc& theirs) {
+  for (const UnitPart& round : unit.rounds_of(part.items))
+    for (const StorageItem& item : round.items)
+      if (const Copy& copy = theirs.find(item)->copy;
+          copy.role == CopyRole::kStandby &&
+          copy.round != theirs.find(round.items.front())->copy.round)
+        return false;
+  return true;
 }
 
 /// What the standby's copy of the part is good for. `any_age`: the primary's word does not count.
@@ -65,13 +69,11 @@ PartState judge_copy(const CopySet& set, const PartFate& part, const CopiesDoc* 
   if (!refusal_on(*set.policy.unit, part, standby.copies, false).empty()) return PartState::kUnfit;
   PartState out = PartState::kProtected;
   for (const StorageItem& item : part.items) {
-    const PublishedCopy* first = record_in(standby.copies, first_beside(part, item));
     const PublishedCopy* source = record_in(primary, item);
     const PublishedCopy* theirs = record_in(standby.copies, item);
     if (source == nullptr || theirs == nullptr || !theirs->copy.whole() ||
         set.pending.contains(item) || set.policy.unit->unchecked.contains(item) ||
-        theirs->copy.lineage.seed != source->copy.lineage.seed ||
-        (theirs->copy.role == CopyRole::kStandby && theirs->copy.round != first->copy.round))
+        theirs->copy.lineage.seed != source->copy.lineage.seed)
       return PartState::kFirstCopy;
     if (any_age) continue;
     const StandbyState state = state_in(source, standby.id);
@@ -80,7 +82,7 @@ PartState judge_copy(const CopySet& set, const PartFate& part, const CopiesDoc* 
       return PartState::kFirstCopy;
     if (state == StandbyState::kStale) out = PartState::kTooOld;
   }
-  return out;
+  return has_one_round(*set.policy.unit, part, *standby.copies) ? out : PartState::kFirstCopy;
 }
 
 class FateFinder {
@@ -94,7 +96,7 @@ class FateFinder {
       const std::optional<NodeId> other = holder_elsewhere(item, pending);
       // The definitions say what the part needs. The list has such an item from an edit that has
       // won over its removal, and loses it again unless the primary has it.
-      if (other && other->none() && !is_definition(item) && !part.projects.empty()) {
+      if (other && other->none() && !is_definition(item) && !part.users().empty()) {
         pending[item] = CopyJob::Kind::kClaim;
       } else if (other) {
         part.state = PartState::kLeft;
@@ -249,36 +251,34 @@ std::string unfit_part(const CopySet& set, const CopiesDoc* theirs,
   std::string out;
   std::vector<std::string> others;
   for (const PartFate& part : set.fates) {
-    if (part.state == PartState::kLeft || part.state == PartState::kHeld || part.projects.empty() ||
+    if (part.state == PartState::kLeft || part.state == PartState::kHeld || part.users().empty() ||
         is_among(part, leaves))
       continue;
     const std::string why = unfit_on(*set.policy.unit, part, theirs);
     if (why.empty()) continue;
     if (out.empty())
-      out = listed({part.projects.begin(), part.projects.end()}) + " cannot follow. " + why;
+      out = listed({part.users().begin(), part.users().end()}) + " cannot follow. " + why;
     else
-      others.insert(others.end(), part.projects.begin(), part.projects.end());
+      others.insert(others.end(), part.users().begin(), part.users().end());
   }
   return others.empty() ? out : out + ". Neither can " + listed(others);
 }
 
 std::set<std::string> projects_to_leave(const CopySet& set, const CopiesDoc& theirs) {
   std::set<std::string> out;
-  bool one_runs = false;
-  for (const PartFate& part : set.fates) {
-    if (part.projects.empty() || part.state == PartState::kHeld) continue;
-    if (part.state == PartState::kLeft)
-      one_runs = one_runs || part.host == theirs.node;
-    else if (unfit_on(*set.policy.unit, part, &theirs).empty())
-      one_runs = true;
-    else
-      out.insert(part.projects.begin(), part.projects.end());
-  }
-  return one_runs ? out : std::set<std::string>{};
+  for (const PartFate& part : set.fates)
+    if (part.state != PartState::kHeld && part.state != PartState::kLeft &&
+        !unfit_on(*set.policy.unit, part, &theirs).empty())
+      out.insert(part.users().begin(), part.users().end());
+  const auto would_run = [&](const PartFate& part) {
+    return !part.projects.empty() && part.state != PartState::kHeld && !is_among(part, out) &&
+           (part.state != PartState::kLeft || part.host == theirs.node);
+  };
+  return std::ranges::any_of(set.fates, would_run) ? out : std::set<std::string>{};
 }
 
 bool is_among(const PartFate& part, const std::set<std::string>& projects) {
-  return !part.projects.empty() && std::ranges::includes(projects, part.projects);
+  return !part.users().empty() && std::ranges::includes(projects, part.users());
 }
 
 bool stays_in_move(const CopySet& set, const PartFate& part) {
@@ -291,7 +291,7 @@ void find_fates(const StorageHosts& hosts, std::optional<uint32_t> primary, cons
     if (is_anchor(found.items.front())) continue;
     PartFate& part =
         set.fates.emplace_back(PartFate{std::move(found.items), std::move(found.projects)});
-    part.groups = std::move(found.groups);
+    part.readers = std::move(found.readers);
     if (primary) FateFinder(hosts, *primary, claim_of, set).judge(part);
     if (part.state == PartState::kLeft)
       set.elsewhere.insert(set.elsewhere.end(), part.items.begin(), part.items.end());
@@ -327,10 +327,12 @@ std::vector<StorageItem> at_own_path(const CopySet& set, const NodeId& node,
   return is_home_of(set, node, name) ? set.policy.unit->read_only() : std::vector<StorageItem>{};
 }
 
-const std::vector<StorageItem>& PartFate::items_of(const std::string& project) const {
-  for (const ConsistencyGroup& group : groups)
-    if (group.projects.contains(project)) return group.items;
-  return items;
+const PartFate* awaited_by(const CopySet& set, const std::string& reader) {
+  const auto at = std::ranges::find_if(set.fates, [&](const PartFate& part) {
+    return (part.state == PartState::kLeft || part.state == PartState::kHeld) &&
+           part.readers.contains(reader);
+  });
+  return at == set.fates.end() ? nullptr : &*at;
 }
 
 const PartFate* CopySet::fate_of(const StorageItem& item) const {
@@ -353,15 +355,15 @@ std::vector<LinkPart> CopySet::parts() const {
     return out;
   }
   add(lead(), false);
-  for (const PartFate& part : fates) {
-    // A first copy has a connection of its own, so that the project's other data is copied on.
-    std::map<std::pair<StorageItem, bool>, std::vector<StorageItem>> connections;
-    for (const StorageItem& item : part.items)
-      if (!unit.unchecked.contains(item))
-        connections[{first_beside(part, item), unit.joining.contains(item) && !is_definition(item)}]
-            .push_back(item);
-    for (auto& [key, carried] : connections) add(std::move(carried), stays_in_move(*this, part));
-  }
+  for (const PartFate& part : fates)
+    for (const UnitPart& round : unit.rounds_of(part.items)) {
+      // A first copy has a connection of its own, so that the project's other data is copied on.
+      std::map<bool, std::vector<StorageItem>> connections;
+      for (const StorageItem& item : round.items)
+        if (!unit.unchecked.contains(item))
+          connections[unit.joining.contains(item) && !is_definition(item)].push_back(item);
+      for (auto& [key, carried] : connections) add(std::move(carried), stays_in_move(*this, part));
+    }
   return out;
 }
 

@@ -55,10 +55,13 @@ constexpr const char* kImageRefusal = "image_unavailable";
                                      const std::set<std::string>& leaves = {});
 /// The projects of all such parts. Empty if no other project would run on that host.
 [[nodiscard]] std::set<std::string> projects_to_leave(const CopySet& set, const CopiesDoc& theirs);
-/// Whether the part has projects, and all of them are among these.
+/// Whether the part has users, and all of them are among these.
 [[nodiscard]] bool is_among(const PartFate& part, const std::set<std::string>& projects);
 /// Whether the move that is under way goes on without the part: it is held, or its user leaves it.
 [[nodiscard]] bool stays_in_move(const CopySet& set, const PartFate& part);
+
+/// A part that is left or held, and that the project does not start without. Null if there is none.
+[[nodiscard]] const PartFate* awaited_by(const CopySet& set, const std::string& reader);
 
 /// Whether the set has fates, and they are the projects of that host. A reinstall changes its ID.
 [[nodiscard]] bool is_home_of(const CopySet& set, const NodeId& node, const std::string& name);

@@ -95,11 +95,13 @@ struct PartFate {
   State state = State::kFirstCopy;
   NodeId host = {};      ///< kLeft: has the data, if any is known to. kUnfit: that standby.
   std::string why = {};  ///< of kUnfit and kHeld; else the error of its connection, if any
-  std::set<NodeId> follows_to = {};  ///< the standbys that would take it over, also if it is held
-  std::vector<ConsistencyGroup> groups = {};  ///< as in UnitPart
+  std::set<NodeId> follows_to = {};    ///< the standbys that would take it over, also if it is held
+  std::set<std::string> readers = {};  ///< as in UnitPart
 
-  /// The items whose lag is the project's. All, if it is none of `projects`.
-  [[nodiscard]] const std::vector<StorageItem>& items_of(const std::string& project) const;
+  /// The projects that answer for it. None: only Compose reads it.
+  [[nodiscard]] const std::set<std::string>& users() const {
+    return projects.empty() ? readers : projects;
+  }
 };
 
 /// A group whose data has standby copies or is being moved: docs/design/volumes.md.

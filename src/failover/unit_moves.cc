@@ -47,6 +47,9 @@ MoveOutlook move_outlook(const StorageView& view, const CopySet& set, const Node
       out.stays[project] = project + " stays " + (holder ? "on " + hosts.name(*holder) : "behind") +
                            " and does not run, because " +
                            why_it_stays(set, part, hosts.name(*target), theirs);
+    for (const std::string& reader : part.readers)
+      out.stays.emplace(reader, reader + " does not run, because it mounts the data of " +
+                                    part_name(part) + ", which stays");
   }
   std::ranges::sort(out.staying);
   return out;

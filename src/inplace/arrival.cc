@@ -32,7 +32,8 @@ std::string twin_of(const DockerView& docker, const Container& recorded) {
 Creation job_for(const UnitOrder& order, const std::string& project, const Container& recorded) {
   Creation job{project, recorded};
   for (const StorageItem& item : recorded.copied) {
-    if (covers(order.placed, item) || is_left_out(*order.unit, item)) continue;
+    const auto overlaps = [&](const StorageItem& placed) { return overlap(item, placed); };
+    if (std::ranges::any_of(order.placed, overlaps) || is_left_out(*order.unit, item)) continue;
     job.error = "this host has no copy of " + item.text();
     if (covers(order.unit->items(), item)) continue;
     // The list is ahead of the last round. The owner has removed this container since, so the

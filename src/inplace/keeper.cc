@@ -101,9 +101,8 @@ GateRule Keeper::rule_of(const DockerView& docker, GateRule served, const std::s
       if (phase_of(unit, name) == ProjectPhase::kArriving &&
           phase_of(unit, other) >= ProjectPhase::kReady)
         for (const StorageItem& shared : mate.items)
-          std::erase_if(checked.items, [&](const StorageItem& item) {
-            return lies_in(shared, item) || lies_in(item, shared);
-          });
+          std::erase_if(checked.items,
+                        [&](const StorageItem& item) { return overlap(shared, item); });
     // A new project can take over the data of an earlier one.
     if (unchecked.contains(order.unit->definition(name))) {
       checked.links.clear();
@@ -117,6 +116,14 @@ GateRule Keeper::rule_of(const DockerView& docker, GateRule served, const std::s
                      });
     own ? rule.add_data(name, checked) : rule.add(name, project.folder.empty(), checked);
   }
+  // The writer of a folder does not wait for its readers.
+  for (const auto& [name, project] : order.unit->projects)
+    if (const auto data = rule.data.find(name); data != rule.data.end())
+      std::erase_if(data->second, [&, &reader = project](const StorageItem& item) {
+        const auto link = reader.links.find(item.name);
+        return !order.absent.contains(item) &&
+               !reader.writes({item.kind, link == reader.links.end() ? item.name : link->second});
+      });
   for (const StorageItem& item : order.unit->items())
     if (!is_definition(item) && !unchecked.contains(item)) rule.items.insert(item);
   return rule;

@@ -38,6 +38,7 @@ struct UnitOrder {
   std::set<std::string> restoring = {};  ///< projects that a restore keeps stopped
   std::string restore = {};              ///< its ID
   std::set<std::string> leaving = {};    ///< skipped projects that a standby would still take over
+  std::set<StorageItem> absent = {};     ///< the items of the parts that are left or held
 
   bool operator==(const UnitOrder&) const = default;
   /// This host is to say which of the unit's projects it could run.

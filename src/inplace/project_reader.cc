@@ -4,6 +4,7 @@
 
 #include "base/shell_word.h"
 #include "failover/storage_groups.h"
+#include "inplace/parent_folders.h"
 #include "state/host_paths.h"
 
 namespace kith::inplace {
@@ -65,12 +66,15 @@ class ProjectReader {
     add_own_volumes(project_);
     add_folder();
     keep_what_remains();
+    for (const StorageItem& item : std::set(now_.items)) divide_if_parent(item);
     follow_links();
     check_exclusions();
     read_tags();
     const std::vector<StorageItem> outer = outermost(now_.items);
     std::erase_if(now_.files, [&](const StorageItem& file) { return covers(outer, file); });
     out_.summary = now_.summary();
+    if (absent_) parents_.insert(listed_.parents.begin(), listed_.parents.end());
+    out_.summary.parents = parents_;
     out_.summary.items = {outer.begin(), outer.end()};
     for (const StorageItem& item : outer)
       if (only_read(item)) out_.summary.read_only.insert(item);
@@ -227,7 +231,7 @@ class ProjectReader {
     const StorageItem known =
         before_.links.contains(item.name) ? path_item(before_.links.at(item.name)) : item;
     const bool lost = kind == PathKind::kMissing && (container.wanted || !is_deleted(item.name)) &&
-                      covers(placed_, known);
+                      (covers(placed_, known) || (!writes && covers(around_.absent, known)));
     for (const StorageItem& outer : before_.items)
       if (lost && lies_in(known, outer)) copy(outer);  // the owner may have renamed that
     if (lost && known != item) now_.links[item.name] = known.name;
@@ -278,7 +282,9 @@ class ProjectReader {
     const auto inside = [&](const std::string& name) { return path_within(name, now_.folder); };
     if (may_copy(folder) && std::ranges::none_of(unit_.excluded, inside) &&
         look(now_.folder, Detail::kLinks).kind == PathKind::kFolder) {
-      copy(*written_.insert(named(folder)).first);
+      if (const StorageItem item = *written_.insert(named(folder)).first;
+          now_.items.insert(item).second)
+        out_.mounts.push_back({.item = item, .shown = item.name, .service = {}, .mounted = false});
       for (const std::string& link : look(now_.folder, Detail::kLinks).links) add_file(link);
     }
     add_file(now_.folder + "/.env");
@@ -318,7 +324,10 @@ class ProjectReader {
         copy(named(item));
     }
     for (const StorageItem& item : before_.items)
-      if (held_ && now_.containers.empty() && covers(placed_, item)) copy(item);
+      if ((held_ && now_.containers.empty() && covers(placed_, item)) ||
+          (listed_.read_only.contains(item) && covers(around_.absent, item) &&
+           !covers(placed_, item) && !is_left_out(unit_, item)))
+        copy(item);
     for (const StorageItem& file : before_.files) add_file(file.name);
     if (absent_) return;
     std::erase_if(now_.volumes, [&](const auto& one) { return !volume_remains(one.first); });
@@ -330,6 +339,40 @@ class ProjectReader {
     });
     std::erase_if(now_.origins,
                   [&](const auto& one) { return !now_.networks.contains(one.first); });
+  }
+
+  void drop(const StorageItem& item) {
+    now_.items.erase(item);
+    std::erase_if(out_.mounts, [&](const ProjectMount& mount) { return mount.item == item; });
+  }
+
+  void divide_if_parent(const StorageItem& folder) {
+    if (covers(around_.checked, folder) ||
+        !std::ranges::binary_search(outermost(now_.items), folder))
+      return;
+    const bool writes = written_.contains(folder) ||
+                        !(read_.contains(folder) || listed_.read_only.contains(folder));
+    const auto entries = parent_entries(step_, around_, project_, folder, writes);
+    if (!entries) return;
+    (void)look(folder.name, Detail::kLinks);
+    parents_[folder.name] = writes;
+    drop(folder);
+    // The folder has other entries, so its disk is there.
+    const auto is_removed = [&](const StorageItem& item) {
+      return !(entries->own.empty() && entries->passed.empty()) && covers(placed_, item) &&
+             look(item.name).kind == PathKind::kMissing && !look(item.name).unmounted;
+    };
+    for (const StorageItem& item : std::set(now_.items))
+      if (lies_in(item, folder) && !written_.contains(item) && !read_.contains(item) &&
+          (entries->passed.contains(item) || is_removed(item)))
+        drop(item);
+    if (entries->too_many)
+      return out_.obstacles.push_back(
+          folder.name + " holds protected data, and over " + std::to_string(kMaxParentEntries) +
+          " other files and folders. Move those into one subfolder, or mount only what it needs");
+    for (const StorageItem& item : entries->own)
+      copy(*(writes ? written_ : read_).insert(item).first);
+    now_.links.insert(entries->links.begin(), entries->links.end());
   }
 
   /// The copy of a folder has its links, and not what they lead to.
@@ -399,6 +442,7 @@ class ProjectReader {
   std::set<std::string> mounted_volumes_;
   std::set<StorageItem> read_;
   std::set<StorageItem> written_;
+  std::map<std::string, bool> parents_;
   std::string silent_;  ///< a path that does not answer
   WallTime newest_;
   bool absent_ = false;  ///< a recorded container does not exist here
@@ -426,6 +470,17 @@ void find_aliases(Step& step, Surroundings& around) {
            role_here(step, around, item, true) != MountRole::kData ||
            step.path(item.name).real.empty();
   });
+  // A parent folder is not copied, so the items in it keep their names.
+  const auto is_parent = [&](const StorageItem& folder) {
+    const auto lies_in_it = [&](const StorageItem& item) {
+      const std::string& top = step.path(folder.name).real;
+      return lies_in(item, folder) ||
+             (item.kind == folder.kind && step.path(item.name).real != top &&
+              path_within(step.path(item.name).real, top));
+    };
+    return !covers(copied, folder) && std::ranges::any_of(user_items(copied), lies_in_it);
+  };
+  if (around.unit.by_writers) std::erase_if(paths, is_parent);
   // The copy of a folder has the links in it, so only the outermost names can collide.
   const std::vector<StorageItem> outer = outermost(paths);
   const auto rank = [&](const StorageItem& item) {

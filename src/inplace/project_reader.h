@@ -16,6 +16,9 @@ struct Surroundings {
   std::string data_dir;
   /// Each mounted path that is another name of a place in a second one: that place.
   std::map<std::string, std::string> aliases = {};
+  std::vector<StorageItem> absent = {};  ///< as in UnitOrder
+  bool at_home = true;                   ///< all files in a parent folder are the unit's
+  std::vector<StorageItem> checked = unit.checked_items();
 };
 
 /// Fills Surroundings::aliases.

@@ -40,6 +40,16 @@ std::string missing_source(Step& step, const UnitOrder& order, const std::string
   return {};
 }
 
+/// Docker would start it on an outdated folder, or on an empty one.
+std::string absent_source(const UnitOrder& order, const Definition& definition) {
+  for (const Container& one : definition.containers)
+    for (const StorageItem& item : one.copied)
+      for (const StorageItem& absent : order.absent)
+        if (one.wanted && overlap(item, absent))
+          return "container " + one.name + " waits for " + absent.text();
+  return {};
+}
+
 /// The copier finds a missing disk only under an item. A project can mount a path that is none yet,
 /// and a new one may have no definition to go by.
 std::string missing_disk(Step& step, const UnitOrder& order, const Definition* definition,
@@ -256,17 +266,20 @@ void UnitKeeper::classify(Turn& turn) {
     const bool unreadable = counts && !*stored &&
                             (stored->error().code != ErrorCode::kNotFound ||
                              turn.step.path(item.name).kind != PathFacts::Kind::kFolder);
-    const std::string lacks =
+    std::string lacks =
         !open && (definition != nullptr ? definition->author == turn.author : served)
             ? missing_disk(turn.step, order, definition, turn.present[name])
             : "";
     if (turn.step.asks()) continue;
+    if (lacks.empty() && !open && definition != nullptr && !order.held.contains(name))
+      lacks = absent_source(order, *definition);
     if (unreadable || !lacks.empty())
       project.trouble = unreadable ? stored->error().message : lacks;
     if (unreadable || !lacks.empty() || (order.held.contains(name) && !open)) {
       project.become(kHeld);
     } else if (definition != nullptr ? definition->author != turn.author
                                      : served && !open && order.outdated.contains(name)) {
+      if (project.phase <= kHeld) project.trouble.clear();
       project.become(kArriving);
     } else {
       if (project.phase <= kHeld) project.trouble.clear();
@@ -292,10 +305,10 @@ void UnitKeeper::clear(Turn& turn, const std::string& name) const {
       return only_reads(turn.unit().projects.at(name), item) &&
              only_reads(found_.at(name).summary, item);
     });
-  // One that has yet to arrive can name data that was deleted after its last round.
+  // One that has yet to arrive can name data that was deleted or passed on after its last round.
   if (definition.author != turn.author)
-    std::erase_if(next.items, [listed = turn.unit().items()](const StorageItem& item) {
-      return !covers(listed, item);
+    std::erase_if(next.items, [&](const StorageItem& item) {
+      return !turn.unit().projects.at(name).writes(item);
     });
   const std::set<std::string> needed = definition.needed_images(
       [&](const std::string& id) { return turn.can_run(*definition.find(id)); });
@@ -421,6 +434,8 @@ void UnitKeeper::record(Turn& turn, Stops stops) {
   const HostUnit& unit = turn.unit();
   if (!turn.marks.permit) stops = Stops::kNotOwners;
   Surroundings around{unit, turn.order.placed, turn.orders.docker_root, site_.data_dir};
+  around.absent = {turn.order.absent.begin(), turn.order.absent.end()};
+  around.at_home = turn.order.at_home && unit.home.none();
   find_aliases(turn.step, around);
   for (const auto& [name, summary] : unit.projects) turn.present[name];
   const auto is_ours = [&](const std::string& name) {
@@ -452,7 +467,10 @@ void UnitKeeper::record(Turn& turn, Stops stops) {
     if (readings.contains(name)) continue;
     UnitCandidate& found = found_[name] = {.summary = unit.projects.at(name), .unseen = true};
     // The owner has started it on its copy, and its containers are yet to be created.
-    found.summary.starting = found.summary.starting && (unit.taking.contains(turn.item_of(name)) ||
+    const auto is_its = [&, definition = turn.item_of(name)](const auto& taken) {
+      return taken.first == definition || (taken.second.on_copy && found.summary.uses(taken.first));
+    };
+    found.summary.starting = found.summary.starting && (std::ranges::any_of(unit.taking, is_its) ||
                                                         project.phase == ProjectPhase::kArriving);
     found.summary.trouble = project.trouble.substr(0, kMaxProjectTrouble);
     if (project.phase == ProjectPhase::kRestoring) {

@@ -60,13 +60,20 @@ std::set<std::string> outdated_here(const UnitOrderInput& in, const std::string&
 void add_fates(const UnitOrderInput& in, const CopySet& set, UnitOrder& order) {
   // The other host's side says nothing about this one's disks.
   if (const auto before = in.before.find(order.unit->name);
-      set.primary != in.self && before != in.before.end())
+      set.primary != in.self && before != in.before.end()) {
     order.held = before->second.held;
+    order.absent = before->second.absent;
+  }
   for (const PartFate& part : set.fates) {
     const auto awaits_promotion = [&](const StorageItem& item) {
       return set.pending.contains(item) && set.pending.at(item) != CopyJob::Kind::kClaim;
     };
     const bool left = part.state == PartFate::State::kLeft;
+    if (left ? part.host != in.self || set.primary == in.self
+             : part.state == PartFate::State::kHeld && set.primary == in.self)
+      order.absent.insert(part.items.begin(), part.items.end());
+    if (std::ranges::any_of(part.items, awaits_promotion))
+      for (const std::string& reader : part.readers) order.left.emplace(reader, false);
     for (const std::string& project : part.projects) {
       // Until a rival has raised its rank, the plan shows the other host's side.
       const bool lacks = set.primary != in.self && !set.primary.none() &&

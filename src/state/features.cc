@@ -136,6 +136,12 @@ bool has_schedule(const Value& service) {
   });
 }
 
+HostUnit unit_of_service(const Value& service) {
+  std::map<std::string, std::string> labels;
+  service["spec"]["Labels"].read(labels);
+  return host_unit_in(labels).value_or(HostUnit{});
+}
+
 bool sets_endpoint_options(const Value& service) {
   bool used = false;
   for (const char* spec : {"spec", "previous"})
@@ -183,11 +189,9 @@ constexpr std::array kFeatures = {
     Feature{kInPlaceFeature, "service/",
             [](const Value& doc) { return doc["spec"]["Labels"][kInPlaceLabel].present(); }},
     Feature{kProjectFatesFeature, "service/",
-            [](const Value& doc) {
-              std::map<std::string, std::string> labels;
-              doc["spec"]["Labels"].read(labels);
-              return host_unit_in(labels).value_or(HostUnit{}).anchored;
-            }},
+            [](const Value& doc) { return unit_of_service(doc).anchored; }},
+    Feature{kWriterPartsFeature, "service/",
+            [](const Value& doc) { return unit_of_service(doc).by_writers; }},
     Feature{kNetworkFeature, "service/", sets_network_options},
     Feature{kNetworkFeature, kNetworkPrefix, [](const Value& doc) { return doc["lan"].present(); }},
     Feature{"endpoint-options", "service/", sets_endpoint_options},

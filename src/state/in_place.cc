@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <array>
 #include <cctype>
+#include <functional>
 
 #include "base/defects.h"
 #include "state/host_paths.h"
@@ -18,12 +19,10 @@ std::string definition_name(const StorageItem& item) {
   return item.name.substr(item.name.rfind('/') + 1);
 }
 
-enum class Joins : uint8_t { kMounts, kWrites };
-
-/// The smallest groups that keep each project's definition with its items. The items that go with
-/// no project are the first group.
-std::vector<ConsistencyGroup> divide(const HostUnit& unit, const std::vector<StorageItem>& items,
-                                     Joins joins) {
+/// The smallest groups that keep each project's definition with its items, or only with those that
+/// it writes. The items that go with no project are the first group.
+std::vector<UnitPart> divide(const HostUnit& unit, const std::vector<StorageItem>& items,
+                             bool by_writers) {
   std::vector<size_t> group_of(items.size());
   std::map<std::string, size_t> definitions;
   size_t number = 0;
@@ -32,7 +31,7 @@ std::vector<ConsistencyGroup> divide(const HostUnit& unit, const std::vector<Sto
     if (!std::ranges::binary_search(items, definition)) continue;
     std::vector<StorageItem> own = {definition};
     for (const StorageItem& item : project.items)
-      if (joins == Joins::kMounts || project.waits_for(item)) own.push_back(item);
+      if (!by_writers || project.waits_for(item)) own.push_back(item);
     ++number;
     for (size_t i = 0; i < items.size(); ++i) {
       if (std::ranges::none_of(own, [&](const auto& one) { return lies_in(one, items[i]); }))
@@ -43,10 +42,10 @@ std::vector<ConsistencyGroup> divide(const HostUnit& unit, const std::vector<Sto
       if (items[i] == definition) definitions[name] = i;
     }
   }
-  std::vector<ConsistencyGroup> out(number + 1);
+  std::vector<UnitPart> out(number + 1);
   for (size_t i = 0; i < items.size(); ++i) out[group_of[i]].items.push_back(items[i]);
   for (const auto& [name, i] : definitions) out[group_of[i]].projects.insert(name);
-  std::erase_if(out, [](const ConsistencyGroup& group) { return group.items.empty(); });
+  std::erase_if(out, [](const UnitPart& group) { return group.items.empty(); });
   return out;
 }
 
@@ -54,11 +53,11 @@ std::vector<ConsistencyGroup> divide(const HostUnit& unit, const std::vector<Sto
 
 KITH_JSON_ENUM(Ailment, kUnhealthy)
 KITH_JSON(UnitProject, folder, containers, ports, sites, items, files, images, writes_share, runs,
-          starting, trouble, not_up, read_only, links)
+          starting, trouble, not_up, read_only, links, parents)
 KITH_JSON(Taking, host, after, on_copy)
 KITH_JSON(HostUnit, name, origin, all, stay, chosen, skipped, excluded, accepted, projects, behind,
           shares, joining, task, restore, anchored, return_after, unchecked, taking, unfit,
-          behind_on, removed, deleted, behind_data, home)
+          behind_on, removed, deleted, behind_data, home, by_writers)
 KITH_JSON(Clearance, serial, peers, items)
 
 std::string_view to_string(Ailment ailment) {
@@ -134,6 +133,16 @@ bool UnitProject::has_data_in(const StorageItem& outer) const {
   return std::ranges::any_of(items, [&](const StorageItem& item) { return lies_in(item, outer); });
 }
 
+bool UnitProject::writes(const StorageItem& item) const {
+  return std::ranges::any_of(items,
+                             [&](auto& own) { return lies_in(item, own) && waits_for(own); });
+}
+
+bool UnitProject::uses(const StorageItem& item) const {
+  return std::ranges::any_of(items, [&](const StorageItem& own) { return overlap(own, item); }) ||
+         std::ranges::any_of(parents, [&](auto& one) { return path_within(item.name, one.first); });
+}
+
 StorageItem HostUnit::definition(const std::string& project) const {
   return {StorageItem::Kind::kPath, kDefinitionsLink + ("/" + name) + "." + project};
 }
@@ -149,17 +158,34 @@ std::vector<StorageItem> HostUnit::items() const {
   return outermost(named);
 }
 
+std::vector<StorageItem> HostUnit::checked_items() const {
+  std::vector<StorageItem> out = items();
+  std::erase_if(out, [&](const StorageItem& item) { return unchecked.contains(item); });
+  return out;
+}
+
 std::vector<UnitPart> HostUnit::parts() const {
   std::vector<StorageItem> copied = items();
   const bool has_anchor = std::erase_if(copied, is_anchor) != 0;
   std::vector<UnitPart> out;
-  for (ConsistencyGroup& mounted : divide(*this, copied, Joins::kMounts)) {
-    // Agents of 0.4.0 copy a whole part at one instant.
-    auto groups = has_fates() ? divide(*this, mounted.items, Joins::kWrites) : std::vector{mounted};
-    out.push_back({std::move(mounted.items), std::move(mounted.projects), std::move(groups)});
+  for (UnitPart& part : divide(*this, copied, by_writers))
+    if (by_writers && part.projects.empty())
+      for (const StorageItem& item : part.items) out.push_back({{item}});
+    else
+      out.push_back(std::move(part));
+  for (const auto& [key, project] : projects) {
+    if (project.read_only.empty() && project.parents.empty()) continue;
+    const auto is_used = std::bind_front(&UnitProject::uses, &project);
+    for (UnitPart& part : out)
+      if (!part.projects.contains(key) && std::ranges::any_of(part.items, is_used))
+        part.readers.insert(key);
   }
-  if (has_anchor) out.push_back({{anchor()}, {}, {ConsistencyGroup{{anchor()}}}});
+  if (has_anchor) out.push_back({{anchor()}});
   return out;
+}
+
+std::vector<UnitPart> HostUnit::rounds_of(const std::vector<StorageItem>& part) const {
+  return by_writers ? std::vector{UnitPart{part}} : divide(*this, part, true);
 }
 
 std::vector<StorageItem> HostUnit::read_only() const {

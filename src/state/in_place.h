@@ -18,6 +18,8 @@ namespace kith {
 constexpr std::string_view kInPlaceFeature = "in-place";
 /// Each project of a unit fails over by itself: HostUnit::anchored.
 constexpr std::string_view kProjectFatesFeature = "project-fates";
+/// Only writers share a fate, and a parent folder is no item: HostUnit::by_writers.
+constexpr std::string_view kWriterPartsFeature = "writer-parts";
 /// Of the service whose one task means "the unit's containers may run here": its HostUnit.
 constexpr const char* kInPlaceLabel = "io.kith.in-place";
 /// Where the agent, the gate, the watchdog and the copier meet. It has a folder for each unit.
@@ -73,6 +75,9 @@ struct UnitProject {
   std::set<StorageItem> read_only = {};        ///< of `items`: paths that its containers only read
   /// Paths that its containers mount, and that are other names of a place in an item: that place.
   std::map<std::string, std::string> links = {};
+  /// Its folders that hold other projects' items, and whether it can write there. Their other
+  /// entries are among its `items`.
+  std::map<std::string, bool> parents = {};
   bool operator==(const UnitProject&) const = default;
 
   /// Whether its definition and the data that it writes must be copied at one instant with that one
@@ -80,6 +85,10 @@ struct UnitProject {
   [[nodiscard]] bool waits_for(const StorageItem& item) const;
   /// Whether any of its `items` lies in that one.
   [[nodiscard]] bool has_data_in(const StorageItem& outer) const;
+  /// Whether the item lies in one that it waits for.
+  [[nodiscard]] bool writes(const StorageItem& item) const;
+  /// Whether its containers can see any of that item.
+  [[nodiscard]] bool uses(const StorageItem& item) const;
 };
 
 /// A host is to have the primary copy of an item, and has not published that yet.
@@ -90,18 +99,11 @@ struct Taking {
   bool operator==(const Taking&) const = default;
 };
 
-/// Items that are copied at one instant: all that some projects write.
-struct ConsistencyGroup {
-  std::vector<StorageItem> items;
-  std::set<std::string> projects = {};  ///< none: no container writes to them
-  bool operator==(const ConsistencyGroup&) const = default;
-};
-
-/// Items that fail over together: all that some projects mount.
+/// Items that fail over together: all that some projects write, or one that none writes.
 struct UnitPart {
   std::vector<StorageItem> items;
-  std::set<std::string> projects = {};  ///< none: the anchor, or files that only Compose reads
-  std::vector<ConsistencyGroup> groups = {};  ///< that `items` divide into
+  std::set<std::string> projects = {};
+  std::set<std::string> readers = {};  ///< other projects, which do not start without it
 };
 
 /// The projects of one host, which share a lease and an address.
@@ -138,6 +140,8 @@ struct HostUnit {
   /// For snapshots: the folder and the data of each of `behind` that is on the home.
   std::map<std::string, UnitProject> behind_data = {};
   NodeId home = {};  ///< the last one that has served it; none: `origin`
+  /// False until all agents have kWriterPartsFeature. A part then has all that its projects mount.
+  bool by_writers = false;
   bool operator==(const HostUnit&) const = default;
 
   [[nodiscard]] std::string service() const { return name + "_containers"; }
@@ -149,8 +153,12 @@ struct HostUnit {
   [[nodiscard]] bool has_fates() const { return anchored && !joining.contains(anchor()); }
   /// Ordered; none lies in another.
   [[nodiscard]] std::vector<StorageItem> items() const;
-  /// `items`, divided into the smallest groups that keep each project in one.
+  /// Those that a standby has accepted.
+  [[nodiscard]] std::vector<StorageItem> checked_items() const;
+  /// `items`, divided into the smallest groups that keep each project with what it writes.
   [[nodiscard]] std::vector<UnitPart> parts() const;
+  /// The items of a part, by the rounds that carry them. Only agents of 0.5.0 need more than one.
+  [[nodiscard]] std::vector<UnitPart> rounds_of(const std::vector<StorageItem>& part) const;
   /// The paths among `items` that no container can write to.
   [[nodiscard]] std::vector<StorageItem> read_only() const;
 };
@@ -178,6 +186,9 @@ struct HostUnit {
 [[nodiscard]] std::string project_defined_by(const StorageItem& definition);
 [[nodiscard]] std::vector<std::string> projects_defined_in(const std::vector<StorageItem>& items);
 [[nodiscard]] bool lies_in(const StorageItem& inner, const StorageItem& outer);
+[[nodiscard]] inline bool overlap(const StorageItem& one, const StorageItem& other) {
+  return lies_in(one, other) || lies_in(other, one);
+}
 /// Without those that lie in another.
 [[nodiscard]] std::vector<StorageItem> outermost(const std::set<StorageItem>& items);
 

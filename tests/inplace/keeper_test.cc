@@ -2,6 +2,7 @@
 
 #include "../sim/keeper_driver.h"
 #include "inplace/arrival.h"
+#include "inplace/parent_folders.h"
 #include "inplace/standby_verdict.h"
 #include "snapshots/restore_record.h"
 
@@ -614,6 +615,100 @@ TEST_CASE_FIXTURE(Home, "keeper: a reader does not arrive on a copy that lacks i
   wait(1min);
   wait(1s);
   CHECK(runs("wiki"));
+}
+
+/// `/srv` also has a folder and a link that belong to no project.
+struct Parent : Home {
+  Parent() {
+    unit.by_writers = order.at_home = true;
+    REQUIRE(disk.provide(folder("/srv")));
+    for (const char* name : {"blog", "wiki", "tool", "old"}) add_entry(name);
+    disk.paths["/srv/latest"] = disk.paths.at("/srv/old");
+    disk.paths.at("/srv").links = {"/srv/latest"};
+  }
+  void add_entry(const std::string& name) {
+    REQUIRE(disk.provide(folder("/srv/" + name)));
+    disk.paths.at("/srv").entries.push_back("/srv/" + name);
+  }
+  const UnitProject& list(const std::string& project) {
+    wait(1s);
+    unit.projects[project] = found(project).summary;
+    wait(1s);
+    return unit.projects[project] = found(project).summary;
+  }
+};
+
+TEST_CASE_FIXTURE(Parent, "keeper: a mount of a parent folder takes nothing from those inside") {
+  bool writes = false;
+  SUBCASE("a backup tool") {}
+  SUBCASE("a stack manager") writes = true;
+  up("tool", {{folder("/srv"), writes}});
+  CHECK(list("tool").items == std::set{folder("/srv/old"), folder("/srv/tool")});
+  CHECK(list("tool").parents == decltype(UnitProject::parents){{"/srv", writes}});
+  CHECK(list("tool").links == decltype(UnitProject::links){{"/srv/latest", "/srv/old"}});
+  CHECK(list("tool").writes(folder("/srv/old")) == writes);
+  for (const UnitPart& part : unit.parts()) CHECK(part.projects.size() <= 1);
+
+  add_entry("shop");
+  CHECK(list("tool").items.contains(folder("/srv/shop")));
+  up("shop");
+  CHECK(list("shop").items == std::set{folder("/srv/shop")});
+  CHECK_FALSE(list("tool").items.contains(folder("/srv/shop")));
+
+  up("wiki", {{folder("/srv/old"), false}});
+  list("wiki");
+  CHECK(list("tool").writes(folder("/srv/old")) == writes);
+  for (size_t i = 0; i < kMaxParentEntries; ++i) add_entry(std::to_string(i));
+  CHECK(list("tool").items == std::set{folder("/srv/old"), folder("/srv/tool")});
+  CHECK(found("tool").obstacles.size() == 1);
+}
+
+TEST_CASE_FIXTURE(Parent, "keeper: an outer item of an earlier release stays whole") {
+  unit.by_writers = false;
+  up("tool", {{folder("/srv"), false}});
+  CHECK(list("tool").items == std::set{folder("/srv")});
+  unit.by_writers = true;
+  CHECK(list("tool").items == std::set{folder("/srv")});
+}
+
+TEST_CASE_FIXTURE(Parent, "keeper: a host that stands in keeps its own files in a parent folder") {
+  up("tool", {{folder("/srv"), true}});
+  list("tool");
+  reboot();
+  other_host_updates("tool");
+  order.at_home = false;
+  add_entry("dns");
+  serve();
+  CHECK(runs("tool"));
+  add_entry("new");
+  CHECK(list("tool").items ==
+        std::set{folder("/srv/new"), folder("/srv/old"), folder("/srv/tool")});
+}
+
+TEST_CASE_FIXTURE(Parent, "keeper: a reader waits for a left writer, and no writer for a reader") {
+  std::map<StorageItem, bool> mounts = {{folder("/srv/blog"), false}};
+  SUBCASE("of its folder") {}
+  SUBCASE("of the parent") mounts = {{folder("/srv"), false}};
+  up("tool", mounts);
+  list("tool");
+  reboot();
+  order.left["tool"] = true;
+  serve();
+  CHECK(runs("blog"));
+
+  reboot();
+  order.left = {{"blog", true}};
+  order.absent = {folder("/srv/blog")};
+  serve();
+  CHECK(phase("tool") == ProjectPhase::kHeld);
+  CHECK(found("tool").summary.trouble.ends_with("waits for /srv/blog"));
+  CHECK_FALSE(docker.start(id("tool")));
+  CHECK(runs("wiki"));
+  order.left.clear();
+  order.absent.clear();
+  wait(6s);
+  wait(1s);
+  CHECK(runs("tool"));
 }
 
 TEST_CASE_FIXTURE(Home, "keeper: a standby's gate spares unchecked items and its own project") {

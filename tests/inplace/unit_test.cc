@@ -60,27 +60,39 @@ TEST_CASE("unit: projects share their fate only if they share data") {
   CHECK(found == expected);
 }
 
-TEST_CASE("unit: a project shares its rounds only with the data that it writes") {
-  using Groups = std::vector<ConsistencyGroup>;
+TEST_CASE("unit: only writers share a fate, once all agents know that") {
+  using Names = std::set<std::string>;
+  using Items = std::vector<std::vector<StorageItem>>;
+  const auto items_of = [](const std::vector<UnitPart>& parts) {
+    Items out;
+    for (const UnitPart& part : parts) out.push_back(part.items);
+    return out;
+  };
   HostUnit unit = three_projects();
+  unit.anchored = true;
   UnitProject& films = unit.projects.at("films");
   films.folder = "/srv/films";
   films.items =
       films.read_only = {folder("/srv/media"), folder("/srv/music"), folder("/srv/films/conf")};
-  const auto groups = [&] { return unit.parts().at(1).groups; };
-  const Groups all = {{unit.parts().at(1).items, {"films", "torrent"}}};
-  CHECK((groups() == all));  // an agent of 0.4.0 may take part
+  const Items apart = {{folder("/srv/music")},
+                       {unit.definition("films"), folder("/srv/films/conf")},
+                       {unit.definition("torrent"), folder("/srv/media"), folder("/srv/torrent")}};
+  CHECK(unit.parts().at(1).projects == Names{"films", "torrent"});
+  CHECK((items_of(unit.rounds_of(unit.parts().at(1).items)) == apart));
 
-  unit.anchored = true;
-  const Groups apart = {
-      {{folder("/srv/music")}},
-      {{unit.definition("films"), folder("/srv/films/conf")}, {"films"}},
-      {{unit.definition("torrent"), folder("/srv/media"), folder("/srv/torrent")}, {"torrent"}}};
-  CHECK((groups() == apart));
-  CHECK(unit.parts().at(1).items == all.front().items);
-
-  films.read_only.clear();
-  CHECK((groups() == all));
+  unit.by_writers = true;
+  unit.projects["backup"].parents = {{"/srv", false}};
+  const std::vector<UnitPart> parts = unit.parts();
+  const auto part_with = [&](const char* path) {
+    const auto has_it = [&](auto& part) { return std::ranges::count(part.items, folder(path)); };
+    return *std::ranges::find_if(parts, has_it);
+  };
+  CHECK(part_with("/srv/music").items == apart[0]);
+  CHECK(part_with("/srv/films/conf").items == apart[1]);
+  CHECK(part_with("/srv/media").items == apart[2]);
+  CHECK(part_with("/srv/music").readers == Names{"backup", "films"});
+  CHECK(part_with("/srv/media").readers == Names{"backup", "films"});
+  CHECK(part_with("/srv/media-keys").readers == Names{"backup"});
 }
 
 TEST_CASE("unit: a former primary's copy that no round has dated has no lag") {

@@ -94,15 +94,16 @@ struct Home {
       copier.links.push_back({.items = one.items, .peer = other, .sends = true});
       copier.links.back().current_at = now.mono - 1s;
       copier.links.back().part = true;
-      if (!one.projects.empty())
-        set.fates.push_back({one.items, one.projects, Fate::kProtected, {}, {}, {other}});
+      if (!is_anchor(one.items.front()))
+        set.fates.push_back(
+            {one.items, one.projects, Fate::kProtected, {}, {}, {other}, one.readers});
     }
   }
 
   PartFate& mail() { return set.fates.front(); }
   CopyLink& mail_link() { return copier.links.front(); }
   void make_mail(Fate state, const std::string& why = {}) {
-    mail() = {mail().items, mail().projects, state, {}, why};
+    mail() = {mail().items, mail().projects, state, {}, why, {}, mail().readers};
     if (state == Fate::kLeft || state == Fate::kUnfit) mail().host = standby;
     if (state == Fate::kUnfit) docs[standby].unfit[unit->definition("mail")] = why;
     if (state != Fate::kLeft) return;
@@ -241,26 +242,82 @@ TEST_CASE_FIXTURE(Home, "unit status: a copy that gives way for room says so bef
         Contains("a failover would leave it on nas. The copy is incomplete"));
 }
 
-TEST_CASE_FIXTURE(Home, "unit status: a reader has its own lag, and the fate of what it reads") {
+TEST_CASE_FIXTURE(Home, "unit status: a reader has its own fate, and waits for a left writer") {
+  unit->by_writers = true;
   UnitProject& wiki = unit->projects["wiki"];
   wiki.items.insert(*wiki.read_only.insert(data_of("mail")).first);
-  serve_on(kNas, kNuc);
-  mail().groups = unit->parts().front().groups;
-  copier.links.clear();
-  for (const LinkPart& one : set.parts()) {
-    CopyLink& link = copier.links.emplace_back(CopyLink{one.items, kNuc, true});
-    link.current_at = now.mono - (std::ranges::count(one.items, data_of("mail")) != 0 ? 40s : 1s);
-    link.part = true;
-  }
-  REQUIRE(copier.links.size() == 3);
+  serve_on(kNuc, kNas);
+  mail_link().current_at = now.mono - 40s;
   CHECK(troubled().lag == 40s);
-  CHECK(host().lag == 40s);
 
-  mail().state = Fate::kTooOld;
-  docs[kNas].copies.at(data_of("mail")).standbys[kNuc] = StandbyState::kStale;
-  CHECK(host().members.at(1).lag == 1s);
-  CHECK(host().members.at(1).summary() ==
-        Contains("mail on nuc lags by 40 s. It is too old, and wiki shares data with it"));
+  unit->unfit["wiki"] = "It needs a GPU";
+  CHECK(unfit_on(*unit, mail(), &docs[kNas]) == "");
+  CHECK(projects_to_leave(set, docs[kNas]) == std::set<std::string>{"wiki"});
+  unit->unfit.clear();
+
+  make_mail(Fate::kUnfit, "Its port is taken");
+  CHECK(host().members.at(1).fate == "protected");
+  CHECK(host().members.at(1).summary() == Contains("wiki mounts the data of mail"));
+
+  make_mail(Fate::kLeft);
+  wiki.trouble = "container wiki waits for /srv/mail";
+  CHECK(host().members.at(1).state == ProjectState::kDown);
+  CHECK(host().members.at(1).summary() == Contains("waits for /srv/mail. mail was left on nas"));
+  CHECK(plan_on_copy("wiki", view(), "{}").error().message ==
+        Contains("waits for the data of mail"));
+}
+
+TEST_CASE_FIXTURE(Home, "unit status: a reader starts on the copy of what no project writes") {
+  unit->by_writers = true;
+  UnitProject& wiki = unit->projects["wiki"];
+  wiki.items.insert(*wiki.read_only.insert(data_of("films")).first);
+  serve_on(kNuc, kNas);
+  make_mail(Fate::kLeft);  // the first part
+  REQUIRE(mail().items == std::vector{data_of("films")});
+  wiki.trouble = "container wiki waits for it";
+  CHECK(host().members.at(0).summary() == "is protected");
+  CHECK(host().members.at(1).summary() == Contains("`kith start --on-copy -p wiki`"));
+  const auto start = plan_on_copy("wiki", view(), "{}");
+  REQUIRE(start);
+  CHECK(start->next.taking.size() == 1);
+  CHECK(start->next.taking.contains(data_of("films")));
+}
+
+TEST_CASE_FIXTURE(Home, "unit request: a new writer of left data gets a command for each choice") {
+  unit->by_writers = true;
+  serve_on(kNuc, kNas);
+  make_mail(Fate::kLeft);
+  UnitCandidate wiki{.summary = unit->projects.at("wiki")};
+  wiki.summary.items.insert(data_of("mail"));
+  const auto obstacles = [&] {
+    const ClusterView now_seen = view();
+    const UnitChanges changes =
+        changes_of(*unit, {{"wiki", wiki}}, project_named(now_seen, unit->name), now_seen, {});
+    CHECK(changes.next.projects == unit->projects);
+    return changes.added.at("wiki").obstacles;
+  };
+  REQUIRE(obstacles().size() == 1);
+  CHECK(obstacles().front() == Contains("`kith start --on-copy -p mail`"));
+  CHECK(obstacles().front() == Contains("`kith move --all -p wiki nas`"));
+  wiki.summary.read_only = {data_of("mail")};
+  CHECK(obstacles().empty());
+}
+
+TEST_CASE_FIXTURE(Home, "unit request: an outer item stays whole when its reader leaves") {
+  const StorageItem outer{StorageItem::Kind::kPath, "/srv"};
+  unit->by_writers = true;
+  unit->projects["backup"] = {.items = {outer}, .read_only = {outer}};
+  serve_on(kNas, kNuc);
+  const ClusterView seen = view();
+  HostUnit next = *unit;
+  next.projects.erase("backup");
+  const auto items = [&] {
+    return user_items(
+        settled_unit(*unit, next, project_named(seen, unit->name), seen, true).items());
+  };
+  CHECK(items() == std::vector{outer});
+  next.excluded = {"/srv/films"};
+  CHECK(items() == std::vector{data_of("mail"), data_of("wiki")});
 }
 
 TEST_CASE_FIXTURE(Home, "unit status: a first copy shows its progress, or what holds it up") {

@@ -27,6 +27,12 @@ bool lacks_disk(const std::string& path) {
           volumes::mount_above(above + "/").empty() && volumes::is_bare(above));
 }
 
+/// Standby copies, kept copies and work folders lie beside the data.
+bool is_owners(const std::filesystem::path& path) {
+  const std::string name = path.filename();
+  return name.find(".kith-") == std::string::npos && name != "lost+found";
+}
+
 PathFacts look_at(const PathQuestion& question) {
   using enum PathFacts::Kind;
   const std::string& path = question.path;
@@ -39,8 +45,12 @@ PathFacts look_at(const PathQuestion& question) {
   out.kind = S_ISDIR(info.st_mode) ? kFolder : S_ISREG(info.st_mode) ? kFile : kOther;
   out.identity = std::to_string(info.st_dev) + ":" + std::to_string(info.st_ino);
   if (out.kind == kFolder && question.detail == PathQuestion::Detail::kLinks)
-    for (std::filesystem::directory_iterator at(path, ended), end; at != end; at.increment(ended))
-      if (std::error_code gone; at->is_symlink(gone)) out.links.push_back(at->path());
+    for (std::filesystem::directory_iterator at(path, ended), end; at != end; at.increment(ended)) {
+      if (std::error_code gone; at->is_symlink(gone))
+        out.links.push_back(at->path());
+      else if ((at->is_directory(gone) || at->is_regular_file(gone)) && is_owners(at->path()))
+        out.entries.push_back(at->path());
+    }
   if (out.kind == kFile && question.detail == PathQuestion::Detail::kText)
     out.text = volumes::read_file(path).value_or("");
   out.sqlite = out.kind == kFile && question.detail == PathQuestion::Detail::kDatabase &&

@@ -105,7 +105,7 @@ void report_set(const Context& ctx, const CopySet& set, const CopierFacts& facts
   for (const PartFate& part : set.fates)
     for (const auto& [node, doc] : ctx.catalog.copies())
       if (const auto trouble = doc->troubles.find(part.items.front().name);
-          trouble != doc->troubles.end() && !ctx.work.hidden(node) && !part.projects.empty()) {
+          trouble != doc->troubles.end() && !ctx.work.hidden(node) && !part.users().empty()) {
         const Reason reason{ReasonCode::kCopierTrouble, {}, doc->name, {trouble->second}};
         report.warn(kProjectCopyWarning, set.name(), about + reason.text(), doc->name);
       }
@@ -180,12 +180,11 @@ void report_set(const Context& ctx, const CopySet& set, const CopierFacts& facts
 std::map<std::string, std::vector<StorageItem>> items_by_project(const Context& ctx,
                                                                  const CopySet& set) {
   std::map<std::string, std::vector<StorageItem>> out;
-  for (const PartFate& part : set.fates)
-    for (const ConsistencyGroup& group : part.groups) {
-      if (part.state == PartFate::State::kLeft || part.projects.empty()) break;
-      for (const std::string& project : group.projects) out[project] = group.items;
-      if (group.projects.empty()) out[group.items.front().name] = group.items;
-    }
+  for (const PartFate& part : set.fates) {
+    if (part.state == PartFate::State::kLeft || part.users().empty()) continue;
+    for (const std::string& project : part.projects) out[project] = part.items;
+    if (part.projects.empty()) out[part.items.front().name] = part.items;
+  }
   if (set.has_fates()) return out;
   for (const auto& [project, summary] : unit_or_empty(set.policy).projects)
     out[project] = set.items;

@@ -94,7 +94,7 @@ void PartChecks::describe(const CopySet& set, const CopierFacts& facts, CopiesDo
 std::string lost_part(const CopySet& set, const NodeId& host) {
   for (const PartFate& part : set.fates)
     if (set.primary == host && set.fails_over() && part.state == PartFate::State::kHeld &&
-        !part.follows_to.empty() && !part.projects.empty())
+        !part.follows_to.empty() && !part.users().empty())
       return part.why;
   return {};
 }

@@ -85,7 +85,7 @@ Objection PartVerdict::left() const {
   const std::string holder = view_.name_of(part_.host);
   std::string text = name_ + (exists ? " was left on " + holder + ", which has its newest data"
                                      : " has its newest data on no host of the cluster");
-  if (part_.projects.empty()) return {kProjectLeft, text + ". Only Compose reads that"};
+  if (part_.users().empty()) return {kProjectLeft, text + ". Only Compose reads that"};
   if (exists) text += ". It starts when the projects move there";
   if (view_.reaches(part_.host) && !set_.obstacles.contains(part_.host))
     text += ", as by `" + move_command(part_.host) + "`";
@@ -109,7 +109,8 @@ Objection PartVerdict::left() const {
                             (!whole ? ", which is incomplete"
                              : age  ? ", which is " + span_text(*age) + " old"
                                     : ", without the later writes") +
-                            ", run `kith start --on-copy -p " + name_ + "`"};
+                            ", run `kith start --on-copy -p " +
+                            (part_.projects.empty() ? *part_.readers.begin() : name_) + "`"};
 }
 
 Objection PartVerdict::held() const {
@@ -153,13 +154,13 @@ std::string PartVerdict::move_command(const NodeId& to, bool as_home) const {
 std::string PartVerdict::skip_command() const {
   const auto& all = host_.unit->projects;
   const auto other = std::ranges::find_if(
-      all, [&](const auto& one) { return !part_.projects.contains(one.first); });
+      all, [&](const auto& one) { return !part_.users().contains(one.first); });
   if (other == all.end() && part_.state == FateState::kHeld)
     return "kith eject --all -p " + host_.subject().name;
   std::string out = host_.unit->all || other == all.end()
                         ? "kith protect --all"
                         : "kith protect --in-place -p " + other->first;
-  for (const std::string& project : part_.projects) out += " --skip " + project;
+  for (const std::string& project : part_.users()) out += " --skip " + project;
   return out;
 }
 
@@ -208,40 +209,27 @@ Objections PartVerdict::risks_on(const NodeId& standby) const {
          "the first copy of " + name_ + " to " + there + " is under way. Until it ends, " + leaves,
          true, there}};
   Objections out;
-  const auto has = [&](const std::vector<StorageItem>& items, StandbyState state) {
-    return std::ranges::any_of(items, [&](const StorageItem& item) {
-      const PublishedCopy* record = copies_on(view_, set_.primary).find(item);
-      return record != nullptr && record->standbys.contains(standby) &&
-             record->standbys.at(standby) == state;
-    });
+  const auto lags = [&](const StorageItem& item) {
+    const PublishedCopy* record = copies_on(view_, set_.primary).find(item);
+    return record != nullptr && record->standbys.contains(standby) &&
+           record->standbys.at(standby) == StandbyState::kLagging;
   };
-  for (const ConsistencyGroup& group :
-       part_.groups.empty() ? std::vector{ConsistencyGroup{own_}} : part_.groups) {
-    const auto [behind, backlog] = standing_on(standby, group.items);
-    const bool own = group.items == own_;
-    const std::string lags = "the copy of " +
-                             (own ? name_ : part_name({group.items, group.projects})) + " on " +
-                             there + " lags" + (behind ? " by " + span_text(*behind) : "");
-    const std::string fix =
-        backlog ? ". " + backlog.text()
-                : ". Check the link and the disks, or exclude files that change too fast";
-    if (part_.state == FateState::kTooOld &&
-        (has(part_.items, StandbyState::kStale) ? has(group.items, StandbyState::kStale) : own))
-      out.push_back({code_name(ReasonCode::kStandbyStale),
-                     lags + ". It is too old, " +
-                         (own ? "" : "and " + name_ + " shares data with it, ") + "so " +
-                         (own ? leaves : "a failover would leave both on " + primary_) + fix,
-                     false, there});
-    // Another project reports its own lag, and nothing else would report data that is only read.
-    if (!own && !group.projects.empty()) continue;
-    if (out.empty() && (has(group.items, StandbyState::kLagging) ||
-                        (behind && !check_lag(there, *behind, set_.policy.interval).empty())))
-      out.push_back({code_name(ReasonCode::kStandbyLags), lags + fix, false, there});
-    for (const CopyLink* link : links_to(standby))
-      if (!link->slowed.empty() && std::ranges::includes(group.items, link->items))
-        out.push_back({kCopySlowed, "copying " + name_ + " is slow, because " + link->slowed, false,
-                       primary_});
-  }
+  const auto& [behind, backlog] = whole;
+  const std::string lag = "the copy of " + name_ + " on " + there + " lags" +
+                          (behind ? " by " + span_text(*behind) : "");
+  const std::string fix =
+      backlog ? ". " + backlog.text()
+              : ". Check the link and the disks, or exclude files that change too fast";
+  if (part_.state == FateState::kTooOld)
+    out.push_back({code_name(ReasonCode::kStandbyStale),
+                   lag + ". It is too old, so " + leaves + fix, false, there});
+  else if (std::ranges::any_of(part_.items, lags) ||
+           (behind && !check_lag(there, *behind, set_.policy.interval).empty()))
+    out.push_back({code_name(ReasonCode::kStandbyLags), lag + fix, false, there});
+  for (const CopyLink* link : links_to(standby))
+    if (!link->slowed.empty())
+      out.push_back(
+          {kCopySlowed, "copying " + name_ + " is slow, because " + link->slowed, false, primary_});
   const NodeEntry* node = view_.node(standby);
   const auto is_listed = [&](const UnitImage& image) {
     return lists_image(node->info ? &*node->info : nullptr, image.key);
@@ -262,8 +250,8 @@ std::optional<Duration> PartVerdict::lag() const {
   std::optional<Duration> out;
   if (part_.state == FateState::kFirstCopy) return out;
   for (const auto& [node, state] : set_.record.standbys) {
-    const std::optional<Duration> known = standing_on(node, own_).lag;
-    out = std::max(out, known ? known : lag_by_evidence(view_, set_.primary, node, own_));
+    const std::optional<Duration> known = standing_on(node, part_.items).lag;
+    out = std::max(out, known ? known : lag_by_evidence(view_, set_.primary, node, part_.items));
   }
   return out;
 }
@@ -272,7 +260,7 @@ Backlog PartVerdict::backlog() const {
   Backlog out;
   if (part_.state == FateState::kLeft) return out;
   for (const auto& [node, state] : set_.record.standbys)
-    if (const Backlog one = standing_on(node, own_).backlog;
+    if (const Backlog one = standing_on(node, part_.items).backlog;
         view_.reaches(node) && is_worse(one, out))
       out = one;
   return out;

@@ -63,7 +63,6 @@ class PartVerdict {
   const std::string name_;
   const ClusterView& view_;
   const std::string primary_;
-  const std::vector<StorageItem>& own_ = part_.items_of(name_);
 };
 
 }  // namespace kith

@@ -4,6 +4,8 @@
 
 #include "base/json_path.h"
 #include "failover/copy_sets.h"
+#include "failover/part_fates.h"
+#include "failover/unit_moves.h"
 #include "projects/hosts/unit_fates.h"
 #include "projects/hosts/unit_status.h"
 
@@ -12,8 +14,21 @@ namespace {
 
 struct LeftProject {
   Project host;
-  const PartFate* part = nullptr;
+  std::optional<PartFate> part;
 };
+
+/// The project's part if that is left, with the left items that it reads and no project writes.
+std::optional<PartFate> left_data_of(const CopySet& set, const std::string& project) {
+  std::optional<PartFate> out;
+  for (const PartFate& part : set.fates) {
+    if (part.state != PartFate::State::kLeft || !part.users().contains(project)) continue;
+    if (!out) out = {{}, {}, part.state, part.host, {}, {}, {project}};
+    out->projects.insert(part.projects.begin(), part.projects.end());
+    for (const StorageItem& item : part.items)
+      out->items.insert(std::ranges::lower_bound(out->items, item), item);
+  }
+  return out;
+}
 
 Result<LeftProject> find_left(const std::string& project, const ClusterView& view) {
   const auto refuse = [&](const std::string& why) {
@@ -22,9 +37,12 @@ Result<LeftProject> find_left(const std::string& project, const ClusterView& vie
   for (auto& [name, host] : all_projects(view)) {
     if (!unit_or_empty(host).projects.contains(project)) continue;
     const CopySet& set = *host.set;
-    const PartFate* part = set.fate_of(host.unit->definition(project));
+    std::optional<PartFate> part = left_data_of(set, project);
     const std::string primary = view.name_of(set.primary);
-    if (part == nullptr || part->state != PartFate::State::kLeft)
+    if (const PartFate* needed = awaited_by(set, project); !part && needed != nullptr)
+      return refuse("it waits for the data of " + part_name(*needed) +
+                    ". `kith status` shows how to get that");
+    if (!part)
       return refuse("it was not left behind" +
                     (primary.empty() ? "" : ", and has its newest data on " + primary) +
                     ". `kith status` shows its state");
@@ -34,7 +52,7 @@ Result<LeftProject> find_left(const std::string& project, const ClusterView& vie
           (set.waits ? set.waits.text() : "is changing hosts. Try again when that is over"));
     if (Status free = view.operations.check(Activity::kStart, name); !free)
       return fail(free.error());
-    return LeftProject{std::move(host), part};
+    return LeftProject{std::move(host), std::move(part)};
   }
   return fail(ErrorCode::kNotFound,
               project + " is no project of a protected host. `kith status` lists them");
@@ -84,10 +102,12 @@ Result<OnCopyStart> plan_on_copy(const std::string& project, const ClusterView& 
                                             ", so nothing was changed. " + summary.trouble);
     summary.starting = true;
   }
+  out.next.projects.at(project).trouble.clear();
+  out.next.projects.at(project).starting = true;
   const std::optional<Duration> age = PartVerdict(host, *part, project, view).lag();
   out.json = dump(
       {{"unit", host.name},
-       {"projects", part->projects},
+       {"projects", part->users()},
        {"node", here},
        {"data_on", is_gone(view, part->host) ? "" : view.name_of(part->host)},
        {"data_reachable", view.reaches(part->host)},

@@ -13,13 +13,6 @@ namespace {
 
 constexpr size_t kMaxBehindText = 700;
 
-/// Those that a standby has accepted.
-std::vector<StorageItem> checked_items(const HostUnit& unit) {
-  std::vector<StorageItem> out = unit.items();
-  std::erase_if(out, [&](const StorageItem& item) { return unit.unchecked.contains(item); });
-  return out;
-}
-
 std::string sentences(const std::vector<std::string>& reasons) {
   std::string text;
   for (const std::string& one : reasons)
@@ -45,7 +38,7 @@ class UnitFitter {
       : view_(view),
         survey_(survey),
         plan_{unit, standby},
-        copied_(checked_items(unit)),
+        copied_(unit.checked_items()),
         at_home_(is_home(unit, view)),
         here_(data_host(view.self)),
         there_(data_host(standby)) {}
@@ -80,13 +73,6 @@ class UnitFitter {
     for (const StorageView::Host& host : view_.placement->storage.hosts)
       if (host.id == id && host.copies != nullptr)
         for (const auto& [item, record] : host.copies->copies) out.copies.push_back(item);
-    // Such a folder has kith's own markers in it.
-    for (auto& [item, facts] : out.items)
-      if (id != view_.self && facts.presence == Presence::kData &&
-          std::ranges::any_of(out.copies, [&, &outer = item](const StorageItem& copy) {
-            return lies_in(copy, outer);
-          }))
-        facts.presence = Presence::kEmpty;
     return out;
   }
 
@@ -219,13 +205,12 @@ bool are_linked(const UnitCandidate& a, const UnitCandidate& b) {
   const auto meet = [](const auto& some, const auto& others) {
     return std::ranges::find_first_of(some, others) != some.end();
   };
-  const auto overlap = [](const StorageItem& one, const StorageItem& other) {
-    return lies_in(one, other) || lies_in(other, one);
+  const auto uses_data = [](const UnitProject& one, const UnitProject& other) {
+    return std::ranges::any_of(other.items, [&](const auto& item) { return one.uses(item); });
   };
   return meet(a.networks, b.networks) || meet(a.partners, b.summary.containers) ||
-         meet(b.partners, a.summary.containers) ||
-         std::ranges::find_first_of(a.summary.items, b.summary.items, overlap) !=
-             a.summary.items.end();
+         meet(b.partners, a.summary.containers) || uses_data(a.summary, b.summary) ||
+         uses_data(b.summary, a.summary);
 }
 
 UnitCandidates wanted_by(const HostUnit& unit, const UnitCandidates& all,
@@ -258,7 +243,7 @@ bool adds_to(const HostUnit& unit, const std::string& name, const UnitCandidate&
 }
 
 StorageQuestion unit_question(const HostUnit& unit, const UnitCandidates& added) {
-  const std::vector<StorageItem> copied = checked_items(unit);
+  const std::vector<StorageItem> copied = unit.checked_items();
   std::set<StorageItem> items;
   for (const auto& [name, candidate] : added)
     for (const ProjectMount& mount : candidate.mounts)
@@ -335,7 +320,7 @@ std::set<StorageItem> joining_items(const HostUnit& before, const HostUnit& next
   std::set<StorageItem> out;
   for (const StorageItem& item : items) {
     // The standby's definitions need what such a folder takes the place of.
-    const auto overlaps = [&](const auto& old) { return lies_in(old, item) || lies_in(item, old); };
+    const auto overlaps = [&](const auto& old) { return overlap(old, item); };
     if (std::ranges::none_of(established, overlaps) &&
         !(before.joining.contains(item) && covers(on_standbys, item)))
       out.insert(item);

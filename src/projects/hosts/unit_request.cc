@@ -9,9 +9,11 @@
 #include "failover/homecoming.h"
 #include "failover/part_fates.h"
 #include "failover/policy.h"
+#include "failover/storage_groups.h"
 #include "projects/hosts/unit_fates.h"
 #include "projects/protection_checks.h"
 #include "state/host_facts.h"
+#include "state/host_paths.h"
 
 namespace kith {
 namespace {
@@ -78,9 +80,8 @@ UnitCandidates unclaimed(UnitCandidates found, const HostUnit& unit, const Clust
         if (!unit.projects.contains(skipped)) found.erase(skipped);
     for (auto& [project, candidate] : found)
       for (const StorageItem& item : candidate.summary.items)
-        if (std::ranges::any_of(other.set->items, [&](const StorageItem& theirs) {
-              return lies_in(item, theirs) || lies_in(theirs, item);
-            }))
+        if (std::ranges::any_of(other.set->items,
+                                [&](const StorageItem& theirs) { return overlap(item, theirs); }))
           candidate.obstacles.push_back(name + " has protected data in " + item.text() +
                                         " too. Use another name, or leave it out with --exclude " +
                                         shell_word(item.name));
@@ -88,18 +89,30 @@ UnitCandidates unclaimed(UnitCandidates found, const HostUnit& unit, const Clust
   return found;
 }
 
-/// A project must not come to share data with one that is left on another host.
+/// A project must not come to share its fate with data that is left on another host. Only the owner
+/// knows which of the two hosts' data it is meant to have.
 void refuse_left_data(const CopySet& set, const HostUnit& unit, const std::string& name,
-                      UnitCandidate& candidate) {
-  if (candidate.unseen) return;
-  for (const StorageItem& item : candidate.summary.items)
-    if (std::ranges::any_of(set.elsewhere, [&](const StorageItem& left) {
-          return (lies_in(item, left) || lies_in(left, item)) &&
-                 !set.fate_of(left)->projects.empty() &&
-                 !(unit.projects.contains(name) && unit.projects.at(name).items.contains(item));
-        }))
-      candidate.obstacles.push_back("It mounts " + item.text() +
-                                    ", whose newest data is on another host");
+                      UnitCandidate& candidate, const ClusterView& view) {
+  const auto ties = [&](const UnitProject& project, const StorageItem& item) {
+    return project.items.contains(item) && (!unit.by_writers || project.waits_for(item));
+  };
+  for (const StorageItem& item : candidate.summary.items) {
+    const auto left = std::ranges::find_if(set.elsewhere, [&](const StorageItem& one) {
+      return overlap(item, one) && !set.fate_of(one)->users().empty();
+    });
+    if (candidate.unseen || left == set.elsewhere.end() || !ties(candidate.summary, item) ||
+        (unit.projects.contains(name) && ties(unit.projects.at(name), item)))
+      continue;
+    const PartFate& part = *set.fate_of(*left);
+    const std::string holder = view.name_of(part.host);
+    candidate.obstacles.push_back(
+        "It mounts " + item.text() + ", whose newest data is on another host. To use the copy on " +
+        view.name_of(view.self) + ", run `kith start --on-copy -p " + *part.users().begin() + "`" +
+        (holder.empty() ? ""
+                        : ". To use the data on " + holder + ", remove that mount and run " +
+                              "`kith move --all -p " + name + " " + holder + "`"));
+    candidate.summary.read_only.insert(item);
+  }
 }
 
 /// A host that is losing its lease can add an item or a project to a part that another host is
@@ -120,7 +133,8 @@ void untie_split_parts(HostUnit& unit, const CopySet& set, const ClusterView& vi
     for (const StorageItem& item : part.items) {
       const auto lies_in_it = [&](const StorageItem& one) { return lies_in(one, item); };
       const auto has_it = [&](const auto& one) {
-        return std::ranges::any_of(one.second.items, lies_in_it) &&
+        return part.projects.contains(one.first) &&
+               std::ranges::any_of(one.second.items, lies_in_it) &&
                is_here(unit.definition(one.first)) == is_here(item);
       };
       const PublishedCopy* own = copies_on(view, view.self).find(item);
@@ -132,10 +146,35 @@ void untie_split_parts(HostUnit& unit, const CopySet& set, const ClusterView& vi
           std::ranges::none_of(unit.projects, has_it))
         continue;
       for (auto& [name, project] : unit.projects)
-        if (is_here(unit.definition(name)) != is_here(item))
+        if (part.projects.contains(name) && is_here(unit.definition(name)) != is_here(item))
           std::erase_if(project.items, lies_in_it);
     }
   }
+}
+
+/// An item that its own project gives up stays whole while another one writes in it. That one would
+/// otherwise be without a standby for a new first copy.
+void keep_outer_items(const HostUnit& before, HostUnit& next) {
+  const std::vector<StorageItem> items = next.items();
+  for (const StorageItem& outer : before.checked_items()) {
+    const auto is_left_out = [&](const std::string& name) { return path_within(name, outer.name); };
+    if (covers(items, outer) || before.joining.contains(outer) ||
+        std::ranges::any_of(next.excluded, is_left_out))
+      continue;
+    const auto writer = std::ranges::find_if(next.projects, [&](const auto& one) {
+      const auto earlier = before.projects.find(one.first);
+      return earlier != before.projects.end() && !earlier->second.items.contains(outer) &&
+             std::ranges::any_of(one.second.items, [&](const StorageItem& item) {
+               return lies_in(item, outer) && one.second.waits_for(item);
+             });
+    });
+    if (writer != next.projects.end()) writer->second.files.insert(outer);
+  }
+}
+
+bool knows_writer_parts(const NodeEntry& node) {
+  return node.info &&
+         std::ranges::count(node.info->capabilities.features, kWriterPartsFeature) != 0;
 }
 
 }  // namespace
@@ -218,6 +257,8 @@ Result<UnitProposal> UnitProposal::begin(const UnitRequest& request, const Clust
   }
   HostUnit& unit = out.unit_ = out.before_;
   unit.anchored = unit.anchored || (fates && out.before_.projects.empty());
+  unit.by_writers =
+      unit.by_writers || (unit.has_fates() && std::ranges::all_of(view.nodes, knows_writer_parts));
   unit.all = unit.all || request.all;
   unit.stay = request.stay.value_or(unit.stay);
   if (!request.return_after.empty()) {
@@ -458,7 +499,8 @@ UnitChanges changes_of(const HostUnit& unit, const UnitCandidates& found, const 
         at_home && unit.anchored && unit.behind.contains(name) && !candidate.unseen)
       out.next.behind_data[name] = {
           .folder = its.folder, .items = its.items, .files = its.files, .read_only = its.read_only};
-  for (auto& [name, candidate] : out.added) refuse_left_data(*host.set, unit, name, candidate);
+  for (auto& [name, candidate] : out.added)
+    refuse_left_data(*host.set, unit, name, candidate, view);
   std::erase_if(out.added, [&](const auto& one) {
     const auto& [name, candidate] = one;
     const auto listed_as = unit.projects.find(name);
@@ -480,7 +522,10 @@ UnitChanges changes_of(const HostUnit& unit, const UnitCandidates& found, const 
 HostUnit settled_unit(const HostUnit& before, HostUnit next, const Project& host,
                       const ClusterView& view, bool fates) {
   next.anchored = next.anchored || fates;
+  if (before.by_writers) keep_outer_items(before, next);
   next.joining = joining_items(before, next, items_on_standbys(host, view));
+  next.by_writers =
+      next.by_writers || (next.has_fates() && std::ranges::all_of(view.nodes, knows_writer_parts));
   const std::vector<StorageItem> earlier = before.items();
   const std::vector<StorageItem> items = next.items();
   const auto is_item = [&](const StorageItem& one) {
@@ -509,9 +554,7 @@ HostUnit settled_unit(const HostUnit& before, HostUnit next, const Project& host
       next.taking[item] = {view.self, generation(item)};
   std::erase_if(next.unchecked, std::not_fn(is_item));
   std::erase_if(next.deleted, [&](const StorageItem& item) {
-    const auto overlaps = [&](const StorageItem& one) {
-      return lies_in(one, item) || lies_in(item, one);
-    };
+    const auto overlaps = [&](const StorageItem& one) { return overlap(one, item); };
     return std::ranges::any_of(items, overlaps) || !has_in_place(item, false);
   });
   std::erase_if(next.unfit, [&](const auto& one) { return !next.projects.contains(one.first); });

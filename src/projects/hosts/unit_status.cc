@@ -112,11 +112,33 @@ Objections standby_objections(const Project& host, const std::string& name,
 Objections file_objections(const Project& host, const ClusterView& view) {
   Objections out;
   for (const PartFate& part : host.set->fates) {
-    if (!part.projects.empty()) continue;
+    if (!part.users().empty()) continue;
     const PartVerdict verdict(host, part, part_name(part), view);
     const std::optional<Objection> outage = verdict.outage();
     std::ranges::move(outage ? Objections{*outage} : verdict.risks(), std::back_inserter(out));
     if (outage) out.back().code = "files_unavailable";
+  }
+  return out;
+}
+
+/// Of a part that the project mounts, and does not write.
+PartVerdict verdict_for_reader(const Project& host, const PartFate& part, const ClusterView& view) {
+  return {host, part, part.projects.empty() ? part_name(part) : *part.projects.begin(), view};
+}
+
+/// A writer reports its own risks, and nothing else would report data that is only read.
+Objections reader_risks(const Project& host, const std::string& name, const ClusterView& view) {
+  Objections out;
+  for (const PartFate& part : host.set->fates) {
+    if (!part.readers.contains(name) || !runs_on_primary(part)) continue;
+    Objections risks = verdict_for_reader(host, part, view).risks();
+    if (!part.projects.empty()) {
+      risks.resize(part.state == PartFate::State::kProtected || risks.empty() ? 0 : 1);
+      for (Objection& one : risks)
+        one.text = name + " mounts the data of " + part_name(part) +
+                   ", and does not start where a failover has left that behind";
+    }
+    std::ranges::move(risks, std::back_inserter(out));
   }
   return out;
 }
@@ -138,16 +160,17 @@ void add_own(const Objections& own, ProjectStatus& status) {
 /// It is left or held, or no standby could run it. Waiting does not change that.
 bool needs_owner(const Project& host, const std::string& name, const Objections& own,
                  const ClusterView& view) {
-  const PartFate* part = part_of(host, name);
-  const auto refuses = [&](const auto& standby) {
-    return !unfit_on(*host.unit, *part, &copies_on(view, standby.first)).empty();
+  const auto is_refused = [&](const PartFate& part) {
+    return (part.projects.contains(name) || part.readers.contains(name)) &&
+           part.follows_to.empty() &&
+           std::ranges::any_of(host.set->record.standbys, [&](const auto& standby) {
+             return !unfit_on(*host.unit, part, &copies_on(view, standby.first)).empty();
+           });
   };
   const auto lasts = [](const Objection& one) {
     return one.code == kProjectLeft || one.code == kProjectHeld || one.code == "data_in_use";
   };
-  return std::ranges::any_of(own, lasts) ||
-         (part != nullptr && part->follows_to.empty() &&
-          std::ranges::any_of(host.set->record.standbys, refuses));
+  return std::ranges::any_of(own, lasts) || std::ranges::any_of(host.set->fates, is_refused);
 }
 
 /// `stuck`: as in Objection.
@@ -229,10 +252,14 @@ Objections unit_project_objections(const Project& host, const std::string& name,
   const bool reported = is_reported(host, view);
   if (reported && project.trouble.ends_with(kSilentPath))
     return {{"path_silent", name + " is not being copied, because " + project.trouble}};
+  if (const PartFate* needed = awaited_by(*host.set, name); needed && !project.trouble.empty())
+    if (auto outage = verdict_for_reader(host, *needed, view).outage())
+      return {{outage->code, name + " does not start: " + project.trouble + ". " + outage->text}};
   if (reported && !project.trouble.empty()) return {{kContainerDown, project.trouble}};
   if (!reported || project.starting) return {starting};
   Objections out;
   if (part != nullptr) out = PartVerdict(host, *part, name, view).risks();
+  std::ranges::move(reader_risks(host, name, view), std::back_inserter(out));
   std::ranges::move(standby_objections(host, name, view), std::back_inserter(out));
   if (host.set->phase == CopySet::Phase::kServing && awaits_first_copy(*host.unit, name))
     out.push_back({kFirstCopyObjection,

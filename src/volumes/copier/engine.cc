@@ -142,6 +142,8 @@ Result<std::vector<Engine::Container>> Engine::list_running() const {
                                    {},
                                    {},
                                    at(one, "State") == "restarting"});
+    container.project = text(at(at(one, "Labels"), "com.docker.compose.project"));
+    if (container.project.empty()) container.project = container.name;
     for (const Json& mount : at(one, "Mounts"))
       (at(mount, "RW") == false ? container.reads : container.writes)
           .push_back(Json(text(at(mount, at(mount, "Type") == "volume" ? "Name" : "Source")))

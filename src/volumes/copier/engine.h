@@ -25,7 +25,8 @@ class Engine {
     std::string service;  ///< empty: it is no task
     std::vector<StorageItem> writes;
     std::vector<StorageItem> reads;
-    bool restarting = false;  ///< it has no process
+    bool restarting = false;   ///< it has no process
+    std::string project = {};  ///< of Compose, or else its name
 
     [[nodiscard]] const std::string& shown() const { return service.empty() ? name : service; }
     /// It has the item, or a folder in it, mounted. `path`: where the item really is.

@@ -1,8 +1,12 @@
-"""Folders and files that containers only read stay in place on the home while the projects run on the standby."""
+"""Folders and files that containers only read stay in place on the home while the projects run on the standby.
+
+A reader, or a mount of a parent folder, changes nothing for the project that writes a folder.
+"""
 
 import suggestions
 import versions
 from cases import case
+from home_projects import store, take_port, wait_fates, wait_running
 from homelab import Homelab, site
 from polling import wait_for
 
@@ -97,3 +101,53 @@ def a_missing_disk_that_containers_only_read_holds_up_no_other_data(lab):
     home.wait_protected(nuc)
     home.run(nuc, "kith move --all h1")
     assert nas.docker("exec", "proxy", "cat", "/films/first", "/films/second", "/data/row") == "first filmsecond filmwritten meanwhile"
+
+
+@case(**HOME | {"seconds": 900})
+def a_reader_and_a_mount_of_a_parent_folder_take_nothing_from_a_writer(lab):
+    home = Homelab(lab)
+    nas, nuc = home.primary, home.standby
+    everything = ("wiki", "torrent", "films", "manager")
+    home.write("media/old/film", "old film")
+    home.write("media/downloads/film", "new film")
+    home.write("dns/hosts", "the standby's own", nuc)
+    home.up("wiki", {"app": site(8001)})
+    home.up("torrent", {"app": site(8002, volumes=["./data:/data", "../media/downloads:/downloads"])})
+    home.up("films", {"app": site(8003, volumes=["./data:/data", "../media:/media:ro"])})
+    home.protect("--stay")
+
+    def copies():
+        return [home.file(nuc, name).stat().st_ino for name in (".kith-standby-wiki/copy", "media/.kith-standby-downloads/copy")]
+
+    def move(source, target):
+        home.wait_protected(source, *everything)
+        home.run(source, f"kith move --all {target.name}")
+        wait_running(target, *everything)
+
+    before = copies()
+    home.write("readme", "of no project")
+    home.up("manager", {"app": site(8004, volumes=["./data:/data", "..:/stacks"])})
+    home.wait_protected(nas, *everything)
+    assert copies() == before
+    move(nas, nuc)
+    assert nuc.docker("exec", "films-app-1", "cat", "/media/old/film", "/media/downloads/film") == "old filmnew film"
+    assert nuc.docker("exec", "manager-app-1", "cat", "/stacks/readme") == "of no project"
+    store(nuc, "manager", "written on the standby", "/stacks/notes")
+    move(nuc, nas)
+    assert home.file(nas, "notes").read_text() == "written on the standby"
+    assert home.file(nuc, "dns/hosts").read_text() == "the standby's own" and not home.file(nas, "dns").exists()
+
+    programs = [take_port(nuc, port) for port in (8003, 8004)]
+    wait_fates(home, nas, wiki="protected", torrent="protected", films="unfit", manager="unfit")
+    for program in programs:
+        program.terminate()
+        program.wait()
+    take_port(nuc, 8002)
+    wait_fates(home, nas, wiki="protected", torrent="unfit", films="protected", manager="protected")
+    home.cut_power(nas)
+    wait_for(lambda: "media/downloads. torrent was left on h1" in home.projects(nuc)["films"]["summary"], 120, "status says why", every=0.5)
+    wait_running(nuc, "wiki")
+    home.boot(nas)
+    wait_fates(home, nuc, wiki="protected", films="protected", manager="protected")
+    home.run(nuc, "kith move --all h1")
+    wait_running(nas, *everything)
