@@ -43,6 +43,9 @@ def lasting(settings: dict[str, Any], same_store: bool = True) -> dict[str, Any]
     """Without the ID of the unit's task, which is new after each boot. Another image store gives an image only the same key."""
     (service, spec), = settings["services"].items()
     unit = json.loads(spec["Labels"][UNIT_LABEL]) | {"task": ""}
+    for key in ("by_writers", "home"):  # these and `parents` are of 0.6.0
+        unit.pop(key, None)
+    assert not any([project.pop("parents", None) for project in unit["projects"].values()])
     for project in () if same_store else unit["projects"].values():
         project["images"] = [image | {"id": "", "size": 0} for image in project["images"]]
     return settings | {"services": {service: spec | {"Labels": spec["Labels"] | {UNIT_LABEL: unit}}}}
@@ -56,7 +59,7 @@ def check_parent(host: SystemdHost, note: str) -> None:
         assert READER.inside(host, f"cd /apps/{project.name}; cat folder/notes single.db").split() == [note] * 2, project.name
 
 
-def _protect(home: SystemdHost) -> None:
+def protect(home: SystemdHost) -> None:
     home.lab.add_plugin(versions.compose())
     put(home, f"{PARENT}/{LOOSE_FILE}", LOOSE_TEXT)
     put(home, f"{READER.folder}/compose.override.yaml", json.dumps({"services": {"app": {"volumes": [f"{PARENT}:/apps:ro"]}}}))
@@ -92,7 +95,7 @@ def write_samples(folder: Path, binary: Path) -> None:
     with Lab(**release_project.LAB, patient=True) as lab:
         release_project.start_cluster(lab, binary)
         home, standby, server = lab["h1"], lab["h2"], RestServer(lab)
-        _protect(home)
+        protect(home)
         for project in PORTS:
             project.write(home, "old")
         snapshot = READER.snapshot(home, server)

@@ -17,6 +17,7 @@ import versions
 from agents import switch
 from cases import case, containers, create, down, views_agree, wait_each_once, wait_known, wait_settled
 from copies import copies_folder, kept, volume_path, wait_standby
+from folders import put
 from home_projects import store, take_port, wait_fates, wait_running
 from homelab import Homelab, site, starts
 from lab import wait_for
@@ -248,6 +249,76 @@ def a_busy_protected_host_of_the_fourth_release_is_upgraded_then_fails_over_goes
 @case(agents=False, patient=True, needs=(release.last_binary, versions.compose, *RESTIC), seconds=1200, **release_project.LAB)
 def a_busy_protected_host_of_the_last_release_is_upgraded_then_fails_over_goes_home_and_restores_an_old_snapshot(lab):
     upgrade_a_busy_host(lab, release.LAST)
+
+
+@case(agents=False, patient=True, needs=(release.last_binary, versions.compose, *RESTIC), seconds=1800, **release_project.LAB)
+def a_busy_host_with_a_parent_mount_and_a_reader_fails_over_during_and_after_its_upgrade_and_restores_one_project(lab):
+    release_project.start_cluster(lab, release.last_binary())
+    home, standby, witness = lab
+    (diary, wiki), reader, projects = release_fates.INNER, release_fates.LEFT, release_fates.PORTS
+    put(home, f"{reader.folder}/compose.override.yaml", json.dumps({"services": {"app": {"volumes": [f"{wiki.folder}/folder:/wiki:ro"]}}}))
+    release_fates.protect(home)
+
+    def write(host, note):
+        for project in projects:
+            project.write(host, note)
+        wiki.inside(host, "while :; do echo row >> /folder/rows; usleep 50000; done", "-d")
+
+    def check(host, note):
+        for project in projects:
+            project.check(host, note)
+        release_fates.check_parent(host, note)
+        assert reader.inside(host, "cat /wiki/notes").strip() == note
+
+    def untouched():
+        """The containers, and the inodes of the large files in all copies."""
+        return [(starts(host), sorted(host.run("find", *release_project.STORED, "-name", "bulk", "-printf", "%i\\n", check=False).split()))
+                for host in (home, standby)]
+
+    def upgrade(host):
+        before, received = untouched(), received_bytes(standby)
+        assert all(len(inodes) >= 2 for _, inodes in before), before
+        host.binary = None
+        host.start_agent()  # installs the binary
+        host.systemctl("restart", "kith", timeout=120)
+        wait_for(lambda: host.kith.get("/kith/v1/status")["version"] != release.LAST, 60, "the new agent answers")
+        wait_for(lambda: all(project_state(viewer, diary.name)["voters_ready"] for viewer in lab), 90, "all can vote", every=1)
+        wait_for(lambda: ('"by_writers":true' in unit_label()) == (host is home), 60, "the last upgrade divides the parts", every=1)
+        for project in projects:
+            wait_protected(home, project.name)
+        assert untouched() == before and received_bytes(standby) - received < BULK_BYTES, (host.name, before, untouched())
+
+    def unit_label():
+        return home.kith.get("/services")[0]["Spec"]["Labels"][release_fates.UNIT_LABEL]
+
+    def fail_over(note):
+        for host in lab:
+            host.drive.sync()  # Docker does not sync the layers of an image
+        home.power_off()
+        check(standby, note)
+        home.power_on()
+        home.start_agent(timeout=60)
+
+    for project in projects:
+        project.write(home, "old")
+    snapshot = diary.snapshot(home, RestServer(lab))
+    for project in (wiki, reader):
+        project.inside(home, f"head -c {BULK_BYTES} /dev/urandom > /folder/bulk")
+    write(home, "new")
+    upgrade(standby)
+    upgrade(witness)
+    fail_over("new")
+    write(standby, "mixed")
+    suggestions.run(home, "kith move --all h1", limit=400)
+    check(home, "mixed")
+    write(home, "back")
+    upgrade(home)
+    fail_over("back")
+    write(standby, "last")
+
+    diary.run(standby, f"kith snapshot restore {diary.name} {snapshot} --yes")
+    for project in projects:
+        project.check(standby, "old" if project is diary else "last")
 
 
 @case(agents=False, needs=(release.fourth_binary, versions.compose), seconds=1200)
