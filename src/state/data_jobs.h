@@ -8,6 +8,7 @@
 #include <vector>
 
 #include "state/file_bundle.h"
+#include "state/selection.h"
 #include "state/storage.h"
 
 namespace kith {
@@ -39,6 +40,10 @@ struct DataTree {
   std::string stored = {};   ///< what restic calls the top of the tree: `/volumes/shop_db`
   std::string present = {};  ///< from the copier: the folder to compare the snapshot with, if any
   std::vector<std::string> excluded = {};  ///< of a checkpoint: each a PathPattern from its top
+  Selection pieces = {};  ///< of a restore that leaves some of the item as it is; it has the top
+
+  [[nodiscard]] Selection selection() const { return selection_of(item.name, below, pieces); }
+  [[nodiscard]] bool is_whole() const { return below.empty() && pieces.empty(); }
 };
 
 // In Staging::notes, where restic's container and the copier meet.
@@ -50,7 +55,7 @@ struct StageOrder {
     /// Gives each tree an empty `path` to fill, unless an undo needs none of its files from the
     /// snapshot. Another call with that ID empties them. kConflict: they are in place already.
     kCreate,
-    /// Before they are filled, if any tree has `below` or `present`, and those are listed.
+    /// Before they are filled, if any tree is not whole or has `present`. Those are listed.
     kReuse,
     kReview,  ///< after they are filled, and again before they are put in place
     kRecall,  ///< gives the note of the project's last replacement; kNotFound: there is none

@@ -431,6 +431,32 @@ TEST_CASE_FIXTURE(Project, "replacement: after a refusal or a failure, nothing h
   CHECK(leftovers() == "");
 }
 
+TEST_CASE("replacement: a kill while pieces are swapped leaves the rest where it is") {
+  int renames = 0;
+  for (bool killed = true; killed; ++renames) {
+    CAPTURE(renames);
+    Project project;
+    const std::string& top = project.trees.source;
+    put_file(top + "/apps/notes", "old");
+    put_file(top + "/apps/shop/orders", "own");
+    const std::string shop = identity_of(top + "/apps/shop");
+    project.job.trees = {
+        {.item = path_item(top), .pieces = {{top, true}, {top + "/apps/shop", false}}}};
+    project.stage();
+    killed = killed_at_rename(renames, [&] { (void)project.ask(kReplace); });
+    project.host.copier.reset();
+    (void)killed_at_rename(renames % 3, [&] { project.host.restart(); });
+    project.host.restart();
+    project.check_all(project.host.kept().empty() ? "old" : "new");
+    CHECK(fs::exists(top + "/apps/notes") == project.host.kept().empty());
+    CHECK(project.run(kReplace).kept.size() == 1);
+    project.check_all("new");
+    CHECK(identity_of(top + "/apps/shop") == shop);
+    CHECK(read_file(top + "/apps/shop/orders").value() == "own");
+  }
+  CHECK(renames > 4);
+}
+
 TEST_CASE("replacement: a kill before any rename leaves all old or all new") {
   int renames = 0;
   for (bool killed = true; killed; ++renames) {

@@ -230,6 +230,55 @@ TEST_CASE_FIXTURE(Library, "replacement: an undo leaves what was added beside th
   if (!added.empty()) CHECK(text(added) == "new");
 }
 
+TEST_CASE_FIXTURE(Library, "replacement: what its pieces spare is never renamed, nor undone") {
+  put(live + "/album/one", "changed");
+  put(live + "/album/two", "changed");
+  put(live + "/rows", "new");
+  put_file(live + "/album/shop/orders", "new");
+  await_next_stamp();
+  const auto all = [&] {
+    return text("album/one") + " " + text("album/two") + " " + text("rows") + " " +
+           text("album/shop/orders");
+  };
+  std::string restored;
+  SUBCASE("an inner path is replaced") {
+    job.trees[0].pieces = {{live, false}, {live + "/album/one", true}};
+    restored = "first changed new new";
+  }
+  SUBCASE("an inner folder stays") {
+    job.trees[0].pieces = {{live, true}, {live + "/album/shop", false}};
+    restored = "first second old new";
+  }
+  const auto inodes = [&] {
+    return identity_of(live) + identity_of(live + "/album") + identity_of(live + "/album/shop");
+  };
+  const std::string before = inodes();
+  job.trees[0].bytes = 100;
+  (void)download("first");
+  const std::vector<KeptCopy> kept = replace();
+  CHECK(all() == restored);
+  REQUIRE(kept.size() == 1);
+  CHECK(read_file(kept[0].path + "/album/one").value() == "changed");
+  CHECK_FALSE(name_exists(kept[0].path + "/album/shop"));
+
+  put_file(live + "/album/shop/orders", "newer");
+  (void)download("undo", "first");
+  (void)replace();
+  CHECK(all() == "changed changed new newer");
+  CHECK(inodes() == before);
+}
+
+TEST_CASE_FIXTURE(Library,
+                  "replacement: an undo does not drop the old data of a path that it spares") {
+  job.trees[0].bytes = 100;
+  (void)download("first");
+  (void)replace();
+  job.name = "undo";
+  job.trees[0].pieces = {{live, true}, {live + "/album", false}};
+  CHECK(ask(DataJob::Kind::kStage, {kCreate, "library", "", "first"})
+            .error.message.starts_with("the restore cannot be undone, because another project"));
+}
+
 TEST_CASE_FIXTURE(Library, "replacement: a kept file does not change with another name in use") {
   std::string kept_name = "twin";
   std::string used = live + "/same";

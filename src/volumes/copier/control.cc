@@ -6,7 +6,7 @@ namespace kith {
 
 KITH_JSON(Error, code, message)
 KITH_JSON(DataTree, item, path, file, live, files, bytes, labels, parents, below, stored, present,
-          excluded)
+          excluded, pieces)
 KITH_JSON_ENUM(StageOrder::Step, kRecall)
 KITH_JSON(StageOrder, step, project, note, undoes, lost, filled)
 KITH_JSON(Staging, trees, notes, refill, adds, note)

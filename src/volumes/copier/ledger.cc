@@ -7,7 +7,7 @@
 namespace kith::volumes {
 
 KITH_JSON(Swap, item, place, stage, aside, file, inside, has_files, labels, below, at, stored,
-          compared_ns, kept, undoes, returns, excluded)
+          compared_ns, kept, undoes, returns, excluded, pieces)
 KITH_JSON_ENUM(Replacement::Phase, kAbandoned)
 KITH_JSON(Replacement, id, phase, boot, swaps, items, kept, project, undoes, replaced)
 KITH_JSON(LedgerState, format, copies, kept, home, replacements, settled)

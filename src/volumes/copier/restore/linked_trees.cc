@@ -232,7 +232,7 @@ Status link_excluded(const Swap& swap, const std::string& list) {
     if (!from || !open_beneath(stage.get(), above)) return Status{};
     return each_name(from.get(), [&](const char* name) -> Status {
       const std::string path = join_path(above, name);
-      if (is_work_folder(name)) return {};
+      if (is_work_folder(name) || swap.spares(path)) return {};
       if (std::ranges::none_of(patterns, [&](const PathPattern& one) { return one.covers(path); }))
         return open_folder(from.get(), name) ? search(path) : Status{};
       linked.add(path);

@@ -11,6 +11,7 @@
 #include "state/host_paths.h"
 #include "state/in_place.h"
 #include "state/json_read.h"
+#include "volumes/copier/installation.h"
 #include "volumes/copier/kept.h"
 #include "volumes/copier/receive/standby.h"
 #include "volumes/copier/restore/linked_trees.h"
@@ -129,7 +130,8 @@ bool renames_into(std::string place, const std::string& folder) {
          mount_of(place) == mount_of(folder);
 }
 
-Status check_place(const StorageItem& item, const std::string& place, const std::string& below) {
+Status check_place(const DataTree& tree, const std::string& place) {
+  const StorageItem& item = tree.item;
   if (const std::string link = is_volume(item) ? "" : broken_link_in(item.name); !link.empty())
     return fail(ErrorCode::kInvalid, link + " is a broken link. Move it away, or mount its disk");
   if (!name_exists(place) || is_standby_marker(place)) return {};
@@ -138,9 +140,12 @@ Status check_place(const StorageItem& item, const std::string& place, const std:
     return fail(ErrorCode::kInvalid,
                 place + " is a broken link, a socket or a device. Move it away, or mount its disk");
   // A disk that is mounted inside would leave with the old data.
-  if (const auto size = measure(below.empty() ? place : place + "/" + below);
-      !size && size.error().code == ErrorCode::kInvalid)
-    return fail(ErrorCode::kInvalid, item.text() + ": " + size.error().message);
+  for (const auto& [path, replaced] : tree.selection()) {
+    if (!replaced) continue;
+    if (const auto size = measure(place + path.substr(item.name.size()));
+        !size && size.error().code == ErrorCode::kInvalid)
+      return fail(ErrorCode::kInvalid, item.text() + ": " + size.error().message);
+  }
   return {};
 }
 
@@ -148,7 +153,7 @@ Status check_place(const StorageItem& item, const std::string& place, const std:
 Status check_holds_no_repository(const DataTree& tree, const std::string& place) {
   for (std::string path : tree.excluded) {
     std::erase(path, '\\');
-    if ((tree.below.empty() || path_within(path, tree.below)) &&
+    if (replaces(tree.selection(), tree.item.name + "/" + path) &&
         name_exists(place + "/" + path + "/keys") && name_exists(place + "/" + path + "/config"))
       return fail(ErrorCode::kInvalid,
                   tree.item.text() + " holds a restic repository in " + path +
@@ -168,7 +173,7 @@ Result<Swap> plan_swap(const CopyHost& host, const DataJob& job, const DataTree&
   if (ready && !tree.below.empty() &&
       (tree.file || clean_path("/" + tree.below) != "/" + tree.below))
     ready = fail(ErrorCode::kInvalid, tree.below + " is not a path in " + item.text());
-  if (ready) ready = check_place(item, *place, tree.below);
+  if (ready) ready = check_place(tree, *place);
   if (ready) ready = check_holds_no_repository(tree, *place);
   if (!ready) return fail(ready.error());
   const std::string beside = volume ? host.places.folder() : parent_of(*place);
@@ -178,11 +183,12 @@ Result<Swap> plan_swap(const CopyHost& host, const DataJob& job, const DataTree&
             .place = *place,
             .file = tree.file,
             .inside = !renames_into(*place, beside),
-            .has_files = tree.files > 0 || tree.file,
+            .has_files = (tree.files > 0 && tree.pieces.empty()) || tree.file,
             .labels = tree.labels,
             .below = tree.below,
             .stored = tree.stored,
-            .excluded = tree.excluded};
+            .excluded = tree.excluded,
+            .pieces = tree.pieces};
   if (swap.file && (swap.inside || volume))
     return fail(ErrorCode::kInvalid,
                 item.text() + " is a volume or a mount point, so a single file cannot replace it");
@@ -210,6 +216,13 @@ Result<bool> plan_undo(const CopyHost& host, const StageOrder& order, Swap& swap
     return fail(ErrorCode::kInvalid, "the restore cannot be undone, because " + swap.item.name +
                                          "@" + old->kept + " has been deleted");
   swap.returns = kept->path;
+  // An undo deletes the kept copy, so all of that has to return.
+  for (const auto& [path, replaced] : swap.pieces)
+    if (!replaced && replaces(old->selection(), path) &&
+        name_exists(kept->path + path.substr(swap.item.name.size())))
+      return fail(ErrorCode::kInvalid,
+                  "the restore cannot be undone, because another project uses " + path +
+                      " now. The old data is in " + kept->path);
   if (const bool was_file = identity_of(kept->path).empty(); was_file != swap.file)
     return fail(ErrorCode::kInvalid, "the restore cannot be undone, because " + swap.item.text() +
                                          " was a " + (was_file ? "file" : "folder") +
@@ -264,6 +277,12 @@ Status check_filled(const Swap& swap, bool has_losses) {
   const Fd tree = open_folder(AT_FDCWD, swap.tree());
   struct stat info {};
   const std::string& path = swap.undoes ? swap.at : swap.below;
+  for (const auto& [piece, replaced] : swap.pieces)
+    if (const std::string below = piece.substr(swap.item.name.size());
+        replaced && !swap.undoes && name_exists(swap.place + below) &&
+        !name_exists(swap.tree() + below))
+      return fail(ErrorCode::kInvalid, "the snapshot lacks " + piece +
+                                           ". Leave it as it is with `--keep " + piece + "`");
   if (swap.removes() ||
       (tree && (swap.file      ? bool(open_file_beneath(tree.get(), kSingleName))
                 : path.empty() ? !swap.has_files || has_losses || has_entries(swap.tree())
@@ -286,6 +305,22 @@ Status disown_definition(const Swap& swap, const std::string& id) {
   return replace_file(path, json_read::write(*definition));
 }
 
+Status check_undisturbed(const CopyHost& host, const Swap& swap) {
+  auto running = host.engine.running();
+  if (!running) return fail(running.error());
+  const Selection selection = selection_of(swap.item.name, swap.at, swap.pieces);
+  for (Engine::Container& container : *running)
+    for (auto* mounts : {&container.reads, &container.writes})
+      std::erase_if(*mounts, [&](const StorageItem& mount) {
+        const std::string path = path_within(mount.name, swap.place)
+                                     ? swap.item.name + mount.name.substr(swap.place.size())
+                                     : mount.name;
+        // A mount of a folder above a piece is as one above an item.
+        return !disturbs(selection, path, mounts == &container.writes && swap.pieces.empty());
+      });
+  return check_users(*running, swap.item, swap.place, Readers::kRefuse);
+}
+
 /// Chooses `swap.at`.
 Status check_swappable(const CopyHost& host, const DataJob& job, Swap& swap) {
   if (Status settled = host.ledger.check_settled(swap.item); !settled) return settled;
@@ -300,9 +335,8 @@ Status check_swappable(const CopyHost& host, const DataJob& job, Swap& swap) {
   const auto at = swap.find_at();
   if (!at) return fail(at.error());
   swap.at = *at;
-  const Status unused = !swap.at.empty() && swap.vacant()
-                            ? Status{}
-                            : host.places.check_unused(swap.item, swap.place, Readers::kRefuse);
+  const Status unused =
+      !swap.at.empty() && swap.vacant() ? Status{} : check_undisturbed(host, swap);
   if (!unused) return fail(ErrorCode::kUnavailable, unused.error().message);
   // SQLite would apply it to the restored file.
   const Fd top = open_folder(AT_FDCWD, swap.place);
@@ -318,10 +352,11 @@ Status check_swappable(const CopyHost& host, const DataJob& job, Swap& swap) {
 /// Chooses `swap.aside`. Only a marker and an empty folder are not kept.
 Status prepare_swap(CopyHost& host, Swap& swap, std::vector<KeptCopy>& kept) {
   const StorageItem& item = swap.item;
+  const bool whole = swap.at.empty() && swap.pieces.empty();
   // The standby of a removed project may be all that is left of its data.
   if (const auto own = host.ledger.find(item);
       own && host.places.locate(item, *own) == host.places.standby(item, *own)) {
-    if (!swap.at.empty())
+    if (!whole)
       return fail(ErrorCode::kInvalid,
                   "this host has only a standby copy of " + item.text() + ". Restore all of it");
     if (Status moved = host.places.set_aside(item, Places::Why::kReplaced); !moved) return moved;
@@ -329,7 +364,6 @@ Status prepare_swap(CopyHost& host, Swap& swap, std::vector<KeptCopy>& kept) {
   if (item.kind == StorageItem::Kind::kVolume)
     if (const auto made = host.engine.create(item.name, swap.labels); !made)
       return fail(made.error());
-  const bool whole = swap.at.empty();
   swap.aside = swap.vacant() ? "" : swap.stage + "/old";
   swap.kept.clear();
   const auto size = whole ? measure(swap.place) : fail("it is measured once it is kept");
@@ -485,7 +519,7 @@ Result<Staging> create_stages(CopyHost& host, const DataJob& job) {
     tree.path = *downloads ? swap->download() : "";
     tree.present = *downloads && may_reuse(*swap, tree.bytes) ? swap->place : "";
     if (!tree.present.empty()) lists += tree.files * kListedBytes;
-    if (*downloads && tree.present.empty() && tree.below.empty())
+    if (*downloads && tree.present.empty() && tree.is_whole())
       if (Status added =
               room.add(swap->inside ? swap->place : parent_of(swap->stage), tree.bytes, tree.files);
           !added)

@@ -78,7 +78,7 @@ struct ReuseChoice {
 
   void consider(const ResticLine& node, bool equal) {
     const std::string path = path_in_swap(swap, node.path);
-    if (path.empty()) return;
+    if (path.empty() || swap.spares(path)) return;
     ++names;
     struct stat info {};
     // Two files of the snapshot must not become one.
@@ -226,7 +226,7 @@ Status remove_lost(const RestoreNotes& notes, const Swap& swap,
       return fail(ErrorCode::kInvalid,
                   "all of " + swap.item.text() + " is damaged. Leave it out with --keep");
     const std::string path = path_in_swap(swap, location);
-    if (path.empty()) continue;
+    if (path.empty() || swap.spares(path)) continue;
     lost->insert(path);
     if (struct stat info{};
         stat_beneath(tree.stage(), path, info) && S_ISREG(info.st_mode) && info.st_nlink > 1)

@@ -4,6 +4,7 @@
 
 #include <algorithm>
 #include <cstdio>
+#include <set>
 
 #include "base/escape.h"
 #include "state/data_jobs.h"
@@ -28,40 +29,82 @@ Status set_top_entry(const std::string& folder, const Result<Entry>& entry) {
   return sync_folder(folder);
 }
 
-Status rename_to_vacant(const std::string& from, const std::string& to) {
+/// `source` and `target`: the same two for people.
+Status rename_to_vacant(const std::string& from, const std::string& to, const std::string& source,
+                        const std::string& target) {
   rmdir(to.c_str());  // Docker makes a folder for a source that is missing
-  if (name_exists(to)) return fail(to + " is in the way of " + from + ". Move it away");
+  if (name_exists(to)) return fail(target + " is in the way of " + source + ". Move it away");
   return rename(from.c_str(), to.c_str()) == 0 ? Status{}
-                                               : errno_fault("rename " + from + " to", to);
+                                               : errno_fault("rename " + source + " to", target);
 }
 
 Status move_whole(const std::string& from, const std::string& to) {
-  if (Status moved = rename_to_vacant(from, to); !moved) return moved;
+  if (Status moved = rename_to_vacant(from, to, from, to); !moved) return moved;
   if (Status synced = sync_folder(parent_of(to)); !synced) return synced;
   return sync_folder(parent_of(from));
 }
 
-Status move_names(const std::string& from, const std::string& to) {
-  const auto source = open_root(from);
-  if (!source) return fail(source.error());
-  // A listing may skip names while others leave the folder.
-  for (bool any = true; std::exchange(any, false);) {
-    const auto move = [&](const char* name) -> Status {
-      if (is_work_folder(name)) return {};
-      any = true;
-      return rename_to_vacant(from + "/" + name, to + "/" + name);
-    };
-    if (Status moved = each_name(source->get(), move); !moved) return moved;
-  }
-  if (Status synced = sync_folder(to); !synced) return synced;
-  return sync_folder(from);
+std::string path_of(const Fd& folder) {
+  return "/proc/self/fd/" + std::to_string(folder.get());
 }
 
-/// With the owner, mode and time of the top folder.
-Status move_content(const std::string& from, const std::string& to) {
-  const auto entry = top_entry(from);
-  if (Status moved = move_names(from, to); !moved) return moved;
-  return set_top_entry(to, entry);
+/// `folder`: the name of both in the swap's selection.
+using FolderVisit = std::function<Status(const Fd& from, const Fd& to, const std::string& folder)>;
+
+/// Visits the two tops, and each folder of `from` that `pieces` divide, which it creates in `to`.
+/// Containers may run there, so it follows no link.
+Status each_divided(const Swap& swap, const Fd& from, const Fd& to, const std::string& folder,
+                    const FolderVisit& visit) {
+  std::set<std::string> names;
+  for (const auto& [path, replaced] : swap.pieces)
+    if (const size_t begin = folder.size() + 1, end = path.find('/', begin);
+        path.starts_with(folder + "/") && end != std::string::npos)
+      names.insert(path.substr(begin, end - begin));
+  for (const std::string& name : names) {
+    const Fd source = open_folder(from.get(), name);
+    if (!source && (errno == ENOENT || errno == ENOTDIR || errno == ELOOP)) continue;
+    const bool made = source && mkdirat(to.get(), name.c_str(), 0700) == 0;
+    const Fd target = source ? open_folder(to.get(), name) : Fd();
+    if (!target) return errno_fault("open the folder", folder + "/" + name);
+    Status done = made ? set_top_entry(path_of(target), top_entry(path_of(source))) : Status{};
+    if (done) done = each_divided(swap, source, target, folder + "/" + name, visit);
+    if (!done) return done;
+  }
+  return visit(from, to, folder);
+}
+
+Status each_divided(const Swap& swap, const std::string& from, const std::string& to,
+                    const FolderVisit& visit) {
+  const auto source = open_root(from);
+  const auto target = source ? open_root(to) : fail(source.error());
+  return target ? each_divided(swap, *source, *target, swap.item.name, visit)
+                : fail(target.error());
+}
+
+/// kContent: with the owner, mode and time of the folders that are replaced.
+enum class Moving : uint8_t { kNames, kContent };
+
+Status move_names(const Swap& swap, const std::string& from, const std::string& to, Moving what) {
+  const Selection selection = swap.selection();
+  return each_divided(swap, from, to, [&](const Fd& old, const Fd& next, const std::string& top) {
+    const auto entry = top_entry(path_of(old));
+    Status done;
+    // A listing may skip names while others leave the folder.
+    for (bool any = true; done && std::exchange(any, false);)
+      done = each_name(old.get(), [&](const char* name) -> Status {
+        const std::string path = top + "/" + name;
+        if (is_work_folder(name) || !replaces(selection, path) || divides(selection, path))
+          return {};
+        any = true;
+        const std::string below = path.substr(swap.item.name.size());
+        return rename_to_vacant(path_of(old) + "/" + name, path_of(next) + "/" + name, from + below,
+                                to + below);
+      });
+    if (done && what == Moving::kContent && replaces(selection, top))
+      done = set_top_entry(path_of(next), entry);
+    if (done) done = sync_folder(path_of(next));
+    return done ? sync_folder(path_of(old)) : done;
+  });
 }
 
 std::string staged_name(const Swap& swap) {
@@ -81,7 +124,7 @@ bool holds_no_other(int folder, const std::string& name) {
 }
 
 bool moves_names(const Swap& swap) {
-  return swap.inside && swap.at.empty();
+  return swap.at.empty() && (swap.inside || (!swap.pieces.empty() && !swap.aside.empty()));
 }
 
 /// Gives `use` the path of what is swapped. Containers own the folders in the item, and may run, so
@@ -92,7 +135,7 @@ Status with_target(const Swap& swap, const std::function<Status(const std::strin
   const auto top = open_root(swap.place);
   const Fd folder = top ? open_beneath(top->get(), above) : Fd();
   if (!folder) return errno_fault("open", swap.place + "/" + above);
-  return use("/proc/self/fd/" + std::to_string(folder.get()) + "/" + name);
+  return use(path_of(folder) + "/" + name);
 }
 
 }  // namespace
@@ -144,19 +187,22 @@ Status Swap::prepare() const {
   const auto made = private_folder(aside, split_path(at).first);
   if (!made) return fail(made.error());
   if (!at.empty()) return syncfs(made->get()) == 0 ? Status{} : errno_fault("sync", aside);
-  if (Status set = set_top_entry(aside, top_entry(place)); !set) return set;
-  return sync_folder(parent_of(aside));
+  const Status set =
+      each_divided(*this, place, aside, [](const Fd& from, const Fd& to, const auto&) {
+        return set_top_entry(path_of(to), top_entry(path_of(from)));
+      });
+  return set ? sync_folder(parent_of(aside)) : set;
 }
 
 Status Swap::clear() const {
-  if (moves_names(*this)) return move_content(place, aside);
+  if (moves_names(*this)) return move_names(*this, place, aside, Moving::kContent);
   if (aside.empty()) return {};
   return with_target(
       *this, [&](const std::string& target) { return move_whole(target, aside_name(*this)); });
 }
 
 Status Swap::fill() const {
-  if (moves_names(*this)) return move_content(tree(), place);
+  if (moves_names(*this)) return move_names(*this, tree(), place, Moving::kContent);
   if (removes()) return {};
   return with_target(
       *this, [&](const std::string& target) { return move_whole(staged_name(*this), target); });
@@ -164,7 +210,7 @@ Status Swap::fill() const {
 
 Status Swap::undo_fill() const {
   if (!name_exists(stage)) return fail(stage + " is missing. Mount its disk, or create it");
-  if (moves_names(*this)) return move_names(place, tree());
+  if (moves_names(*this)) return move_names(*this, place, tree(), Moving::kNames);
   if (removes() || name_exists(staged_name(*this))) return {};
   const Status moved = with_target(*this, [&](const std::string& target) {
     return name_exists(target) ? move_whole(target, staged_name(*this)) : Status{};
@@ -179,7 +225,8 @@ Status Swap::undo_clear() const {
     return name_exists(stage) ? Status{}
                               : fail(stage + " is missing. Mount its disk, or create it");
   if (moves_names(*this)) {
-    if (Status moved = move_content(aside, place); !moved) return moved;
+    if (Status moved = move_names(*this, aside, place, Moving::kContent); !moved) return moved;
+    if (!pieces.empty()) return remove_tree(aside);
     rmdir(aside.c_str());
     return {};
   }

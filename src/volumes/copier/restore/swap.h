@@ -4,6 +4,7 @@
 #include <string>
 
 #include "state/lineage.h"
+#include "state/selection.h"
 
 namespace kith::volumes {
 
@@ -29,8 +30,14 @@ struct Swap {
   bool undoes = false;       ///< `tree()` is made of `returns` and `download()`
   std::string returns = {};  ///< the kept copy of the swap that it undoes; empty: there was nothing
   std::vector<std::string> excluded = {};  ///< as in DataTree: these paths stay as they are
+  Selection pieces = {};  ///< as in DataTree: what stays is never renamed, nor is a folder above it
   bool operator==(const Swap&) const = default;
 
+  [[nodiscard]] Selection selection() const { return selection_of(item.name, below, pieces); }
+  /// By `pieces`. `path`: relative.
+  [[nodiscard]] bool spares(const std::string& path) const {
+    return !pieces.empty() && !disturbs(pieces, item.name + "/" + path, true);
+  }
   [[nodiscard]] std::string tree() const { return stage + "/tree"; }
   /// The folder that restic fills.
   [[nodiscard]] std::string download() const { return undoes ? stage + "/snapshot" : tree(); }
