@@ -287,14 +287,21 @@ class DefinitionFitter {
     HostUnit unit = present ? *present : choices_of(then);
     const bool goes_on = keeps_running(old);
     const std::vector<StorageItem> before = unit.items();
-    std::vector<StorageItem> restored;
-    for (const DataTree& tree : source_.parts.front().trees) restored.push_back(tree.item);
+    const auto is_restored = [replaced = source_.selection()](const StorageItem& item) {
+      return replaces(replaced, item.name);
+    };
     for (const auto& [name, project] : then.projects) {
       if (!source_.has_project(then, name)) continue;
       unit.projects[name] = project;
-      // The host adds those that it has.
+      // The host adds those that it has. Nor may a folder of that time take in the present items.
+      std::erase_if(unit.projects[name].items, [&, &its = project](const StorageItem& item) {
+        const auto lies_in_it = [&](const StorageItem& one) { return lies_in(one, item); };
+        return !covers(before, item) &&
+               ((!its.waits_for(item) && !is_restored(item)) ||
+                (unit.by_writers && std::ranges::any_of(before, lies_in_it)));
+      });
       std::erase_if(unit.projects[name].files, [&](const StorageItem& file) {
-        return !covers(before, file) && !covers(restored, file);
+        return !covers(before, file) && !is_restored(file);
       });
       if (goes_on) unit.projects[name].trouble = kStoppedForRestore + record_.id;
       unit.behind.erase(name);
@@ -304,13 +311,14 @@ class DefinitionFitter {
       unit.skipped.erase(name);
       std::erase(unit.removed, name);
     }
+    if (present && unit.by_writers) keep_outer_items(*present, unit);
     const NodeView* host = site_.node(record_.parts.front().host);
     if (host != nullptr && !goes_on) unit.origin = host->id;
     // An item that no host has or takes counts as left elsewhere.
     for (const StorageItem& item : unit.items())
       if (unit.anchored && host != nullptr && std::ranges::count(before, item) == 0)
         unit.taking[item] = {host->id, generation_of(item), false};
-    std::erase_if(unit.deleted, [&](const StorageItem& item) { return covers(restored, item); });
+    std::erase_if(unit.deleted, is_restored);
     if (!goes_on) unit.restore = unit.task = record_.id;
     Json spec = Json::parse(base_of(old).spec_json, nullptr, false);
     spec["Labels"][kInPlaceLabel] = to_json(unit);

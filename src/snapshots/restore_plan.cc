@@ -11,6 +11,7 @@
 #include "placement/constraint.h"
 #include "snapshots/definitions.h"
 #include "snapshots/restore_paths.h"
+#include "snapshots/restore_scope.h"
 #include "state/daily_labels.h"
 #include "state/host_paths.h"
 #include "state/unit_service.h"
@@ -27,7 +28,10 @@ std::vector<const CopySet*> sets_of_part(const PartContents& part, const Restore
   std::vector<const CopySet*> out;
   for (const CopySet& set : site.sets)
     if (!set.primary.none() && std::ranges::any_of(part.trees, [&](const DataTree& tree) {
-          return covers(set.all_items(), tree.item);
+          // A project that was removed returns to the host that has the rest of its unit.
+          return covers(set.all_items(), tree.item) ||
+                 (is_definition(tree.item) &&
+                  tree.item.name.starts_with(unit_or_empty(set.policy).anchor().name));
         }))
       out.push_back(&set);
   return out;
@@ -38,20 +42,25 @@ std::string pinned_image_text(const ServiceDoc& service) {
   return service.spec.image + (pin && !pin->pending() ? " (" + pin->key + ")" : "");
 }
 
+/// From the host that will get that part. Empty if it has given none.
+StorageAnswer answer_about(size_t part, const RestoreRecord& record, const RestoreSource& source,
+                           const RestoreSite& site) {
+  const std::string& from = record.parts[part].from;
+  const NodeView* old = site.node(record.renames.contains(from) ? record.renames.at(from) : from);
+  NodeId host = old != nullptr && takes_data(*old) ? old->id : site.self;
+  for (const CopySet* set : sets_of_part(source.parts[part], site)) host = set->owner();
+  return site.survey.contains(host) ? site.survey.at(host) : StorageAnswer{};
+}
+
 /// Something else fills a folder or file that an unprotected project only reads, such as
 /// certificates.
 void spare_foreign_folders(RestoreRecord& record, const RestoreSource& source,
                            const RestoreSite& site) {
   for (size_t i = 0; i < source.parts.size(); ++i) {
-    const std::string& from = record.parts[i].from;
-    const NodeView* host =
-        site.node(record.renames.contains(from) ? record.renames.at(from) : from);
-    const auto found =
-        site.survey.find(host != nullptr && takes_data(*host) ? host->id : site.self);
-    if (found == site.survey.end()) continue;
+    const StorageAnswer found = answer_about(i, record, source, site);
     for (const DataTree& tree : source.parts[i].trees)
-      if (const auto there = found->second.items.find(tree.item);
-          there != found->second.items.end() &&
+      if (const auto there = found.items.find(tree.item);
+          there != found.items.end() &&
           (there->second.presence == Presence::kData ||
            there->second.presence == Presence::kFile) &&
           source.only_reads(tree.item) && sets_of_part({{tree}}, site).empty())
@@ -64,17 +73,18 @@ bool name_within(const std::string& name, const std::string& outer) {
 }
 
 /// Empty if there is none.
-HostUnit unit_in(const ParsedDefinitions& definitions, const std::string& name) {
+const HostUnit& unit_in(const ParsedDefinitions& definitions, const std::string& name) {
   const auto service = definitions.services.find(HostUnit{name}.service());
-  return service == definitions.services.end() ? HostUnit{} : unit_or_empty(service->second.spec);
+  return unit_or_empty(service == definitions.services.end() ? nullptr
+                                                             : service->second.spec.unit.get());
 }
 
 /// kith cannot stop a project that stays behind, so its data goes only to a cluster that lacks
 /// both the unit and that data.
 Status spare_unprotected(RestoreRecord& record, const RestoreSource& source,
                          const RestoreSite& site) {
-  const HostUnit then = unit_in(source.definitions, record.project);
-  const HostUnit present = unit_in(site.definitions, record.project);
+  const HostUnit& then = unit_in(source.definitions, record.project);
+  const HostUnit& present = unit_in(site.definitions, record.project);
   const auto refuse = [](const std::string& what) {
     return fail(ErrorCode::kConflict,
                 what + ", so kith does not replace its data. Add --into FOLDER to get the files");
@@ -98,48 +108,16 @@ Status spare_unprotected(RestoreRecord& record, const RestoreSource& source,
   return {};
 }
 
-/// A project whose data the snapshot lacks would start again on an empty or a foreign folder.
-Status check_newer_projects(const RestoreRecord& record, const RestoreSource& source,
-                            const RestoreSite& site) {
-  const HostUnit then = unit_in(source.definitions, record.project);
-  for (const auto& [name, project] : unit_in(site.definitions, record.project).projects)
-    for (const StorageItem& item : project.items) {
-      if (project.read_only.contains(item) ||
-          (then.projects.contains(name) && then.projects.at(name).has_data_in(item)))
-        continue;
-      for (const DataTree& tree : source.parts.front().trees)
-        if (lies_in(item, tree.item) &&
-            (record.path.empty() || path_within(item.name, record.path)))
-          return fail(ErrorCode::kConflict,
-                      "this would replace " + item.text() + " of " + name +
-                          ", which the snapshot lacks. Restore other folders with --path, or get "
-                          "the files with --into FOLDER");
-    }
-  return {};
-}
-
-/// The named project, those that return with it, and those that mount what is replaced. Empty
-/// unless the unit runs, and all agents know how to stop single projects of it.
-std::set<std::string> projects_to_stop(const RestoreRecord& record, const RestoreSource& source,
-                                       const RestoreSite& site) {
-  const HostUnit present = unit_in(site.definitions, record.project);
+/// The unit runs, and all agents know how to stop single projects of it.
+bool stops_single_projects(const RestoreRecord& record, const RestoreSite& site) {
+  const HostUnit& present = unit_in(site.definitions, record.project);
   const auto serves_it = [&](const CopySet& set) {
     return std::ranges::count(set.items, present.anchor()) != 0 && !set.primary.none() &&
            set.how != CopySet::Succession::kFailover;
   };
-  if (record.member.empty() || !present.has_fates() || std::ranges::none_of(site.sets, serves_it) ||
-      is_stopped(site.definitions.services.at(present.service()).spec))
-    return {};
-  std::set<std::string> out = {record.member};
-  const HostUnit then = unit_in(source.definitions, record.project);
-  for (const auto& [name, project] : then.projects)
-    if (source.has_project(then, name)) out.insert(name);
-  for (const PartContents& part : source.parts)
-    for (const DataTree& tree : part.trees)
-      for (const auto& [name, project] : present.projects)
-        for (const StorageItem& item : project.items)
-          if (lies_in(item, tree.item) || lies_in(tree.item, item)) out.insert(name);
-  return out;
+  return !record.member.empty() && present.has_fates() &&
+         std::ranges::any_of(site.sets, serves_it) &&
+         !is_stopped(site.definitions.services.at(present.service()).spec);
 }
 
 class RestorePlanner {
@@ -161,11 +139,13 @@ class RestorePlanner {
     for (const ServiceDoc& service : fitted_.services) describe(service);
     if (!in_place_) describe_files();
     for (const std::string& name : out_.record.spared)
-      if (!name.starts_with(kDefinitionsLink) && !neighbours_.contains(name))
+      if (!name.starts_with(kDefinitionsLink) && !name.starts_with(kNotSpared) &&
+          !is_neighbours(name))
         out_.lines.push_back("= " + name + " is not taken from this snapshot");
     for (const PartContents& part : source_.parts)
       for (const std::string& what : part.left_out)
-        if (!is_neighbours(what)) fitted_.notes.insert("not in the snapshot: " + what);
+        if (!is_neighbours(what.substr(0, what.find(": "))))
+          fitted_.notes.insert("not in the snapshot: " + what);
     for (const std::string& note : fitted_.notes) out_.lines.push_back("  " + note);
     return std::move(out_);
   }
@@ -173,14 +153,10 @@ class RestorePlanner {
  private:
   /// The data that a restore replaces, and keeps, must be the newest.
   [[nodiscard]] Status check_not_left(const PartFate& fate) const {
-    const auto is_replaced = [&](const PartContents& part) {
-      return std::ranges::any_of(part.trees, [&](const DataTree& tree) {
-        return std::ranges::any_of(fate.items, [&](const StorageItem& item) {
-          return lies_in(item, tree.item) || lies_in(tree.item, item);
-        });
-      });
+    const auto is_replaced = [replaced = source_.selection()](const StorageItem& item) {
+      return disturbs(replaced, item.name, true);
     };
-    if (fate.state != PartFate::State::kLeft || std::ranges::none_of(source_.parts, is_replaced))
+    if (fate.state != PartFate::State::kLeft || std::ranges::none_of(fate.items, is_replaced))
       return {};
     const NodeView* host = site_.node(fate.host.docker_id());
     std::string ways;
@@ -397,7 +373,9 @@ class RestorePlanner {
         old != nullptr && !takes_data(*old) && !contents.trees.empty())
       fitted_.notes.insert(part.from + " is down, so the data goes to " + (*host)->name);
     for (const DataTree& tree : contents.user_trees()) {
-      if (!out_.record.path.empty()) continue;
+      for (const auto& [path, replaced] : tree.pieces)
+        if (replaced) out_.lines.push_back("~ " + path + " on " + (*host)->name);
+      if (!out_.record.path.empty() || !tree.pieces.empty()) continue;
       const auto slot = std::ranges::find(contents.anonymous, tree.item.name, &SlotVolume::name);
       out_.lines.push_back("~ " +
                            (slot == contents.anonymous.end() ? tree.item.text()
@@ -410,7 +388,7 @@ class RestorePlanner {
 
   void describe(const HostUnit& unit) {
     in_place_ = true;
-    const HostUnit present = unit_in(site_.definitions, unit.name);
+    const HostUnit& present = unit_in(site_.definitions, unit.name);
     for (const auto& [name, project] : unit.projects) {
       if (!source_.has_project(unit, name)) continue;
       out_.lines.push_back((present.projects.contains(name) ? "~" : "+") +
@@ -427,29 +405,12 @@ class RestorePlanner {
               name + " was not protected, so only its data is restored. Start it " +
               (project.folder.empty() ? "with `docker run`"
                                       : "with `docker compose up -d` in " + project.folder));
-    if (out_.record.member.empty()) return;
-    const HostUnit stored = unit_in(source_.definitions, unit.name);
-    for (const auto& [name, project] : stored.projects) {
-      if (source_.has_project(unit, name)) continue;
-      neighbours_.insert(name);
-      for (const auto* items : {&project.items, &project.files})
-        for (const StorageItem& item : *items) neighbours_.insert(item.name);
-    }
-    for (const auto& [name, why] : stored.behind) neighbours_.insert(name);
-    for (const auto& [name, project] : stored.behind_data)
-      for (const auto* items : {&project.items, &project.files})
-        for (const StorageItem& item : *items) neighbours_.insert(item.name);
-    neighbours_.insert(stored.skipped.begin(), stored.skipped.end());
-    // The files that only Compose reads belong to no project.
-    for (const UnitPart& part : stored.parts())
-      if (part.projects.empty())
-        for (const StorageItem& item : part.items) neighbours_.insert(item.name);
   }
 
   /// Empty if no container that runs has to stop.
   [[nodiscard]] std::string stop_note() const {
     const RestoreRecord& record = out_.record;
-    const HostUnit present = unit_in(site_.definitions, record.project);
+    const HostUnit& present = unit_in(site_.definitions, record.project);
     if (record.stops.empty())
       return present.projects.empty()
                  ? ""
@@ -461,11 +422,23 @@ class RestorePlanner {
     return "only " + listed(names) + (names.size() == 1 ? " restarts" : " restart");
   }
 
-  /// `what`: a line of PartContents::left_out, which begins with a project or an item and a colon.
-  [[nodiscard]] bool is_neighbours(const std::string& what) const {
-    const std::string subject = what.substr(0, what.find(": "));
-    return neighbours_.contains(subject) ||
-           neighbours_.contains(subject.substr(subject.find(' ') + 1));
+  /// Whether it concerns only projects that the user has not named. `subject`: a project, or the
+  /// name or the text of an item.
+  [[nodiscard]] bool is_neighbours(const std::string& subject) const {
+    const HostUnit& then = unit_in(source_.definitions, out_.record.project);
+    const std::string& member = out_.record.member;
+    if (!then.projects.contains(member) || subject == member) return false;
+    const auto has_it = [&](const auto& one) {
+      const auto holds_it = [&](const StorageItem& item) {
+        return subject == item.text() || path_within(subject, item.name);
+      };
+      return subject == one.first || std::ranges::any_of(one.second.items, holds_it) ||
+             std::ranges::any_of(one.second.files, holds_it);
+    };
+    return !has_it(*then.projects.find(member)) &&
+           (then.behind.contains(subject) || then.skipped.contains(subject) ||
+            std::ranges::any_of(then.projects, has_it) ||
+            std::ranges::any_of(then.behind_data, has_it));
   }
 
   void describe(const ServiceDoc& service) {
@@ -498,7 +471,6 @@ class RestorePlanner {
   const RestoreSite& site_;
   FittedDefinitions fitted_;
   bool in_place_ = false;
-  std::set<std::string> neighbours_;  ///< the projects that the user has not named, and their data
 };
 
 }  // namespace
@@ -514,9 +486,28 @@ const NodeView* RestoreSite::node(const std::string& name) const {
 
 RestoreSource RestoreSource::without_spared(const RestoreRecord& record) const {
   RestoreSource out = *this;
-  for (PartContents& part : out.parts)
-    std::erase_if(part.trees,
-                  [&](const DataTree& tree) { return record.spared.contains(tree.item.name); });
+  Selection marked;
+  for (const std::string& name : record.spared)
+    marked[name.substr(name.starts_with(kNotSpared) ? 1 : 0)] = name.starts_with(kNotSpared);
+  for (PartContents& part : out.parts) {
+    for (DataTree& tree : part.trees) {
+      const std::string& top = tree.item.name;
+      // Of several hosts' trees, one may have the name of a path in another.
+      for (const auto& [path, replaced] : marked)
+        if (parts.size() == 1 ? path_within(path, top) : path == top) tree.pieces[path] = replaced;
+      if (!tree.pieces.empty()) tree.pieces.emplace(top, true);
+    }
+    std::erase_if(part.trees, [](const DataTree& tree) {
+      return !disturbs(tree.selection(), tree.item.name, true);
+    });
+  }
+  return out;
+}
+
+Selection RestoreSource::selection() const {
+  Selection out;
+  for (const PartContents& part : parts)
+    for (const DataTree& tree : part.trees) out.merge(tree.selection());
   return out;
 }
 
@@ -591,10 +582,14 @@ Result<RestorePlan> plan_project_restore(RestoreRecord record, const RestoreSour
     if (record.path.empty()) spare_foreign_folders(record, source, site);
     if (Status safe = spare_unprotected(record, source, site); !safe) return fail(safe.error());
   }
+  if (const HostUnit& then = unit_in(source.definitions, record.project); !then.projects.empty())
+    if (Status scoped = scope_restore(record, source, then, unit_in(site.definitions, then.name),
+                                      answer_about(0, record, source, site));
+        !scoped)
+      return fail(scoped.error());
+  if (!stops_single_projects(record, site)) record.stops.clear();
   const RestoreSource rest = source.without_spared(record);
-  if (Status safe = check_newer_projects(record, rest, site); !safe) return fail(safe.error());
   record.decisions = decisions_about(rest, site);
-  record.stops = projects_to_stop(record, rest, site);
   auto fitted = fit_definitions(record, rest, site);
   if (!fitted) return fail(fitted.error());
   return RestorePlanner(std::move(record), rest, site, std::move(*fitted)).run();

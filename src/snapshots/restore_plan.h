@@ -38,6 +38,8 @@ struct RestoreSource {
 
   /// Without the data that the record spares.
   [[nodiscard]] RestoreSource without_spared(const RestoreRecord& record) const;
+  /// All that its trees replace.
+  [[nodiscard]] Selection selection() const;
   /// Whether it has the data of that project of a unit. One that was out of reach is only listed.
   [[nodiscard]] bool has_project(const HostUnit& unit, const std::string& project) const;
   /// Of all services, and of the containers of the projects that it has, each once.
@@ -54,8 +56,8 @@ struct RestoreSite {
   std::vector<CopySet> sets = {};
   std::map<NodeId, std::shared_ptr<const StorageDoc>> storage = {};
   std::map<NodeId, std::shared_ptr<const CopiesDoc>> copies = {};
-  bool witnessed = false;     ///< see StackSettings
-  StorageSurvey survey = {};  ///< for a plan: what the hosts have of the data that is only read
+  bool witnessed = false;                ///< see StackSettings
+  StorageSurvey survey = {};             ///< for a plan: the answers to `restore_question`
   std::vector<Ipv4Prefix> subnets = {};  ///< of the hosts' own addresses
 
   /// By name or ID, one that is up before one that is not. Null if there is none.

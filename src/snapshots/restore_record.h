@@ -20,6 +20,9 @@ namespace kith {
 constexpr const char* kRestoreAction = "restore/";
 /// Of RestoreRecord::path, ::undoes and ::skips. An older agent would restore the whole snapshot.
 constexpr std::string_view kPartialRestoreFeature = "partial-restores";
+/// In RestoreRecord::spared, before a path that is restored although a folder above it is spared.
+/// Agents before 0.6.0 know neither that, nor a spared path inside a tree.
+constexpr char kNotSpared = '!';
 
 /// What one host had in a snapshot, and where it goes.
 struct RestorePart {
@@ -49,8 +52,10 @@ struct RestoreRecord {
   /// See `decisions_about`: before the replacement, and from kStarting on after it. A further
   /// decision may have promoted a copy of the old data.
   uint64_t decisions = 0;
-  std::set<std::string> spared = {};  ///< volumes and paths of the snapshot that stay as they are
-  bool needs_images = true;           ///< false: one that cannot be had does not stop it
+  /// Volumes and paths of the snapshot that stay as they are. For paths inside a tree, see
+  /// kNotSpared.
+  std::set<std::string> spared = {};
+  bool needs_images = true;  ///< false: one that cannot be had does not stop it
   WallTime written = {};
   std::set<std::string> kept = {};  ///< those of `spared` that the user has named
   std::string path = {};    ///< only this is restored, and no definition: see restore_paths.h

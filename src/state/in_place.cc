@@ -204,6 +204,24 @@ std::vector<StorageItem> HostUnit::read_only() const {
   return out;
 }
 
+void keep_outer_items(const HostUnit& before, HostUnit& next) {
+  const std::vector<StorageItem> items = next.items();
+  for (const StorageItem& outer : before.checked_items()) {
+    const auto is_left_out = [&](const std::string& name) { return path_within(name, outer.name); };
+    if (std::ranges::any_of(items, std::bind_front(lies_in, outer)) ||
+        before.joining.contains(outer) || std::ranges::any_of(next.excluded, is_left_out))
+      continue;
+    const auto writer = std::ranges::find_if(next.projects, [&](const auto& one) {
+      const auto earlier = before.projects.find(one.first);
+      return earlier != before.projects.end() && !earlier->second.items.contains(outer) &&
+             std::ranges::any_of(one.second.items, [&](const StorageItem& item) {
+               return lies_in(item, outer) && one.second.waits_for(item);
+             });
+    });
+    if (writer != next.projects.end()) writer->second.files.insert(outer);
+  }
+}
+
 std::string unit_name_of(std::string_view host) {
   constexpr size_t kMost = 40;
   std::string out(kUnitPrefix);

@@ -163,6 +163,9 @@ struct HostUnit {
   [[nodiscard]] std::vector<StorageItem> read_only() const;
 };
 
+/// An item that its own project gives up stays whole while another one writes in it. That one would
+/// otherwise be without a standby for a new first copy.
+void keep_outer_items(const HostUnit& before, HostUnit& next);
 [[nodiscard]] std::string unit_name_of(std::string_view host);
 [[nodiscard]] std::string to_json(const HostUnit& unit);
 /// For ServiceSpec::unit. Nothing also if a name in it could not be part of a path.

@@ -4,6 +4,7 @@
 
 #include "base/json.h"
 #include "snapshots/definitions.h"
+#include "snapshots/restore_paths.h"
 #include "snapshots/restore_plan.h"
 #include "state/protection.h"
 
@@ -119,6 +120,60 @@ struct HostScene : Scene {
   }
 };
 
+/// As 0.5.0 lists and stores it: a backup tool reads /app, and a stack manager writes to /stacks.
+struct NestedScene : HostScene {
+  HostUnit now;
+  std::string lines;  ///< of the plan, about data
+
+  NestedScene() {
+    then.anchored = true;
+    then.projects = {};
+    for (const std::string name : {"vault", "wiki"}) add(then, name, "/app/" + name);
+    add(then, "backup", "/app");
+    then.projects["backup"].read_only = {folder("/app")};
+    add(then, "manager", "/stacks");
+    then.projects["manager"].items = {folder("/stacks")};
+    now = then;
+  }
+  static StorageItem folder(const std::string& path) { return {StorageItem::Kind::kPath, path}; }
+  static void add(HostUnit& unit, const std::string& name, const std::string& data) {
+    unit.projects[name] = {.folder = "/stacks/" + name,
+                           .containers = {name},
+                           .items = {folder("/stacks/" + name), folder(data)}};
+  }
+  StorageAnswer& seen() { return site.survey[host('2')]; }
+  StorageUser& run(const std::string& project, const std::string& writes) {
+    return seen().users.emplace_back(
+        StorageUser{"id", "app", "running", project, {}, {folder(writes)}, {}});
+  }
+
+  /// What is replaced, what stays inside that, and who stops. Or the refusal.
+  std::string outcome(const std::string& member) {
+    record.member = member;
+    source.definitions.services = {{then.service(), service_of(then)}};
+    source.parts = {{}};
+    for (const StorageItem& item : then.items()) source.parts[0].trees.push_back({item});
+    if (!record.path.empty()) source = only_path(source, record.path);
+    site.sets = {};
+    if (!now.projects.empty()) served_by_nuc(now);
+    const auto planned = plan_project_restore(record, source, site);
+    if (!planned) return planned.error().message;
+    record = restore_record_from_json(to_json(planned->record)).value();
+    lines = {};
+    for (const std::string& line : planned->lines)
+      if (line.substr(1).starts_with(" /")) lines += line + ";";
+    std::string out;
+    const Selection replaced = source.without_spared(record).selection();
+    for (const auto& [path, is] : replaced)
+      if (!is_definition(folder(path)) &&
+          (is || replaces(replaced, path.substr(0, path.rfind('/')))))
+        out += (out.empty() ? "" : " ") + std::string(is ? "+" : "-") + path;
+    out += ", stops";
+    for (const std::string& name : record.stops) out += " " + name;
+    return out;
+  }
+};
+
 }  // namespace
 
 TEST_CASE_FIXTURE(HostScene,
@@ -212,13 +267,131 @@ TEST_CASE_FIXTURE(HostScene, "restore: one project of a host names and stops no 
   CHECK(*restore_record_from_json(to_json(record)) == record);
 }
 
-TEST_CASE_FIXTURE(HostScene, "restore: it replaces no data of a project that the snapshot lacks") {
-  HostUnit now = then;
-  now.projects["news"] = {.containers = {"news"}, .items = {data_of("blog")}};
-  served_by_nuc(now);
-  CHECK(plan().starts_with("this would replace volume blog of news, which the snapshot lacks"));
-  record.spared = {"blog"};
-  CHECK(plan() == "nuc");
+TEST_CASE_FIXTURE(NestedScene, "restore: a project gets only its own part of an outer folder") {
+  add(now, "shop", "/app/shop");
+  CHECK(outcome("wiki") == "+/app/wiki +/stacks/wiki, stops manager wiki");
+  CHECK(lines == "~ /app/wiki on nuc;~ /stacks/wiki on nuc;");
+  CHECK(restored().projects.at("vault") == now.projects.at("vault"));
+  record.undoes = "r1";
+  CHECK(outcome("wiki") == "+/app/wiki +/stacks/wiki, stops manager wiki");
+}
+
+TEST_CASE_FIXTURE(NestedScene,
+                  "restore: a mount of an outer folder takes nothing from the others") {
+  add(now, "shop", "/app/shop");
+  SUBCASE("it reads") CHECK(outcome("backup") == "+/stacks/backup, stops backup manager");
+  SUBCASE("it reads, and has its own data in there") {
+    then.projects["backup"].read_only = now.projects["backup"].read_only = {};
+    run("backup", "/app/backup").reads = {folder("/app")};
+    CHECK(outcome("backup") == "+/app/backup +/stacks/backup, stops backup manager");
+    record.spared = {};
+    CHECK(outcome("wiki") == "+/app/wiki +/stacks/wiki, stops manager wiki");
+  }
+  SUBCASE("it writes") {
+    run("skipped", "/stacks/x/db");
+    CHECK(outcome("manager") ==
+          "+/stacks -/stacks/backup -/stacks/shop -/stacks/vault -/stacks/wiki -/stacks/x/db, "
+          "stops manager");
+  }
+  SUBCASE("the whole host") {
+    CHECK(outcome("") == "+/app/vault +/app/wiki +/stacks -/stacks/shop, stops");
+  }
+}
+
+TEST_CASE_FIXTURE(NestedScene, "restore: an undo spares a project that has come since") {
+  REQUIRE(outcome("manager").find("shop") == std::string::npos);
+  add(now, "shop", "/app/shop");
+  record.undoes = "r1";
+  CHECK(outcome("manager") ==
+        "+/stacks -/stacks/backup -/stacks/shop -/stacks/vault -/stacks/wiki, stops manager");
+}
+
+TEST_CASE_FIXTURE(NestedScene, "restore: what is only read returns only where it is missing") {
+  add(then, "films", "/app/films");
+  then.projects["films"].items.insert(folder("/media"));
+  then.projects["films"].read_only = {folder("/media")};
+  now.projects["films"] = then.projects["films"];
+  const auto returns = [&](const std::string& member) {
+    return outcome(member).find("+/media") != std::string::npos;
+  };
+  SUBCASE("it is there") {
+    seen().items[folder("/media")].presence = Presence::kData;
+    CHECK_FALSE(returns("films"));
+    CHECK(lines.ends_with("= /media is not taken from this snapshot;"));
+  }
+  SUBCASE("the host has not answered") CHECK_FALSE(returns("films"));
+  SUBCASE("it is missing") {
+    seen().items[folder("/media")].presence = Presence::kMissing;
+    CHECK(returns("films"));
+  }
+  SUBCASE("its writer has emptied it") {
+    seen().items[folder("/media")].presence = Presence::kEmpty;
+    add(now, "torrent", "/media");
+    CHECK_FALSE(returns("films"));
+  }
+  SUBCASE("the user names it") {
+    record.path = "/media";
+    CHECK(outcome("films") == "+/media, stops films");
+  }
+  SUBCASE("the cluster is new") {
+    now.projects = {};
+    CHECK(outcome("") == "+/app +/media +/stacks, stops");
+  }
+}
+
+TEST_CASE_FIXTURE(NestedScene,
+                  "restore: a newer project on the same folder is the owner's choice") {
+  add(now, "news", "/app/wiki");
+  SUBCASE("both write to it") {
+    CHECK(
+        outcome("wiki") ==
+        "this would replace /app/wiki of news, which the snapshot lacks. Leave it as it is with "
+        "`--keep /app/wiki`, or replace it with `kith snapshot restore wiki ab --path /app/wiki`");
+    record.spared = {"/app/wiki"};
+    CHECK(outcome("wiki") == "+/stacks/wiki, stops manager wiki");
+  }
+  SUBCASE("it has taken the other's place") {
+    now.projects.erase("wiki");
+    record.spared = {"/app/wiki"};
+    CHECK(outcome("wiki").starts_with("wiki would run on /app/wiki, which news uses now"));
+    now.projects["news"].containers = {};
+    record.spared = {};
+    CHECK(outcome("wiki") == "+/app/wiki +/stacks/wiki, stops manager news wiki");
+  }
+  SUBCASE("the user names the folder") {
+    record.path = "/app/wiki";
+    CHECK(outcome("wiki") == "+/app/wiki, stops news wiki");
+  }
+  SUBCASE("the user names the folder above") {
+    record.path = "/app";
+    CHECK(outcome("backup").starts_with("this would replace /app/wiki of news, which the"));
+  }
+}
+
+TEST_CASE_FIXTURE(NestedScene, "restore: an entry of a parent folder yields to a project in it") {
+  for (HostUnit* unit : {&then, &now}) {
+    unit->projects.erase("backup");
+    unit->projects["manager"].parents = {{"/stacks", true}};
+    unit->projects["manager"].items = {folder("/stacks/manager"), folder("/stacks/notes")};
+  }
+  SUBCASE("that project is newer") {
+    then.projects["manager"].items.insert(folder("/stacks/shop"));
+    add(now, "shop", "/app/shop");
+    CHECK(outcome("manager") == "+/stacks/manager +/stacks/notes, stops manager");
+  }
+  SUBCASE("that project was removed") {
+    now.projects.erase("wiki");
+    now.projects["manager"].items.insert(folder("/stacks/wiki"));
+    CHECK(outcome("wiki") == "+/app/wiki +/stacks/wiki, stops manager wiki");
+  }
+}
+
+TEST_CASE_FIXTURE(NestedScene, "restore: it neither splits nor merges the items of the others") {
+  now.by_writers = true;
+  SUBCASE("the outer folder is an item now") then.projects["backup"].items.erase(folder("/app"));
+  SUBCASE("it was one then") now.projects["backup"].items.erase(folder("/app"));
+  REQUIRE(outcome("backup").starts_with("+/stacks/backup"));
+  CHECK(restored().items() == now.items());
 }
 
 TEST_CASE_FIXTURE(HostScene, "restore: the data of a project that stays behind replaces nothing") {

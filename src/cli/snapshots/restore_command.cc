@@ -160,7 +160,7 @@ class RestoreCommand {
 
   [[nodiscard]] Status check_kept() const {
     for (const std::string& name : choice_.keep)
-      if (std::ranges::count(items_, name, &SnapshotItem::name) == 0)
+      if (std::ranges::count(items_, name, &SnapshotItem::name) == 0 && !mounted_.contains(name))
         return fail("--keep " + name +
                     ": the snapshot has no such data. Name a volume or an absolute path, as "
                     "--dry-run lists them");
@@ -173,6 +173,8 @@ class RestoreCommand {
     const auto others = read ? catalog_.neighbours_in(*read, record.snapshot) : fail(read.error());
     if (!others) return fail(others.error());
     of_neighbours_ = *others;
+    for (const auto& member : field(*read, {"members"}).items())
+      for (const std::string& name : strings_in(member.value())) mounted_[name] = record.project;
     for (const Json& item : field(*read, {"items"}))
       items_.push_back({record.project, text_at(item, "from"), text_at(item, "name"),
                         field(item, {"writes"}) == true, field(item, {"live"}) == true});
@@ -201,6 +203,8 @@ class RestoreCommand {
       if (shared) providers_.emplace(project, provider.project);
       if (shared || wanted.kept.contains(item.name)) wanted.spared.insert(item.name);
     }
+    for (const std::string& name : wanted.kept)
+      if (mounted_.contains(name) && mounted_.at(name) == project) wanted.spared.insert(name);
     return add_restore(wanted, text_at(snapshot, "time"));
   }
 
@@ -351,7 +355,8 @@ class RestoreCommand {
                             ? std::set<std::string>{}
                             : catalog_.neighbours_in(*read, last->snapshot);
     if (!others) return fail(others.error());
-    if (!others->empty() && others->size() == field(*read, {"items"}).size())
+    if (!others->empty() &&
+        (!last->member.empty() || others->size() == field(*read, {"items"}).size()))
       return fail("the last restore on " + Subject::of_unit(project).text() + " was not of " +
                   client_.member + ". `kith snapshot restore " + last->subject().name +
                   " --undo` undoes it");
@@ -380,6 +385,8 @@ class RestoreCommand {
   std::map<std::string, std::string> renames_;
   std::vector<SnapshotItem> items_;
   std::set<std::string> of_neighbours_;  ///< the items of a unit's other projects
+  /// What the projects of a unit mount, which may lie inside an item, and that unit.
+  std::map<std::string, std::string> mounted_;
   std::set<std::pair<std::string, std::string>>
       providers_;  ///< a project, and one that brings its data
   std::vector<Operation> restores_;

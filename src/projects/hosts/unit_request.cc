@@ -152,26 +152,6 @@ void untie_split_parts(HostUnit& unit, const CopySet& set, const ClusterView& vi
   }
 }
 
-/// An item that its own project gives up stays whole while another one writes in it. That one would
-/// otherwise be without a standby for a new first copy.
-void keep_outer_items(const HostUnit& before, HostUnit& next) {
-  const std::vector<StorageItem> items = next.items();
-  for (const StorageItem& outer : before.checked_items()) {
-    const auto is_left_out = [&](const std::string& name) { return path_within(name, outer.name); };
-    if (covers(items, outer) || before.joining.contains(outer) ||
-        std::ranges::any_of(next.excluded, is_left_out))
-      continue;
-    const auto writer = std::ranges::find_if(next.projects, [&](const auto& one) {
-      const auto earlier = before.projects.find(one.first);
-      return earlier != before.projects.end() && !earlier->second.items.contains(outer) &&
-             std::ranges::any_of(one.second.items, [&](const StorageItem& item) {
-               return lies_in(item, outer) && one.second.waits_for(item);
-             });
-    });
-    if (writer != next.projects.end()) writer->second.files.insert(outer);
-  }
-}
-
 bool knows_writer_parts(const NodeEntry& node) {
   return node.info &&
          std::ranges::count(node.info->capabilities.features, kWriterPartsFeature) != 0;

@@ -259,12 +259,18 @@ void PartUpload::describe(const Checkpoint& checkpoint) {
   // A first checkpoint can take hours, in which the project may have been restored or removed.
   const SnapshotPlan plan = snapshot_plan(cluster_, order_.run.project, repository_);
   if (!plan.obstacle.empty()) return give_up(plan.obstacle);
+  // A folder that is only read counts as its readers' gap, so that it holds up no other restore.
+  const auto is_gap = [&](const StorageItem& item) {
+    return covers(planned_, item) ? !checkpoint.gaps.empty() && checkpoint.left_out.contains(item)
+                                  : order_.gaps;
+  };
   for (const ServiceEntry& service : snapshot_services(cluster_, order_.run.project)) {
     const HostUnit& unit = unit_or_empty(service.doc.spec);
     for (const auto& [name, project] : unit.projects) {
       const auto stored =
           std::ranges::count(checkpoint.trees, unit.definition(name), &DataTree::item);
       (stored == 0 ? lacks_ : has_).insert(name);
+      if (std::ranges::any_of(project.read_only, is_gap)) lacks_.insert(name);
     }
     for (const auto& behind : unit.behind_data) {
       const auto is_its = [&](const DataTree& one) { return behind.second.has_data_in(one.item); };

@@ -28,6 +28,15 @@ std::vector<ImagePeer> like_hosts(Cluster& cluster) {
   return out;
 }
 
+/// restic takes the last pattern that matches, so an inner path decides.
+std::string include_options(const DataTree& tree) {
+  std::string out = pattern_option("--include", tree.file ? tree.stored : location_of(tree));
+  for (const auto& [path, replaced] : tree.pieces)
+    out += pattern_option("--include",
+                          (replaced ? "" : "!") + tree.stored + path.substr(tree.item.name.size()));
+  return out;
+}
+
 std::string copier_note(const char* name) {
   return std::string(kCopierNotes) + "/" + name;
 }
@@ -208,10 +217,9 @@ void RestoreDownload::compare() {
     std::string listed;
     std::string compared;
     for (const DataTree& tree : wanted(i)) {
-      if (!tree.present.empty() || !tree.below.empty())
-        listed += " " + shell_word(location_of(tree));
+      if (!tree.present.empty() || !tree.is_whole()) listed += " " + shell_word(location_of(tree));
       if (tree.present.empty()) continue;
-      compared += pattern_option("--include", location_of(tree));
+      compared += include_options(tree);
       job.mounts.push_back({tree.present, kPresentData + tree.stored});
     }
     const std::string folder = snapshot_.folder_word(i);
@@ -237,8 +245,7 @@ std::string RestoreDownload::fill_lines(size_t part) {
   std::string lines;
   std::string together;
   for (const DataTree& tree : wanted(part)) {
-    const std::string option =
-        pattern_option("--include", tree.file ? tree.stored : location_of(tree));
+    const std::string option = include_options(tree);
     if (is_project_file(tree)) {
       const size_t slash = tree.stored.rfind('/');
       const std::string name = tree.stored.substr(slash);

@@ -13,6 +13,7 @@
 #include "snapshots/restic/restore_listing.h"
 #include "snapshots/restic/restore_verify.h"
 #include "snapshots/restic/snapshot_state.h"
+#include "snapshots/restore_scope.h"
 #include "state/unit_service.h"
 
 namespace kith {
@@ -65,12 +66,14 @@ std::vector<ImageRequest> images_for(const NodeView& host, const FittedDefinitio
   return out;
 }
 
-/// For each project of a unit: the items that go back together with it.
-Json members_json(const HostUnit& unit) {
-  Json out = Json::object();
-  for (const UnitPart& part : unit.parts())
-    for (const std::string& name : part.projects)
-      for (const StorageItem& item : part.items) out[name].push_back(item.name);
+/// Its definition, its data, and the trees that have any of what it mounts.
+std::set<std::string> names_of_member(const HostUnit& unit, const std::string& name,
+                                      const RestoreSource& source) {
+  const UnitProject& project = unit.projects.at(name);
+  std::set<std::string> out = {unit.definition(name).name};
+  for (const StorageItem& item : project.items) out.insert(item.name);
+  for (const DataTree& tree : source.parts.front().trees)
+    if (project.uses(tree.item) || project.files.contains(tree.item)) out.insert(tree.item.name);
   return out;
 }
 
@@ -200,10 +203,9 @@ class RestoreSteps::Impl {
     for (const auto& [name, service] : call.source->definitions.services) {
       services.push_back(name);
       const HostUnit& unit = unit_or_empty(service.spec);
-      members.update(members_json(unit));
       for (const auto& [member, project] : unit.projects)
-        if (call.record.undoes.empty() && !call.source->has_project(unit, member))
-          members.erase(member);
+        if (!call.record.undoes.empty() || call.source->has_project(unit, member))
+          members[member] = names_of_member(unit, member, *call.source);
       for (const auto& [member, project] : unit.behind_data)
         for (const DataTree& tree : call.source->parts.front().trees)
           if (project.has_data_in(tree.item)) members[member].push_back(tree.item.name);
@@ -259,10 +261,8 @@ class RestoreSteps::Impl {
           ErrorCode::kConflict,
           "--path, --undo and --skip-damaged need kith 0.4.0 or later on every host, unless "
           "you add --into. `kith node ls` shows the versions");
-    StorageQuestion question;
-    for (const PartContents& part : call.source->parts)
-      question.items.insert(question.items.end(), part.read_only.begin(), part.read_only.end());
-    if (question.items.empty()) return plan(call, {});
+    const StorageQuestion question = restore_question(*call.source);
+    if (question.items.empty() && !question.users) return plan(call, {});
     surveys_[call.record.id] = std::make_unique<Survey>(
         loop_, cluster_, question,
         [this, reply = call.reply, record = call.record,
@@ -282,6 +282,13 @@ class RestoreSteps::Impl {
     auto fitted =
         planned ? fit_definitions(planned->record, *call.source, *site) : fail(planned.error());
     if (!fitted) return fail(fitted.error());
+    const RestoreSource rest = call.source->without_spared(planned->record);
+    for (const DataTree& tree : rest.parts.front().trees)
+      if (!tree.pieces.empty() && !cluster_.may_use(kWriterPartsFeature))
+        return fail(ErrorCode::kConflict,
+                    "only a part of " + tree.item.text() +
+                        " is to be replaced, which needs kith 0.6.0 or later on every host. "
+                        "Upgrade them, or restore single folders with --path");
     // An update cannot be rehearsed before its networks exist.
     for (const ServiceDoc& service : fitted->services)
       if (!site->definitions.services.contains(service.name))
@@ -462,7 +469,7 @@ class RestoreSteps::Impl {
   Status claim(const Call& call) {
     for (const ServiceEntry& service : snapshot_services(cluster_, call.record.project))
       for (const auto& [item, taking] : unit_or_empty(service.doc.spec).taking)
-        if (std::ranges::count(call.source->parts.front().trees, item, &DataTree::item) != 0)
+        if (disturbs(call.source->selection(), item.name, true))
           return fail(ErrorCode::kUnavailable, "the copier has not taken on the restored data yet");
     return read(call);
   }

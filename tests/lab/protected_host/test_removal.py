@@ -23,6 +23,12 @@ def a_project_is_restored_by_its_name_while_the_others_run(lab):
     home.up("links", {"app": site(8002, image="links", volumes=["./data:/data", "rows:/rows"])}, volumes={"rows": {}})
     home.up("vpn", {"app": service(container_name="vpn", ports=["8003:8003"])})
     home.up("torrent", {"app": site(8003, network_mode="container:vpn")})
+    home.write("library/first", "saved")
+    home.up("films", {"app": site(8004, volumes=["./data:/data", "../library:/library:ro", "../vault/data:/vault:ro"])})
+    # Its writable mount makes one item of the folders of both.
+    home.write("pool/loads/first", "saved")
+    home.up("loader", {"app": service(volumes=["../pool/loads:/loads"])})
+    home.up("sorter", {"app": service(volumes=["../pool:/pool"])})
     nas.docker("exec", "links-app-1", "touch", "/rows/saved")
     home.protect()
     home.run(nas, f"kith snapshot setup --env-file {server.env_file()} --at @yearly && kith snapshot create")
@@ -59,15 +65,40 @@ def a_project_is_restored_by_its_name_while_the_others_run(lab):
     assert links(nas) == ["1", "saved"] and not restarted(), restarted()
     assert "was not among the host's projects" in home.refused(nas, "kith snapshot restore links --undo --yes")
 
+    # What a project only reads stays, unless it is missing or named.
+    home.write("library/second", "later")
+    home.write("films/data/index.html", "later")
+    home.run(nas, "kith snapshot restore films --yes")
+    home.wait_page(8004, "films ok")
+    assert nas.docker("exec", "films-app-1", "ls", "/library").split() == ["first", "second"] and not restarted(), restarted()
+    home.run(nas, "kith snapshot restore films --yes --path $PWD/library")
+    assert nas.docker("exec", "films-app-1", "ls", "/library").split() == ["first"]
+
+    # Each project gets only its own part of a folder, and the other one goes on writing to the rest.
+    def pool():
+        return home.run(nas, "cd pool; find . -type f -not -path '*/.kith*' | sort").split()
+
+    home.write("pool/sorted", "later")
+    home.write("pool/loads/second", "later")
+    loader = starts(nas)["loader-app-1"]
+    home.run(nas, "kith snapshot restore sorter --yes")
+    nas.docker("exec", "loader-app-1", "touch", "/loads/third")
+    assert pool() == ["./loads/first", "./loads/second", "./loads/third"] and starts(nas)["loader-app-1"] == loader, pool()
+    home.run(nas, "kith snapshot restore sorter --undo --yes")
+    home.run(nas, "kith snapshot restore loader --yes")
+    assert pool() == ["./loads/first", "./sorted"] and not restarted(), pool()
+    assert "was not of sorter" in home.refused(nas, "kith snapshot restore sorter --undo --yes")
+
     # A project in the network namespace of a restored container has to follow it.
     home.run(nas, "kith snapshot restore vpn --yes")
     home.wait_page(8003, "torrent ok")
     assert restarted() == ["vpn", "torrent-app-1"]
 
-    home.wait_protected(nas, "links")
+    home.wait_protected(nas, "links", "loader", "sorter", "films")
     assert "both sides" not in (said := home.run(nuc, "kith conflicts")), said
     home.run(nas, "kith move --all h2")
     assert links(nuc) == ["1", "saved"]
+    assert nuc.docker("exec", "sorter-app-1", "sh", "-c", "ls /pool; ls /pool/loads").split() == ["loads", "sorted", "first"]
     home.wait_page(8001, "newer")
 
 

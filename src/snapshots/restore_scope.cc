@@ -1,0 +1,253 @@
+#include "snapshots/restore_scope.h"
+
+#include <algorithm>
+
+#include "base/shell_word.h"
+#include "state/host_paths.h"
+#include "state/unit_service.h"
+
+namespace kith {
+namespace {
+
+using ProjectsByName = std::map<std::string, UnitProject>;
+
+std::string folder_above(const std::string& path) {
+  const size_t slash = path.rfind('/');
+  return slash == std::string::npos ? "" : path.substr(0, slash);
+}
+
+/// Its folder and what it writes, without the entries of a parent folder, which may be anybody's.
+std::set<std::string> own_data(const UnitProject& project) {
+  std::set<std::string> out;
+  for (const StorageItem& item : project.items) {
+    const auto has_entry = [&](const auto& parent) {
+      return parent.second && path_within(item.name, parent.first);
+    };
+    if (project.waits_for(item) && std::ranges::none_of(project.parents, has_entry))
+      out.insert(item.name);
+    if (path_within(project.folder, item.name)) out.insert(project.folder);
+  }
+  return out;
+}
+
+bool owns(const ProjectsByName& projects, const std::string& name, const std::string& path) {
+  return projects.contains(name) && own_data(projects.at(name)).contains(path);
+}
+
+/// The mounts that Docker shows, of the unit's projects and of all other Compose projects.
+ProjectsByName mounts_on(const StorageAnswer& host, const HostUnit& unit) {
+  ProjectsByName out;
+  for (const StorageUser& user : host.users) {
+    if (!user.service.empty() || (user.project.empty() && !unit.projects.contains(user.name)))
+      continue;
+    UnitProject& project = out[user.project.empty() ? user.name : user.project];
+    project.containers.insert(user.name);
+    for (const StorageItem& item : user.reads)
+      if (project.items.insert(item).second) project.read_only.insert(item);
+    for (const StorageItem& item : user.writes) {
+      project.items.insert(item);
+      project.read_only.erase(item);
+    }
+  }
+  return out;
+}
+
+/// A unit lists only a project's outermost folders. So a backup tool seems to write all of the
+/// folder that it reads, if its own data lies in there.
+ProjectsByName as_mounted(ProjectsByName projects, const ProjectsByName& mounted) {
+  for (auto& [name, project] : projects) {
+    if (!mounted.contains(name)) continue;
+    for (const StorageItem& read : mounted.at(name).read_only) {
+      const auto has_some = [&](const auto& one) { return one.second.has_data_in(read); };
+      if (!project.items.contains(read) || std::ranges::count_if(projects, has_some) < 2) continue;
+      project.read_only.insert(read);
+      for (const StorageItem& item : mounted.at(name).items)
+        if (lies_in(item, read) && mounted.at(name).waits_for(item)) project.items.insert(item);
+    }
+  }
+  return projects;
+}
+
+class RestoreScope {
+ public:
+  RestoreScope(RestoreRecord& record, const RestoreSource& source, const HostUnit& then,
+               const HostUnit& now, const StorageAnswer& host)
+      : record_(record),
+        source_(source),
+        old_unit_(then),
+        unit_(now),
+        host_(host),
+        mounted_(mounts_on(host, now)),
+        then_(as_mounted(then.projects, mounted_)),
+        now_(as_mounted(now.projects, mounted_)) {
+    then_.insert(then.behind_data.begin(), then.behind_data.end());
+    now_.insert(now.behind_data.begin(), now.behind_data.end());
+    now_.insert(mounted_.begin(), mounted_.end());
+  }
+
+  Status run() {
+    const bool is_new_host = record_.member.empty() && unit_.projects.empty();
+    if (record_.path.empty() && !record_.undoes.empty())
+      spare_newer_projects();
+    else if (record_.path.empty() && !is_new_host)
+      spare_all_but(choose());
+    const Selection replaced = source_.without_spared(record_).selection();
+    for (const auto& [name, project] : now_)
+      for (const std::string& path : own_data(project))
+        if (!is_restored(name) && !project.containers.empty() && !owns(then_, name, path))
+          if (Status free = check_newer(name, path, replaced); !free) return free;
+    find_stops(replaced);
+    return {};
+  }
+
+ private:
+  [[nodiscard]] bool is_restored(const std::string& name) const {
+    // The restore that is undone may be of 0.5.0, in which further projects went back.
+    return source_.has_project(old_unit_, name) &&
+           !record_.spared.contains(old_unit_.definition(name).name) &&
+           (record_.member.empty() || record_.member == name || !record_.undoes.empty());
+  }
+
+  /// The host has nothing there, and no other project writes there. An entry goes by its parent.
+  [[nodiscard]] bool is_vacant(const UnitProject& reader, const StorageItem& item) const {
+    auto found = host_.items.find(item);
+    for (const auto& [parent, writes] : reader.parents)
+      if (path_within(item.name, parent)) found = host_.items.find({item.kind, parent});
+    const auto writes_there = [&](const auto& other) {
+      return !is_restored(other.first) &&
+             std::ranges::any_of(own_data(other.second), [&](const std::string& path) {
+               return path_within(item.name, path);
+             });
+    };
+    return found != host_.items.end() &&
+           (found->second.presence == Presence::kMissing ||
+            found->second.presence == Presence::kEmpty) &&
+           std::ranges::none_of(now_, writes_there);
+  }
+
+  /// A path belongs to the project with the innermost claim. Of two on one path, the first counts.
+  [[nodiscard]] Selection choose() const {
+    Selection out;
+    ProjectsByName restored = then_;
+    std::erase_if(restored, [&](const auto& one) { return !is_restored(one.first); });
+    for (const auto& [name, project] : restored) {
+      out.emplace(old_unit_.definition(name).name, true);
+      for (const std::string& path : own_data(project)) out.emplace(path, true);
+      for (const auto* items : {&project.items, &project.files})
+        for (const StorageItem& item : *items)
+          if (is_vacant(project, item)) out.emplace(item.name, true);
+    }
+    for (const auto* projects : {&then_, &now_})
+      for (const auto& [name, project] : *projects) {
+        if (is_restored(name)) continue;
+        for (const std::string& path : own_data(project)) out.emplace(path, false);
+        out.emplace(project.folder, false);
+      }
+    for (const auto& [name, project] : restored)
+      for (const StorageItem& item : project.items)
+        if (project.waits_for(item)) out.emplace(item.name, true);
+    return out;
+  }
+
+  /// What is spared already stays so, with all that is in it.
+  void spare_all_but(Selection chosen) {
+    std::erase_if(record_.spared, [](const auto& name) { return name.starts_with(kNotSpared); });
+    for (const std::string& name : record_.spared) {
+      std::erase_if(chosen, [&](const auto& entry) { return path_within(entry.first, name); });
+      chosen[name] = false;
+    }
+    for (const DataTree& tree : source_.parts.front().trees) {
+      if (!replaces(chosen, tree.item.name)) record_.spared.insert(tree.item.name);
+      for (const auto& [path, replaced] : chosen)
+        if (path.starts_with(tree.item.name + "/") &&
+            replaced != replaces(chosen, folder_above(path)))
+          record_.spared.insert(replaced ? kNotSpared + path : path);
+    }
+  }
+
+  /// An undo replaces what its restore has, but for the data of projects that have come since.
+  void spare_newer_projects() {
+    const Selection replaced = source_.without_spared(record_).selection();
+    for (const auto& [name, project] : unit_.projects)
+      for (const std::string& path : own_data(now_.at(name)))
+        if (!is_restored(name) && !owns(then_, name, path) && !replaced.contains(path) &&
+            replaces(replaced, path))
+          record_.spared.insert(path);
+  }
+
+  /// `other` writes to the path, and did not in the snapshot.
+  [[nodiscard]] Status check_newer(const std::string& other, const std::string& path,
+                                   const Selection& replaced) const {
+    const bool loses = unit_.projects.contains(other) && replaces(replaced, path);
+    const std::string lacks =
+        "this would replace " + path + " of " + other + ", which the snapshot lacks. ";
+    if (loses && !record_.path.empty() && record_.path != path)
+      return fail(ErrorCode::kConflict, lacks + "Name a folder inside " + record_.path +
+                                            ", or get the files with --into FOLDER");
+    for (const auto& [name, project] : then_) {
+      if (!is_restored(name) || !owns(then_, name, path)) continue;
+      const std::string only_data = "`kith snapshot restore " + name + " " + record_.snapshot +
+                                    " --path " + shell_word(path) + "`";
+      if (!owns(now_, name, path))
+        return fail(ErrorCode::kConflict, name + " would run on " + path + ", which " + other +
+                                              " uses now. Run `docker compose -p " + other +
+                                              " down` first, or give " + other +
+                                              " the old data with " + only_data);
+      if (loses)
+        return fail(ErrorCode::kConflict, lacks + "Leave it as it is with `--keep " +
+                                              shell_word(path) + "`, or replace it with " +
+                                              only_data);
+    }
+    return {};
+  }
+
+  void find_stops(const Selection& replaced) {
+    record_.stops = {record_.member};
+    for (const auto& [name, project] : then_)
+      if (is_restored(name)) record_.stops.insert(name);
+    for (const auto& [name, project] : now_) {
+      if (!unit_.projects.contains(name)) continue;
+      for (const StorageItem& item : project.items)
+        if (disturbs(replaced, item.name, project.waits_for(item))) record_.stops.insert(name);
+    }
+    for (const auto& [name, project] : mounted_)
+      for (const StorageItem& item : project.items)
+        if (unit_.projects.contains(name) && replaces(replaced, item.name))
+          record_.stops.insert(name);
+  }
+
+  RestoreRecord& record_;
+  const RestoreSource& source_;
+  const HostUnit& old_unit_;
+  const HostUnit& unit_;
+  const StorageAnswer& host_;
+  const ProjectsByName mounted_;
+  // With the projects that are not protected.
+  ProjectsByName then_;
+  ProjectsByName now_;
+};
+
+}  // namespace
+
+StorageQuestion restore_question(const RestoreSource& source) {
+  std::set<StorageItem> read;
+  bool has_projects = false;
+  for (const PartContents& part : source.parts)
+    read.insert(part.read_only.begin(), part.read_only.end());
+  for (const auto& [key, service] : source.definitions.services)
+    for (const auto& [name, project] : unit_or_empty(service.spec).projects) {
+      has_projects = true;
+      read.insert(project.read_only.begin(), project.read_only.end());
+      read.insert(project.files.begin(), project.files.end());
+      for (const auto& [parent, writes] : project.parents)
+        read.insert({StorageItem::Kind::kPath, parent});
+    }
+  return {.items = {read.begin(), read.end()}, .users = has_projects};
+}
+
+Status scope_restore(RestoreRecord& record, const RestoreSource& source, const HostUnit& then,
+                     const HostUnit& now, const StorageAnswer& host) {
+  return RestoreScope(record, source, then, now, host).run();
+}
+
+}  // namespace kith
