@@ -15,14 +15,12 @@ def remove_witness(world: World, witness: Host) -> None:
     else:
         world.say("    it dies")
     witness.power_off()
-    world.until(lambda: world.serving.nodes().get(witness.name) != "ready", f"{witness.name} is missed")
+    world.until(lambda: world.serving.nodes()[witness.name] == "down", f"{witness.name} is down")
     world.run(world.serving, f"kith node rm {witness.name}")
     world.witness = None
-    world.wait_copied()
 
 
 def add_witness(world: World) -> None:
-    """A new machine. Only a step that needs its vote waits for that."""
     world.say("    a new one joins")
     witness, = world.lab.replace(world.lab[2])
     world.furnish(witness)
@@ -31,18 +29,20 @@ def add_witness(world: World) -> None:
     for host in world.data_hosts:
         host.run("ip", "neighbour", "flush", "to", witness.address)
     world.run(witness, f"{bare_host.HOME}/kith install --witness --join -", world.run(world.serving, "kith invite 2>/dev/null"))
-    world.witness, world.witness_is_new = witness, True
+    world.witness = witness
 
 
 def change_witness(world: World) -> bool:
-    """Removes it, or replaces one that was removed. No project restarts."""
+    """Removes it, or replaces one that was removed. Only a later step that depends on the votes waits for them."""
     if not world.idle.init:
         return False
+    world.wait_for_votes()
     with world.sparing(world.here()):
         if world.witness:
             remove_witness(world, world.witness)
         else:
             add_witness(world)
+    world.witness_has_changed = True
     return True
 
 
@@ -57,6 +57,7 @@ def change_home(world: World) -> bool:
         world.run(world.serving, f"kith move --all {new.name} --home --yes")
         world.wait_serving(new)
     world.primary, world.standby, world.sent_away = new, old, False
+    world.own_files.clear()  # at home, a tool's mount covers them
     for project in world.here():
         if project.unit:
             world.run(old, f"systemctl disable {project.name}; rm /etc/systemd/system/{project.name}.service; systemctl daemon-reload")

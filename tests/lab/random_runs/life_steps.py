@@ -11,7 +11,7 @@ import bare_host
 import images
 import suggestions
 import versions
-from homelab import UNIT, running
+from homelab import running
 from host import CommandFailed, Host
 from random_runs.life_twin import PROJECT_LABEL, Project, Role, containers_of, impose
 from random_runs.life_world import LEASE_S, LONGEST_RETURN_S, PATIENCE_S, READS, World
@@ -95,27 +95,6 @@ def add_unit(world: World, project: Project) -> None:
         after=world.dice.choice(("", "kith-handover.service")), lenient=world.dice.choice(("", "-")),
         folder=f"{world.folder}/{project.name}", compose=versions.compose()))
     world.run(world.primary, f"systemctl daemon-reload; systemctl enable --now {project.name}")
-
-
-def make_room(world: World) -> None:
-    """A tool may be refused while the other host has files of its own in the parent folder. The owner then moves those away."""
-    def verdict(tool: Project) -> list[str]:
-        one = world.listed()[tool.name]
-        assert one["behind"] or one["fate"] == "unfit" or one["lag_ms"] is not None, one["summary"]
-        return [one["behind"] or one["summary"] * (one["fate"] == "unfit")]
-
-    known = {*world.remnants, *(folder for project in world.owned.values() for folder in project.folders)}
-    for tool in world.here():
-        if not tool.mounts_parent or world.obstacle(tool):
-            continue
-        if reason := world.until(lambda: verdict(tool), f"kith decides about {tool.name}")[0]:
-            own = sorted(one.name for one in world.file(world.idle, "").iterdir()
-                         if not one.is_symlink() and ".kith-" not in one.name and one.name not in known)
-            assert own and world.folder in reason, f"{tool.name} is refused, and {world.idle.name} has {own} in its folder: {reason}"
-            world.say(f"    {tool.name} is refused until {world.idle.name} has given up {', '.join(own)}")
-            world.run(world.idle, f"mv {' '.join(own)} $(mktemp -d -p ..)")
-            world.own_files = {(host, name) for host, name in world.own_files if host is not world.idle}
-            world.until(lambda: verdict(tool) == [""], f"{tool.name} is accepted")
 
 
 # The owner
@@ -222,9 +201,11 @@ def run_prune(world: World, host: Host) -> None:
 
     That excuses only a container of the owner's projects, and only if it is then gone.
     """
+    # No host would have those images any more, and the lab has no registry.
+    command = PRUNE.replace("-af", "-f") if host is world.idle and world.left & world.pruned_while_left else PRUNE
     began = int(time.time())
     try:
-        world.run(host, PRUNE)
+        world.run(host, command)
     except CommandFailed as failure:
         if not (named := re.search(r"rw layer snapshot not found for container (\w+)", str(failure.out))):
             raise
@@ -233,7 +214,7 @@ def run_prune(world: World, host: Host) -> None:
                              f"container {named[1]}, which has no layer, is removed")[0]
         assert PROJECT_LABEL in labels, f"kith's own container {labels['name']} has made the owner's prune fail on {host.name}"
         world.say(f"    it has met the removal of {labels['name']}, and runs again")
-        world.run(host, PRUNE)
+        world.run(host, command)
 
 
 def prune(world: World) -> bool:
@@ -258,7 +239,7 @@ def snapshot(world: World) -> bool:
     if world.left:
         return False
     pull_restic(world)
-    world.run(world.serving, f"kith snapshot create {UNIT}")
+    world.run(world.serving, f"kith snapshot create {world.here()[0].name}")
     world.snapshot = {project.number: (dataclasses.replace(project), world.state(world.twin, project))
                       for project in world.here() if project.runs}
     return True
@@ -386,6 +367,7 @@ def remove_obstacles(world: World) -> None:
 def clear_the_way(world: World) -> None:
     remove_obstacles(world)
     world.set_link(slow=False)
+    world.wait_for_votes()
     world.wait_copied(all_of_them=True)
 
 
@@ -422,8 +404,7 @@ def lose_host(world: World, orderly: bool) -> bool:
         return False
     host = world.serving if world.dice.random() < 0.7 else world.idle
     world.say(f"    of {host.name}, which {'serves' if host is world.serving else 'does not serve'}")
-    if world.witness_is_new:
-        world.wait_copied()
+    world.wait_for_votes()
     if host is world.idle:
         switch_off(world, host, orderly)
         if not world.witness:
@@ -497,13 +478,13 @@ def boot(world: World) -> bool:
     world.say(f"    of {host.name}")
     with world.visitors():
         power_on(world, host)
+    if world.left and world.has_fates():  # until it has heard of the failover, the host cannot guard their volumes
+        world.until(lambda: any(one["lag_ms"] is not None for one in world.projects(host).values()), f"{host.name} has a current copy")
+        try_to_uninstall(world, host)
     if world.dice.random() < (0.6 if world.left else 0.3):
         world.say("    its nightly prune runs")
         run_prune(world, host)
-    if world.left and world.has_fates():
-        try_to_uninstall(world, host)
     world.changed_at = time.monotonic()
-    make_room(world)
     if host is world.primary:
         come_home(world)
     elif world.left:  # they start once the others have been with them

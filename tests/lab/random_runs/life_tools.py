@@ -4,7 +4,7 @@ import contextlib
 import re
 import time
 
-from random_runs.life_steps import MOST_PROJECTS, another_app_runs, delete, free_name, make_room, pick, up
+from random_runs.life_steps import MOST_PROJECTS, another_app_runs, delete, free_name, pick, up
 from random_runs.life_twin import Project, Role
 from random_runs.life_world import World
 from systemd_host import DATA_FOLDER
@@ -26,21 +26,21 @@ def add_tool(world: World) -> bool:
     app = pick(world, lambda one: not one.is_tool)
     if not app or len(roles) >= MOST_TOOLS or len(world.owned) >= MOST_PROJECTS:
         return False
+    if {Role.MANAGER, Role.PLAYER} & set(roles):  # a manager would be a writer of the player's shelf
+        roles += Role.MANAGER, Role.PLAYER
     role = min((role for role in WEIGHTS if role not in roles), key=lambda role: world.dice.expovariate(WEIGHTS[role]))
     tool = Project(free_name(world), next(world.numbers), anonymous_volume=world.dice.random() < 0.5, role=role,
                    viewed=app.name * (role == Role.VIEWER))
     world.say(f"    {tool.name}, {role} {tool.viewed}" + ", with an anonymous volume" * tool.anonymous_volume)
-    is_first = tool.mounts_parent and not any(other.mounts_parent for other in world.owned.values())
-    if world.dice.random() < 0.3 and is_first and world.idle.init and world.file(world.idle, "").is_dir():
+    if world.dice.random() < 0.5 and tool.mounts_parent and world.idle is world.standby and world.idle.init:
         world.say(f"    {world.idle.name} has a file of its own in that folder")
         world.write(name := f"own{tool.number}/hosts", "its own", world.idle)
-        world.own_files.add((world.idle, name))
+        world.own_files.add(name)
     with sparing_the_others(world, tool):
         world.type(f"mkdir -p {tool.name}/data" + f" {tool.shelf}; echo by hand > {tool.shelf}/index" * bool(tool.shelf))
         up(world, tool)
         world.owned[tool.name] = tool
         if world.idle.init:
-            make_room(world)
             world.wait_copied()
     return True
 
@@ -57,7 +57,7 @@ def break_tool(world: World) -> bool:
         world.type(f"ln -s /dev/null {project.device}")
         up(world, project)
         world.until(lambda: world.listed()[project.name]["fate"] in ("unfit", "first_copy"), f"{project.name} cannot follow")
-        if not world.slow:
+        if not world.slow and not world.witness_has_changed:
             protect_again(world)
     return True
 

@@ -28,6 +28,7 @@ RETURN_AFTER_S, LONGEST_RETURN_S = 5, 24  # returns in quick succession double t
 NOTICE_S = 3  # a round this long after a command has that command's result
 NO_ANSWER = (OSError, http.client.HTTPException, ApiError)
 INTERNAL = re.compile(r"_containers|\bslots?\b|\bvoters?\b|As above")  # kith's own words, which mean nothing to the owner
+UNIT_NAME = re.compile(rf"(?<![/\w-]){UNIT}\b")  # it may be in the names of kith's own folders and volumes
 REPORTS = "status", "doctor", "ps --all", "events", "conflicts", "volume ls", "service ls"
 READS = re.compile(r"kith (status|doctor|conflicts|events|explain|volume ls|node ls|service ps|snapshot ls)|docker (logs|ps)")
 
@@ -55,10 +56,10 @@ class World(Homelab):
         self.occupied: dict[str, Any] = {}  # a program on the standby has the port of these projects
         self.broken: dict[str, str] = {}  # the standby lacks this device of these projects
         self.reasons: dict[str, str] = {}  # the port or the device for which a project was left
-        self.own_files: set[tuple[Host, str]] = set()  # of no project, in the parent of the projects' folders
+        self.own_files: set[str] = set()  # the standby's, in the parent of the projects' folders
         self.volumes: set[str] = set()  # the twin's, at the last check
         self.removed_volumes: set[tuple[Host, str]] = set()  # with the host on which the owner has removed each
-        self.witness_is_new = False  # it may not have its vote yet
+        self.witness_has_changed = False  # and the kind of failover may not have followed yet
         self.snapshot: dict[int, tuple[Project, State]] = {}
         self.changed_at = time.monotonic()
         self.slow = False
@@ -107,7 +108,7 @@ class World(Homelab):
     def hear(self, command: str, output: str) -> str:
         """Each output of kith passes through here. 0.4.0, which has no --return-after, has those words."""
         if self.returns and re.search(r"\bkith ", command) and not re.search(r"--verbose|json|volume (inspect|export)", command):
-            lines = [line for line in output.splitlines() if INTERNAL.search(line)]
+            lines = [line for line in output.splitlines() if INTERNAL.search(line) or UNIT_NAME.search(line)]
             assert not lines, f"`{command}` uses kith's internal words: {lines}"
         return output
 
@@ -236,15 +237,21 @@ class World(Homelab):
                 if not all_of_them and (project.media and first_copy or self.obstacle(project) and one.get("fate") == "unfit"):
                     exposed.append(project.name)
                     continue
-                assert one["protection"] in (self.safe, "stopped") or any(map(project.sees, exposed)), one["summary"]
+                assert one["protection"] in (self.safe, "stopped") or self.witness_has_changed or any(map(project.sees, exposed)), \
+                    one["summary"]
                 assert one.get("fate", "") in ("protected", ""), one["summary"]
                 instants[project.name] = asked - one["lag_ms"] / 1000
                 assert instants[project.name] > self.changed_at + NOTICE_S, f"{project.name} lags by {one['lag_ms']} ms"
             return [instants]
 
         instants: dict[str, float] = self.until(copied, f"{self.idle.name} has the projects")[0]
-        self.witness_is_new = False
         return instants
+
+    def wait_for_votes(self) -> None:
+        """A new witness gets its vote after a minute, and two hosts give up the majority after 25 s."""
+        if self.witness_has_changed:
+            self.witness_has_changed = False
+            self.wait_copied()
 
     def suggested(self, by: str = "kith status") -> list[str]:
         """Without the hint to set up alerts, which needs the address of a receiver."""
@@ -339,8 +346,8 @@ class World(Homelab):
             back = [name for name in named_volumes(host) if (host, name) in self.removed_volumes]
             assert not back, f"{host.name} has volumes again that its owner has removed: {back}"
             self.until(lambda: own_container(host) in running(host), f"{host.name} runs its own container")
-            gone = [name for owner, name in self.own_files if owner is host and not self.file(host, name).is_file()]
-            assert not gone, f"{host.name}'s own files are no longer in their place: {gone}"
+        gone = [name for name in self.own_files if self.standby.init and not self.file(self.standby, name).is_file()]
+        assert not gone, f"the standby's own files are no longer in their place: {gone}"
 
     def check(self) -> None:
         """The host that serves is as the twin, apart from the projects that it lists as left on the other host."""
