@@ -283,11 +283,15 @@ class World(Homelab):
     def state(self, host: Host, project: Project) -> State:
         return state_of(self, host, project, containers_of(host).get(project.name, {}))
 
+    def starts(self) -> Any:
+        """One of kith's own containers can vanish between Docker's list and its inspection."""
+        return self.until(lambda: starts(self.serving), "Docker describes the containers")
+
     @contextlib.contextmanager
     def sparing(self, projects: list[Project]) -> Iterator[None]:
         """Meanwhile none of these restarts, and none that was protected gets another fate. The other host must be up."""
         copied, done = self.wait_copied(), threading.Event()
-        before = starts(self.serving)
+        before = self.starts()
         protected = [project.name for project in projects if project.name in copied and not self.obstacle(project)]
         harmed: dict[str, str] = {}
 
@@ -305,7 +309,7 @@ class World(Homelab):
             done.set()
             thread.join()
             assert not harmed, f"other projects have lost their protection: {harmed}"
-        after = starts(self.serving)
+        after = self.starts()
         restarted = [project.name for project in projects if before.get(project.container) != after.get(project.container)]
         assert not restarted, f"other projects were restarted: {restarted}"
 
