@@ -11,7 +11,8 @@ import subprocess
 import time
 from typing import Any
 
-from host import CommandFailed, Host
+import stored_names
+from host import CommandFailed, Host, kith_binary
 from lab import Lab, image_tar
 from linux import socket_in
 from owner import Terminal
@@ -40,6 +41,7 @@ def site(port: int, **keys: Any) -> Json:
 class Homelab(Terminal):
     def __init__(self, lab: Lab, agents: bool = True) -> None:
         super().__init__(lab, "stacks")
+        self.had_release = False
         self.primary, self.standby = lab[0], lab[1]
         self.witness = lab[2] if len(lab.names) > 2 else None
         lab.on_switch("ip", "link", "set", "br0", "address", "02:00:00:00:00:fa")
@@ -56,6 +58,14 @@ class Homelab(Terminal):
                 self.witness.stop_docker()
                 self.witness.start_agent(engine={"docker": "none"}, timeout=60)
         wait_for(lambda: len(self.primary.nodes()) == (3 if self.witness else 2), 60, "the hosts have met", every=0.5)
+
+    def run(self, host: Host, command: str, text: str = "") -> str:
+        self.had_release |= any(one.binary != kith_binary() for one in self.lab)
+        try:
+            return super().run(host, command, text)
+        finally:
+            if "kith " in command and not self.had_release and self.commands[-1:] == [command]:
+                stored_names.check(self.transcript[-1], command)
 
     def write(self, name: str, text: str, host: Host | None = None) -> None:
         path = self.file(host or self.primary, name)

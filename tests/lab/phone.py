@@ -4,6 +4,7 @@ import time
 from pathlib import Path
 from typing import Any
 
+import stored_names
 from host import Host
 from outside import Ntfy
 from polling import wait_for
@@ -34,7 +35,8 @@ class Phone:
         return sorted(one["message"].split("Sent by ")[1].split()[0] for one in self.ntfy.messages(SECRET) if is_test(one))
 
     def unread(self) -> list[str]:
-        return [f"{one['title']}\n{one['message']}" for one in self.ntfy.messages(SECRET) if not is_test(one)][self.read:]
+        messages = [f"{one['title']}\n{one['message']}" for one in self.ntfy.messages(SECRET) if not is_test(one)]
+        return [stored_names.check(one) for one in messages[self.read:]]
 
     def expect(self, *words: str) -> str:
         message = wait_for(self.unread, 240, f"a message with {words}", every=1)[0]

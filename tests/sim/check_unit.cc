@@ -9,6 +9,7 @@ using namespace std::chrono_literals;
 using inplace::Inspected;
 
 constexpr Duration kUnitLook = 500ms;
+constexpr Duration kBetweenReports = 5s;
 /// For a project whose host has the permit and its data.
 constexpr Duration kProjectStarts = 20s;
 /// For any other. A host gives up after 30 s, and waits 45 s for the last writes.
@@ -484,8 +485,28 @@ void UnitChecker::check_progress(const Wish& wish, std::optional<size_t> serving
          [&] { return "no host runs " + project; });
 }
 
+void UnitChecker::check_words(const std::string& text) {
+  expect(world_, "words", text.find(unit_name_of({})) == std::string::npos,
+         [&] { return "a message has the unit's stored name: " + text; });
+}
+
+void UnitChecker::check_reports(const SimHost& host) {
+  for (const std::string& warning : host.node().status(host.now()).warnings) check_words(warning);
+  for (const TaskRecord& task : host.node().tasks())
+    if (task.state <= TaskState::kRunning) check_words(task.error + " " + task.message);
+}
+
+void UnitChecker::said(World& /*world*/, size_t /*host*/, const ClusterEvent& event) {
+  check_words(event.text);
+}
+
 void UnitChecker::now_and_then(World& world) {
   const Instant now = world.now();
+  if (now >= next_report_) {
+    next_report_ = now + kBetweenReports;
+    for (size_t host = 0; host < world.size(); ++host)
+      if (world.host(host).agent_up()) check_reports(world.host(host));
+  }
   for (size_t host = 0; host < world.size(); ++host) {
     const SimHost& at = world.host(host);
     if (!at.up()) continue;

@@ -53,6 +53,7 @@ class UnitChecker final : public Checker {
   void prunes_images(size_t host);
 
   void now_and_then(World& world) override;
+  void said(World& world, size_t host, const ClusterEvent& event) override;
 
   /// False: faults come that it is not told of. Any of them then excuses a loss or a wait.
   bool knows_faults = true;
@@ -88,6 +89,8 @@ class UnitChecker final : public Checker {
   void check_removal(size_t host, const inplace::Inspected& container, bool replaced);
   void check_edit(size_t host, const HostUnit& before, const HostUnit& next);
   void check_progress(const Wish& wish, std::optional<size_t> serving);
+  void check_words(const std::string& text);
+  void check_reports(const SimHost& host);
   void note_disorder(size_t host);
   void follow(Wish& wish, size_t serving);
 
@@ -114,6 +117,7 @@ class UnitChecker final : public Checker {
   std::vector<Instant> usb_seen_at_;  ///< by host: the last time that it ran with that disk
   std::vector<Instant> idle_at_;      ///< by host: the last time that it had no task
   Duration max_lag_{};
+  Instant next_report_ = {};
   Instant next_step_ = Instant::min();
   Duration served_{};  ///< in which some host had the permit. No lag grows at other times.
 };

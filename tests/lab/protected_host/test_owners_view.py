@@ -2,6 +2,7 @@
 
 import re
 
+import stored_names
 import suggestions
 import versions
 from cases import case
@@ -15,7 +16,7 @@ def said(home, host, command):
     status, output = suggestions.attempt(host, f"kith {command}")
     home.transcript.append(f"{host.name}# kith {command}\n{output}[exit {status}]")
     assert not INTERNAL.search(output), output
-    return output
+    return stored_names.check(output, command)
 
 
 @case(agents=False, needs=(versions.compose,), seconds=600)
@@ -31,6 +32,7 @@ def the_reports_tell_of_a_failover_and_the_return(lab):
     assert re.search(r"wiki-app-1 +lab:1 +h1 +Up .*8001->8001/tcp +wiki", said(home, pi, "ps"))
     for host in (nas, pi):
         assert re.search(r"wiki-cron-1 +\| tick", said(home, host, "logs --since 1h wiki"))
+    assert "wiki-cron-1" in said(home, pi, "logs --since 1h -p h1") and "3 containers" in said(home, pi, "explain h1")
     assert "Did you mean wiki?" in said(home, nuc, "logs wkii")
 
     nuc.docker("run", "-d", "--name=squatter", "-p", "8002:80", "lab:1")
@@ -67,3 +69,8 @@ def the_reports_tell_of_a_failover_and_the_return(lab):
     home.wait_protected(nas, "pages")
     files = suggestions.run(nas, suggestions.find(conflicts, "volume export") + " | tar t")
     assert "data/unsent" in files and "data/index.html" in files, files
+
+    assert "h1's workload is on h2" in said(home, pi, "move --all -p h1 h2")
+    assert "The move of h1's workload has finished" in said(home, pi, "operation follow -p h1")
+    for report in ("events", "doctor", "rebalance --dry-run"):
+        said(home, pi, report)

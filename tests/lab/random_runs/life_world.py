@@ -11,6 +11,7 @@ import time
 from collections.abc import Callable, Iterator
 from typing import Any
 
+import stored_names
 import suggestions
 import versions
 from docker_http import ApiError
@@ -110,6 +111,7 @@ class World(Homelab):
         if self.returns and re.search(r"\bkith ", command) and not re.search(r"--verbose|json|volume (inspect|export)", command):
             lines = [line for line in output.splitlines() if INTERNAL.search(line) or UNIT_NAME.search(line)]
             assert not lines, f"`{command}` uses kith's internal words: {lines}"
+            stored_names.check(output, command)
         return output
 
     def run(self, host: Host, command: str, text: str = "") -> str:
