@@ -110,7 +110,7 @@ void refuse_left_data(const CopySet& set, const HostUnit& unit, const std::strin
         view.name_of(view.self) + ", run `kith start --on-copy -p " + *part.users().begin() + "`" +
         (holder.empty() ? ""
                         : ". To use the data on " + holder + ", remove that mount and run " +
-                              "`kith move --all -p " + name + " " + holder + "`"));
+                              Subject::of_unit(unit.name).move_command(holder)));
     candidate.summary.read_only.insert(item);
   }
 }

@@ -552,7 +552,7 @@ def a_project_that_stays_behind_is_backed_up(lab):
     assert "Stays behind: house" in home.protect()
     said = home.run(nas, f"kith snapshot setup --env-file {server.env_file()} --at @yearly && kith snapshot create wiki")
     assert "stays behind" not in said, said
-    assert "compose.yaml" in home.run(nas, "kith snapshot files house")
+    assert "compose.yaml" in home.run(nas, "kith snapshot create h1; kith snapshot files house")
 
     home.write("house/data/index.html", "later")
     before = {name: at for name, at in starts(nas).items() if "-app-" in name}
@@ -563,6 +563,9 @@ def a_project_that_stays_behind_is_backed_up(lab):
     assert before.items() <= starts(nas).items(), (before, starts(nas))
     assert "h1's workload is restored" in home.run(nas, "kith snapshot restore h1 --yes")
     assert home.file(nas, "house/data/index.html").read_text() == "later"
+    assert "h1's workload is as it was before" in home.run(nas, "kith snapshot restore h1 --undo --yes")
+    said = home.run(nas, "kith snapshot verify h1; kith snapshot ls h1; kith status; kith events")
+    assert "of h1's workload has passed" in said and "the restore of h1's workload: finished" in said, said
 
     lab.replace(*lab)
     home = Homelab(lab)
