@@ -2,7 +2,6 @@
 
 #include <algorithm>
 
-#include "base/hash.h"
 #include "failover/storage_groups.h"
 #include "state/host_paths.h"
 
@@ -21,21 +20,31 @@ bool is_claimed_by(const UnitProject& project, const StorageItem& item) {
          (item.name == project.folder || std::ranges::none_of(project.parents, has_entry));
 }
 
+bool holds_one_of(const std::string& folder, const Paths& paths) {
+  return std::ranges::any_of(
+      paths, [&](const std::string& path) { return path != folder && path_within(path, folder); });
+}
+
 class ParentLister {
  public:
   ParentLister(Step& step, const Surroundings& around, const std::string& project,
-               const std::string& top)
-      : step_(step), around_(around), unit_(around.unit), project_(project), top_(top) {}
+               const std::string& top, Paths hosts_entries)
+      : step_(step),
+        around_(around),
+        unit_(around.unit),
+        project_(project),
+        top_(top),
+        spared_(std::move(hosts_entries)) {}
 
   std::optional<ParentEntries> list(bool writes) {
     for (const auto& [name, other] : unit_.projects) note_listed(name, other);
     for (const auto& [id, seen] : step_.sight.docker.containers)
-      if (seen.recordable() && !unit_.skipped.contains(seen.project)) note_container(seen);
+      if (seen.recordable()) note_container(seen);
     // Projects that write to the same new data are copied at one instant, with their hard links.
     if (writes ? !holds_others_ && !holds_project_ : listed_.empty() && written_.empty())
       return std::nullopt;
     add_entries(top_);
-    if (out_.too_many && listed_.empty()) return std::nullopt;
+    if (out_.own.size() > kMaxParentEntries && listed_.empty()) return std::nullopt;
     return std::move(out_);
   }
 
@@ -64,73 +73,52 @@ class ParentLister {
       if (name != project_) note(file, claimed_);
   }
 
-  /// Its project may be about to be listed.
+  /// Any other container's folders are entries like the rest, since nothing else would copy them.
+  [[nodiscard]] bool is_spared(const Inspected& seen) const {
+    const Paths& earlier = step_.sight.marks[unit_.name][UnitMarks::Kind::kEarlier];
+    const bool is_hosts = !around_.at_home && earlier.contains(seen.project);
+    const bool joins = unit_.all && seen.kind == Inspected::Kind::kCompose &&
+                       !unit_.skipped.contains(seen.project);
+    return !unit_.behind.contains(seen.project) && (is_hosts || joins);
+  }
+
   void note_container(const Inspected& seen) {
-    if (seen.folder.starts_with('/') &&
-        note({StorageItem::Kind::kPath, clean_path(seen.folder)}, written_))
-      holds_project_ = holds_project_ || seen.project != project_;
-    for (const auto& [item, writes] : seen.mounts)
-      if (writes) note(item, written_);
-  }
-
-  /// What lay in the folder when a host that stands in first saw it is that host's own.
-  void mark_hosts_own(const std::string& folder, const PathFacts& found) {
-    if (around_.at_home || is_marked(folder + "/")) return;
-    for (const auto* names : {&found.entries, &found.links})
-      for (const std::string& path : *names)
-        if (!listed_.contains(path)) mark(path);
-    mark(folder + "/");
-  }
-
-  [[nodiscard]] static std::string mark_of(const std::string& path) {
-    return "@" + std::to_string(stable_hash(path));
-  }
-  void mark(const std::string& path) {
-    step_.mark(unit_.name, UnitMarks::Kind::kEarlier, mark_of(path), true);
-  }
-  [[nodiscard]] bool is_marked(const std::string& path) const {
-    return !around_.at_home &&
-           step_.sight.marks[unit_.name][UnitMarks::Kind::kEarlier].contains(mark_of(path));
+    const StorageItem folder{StorageItem::Kind::kPath,
+                             seen.folder.starts_with('/') ? clean_path(seen.folder) : ""};
+    for (Paths* into : {&written_, &spared_}) {
+      if (into == &spared_ ? !is_spared(seen) : unit_.skipped.contains(seen.project)) continue;
+      if (note(folder, *into) && seen.project != project_) holds_project_ = true;
+      for (const auto& [item, writes] : seen.mounts)
+        if (writes) note(item, *into);
+    }
   }
 
   [[nodiscard]] bool is_free(const std::string& path) const {
+    const auto holds_it = [&](const std::string& spared) { return path_within(path, spared); };
     return !claimed_.contains(path) && !is_left_out(unit_, {StorageItem::Kind::kPath, path}) &&
-           (listed_.contains(path) || (!written_.contains(path) && !is_marked(path)));
+           (listed_.contains(path) || std::ranges::none_of(spared_, holds_it));
   }
 
   [[nodiscard]] bool must_divide(const StorageItem& entry) const {
-    const auto holds_one_of = [&](const Paths& paths) {
-      return std::ranges::any_of(paths, [&](const std::string& path) {
-        return path != entry.name && path_within(path, entry.name);
-      });
-    };
     return !covers(around_.checked, entry) && !claimed_.contains(entry.name) &&
            !written_.contains(entry.name) && !is_left_out(unit_, entry) &&
-           (holds_one_of(listed_) ||
-            (!is_marked(entry.name) && (holds_one_of(claimed_) || holds_one_of(written_))));
+           (holds_one_of(entry.name, listed_) || holds_one_of(entry.name, claimed_) ||
+            holds_one_of(entry.name, written_) || holds_one_of(entry.name, spared_));
   }
 
   void add_entries(const std::string& folder) {
     const PathFacts& found = step_.path(folder, PathQuestion::Detail::kLinks);
-    if (found.kind != PathFacts::Kind::kFolder) return;
-    mark_hosts_own(folder, found);
     for (const std::string& path : found.entries) {
       const StorageItem entry{StorageItem::Kind::kPath, path};
       const bool divide = must_divide(entry);
       if (divide) add_entries(path);
       if (divide || claimed_.contains(path))
         out_.passed.insert(entry);
-      else if (is_free(path) && has_room())
+      else if (is_free(path))
         out_.own.push_back(entry);
     }
-    for (const std::string& link : found.links)
-      if (is_free(link) && !listed_.contains(link) && !step_.path(link).real.empty() && has_room())
-        out_.links[link] = step_.path(link).real;
-  }
-
-  bool has_room() {
-    out_.too_many = out_.own.size() + out_.links.size() >= kMaxParentEntries;
-    return !out_.too_many;
+    for (const auto& [link, text] : found.link_texts)
+      if (is_free(link) && !listed_.contains(link)) out_.links[link] = text;
   }
 
   Step& step_;
@@ -142,6 +130,7 @@ class ParentLister {
   Paths listed_;                ///< any project's items
   Paths claimed_;               ///< what other projects have listed for themselves
   Paths written_;               ///< by any container
+  Paths spared_;                ///< the host's own, or about to be listed by another project
   bool holds_others_ = false;   ///< another project's item
   bool holds_project_ = false;  ///< another project's folder
   ParentEntries out_;
@@ -151,11 +140,32 @@ class ParentLister {
 
 std::optional<ParentEntries> parent_entries(Step& step, const Surroundings& around,
                                             const std::string& project, const StorageItem& folder,
-                                            bool writes) {
+                                            bool writes,
+                                            const std::set<std::string>& hosts_entries) {
   if (!around.unit.by_writers || folder.kind != StorageItem::Kind::kPath ||
       covers(around.checked, folder) || step.path(folder.name).kind != PathFacts::Kind::kFolder)
     return std::nullopt;
-  return ParentLister(step, around, project, folder.name).list(writes);
+  return ParentLister(step, around, project, folder.name, hosts_entries).list(writes);
+}
+
+std::set<std::string> hosts_entries(Step& step, const HostUnit& unit, const std::string& project,
+                                    const std::set<StorageItem>& served) {
+  std::vector<std::string> folders;
+  for (const auto& [parent, writes] : unit.projects.at(project).parents) folders.push_back(parent);
+  if (folders.empty()) return {};
+  Paths copied;
+  for (const StorageItem& item : unit.items()) copied.insert(item.name);
+  Paths out;
+  for (size_t i = 0; i < folders.size(); ++i) {
+    const PathFacts& found = step.path(folders[i], PathQuestion::Detail::kLinks);
+    for (const auto& [link, text] : found.link_texts) out.insert(link);
+    for (const std::string& path : found.entries)
+      if (holds_one_of(path, copied))
+        folders.push_back(path);
+      else if (!copied.contains(path) && !served.contains({StorageItem::Kind::kPath, path}))
+        out.insert(path);
+  }
+  return out;
 }
 
 }  // namespace kith::inplace

@@ -12,14 +12,19 @@ constexpr size_t kMaxParentEntries = 100;
 
 struct ParentEntries {
   std::vector<StorageItem> own = {};              ///< the files and folders to copy
-  std::map<std::string, std::string> links = {};  ///< as in UnitProject
+  std::map<std::string, std::string> links = {};  ///< their texts, by path
   std::set<StorageItem> passed = {};              ///< another project has these, or data in them
-  bool too_many = false;                          ///< `own` is then incomplete
 };
 
-/// Nothing if the project's folder is to be copied whole.
-[[nodiscard]] std::optional<ParentEntries> parent_entries(Step& step, const Surroundings& around,
-                                                          const std::string& project,
-                                                          const StorageItem& folder, bool writes);
+/// Nothing if the folder is to be copied whole. `hosts_entries`: as in Definition.
+[[nodiscard]] std::optional<ParentEntries> parent_entries(
+    Step& step, const Surroundings& around, const std::string& project, const StorageItem& folder,
+    bool writes, const std::set<std::string>& hosts_entries);
+
+/// Definition::hosts_entries of a project that arrives. `served`: the items of this host's last
+/// turn.
+[[nodiscard]] std::set<std::string> hosts_entries(Step& step, const HostUnit& unit,
+                                                  const std::string& project,
+                                                  const std::set<StorageItem>& served);
 
 }  // namespace kith::inplace

@@ -57,6 +57,7 @@ class ProjectReader {
     absent_ = std::ranges::any_of(
         now_.containers, [&](const Container& one) { return docker_.find(one.id) == nullptr; });
     if (!absent_) now_.links.clear();
+    if (!absent_) now_.entry_links.clear();
     if (!absent_) now_.hosts_own.clear();
     for (Container& container : now_.containers)
       if (const Inspected* seen = docker_.find(container.id))
@@ -352,7 +353,8 @@ class ProjectReader {
       return;
     const bool writes = written_.contains(folder) ||
                         !(read_.contains(folder) || listed_.read_only.contains(folder));
-    const auto entries = parent_entries(step_, around_, project_, folder, writes);
+    const auto entries =
+        parent_entries(step_, around_, project_, folder, writes, now_.hosts_entries);
     if (!entries) return;
     (void)look(folder.name, Detail::kLinks);
     parents_[folder.name] = writes;
@@ -366,13 +368,13 @@ class ProjectReader {
       if (lies_in(item, folder) && !written_.contains(item) && !read_.contains(item) &&
           (entries->passed.contains(item) || is_removed(item)))
         drop(item);
-    if (entries->too_many)
+    for (const auto& [link, text] : entries->links) now_.entry_links[link] = {text, writes};
+    if (entries->own.size() > kMaxParentEntries)
       return out_.obstacles.push_back(
           folder.name + " holds protected data, and over " + std::to_string(kMaxParentEntries) +
           " other files and folders. Move those into one subfolder, or mount only what it needs");
     for (const StorageItem& item : entries->own)
       copy(*(writes ? written_ : read_).insert(item).first);
-    now_.links.insert(entries->links.begin(), entries->links.end());
   }
 
   /// The copy of a folder has its links, and not what they lead to.

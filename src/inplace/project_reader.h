@@ -17,7 +17,7 @@ struct Surroundings {
   /// Each mounted path that is another name of a place in a second one: that place.
   std::map<std::string, std::string> aliases = {};
   std::vector<StorageItem> absent = {};  ///< as in UnitOrder
-  bool at_home = true;                   ///< all files in a parent folder are the unit's
+  bool at_home = true;                   ///< the host has no projects of its own
   std::vector<StorageItem> checked = unit.checked_items();
 };
 

@@ -61,7 +61,8 @@ struct PathFacts {
   std::string text = {};
   bool sqlite_with_wal = false;
   bool sqlite = false;
-  bool unmounted = false;                 ///< it is missing, and so is the disk that it would be on
+  bool unmounted = false;  ///< it is missing, and so is the disk that it would be on
+  std::map<std::string, std::string> link_texts = {};  ///< of `links`, without kith's markers
   std::vector<std::string> entries = {};  ///< with `links`: its files and folders, but not kith's
 };
 

@@ -6,6 +6,7 @@
 #include "base/defects.h"
 #include "failover/storage_groups.h"
 #include "inplace/arrival.h"
+#include "inplace/parent_folders.h"
 #include "projects/operations/operation.h"
 
 namespace kith::inplace {
@@ -435,7 +436,7 @@ void UnitKeeper::record(Turn& turn, Stops stops) {
   if (!turn.marks.permit) stops = Stops::kNotOwners;
   Surroundings around{unit, turn.order.placed, turn.orders.docker_root, site_.data_dir};
   around.absent = {turn.order.absent.begin(), turn.order.absent.end()};
-  around.at_home = turn.order.at_home && unit.home.none();
+  around.at_home = turn.order.at_home;
   find_aliases(turn.step, around);
   for (const auto& [name, summary] : unit.projects) turn.present[name];
   const auto is_ours = [&](const std::string& name) {
@@ -512,10 +513,14 @@ void UnitKeeper::begin_task(Turn& turn) {
 void UnitKeeper::create(Turn& turn) {
   if (!creating_.empty()) adopt(turn);
   std::map<std::string, std::string> lacking;
-  for (const auto& [name, project] : projects_)
-    if (const Definition* definition = turn.definition(name);
-        definition != nullptr && project.phase == ProjectPhase::kArriving)
-      lacking[name] = missing_source(turn.step, turn.order, name, *definition);
+  for (auto& [name, project] : projects_) {
+    const Definition* definition = turn.definition(name);
+    if (definition == nullptr || project.phase != ProjectPhase::kArriving) continue;
+    lacking[name] = missing_source(turn.step, turn.order, name, *definition);
+    if (turn.order.at_home) continue;
+    project.hosts_entries = hosts_entries(turn.step, turn.unit(), name, turn.memory.served.items);
+    for (const auto& [link, text] : definition->entry_links) project.hosts_entries.erase(link);
+  }
   if (turn.step.asks()) return;
   Create plan;
   for (auto& [name, project] : projects_) {
@@ -578,6 +583,7 @@ void UnitKeeper::adopt(Turn& turn) {
         project.create_at = turn.step.now.mono + Starter::kRetry;
     }
     adopt_provisions(turn.docker, provided_, arrives, next);
+    if (arrives) next.hosts_entries = std::move(project.hosts_entries);
     next.author = turn.author;
     next.address = site_.address;
     turn.step.store(turn.item_of(name), std::move(next));

@@ -35,7 +35,8 @@ class UnitKeeper {
     ProjectPhase phase = ProjectPhase::kAway;
     Instant stopping_since = kNever;  ///< a stop that does not count yet
     Instant create_at = Instant::min();
-    std::string trouble = {};  ///< with its definition, or of the last creation
+    std::string trouble = {};                  ///< with its definition, or of the last creation
+    std::set<std::string> hosts_entries = {};  ///< as in Definition, while it arrives
 
     void become(ProjectPhase next);
   };

@@ -139,8 +139,11 @@ bool UnitProject::writes(const StorageItem& item) const {
 }
 
 bool UnitProject::uses(const StorageItem& item) const {
+  const auto is_mounted_above = [&](const auto& parent) {
+    return parent.first != folder && path_within(item.name, parent.first);
+  };
   return std::ranges::any_of(items, [&](const StorageItem& own) { return overlap(own, item); }) ||
-         std::ranges::any_of(parents, [&](auto& one) { return path_within(item.name, one.first); });
+         std::ranges::any_of(parents, is_mounted_above);
 }
 
 StorageItem HostUnit::definition(const std::string& project) const {

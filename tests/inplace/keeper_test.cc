@@ -623,14 +623,14 @@ struct Parent : Home {
     unit.by_writers = order.at_home = true;
     REQUIRE(disk.provide(folder("/srv")));
     for (const char* name : {"blog", "wiki", "tool", "old"}) add_entry(name);
-    disk.paths["/srv/latest"] = disk.paths.at("/srv/old");
-    disk.paths.at("/srv").links = {"/srv/latest"};
+    disk.paths.at("/srv").link_texts = {{"/srv/latest", "old"}};
   }
   void add_entry(const std::string& name) {
     REQUIRE(disk.provide(folder("/srv/" + name)));
     disk.paths.at("/srv").entries.push_back("/srv/" + name);
   }
   const UnitProject& list(const std::string& project) {
+    REQUIRE(disk.provide(unit.definition(project)));
     wait(1s);
     unit.projects[project] = found(project).summary;
     wait(1s);
@@ -645,7 +645,8 @@ TEST_CASE_FIXTURE(Parent, "keeper: a mount of a parent folder takes nothing from
   up("tool", {{folder("/srv"), writes}});
   CHECK(list("tool").items == std::set{folder("/srv/old"), folder("/srv/tool")});
   CHECK(list("tool").parents == decltype(UnitProject::parents){{"/srv", writes}});
-  CHECK(list("tool").links == decltype(UnitProject::links){{"/srv/latest", "/srv/old"}});
+  CHECK(disk.files.at(unit.definition("tool")).entry_links.at("/srv/latest") ==
+        std::pair(std::string("old"), writes));
   CHECK(list("tool").writes(folder("/srv/old")) == writes);
   for (const UnitPart& part : unit.parts()) CHECK(part.projects.size() <= 1);
 
@@ -681,8 +682,27 @@ TEST_CASE_FIXTURE(Parent, "keeper: a host that stands in keeps its own files in 
   serve();
   CHECK(runs("tool"));
   add_entry("new");
+  reboot();
+  serve();
   CHECK(list("tool").items ==
         std::set{folder("/srv/new"), folder("/srv/old"), folder("/srv/tool")});
+}
+
+TEST_CASE_FIXTURE(Parent, "keeper: a new parent has every entry that no other project will list") {
+  add_entry("gpu");
+  up("gpu");
+  add_entry("dns");
+  up("dns");
+  unit.behind["gpu"] = "It needs a GPU";
+  SUBCASE("at home") {}
+  SUBCASE("on another host") {
+    order.at_home = unit.all = false;
+    reboot();
+    serve();
+  }
+  up("tool", {{folder("/srv"), false}});
+  CHECK(list("tool").items ==
+        std::set{folder("/srv/gpu"), folder("/srv/old"), folder("/srv/tool")});
 }
 
 TEST_CASE_FIXTURE(Parent, "keeper: a reader waits for a left writer, and no writer for a reader") {

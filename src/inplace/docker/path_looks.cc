@@ -9,6 +9,7 @@
 #include <mutex>
 #include <thread>
 
+#include "io/standby_marker.h"
 #include "state/host_paths.h"
 #include "volumes/parents.h"
 #include "volumes/sqlite_file.h"
@@ -46,10 +47,15 @@ PathFacts look_at(const PathQuestion& question) {
   out.identity = std::to_string(info.st_dev) + ":" + std::to_string(info.st_ino);
   if (out.kind == kFolder && question.detail == PathQuestion::Detail::kLinks)
     for (std::filesystem::directory_iterator at(path, ended), end; at != end; at.increment(ended)) {
-      if (std::error_code gone; at->is_symlink(gone))
+      std::error_code gone;
+      if (at->is_symlink(gone)) {
         out.links.push_back(at->path());
-      else if ((at->is_directory(gone) || at->is_regular_file(gone)) && is_owners(at->path()))
+        if (const std::string text = std::filesystem::read_symlink(at->path(), gone);
+            !text.empty() && !text.starts_with(kStandbyMarker))
+          out.link_texts[at->path()] = text;
+      } else if ((at->is_directory(gone) || at->is_regular_file(gone)) && is_owners(at->path())) {
         out.entries.push_back(at->path());
+      }
     }
   if (out.kind == kFile && question.detail == PathQuestion::Detail::kText)
     out.text = volumes::read_file(path).value_or("");

@@ -29,6 +29,7 @@ class Recreation {
 
   Result<std::vector<Creation>> run() {
     make_links();
+    make_entry_links();
     if (Status found = find_images(); !found) return fail(found.error());
     remove_replaced();
     provide_volumes();
@@ -91,6 +92,22 @@ class Recreation {
         if (std::error_code unknown; failed && !fs::equivalent(link, place, unknown) &&
                                      fs::read_symlink(link, unknown) != place)
           fail_project(project, link + " must lead to " + place + ": " + failed.message());
+      }
+  }
+
+  /// No item holds these. The host's own programs may have changed one that containers only read.
+  void make_entry_links() {
+    namespace fs = std::filesystem;
+    for (const auto& [project, definition] : definitions_)
+      for (const auto& [link, recorded] : definition.entry_links) {
+        const auto& [text, writes] = recorded;
+        std::error_code failed;
+        if (fs::is_symlink(link, failed) && writes && fs::read_symlink(link, failed) != text)
+          fs::remove(link, failed);
+        fs::create_directories(fs::path(link).parent_path(), failed);
+        fs::create_symlink(text, link, failed);
+        if (failed && failed != std::errc::file_exists)
+          fail_project(project, link + " must lead to " + text + ": " + failed.message());
       }
   }
 

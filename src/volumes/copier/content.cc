@@ -119,7 +119,9 @@ class PrimaryPlace {
     if (!running) return fail(running.error().message);
     const std::string disk = mount_point_of(path_);
     Users users;
+    const Items part = host_.links.part_of(item_);
     for (const Engine::Container& container : *running) {
+      users.any = users.any || container.writes_entry(item_, part);
       if (!host_.links.is_user(item_, container.service) ||
           !container.mounts(item_, copy_.path, false))
         continue;

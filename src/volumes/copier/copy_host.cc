@@ -140,6 +140,14 @@ bool Links::is_user(const StorageItem& item, const std::string& service) const {
   return !service.empty();
 }
 
+Items Links::part_of(const StorageItem& item) const {
+  const std::lock_guard lock(mutex_);
+  for (const SendOrder& order : orders_.sends)
+    for (const LinkPart& part : order.parts)
+      if (std::ranges::count(part.items, item) != 0) return part.items;
+  return {};
+}
+
 bool Links::goes_on(const ReceiveOrder& begun) const {
   const auto order = receive_order(begun.items, begun.from);
   return order &&

@@ -49,6 +49,8 @@ class Links {
   [[nodiscard]] std::set<NodeId> targets(const StorageItem& item) const;
   /// Whether that is one of the item's services. Without an order to send it, any service is.
   [[nodiscard]] bool is_user(const StorageItem& item, const std::string& service) const;
+  /// The items that are sent at one instant with that one. None without an order.
+  [[nodiscard]] Items part_of(const StorageItem& item) const;
   /// Whether a connection that began under that order, for its only part, is still wanted.
   [[nodiscard]] bool goes_on(const ReceiveOrder& begun) const;
   /// Exactly these. With no items: for any.

@@ -6,6 +6,7 @@
 #include "io/http_client.h"
 #include "state/copies_json.h"
 #include "state/host_paths.h"
+#include "state/in_place.h"
 #include "volumes/tree/freezer.h"
 #include "volumes/tree/root.h"
 
@@ -58,6 +59,13 @@ bool Engine::Container::mounts(const StorageItem& item, const std::string& path,
                               (!path.empty() && path_within(mount.name, path))));
   };
   return std::ranges::any_of(writes, is_it) || (!writable && std::ranges::any_of(reads, is_it));
+}
+
+bool Engine::Container::writes_entry(const StorageItem& item,
+                                     const std::vector<StorageItem>& part) const {
+  return std::ranges::any_of(
+             writes, [&](const auto& mount) { return mount != item && lies_in(item, mount); }) &&
+         std::ranges::count(projects_defined_in(part), project) != 0;
 }
 
 struct Engine::Listing {

@@ -32,6 +32,9 @@ class Engine {
     /// It has the item, or a folder in it, mounted. `path`: where the item really is.
     [[nodiscard]] bool mounts(const StorageItem& item, const std::string& path,
                               bool writable) const;
+    /// It writes to the item through a parent folder, and is of a project that `part` defines.
+    [[nodiscard]] bool writes_entry(const StorageItem& item,
+                                    const std::vector<StorageItem>& part) const;
   };
 
   explicit Engine(std::string socket);

@@ -126,15 +126,19 @@ def a_reader_and_a_mount_of_a_parent_folder_take_nothing_from_a_writer(lab):
 
     before = copies()
     home.write("readme", "of no project")
+    home.run(nas, "ln -s readme latest; mkdir logs; touch logs/first")
     home.up("manager", {"app": site(8004, volumes=["./data:/data", "..:/stacks"])})
     home.wait_protected(nas, *everything)
     assert copies() == before
+    nas.docker("exec", "manager-app-1", "sh", "-c", "rm -r /stacks/logs; mkdir /stacks/logs")
     move(nas, nuc)
     assert nuc.docker("exec", "films-app-1", "cat", "/media/old/film", "/media/downloads/film") == "old filmnew film"
-    assert nuc.docker("exec", "manager-app-1", "cat", "/stacks/readme") == "of no project"
+    assert nuc.docker("exec", "manager-app-1", "cat", "/stacks/latest") == "of no project"
+    assert not list(home.file(nuc, "logs").iterdir())
     store(nuc, "manager", "written on the standby", "/stacks/notes")
+    nuc.docker("exec", "manager-app-1", "ln", "-sf", "notes", "/stacks/latest")
     move(nuc, nas)
-    assert home.file(nas, "notes").read_text() == "written on the standby"
+    assert home.file(nas, "latest").read_text() == "written on the standby"
     assert home.file(nuc, "dns/hosts").read_text() == "the standby's own" and not home.file(nas, "dns").exists()
 
     programs = [take_port(nuc, port) for port in (8003, 8004)]

@@ -286,7 +286,8 @@ def a_busy_host_with_a_parent_mount_and_a_reader_fails_over_during_and_after_its
         wait_for(lambda: ('"by_writers":true' in unit_label()) == (host is home), 60, "the last upgrade divides the parts", every=1)
         for project in projects:
             wait_protected(home, project.name)
-        assert untouched() == before and received_bytes(standby) - received < BULK_BYTES, (host.name, before, untouched())
+        assert untouched() == before, (host.name, before, untouched())
+        assert received_bytes(standby) - received < BULK_BYTES, (host.name, received_bytes(standby) - received)
 
     def unit_label():
         return home.kith.get("/services")[0]["Spec"]["Labels"][release_fates.UNIT_LABEL]

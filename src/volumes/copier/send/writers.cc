@@ -3,7 +3,6 @@
 #include <algorithm>
 
 #include "io/loop.h"
-#include "state/in_place.h"
 #include "volumes/tree/freezer.h"
 
 namespace kith::volumes {
@@ -32,17 +31,12 @@ Result<std::vector<std::string>> SetWriters::freezers(const Engine& engine, bool
   outsiders_.clear();
   std::vector<std::string> out;
   std::vector<std::string> of_services;
-  const std::vector<std::string> projects = projects_defined_in(order_.items);
   for (const Engine::Container& container : *running) {
     if (container.restarting) continue;
     bool own = std::ranges::count(order_.services, container.service) != 0;
-    // A project writes to the entries of a parent folder through its mount of that folder.
-    const bool member = std::ranges::count(projects, container.project) != 0;
     for (size_t i = 0; !own && !order_.parts.empty() && i < order_.items.size(); ++i)
       own = container.mounts(order_.items[i], copies_[i].path, true) ||
-            (member && std::ranges::any_of(container.writes, [&](const StorageItem& mount) {
-               return lies_in(order_.items[i], mount);
-             }));
+            container.writes_entry(order_.items[i], order_.items);
     bool wanted = own;
     for (size_t i = 0; !own && i < order_.items.size(); ++i)
       if (container.mounts(order_.items[i], copies_[i].path, true))
