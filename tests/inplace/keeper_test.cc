@@ -42,7 +42,7 @@ struct MemoryDisk final : sim::FakePlaces {
 
 /// A host that serves the projects `blog` and `wiki`.
 struct Home {
-  Home() {
+  explicit Home(std::string parent = "/srv") : top(std::move(parent)) {
     boot_agent();
     up("blog");
     up("wiki");
@@ -60,8 +60,8 @@ struct Home {
     driver->spins = [] { FAIL_CHECK("the pass does not end"); };
   }
   void up(const std::string& project, std::map<StorageItem, bool> mounts = {}) {
-    mounts[folder("/srv/" + project)] = true;
-    REQUIRE(docker.compose_up({project, "/srv/" + project, 1, mounts}));
+    mounts[folder(top + "/" + project)] = true;
+    REQUIRE(docker.compose_up({project, top + "/" + project, 1, mounts}));
   }
   void pass(Goal goal) {
     order.goal = goal;
@@ -118,6 +118,7 @@ struct Home {
     return driver->keeper().phase_of(unit.name, project);
   }
 
+  const std::string top;  ///< holds the projects' folders
   MemoryDisk disk;
   sim::FakeDocker docker{"nas", disk};
   std::optional<sim::KeeperDriver> driver;
@@ -617,17 +618,17 @@ TEST_CASE_FIXTURE(Home, "keeper: a reader does not arrive on a copy that lacks i
   CHECK(runs("wiki"));
 }
 
-/// `/srv` also has a folder and a link that belong to no project.
+/// `/srv/a` also has a folder and a link that belong to no project.
 struct Parent : Home {
-  Parent() {
+  Parent() : Home("/srv/a") {
     unit.by_writers = order.at_home = true;
-    REQUIRE(disk.provide(folder("/srv")));
+    REQUIRE(disk.provide(folder("/srv/a")));
     for (const char* name : {"blog", "wiki", "tool", "old"}) add_entry(name);
-    disk.paths.at("/srv").link_texts = {{"/srv/latest", "old"}};
+    disk.paths.at("/srv/a").link_texts = {{"/srv/a/latest", "old"}};
   }
   void add_entry(const std::string& name) {
-    REQUIRE(disk.provide(folder("/srv/" + name)));
-    disk.paths.at("/srv").entries.push_back("/srv/" + name);
+    REQUIRE(disk.provide(folder("/srv/a/" + name)));
+    disk.paths.at("/srv/a").entries.push_back("/srv/a/" + name);
   }
   const UnitProject& list(const std::string& project) {
     REQUIRE(disk.provide(unit.definition(project)));
@@ -642,38 +643,38 @@ TEST_CASE_FIXTURE(Parent, "keeper: a mount of a parent folder takes nothing from
   bool writes = false;
   SUBCASE("a backup tool") {}
   SUBCASE("a stack manager") writes = true;
-  up("tool", {{folder("/srv"), writes}});
-  CHECK(list("tool").items == std::set{folder("/srv/old"), folder("/srv/tool")});
-  CHECK(list("tool").parents == decltype(UnitProject::parents){{"/srv", writes}});
-  CHECK(disk.files.at(unit.definition("tool")).entry_links.at("/srv/latest") ==
+  up("tool", {{folder("/srv/a"), writes}});
+  CHECK(list("tool").items == std::set{folder("/srv/a/old"), folder("/srv/a/tool")});
+  CHECK(list("tool").parents == decltype(UnitProject::parents){{"/srv/a", writes}});
+  CHECK(disk.files.at(unit.definition("tool")).entry_links.at("/srv/a/latest") ==
         std::pair(std::string("old"), writes));
-  CHECK(list("tool").writes(folder("/srv/old")) == writes);
+  CHECK(list("tool").writes(folder("/srv/a/old")) == writes);
   for (const UnitPart& part : unit.parts()) CHECK(part.projects.size() <= 1);
 
   add_entry("shop");
-  CHECK(list("tool").items.contains(folder("/srv/shop")));
+  CHECK(list("tool").items.contains(folder("/srv/a/shop")));
   up("shop");
-  CHECK(list("shop").items == std::set{folder("/srv/shop")});
-  CHECK_FALSE(list("tool").items.contains(folder("/srv/shop")));
+  CHECK(list("shop").items == std::set{folder("/srv/a/shop")});
+  CHECK_FALSE(list("tool").items.contains(folder("/srv/a/shop")));
 
-  up("wiki", {{folder("/srv/old"), false}});
+  up("wiki", {{folder("/srv/a/old"), false}});
   list("wiki");
-  CHECK(list("tool").writes(folder("/srv/old")) == writes);
+  CHECK(list("tool").writes(folder("/srv/a/old")) == writes);
   for (size_t i = 0; i < kMaxParentEntries; ++i) add_entry(std::to_string(i));
-  CHECK(list("tool").items == std::set{folder("/srv/old"), folder("/srv/tool")});
+  CHECK(list("tool").items == std::set{folder("/srv/a/old"), folder("/srv/a/tool")});
   CHECK(found("tool").obstacles.size() == 1);
 }
 
 TEST_CASE_FIXTURE(Parent, "keeper: an outer item of an earlier release stays whole") {
   unit.by_writers = false;
-  up("tool", {{folder("/srv"), false}});
-  CHECK(list("tool").items == std::set{folder("/srv")});
+  up("tool", {{folder("/srv/a"), false}});
+  CHECK(list("tool").items == std::set{folder("/srv/a")});
   unit.by_writers = true;
-  CHECK(list("tool").items == std::set{folder("/srv")});
+  CHECK(list("tool").items == std::set{folder("/srv/a")});
 }
 
 TEST_CASE_FIXTURE(Parent, "keeper: a host that stands in keeps its own files in a parent folder") {
-  up("tool", {{folder("/srv"), true}});
+  up("tool", {{folder("/srv/a"), true}});
   list("tool");
   reboot();
   other_host_updates("tool");
@@ -685,7 +686,7 @@ TEST_CASE_FIXTURE(Parent, "keeper: a host that stands in keeps its own files in 
   reboot();
   serve();
   CHECK(list("tool").items ==
-        std::set{folder("/srv/new"), folder("/srv/old"), folder("/srv/tool")});
+        std::set{folder("/srv/a/new"), folder("/srv/a/old"), folder("/srv/a/tool")});
 }
 
 TEST_CASE_FIXTURE(Parent, "keeper: a new parent has every entry that no other project will list") {
@@ -700,15 +701,15 @@ TEST_CASE_FIXTURE(Parent, "keeper: a new parent has every entry that no other pr
     reboot();
     serve();
   }
-  up("tool", {{folder("/srv"), false}});
+  up("tool", {{folder("/srv/a"), false}});
   CHECK(list("tool").items ==
-        std::set{folder("/srv/gpu"), folder("/srv/old"), folder("/srv/tool")});
+        std::set{folder("/srv/a/gpu"), folder("/srv/a/old"), folder("/srv/a/tool")});
 }
 
 TEST_CASE_FIXTURE(Parent, "keeper: a reader waits for a left writer, and no writer for a reader") {
-  std::map<StorageItem, bool> mounts = {{folder("/srv/blog"), false}};
+  std::map<StorageItem, bool> mounts = {{folder("/srv/a/blog"), false}};
   SUBCASE("of its folder") {}
-  SUBCASE("of the parent") mounts = {{folder("/srv"), false}};
+  SUBCASE("of the parent") mounts = {{folder("/srv/a"), false}};
   up("tool", mounts);
   list("tool");
   reboot();
@@ -718,10 +719,10 @@ TEST_CASE_FIXTURE(Parent, "keeper: a reader waits for a left writer, and no writ
 
   reboot();
   order.left = {{"blog", true}};
-  order.absent = {folder("/srv/blog")};
+  order.absent = {folder("/srv/a/blog")};
   serve();
   CHECK(phase("tool") == ProjectPhase::kHeld);
-  CHECK(found("tool").summary.trouble.ends_with("waits for /srv/blog"));
+  CHECK(found("tool").summary.trouble.ends_with("waits for /srv/a/blog"));
   CHECK_FALSE(docker.start(id("tool")));
   CHECK(runs("wiki"));
   order.left.clear();

@@ -272,7 +272,7 @@ def a_busy_host_with_a_parent_mount_and_a_reader_fails_over_during_and_after_its
 
     def untouched():
         """The containers, and the inodes of the large files in all copies."""
-        return [(starts(host), sorted(host.run("find", *release_project.STORED, "-name", "bulk", "-printf", "%i\\n", check=False).split()))
+        return [(starts(host), sorted(host.run("find", DATA_FOLDER, "-name", "bulk", "-printf", "%p:%s:%i\\n", check=False).split()))
                 for host in (home, standby)]
 
     def upgrade(host):
@@ -304,7 +304,8 @@ def a_busy_host_with_a_parent_mount_and_a_reader_fails_over_during_and_after_its
         project.write(home, "old")
     snapshot = diary.snapshot(home, RestServer(lab))
     for project in (wiki, reader):
-        project.inside(home, f"head -c {BULK_BYTES} /dev/urandom > /folder/bulk")
+        # Too large for the log of rounds, which a new copier applies again. The rename keeps it in one round.
+        home.run("sh", "-c", f"head -c {3 * BULK_BYTES} /dev/urandom > {DATA_FOLDER}/bulk; mv {DATA_FOLDER}/bulk {project.folder}/folder")
     write(home, "new")
     upgrade(standby)
     upgrade(witness)
