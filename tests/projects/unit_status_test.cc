@@ -277,6 +277,8 @@ TEST_CASE_FIXTURE(Home, "unit status: a reader starts on the copy of what no pro
   wiki.trouble = "container wiki waits for it";
   CHECK(host().members.at(0).summary() == "is protected");
   CHECK(host().members.at(1).summary() == Contains("`kith start --on-copy -p wiki`"));
+  CHECK(host().members.at(1).fate == "left");
+  CHECK(host().members.at(1).data_on == "nas");
   const auto start = plan_on_copy("wiki", view(), "{}");
   REQUIRE(start);
   CHECK(start->next.taking.size() == 1);

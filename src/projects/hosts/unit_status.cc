@@ -221,8 +221,11 @@ ProjectStatus member_status(const Project& host, const std::string& name, Projec
     out.lag = verdict.lag();
     out.backlog = verdict.backlog();
     if (runs_on_primary(*part)) out.copying = verdict.copying();
-    if (part->state == PartFate::State::kLeft) out.data_on = view.name_of(part->host);
   }
+  // That includes data which it reads, and no project writes.
+  for (const PartFate& part : host.set->fates)
+    if (part.state == PartFate::State::kLeft && part.users().contains(name))
+      out.fate = to_string(part.state), out.data_on = view.name_of(part.host);
   return out;
 }
 
