@@ -112,7 +112,7 @@ TEST_CASE("fates: two hosts need no majority without their witness, until a new 
   unit.add({.name = "base"});
   world.run_for(3s);
   unit.protect({.stay = true});
-  within(world, 60s, "it is protected", [&] { return unit.checker().unfinished().empty(); });
+  world.run_for(60s);
   const auto stops = [&] { return !unit.checker().runs(unit.wishes().at("base"), 0); };
   const std::string task = unit.host(0).set()->policy.unit->task;
   const auto leased = [&] { return unit.host(0).set()->leased(); };

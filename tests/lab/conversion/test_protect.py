@@ -124,8 +124,7 @@ def two_hosts_need_one_command_without_a_witness(lab):
     book.check_and_write(standby, "three")
     assert book.state(standby)["protection"] != "protected"
 
-    home.power_on()
-    home.start_agent(timeout=60)
+    book.boot(home)
     book.wait_protected(standby)
     witness.cli("leave")
     wait_for(lambda: standby.cli("node", "rm", witness.name), 60, "the witness is removed", every=1)

@@ -170,7 +170,10 @@ def a_prune_or_an_uninstall_takes_nothing_from_a_project_that_was_left(lab):
     assert [stored(nas, "mail", path) for path in ("/rows/last", "/queue/last")] == ["only at home"] * 2
     assert "wiki_old" not in nas.docker("volume", "ls", "-q")
     home.compose("mail", "down -v")
-    assert nas.docker("volume", "ls", "-q") == ""
+    assert "mail_rows" not in nas.docker("volume", "ls", "-q")
+    # A container that kith has created mounts its anonymous volume by name, so `down -v` spares that.
+    nas.docker("volume", "prune", "-f")
+    assert not (remaining := nas.docker("volume", "ls", "-q")), remaining
 
 
 @case(**HOME, hosts=2)

@@ -38,9 +38,9 @@ def the_projects_follow_the_lan_to_the_standby_and_come_home_with_it(lab):
     home.up("wiki", {"app": site(8001)})
     home.up("mail", {"app": site(8002)})
     home.protect("--return-after 10s")
+    home.wait_protected(nas, "wiki")
     take_port(nuc, 8002)
     wait_fates(home, nas, mail="unfit")
-    home.wait_protected(nas, "wiki")
     before = starts(nas)
 
     cable(nuc, "down")
@@ -69,7 +69,7 @@ def the_projects_follow_the_lan_to_the_standby_and_come_home_with_it(lab):
 
     cable(nas, "up")
     wait_running(nas, "wiki", "mail")
-    home.wait_protected(nas, "wiki")
+    wait_fates(home, nas, wiki="protected")
     home.wait_page(8001, "the last write")
     wait_for(lambda: holders(hosts, ADDRESS) == [nas], 20, "only the home holds the address")
     assert nas.kith.get("/kith/v1/conflicts") == []
