@@ -52,6 +52,23 @@ HostUnit choices_of(HostUnit unit) {
   return unit;
 }
 
+/// A parent folder keeps its present entries, beside those that return. It does not become an item
+/// again, which would take in the other projects' items.
+UnitProject with_present_entries(UnitProject old, const UnitProject& now,
+                                 const Selection& replaced) {
+  old.parents.insert(now.parents.begin(), now.parents.end());
+  for (const auto& [name, writes] : old.parents) {
+    const StorageItem parent{StorageItem::Kind::kPath, name};
+    std::erase_if(old.items, [&](const StorageItem& item) {
+      return item == parent || (lies_in(item, parent) && !replaces(replaced, item.name));
+    });
+    for (const StorageItem& item : now.items)
+      if (lies_in(item, parent) && old.items.insert(item).second && now.read_only.contains(item))
+        old.read_only.insert(item);
+  }
+  return old;
+}
+
 class DefinitionFitter {
  public:
   DefinitionFitter(const RestoreRecord& record, const RestoreSource& source,
@@ -287,19 +304,12 @@ class DefinitionFitter {
     HostUnit unit = present ? *present : choices_of(then);
     const bool goes_on = keeps_running(old);
     const std::vector<StorageItem> before = unit.items();
-    const auto is_restored = [replaced = source_.selection()](const StorageItem& item) {
-      return replaces(replaced, item.name);
-    };
+    const Selection replaced = source_.selection();
+    const auto is_restored = [&](const StorageItem& item) { return replaces(replaced, item.name); };
     for (const auto& [name, project] : then.projects) {
       if (!source_.has_project(then, name)) continue;
-      unit.projects[name] = project;
-      // The host adds those that it has. Nor may a folder of that time take in the present items.
-      std::erase_if(unit.projects[name].items, [&, &its = project](const StorageItem& item) {
-        const auto lies_in_it = [&](const StorageItem& one) { return lies_in(one, item); };
-        return !covers(before, item) &&
-               ((!its.waits_for(item) && !is_restored(item)) ||
-                (unit.by_writers && std::ranges::any_of(before, lies_in_it)));
-      });
+      unit.projects[name] = with_present_entries(project, unit.projects[name], replaced);
+      // The host adds those that it has.
       std::erase_if(unit.projects[name].files, [&](const StorageItem& file) {
         return !covers(before, file) && !is_restored(file);
       });

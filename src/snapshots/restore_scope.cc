@@ -212,7 +212,7 @@ class RestoreScope {
     }
     for (const auto& [name, project] : mounted_)
       for (const StorageItem& item : project.items)
-        if (unit_.projects.contains(name) && replaces(replaced, item.name))
+        if (unit_.projects.contains(name) && disturbs(replaced, item.name, false))
           record_.stops.insert(name);
   }
 

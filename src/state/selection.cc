@@ -21,7 +21,7 @@ bool divides(const Selection& selection, const std::string& path) {
 }
 
 bool disturbs(const Selection& selection, const std::string& mount, bool writes) {
-  return replaces(selection, mount) ||
+  return (replaces(selection, mount) && (writes || !divides(selection, mount))) ||
          (writes && std::ranges::any_of(selection, [&](const auto& entry) {
             return entry.second && path_within(entry.first, mount);
           }));

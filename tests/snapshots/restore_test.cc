@@ -288,6 +288,7 @@ TEST_CASE_FIXTURE(NestedScene,
     CHECK(outcome("wiki") == "+/app/wiki +/stacks/wiki, stops manager wiki");
   }
   SUBCASE("it writes") {
+    now.projects["viewer"] = {.items = {folder("/stacks")}, .read_only = {folder("/stacks")}};
     run("skipped", "/stacks/x/db");
     CHECK(outcome("manager") ==
           "+/stacks -/stacks/backup -/stacks/shop -/stacks/vault -/stacks/wiki -/stacks/x/db, "
@@ -318,6 +319,11 @@ TEST_CASE_FIXTURE(NestedScene, "restore: what is only read returns only where it
     seen().items[folder("/media")].presence = Presence::kData;
     CHECK_FALSE(returns("films"));
     CHECK(lines.ends_with("= /media is not taken from this snapshot;"));
+  }
+  SUBCASE("its reader was removed, and cannot be created without that item") {
+    now.projects.erase("films");
+    CHECK_FALSE(returns("films"));
+    CHECK(restored().taking.contains(folder("/media")));
   }
   SUBCASE("the host has not answered") CHECK_FALSE(returns("films"));
   SUBCASE("it is missing") {
@@ -389,7 +395,10 @@ TEST_CASE_FIXTURE(NestedScene, "restore: an entry of a parent folder yields to a
 TEST_CASE_FIXTURE(NestedScene, "restore: it neither splits nor merges the items of the others") {
   now.by_writers = true;
   SUBCASE("the outer folder is an item now") then.projects["backup"].items.erase(folder("/app"));
-  SUBCASE("it was one then") now.projects["backup"].items.erase(folder("/app"));
+  SUBCASE("it was one then") {
+    now.projects["backup"].items = {folder("/stacks/backup"), folder("/app/notes")};
+    now.projects["backup"].parents = {{"/app", false}};
+  }
   REQUIRE(outcome("backup").starts_with("+/stacks/backup"));
   CHECK(restored().items() == now.items());
 }

@@ -316,7 +316,9 @@ Status check_undisturbed(const CopyHost& host, const Swap& swap) {
                                      ? swap.item.name + mount.name.substr(swap.place.size())
                                      : mount.name;
         // A mount of a folder above a piece is as one above an item.
-        return !disturbs(selection, path, mounts == &container.writes && swap.pieces.empty());
+        return !disturbs(
+            selection, path,
+            mounts == &container.writes && (swap.pieces.empty() || replaces(selection, path)));
       });
   return check_users(*running, swap.item, swap.place, Readers::kRefuse);
 }
