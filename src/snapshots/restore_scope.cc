@@ -16,22 +16,11 @@ std::string folder_above(const std::string& path) {
   return slash == std::string::npos ? "" : path.substr(0, slash);
 }
 
-/// Its folder and what it writes, without the entries of a parent folder, which may be anybody's.
-std::set<std::string> own_data(const UnitProject& project) {
-  std::set<std::string> out;
-  for (const StorageItem& item : project.items) {
-    const auto has_entry = [&](const auto& parent) {
-      return parent.second && path_within(item.name, parent.first);
-    };
-    if (project.waits_for(item) && std::ranges::none_of(project.parents, has_entry))
-      out.insert(item.name);
-    if (path_within(project.folder, item.name)) out.insert(project.folder);
-  }
-  return out;
-}
-
-bool owns(const ProjectsByName& projects, const std::string& name, const std::string& path) {
-  return projects.contains(name) && own_data(projects.at(name)).contains(path);
+/// It is an entry of a parent folder that the project writes to.
+bool is_shared_entry(const UnitProject& project, const StorageItem& item) {
+  return std::ranges::any_of(project.parents, [&](const auto& parent) {
+    return parent.second && path_within(item.name, parent.first);
+  });
 }
 
 /// The mounts that Docker shows, of the unit's projects and of all other Compose projects.
@@ -93,7 +82,7 @@ class RestoreScope {
       spare_all_but(choose());
     const Selection replaced = source_.without_spared(record_).selection();
     for (const auto& [name, project] : now_)
-      for (const std::string& path : own_data(project))
+      for (const std::string& path : own_data(now_, name))
         if (!is_restored(name) && !project.containers.empty() && !owns(then_, name, path))
           if (Status free = check_newer(name, path, replaced); !free) return free;
     find_stops(replaced);
@@ -108,6 +97,29 @@ class RestoreScope {
            (record_.member.empty() || record_.member == name || !record_.undoes.empty());
   }
 
+  /// Its folder, what it writes, and its writable mounts in there. An entry of a parent folder may
+  /// be anybody's.
+  [[nodiscard]] std::set<std::string> own_data(const ProjectsByName& projects,
+                                               const std::string& name) const {
+    std::set<std::string> out;
+    if (!projects.contains(name)) return out;
+    const UnitProject& project = projects.at(name);
+    const UnitProject mounts = mounted_.contains(name) ? mounted_.at(name) : UnitProject{};
+    for (const StorageItem& item : project.items) {
+      if (path_within(project.folder, item.name)) out.insert(project.folder);
+      if (!project.waits_for(item)) continue;
+      if (!is_shared_entry(project, item)) out.insert(item.name);
+      for (const StorageItem& mount : mounts.items)
+        if (lies_in(mount, item) && mounts.waits_for(mount)) out.insert(mount.name);
+    }
+    return out;
+  }
+
+  [[nodiscard]] bool owns(const ProjectsByName& projects, const std::string& name,
+                          const std::string& path) const {
+    return own_data(projects, name).contains(path);
+  }
+
   /// The host has nothing there, and no other project writes there. An entry goes by its parent.
   [[nodiscard]] bool is_vacant(const UnitProject& reader, const StorageItem& item) const {
     auto found = host_.items.find(item);
@@ -115,7 +127,7 @@ class RestoreScope {
       if (path_within(item.name, parent)) found = host_.items.find({item.kind, parent});
     const auto writes_there = [&](const auto& other) {
       return !is_restored(other.first) &&
-             std::ranges::any_of(own_data(other.second), [&](const std::string& path) {
+             std::ranges::any_of(own_data(now_, other.first), [&](const std::string& path) {
                return path_within(item.name, path);
              });
     };
@@ -132,7 +144,7 @@ class RestoreScope {
     std::erase_if(restored, [&](const auto& one) { return !is_restored(one.first); });
     for (const auto& [name, project] : restored) {
       out.emplace(old_unit_.definition(name).name, true);
-      for (const std::string& path : own_data(project)) out.emplace(path, true);
+      for (const std::string& path : own_data(then_, name)) out.emplace(path, true);
       for (const auto* items : {&project.items, &project.files})
         for (const StorageItem& item : *items)
           if (is_vacant(project, item)) out.emplace(item.name, true);
@@ -140,7 +152,7 @@ class RestoreScope {
     for (const auto* projects : {&then_, &now_})
       for (const auto& [name, project] : *projects) {
         if (is_restored(name)) continue;
-        for (const std::string& path : own_data(project)) out.emplace(path, false);
+        for (const std::string& path : own_data(*projects, name)) out.emplace(path, false);
         out.emplace(project.folder, false);
       }
     for (const auto& [name, project] : restored)
@@ -163,13 +175,18 @@ class RestoreScope {
             replaced != replaces(chosen, folder_above(path)))
           record_.spared.insert(replaced ? kNotSpared + path : path);
     }
+    // So that the plan names the newer entries.
+    for (const auto& [name, project] : now_)
+      for (const StorageItem& item : project.items)
+        if (is_restored(name) && is_shared_entry(project, item) && !replaces(chosen, item.name))
+          record_.spared.insert(item.name);
   }
 
   /// An undo replaces what its restore has, but for the data of projects that have come since.
   void spare_newer_projects() {
     const Selection replaced = source_.without_spared(record_).selection();
     for (const auto& [name, project] : unit_.projects)
-      for (const std::string& path : own_data(now_.at(name)))
+      for (const std::string& path : own_data(now_, name))
         if (!is_restored(name) && !owns(then_, name, path) && !replaced.contains(path) &&
             replaces(replaced, path))
           record_.spared.insert(path);

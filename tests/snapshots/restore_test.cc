@@ -299,6 +299,14 @@ TEST_CASE_FIXTURE(NestedScene,
   }
 }
 
+TEST_CASE_FIXTURE(NestedScene,
+                  "restore: a mount in its folder returns, whoever else writes to it") {
+  add(then, "sync", "/stacks/wiki/data");
+  now = then;
+  run("wiki", "/stacks/wiki/data");
+  CHECK(outcome("wiki") == "+/app/wiki +/stacks/wiki, stops manager sync wiki");
+}
+
 TEST_CASE_FIXTURE(NestedScene, "restore: an undo spares a project that has come since") {
   REQUIRE(outcome("manager").find("shop") == std::string::npos);
   add(now, "shop", "/app/shop");
@@ -384,6 +392,11 @@ TEST_CASE_FIXTURE(NestedScene, "restore: an entry of a parent folder yields to a
     then.projects["manager"].items.insert(folder("/stacks/shop"));
     add(now, "shop", "/app/shop");
     CHECK(outcome("manager") == "+/stacks/manager +/stacks/notes, stops manager");
+  }
+  SUBCASE("a newer entry stays, and the plan says so") {
+    now.projects["manager"].items.insert(folder("/stacks/new"));
+    CHECK(outcome("manager") == "+/stacks/manager +/stacks/notes, stops manager");
+    CHECK(lines.ends_with("= /stacks/new is not taken from this snapshot;"));
   }
   SUBCASE("that project was removed") {
     now.projects.erase("wiki");

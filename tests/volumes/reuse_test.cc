@@ -279,6 +279,19 @@ TEST_CASE_FIXTURE(Library,
             .error.message.starts_with("the restore cannot be undone, because another project"));
 }
 
+TEST_CASE_FIXTURE(Library, "replacement: a database file is not put beside a newer journal") {
+  const StorageItem database{item.kind, live + "/rows"};
+  job = {.name = "first",
+         .trees = {{.item = database, .file = true}},
+         .items = {database, {item.kind, live + "/rows-wal"}}};
+  put_file(stage({}).trees[0].path + "/file", "restored");
+  put_file(live + "/rows-wal", "commits");
+  CHECK(ask(DataJob::Kind::kReplace).error.message.starts_with(live + "/rows-wal belongs to"));
+  fs::remove(live + "/rows-wal");
+  (void)replace();
+  CHECK(text("rows") == "restored");
+}
+
 TEST_CASE_FIXTURE(Library, "replacement: a kept file does not change with another name in use") {
   std::string kept_name = "twin";
   std::string used = live + "/same";

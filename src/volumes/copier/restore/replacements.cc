@@ -351,6 +351,20 @@ Status check_swappable(const CopyHost& host, const DataJob& job, Swap& swap) {
   return {};
 }
 
+/// SQLite would apply a present journal that is an item of its own to a restored database file.
+Status check_journals(const Replacement& one) {
+  for (const Swap& swap : one.swaps)
+    for (const char* suffix : {"-wal", "-journal"}) {
+      const StorageItem journal{swap.item.kind, swap.item.name + suffix};
+      if (struct stat info{}; swap.file && std::ranges::count(one.items, journal) != 0 &&
+                              std::ranges::count(one.swaps, journal, &Swap::item) == 0 &&
+                              stat(journal.name.c_str(), &info) == 0 && info.st_size != 0)
+        return fail(ErrorCode::kInvalid, journal.name + " belongs to the present database. Stop " +
+                                             "its project and move both away, or add --into");
+    }
+  return {};
+}
+
 /// Chooses `swap.aside`. Only a marker and an empty folder are not kept.
 Status prepare_swap(CopyHost& host, Swap& swap, std::vector<KeptCopy>& kept) {
   const StorageItem& item = swap.item;
@@ -420,6 +434,7 @@ Status swap_all(CopyHost& host, const DataJob& job, Replacement one) {
   if (Status finished = finish_journals(host, one.items); !finished) return finished;
   for (Swap& swap : one.swaps)
     if (Status possible = check_swappable(host, job, swap); !possible) return possible;
+  if (Status whole = check_journals(one); !whole) return whole;
   const RestoreNotes notes = notes_of(host, one.id);
   if (Status linked = link_stages(notes, one, notes_of(host, one.undoes)); !linked) return linked;
   for (const Swap& swap : one.swaps) {
