@@ -68,7 +68,8 @@ def a_project_is_restored_by_its_name_while_the_others_run(lab):
     # What a project only reads stays, unless it is missing or named.
     home.write("library/second", "later")
     home.compose("films", "down && cd .. && rm -r films")
-    wait_for(lambda: "films" not in home.projects(nas), 60, "the reader has left")
+    home.protect("--skip films")
+    wait_for(lambda: "films" not in home.run(nas, "kith volume ls").split(), 60, "the reader has left")
     home.run(nas, "kith snapshot restore films --yes")
     home.wait_page(8004, "films ok")
     assert nas.docker("exec", "films-app-1", "ls", "/library").split() == ["first", "second"] and not restarted(), restarted()
