@@ -19,10 +19,6 @@ Json to_json(const ProtectedHost& host) {
   return json_fields::write(host);
 }
 
-Json to_json(const ProtectedProject& project) {
-  return json_fields::write(project);
-}
-
 std::vector<ProtectedHost> protected_hosts_from(const Json& answer) {
   std::vector<ProtectedHost> out;
   json_fields::read(answer, out);

@@ -99,7 +99,6 @@ struct ProtectedHost {
 };
 
 [[nodiscard]] Json to_json(const ProtectedHost& host);
-[[nodiscard]] Json to_json(const ProtectedProject& project);
 [[nodiscard]] std::vector<ProtectedHost> protected_hosts_from(const Json& answer);
 
 }  // namespace kith
