@@ -18,10 +18,7 @@ bool ReplayWindow::accept(uint64_t sequence) {
 
 ReplayVerdict ReplayGuard::accept(uint64_t sender, uint64_t boot, uint64_t sequence) {
   const auto it = senders_.find(sender);
-  if (it == senders_.end()) {
-    ++counters_.unknown_boot;
-    return ReplayVerdict::kUnknownBoot;
-  }
+  if (it == senders_.end()) return ReplayVerdict::kUnknownBoot;
   Sender& known = it->second;
   if (boot != known.boot) {
     const auto& past = known.past_boots;
@@ -29,14 +26,12 @@ ReplayVerdict ReplayGuard::accept(uint64_t sender, uint64_t boot, uint64_t seque
       ++counters_.replayed;
       return ReplayVerdict::kReplay;
     }
-    ++counters_.unknown_boot;
     return ReplayVerdict::kUnknownBoot;
   }
   if (!known.window.accept(sequence)) {
     ++counters_.replayed;
     return ReplayVerdict::kReplay;
   }
-  ++counters_.fresh;
   return ReplayVerdict::kFresh;
 }
 

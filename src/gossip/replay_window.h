@@ -31,9 +31,7 @@ enum class ReplayVerdict : uint8_t {
 };
 
 struct ReplayCounters {
-  uint64_t fresh = 0;
   uint64_t replayed = 0;
-  uint64_t unknown_boot = 0;
   uint64_t refused = 0;  ///< senders not learned because the table is full
 };
 

@@ -91,14 +91,6 @@ void Swim::announce(Instant, SwimEffects& out) {
   out.news.push_back({me.alive, true, {}});
 }
 
-void Swim::update_self(std::string name, Endpoint address, Instant now, SwimEffects& out) {
-  Member& me = *table_.find(table_.self());
-  table_.rename(me, name);
-  table_.move(me, address);
-  raise_self(me.incarnation, now, out);
-  check_name(me, now, out);
-}
-
 void Swim::leave(Instant now, SwimEffects& out) {
   if (leaving_) return;
   leaving_ = true;

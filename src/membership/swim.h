@@ -99,8 +99,6 @@ class Swim {
   /// it held against others this node holds by itself from here on: they may not listen to the
   /// word of one that they removed too, and would never refute it.
   bool forget(const NodeId& id);
-  /// Changes the own name or address, and announces it.
-  void update_self(std::string name, Endpoint address, Instant now, SwimEffects& out);
 
   // --- Questions -------------------------------------------------------------------------------
   [[nodiscard]] const Member& self() const { return *table_.find(table_.self()); }

@@ -357,7 +357,6 @@ bool DocStore::add_conflict(Conflict conflict, DocEffects& out) {
     out.news.push_back({lost_key(id), id, encode(conflict.lost)});
   std::erase(out.batch.settled, id);
   out.batch.conflicts.push_back(conflict);
-  out.conflicts_changed = true;
   conflicts_.emplace(id, std::move(conflict));
   return true;
 }
@@ -366,7 +365,6 @@ void DocStore::settle(uint64_t id, DocEffects& out) {
   if (conflicts_.erase(id) == 0) return;
   std::erase_if(out.batch.conflicts, [&](const Conflict& kept) { return kept.id() == id; });
   out.batch.settled.push_back(id);
-  out.conflicts_changed = true;
 }
 
 /// What is current now, or has the current value, or was known to who made it, is no loser.

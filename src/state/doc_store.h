@@ -86,7 +86,6 @@ struct DocNews {
 /// gossip `news`; look again at what hangs on `changed`.
 struct DocEffects {
   std::vector<std::string> changed;
-  bool conflicts_changed = false;
   StoreBatch batch;
   std::vector<DocNews> news;
 };

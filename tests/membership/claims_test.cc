@@ -445,12 +445,6 @@ TEST_CASE("swim: a new name or address is told, as an event and as news") {
   CHECK(one.said(MemberEventKind::kRenamed));
   CHECK(one.said(MemberEventKind::kMoved));
   CHECK(one.out.news.at(0).from == node_id(2));
-  one.out = {};
-  const Incarnation before = one.swim.self().incarnation;
-  one.swim.update_self("me", {"10.9.9.9", 1}, one.now, one.out);
-  CHECK(one.swim.self_rumor().name == "me");
-  CHECK(one.swim.self_rumor().incarnation == before + 1);
-  CHECK(one.out.news.size() == 1);
 }
 
 TEST_CASE("swim: a death in a peer's roster is passed to who lives, not believed") {

@@ -81,7 +81,6 @@ void Links::accepted(uint64_t stream, Now now, std::vector<StreamCommand>& out) 
   const auto leaves = full ? eldest_stranger() : std::nullopt;
   if (leaves) lose(*leaves, Error{ErrorCode::kUnavailable, "made room"}, now, out);
   if (full && !leaves) {
-    ++counters_.refused_full;
     out.emplace_back(std::in_place_type<StreamClose>, StreamClose{stream});
     return;
   }

@@ -72,7 +72,6 @@ class Links {
   struct Counters {
     uint64_t hello_refused = 0;  ///< strangers: another key, or no kith at all
     uint64_t failed = 0;
-    uint64_t refused_full = 0;
   };
 
   /// `keys`: those accepted, as they are when a stream comes.

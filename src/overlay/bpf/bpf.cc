@@ -201,15 +201,6 @@ int BpfObject::erase(ByteView key) const {
   return bpf(BPF_MAP_DELETE_ELEM, attributes) == 0 ? 0 : errno;
 }
 
-bool BpfObject::has(ByteView key, size_t value_size) const {
-  Bytes value(value_size);
-  bpf_attr attributes{};
-  attributes.map_fd = static_cast<uint32_t>(fd_);
-  attributes.key = address(key.data());
-  attributes.value = address(value.data());
-  return bpf(BPF_MAP_LOOKUP_ELEM, attributes) == 0;
-}
-
 Status BpfObject::read(size_t key_size, size_t value_size, Bytes& keys, Bytes& values) const {
   uint64_t place = 0;
   bool more = false;

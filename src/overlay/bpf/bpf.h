@@ -65,7 +65,6 @@ class BpfObject {
   // Of a map, likewise.
   [[nodiscard]] int set(ByteView key, ByteView value) const;
   int erase(ByteView key) const;
-  [[nodiscard]] bool has(ByteView key, size_t value_size) const;
   /// Of one with BPF_MAP_TYPE_HASH, all at once: keys, and values in the same order.
   [[nodiscard]] Status read(size_t key_size, size_t value_size, Bytes& keys, Bytes& values) const;
 
