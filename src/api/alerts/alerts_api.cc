@@ -6,6 +6,7 @@
 #include "alerts/delivery/alert_delivery.h"
 #include "alerts/delivery/alert_state.h"
 #include "api/error.h"
+#include "api/exchange.h"
 #include "api/health/faults.h"
 #include "base/json.h"
 #include "state/action_record.h"
@@ -17,7 +18,7 @@ constexpr size_t kMaxReceiverSetting = 8 * alerts::kMaxAddressBytes;
 
 void answer_alerts(const ExchangePtr& exchange, const Status& outcome) {
   if (outcome) return exchange->send_json(200, "{}");
-  exchange->send_error(to_api_error(outcome.error()).status, outcome.error().message);
+  refuse_with(exchange, outcome.error());
 }
 
 Status no_such_receiver(const std::string& name) {

@@ -2,6 +2,7 @@
 
 #include <utility>
 
+#include "api/exchange.h"
 #include "api/filters.h"
 #include "api/lookup.h"
 #include "api/registry_auth.h"
@@ -66,15 +67,14 @@ Json resolution_json(const ResolvedImage& image) {
 
 void answer_resolve(const ExchangePtr& exchange, Cluster& cluster, ImageResolver& resolver) {
   auto query = image_query_of(exchange->request(), cluster);
-  if (!query) return exchange->send_error(query.error().status, query.error().message);
-  resolver.resolve(std::move(*query), [exchange, may_pin = resolver.may_pin()](
-                                          const Result<ResolvedImage>& resolved) {
-    if (!resolved)
-      return exchange->send_error(to_api_error(resolved.error()).status, resolved.error().message);
-    Json answer = resolution_json(*resolved);
-    if (!may_pin) answer.update({{"pin", nullptr}, {"moved", false}});
-    exchange->send_json(200, dump(answer));
-  });
+  if (!query) return refuse_with(exchange, query.error());
+  resolver.resolve(std::move(*query),
+                   [exchange, may_pin = resolver.may_pin()](const Result<ResolvedImage>& resolved) {
+                     if (!resolved) return refuse_with(exchange, resolved.error());
+                     Json answer = resolution_json(*resolved);
+                     if (!may_pin) answer.update({{"pin", nullptr}, {"moved", false}});
+                     exchange->send_json(200, dump(answer));
+                   });
 }
 
 }  // namespace kith

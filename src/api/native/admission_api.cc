@@ -1,17 +1,13 @@
 #include "api/native/admission_api.h"
 
 #include "api/error.h"
+#include "api/exchange.h"
 #include "base/json.h"
 
 namespace kith {
 namespace {
 
 constexpr size_t kMaxInvitationRequest = size_t{32} * 1024;
-
-void refuse_admission(const ExchangePtr& exchange, const Error& error) {
-  const ApiError refusal = to_api_error(error);
-  exchange->send_error(refusal.status, refusal.message);
-}
 
 }  // namespace
 
@@ -38,21 +34,21 @@ void AdmissionApi::ban(const ExchangePtr& exchange, const std::string& id) {
   for (const RemovedNode& removed : admission_->removed_nodes())
     if (removed.node.docker_id() == id)
       return cluster_.remove_node(removed.node, true, [exchange](const Status& banned) {
-        banned ? exchange->send_json(200, "{}") : refuse_admission(exchange, banned.error());
+        banned ? exchange->send_json(200, "{}") : refuse_with(exchange, banned.error());
       });
   exchange->send_error(404, "removed node " + id + " not found");
 }
 
 void AdmissionApi::invite(const ExchangePtr& exchange, std::string_view body) {
   const auto request = parse_json(body);
-  if (!request) return refuse_admission(exchange, request.error());
+  if (!request) return refuse_with(exchange, request.error());
   const Json* seconds = member(*request, "seconds");
   if (seconds == nullptr || !seconds->is_number_unsigned() || seconds->get<uint64_t>() > UINT32_MAX)
     return exchange->send_error(400, "seconds must be a number, such as 3600");
   const Status invited =
       admission_->invite(text_of(member(*request, "token")), text_of(member(*request, "text")),
                          std::chrono::seconds(seconds->get<int64_t>()));
-  if (!invited) return refuse_admission(exchange, invited.error());
+  if (!invited) return refuse_with(exchange, invited.error());
   exchange->send_json(200, dump({{"issuer", cluster_.self().hex()}}));
 }
 

@@ -4,6 +4,7 @@
 #include <istream>
 
 #include "api/error.h"
+#include "api/exchange.h"
 #include "base/json.h"
 #include "io/worker.h"
 
@@ -12,10 +13,6 @@ namespace {
 
 /// Not zero: before version 1.45, libuv runs such a timer again without reading any socket.
 constexpr Duration kPause = std::chrono::milliseconds(1);
-
-void send_failure(const ExchangePtr& exchange, const Error& error) {
-  exchange->send_error(to_api_error(error).status, error.message);
-}
 
 }  // namespace
 
@@ -147,9 +144,9 @@ void BackupApi::decode(const ExchangePtr& exchange, std::shared_ptr<Upload> uplo
       [this, choice](Result<Backup> contents) {
         const ExchangePtr client = std::move(decoding_.front());
         decoding_.pop_front();
-        if (!contents) return send_failure(client, contents.error());
+        if (!contents) return refuse_with(client, contents.error());
         cluster_.restore(std::move(*contents), choice, [client](const Result<std::string>& steps) {
-          if (!steps) return send_failure(client, steps.error());
+          if (!steps) return refuse_with(client, steps.error());
           client->send(200, {{"Content-Type", "text/plain; charset=utf-8"}}, *steps);
         });
       });

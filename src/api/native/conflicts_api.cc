@@ -5,6 +5,7 @@
 #include <vector>
 
 #include "api/error.h"
+#include "api/exchange.h"
 #include "api/native/native_json.h"
 #include "base/advice.h"
 #include "base/hash.h"
@@ -116,15 +117,14 @@ void restore_conflict(const ExchangePtr& exchange, Cluster& cluster, const std::
     return exchange->send_error(409, why);
   Backup version;
   version.entries.push_back({conflict->key, {}, conflict->lost_body});
-  cluster.restore(
-      std::move(version), {false, true, false}, [exchange](const Result<std::string>& steps) {
-        if (!steps)
-          return exchange->send_error(to_api_error(steps.error()).status, steps.error().message);
-        // A restore reports what it skips with two leading spaces.
-        if (steps->starts_with("  "))
-          return exchange->send_error(409, steps->substr(2, steps->size() - 3));
-        exchange->send_json(200, dump(Json{{"result", *steps}}));
-      });
+  cluster.restore(std::move(version), {false, true, false},
+                  [exchange](const Result<std::string>& steps) {
+                    if (!steps) return refuse_with(exchange, steps.error());
+                    // A restore reports what it skips with two leading spaces.
+                    if (steps->starts_with("  "))
+                      return exchange->send_error(409, steps->substr(2, steps->size() - 3));
+                    exchange->send_json(200, dump(Json{{"result", *steps}}));
+                  });
 }
 
 void dismiss_conflict(const ExchangePtr& exchange, Cluster& cluster, const std::string& id) {

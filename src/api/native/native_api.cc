@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <charconv>
 
+#include "api/exchange.h"
 #include "api/filters.h"
 #include "api/health/faults.h"
 #include "api/health/health_json.h"
@@ -30,15 +31,6 @@ namespace {
 
 constexpr std::string_view kPrefix = "/kith/v1/";
 constexpr size_t kMaxChecked = 16 << 20;  // a stack, with templates of secrets and configs
-
-std::string query_of(const ExchangePtr& exchange, std::string_view key) {
-  const std::string* value = exchange->request().query_value(key);
-  return value == nullptr ? std::string() : *value;
-}
-
-void refuse_with(const ExchangePtr& exchange, const ApiError& error) {
-  exchange->send_error(error.status, error.message);
-}
 
 Cluster::Created key_reply(const ExchangePtr& exchange) {
   return [exchange](const Result<std::string>& id) {
@@ -247,7 +239,7 @@ void NativeApi::protect_host(const Call& call) {
   call.exchange->collect(StorageApi::kMaxBody, [this, exchange = call.exchange](const Bytes& body) {
     cluster_.protect_host(std::string(as_text(body)), [exchange](const Result<std::string>& plan) {
       if (plan) return exchange->send_json(200, *plan);
-      exchange->send_error(to_api_error(plan.error()).status, plan.error().message);
+      refuse_with(exchange, plan.error());
     });
   });
 }
@@ -256,7 +248,7 @@ void NativeApi::rehearse(const Call& call) {
   call.exchange->collect(StorageApi::kMaxBody, [this, exchange = call.exchange](const Bytes& body) {
     cluster_.rehearse(std::string(as_text(body)), [exchange](const Result<std::string>& verdicts) {
       if (verdicts) return exchange->send_json(200, *verdicts);
-      exchange->send_error(to_api_error(verdicts.error()).status, verdicts.error().message);
+      refuse_with(exchange, verdicts.error());
     });
   });
 }

@@ -1,5 +1,6 @@
 #include "api/projects/files_api.h"
 
+#include "api/exchange.h"
 #include "api/lookup.h"
 #include "base/json.h"
 #include "cluster/cluster_copies.h"
@@ -8,14 +9,10 @@
 namespace kith {
 namespace {
 
-void refuse_files(const ExchangePtr& exchange, const Error& error) {
-  exchange->send_error(to_api_error(error).status, error.message);
-}
-
 void with_bundle(const ExchangePtr& exchange, std::function<void(FileBundle)> then) {
   exchange->collect(kMaxDataBytes, [exchange, then = std::move(then)](const Bytes& body) {
     auto bundle = bundle_from_json(as_text(body));
-    bundle ? then(std::move(*bundle)) : refuse_files(exchange, bundle.error());
+    bundle ? then(std::move(*bundle)) : refuse_with(exchange, bundle.error());
   });
 }
 
@@ -39,7 +36,7 @@ void show_files(const ExchangePtr& exchange, Cluster& cluster) {
   if (name == nullptr) return exchange->send_error(400, "name: say which project");
   const ClusterCopies& copies = cluster.storage()->copies();
   const auto bundle = copies.project_files(*name);
-  if (!bundle) return refuse_files(exchange, bundle.error());
+  if (!bundle) return refuse_with(exchange, bundle.error());
   Json hosts = Json::array();
   for (const NodeEntry& node : cluster.nodes())
     if (const auto state = files_on(node, copies, *bundle);
@@ -58,7 +55,7 @@ void publish_files(const ExchangePtr& exchange, Cluster& cluster) {
     const std::string* force = exchange->request().query_value("force");
     cluster.storage()->copies().publish_files(
         std::move(bundle), force != nullptr && *force == "1", [exchange](const Status& done) {
-          done ? exchange->send_json(200, "{}") : refuse_files(exchange, done.error());
+          done ? exchange->send_json(200, "{}") : refuse_with(exchange, done.error());
         });
   });
 }
@@ -67,7 +64,7 @@ void compare_files(const ExchangePtr& exchange, Cluster& cluster, const Forward&
   if (const std::string* name = exchange->request().query_value("node")) {
     const auto nodes = cluster.nodes();
     const auto node = find_node(nodes, *name);
-    if (!node) return exchange->send_error(node.error().status, node.error().message);
+    if (!node) return refuse_with(exchange, node.error());
     if (!(*node)->self) return forward(exchange, (*node)->view.id);
   }
   if (cluster.engine_socket().empty())
@@ -75,7 +72,7 @@ void compare_files(const ExchangePtr& exchange, Cluster& cluster, const Forward&
   with_bundle(exchange, [exchange, &cluster](FileBundle bundle) {
     cluster.storage()->copies().check_files(
         std::move(bundle), [exchange](const Result<FileCheck>& check) {
-          check ? exchange->send_json(200, to_json(*check)) : refuse_files(exchange, check.error());
+          check ? exchange->send_json(200, to_json(*check)) : refuse_with(exchange, check.error());
         });
   });
 }

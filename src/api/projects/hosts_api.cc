@@ -5,6 +5,7 @@
 #include <ctime>
 #include <set>
 
+#include "api/exchange.h"
 #include "api/filters.h"
 #include "api/lookup.h"
 #include "base/json.h"
@@ -150,7 +151,7 @@ void HostsApi::logs(const ExchangePtr& exchange) {
     return exchange->send_error(400, "logs: name a container and its node");
   const auto nodes = cluster_.nodes();
   const auto node = find_node(nodes, *name);
-  if (!node) return exchange->send_error(node.error().status, node.error().message);
+  if (!node) return refuse_with(exchange, node.error());
   // Docker skips the two parameters that it does not know.
   const std::string& target = exchange->request().target;
   ForwardOptions options;

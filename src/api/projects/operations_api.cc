@@ -5,6 +5,7 @@
 #include <utility>
 
 #include "api/error.h"
+#include "api/exchange.h"
 #include "api/lookup.h"
 #include "base/json.h"
 #include "cluster/cluster_view.h"
@@ -17,18 +18,6 @@
 #include "projects/protection_checks.h"
 
 namespace kith {
-namespace {
-
-std::string operation_parameter(const ExchangePtr& exchange, std::string_view key) {
-  const std::string* value = exchange->request().query_value(key);
-  return value == nullptr ? "" : *value;
-}
-
-void refuse_operation(const ExchangePtr& exchange, const Error& error) {
-  exchange->send_error(to_api_error(error).status, error.message);
-}
-
-}  // namespace
 
 struct OperationsApi::PortTrial {
   Operation drill;
@@ -36,7 +25,7 @@ struct OperationsApi::PortTrial {
 };
 
 void OperationsApi::list(const ExchangePtr& exchange) const {
-  const std::string project = operation_parameter(exchange, "project");
+  const std::string project = query_of(exchange, "project");
   const ClusterView view = cluster_view(cluster_);
   std::map<std::string, std::string> progress = cluster_.status().operations;
   JsonList out;
@@ -55,7 +44,7 @@ void OperationsApi::begin(const ExchangePtr& exchange) {
                       std::istringstream lines{std::string(as_text(body))};
                       for (std::string line; std::getline(lines, line);) {
                         auto one = operation_from_json(line);
-                        if (!one) return refuse_operation(exchange, one.error());
+                        if (!one) return refuse_with(exchange, one.error());
                         if (one->kind == Operation::Kind::kDrill)
                           return exchange->send_error(
                               400, "a drill begins with POST /kith/v1/projects/drill");
@@ -79,7 +68,7 @@ void OperationsApi::check_and_begin(const ExchangePtr& exchange,
     const ClusterView view = cluster_view(cluster_);
     for (const Operation& one : all)
       if (const Status follow = check_devices_follow(one, view); !follow)
-        return refuse_operation(exchange, follow.error());
+        return refuse_with(exchange, follow.error());
     begin_all(exchange, all);
   };
   refresh_evidence(cluster_, guard_(asked), {});
@@ -89,11 +78,11 @@ void OperationsApi::begin_all(const ExchangePtr& exchange, std::vector<Operation
   const Operations present = operations_of(cluster_);
   for (const Operation& one : operations)
     if (const Status free = present.check(activity_of(one.kind), one.project, one.within); !free)
-      return refuse_operation(exchange, free.error());
-  if (operation_parameter(exchange, "dry_run") == "1") return exchange->send_json(200, "[]\n");
+      return refuse_with(exchange, free.error());
+  if (query_of(exchange, "dry_run") == "1") return exchange->send_json(200, "[]\n");
   const bool attaches = operations.front().by_command();
   const auto begun = [this, exchange, attaches](const Result<std::string>& ids) {
-    if (!ids) return refuse_operation(exchange, ids.error());
+    if (!ids) return refuse_with(exchange, ids.error());
     Json list = Json::array();
     std::istringstream words(*ids);
     for (std::string id; words >> id;) list.push_back(id);
@@ -122,7 +111,7 @@ void OperationsApi::signal(const ExchangePtr& exchange, const std::string& id,
 }
 
 void OperationsApi::cancel(const ExchangePtr& exchange) {
-  const std::string project = operation_parameter(exchange, "project");
+  const std::string project = query_of(exchange, "project");
   const Operations present = operations_of(cluster_);
   const Operation* one = present.latest(project);
   if (one == nullptr || !present.live(*one))
@@ -131,24 +120,24 @@ void OperationsApi::cancel(const ExchangePtr& exchange) {
         [exchange, name = one == nullptr ? project : one->subject().text()](const Status& done) {
           if (!done && done.error().code == ErrorCode::kNotFound)
             return exchange->send_error(404, name + " has no operation to cancel");
-          done ? exchange->send_json(200, "{}") : refuse_operation(exchange, done.error());
+          done ? exchange->send_json(200, "{}") : refuse_with(exchange, done.error());
         });
   if (one->attached() && one->kind != Operation::Kind::kDeploy)
-    return refuse_operation(exchange, present.check(Activity::kEject, project).error());
+    return refuse_with(exchange, present.check(Activity::kEject, project).error());
   if (one->owner != cluster_.self()) return forward_(exchange, one->owner);
   cluster_.signal_operation(one->id, OperationSignal::kCancel);
   exchange->send_json(200, dump({{"id", one->id}}));
 }
 
 void OperationsApi::drill(const ExchangePtr& exchange) {
-  if (operation_parameter(exchange, "name").empty())
+  if (query_of(exchange, "name").empty())
     return exchange->send_error(400, "name: say which project to drill");
   refresh_evidence(cluster_, guard_([this, exchange] { try_drill(exchange); }), {});
 }
 
 void OperationsApi::try_drill(const ExchangePtr& exchange) {
   const ClusterView view = cluster_view(cluster_);
-  const Project project = project_named(view, operation_parameter(exchange, "name"));
+  const Project project = project_named(view, query_of(exchange, "name"));
   if (const auto& last = project.last_drill; last && drill_runs(*last, view))
     return last->home == view.self ? exchange->send_json(200, dump(drill_json(*last, view)))
                                    : forward_(exchange, last->home);
@@ -158,7 +147,7 @@ void OperationsApi::try_drill(const ExchangePtr& exchange) {
   if (trials_.contains(project.name))
     return exchange->send_error(409, "another drill is about to begin. Try again in a moment");
   auto planned = plan_drill(project, view);
-  if (!planned) return refuse_operation(exchange, planned.error());
+  if (!planned) return refuse_with(exchange, planned.error());
   if (planned->drill.ports.empty()) return begin_drill(exchange, std::move(*planned));
   PortTrial& trial = *(trials_[project.name] = std::make_shared<PortTrial>(PortTrial{*planned}));
   for (size_t i = 0; i < trial.drill.drill.ports.size(); ++i) {
@@ -183,26 +172,26 @@ void OperationsApi::try_drill(const ExchangePtr& exchange) {
 
 void OperationsApi::begin_drill(const ExchangePtr& exchange, Operation drill) {
   if (const Status open = check_drill_ports(drill, cluster_view(cluster_)); !open)
-    return refuse_operation(exchange, open.error());
+    return refuse_with(exchange, open.error());
   cluster_.begin_operations({std::move(drill)},
                             guard_([this, exchange](const Result<std::string>& id) {
-                              id ? last_drill(exchange) : refuse_operation(exchange, id.error());
+                              id ? last_drill(exchange) : refuse_with(exchange, id.error());
                             }));
 }
 
 void OperationsApi::last_drill(const ExchangePtr& exchange) const {
   const ClusterView view = cluster_view(cluster_);
-  const auto last = project_named(view, operation_parameter(exchange, "name")).last_drill;
+  const auto last = project_named(view, query_of(exchange, "name")).last_drill;
   exchange->send_json(200, dump(last ? drill_json(*last, view) : Json()));
 }
 
 void OperationsApi::places(const ExchangePtr& exchange) const {
   if (cluster_.storage() == nullptr) return exchange->send_error(404, "page not found");
   const ClusterView view = cluster_view(cluster_);
-  const std::string name = operation_parameter(exchange, "to");
+  const std::string name = query_of(exchange, "to");
   const auto to = find_node(view.nodes, name.empty() ? view.self.docker_id() : name);
-  if (!to) return exchange->send_error(to.error().status, to.error().message);
-  const Project project = project_named(view, operation_parameter(exchange, "name"));
+  if (!to) return refuse_with(exchange, to.error());
+  const Project project = project_named(view, query_of(exchange, "name"));
   exchange->send_json(200, dump(places_json(project, view, (*to)->view)));
 }
 

@@ -1,6 +1,7 @@
 #include "api/restores/restore_api.h"
 
 #include "api/error.h"
+#include "api/exchange.h"
 #include "api/registry_auth.h"
 #include "base/json.h"
 #include "cluster/cluster_view.h"
@@ -16,21 +17,16 @@ void answer_step(const ExchangePtr& exchange, const Result<Json>& result) {
   const Error& error = result.error();
   if (error.code == ErrorCode::kUnavailable)
     return exchange->send_json(200, dump({{"wait", error.message}}));
-  exchange->send_error(to_api_error(error).status, error.message);
-}
-
-std::string step_parameter(const ExchangePtr& exchange, std::string_view key) {
-  const std::string* value = exchange->request().query_value(key);
-  return value == nullptr ? "" : *value;
+  refuse_with(exchange, error);
 }
 
 RestoreSteps::Options step_options(const ExchangePtr& exchange) {
-  return {step_parameter(exchange, "folder"),
-          step_parameter(exchange, "path"),
-          step_parameter(exchange, "cwd"),
-          step_parameter(exchange, "image"),
+  return {query_of(exchange, "folder"),
+          query_of(exchange, "path"),
+          query_of(exchange, "cwd"),
+          query_of(exchange, "image"),
           registry_auth_in(exchange->request().headers.get("X-Registry-Auth")).value_or(""),
-          std::strtoll(step_parameter(exchange, "budget").c_str(), nullptr, 10)};
+          std::strtoll(query_of(exchange, "budget").c_str(), nullptr, 10)};
 }
 
 }  // namespace
@@ -87,11 +83,10 @@ void RestoreApi::list_files(const ExchangePtr& exchange) {
     if (last) exchange->end(), forget(true);
     return reads;
   };
-  const auto record = restore_record_from_json(step_parameter(exchange, "record"));
+  const auto record = restore_record_from_json(query_of(exchange, "record"));
   const auto lines =
       record ? steps_->list_files(*record, step_options(exchange), write) : fail(record.error());
-  if (!lines)
-    return exchange->send_error(to_api_error(lines.error()).status, lines.error().message);
+  if (!lines) return refuse_with(exchange, lines.error());
   (*listings_)[exchange.get()] = *lines;
   exchange->on_abort(forget);
   exchange->on_drain([weak = std::weak_ptr(*lines)] {

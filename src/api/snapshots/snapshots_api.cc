@@ -1,6 +1,7 @@
 #include "api/snapshots/snapshots_api.h"
 
 #include "api/error.h"
+#include "api/exchange.h"
 #include "api/snapshots/work_space_survey.h"
 #include "base/json.h"
 #include "base/time_text.h"
@@ -39,15 +40,6 @@ class SnapshotsApi::Impl {
  private:
   static constexpr size_t kMaxRequests = 32;  ///< that wait for restic
 
-  static std::string parameter(const ExchangePtr& exchange, std::string_view key) {
-    const std::string* value = exchange->request().query_value(key);
-    return value == nullptr ? "" : *value;
-  }
-
-  static void refuse(const ExchangePtr& exchange, const Error& error) {
-    exchange->send_error(to_api_error(error).status, error.message);
-  }
-
   /// A host without Docker cannot run restic.
   bool passed_on(const ExchangePtr& exchange) {
     const std::vector<NodeEntry> hosts = docker_hosts(cluster_);
@@ -71,7 +63,7 @@ class SnapshotsApi::Impl {
 
   void show(const ExchangePtr& exchange, const std::vector<std::string>& notes) {
     const auto setting = snapshot_setting(cluster_);
-    if (!setting) return refuse(exchange, setting.error());
+    if (!setting) return refuse_with(exchange, setting.error());
     const SnapshotLog log = snapshot_log(cluster_, *setting, read_now().wall);
     const auto time = [](WallTime at) { return at == WallTime{} ? Json() : Json(rfc3339(at)); };
     Json projects = Json::array();
@@ -106,7 +98,7 @@ class SnapshotsApi::Impl {
   /// With its secrets. The image's pin names a host of this cluster.
   void show_recovery(const ExchangePtr& exchange) {
     const auto setting = snapshot_setting(cluster_);
-    if (!setting) return refuse(exchange, setting.error());
+    if (!setting) return refuse_with(exchange, setting.error());
     Json json = parse_json(to_json(*setting)).value_or(Json::object());
     json.erase("pin");
     exchange->send_json(200, dump(json));
@@ -115,7 +107,7 @@ class SnapshotsApi::Impl {
   void survey_work_space(const ExchangePtr& exchange) {
     hold(exchange,
          std::make_shared<WorkSpaceSurvey>(loop_, cluster_, driver_.parts().anything_left(),
-                                           parameter(exchange, "local") != "1",
+                                           query_of(exchange, "local") != "1",
                                            [this, exchange](const std::string& json) {
                                              exchange->send_json(200, json);
                                              release(exchange);
@@ -131,7 +123,7 @@ class SnapshotsApi::Impl {
       return exchange->send_error(409, "another `kith snapshot setup` is under way");
     const auto setting =
         snapshot_setting_from_json(body, snapshot_setting(cluster_).value_or(SnapshotSetting{}));
-    if (!setting) return refuse(exchange, setting.error());
+    if (!setting) return refuse_with(exchange, setting.error());
     if (const auto schedule = Schedule::parse(setting->at, setting->timezone, host_time_zone);
         !schedule)
       return exchange->send_error(400, schedule.error().message);
@@ -147,10 +139,10 @@ class SnapshotsApi::Impl {
     for (const char* key : {"at", "timezone", "keep", "exclude", "limit_upload"}) others.erase(key);
     const auto change = std::make_shared<SettingChange>(
         loop_, cluster_, images_, *setting,
-        SettingChange::Choice{!others.empty(), parameter(exchange, "existing") == "1",
-                              parameter(exchange, "force") == "1", default_keep},
+        SettingChange::Choice{!others.empty(), query_of(exchange, "existing") == "1",
+                              query_of(exchange, "force") == "1", default_keep},
         [this, exchange](const Result<std::vector<std::string>>& notes) {
-          notes ? show(exchange, *notes) : refuse(exchange, notes.error());
+          notes ? show(exchange, *notes) : refuse_with(exchange, notes.error());
           release(exchange);
         });
     change_ = change;
@@ -159,15 +151,15 @@ class SnapshotsApi::Impl {
 
   void try_setting(const ExchangePtr& exchange, std::string_view body) {
     const auto setting = snapshot_setting_from_json(body);
-    if (!setting) return refuse(exchange, setting.error());
+    if (!setting) return refuse_with(exchange, setting.error());
     const auto opened = [this, exchange,
                          wanted = setting->repository_id](const Result<std::string>& id) {
       if (id && *id == wanted)
         exchange->send_json(200, "{}");
       else
-        refuse(exchange,
-               id ? Error{ErrorCode::kConflict, "it finds another repository in that place"}
-                  : id.error());
+        refuse_with(exchange,
+                    id ? Error{ErrorCode::kConflict, "it finds another repository in that place"}
+                       : id.error());
       release(exchange);
     };
     hold(exchange, std::make_shared<ResticRun>(
@@ -177,7 +169,7 @@ class SnapshotsApi::Impl {
   void pause(const ExchangePtr& exchange, bool pauses) {
     using enum SnapshotControl::State;
     const auto setting = snapshot_setting(cluster_);
-    if (!setting) return refuse(exchange, setting.error());
+    if (!setting) return refuse_with(exchange, setting.error());
     SnapshotControl control = snapshot_log(cluster_, *setting, read_now().wall).control();
     if (control.state == kUnconfirmed && pauses) return show(exchange, {});
     if (control.state == kUnconfirmed) control.since = read_now().wall;
@@ -188,7 +180,7 @@ class SnapshotsApi::Impl {
     cluster_.write_action(kControlAction, to_json(control),
                           guard_([this, exchange](const Status& written) {
                             driver_.wake();
-                            written ? show(exchange, {}) : refuse(exchange, written.error());
+                            written ? show(exchange, {}) : refuse_with(exchange, written.error());
                           }));
   }
 
@@ -197,7 +189,7 @@ class SnapshotsApi::Impl {
     // The series stays, so that a later setup knows this cluster's snapshots.
     const SnapshotControl known = snapshot_control(cluster_.actions(kControlAction));
     const auto reply = [exchange](const Status& done) {
-      done ? exchange->send_json(200, "{}") : refuse(exchange, done.error());
+      done ? exchange->send_json(200, "{}") : refuse_with(exchange, done.error());
     };
     cluster_.write_action(
         kControlAction,
@@ -229,17 +221,17 @@ class SnapshotsApi::Impl {
 
   void list(const ExchangePtr& exchange) {
     const auto setting = snapshot_setting(cluster_);
-    if (!setting) return refuse(exchange, setting.error());
+    if (!setting) return refuse_with(exchange, setting.error());
     if (passed_on(exchange)) return;
     const auto reply = [this, exchange](const Result<std::vector<Snapshot>>& all) {
       release(exchange);
-      if (!all) return refuse(exchange, all.error());
-      const std::string project = parameter(exchange, "project");
+      if (!all) return refuse_with(exchange, all.error());
+      const std::string project = query_of(exchange, "project");
       const std::string series = snapshot_control(cluster_.actions(kControlAction)).series;
       JsonList out;
       for (const Snapshot& one : *all)
         if ((project.empty() || one.run.project == project || one.has.contains(project)) &&
-            (one.good || parameter(exchange, "all") == "1"))
+            (one.good || query_of(exchange, "all") == "1"))
           out.add(snapshot_json(one, series));
       exchange->send_json(200, out.finish());
     };
@@ -260,15 +252,15 @@ class SnapshotsApi::Impl {
 
   void create(const ExchangePtr& exchange) {
     const SnapshotKind kind =
-        parameter(exchange, "kind") == "deploy" ? SnapshotKind::kDeploy : SnapshotKind::kManual;
-    const Status begun = driver_.take(parameter(exchange, "project"), kind, lines_to(exchange));
+        query_of(exchange, "kind") == "deploy" ? SnapshotKind::kDeploy : SnapshotKind::kManual;
+    const Status begun = driver_.take(query_of(exchange, "project"), kind, lines_to(exchange));
     begun ? exchange->begin(200, {{"Content-Type", "application/json"}})
-          : refuse(exchange, begun.error());
+          : refuse_with(exchange, begun.error());
   }
 
   void take_part(const ExchangePtr& exchange, std::string_view body) {
     auto order = part_order_from_json(body);
-    if (!order) return refuse(exchange, order.error());
+    if (!order) return refuse_with(exchange, order.error());
     const auto upload = driver_.parts().start(std::move(*order), lines_to(exchange));
     if (!upload) return exchange->send_json(200, SnapshotNews::refusal(upload.error()).line());
     if (hold(exchange, *upload)) exchange->begin(200, {{"Content-Type", "application/json"}});

@@ -5,6 +5,7 @@
 #include <utility>
 
 #include "api/error.h"
+#include "api/exchange.h"
 #include "base/json.h"
 #include "base/listed.h"
 #include "cluster/cluster_copies.h"
@@ -152,27 +153,25 @@ void CopiesApi::move(const ExchangePtr& exchange, const SlotKey& slot, const Nod
   const MoveWish wish{slot, to.view.id, no_copy, {}, leaves_asked(exchange)};
   const std::vector<StorageItem> staying =
       outlook_of(cluster_.storage()->placement(), wish).staying;
-  copies.move(
-      slot, to.view.id, no_copy, std::move(binds), wish.leaves,
-      [this, exchange, answer, lags,
-       staying](const Result<std::optional<TransferDoc>>& begun) mutable {
-        if (!begun)
-          return exchange->send_error(to_api_error(begun.error()).status, begun.error().message);
-        if (const std::optional<TransferDoc>& move = *begun) {
-          Json& data =
-              answer["data"] = {{"move", move->decisions},
-                                {"mode", kTransferModes.at(static_cast<size_t>(move->mode))},
-                                {"from", name_of(move->from)}};
-          std::vector<StorageItem> items = move->items;
-          std::erase_if(items, [&](const StorageItem& item) {
-            return is_anchor(item) || std::ranges::binary_search(staying, item);
-          });
-          data["items"] = Json::array();
-          for (const StorageItem& item : items) data["items"].push_back(item.name);
-          if (move->mode != TransferDoc::Mode::kCarry) add_age(items, move->to, lags, data);
-        }
-        exchange->send_json(200, dump(answer));
-      });
+  copies.move(slot, to.view.id, no_copy, std::move(binds), wish.leaves,
+              [this, exchange, answer, lags,
+               staying](const Result<std::optional<TransferDoc>>& begun) mutable {
+                if (!begun) return refuse_with(exchange, begun.error());
+                if (const std::optional<TransferDoc>& move = *begun) {
+                  Json& data = answer["data"] = {
+                      {"move", move->decisions},
+                      {"mode", kTransferModes.at(static_cast<size_t>(move->mode))},
+                      {"from", name_of(move->from)}};
+                  std::vector<StorageItem> items = move->items;
+                  std::erase_if(items, [&](const StorageItem& item) {
+                    return is_anchor(item) || std::ranges::binary_search(staying, item);
+                  });
+                  data["items"] = Json::array();
+                  for (const StorageItem& item : items) data["items"].push_back(item.name);
+                  if (move->mode != TransferDoc::Mode::kCarry) add_age(items, move->to, lags, data);
+                }
+                exchange->send_json(200, dump(answer));
+              });
 }
 
 void CopiesApi::preview(const ExchangePtr& exchange, const SlotKey& slot, const NodeId& to,

@@ -4,6 +4,7 @@
 #include <utility>
 
 #include "api/error.h"
+#include "api/exchange.h"
 #include "api/filters.h"
 #include "api/lookup.h"
 #include "api/projects/project_json.h"
@@ -23,11 +24,6 @@ namespace kith {
 namespace {
 
 constexpr Duration kRemovalTime = std::chrono::minutes(10);
-
-void send_error(const ExchangePtr& exchange, const Error& error) {
-  const ApiError refusal = to_api_error(error);
-  exchange->send_error(refusal.status, refusal.message);
-}
 
 /// The one copy that the user means.
 Answer<VolumeCopy> choose_copy(std::vector<VolumeCopy> copies, const StorageItem& item,
@@ -103,16 +99,16 @@ void StorageApi::probe(const ExchangePtr& exchange) {
   if (const std::string* name = exchange->request().query_value("node")) {
     const auto nodes = cluster_.nodes();
     const auto node = find_node(nodes, *name);
-    if (!node) return exchange->send_error(node.error().status, node.error().message);
+    if (!node) return refuse_with(exchange, node.error());
     if (!(*node)->self) return forward_(exchange, (*node)->view.id);
   }
   exchange->collect(kMaxBody, [this, exchange](const Bytes& body) {
     auto question = question_from(std::string(as_text(body)));
-    if (!question) return send_error(exchange, question.error());
+    if (!question) return refuse_with(exchange, question.error());
     if (cluster_.storage() == nullptr) return exchange->send_error(404, "page not found");
     cluster_.storage()->probe(std::move(*question),
                               [exchange](const Result<StorageAnswer>& answer) {
-                                if (!answer) return send_error(exchange, answer.error());
+                                if (!answer) return refuse_with(exchange, answer.error());
                                 exchange->send_json(200, answer_json(*answer));
                               });
   });
@@ -121,7 +117,7 @@ void StorageApi::probe(const ExchangePtr& exchange) {
 void StorageApi::plan(const ExchangePtr& exchange) {
   exchange->collect(kMaxBody, [this, exchange](const Bytes& body) {
     const auto posted = parse_json(as_text(body));
-    if (!posted) return send_error(exchange, posted.error());
+    if (!posted) return refuse_with(exchange, posted.error());
     const auto is_text = [](const Json& one) { return one.is_string(); };
     if (!posted->is_array() || !std::all_of(posted->begin(), posted->end(), is_text))
       return exchange->send_error(400,
@@ -130,7 +126,7 @@ void StorageApi::plan(const ExchangePtr& exchange) {
     const auto specs = posted->get<std::vector<std::string>>();
     const auto answer = [this, exchange, specs](const Survey::Outcome& outcome) {
       const auto services = cluster_.storage()->preview(specs, outcome.answers);
-      if (!services) return send_error(exchange, services.error());
+      if (!services) return refuse_with(exchange, services.error());
       exchange->send_json(200, plan_json(*services, specs, cluster_, outcome));
     };
     survey({.items = cluster_.storage()->items_of(specs), .users = true},
@@ -160,15 +156,13 @@ void StorageApi::plan_protection(const ExchangePtr& exchange) {
   exchange->collect(kMaxBody, [this, exchange](const Bytes& body) {
     if (!admit(exchange)) return;
     const auto read = read_protection_plan(std::string(as_text(body)), cluster_);
-    if (!read) return exchange->send_error(read.error().status, read.error().message);
+    if (!read) return refuse_with(exchange, read.error());
     survey(read->question(cluster_.storage()->items_of(read->specs())),
            [this, exchange, draft = *read](const Survey::Outcome& outcome) mutable {
              const auto services = cluster_.storage()->preview(draft.specs(), outcome.answers);
              const auto answer = services ? draft.answer(cluster_view(cluster_), outcome, *services)
                                           : fail(services.error());
-             if (!answer)
-               return exchange->send_error(to_api_error(answer.error()).status,
-                                           answer.error().message);
+             if (!answer) return refuse_with(exchange, answer.error());
              exchange->send_json(200, *answer);
            });
   });
@@ -259,7 +253,7 @@ void StorageApi::remove(const ExchangePtr& exchange, const std::string& name,
                     !one.projects.empty();
            });
            const auto copy = choose_copy(copies, item, node);
-           if (!copy) return exchange->send_error(copy.error().status, copy.error().message);
+           if (!copy) return refuse_with(exchange, copy.error());
            const bool only_copy = std::ranges::count(copies, item, &VolumeCopy::item) == 1;
            if (const std::string why = objection(*copy, only_copy, force); !why.empty())
              return exchange->send_error(409, why);
@@ -273,7 +267,7 @@ void StorageApi::remove_copy(const ExchangePtr& exchange, const VolumeCopy& copy
   const std::string answer =
       dump({{"name", copy.item.name}, {"node", copy.host}, {"deleted", deletes}});
   const auto reply = [exchange, answer](const Status& status) {
-    if (!status) return send_error(exchange, status.error());
+    if (!status) return refuse_with(exchange, status.error());
     exchange->send_json(200, answer);
   };
   if (!deletes) return cluster_.storage()->forget(copy.node, copy.item, reply);
@@ -292,7 +286,7 @@ void StorageApi::remove_copy(const ExchangePtr& exchange, const VolumeCopy& copy
       [this, at, exchange, answer, host = copy.host](const Result<HttpResponse>& removed) {
         const HttpCall over = std::move(*at);
         removals_.erase(at);
-        if (!removed) return send_error(exchange, removed.error());
+        if (!removed) return refuse_with(exchange, removed.error());
         if (removed->status / 100 != 2)
           return exchange->send_error(removed->status, host + ": " + message_in(removed->body));
         exchange->send_json(200, answer);
