@@ -36,8 +36,8 @@ std::vector<StorageItem> restored_with(const CopySet& set, const std::vector<Sto
   std::vector<StorageItem> out;
   for (const PartFate& part : set.fates) {
     const auto overlaps = [&](const StorageItem& own) {
-      return std::ranges::any_of(
-          items, [&](const StorageItem& item) { return lies_in(own, item) || lies_in(item, own); });
+      return std::ranges::any_of(items,
+                                 [&](const StorageItem& item) { return overlap(own, item); });
     };
     if (part.state != PartFate::State::kLeft && std::ranges::any_of(part.items, overlaps))
       out.insert(out.end(), part.items.begin(), part.items.end());

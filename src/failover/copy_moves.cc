@@ -229,9 +229,7 @@ class MovePlanner {
 
   /// The host with the data that the slot has used last; none if it has no data.
   std::optional<uint32_t> source() const {
-    if (set_ != nullptr && !set_->primary.none())
-      return hosts_.find(set_->record.copy.successor.none() ? set_->primary
-                                                            : set_->record.copy.successor);
+    if (set_ != nullptr && !set_->primary.none()) return hosts_.find(set_->owner());
     if (set_ != nullptr && set_->transfer) return hosts_.find(set_->transfer->from);
     for (const StorageUnit& unit : group_)
       if (unit.pinned())

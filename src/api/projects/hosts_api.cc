@@ -8,7 +8,7 @@
 #include "api/exchange.h"
 #include "api/filters.h"
 #include "api/lookup.h"
-#include "base/json.h"
+#include "base/json_path.h"
 #include "cluster/cluster_view.h"
 #include "io/http.h"
 #include "projects/hosts/unit_answer.h"
@@ -37,22 +37,15 @@ bool is_proxy_label(const std::string& key) {
   return key == "caddy" || (key.starts_with("caddy_") && key.find('.') == std::string::npos);
 }
 
-/// Null if Docker has left it out.
-const Json& listed_part(const Json& listed, const char* key) {
-  static const Json kNone;
-  const Json* found = member(listed, key);
-  return found == nullptr ? kNone : *found;
-}
-
 /// Docker also lists the names that linked containers have for it, as `/web/db`.
 std::string own_name_of(const Json& listed) {
-  for (const Json& one : listed_part(listed, "Names"))
+  for (const Json& one : field(listed, {"Names"}))
     if (const std::string name = text_of(&one); name.rfind('/') == 0) return name.substr(1);
   return {};
 }
 
 ProtectedContainer listed_container(const Json& listed) {
-  const Json& labels = listed_part(listed, "Labels");
+  const Json& labels = field(listed, {"Labels"});
   ProtectedContainer out{.name = own_name_of(listed),
                          .id = text_of(member(listed, "Id")),
                          .service = text_of(member(labels, "com.docker.compose.service")),
@@ -63,7 +56,7 @@ ProtectedContainer listed_container(const Json& listed) {
     if (out.status.ends_with("(" + health + ")")) out.health = health.substr(health.find(' ') + 1);
   // Docker lists a port once for IPv4 and once for IPv6.
   std::set<std::tuple<int64_t, std::string, std::string, int64_t>> ports;
-  for (const Json& port : listed_part(listed, "Ports"))
+  for (const Json& port : field(listed, {"Ports"}))
     if (const std::string address = text_of(member(port, "IP")); count_at(port, "PublicPort") != 0)
       ports.emplace(count_at(port, "PublicPort"), text_of(member(port, "Type")),
                     address == "0.0.0.0" || address == "::" ? "" : address,
@@ -95,7 +88,7 @@ void add_listed_containers(ProtectedHost& host, const std::string& node, const J
   for (const Json& one : listed) {
     const ProtectedContainer found = listed_container(one);
     const std::string compose =
-        text_of(member(listed_part(one, "Labels"), "com.docker.compose.project"));
+        text_of(member(field(one, {"Labels"}), "com.docker.compose.project"));
     for (ProtectedProject& project : host.projects) {
       if (project.host != node) continue;
       const auto known =

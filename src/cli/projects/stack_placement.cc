@@ -12,16 +12,10 @@
 namespace kith {
 namespace {
 
-std::vector<std::string> texts(const Json& list) {
-  std::vector<std::string> out;
-  for (const Json& one : list) out.push_back(text_of(&one));
-  return out;
-}
-
 /// `h1 (2), h2`
 std::string hosts_text(const Json& nodes) {
   std::map<std::string, size_t> counts;
-  for (const std::string& host : texts(nodes)) ++counts[host];
+  for (const std::string& host : strings_in(nodes)) ++counts[host];
   std::string out;
   for (const auto& [host, count] : counts)
     out += (out.empty() ? "" : ", ") + host + (count > 1 ? " (" + std::to_string(count) + ")" : "");
@@ -169,7 +163,7 @@ class PlacementReader {
   void check_same_data(const Json& container, const Json& write) {
     const Change& change = change_of(text_at(write, "service"));
     const std::string host = text_at(container, "node");
-    const std::vector<std::string> hosts = texts(field(placed(change.name), {"nodes"}));
+    const std::vector<std::string> hosts = strings_in(field(placed(change.name), {"nodes"}));
     if (change.kind != ChangeKind::kCreate || hosts.empty() ||
         std::ranges::count(hosts, host) != 0 || field(write, {"shared"}) == true ||
         text_at(container, "state") != "running")
