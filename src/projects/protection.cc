@@ -138,19 +138,8 @@ class ProjectJudge {
     out.slot = set.name();
     out.primary = view_.name_of(set.primary);
     out.standbys.clear();
-    for (const auto& [node, state] : set.record.standbys) {
+    for (const auto& [node, state] : set.record.standbys)
       out.standbys.push_back(view_.name_of(node));
-      const CopyLink* link = view_.copier == nullptr ? nullptr : link_to(*view_.copier, set, node);
-      // A unit's link shows no error while it waits for images that the standby cannot fetch.
-      const auto blocks = [&](const Reason& problem) {
-        return set.policy.unit && problem.code == ReasonCode::kCopierTrouble &&
-               problem.slot == set.slot() && problem.host == out.standbys.back();
-      };
-      if (link != nullptr && link->sends && !set.has_fates() &&
-          link->current_at == Instant::min() && link->error.empty() && link->total_bytes > 0 &&
-          std::ranges::none_of(report_.problems, blocks))
-        out.copying = {std::min(link->read_bytes, link->total_bytes), link->total_bytes};
-    }
     for (const ServiceHealth& service : health_) {
       if (std::ranges::count(set.members, service.name, &SlotKey::service) == 0) continue;
       if (service.stack != out.name)
@@ -161,7 +150,23 @@ class ProjectJudge {
       if (problem.slot == set.slot() && problem.code >= ReasonCode::kNothingToCopy)
         out.objections.push_back(
             {std::string(problem.name()), problem.text(), ends_by_itself(problem)});
-    if (set.has_fates()) return;  // each project has its own lag
+    if (!set.has_fates()) describe_progress(set, out);
+  }
+
+  /// The first copy and the lag of the whole set. With fates, each project has its own.
+  void describe_progress(const CopySet& set, ProjectStatus& out) const {
+    for (const auto& [node, state] : set.record.standbys) {
+      const CopyLink* link = view_.copier == nullptr ? nullptr : link_to(*view_.copier, set, node);
+      // A unit's link shows no error while it waits for images that the standby cannot fetch.
+      const auto blocks = [&, &standby = node](const Reason& problem) {
+        return set.policy.unit && problem.code == ReasonCode::kCopierTrouble &&
+               problem.slot == set.slot() && problem.host == view_.name_of(standby);
+      };
+      if (link != nullptr && link->sends && link->current_at == Instant::min() &&
+          link->error.empty() && link->total_bytes > 0 &&
+          std::ranges::none_of(report_.problems, blocks))
+        out.copying = {std::min(link->read_bytes, link->total_bytes), link->total_bytes};
+    }
     for (const ProjectCopyEntry& copy : report_.project_copies) {
       if (copy.slot != set.name()) continue;
       if (is_worse(copy.backlog, out.backlog)) out.backlog = copy.backlog;

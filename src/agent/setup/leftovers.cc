@@ -56,8 +56,12 @@ class LeftoverSearch {
       : shelf_(std::move(shelf)), state_(shelf_->ledger.state()), elsewhere_(elsewhere) {}
 
   Result<std::vector<Leftover>> run() {
-    add_standby_copies();
-    add_definitions();
+    std::vector<StorageItem> definitions;
+    for (const auto& [item, copy] : state_.copies) {
+      if (copy.role != CopyRole::kStandby) continue;
+      is_definition(item) ? definitions.push_back(item) : add_standby_copy(item, copy);
+    }
+    add_definitions(std::move(definitions));
     add_kept_copies();
     add_copiers_files();
     const auto containers = list("/containers/json?all=1");
@@ -100,40 +104,34 @@ class LeftoverSearch {
   // --- The copier's
   // -------------------------------------------------------------------------------
 
-  void add_standby_copies() {
+  void add_standby_copy(const StorageItem& item, const Copy& copy) {
     const volumes::Places& places = shelf_->places;
-    for (const auto& [item, copy] : state_.copies) {
-      if (copy.role != CopyRole::kStandby || is_definition(item)) continue;
-      const std::string path = places.locate(item, copy);
-      const std::string marker = places.marker_path(item);
-      Leftover& one = out_.emplace_back(
-          Leftover{"the standby copy of " + item.text() + " in " +
-                   (path.empty() ? places.standby(item, copy) : path) +
-                   (is_standby_marker(marker) ? ", and the link " + marker : "")});
-      const auto size = elsewhere_ == nullptr ? fail("") : volumes::measure(path);
-      if (path.empty())
-        one.why = "it cannot be found. Its disk may not be mounted";
-      else if (path != places.standby(item, copy))
-        one.why = "this host's own programs may use it there";
-      else if (size)
-        one.why = elsewhere_->why_needed(item, copy, std::min(size->bytes, size->allocated),
-                                         size->written);
-      else
-        one.why = size.error().message;
-      if (size && one.why.empty()) one.remove = discarding({item});
-      if (path == places.standby(item, copy)) one.paths = {hiding_place(path)};
-      if (!one.paths.empty() && item.kind == StorageItem::Kind::kPath && is_standby_marker(marker))
-        one.paths.push_back(marker);
-      keeps_standby_ = keeps_standby_ || (!one.remove && !copy.at_own_path);
-    }
+    const std::string path = places.locate(item, copy);
+    const std::string marker = places.marker_path(item);
+    Leftover& one =
+        out_.emplace_back(Leftover{"the standby copy of " + item.text() + " in " +
+                                   (path.empty() ? places.standby(item, copy) : path) +
+                                   (is_standby_marker(marker) ? ", and the link " + marker : "")});
+    const auto size = elsewhere_ == nullptr ? fail("") : volumes::measure(path);
+    if (path.empty())
+      one.why = "it cannot be found. Its disk may not be mounted";
+    else if (path != places.standby(item, copy))
+      one.why = "this host's own programs may use it there";
+    else if (size)
+      one.why =
+          elsewhere_->why_needed(item, copy, std::min(size->bytes, size->allocated), size->written);
+    else
+      one.why = size.error().message;
+    if (size && one.why.empty()) one.remove = discarding({item});
+    if (path == places.standby(item, copy)) one.paths = {hiding_place(path)};
+    if (!one.paths.empty() && item.kind == StorageItem::Kind::kPath && is_standby_marker(marker))
+      one.paths.push_back(marker);
+    keeps_standby_ = keeps_standby_ || (!one.remove && !copy.at_own_path);
   }
 
   /// Data is of little use without the containers that wrote it, so they stay while any does.
-  void add_definitions() {
-    std::vector<StorageItem> items;
+  void add_definitions(std::vector<StorageItem> items) {
     std::string why = keeps_standby_ && elsewhere_ != nullptr ? "standby copies stay too" : "";
-    for (const auto& [item, copy] : state_.copies)
-      if (copy.role == CopyRole::kStandby && is_definition(item)) items.push_back(item);
     if (items.empty()) return;
     for (const StorageItem& item : project_definitions(items))
       if (elsewhere_ != nullptr && why.empty())

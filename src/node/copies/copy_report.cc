@@ -8,6 +8,7 @@
 #include "failover/copy_sets.h"
 #include "node/copies/fitness.h"
 #include "node/copies/ignored_data.h"
+#include "node/copies/part_checks.h"
 #include "node/copies/primary_role.h"
 #include "node/store/work.h"
 #include "report/answers.h"
@@ -17,7 +18,6 @@
 #include "state/data_jobs.h"
 #include "state/in_place.h"
 #include "state/protection.h"
-#include "state/unit_service.h"
 
 namespace kith {
 namespace {
@@ -176,19 +176,10 @@ void report_set(const Context& ctx, const CopySet& set, const CopierFacts& facts
   report.copy_sets.push_back(std::move(entry));
 }
 
-/// The items whose lag is each project's. Data that projects only read goes by its own name.
-std::map<std::string, std::vector<StorageItem>> items_by_project(const Context& ctx,
-                                                                 const CopySet& set) {
-  std::map<std::string, std::vector<StorageItem>> out;
-  for (const PartFate& part : set.fates) {
-    if (part.state == PartFate::State::kLeft || part.users().empty()) continue;
-    for (const std::string& project : part.projects) out[project] = part.items;
-    if (part.projects.empty()) out[part.items.front().name] = part.items;
-  }
-  if (set.has_fates()) return out;
-  for (const auto& [project, summary] : unit_or_empty(set.policy).projects)
-    out[project] = set.items;
-  if (set.policy.unit) return out;
+/// The items whose lag is each project's.
+ItemsByProject items_by_project(const Context& ctx, const CopySet& set) {
+  if (set.policy.unit) return unit_items_by_project(set);
+  ItemsByProject out;
   for (const std::string& project : projects_of(ctx, set)) out[project] = set.items;
   if (out.empty()) out[set.name()] = set.items;
   return out;
@@ -232,6 +223,16 @@ void report_large_files(const CopierFacts& facts, StatusReport& report) {
                            "large files whole, which makes standbys lag: " + obstacle);
 }
 
+/// With the record of the host that keeps each. kith's own records expire, and are left out.
+std::vector<std::pair<const CopiesDoc*, const KeptCopy&>> users_kept_copies(const Context& ctx) {
+  std::vector<std::pair<const CopiesDoc*, const KeptCopy&>> out;
+  for (const auto& [node, doc] : ctx.catalog.copies())
+    for (const KeptCopy& kept : doc->kept)
+      if (ctx.catalog.roster().contains(node) && !is_definition(kept.item))
+        out.emplace_back(doc.get(), kept);
+  return out;
+}
+
 const char* reason_of(const KeptCopy& kept) {
   if (kept.form == KeptCopy::Form::kGoodFiles)
     return kept.diverged ? "files changed in a power cut of the primary"
@@ -272,35 +273,32 @@ void report_copies(const Context& ctx, const CopierFacts& facts, StatusReport& r
   }
   report_large_files(facts, report);
   size_t kept = 0;
-  for (const auto& [node, doc] : ctx.catalog.copies())
-    for (const KeptCopy& one : doc->kept) {
-      if (!ctx.catalog.roster().contains(node)) break;
-      if (is_definition(one.item)) continue;
-      if (one.form != KeptCopy::Form::kGoodFiles &&
-          std::ranges::count(doc->lost_branches, one.branch) != 0) {
-        report.warn(
-            "two_histories", one.name(),
-            "two hosts wrote to " + one.item.text() +
-                " around a start with --alone. The writes of " + doc->name +
-                " are set aside there, and are not in use. `kith conflicts` shows how to export "
-                "or delete them");
-        continue;
-      }
-      if (one.form != KeptCopy::Form::kGoodFiles) {
-        // The user has caused these two kinds.
-        kept += one.earlier() || one.id.starts_with(kReplacedCopyPrefix) ? 0 : 1;
-        continue;
-      }
-      Symptom& damage = report.warn(
-          "files_damaged", one.item.name,
-          "files of " + one.item.text() +
-              (one.diverged ? " changed in a power cut of its primary, by a last write or by damage"
-                            : " seem damaged on its primary") +
-              (one.names.empty() ? "" : ", such as " + one.names.front()) + ". " + doc->name +
-              " has set their earlier versions aside, and `kith conflicts` shows "
-              "the command that restores them");
-      if (one.diverged) damage.urgency = Urgency::kPassing;
+  for (const auto& [doc, one] : users_kept_copies(ctx)) {
+    if (one.form != KeptCopy::Form::kGoodFiles &&
+        std::ranges::count(doc->lost_branches, one.branch) != 0) {
+      report.warn(
+          "two_histories", one.name(),
+          "two hosts wrote to " + one.item.text() + " around a start with --alone. The writes of " +
+              doc->name +
+              " are set aside there, and are not in use. `kith conflicts` shows how to export "
+              "or delete them");
+      continue;
     }
+    if (one.form != KeptCopy::Form::kGoodFiles) {
+      // The user has caused these two kinds.
+      kept += one.earlier() || one.id.starts_with(kReplacedCopyPrefix) ? 0 : 1;
+      continue;
+    }
+    Symptom& damage = report.warn(
+        "files_damaged", one.item.name,
+        "files of " + one.item.text() +
+            (one.diverged ? " changed in a power cut of its primary, by a last write or by damage"
+                          : " seem damaged on its primary") +
+            (one.names.empty() ? "" : ", such as " + one.names.front()) + ". " + doc->name +
+            " has set their earlier versions aside, and `kith conflicts` shows "
+            "the command that restores them");
+    if (one.diverged) damage.urgency = Urgency::kPassing;
+  }
   if (kept == 0) return;
   Symptom& review = report.warn(
       "copies_kept", {},
@@ -312,17 +310,13 @@ void report_copies(const Context& ctx, const CopierFacts& facts, StatusReport& r
 
 std::vector<ConflictEntry> kept_copies(const Context& ctx) {
   std::vector<ConflictEntry> out;
-  for (const auto& [node, doc] : ctx.catalog.copies()) {
-    if (!ctx.catalog.roster().contains(node)) continue;
-    for (const KeptCopy& kept : doc->kept) {
-      if (is_definition(kept.item)) continue;  // kith's own record, which expires
-      std::string winner;
-      for (const CopySet& set : ctx.work.storage().copy_sets)
-        if (!set.primary.none() && std::ranges::binary_search(set.items, kept.item))
-          winner = ctx.catalog.name_of(set.primary);
-      out.push_back({"volume/" + kept.name(), kept.since, doc->name, kept.since, winner,
-                     kept_json(kept), reason_of(kept)});
-    }
+  for (const auto& [doc, kept] : users_kept_copies(ctx)) {
+    std::string winner;
+    for (const CopySet& set : ctx.work.storage().copy_sets)
+      if (!set.primary.none() && std::ranges::binary_search(set.items, kept.item))
+        winner = ctx.catalog.name_of(set.primary);
+    out.push_back({"volume/" + kept.name(), kept.since, doc->name, kept.since, winner,
+                   kept_json(kept), reason_of(kept)});
   }
   return out;
 }

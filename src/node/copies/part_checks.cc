@@ -39,6 +39,18 @@ void describe_blocked(const CopySet& set, const PartFate& part, const std::strin
     }
 }
 
+ItemsByProject unit_items_by_project(const CopySet& set) {
+  ItemsByProject out;
+  if (!set.has_fates())
+    for (const auto& [project, summary] : set.policy.unit->projects) out[project] = set.items;
+  for (const PartFate& part : set.fates) {
+    if (part.state == PartFate::State::kLeft || part.users().empty()) continue;
+    for (const std::string& project : part.projects) out[project] = part.items;
+    if (part.projects.empty()) out[part.items.front().name] = part.items;
+  }
+  return out;
+}
+
 void PartChecks::resumed(const std::vector<StorageItem>& items, const CopyJobEnd& end) {
   if (!end.error.empty()) return;
   for (const StorageItem& item : items) held_.erase(item);

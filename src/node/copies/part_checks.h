@@ -11,6 +11,10 @@ namespace kith {
 void describe_blocked(const CopySet& set, const PartFate& part, const std::string& why,
                       const CopiesDoc* primary, CopiesDoc& doc);
 
+using ItemsByProject = std::map<std::string, std::vector<StorageItem>>;
+/// The items whose lag is each project's. Data that projects only read goes by its own name.
+[[nodiscard]] ItemsByProject unit_items_by_project(const CopySet& set);
+
 /// What this host's copier has found wrong with single parts of one unit. The other parts, and the
 /// host itself, count as sound.
 class PartChecks {

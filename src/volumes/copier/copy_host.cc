@@ -14,10 +14,9 @@ Items identity_of_set(const Items& items) {
 
 /// The items that the set has now.
 Items Links::present(const Items& items, const NodeId& peer) const {
-  const auto anchor = std::ranges::find_if(items, is_anchor);
-  if (anchor != items.end())
-    for (const auto& [key, link] : links_)
-      if (key.second == peer && std::ranges::count(key.first, *anchor) != 0) return key.first;
+  const Items identity = identity_of_set(items);
+  for (const auto& [key, link] : links_)
+    if (key.second == peer && identity_of_set(key.first) == identity) return key.first;
   return items;
 }
 
