@@ -34,12 +34,14 @@ class MovePlanner {
     const bool again = set_ != nullptr && set_->transfer && set_->transfer->to == wish_.to;
     if (again && !wish_.no_copy)
       binds.insert(binds.end(), set_->transfer->items.begin(), set_->transfer->items.end());
-    items_ = set_ != nullptr && set_->policy.unit ? set_->items
-                                                  : copied_items(hosts_, group_, binds, true);
+    if (set_ != nullptr && set_->policy.unit) {
+      if (awaits_first_record(*set_, wish_.to))
+        return refuse("its containers are not recorded yet. Wait until `kith status` shows them");
+      items_ = set_->items;
+    } else {
+      items_ = copied_items(hosts_, group_, binds, true);
+    }
     from_ = source();
-    if (set_ != nullptr && set_->policy.unit && set_->primary.none() &&
-        set_->policy.unit->task.empty() && set_->policy.unit->origin != wish_.to)
-      return refuse("its containers are not recorded yet. Wait until `kith status` shows them");
     // Asking again follows the move that is under way, unless that cannot go on.
     if (again && !wish_.no_copy && items_ == set_->transfer->items &&
         std::ranges::includes(set_->transfer->leaves, wish_.leaves) &&

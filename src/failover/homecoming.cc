@@ -148,4 +148,9 @@ Refuge find_refuge(const CopySet& set, const StorageView& view) {
   return out;
 }
 
+std::string return_text(const CopySet& set, const std::string& from) {
+  if (!set.policy.unit || set.policy.unit->stay || !is_home_of(set, {}, from)) return {};
+  return "The projects return automatically after " + from + " is back. `kith status` says when.";
+}
+
 }  // namespace kith

@@ -57,4 +57,7 @@ struct Refuge {
 /// The standby that leaves the fewest projects, and of those the home.
 [[nodiscard]] Refuge find_refuge(const CopySet& set, const StorageView& view);
 
+/// Empty unless the set is a protected host that has left its home, and will go back.
+[[nodiscard]] std::string return_text(const CopySet& set, const std::string& from);
+
 }  // namespace kith

@@ -55,6 +55,10 @@ MoveOutlook move_outlook(const StorageView& view, const CopySet& set, const Node
   return out;
 }
 
+bool awaits_first_record(const CopySet& set, const NodeId& to) {
+  return set.primary.none() && set.policy.unit->task.empty() && set.policy.unit->origin != to;
+}
+
 std::vector<std::string> displaced_paths(const PartFate& part, const CopiesDoc& theirs) {
   std::vector<std::string> out;
   for (const IgnoredData& data : theirs.ignored) {

@@ -22,6 +22,9 @@ struct MoveOutlook {
                                        const NodeId& to, TransferDoc::Mode mode,
                                        const std::set<std::string>& leaves = {});
 
+/// Only the unit's origin knows its containers so far, and `to` is another host.
+[[nodiscard]] bool awaits_first_record(const CopySet& set, const NodeId& to);
+
 /// The paths where that host has files of its own in the place of the part's items.
 [[nodiscard]] std::vector<std::string> displaced_paths(const PartFate& part,
                                                        const CopiesDoc& theirs);

@@ -7,6 +7,7 @@
 #include "cluster/cluster_copies.h"
 #include "cluster/cluster_storage.h"
 #include "failover/forecast.h"
+#include "failover/homecoming.h"
 #include "failover/part_fates.h"
 #include "failover/terms.h"
 #include "failover/unit_moves.h"
@@ -23,12 +24,6 @@ std::string project_or_service(const ServiceDoc& doc) {
   const auto stack = doc.spec.labels.find(kStackNameLabel);
   if (stack == doc.spec.labels.end()) return doc.name;
   return Subject::of(doc.name).whole(stack->second).text();
-}
-
-/// Empty unless the set is a protected host that has left its home, and will go back.
-std::string return_text(const CopySet& set, const std::string& from) {
-  if (!set.policy.unit || set.policy.unit->stay || !is_home_of(set, {}, from)) return {};
-  return "The projects return automatically after " + from + " is back. `kith status` says when.";
 }
 
 /// The protected projects that run, and would not survive the loss of one more host.

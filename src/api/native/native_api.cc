@@ -229,9 +229,9 @@ void NativeApi::projects(const Call& call) {
 void NativeApi::protected_hosts(const Call& call) {
   if (forwarded(call)) return;
   if (query_of(call.exchange, "verdict") == "0")
-    return call.exchange->send_json(200, dump(hosts_json(cluster_, false)));
+    return call.exchange->send_json(200, dump(hosts_json(cluster_)));
   refresh_evidence(cluster_, [this, exchange = call.exchange] {
-    exchange->send_json(200, dump(hosts_json(cluster_, true)));
+    exchange->send_json(200, dump(host_verdicts_json(cluster_)));
   });
 }
 

@@ -78,6 +78,25 @@ void send_protected_hosts(const ExchangePtr& exchange, const std::vector<Protect
 
 }  // namespace
 
+Json unit_json(const Project& host, const ClusterView& view) {
+  Json names = Json::array();
+  for (const auto& [name, project] : host.unit->projects) names.push_back(name);
+  return {{"name", host.name},
+          {"projects", std::move(names)},
+          {"primary", view.name_of(host.set->owner())},
+          {"serving", host.set->phase == CopySet::Phase::kServing},
+          {"address", host.setting.value_or(Protection{}).address},
+          {"seen_from", view.name_of(view.self)}};
+}
+
+Json hosts_json(Cluster& cluster) {
+  const ClusterView view = cluster_view(cluster);
+  Json out = Json::array();
+  for (const auto& [name, project] : all_projects(view))
+    if (project.unit != nullptr) out.push_back(unit_json(project, view));
+  return out;
+}
+
 std::vector<ProtectedHost> describe_protected_hosts(Cluster& cluster) {
   return describe_protected_hosts(cluster_view(cluster), cluster.actions(kUnitActions),
                                   local_clock_text);

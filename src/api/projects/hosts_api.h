@@ -7,8 +7,14 @@
 #include "cluster/host_calls.h"
 #include "io/http_proxy.h"
 #include "projects/hosts/protected_host.h"
+#include "projects/project.h"
 
 namespace kith {
+
+/// What GET /kith/v1/hosts says of a protected host, beside the verdict.
+[[nodiscard]] Json unit_json(const Project& host, const ClusterView& view);
+/// GET /kith/v1/hosts?verdict=0
+[[nodiscard]] Json hosts_json(Cluster& cluster);
 
 /// Containers have only their names. Call `refresh_evidence` first.
 [[nodiscard]] std::vector<ProtectedHost> describe_protected_hosts(Cluster& cluster);

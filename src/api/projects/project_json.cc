@@ -3,6 +3,7 @@
 #include <algorithm>
 
 #include "api/health/unattended.h"
+#include "api/projects/hosts_api.h"
 #include "api/validate/service_validate.h"
 #include "base/json.h"
 #include "cluster/cluster_storage.h"
@@ -10,22 +11,10 @@
 #include "projects/operations/drill_record.h"
 #include "projects/operations/operation_report.h"
 #include "projects/protection.h"
-#include "state/in_place.h"
 
 namespace kith {
 
 namespace {
-
-Json unit_json(const Project& host, const ClusterView& view) {
-  Json names = Json::array();
-  for (const auto& [name, project] : host.unit->projects) names.push_back(name);
-  return {{"name", host.name},
-          {"projects", std::move(names)},
-          {"primary", view.name_of(host.set->owner())},
-          {"serving", host.set->phase == CopySet::Phase::kServing},
-          {"address", host.setting.value_or(Protection{}).address},
-          {"seen_from", view.name_of(view.self)}};
-}
 
 Json verdicts_json(Cluster& cluster, bool units, bool others) {
   const ClusterView view = cluster_view(cluster);
@@ -71,13 +60,8 @@ Json projects_json(Cluster& cluster, bool with_units) {
   return verdicts_json(cluster, with_units, true);
 }
 
-Json hosts_json(Cluster& cluster, bool with_verdicts) {
-  if (with_verdicts) return verdicts_json(cluster, true, false);
-  const ClusterView view = cluster_view(cluster);
-  Json out = Json::array();
-  for (const auto& [name, project] : all_projects(view))
-    if (project.unit != nullptr) out.push_back(unit_json(project, view));
-  return out;
+Json host_verdicts_json(Cluster& cluster) {
+  return verdicts_json(cluster, true, false);
 }
 
 Answer<ProtectionPlan> read_protection_plan(const std::string& body, Cluster& cluster) {
