@@ -175,7 +175,7 @@ test("the headline counts the projects of a protected host, and is green only wh
     const state = { protects: true, services: [], hosts: hostsWith({}), causes: [], unattended, ...more };
     const on = { host: host.runs_on ?? "nas" };
     const projects = [member("wiki", on), member("photos", { ...on, ...changes }), member("films", { ...on, state: "stopped" })];
-    const { tone, word } = verdict(state, [{ ...NAS, ...host, projects }], rows);
+    const { tone, word } = verdict(state, [{ ...NAS, ...host, projects }], [], [], rows);
     return `${tone}: ${word}`;
   };
   const away = { runs_on: "nuc", standbys: ["nas"] };

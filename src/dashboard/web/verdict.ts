@@ -56,13 +56,14 @@ function runningVerdict(projects: string[], services: string[]): Status {
 
 /**
  * It is green only if everything runs, at home, on a whole cluster, as safely as asked. `guarded` is undefined while the
- * protected hosts are not known.
+ * protected hosts are not known. `hosted`: the rows of those hosts and their projects, which `projects` lacks.
  */
 export function verdict(
   { services, hosts, causes, unattended, protects }: State,
   guarded?: ProtectedHost[],
   projects: Project[] = [],
   writers: Writer[] = [],
+  hosted: Project[] = [],
 ): Status {
   if (writers.some((writer) => writer.fault)) return { tone: "bad", word: "A service runs twice on the same data" };
   if (protects && !guarded) return UNKNOWN;
@@ -73,8 +74,9 @@ export function verdict(
       services.filter((service) => !isDrilled(service.name, except)).map((service) => service.state),
     );
   const status = running([]);
+  const rows = [...projects, ...hosted];
   // Each project of a protected host repeats the host's drill, and has no service.
-  const drilled = projects.filter((project) => project.drill?.result === "running" && project.services.length > 0);
+  const drilled = rows.filter((project) => project.drill?.result === "running" && project.services.length > 0);
   if (drilled.length && ["good", "idle"].includes(running(drilled).tone) && !hosts.some(isSilent)) {
     const home = drilled.length === 1 && guarded?.find((host) => host.name === drilled[0]?.name)?.home;
     return { tone: "busy", word: `${home ? `The projects of ${home} are` : subject(drilled, "project")} in a drill` };
@@ -94,10 +96,10 @@ export function verdict(
   const failed = hosts.filter((host) => causes.some((cause) => cause.host === host.id));
   if (failed.length) return but(`${subject(failed, "host")} down`);
   const exposed = [
-    ...projects.filter((project) => !project.unit && protectionStatus(project, hosts).tone === "warn"),
+    ...projects.filter((project) => protectionStatus(project, hosts).tone === "warn"),
     ...members.filter((one) => memberProtection(one, one.of, hosts).tone === "warn"),
   ];
   if (exposed.length) return but(`${subject(exposed, "project")} at risk`);
-  if (projects.some((project) => project.drill?.result === "failed")) return but("the last drill failed");
+  if (rows.some((project) => project.drill?.result === "failed")) return but("the last drill failed");
   return lapse ?? (away ? { tone: "busy", word: `${status.word}, away from ${away.home}` } : status);
 }

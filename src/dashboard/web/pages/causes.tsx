@@ -41,10 +41,7 @@ function Message({ cause, state, projects }: Props & { cause: Cause }) {
   const host = state.hosts.find((one) => one.id === cause.host);
   const services = state.services.filter((service) => cause.services.includes(service.name));
   const exposed = projects
-    .filter(
-      (project) =>
-        !project.unit && isBehind(cause, project) && !services.some((service) => service.stack === project.name),
-    )
+    .filter((project) => isBehind(cause, project) && !services.some((service) => service.stack === project.name))
     .map((project) => project.name);
   const [first = "", ...details] = sentencesOf(cause.symptoms);
   return (
@@ -96,15 +93,15 @@ function isProgress(cause: Cause, projects: Project[]): boolean {
 }
 
 /** One message for each, with its consequences folded away. */
-export function Causes({ state, projects, guarded }: Props & { guarded: ProtectedHost[] }) {
+export function Causes({ state, projects, hosted, guarded }: Props & { hosted: Project[]; guarded: ProtectedHost[] }) {
   const isNews = (symptom: Symptom) => !guarded.some((host) => isTold(symptom, host));
   const causes = state.causes
     // The headline names a host that does not answer.
-    .filter((cause) => cause.code !== "host_suspect" && !isProgress(cause, projects))
+    .filter((cause) => cause.code !== "host_suspect" && !isProgress(cause, [...projects, ...hosted]))
     .map((cause) => ({ ...cause, symptoms: cause.symptoms.filter(isNews) }))
     .filter((cause) => cause.host || cause.symptoms.length > 0);
   const stories = guarded
-    .filter((host) => host.story && !isDrilled(host.service, projects))
+    .filter((host) => host.story && !isDrilled(host.service, hosted))
     .map((host) => {
       const lost = state.hosts.filter((one) => one.name === host.lost_host);
       return { host, cause: causes.find((cause) => lost.some((one) => one.id === cause.host)) };

@@ -14,19 +14,18 @@ import { LastSnapshot, Runs, Safeguards } from "./unattended";
 const SEARCH_FROM = 12;
 const RISK_WORDS = { no: "no automatic failover", loses_data: "fails over without data", unknown: "may not fail over" };
 
-/** `projects` also has a row for each protected host, and for each of its projects. */
-type Known = { state: State; guarded?: ProtectedHost[]; projects: Project[]; risks: Risks };
+/** `hosted`: a row for each protected host, and for each of its projects. `projects`: the others. */
+type Known = { state: State; guarded?: ProtectedHost[]; projects: Project[]; hosted: Project[]; risks: Risks };
+type VerdictProps = Known & { writers: Writer[]; stale: boolean };
 
-function Verdict({ state, guarded, projects, risks, writers, stale }: Known & { writers: Writer[]; stale: boolean }) {
-  const { tone, word } = stale ? UNKNOWN : verdict(state, guarded, projects, writers);
+function Verdict({ state, guarded, projects, hosted, risks, writers, stale }: VerdictProps) {
+  const { tone, word } = stale ? UNKNOWN : verdict(state, guarded, projects, writers, hosted);
   const members = state.hosts.filter((host) => host.state !== "left");
   const owned = (guarded ?? []).flatMap((host) => host.projects.map((project) => ({ host, project })));
   const behind = owned.filter(({ project }) => project.behind).length;
   const resting = owned.filter(({ project }) => project.state === "stopped").length;
   const all = [
-    ...projects
-      .filter((project) => !project.unit && !project.stateless)
-      .map((project) => protectionStatus(project, state.hosts)),
+    ...projects.filter((project) => !project.stateless).map((project) => protectionStatus(project, state.hosts)),
     ...owned
       .filter(({ project }) => !project.behind && project.state !== "stopped")
       .map(({ project, host }) => memberProtection(project, host, state.hosts)),
@@ -119,7 +118,7 @@ function Stack({ title, services, project, state, risks, forecast }: StackProps)
   );
 }
 
-function Stacks({ state, guarded = [], projects, risks, forecast }: Known & { forecast?: Risks }) {
+function Stacks({ state, guarded = [], projects, hosted, risks, forecast }: Known & { forecast?: Risks }) {
   const { services } = state;
   const [wanted, setWanted] = useState("");
   const stacks = new Map<string, Service[]>();
@@ -131,7 +130,7 @@ function Stacks({ state, guarded = [], projects, risks, forecast }: Known & { fo
   return (
     <div class="column">
       {guarded.map((host) => (
-        <HostCard key={host.name} host={host} projects={projects} state={state} />
+        <HostCard key={host.name} host={host} projects={hosted} state={state} />
       ))}
       {(services.length >= SEARCH_FROM || wanted) && (
         <Search label="Find a service" value={wanted} onChange={setWanted} />
@@ -141,7 +140,7 @@ function Stacks({ state, guarded = [], projects, risks, forecast }: Known & { fo
           key={name}
           title={name || (names.length > 1 ? "Other services" : "Services")}
           services={stacks.get(name) ?? []}
-          project={projects.find((project) => project.name === name && !project.unit)}
+          project={projects.find((project) => project.name === name)}
           state={state}
           risks={risks}
           forecast={forecast}
@@ -191,28 +190,32 @@ export function Overview({ state, guarded: polled, stale }: Props) {
   const writers = usePoll<{ writers: Writer[] }>("writers", 15_000).data?.writers ?? [];
   // Without these the headline could be wrongly green, and the rows would move under the pointer.
   if (!stale && [answer, survival, polled].some((one) => !one.data && !one.failure)) return <Empty>Loading…</Empty>;
-  const rows = (stale ? answer.data : fresh(answer)) ?? [];
-  const projects = rows.filter((project) => project.unit || project.services.length > 0);
+  const projects: Project[] = [];
+  const hosted: Project[] = [];
+  for (const project of (stale ? answer.data : fresh(answer)) ?? [])
+    if (project.unit) hosted.push(project);
+    else if (project.services.length > 0) projects.push(project);
   const guarded = stale ? polled.data : fresh(polled);
   const failure = polled.failure ?? answer.failure;
   // A protected project's card speaks for its services.
-  const covered = new Set(projects.filter((project) => project.protection !== "off").map((project) => project.name));
+  const covered = new Set([...projects, ...hosted].filter((row) => row.protection !== "off").map((row) => row.name));
   // Risks are older than the state, and say nothing about a service that has gone down since.
   const risks: Risks = {};
   for (const { id, running, stack } of state.services)
     if (running > 0 && survival.data?.[id] && !covered.has(stack)) risks[id] = survival.data[id];
+  const known = { state, guarded, projects, hosted, risks };
   return (
     <>
-      <Verdict state={state} guarded={guarded} projects={projects} risks={risks} writers={writers} stale={stale} />
+      <Verdict {...known} writers={writers} stale={stale} />
       {writers.map(({ fault, text }) => (
         <Note key={text} tone={fault ? "bad" : "idle"}>
           <Sentence text={text} />
         </Note>
       ))}
-      <Causes state={state} guarded={guarded ?? []} projects={projects} />
+      <Causes state={state} guarded={guarded ?? []} projects={projects} hosted={hosted} />
       {failure && !stale && <Note tone="warn">The protection of projects is unknown. {failure.message}</Note>}
       <div class="split">
-        <Stacks state={state} guarded={guarded} projects={projects} risks={risks} forecast={fresh(survival)} />
+        <Stacks {...known} forecast={fresh(survival)} />
         <div class="column">
           <HostSummary hosts={state.hosts} />
           <Safeguards unattended={state.unattended} />
