@@ -341,8 +341,13 @@ int protect_in_place(const AgentClient& agent, const StackChoice& choice) {
   }
   const auto host = await_protected(agent, text_at(*plan, "name"),
                                     std::chrono::seconds(choice.timeout_s), stranded_codes());
-  if (!host) return fail_with(host.error());
+  const auto members = host ? unit_members(agent, text_at(*plan, "name")) : fail(host.error());
+  if (!members) return fail_with(members.error());
   std::set<std::string> stranded;
+  // An agent before 0.6.0 has no `stuck`.
+  for (const Json& one : *members)
+    if (const std::string fate = text_at(one, "fate"); fate == "left" || fate == "held")
+      stranded.insert(text_at(one, "name"));
   for (const Json& one : field(*host, {"objections"}))
     if (one.contains("stuck")) stranded.insert(text_at(one, "stuck"));
   if (const std::string state = text_at(*host, "protection");
