@@ -105,7 +105,7 @@ class LineageChecker final : public Checker {
     writes_[item].insert(write);
     expect(world_, "writes", !copiers_.disk(host).volumes.at(item).torn,
            [&] { return world_.host(host).name() + " runs on a partial copy of " + item.text(); });
-    if (item.name != "quorum-log" && item.name != "/srv/base") return;
+    if (item.name != "quorum-log" && item.name != "/srv/apps/base") return;
     runs_alone_[host] ? count("leased writes of a start alone") : check_not_superseded(host, item);
   }
 

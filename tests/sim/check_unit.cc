@@ -21,6 +21,10 @@ constexpr Duration kLagSlack = 15s;
 /// An earlier stop has been recorded before a shutdown begins.
 constexpr Duration kStopIsRecorded = 5s;
 constexpr Duration kRemovalIsRecorded = 1500ms;
+/// The failover has followed the removal or the arrival of a witness after this.
+constexpr Duration kToBeSteady = 60s;
+/// A host knows by then that a project's port is taken.
+constexpr Duration kToRehearse = 10s;
 
 bool describes(const inplace::Definition& definition, const Wish& wish) {
   const auto as_asked = [&](const inplace::Container& one) {
@@ -54,7 +58,8 @@ UnitChecker::UnitChecker(World& world, FakeCopiers& copiers, UnitHost::Fleet& fl
       rng_(world.rng().split()),
       disorder_at_(world.size(), Instant::min()),
       usb_seen_at_(disorder_at_),
-      idle_at_(disorder_at_) {
+      idle_at_(disorder_at_),
+      members_(world.size()) {
   for (size_t host = 0; host < world.size(); ++host) {
     UnitHost& at = *fleet.hosts[host];
     at.docker.events.passed = std::bind_front(&UnitChecker::passed, this, host);
@@ -89,14 +94,15 @@ bool UnitChecker::is_well(size_t host) const {
 }
 
 bool UnitChecker::has_majority(size_t host) const {
+  if (!steady_) return all_well();
   size_t reached = 0;
-  for (size_t other = 0; other < world_.size(); ++other)
+  for (size_t other = 0; other < members_; ++other)
     reached += is_well(other) && world_.connected(host, other) ? 1 : 0;
-  return is_well(host) && 2 * reached > world_.size();
+  return is_well(host) && 2 * reached > members_;
 }
 
 bool UnitChecker::all_well() const {
-  for (size_t host = 0; host < world_.size(); ++host)
+  for (size_t host = 0; host < members_; ++host)
     for (size_t other = 0; other <= host; ++other)
       if (!is_well(host) || !world_.connected(host, other)) return false;
   return true;
@@ -106,16 +112,13 @@ bool UnitChecker::awaits_start() const {
   return std::ranges::any_of(progress_, [](auto& one) { return one.second.due_since != kNever; });
 }
 
-std::set<std::string> UnitChecker::part_of(const std::string& project) const {
-  std::set<std::string> out = {project};
-  for (std::vector<const Wish*> open = {&wishes_.at(project)}; !open.empty();) {
-    const auto& mounts = open.back()->file.mounts;
-    open.pop_back();
-    for (const auto& [other, wish] : wishes_)
-      for (const auto& [item, writes] : wish.file.mounts)
-        if (mounts.contains(item) && out.insert(other).second) open.push_back(&wish);
+std::optional<size_t> UnitChecker::home() const {
+  for (const size_t live : world_.live()) {
+    const auto settings = protection_settings(world_.host(live).node().data(DataKind::kConfig));
+    for (size_t host = 0; host < 2 && settings.contains(fleet_.names.name); ++host)
+      if (settings.at(fleet_.names.name).home == name(host)) return host;
   }
-  return out;
+  return std::nullopt;
 }
 
 bool UnitChecker::runs(const Wish& wish, size_t host) const {
@@ -126,8 +129,7 @@ bool UnitChecker::runs(const Wish& wish, size_t host) const {
   return working == (wish.file.port == 0 ? 1 : 2);
 }
 
-bool UnitChecker::has_newest(const Wish& wish, size_t host) const {
-  const StorageItem item = fleet_.names.definition(wish.file.project);
+bool UnitChecker::has_newest(const StorageItem& item, size_t host) const {
   const auto own = copiers_.disk(host).ledger.find(item);
   if (own == copiers_.disk(host).ledger.end() || own->second.role != CopyRole::kPrimary)
     return false;
@@ -139,30 +141,54 @@ bool UnitChecker::has_newest(const Wish& wish, size_t host) const {
   return true;
 }
 
+bool UnitChecker::has_all_it_reads(const Wish& wish, size_t host) const {
+  const auto is_read = [&](const StorageItem& item) {
+    return std::ranges::any_of(wish.file.mounts, [&](const auto& mount) {
+      return (!mount.second || mount.first == kApps) && lies_in(item, mount.first);
+    });
+  };
+  if (std::ranges::none_of(wish.file.mounts, [&](auto& mount) { return is_read(mount.first); }))
+    return true;
+  const CopySet* set = fleet_.hosts[host]->set();
+  if (set == nullptr) return false;
+  const HostUnit& unit = *set->policy.unit;
+  const auto is_here = [&](const std::string& project) {
+    return !unit.projects.contains(project) ||
+           (!wishes_.at(project).doubtful && has_newest(unit.definition(project), host));
+  };
+  return std::ranges::all_of(needed_by(wishes_, wish.file.project), is_here) &&
+         std::ranges::all_of(unit.items(), [&](const StorageItem& item) {
+           return !is_read(item) || has_newest(item, host);
+         });
+}
+
 bool UnitChecker::can_start(const Wish& wish, size_t host) const {
   const std::string image = wish.file.image().key;
   if (docker(host).taken_ports.contains(wish.file.port) ||
       (!docker(host).images.contains(image) && pruned_.contains(image)))
     return false;
   if (!copiers_.disk(host).usb_missing) return true;
-  return std::ranges::none_of(part_of(wish.file.project), [&](const std::string& project) {
-    return wishes_.at(project).file.folder.starts_with(kUsbDisk);
-  });
+  return std::ranges::none_of(needed_by(wishes_, wish.file.project),
+                              [&](const std::string& project) {
+                                return wishes_.at(project).file.folder.starts_with(kUsbDisk);
+                              });
 }
 
 bool UnitChecker::in_trouble(const Wish& wish) const {
-  return std::ranges::any_of(part_of(wish.file.project), [&](const std::string& project) {
-    const Wish& one = wishes_.at(project);
-    const auto is_slow = [&](const auto& mount) {
-      const auto at = copiers_.slow_until.find(mount.first);
-      return at != copiers_.slow_until.end() && world_.now() < at->second;
-    };
-    for (size_t host = 0; host < world_.size(); ++host)
-      if (docker(host).taken_ports.contains(one.file.port) ||
-          copiers_.disk(host).lacks_disk_of({StorageItem::Kind::kPath, one.file.folder}))
-        return true;
-    return !one.settled || std::ranges::any_of(one.file.mounts, is_slow);
-  });
+  return std::ranges::any_of(
+      needed_by(wishes_, wish.file.project), [&](const std::string& project) {
+        const Wish& one = wishes_.at(project);
+        const auto is_slow = [&](const auto& mount) {
+          return std::ranges::any_of(copiers_.slow_until, [&](const auto& slow) {
+            return world_.now() < slow.second && lies_in(slow.first, mount.first);
+          });
+        };
+        for (size_t host = 0; host < world_.size(); ++host)
+          if (docker(host).taken_ports.contains(one.file.port) ||
+              copiers_.disk(host).lacks_disk_of({StorageItem::Kind::kPath, one.file.folder}))
+            return true;
+        return !one.settled || std::ranges::any_of(one.file.mounts, is_slow);
+      });
 }
 
 std::string_view UnitChecker::unsettled(const Wish& wish, size_t serving) const {
@@ -170,7 +196,7 @@ std::string_view UnitChecker::unsettled(const Wish& wish, size_t serving) const 
   if (wish.doubtful || wish.skipped) return "its owner has yet to act";
   if (set == nullptr || !all_well()) return "a host is away";
   const std::string& project = wish.file.project;
-  for (const auto& other : fleet_.hosts)
+  for (const auto& other : std::span(fleet_.hosts).first(members_))
     if (other->set() == nullptr || *other->set()->policy.unit != *set->policy.unit)
       return "the hosts' lists differ";
   if (!set->policy.unit->projects.contains(project))
@@ -180,6 +206,9 @@ std::string_view UnitChecker::unsettled(const Wish& wish, size_t serving) const 
   if (set->has_fates() ? fate == nullptr || fate->state != PartFate::State::kProtected
                        : !set->policy.unit->joining.empty())
     return "it is not protected";
+  for (const StorageItem& read : set->policy.unit->projects.at(project).read_only)
+    if (const PartFate* its = set->fate_of(read); its && its->state != PartFate::State::kProtected)
+      return "what it reads is not protected";
   std::string_view why = "it has no standby copy";
   for (const auto& [standby, state] : set->record.standbys) {
     const auto host = world_.index_of(standby);
@@ -211,6 +240,7 @@ std::string UnitChecker::unfinished() const {
   const CopySet* set = fleet_.hosts[0]->set();
   if (server() != size_t{0} || set == nullptr || set->phase != CopySet::Phase::kServing)
     return "the projects are not at home";
+  if (home() != size_t{0}) return "the first host is not the home again";
   const HostUnit& unit = *set->policy.unit;
   for (const auto& [project, wish] : wishes_) {
     const PartFate* fate = set->fate_of(unit.definition(project));
@@ -232,7 +262,8 @@ std::string UnitChecker::unfinished() const {
       return project + " is not protected as its owner has left it. " + fate->why;
     if (wish.state == Wish::State::kUp && !runs(wish, 0)) return project + " does not run";
     for (const auto& [item, writes] : wish.file.mounts)
-      if (copiers_.disk(0).in_place(item) == nullptr) return project + " lacks " + item.text();
+      if (item != kApps && copiers_.disk(0).in_place(item) == nullptr)
+        return project + " lacks " + item.text();
   }
   return {};
 }
@@ -262,10 +293,11 @@ void UnitChecker::deletes(size_t host, const StorageItem& item) {
 }
 
 void UnitChecker::accepts_loss(const std::string& project) {
-  for (const std::string& member : part_of(project)) {
+  for (const std::string& member : writers_with(wishes_, project)) {
     Wish& wish = wishes_.at(member);
     wish.doubtful = wish.doubtful || !wish.settled;
-    for (const auto& [item, writes] : wish.file.mounts) contents_[item].given_up_at = world_.now();
+    for (const auto& [item, writes] : wish.file.mounts)
+      if (writes || !has_writer(wishes_, item)) contents_[data_at(item)].given_up_at = world_.now();
     for (const StorageItem& item : wish.deleted) contents_[item].given_up_at = world_.now();
   }
 }
@@ -273,6 +305,78 @@ void UnitChecker::accepts_loss(const std::string& project) {
 void UnitChecker::prunes_images(size_t host) {
   pruned_.insert(docker(host).images.begin(), docker(host).images.end());
   for (auto& [project, one] : progress_) one.must_follow = false, one.healthy_since = kNever;
+}
+
+/// Under plain Docker, the container that is meant to run would run, and keep its volume.
+void UnitChecker::prunes_volume(size_t host, const Wish& wish, const StorageItem& item) {
+  const auto* definition = fleet_.definition_in(
+      copiers_.disk(host).in_place(fleet_.names.definition(wish.file.project)));
+  const auto needs_it = [&](const inplace::Container& one) {
+    return one.wanted && one.mounts.contains(item);
+  };
+  expect(world_, "prunes",
+         wish.state != Wish::State::kUp || !has_newest(item, host) || definition == nullptr ||
+             std::ranges::none_of(definition->containers, needs_it),
+         [&] {
+           return "a prune on " + name(host) + " deletes the newest data of " + wish.file.project;
+         });
+}
+
+void UnitChecker::changes_members(size_t members) {
+  members_ = members;
+  steady_ = false;
+  well_since_ = kNever;
+  for (auto& [project, one] : progress_) one.must_follow = false;
+}
+
+void UnitChecker::starts_on_copy(size_t host, const std::string& project) {
+  expect(
+      world_, "starts on a copy",
+      !wishes_.at(project).settled || progress_[project].blocked_since > world_.now() - kToRehearse,
+      [&] { return name(host) + " gives up data of " + project + ", whose port is taken"; });
+  accepts_loss(project);
+}
+
+void UnitChecker::restore_is_refused(const std::string& project, const Wishes& then,
+                                     const std::string& why) {
+  const Wish& wish = wishes_.at(project);
+  expect(world_, "refused restores",
+         wish.state == Wish::State::kRemoved || wish.writes(kApps) ||
+             writers_with(wishes_, project).size() + writers_with(then, project).size() > 2,
+         [&] { return project + " shares no data that it writes, and is not restored: " + why; });
+}
+
+void UnitChecker::restores(size_t host, const std::string& project, const Wishes& then,
+                           const std::set<std::string>& returning,
+                           const std::vector<StorageItem>& items) {
+  const std::string restore = "the restore of " + project;
+  const std::set<std::string> writers = writers_with(then, project);
+  for (const std::string& other : returning)
+    expect(world_, "restores", writers.contains(other),
+           [&] { return restore + " rolls back " + other; });
+  for (const StorageItem& item : items) {
+    if (is_definition(item)) continue;
+    for (const auto& [other, wish] : wishes_)
+      if (wish.state != Wish::State::kRemoved && !returning.contains(other))
+        expect(world_, "restores", !wish.writes(item), [&, &victim = other] {
+          return restore + " replaces " + item.text() + ", which " + victim + " writes";
+        });
+    Content& content = contents_[item];
+    const Folder* old = copiers_.disk(host).in_place(item);
+    content = {old == nullptr ? std::vector<uint64_t>{} : old->writes, host};
+    bool written = false;
+    for (const std::string& one : returning) {
+      const Wish& wish = then.at(one);
+      if (!wish.writes(item) && !item.name.starts_with(one + "_") &&
+          !(wish.writes(kApps) && lies_in(item, kApps)))
+        continue;
+      note_write(host, item, wish.app, wish.file.version);
+      content.restore = content.writes.back();
+      written = true;
+    }
+    expect(world_, "restores", written && item != kOwnFolder,
+           [&] { return restore + " replaces " + item.text() + ", which it does not write"; });
+  }
 }
 
 // --- Data ----------------------------------------------------------------------------------------
@@ -293,10 +397,13 @@ void UnitChecker::passed(size_t host, const Inspected& container) {
 }
 
 void UnitChecker::started(size_t host, const Inspected& container) {
+  if (container.project == kOwnProject) return;
   const FakeCopiers::Disk& disk = copiers_.disk(host);
   const Wish& wish = wishes_.at(container.project);
-  for (const auto& [item, writes] : container.mounts) {
+  for (const auto& [mount, writes] : container.mounts) {
+    const StorageItem& item = data_at(mount);
     const Folder* folder = disk.in_place(item);
+    if (folder == nullptr && mount == kApps) continue;
     const std::string start = name(host) + " starts " + container.name + " of version " +
                               std::to_string(version_of(container)) + " on " + item.text();
     // A disk that goes after the last check, or under a project that kith does not cover, is
@@ -306,6 +413,10 @@ void UnitChecker::started(size_t host, const Inspected& container) {
              usb_seen_at_[host] >= idle_at_[host] - 5s ||
                  !fleet_.hosts[host]->is_open(container.project),
              [&] { return start + " without its disk"; });
+    else if (!writes && mount != kApps)
+      expect(world_, "readers",
+             !folder->writes.empty() || contents_[item].writes.empty() || wish.doubtful,
+             [&] { return start + ", which is empty there"; });
     else
       expect(world_, "versions", version_in(*folder, wish.app) <= version_of(container),
              [&] { return start + ", which a later version has migrated"; });
@@ -315,14 +426,18 @@ void UnitChecker::started(size_t host, const Inspected& container) {
 
 void UnitChecker::write(size_t host, const Inspected& container) {
   const auto is_there = [&](const auto& mount) {
-    return copiers_.disk(host).in_place(mount.first) != nullptr;
+    return mount.first == kApps || copiers_.disk(host).in_place(mount.first) != nullptr;
   };
-  if (!std::ranges::all_of(container.mounts, is_there)) return;
+  if (container.project == kOwnProject || !std::ranges::all_of(container.mounts, is_there)) return;
   for (const auto& mount : container.mounts) {
-    const StorageItem& item = mount.first;
+    const StorageItem& item = data_at(mount.first);
+    if (!mount.second || copiers_.disk(host).in_place(item) == nullptr) continue;
     for (size_t other = 0; other < world_.size(); ++other) {
       const auto writes_too = [&](const auto& one) {
-        return docker(other).works(one.second) && one.second.mounts.contains(item);
+        const auto& mounts = one.second.mounts;
+        return docker(other).works(one.second) && mounts.contains(mount.first) &&
+               mounts.at(mount.first) &&
+               (mount.first != kApps || copiers_.disk(other).in_place(item) != nullptr);
       };
       if (other != host)
         expect(
@@ -330,12 +445,17 @@ void UnitChecker::write(size_t host, const Inspected& container) {
             [&] { return name(host) + " and " + name(other) + " both write to " + item.text(); });
     }
     check_content(host, item);
-    const uint64_t id = copiers_.write(host, item);
-    writes_[id] = {served_, wishes_.at(container.project).app, version_of(container)};
-    Content& content = contents_[item];
-    content.writes.push_back(id);
-    content.changed_at = world_.now();
+    note_write(host, item, wishes_.at(container.project).app, version_of(container));
   }
+}
+
+void UnitChecker::note_write(size_t host, const StorageItem& item, const std::string& app,
+                             uint64_t version) {
+  const uint64_t id = copiers_.write(host, item);
+  writes_[id] = {served_, app, version};
+  Content& content = contents_[item];
+  content.writes.push_back(id);
+  content.changed_at = world_.now();
 }
 
 /// A project is about to use the item there.
@@ -365,11 +485,14 @@ void UnitChecker::check_content(size_t host, const StorageItem& item) {
   content.given_up =
       content.given_up_at >= content.changed_at ? content.writes : decltype(content.writes){};
   content.on_copy_since = served_;
+  const bool undoes_restore =
+      std::find(missing, content.writes.end(), content.restore) != content.writes.end();
   content.writes = found;
   if (content.given_up_at >= content.changed_at || (!knows_faults && world_.was_disturbed()))
     return count("accepted losses");
   expect(world_, "losses", disorder_at_[from] >= content.changed_at - kUnitLook,
          [&] { return loss + ", after an orderly switch"; });
+  expect(world_, "losses", !undoes_restore, [&] { return loss + ", from before its restore"; });
   expect(world_, "losses", !left, [&] { return loss + ", although it was left there"; });
   expect(world_, "losses", lost <= max_lag_ + kLagSlack,
          [&] { return loss + ", beyond the lag limit"; });
@@ -380,7 +503,7 @@ void UnitChecker::check_standby(size_t host, const std::vector<StorageItem>& ite
   const auto& copies = copiers_.disk(host).standbys;
   for (const StorageItem& item : items) {
     const auto* definition = is_definition(item) ? fleet_.definition_in(&copies.at(item)) : nullptr;
-    if (definition == nullptr) continue;
+    if (definition == nullptr || item == fleet_.names.definition(kOwnProject)) continue;
     const std::string& app = wishes_.at(item.name.substr(item.name.find('.') + 1)).app;
     for (const inplace::Container& container : definition->containers)
       for (const StorageItem& data : container.copied)
@@ -393,14 +516,15 @@ void UnitChecker::check_standby(size_t host, const std::vector<StorageItem>& ite
 // --- Containers and the list ---------------------------------------------------------------------
 
 void UnitChecker::check_removal(size_t host, const Inspected& container, bool replaced) {
-  const Wish& wish = wishes_.at(container.project);
-  expect(world_, "removals", replaced || wish.was_down, [&] {
+  const auto wish = wishes_.find(container.project);
+  expect(world_, "removals", wish != wishes_.end() && (replaced || wish->second.was_down), [&] {
     return name(host) + " removes " + container.name + ", which its owner has not removed";
   });
 }
 
 void UnitChecker::check_edit(size_t host, const HostUnit& before, const HostUnit& next) {
   for (const auto& [project, summary] : before.projects) {
+    if (project == kOwnProject) continue;
     const Wish& wish = wishes_.at(project);
     const bool refused = !wish.has_joined && next.behind.contains(project);
     expect(world_, "listings",
@@ -423,10 +547,12 @@ void UnitChecker::follow(Wish& wish, size_t serving) {
              std::ranges::binary_search(at.set()->elsewhere, item);
     };
     for (const auto& [item, writes] : wish.file.mounts)
-      if (wish.state != Wish::State::kRemoved && !gave_up(item)) check_content(serving, item);
+      if (writes && wish.state != Wish::State::kRemoved && !gave_up(item))
+        check_content(serving, data_at(item));
   }
   if (!wish.settled) wish.settled = unsettled(wish, serving).empty();
   wish.has_joined = wish.has_joined || wish.settled;
+  wish.restored = wish.restored && !wish.settled;
   const CopySet* set = at.set();
   if (set == nullptr || wish.state == Wish::State::kRemoved || !wish.has_joined) return;
   expect(world_, "listings", set->policy.unit->projects.contains(project),
@@ -443,7 +569,27 @@ void UnitChecker::follow(Wish& wish, size_t serving) {
     return;
   count("projects that are left");
   for (const auto& [item, writes] : wish.file.mounts)
-    if (contents_[item].host != serving) contents_[item].left = true;
+    if (Content& content = contents_[data_at(item)]; writes && content.host != serving)
+      content.left = true;
+}
+
+/// Of a project that has had no trouble of its own for a while.
+void UnitChecker::check_copies(const Wish& wish, size_t standby) {
+  const auto& copies = copiers_.disk(standby).standbys;
+  for (const auto& mount : wish.file.mounts) {
+    const StorageItem& item = mount.first;
+    if (!mount.second || item == kApps) continue;
+    const std::vector<uint64_t>& made = contents_[item].writes;
+    const auto copy = copies.find(item);
+    const bool whole = copy != copies.end() && !copy->second.torn;
+    const size_t has = whole ? copy->second.writes.size() : 0;
+    expect(world_, "standby copies",
+           whole && (has >= made.size() || writes_.at(made[has]).served > served_ - kToBeHealthy),
+           [&] {
+             return wish.file.project + " is healthy, and " + name(standby) + " has no " +
+                    (whole ? "recent" : "whole") + " copy of " + item.text();
+           });
+  }
 }
 
 void UnitChecker::check_progress(const Wish& wish, std::optional<size_t> serving) {
@@ -464,16 +610,24 @@ void UnitChecker::check_progress(const Wish& wish, std::optional<size_t> serving
   if (serving && runs(wish, *serving)) {
     const CopySet* set = fleet_.hosts[*serving]->set();
     const bool healthy = set != nullptr && set->has_fates() && is_well(other) &&
-                         world_.connected(0, 1) && !in_trouble(wish);
+                         world_.connected(0, 1) && !in_trouble(wish) &&
+                         has_all_it_reads(wish, *serving);
     progress.healthy_since = healthy ? std::min(progress.healthy_since, now) : kNever;
     if (progress.due_since != kNever && progress.must_follow) count("healthy projects that follow");
-    progress = {progress.healthy_since, progress.healthy_since <= now - kToBeHealthy};
+    const bool is_copied = progress.healthy_since <= now - kToBeHealthy;
+    if (is_copied) check_copies(wish, 1 - *serving);
+    progress = {progress.healthy_since, is_copied && steady_ && members_ > 2};
     return;
   }
   progress.healthy_since = kNever;
   progress.must_follow = progress.must_follow && is_well(other) && !in_trouble(wish);
-  const bool servable = serving && has_majority(*serving) && can_start(wish, *serving) &&
-                        (progress.must_follow || has_newest(wish, *serving));
+  const bool blocked =
+      serving && is_well(*serving) && docker(*serving).taken_ports.contains(wish.file.port);
+  progress.blocked_since = blocked ? std::min(progress.blocked_since, now) : kNever;
+  const bool servable =
+      serving && has_majority(*serving) && can_start(wish, *serving) &&
+      (progress.must_follow || (has_newest(fleet_.names.definition(project), *serving) &&
+                                has_all_it_reads(wish, *serving)));
   const bool due = serving ? servable
                            : (progress.must_follow && has_majority(other)) ||
                                  (all_well() && can_start(wish, 0) && can_start(wish, 1));
@@ -507,25 +661,30 @@ void UnitChecker::now_and_then(World& world) {
     for (size_t host = 0; host < world.size(); ++host)
       if (world.host(host).agent_up()) check_reports(world.host(host));
   }
-  for (size_t host = 0; host < world.size(); ++host) {
+  if (!steady_) {
+    well_since_ = all_well() ? std::min(well_since_, now) : kNever;
+    steady_ = well_since_ <= now - kToBeSteady;
+  }
+  for (size_t host = 0; host < members_; ++host) {
     const SimHost& at = world.host(host);
     if (!at.up()) continue;
     if (!copiers_.disk(host).usb_missing) usb_seen_at_[host] = now;
     if (at.engine().unit_task() == nullptr) idle_at_[host] = now;
     size_t agents = 0;
     bool cut = false;
-    for (size_t other = 0; other < world.size(); ++other) {
+    for (size_t other = 0; other < members_; ++other) {
       agents += world.host(other).agent_up() ? 1 : 0;
       cut = cut || !world.connected(host, other);
     }
     const bool stopped = !at.agent_up() && !docker(host).shutting_down;
     // No voter learns what it writes now. A container writes as it stops, after the permit.
-    const bool unheard =
-        2 * agents <= world.size() &&
-        (docker(host).has_permit() ||
-         std::ranges::any_of(docker(host).containers(), [&](const auto& one) {
-           return docker(host).works(one.second) && wishes_.at(one.second.project).has_joined;
-         }));
+    const bool unheard = (steady_ ? 2 * agents <= members_ : agents < members_) &&
+                         (docker(host).has_permit() ||
+                          std::ranges::any_of(docker(host).containers(), [&](const auto& one) {
+                            const auto wish = wishes_.find(one.second.project);
+                            return docker(host).works(one.second) && wish != wishes_.end() &&
+                                   wish->second.has_joined;
+                          }));
     if (cut || stopped || unheard || (!knows_faults && world.was_disturbed())) note_disorder(host);
   }
   if (now < next_step_) return;
@@ -547,8 +706,9 @@ void UnitChecker::now_and_then(World& world) {
     if (serving) follow(wish, *serving);
     const FakeCopiers::Disk& disk = copiers_.disk(wish.host);
     if (disk.lacks_disk_of({StorageItem::Kind::kPath, wish.file.folder}) ||
-        std::ranges::any_of(wish.file.mounts,
-                            [&](const auto& mount) { return disk.lacks_disk_of(mount.first); }))
+        std::ranges::any_of(wish.file.mounts, [&](const auto& mount) {
+          return mount.second && disk.lacks_disk_of(mount.first);
+        }))
       accepts_loss(project);
     // A host that gives up edits the list no more, so its last removal is lost as by a power cut.
     if (const CopySet* set = fleet_.hosts[wish.host]->set();

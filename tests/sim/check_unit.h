@@ -1,28 +1,9 @@
 #pragma once
 
 #include "unit_host.h"
+#include "wishes.h"
 
 namespace kith::sim {
-
-/// What the owner has last asked of one project.
-struct Wish {
-  enum class State : uint8_t { kUp, kStopped, kDown, kRemoved };
-
-  ComposeFile file;
-  std::string app;  ///< its first name. The versions of one app migrate its data.
-  State state = State::kUp;
-  bool systemd = false;  ///< at home, a unit takes it down at a shutdown and up at a boot
-  bool skipped = false;
-  std::set<StorageItem> deleted = {};
-
-  size_t host = 0;  ///< where it was made, or has last had its permit
-  Instant changed_at = Instant::min();
-  bool settled = false;     ///< the standby has the last command's result
-  bool doubtful = false;    ///< a fault may have undone that command, so the owner repeats it
-  bool has_joined = false;  ///< it has been settled since it last joined the unit
-  bool was_down = false;    ///< the owner has removed its containers at some time
-};
-using Wishes = std::map<std::string, Wish>;
 
 /// The checker `unit`: README.md. It also makes the containers' writes.
 class UnitChecker final : public Checker {
@@ -35,8 +16,14 @@ class UnitChecker final : public Checker {
   [[nodiscard]] bool all_well() const;
   /// A project should run, and does not yet.
   [[nodiscard]] bool awaits_start() const;
-  /// The projects that share data with it, and itself.
-  [[nodiscard]] std::set<std::string> part_of(const std::string& project) const;
+  /// The first hosts are in the cluster. The last one may have been removed.
+  [[nodiscard]] size_t members() const { return members_; }
+  /// All has been well for long enough since the members last changed.
+  [[nodiscard]] bool is_steady() const { return steady_; }
+  /// As an agent that is up knows it.
+  [[nodiscard]] std::optional<size_t> home() const;
+  /// No host has a later primary copy.
+  [[nodiscard]] bool has_newest(const StorageItem& item, size_t host) const;
   [[nodiscard]] bool runs(const Wish& wish, size_t host) const;
   /// Why the unit is not at home, protected, and as its owner wants it. Empty if it is.
   [[nodiscard]] std::string unfinished() const;
@@ -49,8 +36,20 @@ class UnitChecker final : public Checker {
   void deletes(size_t host, const StorageItem& item);
   /// It accepts the loss of what the standby lacks of that project's part.
   void accepts_loss(const std::string& project);
+  /// It may be deleted from now on.
+  void abandons(const StorageItem& item) { deleted_.insert(item); }
   /// Before it prunes the images there.
   void prunes_images(size_t host);
+  /// Before a prune deletes that anonymous volume of the project there.
+  void prunes_volume(size_t host, const Wish& wish, const StorageItem& item);
+  void changes_members(size_t members);
+  /// kith has accepted the command.
+  void starts_on_copy(size_t host, const std::string& project);
+  /// kith has refused to restore it from a snapshot of `then`.
+  void restore_is_refused(const std::string& project, const Wishes& then, const std::string& why);
+  /// Before the wishes of `returning` become those of `then`. It writes the data among `items`.
+  void restores(size_t host, const std::string& project, const Wishes& then,
+                const std::set<std::string>& returning, const std::vector<StorageItem>& items);
 
   void now_and_then(World& world) override;
   void said(World& world, size_t host, const ClusterEvent& event) override;
@@ -73,17 +72,20 @@ class UnitChecker final : public Checker {
     bool left = false;                     ///< a failover has done without it
     std::vector<uint64_t> given_up = {};   ///< the writes that its owner last gave up for a copy
     Duration on_copy_since = {};           ///< as `served_`
+    uint64_t restore = 0;                  ///< the write that stands for the last one
   };
   struct Progress {
     Instant healthy_since = kNever;
     bool must_follow = false;  ///< it was healthy when its host stopped serving
     Instant due_since = kNever;
     Instant servable_since = kNever;  ///< on a host that has the permit
+    Instant blocked_since = kNever;   ///< that host's port is taken
   };
 
   void passed(size_t host, const inplace::Inspected& container);
   void started(size_t host, const inplace::Inspected& container);
   void write(size_t host, const inplace::Inspected& container);
+  void note_write(size_t host, const StorageItem& item, const std::string& app, uint64_t version);
   void check_content(size_t host, const StorageItem& item);
   void check_standby(size_t host, const std::vector<StorageItem>& items);
   void check_removal(size_t host, const inplace::Inspected& container, bool replaced);
@@ -91,13 +93,14 @@ class UnitChecker final : public Checker {
   void check_progress(const Wish& wish, std::optional<size_t> serving);
   void check_words(const std::string& text);
   void check_reports(const SimHost& host);
+  void check_copies(const Wish& wish, size_t standby);
   void note_disorder(size_t host);
   void follow(Wish& wish, size_t serving);
 
   [[nodiscard]] uint64_t version_in(const Folder& folder, const std::string& app) const;
   [[nodiscard]] bool is_well(size_t host) const;
   [[nodiscard]] bool has_majority(size_t host) const;
-  [[nodiscard]] bool has_newest(const Wish& wish, size_t host) const;
+  [[nodiscard]] bool has_all_it_reads(const Wish& wish, size_t host) const;
   [[nodiscard]] bool can_start(const Wish& wish, size_t host) const;
   [[nodiscard]] bool in_trouble(const Wish& wish) const;
   [[nodiscard]] const std::string& name(size_t host) const { return world_.host(host).name(); }
@@ -116,6 +119,9 @@ class UnitChecker final : public Checker {
   std::vector<Instant> disorder_at_;  ///< by host: its last power cut, or moment without contact
   std::vector<Instant> usb_seen_at_;  ///< by host: the last time that it ran with that disk
   std::vector<Instant> idle_at_;      ///< by host: the last time that it had no task
+  size_t members_;
+  bool steady_ = true;
+  Instant well_since_ = kNever;
   Duration max_lag_{};
   Instant next_report_ = {};
   Instant next_step_ = Instant::min();

@@ -36,9 +36,10 @@ class FakeCalls final : public Checker {
   void now_and_then(World& world) override;
 
   /// When an agent makes a call.
-  std::function<void(size_t host, const op::Action&)> called;
+  std::function<void(size_t host, const op::Action&)> called = [](auto&&...) {};
   /// When the call has had its effect, and the answer is on its way.
-  std::function<void(size_t host, const op::Action&, const Result<std::string>&)> performed;
+  std::function<void(size_t host, const op::Action&, const Result<std::string>&)> performed =
+      [](auto&&...) {};
   std::vector<FakeCompose> compose;  ///< by host
   FakeRestores restores;
 

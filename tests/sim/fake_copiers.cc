@@ -341,6 +341,16 @@ void FakeCopiers::remove(size_t host, const StorageItem& item) {
   storage_changed(host);
 }
 
+void FakeCopiers::outrank(size_t host, const StorageItem& item, const CopyRank& highest) {
+  Disk& disk = disks_[host];
+  if (!disk.ledger.contains(item) || !disk.volumes.contains(item)) return;
+  Copy& copy = disk.ledger.at(item);
+  if (std::exchange(copy.root, disk.volumes.at(item).root) != disk.volumes.at(item).root)
+    copy.content = ++last_write_;
+  note_restore(copy, highest, rng_);
+  processes_[host].news = true;
+}
+
 Folder* FakeCopiers::locate(size_t host, const StorageItem& item) {
   Disk& disk = disks_[host];
   if (disk.lacks_disk_of(item)) return nullptr;
@@ -506,7 +516,12 @@ Status FakeCopiers::offer(size_t host, size_t peer, const Items& items, bool exa
     storage_changed(peer);
   }
   for (const StorageItem& item : items)
-    if (unit && !disk.volumes.contains(item)) disk.markers.insert(item);
+    if (unit && !disk.volumes.contains(item) && !is_anonymous(item)) disk.markers.insert(item);
+  // The copy of a folder takes the place of the copies inside it.
+  for (const auto& [inner, copy] : Copies(disk.ledger))
+    for (const StorageItem& item : items)
+      if (inner != item && lies_in(inner, item) && copy.role == CopyRole::kStandby)
+        set_aside(peer, inner);
   return {};
 }
 

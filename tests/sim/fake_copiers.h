@@ -13,6 +13,11 @@
 namespace kith::sim {
 
 constexpr std::string_view kUsbDisk = "/mnt/usb/";
+constexpr size_t kAnonymousNameSize = 64;
+
+[[nodiscard]] inline bool is_anonymous(const StorageItem& item) {
+  return item.kind == StorageItem::Kind::kVolume && item.name.size() == kAnonymousNameSize;
+}
 
 /// The files of one volume on one host, as the writes that made them.
 struct Folder {
@@ -88,6 +93,8 @@ class FakeCopiers final : public Checker {
     note_restore(disks_[host].ledger.at(item), highest, rng_);
     return disks_[host].volumes.at(item).writes.emplace_back(++last_write_);
   }
+  /// Makes what is in its place the primary copy, as after a restore. Nothing without a copy.
+  void outrank(size_t host, const StorageItem& item, const CopyRank& highest);
   [[nodiscard]] bool in_use(size_t host, const StorageItem& item) const;
   /// Unless it exists.
   Folder& create(size_t host, const StorageItem& item);

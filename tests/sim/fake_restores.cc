@@ -6,6 +6,8 @@
 #include "fake_calls.h"
 #include "node/edits/edit_operations.h"
 #include "snapshots/definitions.h"
+#include "snapshots/plan.h"
+#include "state/unit_service.h"
 
 namespace kith::sim {
 namespace {
@@ -16,14 +18,10 @@ constexpr Duration kDownloadTakes = std::chrono::seconds(1);
 constexpr Duration kImagesTake = std::chrono::milliseconds(200);
 constexpr Duration kToReachStandbys = std::chrono::seconds(5);
 
-RestoreRecord latest_record(const SimHost& host, const std::string& project) {
-  return restore_records(action_records(host.node().documents(), kRestoreAction),
-                         host.now().wall)[project];
-}
-
+/// A cluster with a protected host has no other set.
 const CopySet* set_with(const Node& node, const StorageItem& item) {
   for (const CopySet& set : node.work().storage().copy_sets)
-    if (std::ranges::count(set.all_items(), item) != 0) return &set;
+    if (set.policy.unit || std::ranges::count(set.all_items(), item) != 0) return &set;
   return nullptr;
 }
 
@@ -48,6 +46,46 @@ void FakeRestores::take_snapshot(size_t host, const std::string& project) {
   }
 }
 
+Result<std::vector<StorageItem>> FakeRestores::take_unit_snapshot(size_t host,
+                                                                  const std::string& unit) {
+  const Node& node = world_.host(host).node();
+  const ClusterView view = node.view(world_.host(host).now());
+  const SnapshotPlan planned = plan_snapshot({view.placement->storage,
+                                              view.placement->plan,
+                                              Quorum::kMajority,
+                                              unit,
+                                              {&project_named(view, unit).services.front()->doc},
+                                              view.tasks});
+  if (!planned.obstacle.empty()) return fail(planned.obstacle);
+  const PlannedPart& part = planned.parts.front();
+  PartContents contents{.read_only = part.read_only};
+  std::vector<StorageItem> out;
+  for (const auto* items : {&part.items, &part.if_small, &part.if_local})
+    for (const StorageItem& item : *items)
+      if (copiers_.disk(host).in_place(item) != nullptr)
+        contents.trees.push_back({out.emplace_back(item)});
+  const auto taken = definitions_of(node.backup(), unit);
+  snapshots_[unit] = {*ParsedDefinitions::parse(read_definitions(taken->json)->documents),
+                      {contents}};
+  return out;
+}
+
+RestoreRecord FakeRestores::latest(size_t host, const std::string& project) const {
+  return restore_records(action_records(world_.host(host).node().documents(), kRestoreAction),
+                         world_.host(host).now().wall)[project];
+}
+
+RestoreSource FakeRestores::source_of(const RestoreRecord& record) const {
+  return snapshots_.at(record.project).without_spared(record);
+}
+
+std::vector<StorageItem> FakeRestores::items_of(const RestoreRecord& record) const {
+  const RestoreSource source = source_of(record);
+  std::vector<StorageItem> out;
+  for (const DataTree& tree : source.parts.front().trees) out.push_back(tree.item);
+  return out;
+}
+
 RestoreSite FakeRestores::site(size_t host, const std::string& project) const {
   const Node& node = world_.host(host).node();
   const std::vector<NodeEntry> nodes = node.nodes(world_.host(host).now());
@@ -60,21 +98,30 @@ RestoreSite FakeRestores::site(size_t host, const std::string& project) const {
   return out;
 }
 
-Result<Operation> FakeRestores::plan(size_t host, const std::string& project) {
+Result<Operation> FakeRestores::plan(size_t host, const std::string& project,
+                                     const std::string& member) {
   const RestoreSite here = site(host, project);
   const RestoreSource& source = snapshots_.at(project);
-  const auto planned = plan_project_restore({.project = project,
-                                             .id = "attempt" + std::to_string(++attempts_),
-                                             .snapshot = "1a2b3c4d",
-                                             .parts = {{"1a2b3c4d", "n1"}}},
-                                            source, here);
+  RestoreRecord wanted{.project = project,
+                       .id = "attempt" + std::to_string(++attempts_),
+                       .snapshot = "1a2b3c4d",
+                       .parts = {{"1a2b3c4d", "n1"}},
+                       .member = member};
+  // As the command, with the answer of the step `read`.
+  for (const auto& [name, service] : source.definitions.services)
+    for (const UnitPart& part : unit_or_empty(service.spec).parts())
+      for (const DataTree& tree : source.parts.front().trees)
+        if (part.projects.contains(member) && std::ranges::count(part.items, tree.item) == 0)
+          wanted.spared.insert(tree.item.name);
+  wanted.kept = wanted.spared;
+  const auto planned = plan_project_restore(wanted, source, here);
   if (!planned) return fail(planned.error());
   Operation out{.project = project, .kind = Operation::Kind::kRestore};
   for (const auto& [name, service] : source.definitions.services) out.services.push_back(name);
   RestoreOrder& order = out.restore;
   order.running = out.services;
   order.reader = here.self.docker_id();
-  order.earlier = latest_record(world_.host(host), project);
+  order.earlier = latest(host, project);
   order.record = planned->record;
   order.record.serial = order.earlier.serial;
   order.record.mixed = order.earlier.holds();
@@ -89,12 +136,16 @@ void FakeRestores::take(size_t host, const op::RestoreCall& call, const Reply& r
   const Attempt attempt{host, record.id};
   if (call.step == "download") return reply(download(host, record));
   if (call.step == "define") return define(host, record, reply);
-  if (call.step == "read")
-    return reply(dump({{"decisions", decisions_about(snapshots_.at(record.project),
-                                                     site(host, record.project))}}));
+  if (call.step == "claim")
+    for (const StorageItem& item : items_of(record))
+      if (set_with(world_.host(host).node(), item)->policy.unit->taking.contains(item))
+        return reply(fail(ErrorCode::kUnavailable, "the copier has not taken on the data yet"));
+  if (call.step == "read" || call.step == "claim")
+    return reply(
+        dump({{"decisions", decisions_about(source_of(record), site(host, record.project))}}));
   if (call.step == "replace") {
     const Status done = replace(host, record);
-    return done ? await_publication(host, data_of(record.project), reply)
+    return done ? await_publication(host, items_of(record).front(), reply)
                 : reply(fail(done.error()));
   }
   if (call.step != "cancel") return reply(fail(ErrorCode::kNotFound, "page not found"));
@@ -121,10 +172,10 @@ size_t FakeRestores::stages() const {
 
 Status FakeRestores::check_current(size_t host, const RestoreRecord& record,
                                    RestorePhase from) const {
-  const RestoreRecord latest = latest_record(world_.host(host), record.project);
-  if (latest.serial < record.serial)
+  const RestoreRecord last = latest(host, record.project);
+  if (last.serial < record.serial)
     return fail(ErrorCode::kUnavailable, "the host has not heard of the restore yet");
-  if (latest != record || latest.phase < from || latest.phase > RestorePhase::kReplacing)
+  if (last != record || last.phase < from || last.phase > RestorePhase::kReplacing)
     return fail(ErrorCode::kConflict,
                 "another command has taken over the restore of " + record.project);
   return {};
@@ -155,6 +206,7 @@ Status FakeRestores::check_swappable(size_t host, const StorageItem& item) const
     return fail(ErrorCode::kInvalid, "its data is on another host now. Try again");
   if (set->phase != CopySet::Phase::kServing)
     return fail(ErrorCode::kUnavailable, "its data is changing hosts");
+  if (copiers_.disk(host).lacks_disk_of(item)) return fail(ErrorCode::kInvalid, "its disk is gone");
   if (copiers_.in_use(host, item)) return fail(ErrorCode::kUnavailable, "a container uses it");
   return refuses ? fail(ErrorCode::kInvalid, item.text() + " is a broken link") : Status{};
 }
@@ -169,11 +221,36 @@ Status FakeRestores::replace(size_t host, const RestoreRecord& record) {
   if (stage->second == Stage::kFilling)
     world_.violated("operations", "half of a download replaces the data of " + record.project);
   stage->second = Stage::kSynced;
-  const StorageItem item = data_of(record.project);
-  if (Status possible = check_swappable(host, item); !possible) return possible;
+  const std::vector<StorageItem> items = items_of(record);
+  for (const StorageItem& item : items)
+    if (Status possible = check_swappable(host, item); !possible) return possible;
   stage->second = Stage::kInPlace;
-  marks_.insert(copiers_.restore(host, item, set_with(world_.host(host).node(), item)->highest));
+  const CopySet& set = *set_with(world_.host(host).node(), items.front());
+  if (set.policy.unit)
+    replace_in_unit(host, record);
+  else
+    marks_.insert(copiers_.restore(host, items.front(), set.highest));
   return {};
+}
+
+/// As DataJobs::replace, and the copier.
+void FakeRestores::replace_in_unit(size_t host, const RestoreRecord& record) {
+  const Node& node = world_.host(host).node();
+  const std::vector<StorageItem> items = items_of(record);
+  const CopySet& set = *set_with(node, items.front());
+  std::set<StorageItem> affected(items.begin(), items.end());
+  for (const StorageItem& item : items)
+    if (const PartFate* part = set.fate_of(item))
+      affected.insert(part->items.begin(), part->items.end());
+  CopyRank highest{.generation = set.highest.generation};
+  for (const StorageItem& item : affected)
+    for (const auto& [id, doc] : node.catalog().copies())
+      if (const PublishedCopy* published = doc->find(item)) {
+        highest.decisions = std::max(highest.decisions, published->copy.rank.decisions);
+        highest.generation = std::max(highest.generation, published->copy.rank.generation);
+      }
+  put_back(host, record, items);
+  for (const StorageItem& item : affected) copiers_.outrank(host, item, highest);
 }
 
 void FakeRestores::await_publication(size_t host, const StorageItem& item, const Reply& reply) {
@@ -197,7 +274,7 @@ void FakeRestores::await_publication(size_t host, const StorageItem& item, const
 }
 
 void FakeRestores::define(size_t host, const RestoreRecord& record, const Reply& reply) {
-  const RestoreSource& source = snapshots_.at(record.project);
+  const RestoreSource source = source_of(record);
   const RestoreSite here = site(host, record.project);
   Status safe = check_current(host, record, RestorePhase::kReplacing);
   if (safe) safe = check_replaced(record, source, here);

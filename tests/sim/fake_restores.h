@@ -38,8 +38,13 @@ class FakeRestores {
 
   /// The project's snapshot has its present services, with the tag 1 in place of 2.
   void take_snapshot(size_t host, const std::string& project);
-  /// What `kith snapshot restore` would submit there.
-  [[nodiscard]] Result<Operation> plan(size_t host, const std::string& project);
+  /// Of a protected host, on its primary. Gives the items that it has.
+  [[nodiscard]] Result<std::vector<StorageItem>> take_unit_snapshot(size_t host,
+                                                                    const std::string& unit);
+  /// What `kith snapshot restore` would submit there. `member`: as in RestoreRecord.
+  [[nodiscard]] Result<Operation> plan(size_t host, const std::string& project,
+                                       const std::string& member = {});
+  [[nodiscard]] RestoreRecord latest(size_t host, const std::string& project) const;
   /// kUnavailable: ask again.
   void take(size_t host, const op::RestoreCall& call, const Reply& reply);
   /// A stage that was not synced is gone.
@@ -52,6 +57,8 @@ class FakeRestores {
   [[nodiscard]] size_t stages() const;
 
   bool refuses = false;  ///< to replace data
+  /// Writes a protected host's data and definitions as its snapshot has them.
+  std::function<void(size_t host, const RestoreRecord&, const std::vector<StorageItem>&)> put_back;
 
  private:
   using Attempt = std::pair<size_t, std::string>;  ///< a host, and RestoreRecord::id
@@ -62,9 +69,12 @@ class FakeRestores {
   };
 
   [[nodiscard]] RestoreSite site(size_t host, const std::string& project) const;
+  [[nodiscard]] RestoreSource source_of(const RestoreRecord& record) const;
+  [[nodiscard]] std::vector<StorageItem> items_of(const RestoreRecord& record) const;
   [[nodiscard]] Status check_current(size_t host, const RestoreRecord& record,
                                      RestoreRecord::Phase from) const;
   [[nodiscard]] Status check_swappable(size_t host, const StorageItem& item) const;
+  void replace_in_unit(size_t host, const RestoreRecord& record);
   [[nodiscard]] Result<std::string> download(size_t host, const RestoreRecord& record);
   [[nodiscard]] Status replace(size_t host, const RestoreRecord& record);
   void await_publication(size_t host, const StorageItem& item, const Reply& reply);

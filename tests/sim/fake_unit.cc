@@ -2,6 +2,7 @@
 
 #include <algorithm>
 
+#include "check_choices.h"
 #include "projects/hosts/unit_on_copy.h"
 
 namespace kith::sim {
@@ -15,10 +16,6 @@ constexpr size_t kMostProjects = 6;
 constexpr Duration kStopTimeout = 75s;
 constexpr const char* kFirstProject = "base";  ///< it is never removed
 
-StorageItem folder_of(const ComposeFile& file) {
-  return {StorageItem::Kind::kPath, file.folder};
-}
-
 StorageItem volume_of(const std::string& project, const std::string& key) {
   return {StorageItem::Kind::kVolume, project + "_" + key};
 }
@@ -26,11 +23,17 @@ StorageItem volume_of(const std::string& project, const std::string& key) {
 }  // namespace
 
 FakeUnit& FakeUnit::add_to(World& world, FakeCopiers& copiers, const std::string& max_lag) {
+  // First, since the hosts of the unit then take over their images.
+  auto calls = std::make_unique<FakeCalls>(world, copiers);
   auto made = std::make_unique<FakeUnit>(world, copiers, max_lag);
   FakeUnit& unit = *made;
   auto checker = std::make_unique<UnitChecker>(world, copiers, unit.fleet_, unit.wishes_);
   unit.checker_ = checker.get();
+  unit.operations_ = std::make_unique<OwnerOperations>(world, copiers, *calls, unit.fleet_,
+                                                       unit.wishes_, *checker);
+  world.watch(std::move(calls));
   world.watch(std::move(made));
+  world.watch(check_choices(copiers, unit.fleet_, unit.wishes_, *checker));
   world.watch(std::move(checker));
   return unit;
 }
@@ -62,7 +65,9 @@ void FakeUnit::now_and_then(World& world) {
     for (auto& [project, wish] : wishes_)
       if (wish.doubtful && (wish.state == WishState::kRemoved) == removed &&
           (wish.state == WishState::kUp || !awaits_creation()))
-        command(project, "the last command is repeated", [](Wish&, size_t) {});
+        command(project, "the last command is repeated", [&](Wish& one, size_t) {
+          if (one.restored) one.file.version = ++last_number_;
+        });
 }
 
 /// A deletion that no host has recorded holds its project. The error says to create the item again.
@@ -144,12 +149,16 @@ std::optional<size_t> FakeUnit::place_of(const Wish& wish) {
   FakeDocker& docker = host(*at).docker;
   const std::string& project = wish.file.project;
   const HostUnit& unit = *host(*at).set()->policy.unit;
-  for (const std::string& member : checker_->part_of(project)) {
+  for (const std::string& member : writers_with(wishes_, project)) {
     const Wish& one = wishes_.at(member);
     if (copiers_.disk(*at).lacks_disk_of(folder_of(one.file)) ||
         (unit.projects.contains(member) && !host(*at).is_open(member)))
       return std::nullopt;
   }
+  for (const auto& [item, writes] : wish.file.mounts)
+    if (const FakeCopiers::Disk& disk = copiers_.disk(*at);
+        !writes && (disk.lacks_disk_of(item) || disk.markers.contains(item)))
+      return std::nullopt;
   const auto is_owed = [&](const std::string& id) {
     return docker.marks[inplace::UnitMarks::Kind::kOwed].contains(id);
   };
@@ -159,7 +168,7 @@ std::optional<size_t> FakeUnit::place_of(const Wish& wish) {
   // A failover has brought it back at home, and it has not joined again.
   if (wish.state == WishState::kRemoved && unit.behind.contains(project) &&
       !unit.behind_on.contains(project))
-    return *at == 0 ? at : std::nullopt;
+    return at == checker_->home() ? at : std::nullopt;
   return unit.projects.contains(project) || wish.host == *at ? at : std::nullopt;
 }
 
@@ -183,12 +192,37 @@ void FakeUnit::delete_data(size_t at, const StorageItem& item) {
     copiers_.remove(other, item);
 }
 
+void FakeUnit::set_anonymous_volume(Wish& wish, const StorageItem* next) {
+  for (const auto& [item, writes] : std::map(wish.file.mounts))
+    if (is_anonymous(item) && (next == nullptr || item != *next)) {
+      checker_->abandons(item);
+      wish.file.mounts.erase(item);
+    }
+  if (next == nullptr) return;
+  wish.file.mounts[*next] = true;
+  wish.deleted.erase(*next);
+  anonymous_[*next] = wish.file.project;
+}
+
 void FakeUnit::apply(Wish& wish, size_t at) {
   FakeDocker& docker = host(at).docker;
   const std::string& project = wish.file.project;
   wish.host = at;
   wish.changed_at = world_.now();
   wish.settled = wish.doubtful = false;
+  if (wish.anonymous && wish.state != WishState::kRemoved) {
+    // Compose gives a container the volume of the one that it replaces.
+    std::optional<StorageItem> volume;
+    for (const std::string& id : docker.ids_of(project))
+      for (const auto& [item, writes] : docker.containers().at(id).mounts)
+        if (is_anonymous(item) && wish.state != WishState::kDown) volume = item;
+    if (!volume && wish.state == WishState::kUp) {
+      const std::string number = std::to_string(++last_number_);
+      volume = {StorageItem::Kind::kVolume,
+                std::string(kAnonymousNameSize - number.size(), 'a') + number};
+    }
+    set_anonymous_volume(wish, volume ? &*volume : nullptr);
+  }
   if (wish.state == WishState::kUp) {
     if (const Status done = docker.compose_up(wish.file); !done) {
       world_.tell(world_.host(at).name() + ": " + project + " fails: " + done.error().message);
@@ -219,29 +253,54 @@ bool FakeUnit::command(const std::string& project, const std::string& text,
 
 bool FakeUnit::add(const NewProject& project) {
   const bool is_protected = host(0).set() != nullptr || checker_->server();
-  const auto at = project.shares.empty() ? (is_protected ? checker_->server() : size_t{0})
-                  : is_protected         ? place_of(wishes_.at(project.shares))
-                                         : size_t{0};
+  const std::string& partner = project.shares.empty() ? project.reads : project.shares;
+  const auto at = !is_protected     ? size_t{0}
+                  : partner.empty() ? checker_->server()
+                                    : place_of(wishes_.at(partner));
   const auto alive = std::ranges::count_if(
       wishes_, [](const auto& one) { return one.second.state != WishState::kRemoved; });
   if (!at || !host(*at).docker.up() || host(*at).docker.shutting_down ||
       std::cmp_greater_equal(alive, kMostProjects) ||
       (project.on_usb && copiers_.disk(*at).usb_missing) ||
-      (!project.shares.empty() && wishes_.at(project.shares).skipped))
+      (!partner.empty() && wishes_.at(partner).skipped))
     return false;
   const uint64_t number = ++last_number_;
   const std::string name = project.name.empty() ? "p" + std::to_string(number) : project.name;
-  ComposeFile file{name, std::string(project.on_usb ? kUsbDisk : "/srv/") + name, number};
+  ComposeFile file{name, (project.on_usb ? std::string(kUsbDisk) : kApps.name + "/") + name,
+                   number};
   file.mounts = {{folder_of(file), true}, {volume_of(name, "db"), true}};
-  if (!project.shares.empty()) file.mounts[folder_of(wishes_.at(project.shares).file)] = true;
+  if (!partner.empty()) file.mounts[folder_of(wishes_.at(partner).file)] = project.reads.empty();
+  if (project.writes_parent) file.mounts[kApps] = *project.writes_parent;
   if (project.has_port) file.port = static_cast<uint16_t>(8000 + number);
-  Wish& wish = wishes_[name] = {.file = file, .app = name, .systemd = project.systemd};
+  Wish& wish = wishes_[name] = {
+      .file = file, .app = name, .systemd = project.systemd, .anonymous = project.anonymous};
   world_.tell(world_.host(*at).name() + ": " + name + " is added in " + file.folder +
               (project.shares.empty() ? "" : ", with the data of " + project.shares) +
+              (project.reads.empty() ? "" : ", and reads the data of " + project.reads) +
+              (!project.writes_parent   ? ""
+               : *project.writes_parent ? ", and writes to the parent"
+                                        : ", and reads the parent") +
+              (project.anonymous ? ", with an anonymous volume" : "") +
               (project.systemd ? ", with a systemd unit" : ""));
   if (project.first_copy != Duration{}) slow_down(name, project.first_copy);
   apply(wish, *at);
   return true;
+}
+
+void FakeUnit::furnish() {
+  copiers_.create(0, kAppsFiles);
+  copiers_.write(1, kOwnFolder);
+  (void)host(1).docker.compose_up({kOwnProject, kOwnFolder.name, 1, {{kOwnFolder, true}}});
+}
+
+bool FakeUnit::mount_parent(const std::string& project) {
+  // The others' data would move away from under a project that is skipped.
+  if (project == kFirstProject || !wishes_.contains(project) || wishes_.at(project).skipped)
+    return false;
+  return command(project, "it reads the parent", [](Wish& wish, size_t) {
+    wish.file.mounts.emplace(kApps, false);
+    wish.state = WishState::kUp;
+  });
 }
 
 bool FakeUnit::update(const std::string& project) {
@@ -286,7 +345,7 @@ bool FakeUnit::set_state(const std::string& project, WishState state) {
     wish.state = state;
     if (state != WishState::kRemoved) return;
     for (const auto& mount : wish.file.mounts)
-      if (std::ranges::none_of(wishes_, [&](const auto& one) {
+      if (mount.first != kApps && std::ranges::none_of(wishes_, [&](const auto& one) {
             return one.second.state != WishState::kRemoved &&
                    one.second.file.mounts.contains(mount.first);
           }))
@@ -316,8 +375,8 @@ void FakeUnit::prune(size_t at, bool images) {
   if (!docker.up() || docker.shutting_down) return;
   world_.tell(world_.host(at).name() + ": docker system prune" + (images ? " -a" : ""));
   for (const auto& [id, one] : docker.containers()) {
+    if (one.active() || one.project == kOwnProject) continue;
     Wish& wish = wishes_.at(one.project);
-    if (one.active()) continue;
     // kith brings back only what it has recorded as running.
     if (wish.host == at && !wish.settled) wish.doubtful = true;
     // A start on an older copy can have brought back a stop.
@@ -326,9 +385,31 @@ void FakeUnit::prune(size_t at, bool images) {
   }
   docker.prune_containers();
   docker.prune_networks();
+  prune_volumes(at);
   if (!images) return;
   checker_->prunes_images(at);
   host(at).prune_images();
+}
+
+void FakeUnit::prune_volumes(size_t at) {
+  for (const auto& [item, project] : anonymous_) {
+    const FakeCopiers::Disk& disk = copiers_.disk(at);
+    if (disk.in_place(item) == nullptr || host(at).docker.mounts(item)) continue;
+    Wish& wish = wishes_.at(project);
+    world_.tell(world_.host(at).name() + ": the prune deletes " + item.text() + " of " + project);
+    if (disk.ledger.contains(item) && !checker_->has_newest(item, at)) {
+      copiers_.remove(at, item);
+      continue;
+    }
+    if (wish.file.mounts.contains(item) && wish.state != WishState::kRemoved) {
+      checker_->prunes_volume(at, wish, item);
+      set_anonymous_volume(wish, nullptr);
+      wish.settled = false;
+      wish.doubtful = true;
+    }
+    wish.deleted.insert(item);
+    delete_data(at, item);
+  }
 }
 
 void FakeUnit::try_to_start(const std::string& project, size_t at) {
@@ -367,10 +448,15 @@ void FakeUnit::protect(UnitRequest request) {
 void FakeUnit::toggle_skip(const std::string& project) {
   if (!wishes_.contains(project) || project == kFirstProject) return;
   Wish& wish = wishes_.at(project);
-  if (place_of(wish) != size_t{0} || !checker_->all_well()) return;
+  if (place_of(wish) != size_t{0} || checker_->home() != size_t{0} || !checker_->all_well()) return;
   const bool skipped = host(0).set()->policy.unit->skipped.contains(project);
+  // What it mounts would move away from under it.
+  const auto mounts_its_folder = [&](const auto& one) {
+    return one.first != project && one.second.file.mounts.contains(folder_of(wish.file));
+  };
   if (!skipped && !wish.skipped &&
-      (!wish.settled || wish.systemd || checker_->part_of(project).size() != 1))
+      (!wish.settled || wish.systemd || needed_by(wishes_, project).size() != 1 ||
+       std::ranges::any_of(wishes_, mounts_its_folder)))
     return;
   // The command that skips it has yet to end.
   if (wish.skipped && !skipped && world_.now() < wish.changed_at + 5s) return;
@@ -412,14 +498,37 @@ bool FakeUnit::start_on_copy(const std::string& project) {
         disk.ledger.at(item).round != disk.ledger.at(fate->items.front()).round)
       return false;
   world_.tell(world_.host(*at).name() + ": " + project + " is started on its copy");
-  count("starts on the copy");
-  checker_->accepts_loss(project);
   const ClusterView view = world_.host(*at).node().view(world_.host(*at).now());
   const auto start = plan_on_copy(project, view);
   if (!start) return world_.tell(start.error().message), false;
+  count("starts on the copy");
+  checker_->starts_on_copy(*at, project);
   (void)world_.edit(*at, UpdateService{start->service->doc.id, start->service->version_index,
                                        with_unit(start->service->doc.spec_json, start->next)});
   return true;
+}
+
+bool FakeUnit::restore(const std::string& project) {
+  const auto at = checker_->server();
+  if (!at || !checker_->all_well() || host(*at).set() == nullptr) return false;
+  const Wishes& then = operations_->in_snapshot();
+  if (!then.contains(project) || then.at(project).state == WishState::kRemoved) return false;
+  const HostUnit& unit = *host(*at).set()->policy.unit;
+  for (const std::string& name : writers_with(then, project)) {
+    const Wish& wish = wishes_.at(name);
+    // kith stops only what it protects, and a reader waits for a folder that is gone.
+    const auto is_gone = [&](const auto& mount) {
+      return !mount.second && mount.first != kApps &&
+             copiers_.disk(*at).in_place(mount.first) == nullptr;
+    };
+    if (!then.at(name).settled || wish.doubtful || wish.skipped ||
+        (unit.projects.contains(name) ? !place_of(wish)
+                                      : wish.state != WishState::kRemoved || !wish.settled) ||
+        (then.at(name).state != WishState::kRemoved &&
+         std::ranges::any_of(then.at(name).file.mounts, is_gone)))
+      return false;
+  }
+  return operations_->restore(*at, project);
 }
 
 void FakeUnit::follow_advice() {
@@ -443,6 +552,8 @@ void FakeUnit::follow_advice() {
       wish.was_down = wish.settled = true;
       wish.doubtful = false;
     }
+    // kith has taken it for the own project of a new home.
+    if (unit.skipped.contains(project) && wish.host == 0) wish.skipped = true;
     if (wish.skipped) toggle_skip(project);
     // A project that lost its containers while it was skipped is none until it is brought up.
     if (!wish.has_joined && wish.state != WishState::kRemoved && !unit.projects.contains(project) &&
@@ -462,7 +573,7 @@ void FakeUnit::slow_down(const std::string& project, Duration time) {
   if (!wishes_.contains(project)) return;
   world_.tell("the rounds of " + project + " take " + std::to_string(time / 1s) + " s");
   for (const auto& [item, writes] : wishes_.at(project).file.mounts)
-    copiers_.slow_until[item] = world_.now() + time;
+    if (writes) copiers_.slow_until[data_at(item)] = world_.now() + time;
 }
 
 void FakeUnit::cut_power(size_t at) {
@@ -523,7 +634,7 @@ void FakeUnit::power_off_when_stopped(size_t at, uint64_t boot, Instant at_the_l
 }
 
 void FakeUnit::boot(size_t at) {
-  if (world_.host(at).up()) return;
+  if (world_.host(at).up() || at >= checker_->members()) return;
   world_.tell(world_.host(at).name() + " boots");
   const uint64_t boot = ++boots_[at];
   world_.host(at).boot();

@@ -1,6 +1,7 @@
 #pragma once
 
 #include "check_unit.h"
+#include "owner_operations.h"
 
 namespace kith::sim {
 
@@ -13,8 +14,11 @@ class FakeUnit final : public Checker {
     bool on_usb = false;  ///< its folder
     bool has_port = false;
     bool systemd = false;
-    std::string shares = {};  ///< the project whose folder it mounts too
-    Duration first_copy{};    ///< no round of it ends sooner
+    std::string shares = {};                 ///< the project whose folder it mounts too
+    Duration first_copy{};                   ///< no round of it ends sooner
+    std::string reads = {};                  ///< the project whose folder it mounts read-only
+    std::optional<bool> writes_parent = {};  ///< it mounts kApps
+    bool anonymous = false;                  ///< as in Wish
   };
 
   /// It adds itself and its checker to the world. `max_lag`: as in UnitHost::Fleet.
@@ -22,6 +26,7 @@ class FakeUnit final : public Checker {
   FakeUnit(World& world, FakeCopiers& copiers, const std::string& max_lag);
 
   [[nodiscard]] UnitChecker& checker() { return *checker_; }
+  [[nodiscard]] OwnerOperations& operations() { return *operations_; }
   [[nodiscard]] UnitHost& host(size_t index) { return *fleet_.hosts[index]; }
   [[nodiscard]] const Wishes& wishes() const { return wishes_; }
   [[nodiscard]] const HostUnit& names() const { return fleet_.names; }
@@ -31,7 +36,11 @@ class FakeUnit final : public Checker {
   // --- Docker's commands -----------------------------------------------------------------------
   /// Before the protection it runs at home, and later on the host that serves.
   bool add(const NewProject& project);
+  /// kAppsFiles on the first host, and kOwnProject on the second.
+  void furnish();
   bool update(const std::string& project);
+  /// It gets a read-only mount of kApps.
+  bool mount_parent(const std::string& project);
   /// Adds the volume if the project lacks it, and deletes it otherwise.
   bool toggle_volume(const std::string& project, const std::string& key);
   /// `compose down -v`, and `compose up`.
@@ -39,6 +48,7 @@ class FakeUnit final : public Checker {
   bool set_state(const std::string& project, Wish::State state);
   /// `compose down`, and `compose -p NEW up` in the same folder or in the renamed one.
   bool rename(const std::string& project, bool moves_folder);
+  /// `docker system prune --volumes`
   void prune(size_t at, bool images);
   /// `docker start` and `docker run` where the project has no permit.
   void try_to_start(const std::string& project, size_t at);
@@ -50,6 +60,8 @@ class FakeUnit final : public Checker {
   /// From the host that serves.
   void move_to(size_t to);
   bool start_on_copy(const std::string& project);
+  /// From the last snapshot, on the host that serves.
+  bool restore(const std::string& project);
   /// Does what status advises for a project that cannot follow.
   void follow_advice();
 
@@ -79,6 +91,9 @@ class FakeUnit final : public Checker {
   bool command(const std::string& project, const std::string& text,
                const std::function<void(Wish&, size_t at)>& change);
   void apply(Wish& wish, size_t at);
+  /// Null: the project has none now.
+  void set_anonymous_volume(Wish& wish, const StorageItem* next);
+  void prune_volumes(size_t at);
   void delete_data(size_t at, const StorageItem& item);
   void replace_missing_data();
   void replace_lost_containers();
@@ -91,6 +106,8 @@ class FakeUnit final : public Checker {
   UnitHost::Fleet fleet_;
   Wishes wishes_;
   UnitChecker* checker_ = nullptr;
+  std::unique_ptr<OwnerOperations> operations_;
+  std::map<StorageItem, std::string> anonymous_;   ///< the project of each such volume
   std::map<std::string, ComposeFile> taken_down_;  ///< by systemd, as the home has their files
   std::vector<uint64_t> boots_;                    ///< by host
   uint64_t last_number_ = 0;                       ///< of versions, names and ports

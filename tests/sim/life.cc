@@ -37,9 +37,11 @@ class Life {
     if (!wait_for(30s, [&] { return world_.converged(); }))
       return world_.violated("start", "the hosts do not find each other within 30 s");
     world_.run_for(3s);
+    unit_.furnish();
     unit_.add({.name = "base"});
     unit_.add({.on_usb = true, .has_port = true});
     unit_.add({.has_port = true, .systemd = true});
+    if (!old_rules_ && rng_.chance(1, 3)) unit_.add({.writes_parent = rng_.chance(1, 2)});
     unit_.protect({.stay = rng_.chance(1, 3), .return_after = old_rules_ ? "" : "30s"});
     if (!wait_for(90s, [&] { return all_settled(); }))
       world_.violated("unit", "the host is not protected within 90 s");
@@ -51,6 +53,7 @@ class Life {
     if (old_rules_) return under_old_rules();
     if (!checker_.server() && rng_.chance(3, 4))
       wait_for(60s, [&] { return checker_.server().has_value(); });
+    if (rng_.chance(1, 8)) return administer();
     if (rng_.chance(3, 5)) {
       as_owner();
       return rng_.chance(1, 3) ? pause(0ms, 300ms) : pause(500ms, 4s);
@@ -70,6 +73,7 @@ class Life {
     if (old_rules_) upgrade();
     copiers_.slow_until.clear();
     wait_for(3min, [&] { return lasting_ == 0; });
+    wait_for(2min, [&] { return !unit_.operations().is_busy(); });
     for (const Instant until = world_.now() + kToComeHome; world_.violations().empty();) {
       const std::string why = checker_.unfinished();
       if (why.empty()) return;
@@ -108,7 +112,7 @@ class Life {
   /// Mostly the one that serves.
   size_t any_host() {
     const auto serving = checker_.server();
-    return serving && rng_.chance(2, 3) ? *serving : rng_.below(kHostsOfALife);
+    return serving && rng_.chance(2, 3) ? *serving : rng_.below(checker_.members());
   }
 
   /// A project that is left comes before the others.
@@ -130,7 +134,8 @@ class Life {
     if (!left.empty() && rng_.chance(1, 3))
       return rng_.chance(1, 3) ? (void)unit_.start_on_copy(left)
                                : unit_.try_to_start(left, *checker_.server());
-    const uint64_t what = rng_.below(50);
+    const uint64_t what = rng_.below(51);
+    if (what == 50) return (void)unit_.mount_parent(project);
     if (what < 9) return add_project(project);
     if (what < 18) return (void)unit_.update(project);
     if (what < 24) return (void)unit_.toggle_volume(project, rng_.chance(1, 2) ? "log" : "cache");
@@ -147,10 +152,72 @@ class Life {
 
   void add_project(const std::string& partner) {
     FakeUnit::NewProject project{.on_usb = rng_.chance(1, 4), .has_port = rng_.chance(1, 2)};
-    if (rng_.chance(1, 4)) project.shares = partner;
+    const uint64_t mounts = rng_.below(10);
+    if (mounts < 2) project.shares = partner;
+    if (mounts == 2 || mounts == 3) project.reads = partner;
+    if (mounts == 4 || mounts == 5) project.writes_parent = mounts == 5;
     project.systemd = checker_.server() == size_t{0} && rng_.chance(1, 4);
+    // Its unit would give it an empty volume at each boot.
+    project.anonymous = !project.systemd && rng_.chance(1, 3);
     if (rng_.chance(1, 3)) project.first_copy = between(10s, 90s);
     unit_.add(project);
+  }
+
+  /// What takes its owner's attention for a while.
+  void administer() {
+    if (!wait_for(rng_.chance(1, 2) ? 30s : 0s, [&] { return checker_.all_well(); })) return;
+    const uint64_t what = rng_.below(20);
+    if (checker_.members() < kHostsOfALife && rng_.chance(1, 2)) return add_witness();
+    if (what < 1) return remove_witness();
+    if (what < 3) return change_home(1 - checker_.home().value_or(0));
+    if (what < 7 || unit_.operations().in_snapshot().empty())
+      return unit_.operations().take_snapshot();
+    const Wishes& then = unit_.operations().in_snapshot();
+    restore(rng_.chance(2, 3)
+                ? unit_.any_project(rng_)
+                : std::next(then.begin(), std::ptrdiff_t(rng_.below(then.size())))->first);
+  }
+
+  void restore(const std::string& project) {
+    OwnerOperations& operations = unit_.operations();
+    if (!unit_.restore(project)) return;
+    wait_for(3min, [&] { return !operations.is_busy(); });
+    // Its error says to run the command again.
+    for (int tries = 0; operations.holds() && world_.violations().empty(); ++tries) {
+      if (tries == 20) return world_.violated("unit", "the restore of " + project + " never ends");
+      world_.run_for(10s);
+      if (const auto at = checker_.server(); at && operations.restore(*at, project))
+        wait_for(3min, [&] { return !operations.is_busy(); });
+    }
+    operations.tidy_up();
+  }
+
+  void change_home(size_t to) {
+    unit_.operations().change_home(to);
+    wait_for(between(1s, 40s), [&] { return !unit_.operations().is_busy(); });
+  }
+
+  void remove_witness() {
+    const auto at = checker_.server();
+    if (!at || checker_.members() < kHostsOfALife) return;
+    SimHost& witness = world_.host(kWitnessHost);
+    world_.tell("the witness is removed");
+    checker_.changes_members(kHostsOfALife - 1);
+    if (rng_.chance(1, 2)) witness.leave(Leave::kStop), pause(3s, 5s);
+    unit_.cut_power(kWitnessHost);
+    if (!wait_for(60s,
+                  [&] { return world_.ask(*at, RemoveNode{witness.id()}).result.has_value(); }))
+      world_.violated("unit", "the witness cannot be removed");
+    if (rng_.chance(1, 4)) return add_witness();
+    if (rng_.chance(2, 3)) wait_for(70s, [&] { return checker_.is_steady(); });
+  }
+
+  void add_witness() {
+    world_.tell("a new witness joins");
+    world_.host(kWitnessHost).lose_disk();
+    checker_.changes_members(kHostsOfALife);
+    unit_.boot(kWitnessHost);
+    rng_.chance(2, 3) ? (void)wait_for(70s, [&] { return checker_.is_steady(); }) : pause(1s, 30s);
   }
 
   void cause_trouble() {
@@ -296,6 +363,9 @@ class Life {
     };
     const bool fetches =
         !left_project().empty() || std::ranges::any_of(unit_.wishes(), awaits_repeat);
+    if (unit_.operations().is_busy()) return;
+    if (*serving == 0 && checker_.home() != size_t{0} && left_project().empty())
+      return unit_.operations().change_home(0);
     if (*serving == 1 || fetches) unit_.move_to(1 - *serving);
   }
 

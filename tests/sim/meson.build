@@ -7,13 +7,14 @@ sim_lib = static_library('sim',
   dependencies: [node, sodium, unfuzzed])
 # A host that is protected in place, and the runs that can have one.
 sim_unit = static_library('sim_unit',
-  files('chaos.cc', 'check_unit.cc', 'fake_docker.cc', 'fake_unit.cc', 'keeper_driver.cc', 'life.cc', 'unit_host.cc'),
+  files('chaos.cc', 'check_choices.cc', 'check_unit.cc', 'fake_calls.cc', 'fake_docker.cc', 'fake_restores.cc', 'fake_unit.cc', 'keeper_driver.cc',
+        'life.cc', 'owner_operations.cc', 'unit_host.cc', 'wishes.cc'),
   dependencies: [node, unfuzzed], override_options: get_option('defects') ? [] : computing)
 sim = declare_dependency(link_with: [sim_unit, sim_lib], dependencies: [node])
 
 # A protected project and its operations.
 sim_projects = static_library('sim_projects',
-  files('check_operations.cc', 'fake_calls.cc', 'fake_restores.cc', 'project_scene.cc', 'project_stories.cc'),
+  files('check_operations.cc', 'project_scene.cc', 'project_stories.cc'),
   dependencies: [sim, unfuzzed], override_options: computing)
 
 # ./run sim

@@ -3,6 +3,7 @@
 #include <algorithm>
 
 #include "base/hash.h"
+#include "wishes.h"
 
 namespace kith::sim {
 namespace {
@@ -85,6 +86,7 @@ bool UnitHost::cleared(const NodeId& peer, const std::vector<StorageItem>& items
 
 inplace::PathFacts UnitHost::look(const std::string& path) const {
   const StorageItem item{StorageItem::Kind::kPath, path};
+  if (item == kApps) return {inplace::PathFacts::Kind::kFolder, path, path};
   const Folder* folder = copiers_.disk(index_).in_place(item);
   if (folder == nullptr) return {.unmounted = copiers_.disk(index_).lacks_disk_of(item)};
   return {inplace::PathFacts::Kind::kFolder, path, folder->root};
@@ -95,7 +97,9 @@ std::map<std::string, inplace::DockerView::Volume> UnitHost::volumes() const {
   for (const StorageItem& item : copiers_.disk(index_).markers)
     if (item.kind == StorageItem::Kind::kVolume) out[item.name] = {.request = "{}", .plain = true};
   for (const auto& [item, folder] : copiers_.disk(index_).volumes)
-    if (item.kind == StorageItem::Kind::kVolume)
+    if (is_anonymous(item))
+      out[item.name] = {.request = "{}", .plain = true, .anonymous = true};
+    else if (item.kind == StorageItem::Kind::kVolume)
       out[item.name] = {"{}", {}, item.name.substr(0, item.name.find('_')), true};
   return out;
 }
@@ -303,6 +307,7 @@ StorageAnswer UnitHost::answer(const StorageQuestion& question) const {
     out.items[item].presence = folder == nullptr        ? Presence::kMissing
                                : folder->writes.empty() ? Presence::kEmpty
                                                         : Presence::kData;
+    if (item == kApps) out.items[item].presence = Presence::kData;
   }
   for (const uint16_t port : docker.taken_ports) out.host->listeners.push_back({"tcp", port});
   for (const auto& [unit, memory] : docker.memory)

@@ -1,0 +1,88 @@
+#include "check_choices.h"
+
+#include <algorithm>
+
+namespace kith::sim {
+namespace {
+
+class ChoiceChecker final : public Checker {
+ public:
+  ChoiceChecker(const FakeCopiers& copiers, const UnitHost::Fleet& fleet, const Wishes& wishes,
+                const UnitChecker& unit)
+      : Checker("choices"), copiers_(copiers), fleet_(fleet), wishes_(wishes), unit_(unit) {}
+
+  void now_and_then(World& world) override {
+    if (!unit_.knows_faults || world.now() < next_look_) return;
+    next_look_ = world.now() + std::chrono::milliseconds(500);
+    has_own_project_ = has_own_project_ || copiers_.disk(1).in_place(kOwnFolder) != nullptr;
+    if (has_own_project_) check_own_project(world);
+    if (const auto serving = unit_.server()) check_removed_volumes(world, *serving);
+    for (size_t host = 0; host < 2 && unit_.members() == 2 && unit_.is_steady(); ++host)
+      if (const FakeDocker& docker = fleet_.hosts[host]->docker; docker.has_permit())
+        expect(world, "two hosts", docker.gate_open(), [&] {
+          return "the projects on " + world.host(host).name() + " are frozen without a witness";
+        });
+  }
+
+ private:
+  void check_own_project(World& world) {
+    const FakeDocker& docker = fleet_.hosts[1]->docker;
+    const auto works = [&](const std::string& id) {
+      return docker.works(docker.containers().at(id));
+    };
+    expect(world, "own projects",
+           copiers_.disk(1).in_place(kOwnFolder) != nullptr &&
+               (!docker.up() || std::ranges::any_of(docker.ids_of(kOwnProject), works)),
+           [] { return "the own project of n2 does not run on its data"; });
+    const CopySet* set = fleet_.hosts[1]->set();
+    expect(world, "own projects", !set || !set->policy.unit->projects.contains(kOwnProject),
+           [] { return "the own project of n2 is protected, and nobody has asked for that"; });
+    // At home, a container that mounts the parent may ask for all that it finds there.
+    was_home_ = was_home_ || unit_.home() == size_t{1};
+    if (was_home_) return;
+    for (const auto& [item, copy] : copiers_.disk(1).ledger)
+      if (lies_in(item, kApps) || lies_in(kApps, item))
+        expect(world, "own files", !lies_in(kOwnFolder, item), [&, &outer = item] {
+          return "n2 has a copy of " + outer.text() + " for the place of its own files";
+        });
+  }
+
+  void check_removed_volumes(World& world, size_t serving) {
+    for (const auto& [project, wish] : wishes_) {
+      for (const auto& [item, writes] : wish.file.mounts) {
+        if (wish.state == Wish::State::kRemoved || item.kind != StorageItem::Kind::kVolume ||
+            is_anonymous(item))
+          continue;
+        if (removed_.erase(item) != 0) copied_.erase(item);
+        if (wish.settled) copied_.insert(item);
+      }
+      for (const StorageItem& item : wish.deleted) {
+        if (!copied_.contains(item)) continue;
+        removed_.insert(item);
+        if (wish.settled)
+          expect(world, "removed volumes", copiers_.disk(serving).in_place(item) == nullptr, [&] {
+            return world.host(serving).name() + " has " + item.text() + ", which was removed";
+          });
+      }
+    }
+  }
+
+  const FakeCopiers& copiers_;
+  const UnitHost::Fleet& fleet_;
+  const Wishes& wishes_;
+  const UnitChecker& unit_;
+  std::set<StorageItem> copied_;   ///< volumes that have been protected since they were last made
+  std::set<StorageItem> removed_;  ///< of those
+  bool has_own_project_ = false;
+  bool was_home_ = false;  ///< the second host
+  Instant next_look_ = Instant::min();
+};
+
+}  // namespace
+
+std::unique_ptr<Checker> check_choices(const FakeCopiers& copiers, const UnitHost::Fleet& fleet,
+                                       const Wishes& wishes, const UnitChecker& unit) {
+  return std::make_unique<ChoiceChecker>(copiers, fleet, wishes, unit);
+}
+
+}  // namespace kith::sim
