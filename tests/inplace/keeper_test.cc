@@ -26,6 +26,7 @@ struct MemoryDisk final : sim::FakePlaces {
     paths.try_emplace(item.name, PathFacts{PathFacts::Kind::kFolder, item.name, item.name});
     return {};
   }
+  void remove_volume(const std::string& name) override { named.erase(name); }
   [[nodiscard]] Result<Definition> definition(const StorageItem& item) const override {
     if (!files.contains(item)) return fail(ErrorCode::kNotFound, "no such file");
     return files.at(item);

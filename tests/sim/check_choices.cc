@@ -59,10 +59,16 @@ class ChoiceChecker final : public Checker {
       for (const StorageItem& item : wish.deleted) {
         if (!copied_.contains(item)) continue;
         removed_.insert(item);
+        // An empty one may remain of an earlier turn, until the project arrives.
+        const Folder* found = copiers_.disk(serving).in_place(item);
         if (wish.settled)
-          expect(world, "removed volumes", copiers_.disk(serving).in_place(item) == nullptr, [&] {
-            return world.host(serving).name() + " has " + item.text() + ", which was removed";
-          });
+          expect(world, "removed volumes",
+                 found == nullptr ||
+                     (found->writes.empty() && !fleet_.hosts[serving]->is_open(project)),
+                 [&] {
+                   return world.host(serving).name() + " has " + item.text() +
+                          ", which was removed";
+                 });
       }
     }
   }

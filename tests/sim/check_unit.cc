@@ -23,8 +23,8 @@ constexpr Duration kStopIsRecorded = 5s;
 constexpr Duration kRemovalIsRecorded = 1500ms;
 /// The failover has followed the removal or the arrival of a witness after this.
 constexpr Duration kToBeSteady = 60s;
-/// A host knows by then that a project's port is taken.
-constexpr Duration kToRehearse = 10s;
+/// A host has acted by then on a port that is taken, or on a project that is left there.
+constexpr Duration kToNotice = 5s;
 
 bool describes(const inplace::Definition& definition, const Wish& wish) {
   const auto as_asked = [&](const inplace::Container& one) {
@@ -59,6 +59,7 @@ UnitChecker::UnitChecker(World& world, FakeCopiers& copiers, UnitHost::Fleet& fl
       disorder_at_(world.size(), Instant::min()),
       usb_seen_at_(disorder_at_),
       idle_at_(disorder_at_),
+      informed_since_(world.size(), kNever),
       members_(world.size()) {
   for (size_t host = 0; host < world.size(); ++host) {
     UnitHost& at = *fleet.hosts[host];
@@ -73,6 +74,7 @@ UnitChecker::UnitChecker(World& world, FakeCopiers& copiers, UnitHost::Fleet& fl
         return fleet_.hosts[host]->cleared(world_.host(peer).id(), items);
       },
       [this](size_t host, const StorageItem& item) { return docker(host).mounts(item); },
+      [this](size_t host, const StorageItem& item) { return docker(host).holds(item); },
       std::bind_front(&UnitChecker::check_standby, this),
       [this](size_t host, const StorageItem& item) {
         expect(world_, "deletions", deleted_.contains(item), [&] {
@@ -308,17 +310,16 @@ void UnitChecker::prunes_images(size_t host) {
 }
 
 /// Under plain Docker, the container that is meant to run would run, and keep its volume.
-void UnitChecker::prunes_volume(size_t host, const Wish& wish, const StorageItem& item) {
-  const auto* definition = fleet_.definition_in(
-      copiers_.disk(host).in_place(fleet_.names.definition(wish.file.project)));
-  const auto needs_it = [&](const inplace::Container& one) {
-    return one.wanted && one.mounts.contains(item);
-  };
+void UnitChecker::prunes_volume(size_t host, const Wish& wish) {
+  const CopySet* set = fleet_.hosts[host]->set();
+  const PartFate* fate = set ? set->fate_of(fleet_.names.definition(wish.file.project)) : nullptr;
   expect(world_, "prunes",
-         wish.state != Wish::State::kUp || !has_newest(item, host) || definition == nullptr ||
-             std::ranges::none_of(definition->containers, needs_it),
+         wish.state != Wish::State::kUp || wish.doubtful || fate == nullptr ||
+             fate->state != PartFate::State::kLeft ||
+             informed_since_[host] > world_.now() - kToNotice,
          [&] {
-           return "a prune on " + name(host) + " deletes the newest data of " + wish.file.project;
+           return "a prune on " + name(host) + " deletes data of " + wish.file.project +
+                  ", which was left there";
          });
 }
 
@@ -332,7 +333,7 @@ void UnitChecker::changes_members(size_t members) {
 void UnitChecker::starts_on_copy(size_t host, const std::string& project) {
   expect(
       world_, "starts on a copy",
-      !wishes_.at(project).settled || progress_[project].blocked_since > world_.now() - kToRehearse,
+      !wishes_.at(project).settled || progress_[project].blocked_since > world_.now() - kToNotice,
       [&] { return name(host) + " gives up data of " + project + ", whose port is taken"; });
   accepts_loss(project);
 }
@@ -357,10 +358,11 @@ void UnitChecker::restores(size_t host, const std::string& project, const Wishes
   for (const StorageItem& item : items) {
     if (is_definition(item)) continue;
     for (const auto& [other, wish] : wishes_)
-      if (wish.state != Wish::State::kRemoved && !returning.contains(other))
-        expect(world_, "restores", !wish.writes(item), [&, &victim = other] {
-          return restore + " replaces " + item.text() + ", which " + victim + " writes";
-        });
+      if (wish.state != Wish::State::kRemoved && wish.writes(item))
+        expect(world_, "restores", writers.contains(other) && then.at(other).writes(item),
+               [&, &victim = other] {
+                 return restore + " replaces " + item.text() + ", which is " + victim + "'s";
+               });
     Content& content = contents_[item];
     const Folder* old = copiers_.disk(host).in_place(item);
     content = {old == nullptr ? std::vector<uint64_t>{} : old->writes, host};
@@ -667,6 +669,9 @@ void UnitChecker::now_and_then(World& world) {
   }
   for (size_t host = 0; host < members_; ++host) {
     const SimHost& at = world.host(host);
+    const bool informed =
+        is_well(host) && server() == 1 - host && is_well(1 - host) && world.connected(0, 1);
+    informed_since_[host] = informed ? std::min(informed_since_[host], now) : kNever;
     if (!at.up()) continue;
     if (!copiers_.disk(host).usb_missing) usb_seen_at_[host] = now;
     if (at.engine().unit_task() == nullptr) idle_at_[host] = now;

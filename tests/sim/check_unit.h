@@ -40,8 +40,8 @@ class UnitChecker final : public Checker {
   void abandons(const StorageItem& item) { deleted_.insert(item); }
   /// Before it prunes the images there.
   void prunes_images(size_t host);
-  /// Before a prune deletes that anonymous volume of the project there.
-  void prunes_volume(size_t host, const Wish& wish, const StorageItem& item);
+  /// Before a prune deletes the newest copy of its anonymous volume there.
+  void prunes_volume(size_t host, const Wish& wish);
   void changes_members(size_t members);
   /// kith has accepted the command.
   void starts_on_copy(size_t host, const std::string& project);
@@ -114,11 +114,12 @@ class UnitChecker final : public Checker {
   std::map<uint64_t, Write> writes_;
   std::map<StorageItem, Content> contents_;
   std::map<std::string, Progress> progress_;
-  std::set<StorageItem> deleted_;     ///< by the owner, at some time
-  std::set<std::string> pruned_;      ///< images
-  std::vector<Instant> disorder_at_;  ///< by host: its last power cut, or moment without contact
-  std::vector<Instant> usb_seen_at_;  ///< by host: the last time that it ran with that disk
-  std::vector<Instant> idle_at_;      ///< by host: the last time that it had no task
+  std::set<StorageItem> deleted_;        ///< by the owner, at some time
+  std::set<std::string> pruned_;         ///< images
+  std::vector<Instant> disorder_at_;     ///< by host: its last power cut, or moment without contact
+  std::vector<Instant> usb_seen_at_;     ///< by host: the last time that it ran with that disk
+  std::vector<Instant> idle_at_;         ///< by host: the last time that it had no task
+  std::vector<Instant> informed_since_;  ///< by host: it knows that the other one serves
   size_t members_;
   bool steady_ = true;
   Instant well_since_ = kNever;

@@ -105,6 +105,10 @@ void FakeCopiers::command(size_t host, const CopierCommand& command) {
     return;
   }
   set_orders(process, std::get<CopyOrders>(command));
+  // As volumes/copier/left_volumes.
+  const Items& left = process.orders.left;
+  if (std::exchange(process.left, left) != left)
+    disks_[host].sheltered = {left.begin(), left.end()};
 }
 
 void FakeCopiers::Link::add_up() {
@@ -225,6 +229,7 @@ void FakeCopiers::step(size_t host) {
       process.jobs.push_back(job);
       continue;
     }
+    for (const StorageItem& item : job.items) disks_[host].sheltered.erase(item);
     Failed failed;
     const Status done = run_parts(host, job, failed);
     process.news = true;
@@ -658,16 +663,23 @@ Status FakeCopiers::take(size_t host, const CopyJob& job) {
   return {};
 }
 
+void FakeCopiers::unmark(size_t host, const StorageItem& item) {
+  if (disks_[host].markers.erase(item) != 0 && item.kind == StorageItem::Kind::kVolume &&
+      unit->is_held(host, item))
+    create(host, item);
+}
+
 void FakeCopiers::unmark_dropped(size_t host, const CopyJob& job) {
-  Disk& disk = disks_[host];
-  std::erase_if(disk.markers, [&](const StorageItem& item) {
+  const Disk& disk = disks_[host];
+  for (const StorageItem& item : std::set(disk.markers)) {
     const auto receives = [&](const ReceiveOrder& order) {
       return std::ranges::count(order.items, item) != 0;
     };
-    return disk.ledger.contains(item) && disk.ledger.at(item).role == CopyRole::kStandby &&
-           std::ranges::none_of(processes_[host].orders.receives, receives) &&
-           std::ranges::count(job.elsewhere, item) + std::ranges::count(job.items, item) == 0;
-  });
+    if (disk.ledger.contains(item) && disk.ledger.at(item).role == CopyRole::kStandby &&
+        std::ranges::none_of(processes_[host].orders.receives, receives) &&
+        std::ranges::count(job.elsewhere, item) + std::ranges::count(job.items, item) == 0)
+      unmark(host, item);
+  }
 }
 
 /// First the items that are in no part. Only their error is that of the job.
@@ -721,7 +733,7 @@ Status FakeCopiers::run(size_t host, const CopyJob& job) {
                job.kind == kDiscard && copy.role == CopyRole::kStandby) {
       if (!folder->torn) events.replaced(host, item, *folder, nullptr);
       disk.standbys.erase(item);
-      disk.markers.erase(item);
+      unmark(host, item);
       disk.ledger.erase(item);
     } else if (job.kind == kRetire && copy.role == CopyRole::kPrimary) {
       if (in_use(host, item)) return fail(ErrorCode::kUnavailable, "a container uses it there");

@@ -42,8 +42,9 @@ class FakeCopiers final : public Checker {
     std::map<std::string, Folder> aside;  ///< by KeptCopy::id
     bool read_only = false;
     // Only with a unit.
-    std::set<StorageItem> markers;  ///< in the places of standby copies
-    bool usb_missing = false;       ///< the disk of the folders below kUsbDisk
+    std::set<StorageItem> markers;    ///< in the places of standby copies
+    std::set<StorageItem> sheltered;  ///< Docker refuses to delete them
+    bool usb_missing = false;         ///< the disk of the folders below kUsbDisk
 
     [[nodiscard]] bool lacks_disk_of(const StorageItem& item) const {
       return usb_missing && item.name.starts_with(kUsbDisk);
@@ -67,6 +68,8 @@ class FakeCopiers final : public Checker {
     /// Whether a round may carry these items to the peer.
     std::function<bool(size_t host, size_t peer, const std::vector<StorageItem>&)> cleared;
     std::function<bool(size_t host, const StorageItem&)> in_use;
+    /// Even a stopped container keeps Docker from deleting a volume.
+    std::function<bool(size_t host, const StorageItem&)> is_held;
     /// The standby has got a round.
     std::function<void(size_t host, const std::vector<StorageItem>&)> imaged;
     /// By CopyJob::Kind::kSetAside.
@@ -147,6 +150,7 @@ class FakeCopiers final : public Checker {
     bool up = false;
     Instant starts_at = Instant::min();
     CopyOrders orders;
+    std::optional<Items> left;  ///< of the orders that it has followed last
     std::vector<CopyJob> jobs;
     Instant promotes_at = Instant::min();
     std::vector<CopyJobEnd> done;
@@ -177,6 +181,7 @@ class FakeCopiers final : public Checker {
   [[nodiscard]] Status run_parts(size_t host, const CopyJob& job, Failed& failed);
   [[nodiscard]] Status run(size_t host, const CopyJob& job);
   [[nodiscard]] Status take(size_t host, const CopyJob& job);
+  void unmark(size_t host, const StorageItem& item);
   void unmark_dropped(size_t host, const CopyJob& job);
   [[nodiscard]] Status probe(size_t host, const Items& items);
   [[nodiscard]] bool has_own_writes(size_t host, const CopyJob& job);

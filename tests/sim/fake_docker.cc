@@ -36,6 +36,8 @@ std::vector<inplace::Inspected> ComposeFile::containers() const {
   if (port == 0) return out;
   out.push_back(of_service("web"));
   out[1].ports = {{"tcp", port}};
+  out[1].body = R"({"HostConfig":{"PortBindings":{"80/tcp":[{"HostPort":")" + std::to_string(port) +
+                R"("}]}}})";
   out[1].depends_on = {{"db", "service_started"}};
   return out;
 }
@@ -66,6 +68,11 @@ bool FakeDocker::mounts(const StorageItem& item) const {
   return std::ranges::any_of(view_.containers, [&](const auto& one) {
     return one.second.active() && one.second.mounts.contains(item);
   });
+}
+
+bool FakeDocker::holds(const StorageItem& item) const {
+  return std::ranges::any_of(view_.containers,
+                             [&](const auto& one) { return one.second.mounts.contains(item); });
 }
 
 bool FakeDocker::works(const Inspected& container) const {

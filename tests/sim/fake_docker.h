@@ -15,6 +15,7 @@ class FakePlaces {
   [[nodiscard]] virtual std::map<std::string, inplace::DockerView::Volume> volumes() const = 0;
   /// Creates a mount's source that is missing, as Docker does. Fails on a standby's marker.
   [[nodiscard]] virtual Status provide(const StorageItem& item) = 0;
+  virtual void remove_volume(const std::string& name) = 0;
   [[nodiscard]] virtual Result<inplace::Definition> definition(const StorageItem& item) const = 0;
   /// Nothing: the file is removed.
   [[nodiscard]] virtual Status store(const StorageItem& item,
@@ -57,7 +58,10 @@ class FakeDocker {
   }
   [[nodiscard]] std::vector<std::string> ids_of(const std::string& project) const;
   [[nodiscard]] inplace::DockerView view() const;
+  /// A container that runs does.
   [[nodiscard]] bool mounts(const StorageItem& item) const;
+  /// Any container mounts it.
+  [[nodiscard]] bool holds(const StorageItem& item) const;
   /// Gives the ID.
   [[nodiscard]] Result<std::string> create(Inspected container);
   void create_network(const std::string& name);

@@ -7,7 +7,7 @@
 #include "node/edits/edit_operations.h"
 #include "snapshots/definitions.h"
 #include "snapshots/plan.h"
-#include "state/unit_service.h"
+#include "snapshots/restore_scope.h"
 
 namespace kith::sim {
 namespace {
@@ -100,20 +100,14 @@ RestoreSite FakeRestores::site(size_t host, const std::string& project) const {
 
 Result<Operation> FakeRestores::plan(size_t host, const std::string& project,
                                      const std::string& member) {
-  const RestoreSite here = site(host, project);
+  RestoreSite here = site(host, project);
   const RestoreSource& source = snapshots_.at(project);
-  RestoreRecord wanted{.project = project,
-                       .id = "attempt" + std::to_string(++attempts_),
-                       .snapshot = "1a2b3c4d",
-                       .parts = {{"1a2b3c4d", "n1"}},
-                       .member = member};
-  // As the command, with the answer of the step `read`.
-  for (const auto& [name, service] : source.definitions.services)
-    for (const UnitPart& part : unit_or_empty(service.spec).parts())
-      for (const DataTree& tree : source.parts.front().trees)
-        if (part.projects.contains(member) && std::ranges::count(part.items, tree.item) == 0)
-          wanted.spared.insert(tree.item.name);
-  wanted.kept = wanted.spared;
+  const RestoreRecord wanted{.project = project,
+                             .id = "attempt" + std::to_string(++attempts_),
+                             .snapshot = "1a2b3c4d",
+                             .parts = {{"1a2b3c4d", "n1"}},
+                             .member = member};
+  if (!member.empty()) here.survey[here.self] = answer(host, restore_question(source));
   const auto planned = plan_project_restore(wanted, source, here);
   if (!planned) return fail(planned.error());
   Operation out{.project = project, .kind = Operation::Kind::kRestore};

@@ -57,6 +57,8 @@ class FakeRestores {
   [[nodiscard]] size_t stages() const;
 
   bool refuses = false;  ///< to replace data
+  /// What the host that gets a protected host's data has.
+  std::function<StorageAnswer(size_t host, const StorageQuestion&)> answer;
   /// Writes a protected host's data and definitions as its snapshot has them.
   std::function<void(size_t host, const RestoreRecord&, const std::vector<StorageItem>&)> put_back;
 

@@ -394,21 +394,25 @@ void FakeUnit::prune(size_t at, bool images) {
 void FakeUnit::prune_volumes(size_t at) {
   for (const auto& [item, project] : anonymous_) {
     const FakeCopiers::Disk& disk = copiers_.disk(at);
-    if (disk.in_place(item) == nullptr || host(at).docker.mounts(item)) continue;
+    if (disk.in_place(item) == nullptr || host(at).docker.holds(item)) continue;
+    if (disk.sheltered.contains(item)) {
+      count("volumes that a prune spares");
+      continue;
+    }
     Wish& wish = wishes_.at(project);
     world_.tell(world_.host(at).name() + ": the prune deletes " + item.text() + " of " + project);
     if (disk.ledger.contains(item) && !checker_->has_newest(item, at)) {
       copiers_.remove(at, item);
       continue;
     }
-    if (wish.file.mounts.contains(item) && wish.state != WishState::kRemoved) {
-      checker_->prunes_volume(at, wish, item);
-      set_anonymous_volume(wish, nullptr);
-      wish.settled = false;
-      wish.doubtful = true;
-    }
+    const bool is_used = wish.file.mounts.contains(item) && wish.state != WishState::kRemoved;
+    if (is_used) checker_->prunes_volume(at, wish);
     wish.deleted.insert(item);
     delete_data(at, item);
+    if (!is_used) continue;
+    set_anonymous_volume(wish, nullptr);
+    wish.settled = false;
+    checker_->accepts_loss(project);
   }
 }
 

@@ -208,6 +208,9 @@ void KeeperDriver::prepare(const inplace::Create& effect) {
     for (inplace::Creation& job : jobs_)
       if (job.project == project && job.error.empty()) job.error = error;
   }
+  for (const auto& [name, volume] : effect.volumes)
+    if (volume.removes() && !docker_.holds({StorageItem::Kind::kVolume, name}))
+      docker_.places.remove_volume(name);
 }
 
 void KeeperDriver::create(inplace::Creation& job, const inplace::Definition& definition) {

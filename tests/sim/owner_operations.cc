@@ -20,6 +20,9 @@ OwnerOperations::OwnerOperations(World& world, FakeCopiers& copiers, FakeCalls& 
       wishes_(wishes),
       checker_(checker) {
   calls.restores.put_back = std::bind_front(&OwnerOperations::put_back, this);
+  calls.restores.answer = [this](size_t at, const StorageQuestion& question) {
+    return fleet_.hosts[at]->answer(question);
+  };
 }
 
 void OwnerOperations::submit(size_t at, Operation operation) {

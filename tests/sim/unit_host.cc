@@ -3,6 +3,7 @@
 #include <algorithm>
 
 #include "base/hash.h"
+#include "inplace/standby_verdict.h"
 #include "wishes.h"
 
 namespace kith::sim {
@@ -86,7 +87,12 @@ bool UnitHost::cleared(const NodeId& peer, const std::vector<StorageItem>& items
 
 inplace::PathFacts UnitHost::look(const std::string& path) const {
   const StorageItem item{StorageItem::Kind::kPath, path};
-  if (item == kApps) return {inplace::PathFacts::Kind::kFolder, path, path};
+  if (item == kApps) {
+    inplace::PathFacts out{inplace::PathFacts::Kind::kFolder, path, path};
+    for (const auto& [entry, folder] : copiers_.disk(index_).volumes)
+      if (entry != item && lies_in(entry, item)) out.entries.push_back(entry.name);
+    return out;
+  }
   const Folder* folder = copiers_.disk(index_).in_place(item);
   if (folder == nullptr) return {.unmounted = copiers_.disk(index_).lacks_disk_of(item)};
   return {inplace::PathFacts::Kind::kFolder, path, folder->root};
@@ -100,7 +106,10 @@ std::map<std::string, inplace::DockerView::Volume> UnitHost::volumes() const {
     if (is_anonymous(item))
       out[item.name] = {.request = "{}", .plain = true, .anonymous = true};
     else if (item.kind == StorageItem::Kind::kVolume)
-      out[item.name] = {"{}", {}, item.name.substr(0, item.name.find('_')), true};
+      out[item.name] = {.request = R"({"Driver":"local"})",
+                        .project = item.name.substr(0, item.name.find('_')),
+                        .plain = true,
+                        .vacant = folder.writes.empty()};
   return out;
 }
 
@@ -113,8 +122,17 @@ Status UnitHost::provide(const StorageItem& item) {
   return {};
 }
 
+void UnitHost::remove_volume(const std::string& name) {
+  copiers_.remove(index_, {StorageItem::Kind::kVolume, name});
+}
+
 Result<inplace::Definition> UnitHost::definition(const StorageItem& item) const {
   const auto* stored = fleet_.definition_in(copiers_.disk(index_).in_place(item));
+  // A standby makes no trials here, so it judges by the unit's list.
+  if (stored == nullptr && docker.has_permit())
+    for (const auto& [original, copy] : copiers_.disk(index_).standbys)
+      if (is_definition(original) && inplace::standby_copy_of(original) == item)
+        stored = fleet_.definition_in(&copy);
   if (stored == nullptr) return fail(ErrorCode::kNotFound, "no such file");
   return *stored;
 }
@@ -315,6 +333,8 @@ StorageAnswer UnitHost::answer(const StorageQuestion& question) const {
   for (const auto& [id, one] : docker.containers()) {
     const bool created = one.state == inplace::Inspected::State::kCreated;
     out.users.push_back({id, one.name, created ? "created" : "exited", one.project, {}, {}, {}});
+    for (const auto& [item, writes] : one.mounts)
+      (writes ? out.users.back().writes : out.users.back().reads).push_back(item);
   }
   return out;
 }

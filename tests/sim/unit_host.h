@@ -39,6 +39,7 @@ class UnitHost final : private FakePlaces {
   /// Null without an agent or a unit.
   [[nodiscard]] const CopySet* set() const;
   [[nodiscard]] bool is_open(const std::string& project);
+  [[nodiscard]] StorageAnswer answer(const StorageQuestion& question) const;
 
   FakeDocker docker;
   std::function<void(const inplace::Inspected&, bool replaced)> removing;
@@ -69,6 +70,7 @@ class UnitHost final : private FakePlaces {
   [[nodiscard]] inplace::PathFacts look(const std::string& path) const override;
   [[nodiscard]] std::map<std::string, inplace::DockerView::Volume> volumes() const override;
   [[nodiscard]] Status provide(const StorageItem& item) override;
+  void remove_volume(const std::string& name) override;
   [[nodiscard]] Result<inplace::Definition> definition(const StorageItem& item) const override;
   [[nodiscard]] Status store(const StorageItem& item,
                              const std::optional<inplace::Definition>& definition) override;
@@ -84,7 +86,6 @@ class UnitHost final : private FakePlaces {
   void passed(const inplace::HostOrders& orders, inplace::HostReport report);
   void carried_out(const inplace::UnitOrder& order, const Status& done);
   void follow(const HostUnit& unit, const UnitCandidates& found, const std::string& task);
-  [[nodiscard]] StorageAnswer answer(const StorageQuestion& question) const;
   void survey(const StorageQuestion& question, std::function<void(const SurveyOutcome&)> then);
   void update(const HostUnit& before, const HostUnit& wanted, const Protection* setting,
               const Done& done);
