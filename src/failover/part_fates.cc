@@ -2,6 +2,7 @@
 
 #include <algorithm>
 
+#include "base/defects.h"
 #include "base/listed.h"
 
 namespace kith {
@@ -251,6 +252,7 @@ std::string unfit_part(const CopySet& set, const CopiesDoc* theirs,
   std::string out;
   std::vector<std::string> others;
   for (const PartFate& part : set.fates) {
+    if (part.state == PartState::kLeft && defective(Defect::kHomeWaitsForLeft)) return "it is left";
     if (part.state == PartState::kLeft || part.state == PartState::kHeld || part.users().empty() ||
         is_among(part, leaves))
       continue;

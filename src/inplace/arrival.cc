@@ -2,6 +2,7 @@
 
 #include <algorithm>
 
+#include "base/defects.h"
 #include "base/json_path.h"
 #include "failover/storage_groups.h"
 #include "inplace/project_reader.h"
@@ -128,7 +129,8 @@ std::map<std::string, std::string> provide(const DockerView& docker, const UnitO
     if (const auto owner = out.definitions.find(volume.project);
         owner != out.definitions.end() && arriving.contains(volume.project) &&
         served.contains(volume.project) && !owner->second.volumes.contains(name) &&
-        !covers(order.unit->items(), {StorageItem::Kind::kVolume, name}) && holds_no_data(volume))
+        !covers(order.unit->items(), {StorageItem::Kind::kVolume, name}) && holds_no_data(volume) &&
+        !defective(Defect::kRemovedVolumeReturns))
       out.volumes.emplace(name, Provision{Provision::Action::kRemove});
   out.networks = plan_networks(to, out.definitions);
   out.hosts_tags = hosts_tags(docker, projects, order.at_home);

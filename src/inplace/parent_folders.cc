@@ -2,6 +2,7 @@
 
 #include <algorithm>
 
+#include "base/defects.h"
 #include "failover/storage_groups.h"
 #include "state/host_paths.h"
 
@@ -96,7 +97,8 @@ class ParentLister {
   [[nodiscard]] bool is_free(const std::string& path) const {
     const auto holds_it = [&](const std::string& spared) { return path_within(path, spared); };
     return !claimed_.contains(path) && !is_left_out(unit_, {StorageItem::Kind::kPath, path}) &&
-           (listed_.contains(path) || std::ranges::none_of(spared_, holds_it));
+           (listed_.contains(path) || defective(Defect::kOwnFilesIgnored) ||
+            std::ranges::none_of(spared_, holds_it));
   }
 
   [[nodiscard]] bool must_divide(const StorageItem& entry) const {
@@ -142,8 +144,9 @@ std::optional<ParentEntries> parent_entries(Step& step, const Surroundings& arou
                                             const std::string& project, const StorageItem& folder,
                                             bool writes,
                                             const std::set<std::string>& hosts_entries) {
-  if (!around.unit.by_writers || folder.kind != StorageItem::Kind::kPath ||
-      covers(around.checked, folder) || step.path(folder.name).kind != PathFacts::Kind::kFolder)
+  if (!around.unit.by_writers || defective(Defect::kParentTakesItems) ||
+      folder.kind != StorageItem::Kind::kPath || covers(around.checked, folder) ||
+      step.path(folder.name).kind != PathFacts::Kind::kFolder)
     return std::nullopt;
   return ParentLister(step, around, project, folder.name, hosts_entries).list(writes);
 }

@@ -2,6 +2,7 @@
 
 #include <algorithm>
 
+#include "base/defects.h"
 #include "base/shell_word.h"
 #include "state/host_paths.h"
 #include "state/unit_service.h"
@@ -147,7 +148,8 @@ class RestoreScope {
       for (const std::string& path : own_data(then_, name)) out.emplace(path, true);
       for (const auto* items : {&project.items, &project.files})
         for (const StorageItem& item : *items)
-          if (is_vacant(project, item)) out.emplace(item.name, true);
+          if (is_vacant(project, item) || defective(Defect::kRestoreTakesAllMounts))
+            out.emplace(item.name, true);
     }
     for (const auto* projects : {&then_, &now_})
       for (const auto& [name, project] : *projects) {

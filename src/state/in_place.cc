@@ -31,7 +31,8 @@ std::vector<UnitPart> divide(const HostUnit& unit, const std::vector<StorageItem
     if (!std::ranges::binary_search(items, definition)) continue;
     std::vector<StorageItem> own = {definition};
     for (const StorageItem& item : project.items)
-      if (!by_writers || project.waits_for(item)) own.push_back(item);
+      if (!by_writers || project.waits_for(item) || defective(Defect::kReaderSharesFate))
+        own.push_back(item);
     ++number;
     for (size_t i = 0; i < items.size(); ++i) {
       if (std::ranges::none_of(own, [&](const auto& one) { return lies_in(one, items[i]); }))

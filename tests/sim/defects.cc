@@ -105,14 +105,14 @@ std::vector<DefectCase> all() {
       {Defect::kOneHoldsAll, "one-holds-all", "unit", life()},
       {Defect::kReaderSharesFate, "reader-shares-fate", "unit", life()},
       {Defect::kParentTakesItems, "parent-takes-items", "unit", life()},
-      {Defect::kOwnFilesIgnored, "own-files-ignored", "unit", life()},
+      {Defect::kOwnFilesIgnored, "own-files-ignored", "choices", life()},
       {Defect::kRestoreTakesAllMounts, "restore-takes-all-mounts", "unit", life()},
       {Defect::kLeftVolumesPrunable, "left-volumes-prunable", "unit", life()},
       {Defect::kHomeWaitsForLeft, "home-waits-for-left", "unit", life()},
       {Defect::kOnCopyUnchecked, "on-copy-unchecked", "unit", life()},
-      {Defect::kRemovedVolumeReturns, "removed-volume-returns", "unit", life()},
-      {Defect::kNewHomeTakesAll, "new-home-takes-all", "unit", life()},
-      {Defect::kRemovedWitnessCounts, "removed-witness-counts", "unit", life()},
+      {Defect::kRemovedVolumeReturns, "removed-volume-returns", "choices", life()},
+      {Defect::kNewHomeTakesAll, "new-home-takes-all", "choices", life()},
+      {Defect::kRemovedWitnessCounts, "removed-witness-counts", "choices", life()},
   };
 }
 

@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <utility>
 
+#include "base/defects.h"
 #include "base/size_text.h"
 #include "failover/copy_sets.h"
 #include "failover/part_fates.h"
@@ -478,7 +479,7 @@ void CopyController::mark(const CopySet& set) {
 
 void CopyController::follow(const CopySet& set, Part& part, CopyOrders& orders) {
   const NodeId& self = ctx_.self();
-  if (!set.elsewhere.empty() && !tasks_of(set).any)
+  if (!set.elsewhere.empty() && !tasks_of(set).any && !defective(Defect::kLeftVolumesPrunable))
     std::ranges::copy(set.elsewhere, std::back_inserter(orders.left));
   if (set.primary == self && set.record.copy.role == CopyRole::kPrimary) {
     if (!part.role)

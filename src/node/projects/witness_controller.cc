@@ -2,6 +2,7 @@
 
 #include <algorithm>
 
+#include "base/defects.h"
 #include "node/edits/edit_queue.h"
 #include "node/store/replica.h"
 #include "node/store/work.h"
@@ -44,7 +45,7 @@ bool WitnessController::is_its_turn() const {
 }
 
 bool WitnessController::witnessed() const {
-  return ctx_.work.nodes().size() >= kHostsForMajority;
+  return ctx_.work.nodes().size() >= kHostsForMajority || defective(Defect::kRemovedWitnessCounts);
 }
 
 void WitnessController::reconcile(Now now) {

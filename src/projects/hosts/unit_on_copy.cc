@@ -2,6 +2,7 @@
 
 #include <algorithm>
 
+#include "base/defects.h"
 #include "base/json_path.h"
 #include "failover/copy_sets.h"
 #include "failover/part_fates.h"
@@ -97,7 +98,7 @@ Result<OnCopyStart> plan_on_copy(const std::string& project, const ClusterView& 
     UnitProject& summary = out.next.projects.at(name);
     if (const Json all = Json::parse(verdicts, nullptr, false); all.contains(name))
       summary.trouble = text_at(all, name.c_str());
-    if (!summary.trouble.empty())
+    if (!summary.trouble.empty() && !defective(Defect::kOnCopyUnchecked))
       return fail(ErrorCode::kConflict, name + " cannot start on the copy on " + here +
                                             ", so nothing was changed. " + summary.trouble);
     summary.starting = true;

@@ -2,6 +2,7 @@
 
 #include <algorithm>
 
+#include "base/defects.h"
 #include "base/json_path.h"
 #include "base/listed.h"
 #include "base/shell_word.h"
@@ -37,7 +38,9 @@ void follow_home(HostUnit& unit, const UnitCandidates& present, const ClusterVie
       unit.accepted.erase(name);
   const UnitCandidates guests = wanted_by(unit, present, since);
   for (const auto& [name, candidate] : wanted_by(unit, present, std::nullopt))
-    if (!guests.contains(name) && !unit.behind.contains(name)) unit.skipped.insert(name);
+    if (!guests.contains(name) && !unit.behind.contains(name) &&
+        !defective(Defect::kNewHomeTakesAll))
+      unit.skipped.insert(name);
 }
 
 /// Docker forwards such a port only at the address that it is bound to.
