@@ -1,6 +1,7 @@
 #include "failover/part_fates.h"
 
 #include <algorithm>
+#include <cassert>
 
 #include "base/defects.h"
 #include "base/listed.h"
@@ -295,10 +296,16 @@ void find_fates(const StorageHosts& hosts, std::optional<uint32_t> primary, cons
         set.fates.emplace_back(PartFate{std::move(found.items), std::move(found.projects)});
     part.readers = std::move(found.readers);
     if (primary) FateFinder(hosts, *primary, claim_of, set).judge(part);
-    if (part.state == PartState::kLeft)
-      set.elsewhere.insert(set.elsewhere.end(), part.items.begin(), part.items.end());
+    if (part.state != PartState::kLeft) continue;
+    // No standby can take over what the primary lacks.
+    assert(part.follows_to.empty());
+    set.elsewhere.insert(set.elsewhere.end(), part.items.begin(), part.items.end());
   }
   std::ranges::sort(set.elsewhere);
+  // The anchor goes with the lease, and no job claims or promotes the data of a part that is left.
+  assert(!std::ranges::binary_search(set.elsewhere, set.policy.unit->anchor()));
+  assert(
+      std::ranges::none_of(set.elsewhere, [&](auto& item) { return set.pending.contains(item); }));
   std::erase_if(set.items, [&](const StorageItem& item) {
     return std::ranges::binary_search(set.elsewhere, item);
   });
@@ -349,8 +356,10 @@ std::vector<LinkPart> CopySet::parts() const {
   const HostUnit& unit = *policy.unit;
   const auto add = [&](std::vector<StorageItem> part, bool stays) {
     const bool joining = std::ranges::find_first_of(part, unit.joining) != part.end();
-    if (!part.empty() && std::ranges::includes(items, part))
-      out.push_back({std::move(part), joining, stays});
+    if (part.empty() || !std::ranges::includes(items, part)) return;
+    // Nothing reads or changes a part that is left.
+    assert(!std::ranges::binary_search(elsewhere, part.front()));
+    out.push_back({std::move(part), joining, stays});
   };
   if (!has_fates()) {
     for (UnitPart& part : unit.parts()) add(std::move(part.items), false);

@@ -1,5 +1,7 @@
 #include "inplace/effects.h"
 
+#include <cassert>
+
 namespace kith::inplace {
 
 const PathFacts& Step::path(const std::string& path, PathQuestion::Detail detail) {
@@ -73,6 +75,8 @@ void Step::store(const StorageItem& item, Definition next) {
   const auto at = sight.definitions.find(item);
   if (at != sight.definitions.end() && at->second && *at->second == next) return;
   clear(item, std::nullopt);
+  // No round may pair the data with a definition that is being replaced.
+  assert(!sight.clearances.at(item));
   add(StoreDefinition{item, next});
   sight.definitions.insert_or_assign(item, std::move(next));
 }

@@ -71,6 +71,13 @@ std::string missing_disk(Step& step, const UnitOrder& order, const Definition* d
   return {};
 }
 
+/// kith never removes a running container.
+[[maybe_unused]] bool runs_any(const DockerView& docker, const std::set<std::string>& ids) {
+  return std::ranges::any_of(ids, [&](const std::string& id) {
+    return docker.find(id) != nullptr && docker.find(id)->active();
+  });
+}
+
 /// With the projects that use a namespace or the volumes of one of their containers.
 std::set<std::string> with_dependents(const DockerView& docker, const UnitOrder& order) {
   std::set<std::string> out = order.restoring;
@@ -232,6 +239,7 @@ void UnitKeeper::remove_deleted(Turn& turn) {
       if (!seen->active()) remove.containers.insert(seen->id);
   }
   removed_ = true;
+  assert(!runs_any(turn.docker, remove.containers));
   if (!remove.containers.empty()) turn.step.add(std::move(remove));
 }
 
@@ -329,6 +337,8 @@ UnitKeeper::Reading UnitKeeper::read(Turn& turn, const Surroundings& around,
   // A project that is new has no permit of its own yet, and nothing to wait for.
   out.by_owner = stops != Stops::kNotOwners && (phase == ProjectPhase::kOpen ||
                                                 (known == nullptr && phase != ProjectPhase::kHeld));
+  // Without the permit, the fence or a refused start may have stopped it.
+  assert(!out.by_owner || turn.marks.permit);
   const auto owner_decides = [&](const std::string& id) {
     return out.by_owner && !turn.marks[Mark::kOwed].contains(id) && !starter_.watches(id);
   };
@@ -380,6 +390,9 @@ void UnitKeeper::examine(Turn& turn, const Inspected& seen, Container& recorded,
 void UnitKeeper::keep(Turn& turn, const std::string& name, Reading reading, Stops stops) {
   Project& project = projects_.at(name);
   const Definition* known = turn.definition(name);
+  // Only the host whose containers a definition describes rewrites it, and never during a restore.
+  assert(known == nullptr || known->author == turn.author);
+  assert(project.phase == ProjectPhase::kHeld || project.phase >= ProjectPhase::kReady);
   Definition& next = reading.definition;
   const bool exists = !next.containers.empty() || !next.items.empty();
   // After a power cut it must not come back on data that a renamed project has taken over.
@@ -550,6 +563,8 @@ void UnitKeeper::create(Turn& turn) {
   for (auto& [name, why] :
        provide(turn.docker, turn.order, arriving, turn.memory.served.projects, plan))
     projects_.at(name).trouble = std::move(why);
+  for ([[maybe_unused]] const auto& [name, ids] : plan.replaced)
+    assert(!runs_any(turn.docker, ids));
   provided_ = {.networks = plan.networks, .hosts_tags = plan.hosts_tags};
   for (const auto& [name, definition] : plan.definitions) creating_.insert(name);
   if (!creating_.empty()) turn.step.add(std::move(plan));
@@ -615,8 +630,13 @@ void UnitKeeper::open(Turn& turn) {
       turn.mark(Mark::kOpen, name, defective(Defect::kGateOpenForAll));
       continue;
     }
-    if (const Definition* definition = turn.definition(name);
-        definition != nullptr && !turn.marks[Mark::kOpen].contains(name))
+    const Definition* definition = turn.definition(name);
+    // The containers of an earlier turn could be of an older version than the data.
+    assert(definition == nullptr || definition->author == turn.author);
+    // A project gets no permit for data that is elsewhere or cannot be used.
+    assert(turn.marks[Mark::kOpen].contains(name) ||
+           (!turn.order.left.contains(name) && !turn.order.held.contains(name)));
+    if (definition != nullptr && !turn.marks[Mark::kOpen].contains(name))
       for (const Container& one : definition->containers)
         if (const Inspected* seen = turn.docker.find(one.id);
             one.wanted && (seen == nullptr || !seen->active()))
@@ -702,6 +722,8 @@ void UnitKeeper::start_owed(Turn& turn) {
     if (const Definition* definition = turn.definition(name))
       for (const Container& one : definition->containers)
         if (one.sound) sound.insert(one.id);
+  // The gate would refuse them.
+  assert(due.empty() || turn.marks.permit);
   starter_.advance(turn.step, due, sound);
 }
 

@@ -2,8 +2,10 @@
 
 #include <algorithm>
 #include <array>
+#include <cassert>
 #include <cctype>
 #include <functional>
+#include <numeric>
 
 #include "base/defects.h"
 #include "state/host_paths.h"
@@ -177,6 +179,10 @@ std::vector<UnitPart> HostUnit::parts() const {
       for (const StorageItem& item : part.items) out.push_back({{item}});
     else
       out.push_back(std::move(part));
+  // Each item has exactly one fate.
+  assert(std::accumulate(out.begin(), out.end(), size_t{0}, [](size_t sum, const UnitPart& part) {
+           return sum + part.items.size();
+         }) == copied.size());
   for (const auto& [key, project] : projects) {
     if (project.read_only.empty() && project.parents.empty()) continue;
     const auto is_used = std::bind_front(&UnitProject::uses, &project);

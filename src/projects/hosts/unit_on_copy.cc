@@ -1,6 +1,7 @@
 #include "projects/hosts/unit_on_copy.h"
 
 #include <algorithm>
+#include <cassert>
 
 #include "base/defects.h"
 #include "base/json_path.h"
@@ -78,6 +79,8 @@ Result<OnCopyStart> plan_on_copy(const std::string& project, const ClusterView& 
   const auto& [host, part] = *left;
   if (host.set->primary != view.self)
     return fail(ErrorCode::kConflict, "the projects have moved meanwhile. Run the command again");
+  // A reader never gives up the data of a writer.
+  assert(part->projects.empty() || part->projects.contains(project));
   const std::string here = view.name_of(view.self);
   OnCopyStart out{host.service(host.unit->service()), *host.unit};
   std::vector<std::string> empty;
