@@ -96,13 +96,6 @@ GateRule Keeper::rule_of(const DockerView& docker, GateRule served, const std::s
   for (const auto& [name, project] : order.unit->projects) {
     UnitProject checked{.items = project.items, .links = project.links};
     std::erase_if(checked.items, [&](const StorageItem& item) { return unchecked.contains(item); });
-    // Its containers may not come for a long time. That must not stop one that shares its data.
-    for (const auto& [other, mate] : order.unit->projects)
-      if (phase_of(unit, name) == ProjectPhase::kArriving &&
-          phase_of(unit, other) >= ProjectPhase::kReady)
-        for (const StorageItem& shared : mate.items)
-          std::erase_if(checked.items,
-                        [&](const StorageItem& item) { return overlap(shared, item); });
     // A new project can take over the data of an earlier one.
     if (unchecked.contains(order.unit->definition(name))) {
       checked.links.clear();
@@ -116,14 +109,26 @@ GateRule Keeper::rule_of(const DockerView& docker, GateRule served, const std::s
                      });
     own ? rule.add_data(name, checked) : rule.add(name, project.folder.empty(), checked);
   }
-  // The writer of a folder does not wait for its readers.
-  for (const auto& [name, project] : order.unit->projects)
-    if (const auto data = rule.data.find(name); data != rule.data.end())
-      std::erase_if(data->second, [&, &reader = project](const StorageItem& item) {
-        const auto link = reader.links.find(item.name);
-        return !order.absent.contains(item) &&
-               !reader.writes({item.kind, link == reader.links.end() ? item.name : link->second});
-      });
+  const auto runs_on_it = [&](const StorageItem& item) {
+    return std::ranges::any_of(order.unit->projects, [&](const auto& mate) {
+      return phase_of(unit, mate.first) >= ProjectPhase::kReady &&
+             std::ranges::any_of(mate.second.items, [&](auto& own) { return overlap(own, item); });
+    });
+  };
+  // No project waits for one that only reads its data, or that waits itself for its containers or
+  // for what it reads. Those may not come for a long time.
+  for (const auto& [name, project] : order.unit->projects) {
+    const auto data = rule.data.find(name);
+    if (data == rule.data.end()) continue;
+    const ProjectPhase phase = phase_of(unit, name);
+    const bool waits = phase == ProjectPhase::kArriving ||
+                       (phase == ProjectPhase::kHeld && !order.held.contains(name));
+    std::erase_if(data->second, [&, &own = project](const StorageItem& item) {
+      const auto link = own.links.find(item.name);
+      const StorageItem place{item.kind, link == own.links.end() ? item.name : link->second};
+      return !order.absent.contains(item) && (!own.writes(place) || (waits && runs_on_it(place)));
+    });
+  }
   for (const StorageItem& item : order.unit->items())
     if (!is_definition(item) && !unchecked.contains(item)) rule.items.insert(item);
   return rule;
