@@ -487,9 +487,10 @@ void UnitKeeper::record(Turn& turn, Stops stops) {
     found.summary.starting = found.summary.starting && (std::ranges::any_of(unit.taking, is_its) ||
                                                         project.phase == ProjectPhase::kArriving);
     found.summary.trouble = project.trouble.substr(0, kMaxProjectTrouble);
+    // The restore also waits for the word of a reader that is left.
+    if (turn.restoring.contains(name) && turn.running_on(name).empty())
+      found.summary.trouble = kStoppedForRestore + turn.order.restore;
     if (project.phase == ProjectPhase::kRestoring) {
-      if (turn.running_on(name).empty())
-        found.summary.trouble = kStoppedForRestore + turn.order.restore;
       turn.step.clear(turn.item_of(name), {});
       continue;
     }
