@@ -538,7 +538,13 @@ HostUnit settled_unit(const HostUnit& before, HostUnit next, const Project& host
   std::erase_if(next.unchecked, std::not_fn(is_item));
   std::erase_if(next.deleted, [&](const StorageItem& item) {
     const auto overlaps = [&](const StorageItem& one) { return overlap(one, item); };
-    return std::ranges::any_of(items, overlaps) || !has_in_place(item, false);
+    // A host that is away may have promoted its copy unheard.
+    const auto may_have_it = [&](const StorageView::Host& one) {
+      return one.node != nullptr && !view.reaches(one.id) &&
+             copies_on(view, one.id).find(item) != nullptr;
+    };
+    return std::ranges::any_of(items, overlaps) ||
+           !(has_in_place(item, false) || std::ranges::any_of(storage.hosts, may_have_it));
   });
   std::erase_if(next.unfit, [&](const auto& one) { return !next.projects.contains(one.first); });
   std::erase_if(next.behind_on, [&](const auto& one) { return !next.behind.contains(one.first); });
