@@ -189,7 +189,11 @@ bool UnitChecker::in_trouble(const Wish& wish) const {
           if (docker(host).taken_ports.contains(one.file.port) ||
               copiers_.disk(host).lacks_disk_of({StorageItem::Kind::kPath, one.file.folder}))
             return true;
-        return !one.settled || std::ranges::any_of(one.file.mounts, is_slow);
+        const std::string image = one.file.image().key;
+        const bool is_pruned =
+            one.state == Wish::State::kUp && pruned_.contains(image) &&
+            !(docker(0).images.contains(image) && docker(1).images.contains(image));
+        return !one.settled || is_pruned || std::ranges::any_of(one.file.mounts, is_slow);
       });
 }
 

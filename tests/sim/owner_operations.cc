@@ -110,6 +110,8 @@ void OwnerOperations::put_back(size_t at, const RestoreRecord& record,
   for (const std::string& project : returning) {
     inplace::Definition definition = definitions_.at(project);
     definition.author = "restore " + record.id;
+    for (const inplace::Container& one : definition.containers)
+      fleet_.hosts[at]->docker.images.insert(one.image.key);
     fleet_.definitions[copiers_.write(at, fleet_.names.definition(project))] =
         std::make_shared<const inplace::Definition>(std::move(definition));
     return_to(then_.at(project), at);
@@ -123,8 +125,7 @@ void OwnerOperations::return_to(const Wish& then, size_t at) {
   for (const auto& [item, writes] : wish.file.mounts) {
     if (item.kind != StorageItem::Kind::kVolume || then.file.mounts.contains(item)) continue;
     checker_.abandons(item);
-    wish.deleted.insert(item);
-    untidy_.insert(then.file.project);
+    untidy_[then.file.project].insert(item);
   }
   wish.has_joined = wish.has_joined && wish.state != Wish::State::kRemoved;
   wish.file = then.file;
@@ -137,9 +138,11 @@ void OwnerOperations::return_to(const Wish& then, size_t at) {
 }
 
 void OwnerOperations::tidy_up() {
-  for (const std::string& project : std::exchange(untidy_, {})) {
-    wishes_.at(project).settled = false;
-    wishes_.at(project).doubtful = true;
+  for (const auto& [project, volumes] : std::exchange(untidy_, {})) {
+    Wish& wish = wishes_.at(project);
+    wish.deleted.insert(volumes.begin(), volumes.end());
+    wish.settled = false;
+    wish.doubtful = true;
   }
 }
 

@@ -38,7 +38,7 @@ class OwnerOperations {
   UnitChecker& checker_;
   Wishes then_;
   std::map<std::string, inplace::Definition> definitions_;  ///< in the snapshot, by project
-  std::set<std::string> untidy_;
+  std::map<std::string, std::set<StorageItem>> untidy_;     ///< by project
 };
 
 }  // namespace kith::sim
