@@ -452,6 +452,10 @@ void UnitChecker::write(size_t host, const Inspected& container) {
     }
     check_content(host, item);
     note_write(host, item, wishes_.at(container.project).app, version_of(container));
+    // The gate knows a mount of a parent only by its project: docs/known-problems.md.
+    if (mount.first == kApps &&
+        !docker(host).marks[inplace::UnitMarks::Kind::kLive].contains(container.id))
+      contents_[item].given_up_at = world_.now();
   }
 }
 
