@@ -4,6 +4,7 @@
 
 #include "base/json.h"
 #include "projects/operations/overlap.h"
+#include "projects/operations/plans.h"
 
 namespace kith::operation_test {
 
@@ -49,6 +50,15 @@ TEST_CASE("operation: a record of format 1 is read, and written again as it was"
   const Operation adoption = *operation_from_json(kStoredAdoption);
   CHECK(adoption.title() == "the adoption of blog");
   CHECK(adoption.attached());
+}
+
+TEST_CASE("operation: a restore speaks of a promotion only if it has one") {
+  Operation restore{.project = "shop", .kind = Operation::Kind::kRestore};
+  CHECK(op::plan_of(restore).steps.front().doing == "preparing the restore");
+  restore.move = {
+      .to = NodeId::from_hex(std::string(NodeId{}.hex().size(), '1')).value_or(NodeId{}),
+      .to_name = "nuc"};
+  CHECK(op::plan_of(restore).steps.front().doing == "promoting the standby nuc");
 }
 
 TEST_CASE("operation: a damaged record, or one of a newer kith, is listed as unreadable") {

@@ -36,7 +36,9 @@ Plan move_plan(const MoveOrder& move) {
 
 /// SwapData changes nothing unless it succeeds, and Unstage asks the copier whether it has.
 Plan restore_plan(const MoveOrder& promotion) {
-  return {{{"promote", "promoting the standby " + promotion.to_name, Move{}},
+  const std::string first =
+      promotion.to.none() ? "preparing the restore" : "promoting the standby " + promotion.to_name;
+  return {{{"promote", first, Move{}},
            {"discard", "deleting an earlier download", DiscardEarlier{}},
            {"download", "downloading", Download{}},
            // During a long download, a host removes the images again.
