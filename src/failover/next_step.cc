@@ -165,6 +165,14 @@ Step compare_writes(const CopySet& set, const LocalFacts& facts) {
   return {Step::Kind::kCompare, std::move(job)};
 }
 
+/// For an item that the owner has deleted on another host. A standby copy outlives its item, unless
+/// that was an entry of a parent folder.
+bool gives_up(const HostUnit& unit, const StorageItem& item, const Copy* copy) {
+  const auto holds = [&](const auto& project) { return project.second.uses(item); };
+  return copy != nullptr &&
+         (copy->role != CopyRole::kStandby || std::ranges::any_of(unit.projects, holds));
+}
+
 /// Another host is the primary. While that one is down, every other copy stays as it is.
 Step give_way(const CopySet& set, const LocalFacts& facts) {
   if (facts.primary == nullptr || !set.heir.none() || facts.has_task) return {};
@@ -175,8 +183,7 @@ Step give_way(const CopySet& set, const LocalFacts& facts) {
                              set.policy.count);
   CopyJob deleted{.kind = CopyJob::Kind::kSetAside, .items = {}};
   for (const StorageItem& item : unit_or_empty(set.policy).deleted)
-    if (facts.own(item) != nullptr && facts.own(item)->role != CopyRole::kStandby)
-      deleted.items.push_back(item);
+    if (gives_up(*set.policy.unit, item, facts.own(item))) deleted.items.push_back(item);
   CopyJob retire{.kind = CopyJob::Kind::kRetire, .items = {}};
   CopyJob discard{.kind = CopyJob::Kind::kDiscard, .items = {}};
   for (const StorageItem& item : set.items) {

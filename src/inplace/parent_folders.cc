@@ -45,7 +45,9 @@ class ParentLister {
     if (writes ? !holds_others_ && !holds_project_ : listed_.empty() && written_.empty())
       return std::nullopt;
     add_entries(top_);
-    if (out_.own.size() > kMaxParentEntries && listed_.empty()) return std::nullopt;
+    // A reader's folder as one item would tie the writers in it to each other, and to all of it.
+    if (out_.own.size() > kMaxParentEntries && listed_.empty() && (writes || !holds_writer_))
+      return std::nullopt;
     return std::move(out_);
   }
 
@@ -90,7 +92,8 @@ class ParentLister {
       if (into == &spared_ ? !is_spared(seen) : unit_.skipped.contains(seen.project)) continue;
       if (note(folder, *into) && seen.project != project_) holds_project_ = true;
       for (const auto& [item, writes] : seen.mounts)
-        if (writes) note(item, *into);
+        if (writes && note(item, *into) && seen.project != project_ && into == &spared_)
+          holds_writer_ = true;
     }
   }
 
@@ -135,6 +138,7 @@ class ParentLister {
   Paths spared_;                ///< the host's own, or about to be listed by another project
   bool holds_others_ = false;   ///< another project's item
   bool holds_project_ = false;  ///< another project's folder
+  bool holds_writer_ = false;   ///< what another project writes, and will list
   ParentEntries out_;
 };
 

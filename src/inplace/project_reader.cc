@@ -84,7 +84,8 @@ class ProjectReader {
       if (!now_.items.contains(item) &&
           (item.kind == StorageItem::Kind::kVolume
                ? !docker_.volumes.contains(item.name)
-               : !listed_.read_only.contains(item) && is_deleted(item.name)))
+               : (!listed_.read_only.contains(item) || is_entry_at_home(item)) &&
+                     is_deleted(item.name)))
         out_.deleted.insert(item);
     if (!silent_.empty()) {
       out_.unseen = true;
@@ -100,6 +101,12 @@ class ProjectReader {
     const PathFacts& found = step_.path(path, detail);
     if (found.kind == PathKind::kSilent) silent_ = path;
     return found;
+  }
+
+  [[nodiscard]] bool is_entry_at_home(const StorageItem& item) const {
+    return around_.at_home && std::ranges::any_of(parents_, [&](const auto& parent) {
+             return path_within(item.name, parent.first);
+           });
   }
 
   /// A path that is missing with its disk may come back.

@@ -666,6 +666,30 @@ TEST_CASE_FIXTURE(Parent, "keeper: a mount of a parent folder takes nothing from
   CHECK(found("tool").obstacles.size() == 1);
 }
 
+TEST_CASE_FIXTURE(Parent, "keeper: an entry that is removed counts as deleted") {
+  up("tool", {{folder("/srv/a"), false}});
+  REQUIRE(list("tool").items.contains(folder("/srv/a/old")));
+  std::erase(disk.paths.at("/srv/a").entries, "/srv/a/old");
+  disk.paths.erase("/srv/a/old");
+  wait(1s);
+  CHECK(found("tool").deleted == std::set{folder("/srv/a/old")});
+}
+
+TEST_CASE_FIXTURE(Parent, "keeper: a reader with too many entries ties no new writer to them") {
+  unit.all = true;
+  REQUIRE(disk.provide(folder("/srv/media")));
+  for (size_t i = 0; i <= kMaxParentEntries + 1; ++i) {
+    const std::string entry = "/srv/media/" + std::to_string(i);
+    REQUIRE(disk.provide({StorageItem::Kind::kPath, entry}));
+    disk.paths.at("/srv/media").entries.push_back(entry);
+  }
+  up("torrent", {{folder("/srv/media/0"), true}});
+  up("tool", {{folder("/srv/media"), false}});
+  wait(1s);
+  CHECK_FALSE(found("tool").summary.items.contains(folder("/srv/media")));
+  CHECK(found("tool").obstacles.size() == 1);
+}
+
 TEST_CASE_FIXTURE(Parent, "keeper: an outer item of an earlier release stays whole") {
   unit.by_writers = false;
   up("tool", {{folder("/srv/a"), false}});

@@ -177,6 +177,24 @@ TEST_CASE("unit: by the old rules, a volume that an earlier turn has handed over
   CHECK(claimed().empty());
 }
 
+TEST_CASE("unit: of deleted items, a standby gives up only the entries of a parent folder") {
+  const StorageItem entry = folder("/srv/dumps/monday");
+  HostUnit unit = three_projects();
+  unit.projects["backup"].parents = {{"/srv/dumps", false}};
+  unit.deleted = {entry, folder("/srv/log")};
+  CopierFacts copier{.up = true};
+  for (const char* path : {"/srv/dumps/monday", "/srv/dumps/unlisted", "/srv/log"})
+    copier.copies[folder(path)] = {};
+  CopySet set;
+  set.primary = host_id('1');
+  set.policy.unit = std::make_shared<HostUnit>(unit);
+  const CopiesDoc primary;
+  LocalFacts facts{host_id('2'), copier, true, Quorum::kMajority};
+  facts.primary = &primary;
+  CHECK(next_step(set, facts).job.kind == CopyJob::Kind::kSetAside);
+  CHECK(next_step(set, facts).job.items == std::vector{entry});
+}
+
 TEST_CASE("homecoming: it follows a failover and not a move, and waits longer each time") {
   const NodeId home = host_id('1');
   CopySet set;

@@ -322,6 +322,22 @@ TEST_CASE_FIXTURE(Home, "unit request: an outer item stays whole when its reader
   CHECK(items() == std::vector{data_of("mail"), data_of("wiki")});
 }
 
+TEST_CASE_FIXTURE(Home, "unit request: a deleted entry stays listed while a host has a copy") {
+  unit->by_writers = true;
+  unit->projects["backup"] = {.items = {data_of("dump")}, .parents = {{"/srv", true}}};
+  serve_on(kNas, kNuc);
+  HostUnit next = *unit;
+  next.projects["backup"].items = next.projects["mail"].items = {};
+  next.deleted = {data_of("dump"), data_of("mail")};
+  const auto deleted = [&] {
+    const ClusterView seen = view();
+    return settled_unit(*unit, next, project_named(seen, unit->name), seen, true).deleted;
+  };
+  CHECK(deleted() == std::set{data_of("dump")});
+  for (auto& [node, doc] : docs) doc.copies.erase(data_of("dump"));
+  CHECK(deleted().empty());
+}
+
 TEST_CASE_FIXTURE(Home, "unit status: a first copy shows its progress, or what holds it up") {
   make_mail(Fate::kFirstCopy);
   mail_link().current_at = Instant::min();

@@ -1,11 +1,14 @@
 // The parts of a unit: their checkpoint, and their rest.
 
 #include <doctest/doctest.h>
+#include <unistd.h>
 
 #include "counter.h"
 #include "io/loop.h"
+#include "volumes/copier/content.h"
 #include "volumes/copier/jobs.h"
 #include "volumes/copier/left_volumes.h"
+#include "volumes/copier/receive/earlier.h"
 
 namespace kith::volumes::unit_parts_test {
 namespace {
@@ -48,6 +51,9 @@ struct TwoProjects {
     for (const LinkPart& part : parts) job.parts.push_back(part.items);
     a.copier->clearance_comes = 300ms;
     return answer_data_job(*a.copier, job);
+  }
+  [[nodiscard]] std::string copy_on_b(const StorageItem& item) const {
+    return b.copier->places.locate(item, b.copier->ledger.find(item).value_or(Copy{}));
   }
   [[nodiscard]] static Instant current_at(const TestHost& host, const LinkPart& part) {
     for (const CopyLink& link : host.copier->links.all())
@@ -120,6 +126,45 @@ TEST_CASE_FIXTURE(TwoProjects, "parts: a left volume lies where Docker deletes n
   CHECK_FALSE(fs::is_symlink(www));
   CHECK(read_file(www + "/page").value_or("") == "first");
   CHECK_FALSE(fs::exists(a.root + "/kith-left"));
+}
+
+TEST_CASE_FIXTURE(TwoProjects, "parts: the standby copy of a deleted entry expires") {
+  if (!start()) return;
+  const StorageItem entry{StorageItem::Kind::kPath, trees.source + "/dump"};
+  Places& places = b.copier->places;
+  must(places.begin_standby(entry, {.round = 1, .path = entry.name}));
+  put_file(copy_on_b(entry) + "/rows", "of Monday");
+  places.mark_absence(entry, {}, "nas");
+  b.items = {entry};
+  b.run({.kind = CopyJob::Kind::kSetAside, .items = {}});
+  CHECK_FALSE(b.copier->ledger.find(entry));
+  CHECK_FALSE(fs::is_symlink(entry.name));
+  REQUIRE(b.kept().size() == 1);
+  CHECK(read_file(b.kept().front().path + "/rows").value_or("") == "of Monday");
+  expire_earlier(*b.copier, {read_now().wall.ms + (kEarlierStays + 1s) / 1ms});
+  CHECK(b.kept().empty());
+  CHECK(fs::is_empty(trees.source));
+}
+
+TEST_CASE_FIXTURE(TwoProjects,
+                  "parts: an entry that is only read can be replaced by an empty one") {
+  if (!start()) return;
+  const StorageItem entry{StorageItem::Kind::kPath, trees.source + "/logs"};
+  put_file(entry.name + "/today", "text");
+  a.items = {entry};
+  a.run({.kind = CopyJob::Kind::kClaim, .items = {}});
+  SendOrder order{a.items, b.identity.id(), {}, {}};
+  order.parts = {{a.items}};
+  a.copier->links.set_orders({{order}, {}}, {a.identity, KeyRing(ClusterKey::generate()), {}});
+  REQUIRE(open_content(*a.copier, entry));
+  fs::rename(entry.name, entry.name + ".1");
+  fs::create_directory(entry.name);
+  CHECK_FALSE(open_content(*a.copier, entry));
+  // The rest makes the mount read-only.
+  a.run_container("c1", getpid(), trees.source + R"(","RW":false,"Mode":"ro)");
+  const auto content = open_content(*a.copier, entry);
+  REQUIRE(content);
+  CHECK(content->path == entry.name);
 }
 
 TEST_CASE_FIXTURE(TwoProjects, "parts: those at rest stay current without their threads") {

@@ -90,6 +90,17 @@ std::optional<FailoverRecord> failover_record(const Context& ctx, const CopySet&
   return out;
 }
 
+/// The owner has deleted it on this host, and no other host has a copy of it any more.
+bool is_deleted_everywhere(const Context& ctx, const StorageItem& item) {
+  const auto deleted_here = [&](const CopySet& set) {
+    return set.primary == ctx.self() && set.policy.unit && set.policy.unit->deleted.contains(item);
+  };
+  return std::ranges::any_of(ctx.work.storage().copy_sets, deleted_here) &&
+         std::ranges::none_of(ctx.catalog.copies(), [&](const auto& doc) {
+           return doc.first != ctx.self() && doc.second->find(item) != nullptr;
+         });
+}
+
 /// For a primary whose data is not in its place.
 std::string start_choices(const Context& ctx, const CopySet& set) {
   const std::string move = "`kith move --no-copy " + set.subject().name + " ";
@@ -747,8 +758,10 @@ void CopyController::forget_deleted() {
               (set.primary == ctx_.self() || set.contender == ctx_.self() ||
                set.heir == ctx_.self()));
     };
-    if (record.copy.role != CopyRole::kStandby && item.kind == StorageItem::Kind::kVolume &&
-        (kept == nullptr || kept->presence == Presence::kMissing) &&
+    if (record.copy.role != CopyRole::kStandby &&
+        (item.kind == StorageItem::Kind::kVolume
+             ? kept == nullptr || kept->presence == Presence::kMissing
+             : is_deleted_everywhere(ctx_, item)) &&
         std::ranges::none_of(ctx_.work.storage().copy_sets, leads) && !still_there_.contains(item))
       job.items.push_back(item);
   }

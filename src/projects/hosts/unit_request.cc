@@ -160,6 +160,20 @@ bool knows_writer_parts(const NodeEntry& node) {
          std::ranges::count(node.info->capabilities.features, kWriterPartsFeature) != 0;
 }
 
+/// Whether it lies in a parent folder, and no project has listed it for another reason. Entries
+/// come and go, so no host keeps a copy of a deleted one.
+bool was_entry(const HostUnit& unit, const StorageItem& item) {
+  bool found = false;
+  for (const auto& [name, project] : unit.projects) {
+    const bool holds = std::ranges::any_of(project.parents, [&](const auto& parent) {
+      return lies_in(item, {StorageItem::Kind::kPath, parent.first});
+    });
+    if (project.items.contains(item) && (!holds || item.name == project.folder)) return false;
+    found = found || holds;
+  }
+  return found;
+}
+
 }  // namespace
 
 std::string to_json(const UnitRequest& request) {
@@ -540,8 +554,8 @@ HostUnit settled_unit(const HostUnit& before, HostUnit next, const Project& host
     const auto overlaps = [&](const StorageItem& one) { return overlap(one, item); };
     // A host that is away may have promoted its copy unheard.
     const auto may_have_it = [&](const StorageView::Host& one) {
-      return one.node != nullptr && !view.reaches(one.id) &&
-             copies_on(view, one.id).find(item) != nullptr;
+      return one.node != nullptr && copies_on(view, one.id).find(item) != nullptr &&
+             (!view.reaches(one.id) || was_entry(before, item));
     };
     return std::ranges::any_of(items, overlaps) ||
            !(has_in_place(item, false) || std::ranges::any_of(storage.hosts, may_have_it));

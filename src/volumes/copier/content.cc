@@ -10,6 +10,7 @@
 #include "base/size_text.h"
 #include "io/loop.h"
 #include "state/host_paths.h"
+#include "state/in_place.h"
 #include "volumes/copier/folder_probe.h"
 #include "volumes/copier/mounts.h"
 #include "volumes/parents.h"
@@ -113,6 +114,16 @@ class PrimaryPlace {
            });
   }
 
+  /// Through a mount of the folder above, it sees at once what is put in the item's place.
+  [[nodiscard]] bool reads_entry(const Engine::Container& container, const Items& part) const {
+    const std::vector<std::string> writers = projects_defined_in(part);
+    const auto holds = [&](const StorageItem& mount) {
+      return mount != item_ && lies_in(item_, mount);
+    };
+    return !part.empty() && std::ranges::any_of(container.reads, holds) &&
+           (writers.empty() || std::ranges::count(writers, container.project) != 0);
+  }
+
   [[nodiscard]] Result<Users> find_users() const {
     const Engine engine = host_.engine.with_timeout(std::chrono::seconds(starts_ ? 30 : 5));
     const auto running = engine.running();
@@ -121,7 +132,7 @@ class PrimaryPlace {
     Users users;
     const Items part = host_.links.part_of(item_);
     for (const Engine::Container& container : *running) {
-      users.any = users.any || container.writes_entry(item_, part);
+      users.any = users.any || container.writes_entry(item_, part) || reads_entry(container, part);
       if (!host_.links.is_user(item_, container.service) ||
           !container.mounts(item_, copy_.path, false))
         continue;

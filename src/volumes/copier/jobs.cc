@@ -309,6 +309,30 @@ Status retire(CopyHost& host, const StorageItem& item, const Lineage& winner) {
   return kept;
 }
 
+/// A standby copy becomes earlier content, which expires.
+Status set_deleted_aside(CopyHost& host, const StorageItem& item) {
+  const auto copy = host.ledger.find(item);
+  if (!copy) return {};
+  const std::string from = host.places.standby(item, *copy);
+  if (copy->role != CopyRole::kStandby) return host.places.set_aside(item, Places::Why::kReplaced);
+  if (host.places.locate(item, *copy) == from && has_entries(from)) {
+    KeptCopy kept = host.places.new_kept(item, copy->path, KeptCopy::kEarlierPrefix + random_id());
+    kept.bytes = measure(from).value_or(TreeSize{}).allocated;
+    if (Status noted = host.ledger.change(
+            [&](LedgerState& state) { return state.kept.push_back(kept), Status{}; });
+        !noted)
+      return noted;
+    if (Status moved = move_folder(from, kept.path); !moved) {
+      if (!name_exists(kept.path)) (void)remove_kept(host, kept);
+      return moved;
+    }
+  }
+  (void)remove_tree(host.places.stage(item, *copy));
+  if (Status removed = host.places.discard(item); !removed) return removed;
+  host.places.remove_marker(item);
+  return Journal::remove(journal_path(host, {item}));
+}
+
 Status discard(CopyHost& host, const CopyJob& job) {
   if (const auto kept = find_kept(host.ledger, job.kept)) return discard_kept(host, *kept);
   for (const StorageItem& item : job.items) {
@@ -400,8 +424,7 @@ Status run_step(CopyHost& host, const CopyJob& job) {
   switch (job.kind) {
     case kSetAside:
       for (const StorageItem& item : job.items)
-        if (host.ledger.find(item))
-          if (Status kept = host.places.set_aside(item, Places::Why::kReplaced); !kept) return kept;
+        if (Status kept = set_deleted_aside(host, item); !kept) return kept;
       return {};
     case kTake:
       return take(host, job);
