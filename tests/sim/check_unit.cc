@@ -435,15 +435,20 @@ void UnitChecker::write(size_t host, const Inspected& container) {
     return mount.first == kApps || copiers_.disk(host).in_place(mount.first) != nullptr;
   };
   if (container.project == kOwnProject || !std::ranges::all_of(container.mounts, is_there)) return;
+  // The gate knows a mount of a parent only by its project: docs/known-problems.md.
+  const auto is_gated = [&](size_t at, const Inspected& one) {
+    return docker(at).marks[inplace::UnitMarks::Kind::kLive].contains(one.id);
+  };
   for (const auto& mount : container.mounts) {
     const StorageItem& item = data_at(mount.first);
-    if (!mount.second || copiers_.disk(host).in_place(item) == nullptr) continue;
+    if (!mount.second || copiers_.disk(host).in_place(item) == nullptr ||
+        (mount.first == kApps && !is_gated(host, container)))
+      continue;
     for (size_t other = 0; other < world_.size(); ++other) {
       const auto writes_too = [&](const auto& one) {
         const auto& mounts = one.second.mounts;
         return docker(other).works(one.second) && mounts.contains(mount.first) &&
-               mounts.at(mount.first) &&
-               (mount.first != kApps || copiers_.disk(other).in_place(item) != nullptr);
+               mounts.at(mount.first) && (mount.first != kApps || is_gated(other, one.second));
       };
       if (other != host)
         expect(
@@ -452,10 +457,6 @@ void UnitChecker::write(size_t host, const Inspected& container) {
     }
     check_content(host, item);
     note_write(host, item, wishes_.at(container.project).app, version_of(container));
-    // The gate knows a mount of a parent only by its project: docs/known-problems.md.
-    if (mount.first == kApps &&
-        !docker(host).marks[inplace::UnitMarks::Kind::kLive].contains(container.id))
-      contents_[item].given_up_at = world_.now();
   }
 }
 

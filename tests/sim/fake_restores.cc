@@ -106,7 +106,8 @@ Result<Operation> FakeRestores::plan(size_t host, const std::string& project,
                              .id = "attempt" + std::to_string(++attempts_),
                              .snapshot = "1a2b3c4d",
                              .parts = {{"1a2b3c4d", "n1"}},
-                             .member = member};
+                             .member = member,
+                             .of_host = !member.empty()};
   if (!member.empty()) here.survey[here.self] = answer(host, restore_question(source));
   const auto planned = plan_project_restore(wanted, source, here);
   if (!planned) return fail(planned.error());

@@ -27,6 +27,7 @@ OwnerOperations::OwnerOperations(World& world, FakeCopiers& copiers, FakeCalls& 
 
 void OwnerOperations::submit(size_t at, Operation operation) {
   operation.patience = kOwnersPatience;
+  operation.of_host = true;
   ChangeOperations change;
   change.operations.push_back(std::make_shared<const Operation>(std::move(operation)));
   calls_.submit(at, std::move(change), [this](const Result<std::string>& accepted) {
