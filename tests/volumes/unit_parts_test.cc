@@ -116,7 +116,28 @@ TEST_CASE_FIXTURE(TwoProjects, "parts: a left volume lies where Docker deletes n
   CHECK(fs::canonical(www) == fs::canonical(a.root) / "kith-left/www");
   CHECK(a.copier->places.locate(site, *a.copier->ledger.find(site)) == www);
   SUBCASE("it is no longer left") leave({});
-  SUBCASE("a job comes first") a.run({.kind = CopyJob::Kind::kResume, .items = {}});
+  SUBCASE("a job comes first") {
+    a.run({.kind = CopyJob::Kind::kResume, .items = {}});
+    CHECK(fs::is_symlink(www));
+    a.run({.kind = CopyJob::Kind::kClaim, .items = {}});
+  }
+  SUBCASE("a container runs on it") {
+    leave({});
+    a.run_container("c1", getpid(), www);
+    leave({site});
+  }
+  SUBCASE("a restore is staged") {
+    must(a.copier->ledger.change([&](LedgerState& state) {
+      return state.replacements.push_back({.id = "r1", .swaps = {{site, www, www}}}), Status{};
+    }));
+    leave({site});
+  }
+  SUBCASE("a crash has come before the exchange") {
+    leave({});
+    fs::create_directory(a.root + "/kith-left");
+    fs::create_symlink("../../kith-left/www", a.root + "/kith-left/www");
+    leave({});
+  }
   SUBCASE("a crash has come before the link") {
     fs::remove(www);
     leave({site});
@@ -126,6 +147,24 @@ TEST_CASE_FIXTURE(TwoProjects, "parts: a left volume lies where Docker deletes n
   CHECK_FALSE(fs::is_symlink(www));
   CHECK(read_file(www + "/page").value_or("") == "first");
   CHECK_FALSE(fs::exists(a.root + "/kith-left"));
+}
+
+TEST_CASE_FIXTURE(TwoProjects, "parts: a sender goes on while its volume is sheltered") {
+  if (!start()) return;
+  const TestLink link(a, b, 30ms, parts);
+  link.wait_current();
+  const uint64_t content = a.copier->ledger.find(site).value_or(Copy{}).content;
+  const SendOrder order = *a.copier->links.send_order(a.items, b.identity.id());
+  for (const Items& left : {Items{site}, Items{}}) {
+    a.copier->links.set_orders({{order}, {}, left}, a.copier->links.credentials());
+    must(shelter_left_volumes(*a.copier));
+    REQUIRE(sheltered_volumes(a.root) == left);
+    const std::string text = "with " + std::to_string(left.size());
+    put_file(www + "/page", text);
+    link.wait_until([&] { return read_file(copy_on_b(site) + "/page").value_or("") == text; });
+  }
+  CHECK(a.copier->ledger.find(site).value_or(Copy{}).content == content);
+  CHECK(b.kept().empty());
 }
 
 TEST_CASE_FIXTURE(TwoProjects, "parts: the standby copy of a deleted entry expires") {

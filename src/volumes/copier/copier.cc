@@ -198,14 +198,24 @@ class Copier {
       if (receiver->order && !host_->links.goes_on(*receiver->order)) receiver->session.stop();
   }
 
+  void shelter_volumes() {
+    if (sheltering_) return void(shelter_again_ = true);
+    sheltering_ = true;
+    std::thread([this] {
+      loop_.post([this, done = shelter_left_volumes(*host_)] {
+        const std::string fault = done ? "" : done.error().message;
+        if (std::exchange(shelter_fault_, fault) != fault && !done)
+          (void)std::fprintf(stderr, "kith: %s\n", fault.c_str());
+        sheltering_ = false;
+        if (std::exchange(shelter_again_, false)) shelter_volumes();
+      });
+    }).detach();
+  }
+
   void follow_orders(const Credentials& credentials) {
     host_->links.set_orders(orders_, credentials);
     stop_unordered();
-    if (std::exchange(left_, orders_.left) != orders_.left)
-      std::thread([this] {
-        if (const Status done = shelter_left_volumes(*host_); !done)
-          (void)std::fprintf(stderr, "kith: %s\n", done.error().message.c_str());
-      }).detach();
+    if (std::exchange(left_, orders_.left) != orders_.left) shelter_volumes();
     auto before = std::exchange(senders_, {});
     for (const SendOrder& order : orders_.sends) {
       if (auto known = before.extract({identity_of_set(order.items), order.to})) {
@@ -227,6 +237,8 @@ class Copier {
     std::thread([this, job] {
       loop_.post([this, kind = job.kind, end = answer_job(*host_, job)] {
         done_.push_back(end);
+        // A job may have undone it. With the probes, this also follows containers that have ended.
+        if (!orders_.left.empty()) shelter_volumes();
         kind == CopyJob::Kind::kProbe&& end.error.empty() && end.failed.empty() ? report_soon()
                                                                                 : report(true);
       });
@@ -323,6 +335,9 @@ class Copier {
   std::optional<CopyHost> host_;
   CopyOrders orders_;
   std::optional<Items> left_;  ///< of the orders that were followed last
+  bool sheltering_ = false;
+  bool shelter_again_ = false;
+  std::string shelter_fault_;
   std::map<std::pair<Items, NodeId>, Sending> senders_;
   std::set<std::shared_ptr<Receiving>> receivers_;
   uint16_t port_ = 0;

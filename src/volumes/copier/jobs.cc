@@ -403,6 +403,8 @@ Status prepare_job(CopyHost& host, const CopyJob& job) {
   using enum CopyJob::Kind;
   for (const StorageItem& item : job.items) {
     if (Status settled = host.ledger.check_settled(item); !settled) return settled;
+    // A held part is checked again and again, and that renames nothing.
+    if (job.kind == kResume && std::ranges::count(host.links.left(), item) != 0) continue;
     if (Status back = unshelter(parent_of(host.places.folder()), item); !back) return back;
   }
   // A copy that has no room for its journal can still be deleted.
@@ -506,6 +508,12 @@ Status run_data_job(CopyHost& host, const DataJob& job, DataJobEnd& end) {
     case kDrop:
       return drop_checkpoints(host, job.except);
     case kStage:
+      for (const DataTree& tree : job.trees)
+        if (const std::string root = parent_of(host.places.folder());
+            std::ranges::count(sheltered_volumes(root), tree.item) != 0) {
+          const ItemLocks::Hold hold = host.locks.hold({tree.item}, nullptr);
+          if (Status back = unshelter(root, tree.item); !back) return back;
+        }
       return store(stage_replacement(host, job), end.staged);
     case kReplace:
       return store(replace_items(host, job), end.kept);

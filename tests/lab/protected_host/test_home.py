@@ -151,14 +151,24 @@ def a_prune_or_an_uninstall_takes_nothing_from_a_project_that_was_left(lab):
     home.release("mail:latest", 1)
     home.up("wiki", {"app": site(8001, volumes=["./data:/data", "old:/old"])}, volumes={"old": {}})
     home.up("mail", {"app": site(8002, image="mail", volumes=["./data:/data", "rows:/rows", "/queue"])}, volumes={"rows": {}})
+    home.up("viewer", {"app": site(8003, volumes=["./data:/data", "../mail/data:/mail:ro", "index:/index"])}, volumes={"index": {}})
+    store(nas, "viewer", "the viewer's own", "/index/last")
     home.protect()
     take_port(nuc, 8002)
-    wait_fates(home, nas, wiki="protected", mail="unfit")
+    wait_fates(home, nas, wiki="protected", viewer="protected", mail="unfit")
+
+    def prune_while_waiting(host, volume):
+        place = host.docker("volume", "inspect", "-f", "{{.Mountpoint}}", volume).strip()
+        wait_for(lambda: "kith-left" in home.run(host, f"readlink {place} || :"), 90, f"{volume} is sheltered")
+        home.run(host, "docker container prune -f; docker volume prune -f; docker volume prune -af")
+
     for path in ("/rows/last", "/queue/last"):
         store(nas, "mail", "only at home", path)
     home.run(nas, "kith move --all h2 --yes")
     wait_fates(home, nas, mail="left")
     assert "mail was left here" in home.refused(nas, "kith uninstall")
+    wait_running(nuc, "wiki")
+    prune_while_waiting(nuc, "viewer_index")
 
     # Meanwhile the owner removes a volume, which a stopped container on the home still names.
     home.up("wiki", {"app": site(8001)}, nuc)
@@ -166,9 +176,21 @@ def a_prune_or_an_uninstall_takes_nothing_from_a_project_that_was_left(lab):
     wait_for(lambda: "wiki_old" in nuc.cli("volume", "ls", "--orphans"), 60, "the removal is recorded")
     home.run(nas, "docker rm mail-app-1; docker volume prune -f; docker volume prune -af; docker network prune -f; docker image prune -af")
     home.run(nas, "kith move --all h1")
-    wait_running(nas, "wiki", "mail")
-    assert [stored(nas, "mail", path) for path in ("/rows/last", "/queue/last")] == ["only at home"] * 2
+    wait_running(nas, "wiki", "mail", "viewer")
     assert "wiki_old" not in nas.docker("volume", "ls", "-q")
+
+    # The home boots alone, and waits for the other hosts.
+    others = [host for host in lab if host is not nas]
+    for host in (*others, nas):
+        home.cut_power(host)
+    home.boot(nas)
+    prune_while_waiting(nas, "mail_rows")
+    for host in others:
+        home.boot(host)
+    wait_running(nas, "wiki", "mail", "viewer")
+    assert [stored(nas, "mail", path) for path in ("/rows/last", "/queue/last")] == ["only at home"] * 2
+    assert stored(nas, "viewer", "/index/last") == "the viewer's own"
+    home.compose("viewer", "down -v")
     home.compose("mail", "down -v")
     assert "mail_rows" not in nas.docker("volume", "ls", "-q")
     # A container that kith has created mounts its anonymous volume by name, so `down -v` spares that.

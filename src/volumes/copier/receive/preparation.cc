@@ -6,6 +6,7 @@
 #include "io/standby_marker.h"
 #include "state/host_paths.h"
 #include "volumes/copier/kept.h"
+#include "volumes/copier/left_volumes.h"
 #include "volumes/copier/receive/read_only.h"
 #include "volumes/copier/receive/standby.h"
 #include "volumes/parents.h"
@@ -44,6 +45,7 @@ class Preparation {
   /// Changes no copy. Without `names`, a `size` of 0 may mean that it was not measured.
   Status examine(int64_t size, std::optional<int64_t> names, std::map<dev_t, DiskNeed>& needed) {
     constexpr int64_t kBytesOfName = 4096;
+    if (Status back = unshelter(parent_of(host_.places.folder()), item_); !back) return back;
     if ((in_place_ = record_if_missing(host_, item_))) return {};
     const auto real = host_.places.real_path(item_);
     if (!real) return fail(real.error());

@@ -13,6 +13,7 @@
 #include "state/json_read.h"
 #include "volumes/copier/installation.h"
 #include "volumes/copier/kept.h"
+#include "volumes/copier/left_volumes.h"
 #include "volumes/copier/receive/standby.h"
 #include "volumes/copier/restore/linked_trees.h"
 #include "volumes/copier/restore/reuse.h"
@@ -432,6 +433,8 @@ Status swap_all(CopyHost& host, const DataJob& job, Replacement one) {
       return fail(ErrorCode::kInvalid, swap.item.text() + " is staged, and was not named");
   const ItemLocks::Hold hold = host.locks.hold(one.items, nullptr);
   if (Status finished = finish_journals(host, one.items); !finished) return finished;
+  for (const Swap& swap : one.swaps)
+    if (Status back = unshelter(parent_of(host.places.folder()), swap.item); !back) return back;
   for (Swap& swap : one.swaps)
     if (Status possible = check_swappable(host, job, swap); !possible) return possible;
   if (Status whole = check_journals(one); !whole) return whole;
