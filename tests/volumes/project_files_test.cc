@@ -128,6 +128,15 @@ TEST_CASE_FIXTURE(Host, "project files: the running host offers each edit of a m
   CHECK(grown.trouble.ends_with("to copy it as data"));
 }
 
+TEST_CASE_FIXTURE(Host, "project files: a host that fails as its edit is published follows later") {
+  sync();
+  edit(conf, "two");
+  publish(sync(true).edits, '1');
+  publish({{conf, file("three")}});
+  CHECK(sync().state.ready);
+  CHECK(text(conf) == "three");
+}
+
 TEST_CASE_FIXTURE(Host, "project files: another project's folder is left alone unless forced") {
   put_file(conf, "theirs");
   CHECK(sync(true).state.trouble.starts_with("it has other content in " + conf));

@@ -220,6 +220,9 @@ class FileSync {
     // It was edited again before this host heard of its own version.
     if (wanted.author == self_) return kEdited;
     if (local.absent()) return kOutdated;
+    // It was published, and this host failed before it could note that.
+    if (known(root_of(path)) && std::ranges::count(wanted.history, local.digest()) != 0)
+      return kOutdated;
     return local.digest() == last.found || local.same_content(wanted) ? kOutdated : kConflict;
   }
 
