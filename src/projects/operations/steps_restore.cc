@@ -133,11 +133,11 @@ std::optional<Next> await_batch(const Turn& turn) {
     const bool provides = std::ranges::count(own.restore.providers, other.project) != 0;
     const bool restored = other.state == Operation::State::kFinished || other.restore.defined;
     if (provides && !goes_on && !restored && stage < kLastStage)
-      return Fail{"it needs data of " + other.project + ", which was not restored"};
+      return Fail{"it needs data of " + other.subject().text() + ", which was not restored"};
     if (goes_on &&
         std::pair(restore_stage(other), stage == kLastStage ? own.project : other.project) <
             std::pair(stage, own.project))
-      return Wait{"waiting for " + other.project};
+      return Wait{"waiting for " + other.subject().text()};
   }
   return std::nullopt;
 }
