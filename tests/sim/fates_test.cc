@@ -271,6 +271,37 @@ struct PatientPair : ProtectedPair {
   PatientPair() : ProtectedPair("10m") {}
 };
 
+TEST_CASE_FIXTURE(ProtectedPair,
+                  "fates: a reader that waits does not stop one that shares its data") {
+  REQUIRE(unit.add({.name = "viewer", .reads = "base"}));
+  REQUIRE(unit.add({.name = "mate", .shares = "viewer"}));
+  within(world, 60s, "they are protected", [&] { return unit.checker().unfinished().empty(); });
+  unit.slow_down("base", 1h);
+  world.run_for(25s);
+  unit.cut_power(0);
+  within(world, 30s, "it runs", [&] { return unit.checker().runs(unit.wishes().at("mate"), 1); });
+  CHECK_FALSE(unit.checker().runs(unit.wishes().at("viewer"), 1));
+  sound(world);
+}
+
+TEST_CASE_FIXTURE(ProtectedPair, "fates: a reader that is left does not hold up a restore") {
+  const auto runs = [&] { return unit.checker().runs(unit.wishes().at("base"), 1); };
+  REQUIRE(unit.add({.name = "viewer", .reads = "base"}));
+  within(world, 60s, "it is protected", [&] { return unit.checker().unfinished().empty(); });
+  unit.operations().take_snapshot();
+  unit.slow_down("viewer", 1h);
+  world.run_for(25s);
+  unit.cut_power(0);
+  within(world, 30s, "the writer fails over", runs);
+  unit.boot(0);
+  world.run_for(10s);
+  REQUIRE(unit.restore("base"));
+  within(world, 20s, "the restore ends", [&] { return !unit.operations().is_busy(); });
+  CHECK(unit.checker().judged().contains("restores"));
+  CHECK(runs());
+  sound(world);
+}
+
 TEST_CASE_FIXTURE(ProtectedPair, "fates: a home that was cut off does not trust a free lease") {
   unit.cut_power(1);
   world.net().partition({0}, kHostsOfALife);
