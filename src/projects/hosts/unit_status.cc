@@ -157,14 +157,17 @@ void add_own(const Objections& own, ProjectStatus& status) {
   }
 }
 
-/// It is left or held, or no standby could run it. Waiting does not change that.
+/// It is left or held, or no standby could run it. Waiting does not change that, whereas a standby
+/// keeps trying to fetch an image.
 bool needs_owner(const Project& host, const std::string& name, const Objections& own,
                  const ClusterView& view) {
   const auto is_refused = [&](const PartFate& part) {
     return (part.projects.contains(name) || part.readers.contains(name)) &&
            part.follows_to.empty() &&
            std::ranges::any_of(host.set->record.standbys, [&](const auto& standby) {
-             return !unfit_on(*host.unit, part, &copies_on(view, standby.first)).empty();
+             const CopiesDoc& theirs = copies_on(view, standby.first);
+             return !unfit_on(*host.unit, part, &theirs).empty() &&
+                    unfit_code(*host.unit, part.projects, theirs) != kImageRefusal;
            });
   };
   const auto lasts = [](const Objection& one) {
