@@ -119,6 +119,10 @@ struct UnitKeeper::Turn {
   [[nodiscard]] bool can_run(const Container& one) const {
     return docker.find(one.id) != nullptr || (one.wanted && step.has_image(one.image));
   }
+  [[nodiscard]] std::set<std::string> needed_images(const std::string& project) const {
+    const Definition& known = *definition(project);
+    return known.needed_images([&](const std::string& id) { return can_run(*known.find(id)); });
+  }
   [[nodiscard]] bool has_containers(const std::string& project) const {
     return present.contains(project) && !present.at(project).empty();
   }
@@ -319,8 +323,7 @@ void UnitKeeper::clear(Turn& turn, const std::string& name) const {
     std::erase_if(next.items, [&](const StorageItem& item) {
       return !turn.unit().projects.at(name).writes(item);
     });
-  const std::set<std::string> needed = definition.needed_images(
-      [&](const std::string& id) { return turn.can_run(*definition.find(id)); });
+  const std::set<std::string> needed = turn.needed_images(name);
   for (const auto& [peer, keys] : turn.order.images)
     if (std::ranges::includes(keys, needed)) next.peers.insert(peer);
   turn.step.clear(turn.item_of(name), std::move(next));
@@ -497,7 +500,17 @@ void UnitKeeper::record(Turn& turn, Stops stops) {
     // Without fates, a failover does without a project whose first copy has not ended.
     found.removed = (project.phase == ProjectPhase::kArriving && !turn.definition(name)) ||
                     defective(Defect::kUnseenProjectDropped);
-    if (turn.definition(name) != nullptr) clear(turn, name);
+    if (turn.definition(name) == nullptr) continue;
+    // The list can be newer than the copy that it was started on, and a standby gets only the
+    // images that are listed. Its rounds would wait for the others for as long as it is held.
+    if (project.phase != ProjectPhase::kLeft) {
+      const std::set<std::string> needed = turn.needed_images(name);
+      for (const UnitImage& image : turn.definition(name)->summary().images)
+        if (needed.contains(image.key) &&
+            std::ranges::count(found.summary.images, image.key, &UnitImage::key) == 0)
+          found.summary.images.insert(image);
+    }
+    clear(turn, name);
   }
   for (auto& [name, reading] : readings) {
     // An update gives it new containers, and does not make it a new project.

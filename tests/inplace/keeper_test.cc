@@ -757,6 +757,18 @@ TEST_CASE_FIXTURE(Parent, "keeper: a reader waits for a left writer, and no writ
   CHECK(runs("tool"));
 }
 
+TEST_CASE_FIXTURE(Parent, "keeper: a held reader lists the image that its rounds wait for") {
+  up("tool", {{folder("/srv/a/blog"), false}});
+  list("tool");
+  reboot();
+  other_host_updates("tool");
+  order.left = {{"blog", true}};
+  order.absent = {folder("/srv/a/blog")};
+  serve();
+  REQUIRE(phase("tool") == ProjectPhase::kHeld);
+  CHECK(found("tool").summary.images.contains(sim::ComposeFile{"tool", {}, 2}.image()));
+}
+
 TEST_CASE_FIXTURE(Home, "keeper: a standby's gate spares unchecked items and its own project") {
   reboot();
   for (const char* name : {"own", "new"}) up(name);
