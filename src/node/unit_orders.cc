@@ -4,7 +4,9 @@
 
 #include "failover/terms.h"
 #include "projects/hosts/unit_request.h"
+#include "state/host_paths.h"
 #include "state/listed_images.h"
+#include "state/selection.h"
 
 namespace kith {
 namespace {
@@ -127,6 +129,33 @@ std::vector<StorageItem> primaries_among(const std::vector<StorageItem>& items,
   return out;
 }
 
+/// With those that have begun to read the restored data since the plan, for which the swap would
+/// wait. A new writer keeps it waiting, because nobody has agreed to replace that one's data.
+std::set<std::string> stopped_by(const RestoreRecord& restore, const HostUnit& unit) {
+  std::set<std::string> out = restore.stops;
+  if (out.empty() || !unit.projects.contains(restore.member)) return out;
+  Selection replaced;
+  for (const std::string& name : restore.spared)
+    replaced.emplace(name.substr(name.starts_with(kNotSpared) ? 1 : 0),
+                     name.starts_with(kNotSpared));
+  const UnitProject& member = unit.projects.at(restore.member);
+  for (const StorageItem& item : member.items)
+    if (member.waits_for(item) && std::ranges::none_of(restore.spared, [&](const auto& name) {
+          return path_within(item.name, name);
+        }))
+      replaced.emplace(item.name, true);
+  if (!restore.path.empty()) replaced = {{restore.path, true}};
+  for (const auto& [name, project] : unit.projects) {
+    const auto is_hit = [&](const StorageItem& item) {
+      return disturbs(replaced, item.name, project.waits_for(item));
+    };
+    const auto loses = [&](const auto& item) { return project.waits_for(item) && is_hit(item); };
+    if (std::ranges::any_of(project.items, is_hit) && std::ranges::none_of(project.items, loses))
+      out.insert(name);
+  }
+  return out;
+}
+
 UnitOrder order_for(const UnitOrderInput& in, const CopySet& set) {
   const Catalog& catalog = in.catalog;
   const NodeId& self = in.self;
@@ -159,7 +188,7 @@ UnitOrder order_for(const UnitOrderInput& in, const CopySet& set) {
                                        : primaries_among(order.unit->items(), *own->second);
   if (const auto restore = in.restores.find(order.unit->name);
       restore != in.restores.end() && restore->second.holds()) {
-    order.restoring = restore->second.stops;
+    order.restoring = stopped_by(restore->second, *order.unit);
     order.restore = restore->second.id;
   }
   add_fates(in, set, order);

@@ -177,11 +177,19 @@ class RestoreScope {
             replaced != replaces(chosen, folder_above(path)))
           record_.spared.insert(replaced ? kNotSpared + path : path);
     }
-    // So that the plan names the newer entries.
+    // So that the plan names the newer entries, and no keeper stops the reader of a newer folder.
     for (const auto& [name, project] : now_)
       for (const StorageItem& item : project.items)
-        if (is_restored(name) && is_shared_entry(project, item) && !replaces(chosen, item.name))
+        if (is_restored(name) && !replaces(chosen, item.name) &&
+            (is_shared_entry(project, item) ||
+             (project.waits_for(item) && has_reader(item) && !disturbs(chosen, item.name, true))))
           record_.spared.insert(item.name);
+  }
+
+  [[nodiscard]] bool has_reader(const StorageItem& item) const {
+    return std::ranges::any_of(now_, [&](const auto& one) {
+      return one.second.has_data_in(item) && !one.second.writes(item);
+    });
   }
 
   /// An undo replaces what its restore has, but for the data of projects that have come since.

@@ -302,6 +302,21 @@ TEST_CASE_FIXTURE(ProtectedPair, "fates: a reader that is left does not hold up 
   sound(world);
 }
 
+TEST_CASE_FIXTURE(ProtectedPair,
+                  "fates: a reader that is newer than its plan holds up no restore") {
+  unit.operations().take_snapshot();
+  REQUIRE(unit.restore("base"));
+  REQUIRE(unit.add({.name = "viewer", .reads = "base"}));
+  world.run_for(1s);
+  within(world, 20s, "the restore ends", [&] { return !unit.operations().is_busy(); });
+  CHECK(unit.checker().judged().contains("restores"));
+  within(world, 20s, "both run", [&] {
+    return unit.checker().runs(unit.wishes().at("base"), 0) &&
+           unit.checker().runs(unit.wishes().at("viewer"), 0);
+  });
+  sound(world);
+}
+
 TEST_CASE_FIXTURE(ProtectedPair, "fates: a home that was cut off does not trust a free lease") {
   unit.cut_power(1);
   world.net().partition({0}, kHostsOfALife);
