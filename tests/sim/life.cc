@@ -134,6 +134,7 @@ class Life {
     if (!left.empty() && rng_.chance(1, 3))
       return rng_.chance(1, 3) ? (void)unit_.start_on_copy(left)
                                : unit_.try_to_start(left, *checker_.server());
+    if (unit_.wishes().contains(left) && rng_.chance(1, 3)) return endanger(left);
     const uint64_t what = rng_.below(51);
     if (what == 50) return (void)unit_.mount_parent(project);
     if (what < 9) return add_project(project);
@@ -148,6 +149,19 @@ class Life {
     if (what < 45) return unit_.prune(rng_.below(2), rng_.chance(1, 3));
     if (what < 48) return unit_.toggle_skip(project);
     unit_.try_to_start(project, rng_.below(2));
+  }
+
+  /// Independent steps rarely combine to these, since a project is not left for long.
+  void endanger(const std::string& left) {
+    const size_t serving = *checker_.server();
+    const uint16_t port = unit_.wishes().at(left).file.port;
+    if (port == 0 || rng_.chance(1, 2)) {
+      pause(6s, 8s);
+      return unit_.prune(1 - serving, false);
+    }
+    take_port(serving, left, between(10s, 20s));
+    pause(6s, 8s);
+    (void)unit_.start_on_copy(left);
   }
 
   void add_project(const std::string& partner) {
@@ -227,12 +241,15 @@ class Life {
     const size_t at = rng_.below(2);
     if (what == 0) return unit_.slow_down(project, lasts);
     if (what == 1) return unplug(at, lasts);
+    take_port(checker_.server() ? 1 - *checker_.server() : at, project, lasts);
+  }
+
+  void take_port(size_t at, const std::string& project, Duration lasts) {
     const uint16_t port = unit_.wishes().at(project).file.port;
-    const size_t standby = checker_.server() ? 1 - *checker_.server() : at;
-    if (port == 0 || unit_.wishes().at(project).host == standby) return;
-    world_.tell(world_.host(standby).name() + ": a program takes the port of " + project);
-    unit_.host(standby).docker.taken_ports.insert(port);
-    after(lasts, [=, this] { unit_.host(standby).docker.taken_ports.erase(port); });
+    if (port == 0 || unit_.wishes().at(project).host == at) return;
+    world_.tell(world_.host(at).name() + ": a program takes the port of " + project);
+    unit_.host(at).docker.taken_ports.insert(port);
+    after(lasts, [=, this] { unit_.host(at).docker.taken_ports.erase(port); });
   }
 
   void unplug(size_t at, Duration lasts) {
