@@ -83,9 +83,16 @@ bool is_bystander(const Operation& operation, const std::string& name) {
 
 /// Whatever is wrong with another project, it does not hold up the restore of this one.
 void drop_bystanders(const Turn& turn, ProjectStatus& host) {
+  const auto only_reads = [&](const std::string& name) {
+    return turn.project.set != nullptr &&
+           std::ranges::any_of(turn.project.set->fates, [&](const PartFate& part) {
+             return part.projects.contains(turn.operation.restore.record.member) &&
+                    part.readers.contains(name);
+           });
+  };
   const auto is_own = [&](const Objection& one) {
     return std::ranges::any_of(host.members, [&](const ProjectStatus& member) {
-      return !is_bystander(turn.operation, member.name) &&
+      return !is_bystander(turn.operation, member.name) && !only_reads(member.name) &&
              std::ranges::count(member.objections, one.text, &Objection::text) != 0;
     });
   };
