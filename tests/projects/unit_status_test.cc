@@ -300,7 +300,7 @@ TEST_CASE_FIXTURE(Home, "unit request: a new writer of left data gets a command 
   };
   REQUIRE(obstacles().size() == 1);
   CHECK(obstacles().front() == Contains("`kith start --on-copy -p mail`"));
-  CHECK(obstacles().front() == Contains("`kith move --all -p wiki nas`"));
+  CHECK(obstacles().front() == Contains("`kith move --all -p nas nas`"));
   wiki.summary.read_only = {data_of("mail")};
   CHECK(obstacles().empty());
 }
@@ -483,8 +483,9 @@ TEST_CASE_FIXTURE(Home, "unit status: the host's objections name a project that 
   std::string stuck = "mail";
   SUBCASE("unfit") make_mail(Fate::kUnfit, "Its port is taken");
   SUBCASE("left") make_mail(Fate::kLeft);
-  SUBCASE("without its image") {
+  SUBCASE("the standby keeps trying to fetch its image") {
     make_mail(Fate::kFirstCopy);
+    stuck = "";
     docs[kNuc].unfit[unit->definition("mail")] = refusal_entry(kImageRefusal, "no image");
   }
   SUBCASE("a first copy ends by itself") {
