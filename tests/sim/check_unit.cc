@@ -407,7 +407,7 @@ void UnitChecker::started(size_t host, const Inspected& container) {
   const FakeCopiers::Disk& disk = copiers_.disk(host);
   const Wish& wish = wishes_.at(container.project);
   for (const auto& [mount, writes] : container.mounts) {
-    const StorageItem& item = data_at(mount);
+    const StorageItem item = data_at(mount);
     const Folder* folder = disk.in_place(item);
     if (folder == nullptr && mount == kApps) continue;
     const std::string start = name(host) + " starts " + container.name + " of version " +
@@ -440,7 +440,7 @@ void UnitChecker::write(size_t host, const Inspected& container) {
     return docker(at).marks[inplace::UnitMarks::Kind::kLive].contains(one.id);
   };
   for (const auto& mount : container.mounts) {
-    const StorageItem& item = data_at(mount.first);
+    const StorageItem item = data_at(mount.first);
     if (!mount.second || copiers_.disk(host).in_place(item) == nullptr ||
         (mount.first == kApps && !is_gated(host, container)))
       continue;

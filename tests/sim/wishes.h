@@ -40,7 +40,7 @@ inline const std::string kOwnProject = "camera";
 inline const StorageItem kOwnFolder{StorageItem::Kind::kPath, "/srv/apps/camera"};
 
 /// What a container reads or writes through that mount.
-[[nodiscard]] inline const StorageItem& data_at(const StorageItem& mount) {
+[[nodiscard]] inline StorageItem data_at(const StorageItem& mount) {
   return mount == kApps ? kAppsFiles : mount;
 }
 [[nodiscard]] inline StorageItem folder_of(const ComposeFile& file) {

@@ -28,7 +28,7 @@ enum class Present : uint8_t {
   kUnreadable,
 };
 
-Overlap overlap(Present present, Activity activity) {
+Overlap rule_for(Present present, Activity activity) {
   constexpr Overlap kYes = Overlap::kAllowed;
   constexpr Overlap kNo = Overlap::kRefused;
   constexpr Overlap kEnds = Overlap::kReplaces;
@@ -51,14 +51,14 @@ Overlap overlap(Present present, Activity activity) {
   return kTable.at(static_cast<size_t>(present)).at(static_cast<size_t>(activity));
 }
 
-Overlap overlap(const Operation& present, Activity activity) {
+Overlap rule_for(const Operation& present, Activity activity) {
   const RestoreOrder& restore = present.restore;
   if (present.kind == Operation::Kind::kRestore && restore.begun) {
-    if (restore.record.holds()) return overlap(Present::kRestoreHolds, activity);
+    if (restore.record.holds()) return rule_for(Present::kRestoreHolds, activity);
     if (restore.record.phase == RestoreRecord::Phase::kStarting)
-      return overlap(Present::kRestoreChecks, activity);
+      return rule_for(Present::kRestoreChecks, activity);
   }
-  return overlap(static_cast<Present>(present.kind), activity);
+  return rule_for(static_cast<Present>(present.kind), activity);
 }
 
 /// A newer kith may have added the step, and only that one knows how to go on from there.
@@ -127,13 +127,13 @@ Status Operations::check(Activity activity, const std::string& project,
   const auto meant = [&](const std::string& name) { return project.empty() || name == project; };
   for (const Operation& one : all)
     if (meant(one.project) && live(one) && one.id != within &&
-        overlap(one, activity) == Overlap::kRefused)
+        rule_for(one, activity) == Overlap::kRefused)
       return fail(ErrorCode::kConflict, in_the_way(one));
   for (const auto& [name, record] : restores) {
     const bool downloads =
         record.phase == RestoreRecord::Phase::kDownloading && !record.lapsed(now);
     if (meant(name) && (record.holds() || downloads) &&
-        overlap(record.holds() ? Present::kLeftHold : Present::kLeftDownload, activity) ==
+        rule_for(record.holds() ? Present::kLeftHold : Present::kLeftDownload, activity) ==
             Overlap::kRefused)
       return fail(ErrorCode::kConflict,
                   "the restore of " + record.subject().text() + " is unfinished" +
@@ -141,7 +141,7 @@ Status Operations::check(Activity activity, const std::string& project,
                       record.command() + "` finishes that, and --abandon gives it up");
   }
   for (const UnreadableOperation& one : unreadable)
-    if (meant(one.project) && overlap(Present::kUnreadable, activity) == Overlap::kRefused)
+    if (meant(one.project) && rule_for(Present::kUnreadable, activity) == Overlap::kRefused)
       return fail(ErrorCode::kConflict, "the record of an operation on " + one.project +
                                             " is unreadable. `kith operation cancel -p " +
                                             one.project + "` removes it");
@@ -153,7 +153,7 @@ std::vector<Operation> Operations::replaced_by(const Operation& begun) const {
   for (const Operation& one : all)
     if (one.project == begun.project && one.id != begun.within &&
         ((one.state == Operation::State::kFailed && (begun.by_command() || !one.by_command())) ||
-         (one.active() && overlap(one, activity_of(begun.kind)) != Overlap::kAllowed)))
+         (one.active() && rule_for(one, activity_of(begun.kind)) != Overlap::kAllowed)))
       out.push_back(one);
   return out;
 }
@@ -165,8 +165,8 @@ const Operation* Operations::rival_of(const Operation& own) const {
   };
   for (const Operation& other : all)
     if (other.project == own.project && other.owner != own.owner && live(other) &&
-        rank(other) < rank(own) && overlap(other, activity_of(own.kind)) != Overlap::kAllowed &&
-        overlap(own, activity_of(other.kind)) != Overlap::kAllowed)
+        rank(other) < rank(own) && rule_for(other, activity_of(own.kind)) != Overlap::kAllowed &&
+        rule_for(own, activity_of(other.kind)) != Overlap::kAllowed)
       return &other;
   return nullptr;
 }

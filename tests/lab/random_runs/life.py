@@ -56,7 +56,7 @@ def live(world: World, steps: int, kinds: list[str], done: list[str]) -> None:
         world.say("")
         world.check()
         seconds.setdefault(kind, []).append(time.monotonic() - began)
-    world.say(f"A step takes {sum(map(sum, seconds.values())) / steps:.0f} s on average: "
+    world.say(f"A step takes {sum(sum(times) for times in seconds.values()) / steps:.0f} s on average: "
               + ", ".join(f"{kind} {statistics.mean(times):.0f}" for kind, times in sorted(seconds.items())))
     world.heading = "At the end, the projects go home"
     settle_at_home(world)

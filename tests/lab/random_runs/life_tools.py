@@ -56,7 +56,8 @@ def break_tool(world: World) -> bool:
         project.device = world.broken[project.name] = f"{DATA_FOLDER}/gpu{next(world.numbers)}"
         world.type(f"ln -s /dev/null {project.device}")
         up(world, project)
-        world.until(lambda: world.listed()[project.name]["fate"] in ("unfit", "first_copy"), f"{project.name} cannot follow")
+        name = project.name
+        world.until(lambda: world.listed()[name]["fate"] in ("unfit", "first_copy"), f"{name} cannot follow")
         if not world.slow and not world.witness_has_changed:
             protect_again(world)
     return True
@@ -75,7 +76,8 @@ def remove_tool(world: World) -> bool:
         world.say(f"    {tool.name}, {tool.role}")
         with sparing_the_others(world, tool):
             delete(world, tool)
-            world.until(lambda: tool.name not in world.listed(), f"kith forgets {tool.name}")
+            name = tool.name
+            world.until(lambda: name not in world.listed(), f"kith forgets {name}")
             if world.idle.init:
                 world.wait_copied()
     return bool(tool)

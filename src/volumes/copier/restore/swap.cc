@@ -44,7 +44,7 @@ Status move_whole(const std::string& from, const std::string& to) {
   return sync_folder(parent_of(from));
 }
 
-std::string path_of(const Fd& folder) {
+std::string path_of_open(const Fd& folder) {
   return "/proc/self/fd/" + std::to_string(folder.get());
 }
 
@@ -66,7 +66,8 @@ Status each_divided(const Swap& swap, const Fd& from, const Fd& to, const std::s
     const bool made = source && mkdirat(to.get(), name.c_str(), 0700) == 0;
     const Fd target = source ? open_folder(to.get(), name) : Fd();
     if (!target) return errno_fault("open the folder", folder + "/" + name);
-    Status done = made ? set_top_entry(path_of(target), top_entry(path_of(source))) : Status{};
+    Status done =
+        made ? set_top_entry(path_of_open(target), top_entry(path_of_open(source))) : Status{};
     if (done) done = each_divided(swap, source, target, folder + "/" + name, visit);
     if (!done) return done;
   }
@@ -87,7 +88,7 @@ enum class Moving : uint8_t { kNames, kContent };
 Status move_names(const Swap& swap, const std::string& from, const std::string& to, Moving what) {
   const Selection selection = swap.selection();
   return each_divided(swap, from, to, [&](const Fd& old, const Fd& next, const std::string& top) {
-    const auto entry = top_entry(path_of(old));
+    const auto entry = top_entry(path_of_open(old));
     Status done;
     // A listing may skip names while others leave the folder.
     for (bool any = true; done && std::exchange(any, false);)
@@ -97,13 +98,13 @@ Status move_names(const Swap& swap, const std::string& from, const std::string& 
           return {};
         any = true;
         const std::string below = path.substr(swap.item.name.size());
-        return rename_to_vacant(path_of(old) + "/" + name, path_of(next) + "/" + name, from + below,
-                                to + below);
+        return rename_to_vacant(path_of_open(old) + "/" + name, path_of_open(next) + "/" + name,
+                                from + below, to + below);
       });
     if (done && what == Moving::kContent && replaces(selection, top))
-      done = set_top_entry(path_of(next), entry);
-    if (done) done = sync_folder(path_of(next));
-    return done ? sync_folder(path_of(old)) : done;
+      done = set_top_entry(path_of_open(next), entry);
+    if (done) done = sync_folder(path_of_open(next));
+    return done ? sync_folder(path_of_open(old)) : done;
   });
 }
 
@@ -135,7 +136,7 @@ Status with_target(const Swap& swap, const std::function<Status(const std::strin
   const auto top = open_root(swap.place);
   const Fd folder = top ? open_beneath(top->get(), above) : Fd();
   if (!folder) return errno_fault("open", swap.place + "/" + above);
-  return use(path_of(folder) + "/" + name);
+  return use(path_of_open(folder) + "/" + name);
 }
 
 }  // namespace
@@ -189,7 +190,7 @@ Status Swap::prepare() const {
   if (!at.empty()) return syncfs(made->get()) == 0 ? Status{} : errno_fault("sync", aside);
   const Status set =
       each_divided(*this, place, aside, [](const Fd& from, const Fd& to, const auto&) {
-        return set_top_entry(path_of(to), top_entry(path_of(from)));
+        return set_top_entry(path_of_open(to), top_entry(path_of_open(from)));
       });
   return set ? sync_folder(parent_of(aside)) : set;
 }
