@@ -66,6 +66,7 @@ enum class Defect : uint8_t {
   kRemovedVolumeReturns,   ///< the way home brings back a volume that its owner has removed
   kNewHomeTakesAll,        ///< a new home's own projects join without a question
   kRemovedWitnessCounts,   ///< two hosts keep the lease after their witness was removed
+  kPreparationUnrecorded,  ///< a standby creates networks ahead, and stores no note of that
 
   // Of leases: tests/models finds these.
   kLeaseTimedFromReply,        ///< it begins when the majority has answered

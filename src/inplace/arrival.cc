@@ -102,8 +102,9 @@ std::string plan_arrival(const DockerView& docker, const UnitOrder& order,
 
 std::map<std::string, std::string> provide(const DockerView& docker, const UnitOrder& order,
                                            const std::set<std::string>& arriving,
-                                           const std::set<std::string>& served, Create& out) {
-  Destination to{docker, arriving};
+                                           const UnitMemory& memory, Create& out) {
+  const std::set<std::string>& served = memory.served.projects;
+  Destination to{.docker = docker, .arriving = arriving, .preparation = memory.preparation};
   std::set<std::string> projects = served;
   for (const auto& [name, summary] : order.unit->projects) projects.insert(name);
   // What a removed or renamed project has left here gives way too.

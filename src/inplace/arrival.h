@@ -28,12 +28,11 @@ void plan_repair(const DockerView& docker, const UnitOrder& order, const std::st
                                      const Definition& definition);
 
 /// Completes `out` with its networks, volumes and tags. A project for which this host has the wrong
-/// volume is taken out of it, and returned with the reason. `served`: by this host before.
+/// volume is taken out of it, and returned with the reason.
 [[nodiscard]] std::map<std::string, std::string> provide(const DockerView& docker,
                                                          const UnitOrder& order,
                                                          const std::set<std::string>& arriving,
-                                                         const std::set<std::string>& served,
-                                                         Create& out);
+                                                         const UnitMemory& memory, Create& out);
 
 /// Notes what `done` has translated, so that the owner's networks and tags stay in the definition.
 void adopt_provisions(const DockerView& docker, const Create& done, bool arrives,

@@ -73,7 +73,9 @@ void Keeper::commit(Step& step, std::map<std::string, UnitMemory> memory) const 
     if (GateRule rule = rule_of(step.sight.docker, memory[unit].served, unit, order);
         !rule.projects.empty() || !rule.items.empty())
       rules.push_back(std::move(rule));
-  std::erase_if(memory, [](const auto& one) { return one.second.served.projects.empty(); });
+  std::erase_if(memory, [](const auto& one) {
+    return one.second.served.projects.empty() && one.second.preparation.empty();
+  });
   step.commit(std::move(memory), std::move(rules));
 }
 

@@ -307,6 +307,8 @@ class NetworkPlanner {
       if (seen.active() || !to_.arriving.contains(seen.project)) return false;
       used = true;
     }
+    if (!to_.preparation.empty() && to_.docker.networks.at(name).preparation == to_.preparation)
+      return true;
     return project.is_null() ? used : to_.arriving.contains(text_of(&project));
   }
 
@@ -472,6 +474,7 @@ std::string network_request(Json description, const HostTraits& host) {
   for (const char* key :
        {"Id", "Created", "Scope", "Containers", "Peers", "Services", "Status", "ConfigFrom"})
     description.erase(key);
+  if (field(description, {"Labels"}).is_object()) description["Labels"].erase(kPreparedLabel);
   name_gateways(description, major_version(host));
   description["CheckDuplicate"] = true;
   return dump(description);

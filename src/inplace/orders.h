@@ -39,6 +39,8 @@ struct UnitOrder {
   std::string restore = {};              ///< its ID
   std::set<std::string> leaving = {};    ///< skipped projects that a standby would still take over
   std::set<StorageItem> absent = {};     ///< the items of the parts that are left or held
+  /// Set while this host waits to take over in a failover: the projects that would follow.
+  std::optional<std::set<std::string>> coming = {};
 
   bool operator==(const UnitOrder&) const = default;
   /// This host is to say which of the unit's projects it could run.

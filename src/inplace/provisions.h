@@ -38,6 +38,7 @@ struct Destination {
   /// stays.
   std::set<std::string> arriving = {};
   std::string name = "this host";  ///< in an obstacle
+  std::string preparation = {};    ///< as in UnitMemory. Its networks may be replaced too.
 };
 
 /// Of all networks in `definitions`, which are by project. Each gets its recorded subnet if that is

@@ -13,12 +13,16 @@
 
 namespace kith::inplace {
 
+/// Of a network that a standby has created ahead. Its value is UnitMemory::preparation.
+constexpr const char* kPreparedLabel = "io.kith.prepared";
+
 struct DockerView {
   struct Network {
     std::string id;
     std::string request;  ///< that creates it
     std::optional<Ipv4Prefix> subnet = {};
     bool spans_hosts = false;
+    std::string preparation = {};  ///< its kPreparedLabel, which `request` lacks
   };
   struct Volume {
     std::string request;
@@ -85,6 +89,8 @@ struct UnitMemory {
   GateRule served = {};  ///< these containers here are the unit's
   /// Outside containers that use its data, and were stopped with it.
   std::set<std::string> held = {};
+  /// Names the networks that were created for a takeover, until it has come or they are removed.
+  std::string preparation = {};
   bool operator==(const UnitMemory&) const = default;
 };
 

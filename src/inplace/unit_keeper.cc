@@ -163,6 +163,7 @@ void UnitKeeper::Project::become(ProjectPhase next) {
 void UnitKeeper::begin_pass() {
   removed_ = stopped_ = ended_ = false;
   creating_.clear();
+  preparation_.begin_pass();
 }
 
 ProjectPhase UnitKeeper::phase_of(const std::string& project) const {
@@ -201,6 +202,7 @@ void UnitKeeper::advance(Step& step, const HostOrders& orders, const CommitMemor
 
 Instant UnitKeeper::next_deadline(const DockerView& docker, Instant now) const {
   Instant next = std::min(starter_.next_deadline(docker, now), ailments_.next_deadline());
+  next = std::min(next, preparation_.next_deadline(now));
   if (awaits_permit_) next = std::min(next, now + kPermitPoll);
   const auto is_silent = [](const auto& one) {
     return one.second.unseen && !one.second.summary.trouble.empty();
@@ -221,7 +223,12 @@ void UnitKeeper::stand_by(Turn& turn) {
   projects_.clear();
   for (const auto& [item, clearance] : std::map(turn.step.sight.clearances))
     if (clearance && item.name.starts_with(turn.item_of("").name)) turn.step.clear(item, {});
-  if (!turn.order.unit) return;
+  if (turn.order.coming)
+    preparation_.advance(turn.step, turn.order, turn.memory, [&] { turn.commit(turn.memory); });
+  else
+    preparation_.withdraw(turn.step, turn.memory, std::nullopt);
+  if (turn.step.over()) return;
+  if (!turn.order.unit) return turn.commit(turn.memory);
   // The owner may use the name again for a project of this host.
   for (const std::string& project : std::set(turn.memory.served.projects))
     if (!turn.unit().projects.contains(project) && !turn.has_containers(project))
@@ -574,8 +581,7 @@ void UnitKeeper::create(Turn& turn) {
   std::set<std::string> arriving;
   for (const auto& [name, definition] : plan.definitions)
     if (phase_of(name) == ProjectPhase::kArriving) arriving.insert(name);
-  for (auto& [name, why] :
-       provide(turn.docker, turn.order, arriving, turn.memory.served.projects, plan))
+  for (auto& [name, why] : provide(turn.docker, turn.order, arriving, turn.memory, plan))
     projects_.at(name).trouble = std::move(why);
   for ([[maybe_unused]] const auto& [name, ids] : plan.replaced)
     assert(!runs_any(turn.docker, ids));
@@ -741,6 +747,17 @@ void UnitKeeper::start_owed(Turn& turn) {
   starter_.advance(turn.step, due, sound);
 }
 
+/// A project that was expected may have been left.
+void UnitKeeper::end_preparation(Turn& turn) {
+  if (turn.memory.preparation.empty()) return;
+  std::set<std::string> needed;
+  for (const auto& [name, project] : projects_)
+    if (const Definition* definition = turn.definition(name))
+      for (const auto& [network, request] : definition->networks) needed.insert(network);
+  preparation_.withdraw(turn.step, turn.memory, needed);
+  if (!turn.step.over()) turn.commit(turn.memory);
+}
+
 void UnitKeeper::serve(Turn& turn) {
   std::vector<const Inspected*> strays;
   for (const auto& [name, project] : projects_) {
@@ -771,6 +788,7 @@ void UnitKeeper::serve(Turn& turn) {
       turn.mark(Mark::kLive, id, served.matches(seen));
   for (const std::string& id : std::set(turn.marks[Mark::kLive]))
     if (turn.docker.find(id) == nullptr) turn.mark(Mark::kLive, id, false);
+  end_preparation(turn);
 }
 
 // --- Giving up -----------------------------------------------------------------------------------
@@ -812,6 +830,7 @@ void UnitKeeper::end(Turn& turn) {
   }
   const std::set<std::string>& served = turn.memory.served.projects;
   for (const std::string& name : served) (void)turn.step.definition(turn.item_of(name));
+  if (!turn.step.over()) preparation_.withdraw(turn.step, turn.memory, std::nullopt);
   if (turn.step.over()) return;
   const bool abandoned = turn.order.goal == Goal::kAbandon;
   // A standby has its copy of the definition out of that place.

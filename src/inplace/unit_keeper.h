@@ -1,6 +1,7 @@
 #pragma once
 
 #include "inplace/ailments.h"
+#include "inplace/preparation.h"
 #include "inplace/project_phase.h"
 #include "inplace/project_reader.h"
 #include "inplace/standby_verdict.h"
@@ -69,6 +70,7 @@ class UnitKeeper {
   void own(Turn& turn) const;
   void owe_refused(Turn& turn) const;
   void start_owed(Turn& turn);
+  void end_preparation(Turn& turn);
   void serve(Turn& turn);
   void stop(Turn& turn);
   void end(Turn& turn);
@@ -76,6 +78,7 @@ class UnitKeeper {
   const Site& site_;
   const std::string name_;
   std::map<std::string, Project> projects_;
+  Preparation preparation_;
   Starter starter_;
   Ailments ailments_;
   std::string prepared_task_;

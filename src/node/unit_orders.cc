@@ -156,6 +156,13 @@ std::set<std::string> stopped_by(const RestoreRecord& restore, const HostUnit& u
   return out;
 }
 
+std::set<std::string> inherited_projects(const CopySet& set) {
+  std::set<std::string> out;
+  for (const auto& [name, project] : set.policy.unit->projects)
+    if (std::ranges::count(set.inherits, set.policy.unit->definition(name)) != 0) out.insert(name);
+  return out;
+}
+
 UnitOrder order_for(const UnitOrderInput& in, const CopySet& set) {
   const Catalog& catalog = in.catalog;
   const NodeId& self = in.self;
@@ -179,6 +186,9 @@ UnitOrder order_for(const UnitOrderInput& in, const CopySet& set) {
   if (!set.primary.none() && set.owner() != self) order.runs_on = catalog.name_of(set.owner());
   order.outdated = outdated_here(in, order.unit->name, order.unit->removed);
   follow_task(in, order.unit->name, order);
+  if (order.goal == UnitGoal::kStandBy && set.heir == self &&
+      set.how == CopySet::Succession::kFailover)
+    order.coming = inherited_projects(set);
   if (order.goal < UnitGoal::kHold) return order;
   // A restore has brought them to a new cluster.
   if (set.phase == CopySet::Phase::kUnclaimed && !order.first)

@@ -332,7 +332,7 @@ TEST_CASE_FIXTURE(Home, "keeper: an arrival removes what is left of a removed vo
   const auto removed = [&](const Names& served) {
     Create plan;
     plan.definitions["blog"].volumes["recorded"] = local;
-    CHECK(provide(here, order, {"blog"}, served, plan).empty());
+    CHECK(provide(here, order, {"blog"}, {.served = {.projects = served}}, plan).empty());
     Names out;
     for (const auto& [name, volume] : plan.volumes)
       if (volume.removes()) out.insert(name);
@@ -819,6 +819,84 @@ TEST_CASE_FIXTURE(Home, "keeper: a project without containers gives up what anot
   unit.projects.at("wiki").items.insert(folder("/srv/blog"));
   wait(5s);
   CHECK(found("blog").removed);
+}
+
+// --- Before a failover ---------------------------------------------------------------------------
+
+/// The host has pruned what an earlier visit had left, and has standby copies of both projects.
+struct Heir : Home {
+  Heir() {
+    reboot();
+    docker.prune_containers();
+    docker.prune_networks();
+    for (const char* project : {"blog", "wiki"}) {
+      other_host_updates(project);
+      auto file = disk.files.extract(unit.definition(project));
+      disk.files[standby_copy_of(file.key())] = file.mapped();
+    }
+    order.coming = {"blog", "wiki"};
+  }
+
+  Definition& copy(const std::string& project) {
+    return disk.files.at(standby_copy_of(unit.definition(project)));
+  }
+  [[nodiscard]] Names networks() const {
+    Names out;
+    for (const auto& [name, network] : docker.networks()) out.insert(name);
+    return out;
+  }
+};
+
+TEST_CASE_FIXTURE(Heir,
+                  "keeper: a later agent removes the networks of a failover that never came") {
+  docker.create_network("own");
+  const auto tags = docker.tags;
+  pass(Goal::kStandBy);
+  REQUIRE(networks() == Names{"blog_default", "own", "wiki_default"});
+  CHECK(docker.containers().empty());
+  CHECK(docker.tags == tags);
+  const std::string preparation = docker.memory.at(unit.name).preparation;
+  reboot();
+  order.coming.reset();
+  SUBCASE("the primary has returned") {
+    pass(Goal::kStandBy);
+    CHECK(networks() == Names{"own"});
+    // Docker completes a request of the last agent.
+    docker.create_network("wiki_default", preparation);
+    now.mono += Preparation::kLateRemains;
+    pass(Goal::kStandBy);
+    CHECK(docker.memory.at(unit.name).preparation == "");
+  }
+  SUBCASE("kith is removed") {
+    pass(Goal::kAbandon);
+  }
+  CHECK(networks() == Names{"own"});
+}
+
+TEST_CASE_FIXTURE(Heir, "keeper: a takeover keeps the networks of the projects that have come") {
+  pass(Goal::kStandBy);
+  const std::string prepared = docker.networks().at("blog_default").id;
+  disk.files[unit.definition("blog")] = copy("blog");
+  order.coming.reset();
+  order.left["wiki"] = true;
+  serve();
+  REQUIRE(runs("blog"));
+  CHECK(networks() == Names{"blog_default"});
+  // It is the owner's now.
+  reboot();
+  docker.prune_containers();
+  pass(Goal::kStandBy);
+  CHECK(docker.networks().at("blog_default").id == prepared);
+}
+
+TEST_CASE_FIXTURE(Heir, "keeper: no network is created ahead that would change the host") {
+  for (const char* request : {R"({"Driver":"macvlan"})", R"({"EnableIPv6":true})",
+                              R"({"Options":{"com.docker.network.bridge.enable_icc":"false"}})",
+                              R"({"Options":{"com.docker.network.bridge.name":"br0"}})"}) {
+    copy("wiki").networks.at("wiki_default") = request;
+    pass(Goal::kStandBy);
+    CHECK_MESSAGE(networks() == Names{"blog_default"}, request);
+  }
 }
 
 }  // namespace kith::inplace::keeper_test

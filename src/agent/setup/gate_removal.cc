@@ -23,7 +23,7 @@ Status remove_gate(const Config& config) {
   for (const auto& [unit, projects] : served)
     orders.units[unit].goal = inplace::UnitOrder::Goal::kAbandon;
   for (const auto& [unit, projects] : served)
-    if (!inplace::is_there(UnitFiles(unit).permit))
+    if (!projects.empty() && !inplace::is_there(UnitFiles(unit).permit))
       print("Another host may have newer data of " + listed({projects.begin(), projects.end()}) +
             ". Their containers are not started. Stopped ones are removed if this host has only a "
             "standby copy of their data.\n");

@@ -127,6 +127,7 @@ Status DockerState::read_networks() {
   for (const Json& one : *list) {
     DockerView::Network& network =
         view.networks[text_at(one, "Name")] = {text_at(one, "Id"), network_request(one, view.host)};
+    network.preparation = text_of(&field(one, {"Labels", kPreparedLabel}));
     network.spans_hosts =
         text_at(one, "Scope") == "swarm" || !field(one, {"Labels", "io.kith.network"}).is_null();
     for (const Json& range : field(one, {"IPAM", "Config"}))
