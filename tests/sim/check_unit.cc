@@ -25,6 +25,8 @@ constexpr Duration kRemovalIsRecorded = 1500ms;
 constexpr Duration kToBeSteady = 60s;
 /// A host has acted by then on a port that is taken, or on a project that is left there.
 constexpr Duration kToNotice = 5s;
+/// A standby has undone its preparation by then, if the primary serves.
+constexpr Duration kToWithdraw = 10s;
 
 bool describes(const inplace::Definition& definition, const Wish& wish) {
   const auto as_asked = [&](const inplace::Container& one) {
@@ -650,6 +652,14 @@ void UnitChecker::check_progress(const Wish& wish, std::optional<size_t> serving
          [&] { return "no host runs " + project; });
 }
 
+void UnitChecker::check_preparation(size_t host) {
+  if (!knows_faults || informed_since_[host] > world_.now() - kToWithdraw) return;
+  for (const auto& network : docker(host).networks())
+    expect(world_, "preparations", !docker(host).ahead.contains(network.second.id), [&] {
+      return name(host) + " keeps network " + network.first + " for a failover that has not come";
+    });
+}
+
 void UnitChecker::check_words(const std::string& text) {
   expect(world_, "words", text.find(unit_name_of({})) == std::string::npos,
          [&] { return "a message has the unit's stored name: " + text; });
@@ -708,6 +718,7 @@ void UnitChecker::now_and_then(World& world) {
   for (size_t host = 0; host < world.size(); ++host) {
     for (const auto& [id, one] : docker(host).containers())
       if (docker(host).works(one) && rng_.chance(1, 4)) write(host, one);
+    check_preparation(host);
     if (host == serving || docker(host).gate_open())
       expect(world_, "permits", host == serving,
              [&] { return name(*serving) + " and " + name(host) + " both have the permit"; });

@@ -94,6 +94,7 @@ class UnitChecker final : public Checker {
   void check_words(const std::string& text);
   void check_reports(const SimHost& host);
   void check_copies(const Wish& wish, size_t standby);
+  void check_preparation(size_t host);
   void note_disorder(size_t host);
   void follow(Wish& wish, size_t serving);
 

@@ -113,6 +113,7 @@ std::vector<DefectCase> all() {
       {Defect::kRemovedVolumeReturns, "removed-volume-returns", "choices", life()},
       {Defect::kNewHomeTakesAll, "new-home-takes-all", "choices", life()},
       {Defect::kRemovedWitnessCounts, "removed-witness-counts", "choices", life()},
+      {Defect::kPreparationUnrecorded, "preparation-unrecorded", "unit", life()},
   };
 }
 

@@ -80,8 +80,17 @@ bool FakeDocker::works(const Inspected& container) const {
          !(frozen_ && marks.of_kind[static_cast<size_t>(GateMark::kLive)].contains(container.id));
 }
 
-void FakeDocker::create_network(const std::string& name) {
-  view_.networks.try_emplace(name, inplace::DockerView::Network{std::to_string(++last_id_), "{}"});
+void FakeDocker::create_network(const std::string& name, const std::string& preparation) {
+  const std::string id = std::to_string(++last_id_);
+  view_.networks.try_emplace(
+      name, inplace::DockerView::Network{.id = id, .request = "{}", .preparation = preparation});
+  preparation.empty() ? (void)ahead.erase(view_.networks.at(name).id) : (void)ahead.insert(id);
+}
+
+void FakeDocker::remove_network(const std::string& name) {
+  if (std::ranges::none_of(view_.containers,
+                           [&](const auto& one) { return one.second.networks.contains(name); }))
+    view_.networks.erase(name);
 }
 
 Result<std::string> FakeDocker::create(Inspected container) {
@@ -260,6 +269,7 @@ void FakeDocker::lose_power() {
 
 void FakeDocker::give_permit() {
   marks[GateMark::kLive].clear();
+  ahead.clear();
   permitted_ = true;
   frozen_ = false;
 }

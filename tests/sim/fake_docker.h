@@ -64,7 +64,13 @@ class FakeDocker {
   [[nodiscard]] bool holds(const StorageItem& item) const;
   /// Gives the ID.
   [[nodiscard]] Result<std::string> create(Inspected container);
-  void create_network(const std::string& name);
+  [[nodiscard]] const std::map<std::string, inplace::DockerView::Network>& networks() const {
+    return view_.networks;
+  }
+  /// `preparation`: its kPreparedLabel.
+  void create_network(const std::string& name, const std::string& preparation = {});
+  /// It stays while any container is on it.
+  void remove_network(const std::string& name);
   [[nodiscard]] Status start(const std::string& id);
   void stop(const std::string& id, int exit_code = 0);
   /// Fails if it runs.
@@ -106,6 +112,8 @@ class FakeDocker {
   std::map<std::string, UnitImage> tags;
   std::set<uint16_t> taken_ports;  ///< by other programs
   bool shutting_down = false;
+  /// For the checker: the IDs of the networks that were created ahead, and have not been needed.
+  std::set<std::string> ahead;
   // On the disk.
   std::vector<inplace::GateRule> gate;
   std::map<std::string, inplace::UnitMemory> memory;

@@ -2,6 +2,8 @@
 
 #include <algorithm>
 
+#include "base/json_path.h"
+
 namespace kith::sim {
 namespace {
 
@@ -9,6 +11,7 @@ constexpr Duration kFileTakes = std::chrono::microseconds(200);
 constexpr Duration kSyncTakes = std::chrono::milliseconds(10);
 constexpr Duration kReadTakes = std::chrono::milliseconds(5);
 constexpr Duration kContainerTakes = std::chrono::milliseconds(60);
+constexpr Duration kNetworkTakes = std::chrono::milliseconds(200);
 constexpr int kStepsOfAPass = 200;
 
 }  // namespace
@@ -227,8 +230,20 @@ void KeeperDriver::create(inplace::Creation& job, const inplace::Definition& def
   (made ? job.id : job.error) = made ? *made : made.error().message;
 }
 
+Status KeeperDriver::provide(const std::string& name, const inplace::Provision& network) {
+  if (!docker_.up()) return fail("Docker does not answer");
+  const Json request = Json::parse(network.request, nullptr, false);
+  if (network.removes()) docker_.remove_network(name);
+  if (network.creates())
+    docker_.create_network(name, text_of(&field(request, {"Labels", inplace::kPreparedLabel})));
+  return {};
+}
+
 void KeeperDriver::queue(const inplace::Create& effect) {
   const auto order = std::make_shared<const inplace::Create>(effect);
+  if (effect.definitions.empty())
+    for (const auto& network : effect.networks)
+      add(kNetworkTakes, [this, network] { return provide(network.first, network.second); });
   add(kContainerTakes, [this, order] {
     return docker_.up() ? (prepare(*order), Status{}) : fail("Docker does not answer");
   });

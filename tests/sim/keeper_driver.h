@@ -40,6 +40,7 @@ class KeeperDriver {
   [[nodiscard]] Status read();
   void answer(const inplace::Look& look, inplace::Sight& sight) const;
   [[nodiscard]] Status remove(const std::string& id, bool replaced);
+  [[nodiscard]] Status provide(const std::string& name, const inplace::Provision& network);
   void prepare(const inplace::Create& effect);
   void create(inplace::Creation& job, const inplace::Definition& definition);
 

@@ -12,6 +12,7 @@ using namespace std::chrono_literals;
 constexpr size_t kWitnessHost = 2;
 /// From the end of the last trouble until all is home and protected.
 constexpr Duration kToComeHome = 2min;
+constexpr uint64_t kStepsPerFalseAlarm = 25;
 
 class Life {
  public:
@@ -53,6 +54,7 @@ class Life {
     if (old_rules_) return under_old_rules();
     if (!checker_.server() && rng_.chance(3, 4))
       wait_for(60s, [&] { return checker_.server().has_value(); });
+    if (step.draw % kStepsPerFalseAlarm == 0) return false_alarm();
     if (rng_.chance(1, 8)) return administer();
     if (rng_.chance(3, 5)) {
       as_owner();
@@ -299,6 +301,52 @@ class Life {
     } else if (checker_.server()) {
       unit_.move_to(1 - *checker_.server());
     }
+  }
+
+  /// The IDs of the containers and networks, and what each tag means.
+  [[nodiscard]] std::set<std::string> belongings(size_t at) const {
+    const FakeDocker& docker = unit_.host(at).docker;
+    std::set<std::string> out;
+    for (const auto& [id, one] : docker.containers()) out.insert(id);
+    for (const auto& [name, network] : docker.networks()) out.insert(network.id);
+    for (const auto& [tag, image] : docker.tags) out.insert(tag + " is " + image.key);
+    return out;
+  }
+
+  /// The standby takes the primary for dead, and that returns at some moment of the preparation.
+  void false_alarm() {
+    const auto is_calm = [&] { return checker_.server() && checker_.all_well(); };
+    if (!wait_for(30s, is_calm) || checker_.members() < kHostsOfALife) return;
+    const size_t primary = *checker_.server();
+    const size_t at = 1 - primary;
+    const UnitHost& standby = unit_.host(at);
+    // Or it has the networks from an earlier visit.
+    if (rng_.chance(1, 2)) unit_.prune(at, false);
+    world_.run_for(12s);
+    if (!is_calm() || checker_.server() != primary) return;
+    const std::set<std::string> before = belongings(at);
+    bool failed_over = false;
+    const auto run_until = [&](Duration limit, const std::function<bool()>& condition) {
+      for (const Instant until = world_.now() + limit; world_.now() < until && !condition();) {
+        world_.run_for(50ms);
+        failed_over = failed_over || world_.host(at).engine().unit_task() != nullptr;
+      }
+    };
+    const size_t apart = rng_.chance(2, 3) ? primary : at;
+    world_.tell(world_.host(apart).name() + " is cut off until the standby prepares");
+    world_.net().partition({apart}, kHostsOfALife);
+    run_until(10s, [&] { return standby.expects_unit(); });
+    run_until(between(0ms, 2s), [] { return false; });
+    const uint64_t fault = rng_.below(4);
+    if (fault == 0) restart_agent(at, between(0ms, 3s));
+    if (fault == 1) unit_.cut_power(at), boot_later(at, between(0ms, 5s));
+    world_.tell(world_.host(apart).name() + " is connected again");
+    world_.net().rejoin({apart}, kHostsOfALife);
+    run_until(12s, [] { return false; });
+    run_until(30s, [&] { return failed_over || (is_calm() && belongings(at) == before); });
+    if (!failed_over && is_calm() && belongings(at) != before && world_.violations().empty())
+      world_.violated("unit", "the Docker of " + world_.host(at).name() +
+                                  " is not as it was before a failover that has not come");
   }
 
   /// `last` boots that much later than the others, and perhaps without its disk.

@@ -67,6 +67,12 @@ const CopySet* UnitHost::set() const {
   return host_.node().work().storage().copy_set_of({host_.engine().unit_service, 1, {}});
 }
 
+bool UnitHost::expects_unit() const {
+  return agent_ && std::ranges::any_of(agent_->orders.units, [](const auto& one) {
+           return one.second.coming.has_value();
+         });
+}
+
 bool UnitHost::is_open(const std::string& project) {
   return docker.gate_open() && docker.marks[UnitMark::kOpen].contains(project);
 }
@@ -128,8 +134,8 @@ void UnitHost::remove_volume(const std::string& name) {
 
 Result<inplace::Definition> UnitHost::definition(const StorageItem& item) const {
   const auto* stored = fleet_.definition_in(copiers_.disk(index_).in_place(item));
-  // A standby makes no trials here, so it judges by the unit's list.
-  if (stored == nullptr && docker.has_permit())
+  // A standby makes no trials here, so it judges by the unit's list until it expects a failover.
+  if (stored == nullptr && (docker.has_permit() || expects_unit()))
     for (const auto& [original, copy] : copiers_.disk(index_).standbys)
       if (is_definition(original) && inplace::standby_copy_of(original) == item)
         stored = fleet_.definition_in(&copy);

@@ -38,6 +38,8 @@ class UnitHost final : private FakePlaces {
 
   /// Null without an agent or a unit.
   [[nodiscard]] const CopySet* set() const;
+  /// Its keeper is told that a failover is coming.
+  [[nodiscard]] bool expects_unit() const;
   [[nodiscard]] bool is_open(const std::string& project);
   [[nodiscard]] StorageAnswer answer(const StorageQuestion& question) const;
 

@@ -9,7 +9,7 @@ from pathlib import Path
 import outside
 from cases import case
 from home_projects import HOME, wait_fates, wait_running
-from homelab import Homelab, running, service, site
+from homelab import Homelab, inspect_all, running, service, site, starts
 from phone import Phone
 from polling import wait_for
 
@@ -57,6 +57,11 @@ def belongings(host):
             "images": sorted((one["Id"], one["RepoTags"]) for one in host.engine.get("/images/json", all="1")),
             "routes": host.run("ip", "route"), "router": host.run("cat", "/proc/sys/net/ipv6/conf/all/forwarding", check=False),
             "filters bridges": host.run("cat", "/proc/sys/net/bridge/bridge-nf-call-iptables", check=False)}
+
+
+def owned(host):
+    """Without Docker's default bridge, which gets a new ID at each boot."""
+    return belongings(host) | {"networks": sorted(one["Id"] for one in host.engine.get("/networks") if one["Name"] != "bridge")}
 
 
 @case(**HOME | {"needs": (*HOME["needs"], outside.programs)}, hosts=2, patient=True)
@@ -161,3 +166,48 @@ def a_refusal_has_dockers_words_and_a_rehearsal_leaves_no_trace(lab):
     wait_for(lambda: trials(nuc, since) or time.time() > since + 45, 60, every=3)
     assert not trials(nuc, since), [(one["Type"], one["time"] - since) for one in trials(nuc, since)]
     assert running(nuc) == {"own"}
+
+
+@case(**HOME, hosts=3, patient=True)
+def a_standby_prepares_a_failover_and_undoes_that_if_the_primary_returns(lab):
+    home = Homelab(lab)
+    nas, nuc = home.primary, home.standby
+    nas.docker("network", "create", "proxy")
+    home.up("wiki", {"app": site(8001, networks=["default", "proxy"], volumes=["./data:/data", "kept:/bin"])},
+            volumes={"kept": {}}, networks={"proxy": {"external": True}})
+    home.up("strict", {"app": site(8002)}, networks={"default": {"driver_opts": {"com.docker.network.bridge.enable_icc": "false"}}})
+    nuc.docker("network", "create", "own")
+    nuc.docker("create", "--name=own", "--network=own", "lab:1")
+    home.protect()
+    home.wait_protected(nas, "wiki", "strict")
+    wait_for(lambda: not nuc.path(f"{nuc.data_dir}/rehearsing").exists() and inspect_all(nuc).keys() == {"own"}, 60, "the trials are over")
+    before, running_before = owned(nuc), starts(nas)
+
+    def prepared():
+        return {one["Name"]: one["Id"] for one in nuc.engine.get("/networks", filters=json.dumps({"label": ["io.kith.prepared"]}))}
+
+    def power_fails():
+        home.cut_power(nuc)
+        lab.heal_all()
+        home.boot(nuc)
+
+    # A standby that is cut off takes the primary for dead, and never gets the lease.
+    for meanwhile in (lambda: None, power_fails):
+        lab.cut_between([nuc.name], [nas.name, home.witness.name])
+        wait_for(lambda: prepared().keys() == {"wiki_default", "proxy"}, 60, "the networks are created ahead")
+        assert all(belongings(nuc)[kind] == before[kind] for kind in ("volumes", "images")) and inspect_all(nuc).keys() == {"own"}
+        meanwhile()
+        lab.heal_all()
+        wait_for(lambda: not prepared(), 60, "the networks are removed")
+        home.wait_protected(nas, "wiki", "strict")
+        wait_for(lambda: owned(nuc) == before, 60, "the standby's Docker is as it was")
+        assert starts(nas) == running_before
+
+    home.cut_power(nas)
+    for port in (8001, 8002):
+        home.wait_page(port, " ok")
+    assert prepared().keys() == {"wiki_default", "proxy"}
+    running_before = starts(nuc)
+    home.compose("wiki", "up -d", nuc)
+    assert starts(nuc) == running_before
+    assert "io.kith.prepared" not in nuc.run("sh", "-c", 'cat "$0"/definitions/*/containers.json', nuc.data_dir)
