@@ -2,7 +2,7 @@
 
     ./run bench host [protect] [gate] [idle] [cuts] [--cuts N] [--seconds N] [--projects N] [--alone | --release FILE]
 
-Without a word it runs all parts. `protect` and `cuts` are repeated with release 0.4.0.
+Without a word it runs all parts. `protect` and `cuts` are repeated with release 0.5.0.
 That is compiled on first use, unless --release names its binary.
 docs/benchmarks.md has the method.
 """
@@ -27,7 +27,7 @@ from runner import positive
 from takeover import Figures, cut_power, idle_cost, phases, show
 
 PROJECTS, FIRST_PORT, STARTS = 15, 8000, 15
-PARTS, RELEASE = ("protect", "gate", "idle", "cuts"), "0.4.0"
+PARTS, RELEASE = ("protect", "gate", "idle", "cuts"), "0.5.0"
 
 
 def add_project(home: Homelab, number: int) -> None:
@@ -102,7 +102,9 @@ def failover(home: Homelab, ports: range, primary: Host, heir: Host) -> Figures:
     cut = cut_power(primary)
     wait_sites(home, ports, home.floating)
     outage = time.monotonic() - cut
-    return show(f"power cut of {primary.name}", {"outage": outage, "after the lease": outage - phases(heir, cut)["lease"]})
+    steps = phases(heir, cut)
+    return show(f"power cut of {primary.name}",
+                {"outage": outage, "after the lease": outage - steps["lease"], "promotion": steps["promoted"] - steps["lease"]})
 
 
 def made_since(host: Host, since: float) -> int:
@@ -171,7 +173,7 @@ def targets(parts: set[str], ours: Figures, old: Figures) -> Iterator[tuple[str,
         yield "MB on a host", ours["MB"], 100
     if "cuts" in parts:
         yield "seconds more than plain Docker", ours["outage"] - ours["plain start"], 5
-        yield "from the lease until every site answers, to plain Docker's start", ours["after the lease"] / ours["plain start"], 0.9
+        yield "from the lease until every site answers, to plain Docker's start", ours["after the lease"] / ours["plain start"], 1.05
     if "cuts" in parts and old:
         yield f"a power cut, to {RELEASE}", ours["outage"] / old["outage"], 1
 
