@@ -332,7 +332,7 @@ TEST_CASE_FIXTURE(Home, "keeper: an arrival removes what is left of a removed vo
   const auto removed = [&](const Names& served) {
     Create plan;
     plan.definitions["blog"].volumes["recorded"] = local;
-    CHECK(provide(here, order, {"blog"}, {.served = {.projects = served}}, plan).empty());
+    CHECK(provide(here, order, {"blog"}, {GateRule{unit.name, served}}, plan).empty());
     Names out;
     for (const auto& [name, volume] : plan.volumes)
       if (volume.removes()) out.insert(name);
