@@ -12,6 +12,7 @@
 #include <cstdlib>
 #include <filesystem>
 
+#include "io/lease_alarm.h"
 #include "io/loop.h"
 
 namespace kith {
@@ -65,6 +66,27 @@ TEST_CASE("guard: what it is told is read back whole, and half an id is refused"
   one.container.resize(12);
   CHECK_FALSE(guarded_of(guard_line("watch", one)));
   CHECK_FALSE(guarded_of("watch"));
+}
+
+TEST_CASE("guard: it alarms the copier before a deadline, but not for an order to end") {
+  GuardAtWork guard;
+  pollfd copier{listen_for_lease_alarms(guard.dir), POLLIN, 0};
+  REQUIRE(copier.fd >= 0);
+  Guarded one = sample(guard.dir + "/gate");
+  for (const Instant deadline : {one.deadline, read_now().mono}) {
+    one.deadline = deadline;
+    guard.say(guard_line("watch", one));
+    REQUIRE(guard.hear() == "ok task1");
+    guard.say("alarms");
+    REQUIRE(guard.hear() == "alarms");
+  }
+  CHECK(read_lease_alarms(copier.fd) == LeaseAlarm::kNone);
+  one.deadline = read_now().mono + std::chrono::seconds(3);
+  guard.say(guard_line("watch", one));
+  CHECK(poll(&copier, 1, 20'000) == 1);
+  CHECK(read_now().mono >= one.deadline - std::chrono::seconds(2));
+  CHECK(read_lease_alarms(copier.fd) == LeaseAlarm::kEndsSoon);
+  close(copier.fd);
 }
 
 TEST_CASE("guard: it shuts the gate at the deadline, and ends when nothing is left to guard") {

@@ -36,6 +36,8 @@ constexpr const char* kShutSuffix = ".shut";
 //   list also answers, before its end: holds TASK, each; freezes, if this guard can
 // Since 0.4.0:
 //   CONTAINER may be kGroup, if it answers the line `groups` with that line
+// Since 0.6.0:
+//   it raises the alarms of io/lease_alarm.h, if it answers the line `alarms` with that line
 constexpr std::string_view kGuardSocket = "guard.sock";
 constexpr size_t kMaxGuardLine = 4096 + 256;
 

@@ -56,17 +56,17 @@ GuardLink::~GuardLink() {
 void GuardLink::take_over(bool freezes) {
   const int fd = guard_socket(data_dir_, false);
   if (fd < 0) return;
-  for (const std::string_view question : {"groups", "list"})
+  for (const std::string_view question : {"alarms", "list"})
     (void)!send(fd, question.data(), question.size(), MSG_NOSIGNAL);
   std::array<char, kMaxGuardLine> text;
   pollfd answer{fd, POLLIN, 0};
-  bool has_groups = false;
+  bool has_alarms = false;
   while (poll(&answer, 1, kAnswerMs) > 0) {
     const ssize_t size = recv(fd, text.data(), text.size(), 0);
     const std::string_view line(text.data(), static_cast<size_t>(std::max<ssize_t>(size, 0)));
     if (line == "freezes") freezes = false;
-    if (line == "groups") has_groups = true;
-    const bool outdated = freezes || !has_groups;
+    if (line == "alarms") has_alarms = true;
+    const bool outdated = freezes || !has_alarms;
     if (line.empty() || (line == "end" && !outdated)) break;
     if (line == "end") kill_guard(fd);  // its end of the socket closes next
     if (line.starts_with("holds "))

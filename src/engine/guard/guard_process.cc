@@ -24,6 +24,7 @@
 
 #include "engine/guard/fence.h"
 #include "engine/guard/guard.h"
+#include "io/lease_alarm.h"
 
 namespace kith {
 namespace {
@@ -34,6 +35,8 @@ constexpr Duration kAgain = std::chrono::milliseconds(20);
 constexpr Duration kLongestPause = std::chrono::seconds(1);
 /// How often a frozen container is checked for new processes, and for a kill.
 constexpr Duration kSweep = std::chrono::milliseconds(250);
+/// Before a deadline, for the copier. The shortest lease is renewed with 2.7 s left.
+constexpr Duration kWarning = std::chrono::milliseconds(1500);
 constexpr int kAnswerRoom = 4 * 1024 * 1024;  ///< for all that is guarded, while nobody reads
 constexpr int kMaxClients = 4;
 
@@ -45,7 +48,8 @@ Instant boot_time() {
 
 class Guard {
  public:
-  Guard(int listener, int timer) : listener_(listener), timer_(timer) {}
+  Guard(std::string data_dir, int listener, int timer)
+      : data_dir_(std::move(data_dir)), listener_(listener), timer_(timer) {}
 
   void run() {
     const Instant begun = boot_time();
@@ -53,6 +57,7 @@ class Guard {
       arm(clients_.empty() && entries_.empty() ? begun + kFirstClient : kNever);
       wait();
       fire();
+      warn();
     }
   }
 
@@ -63,15 +68,20 @@ class Guard {
     Instant next;      ///< when it is to be ended, or looked at again
     Duration pause = kAgain;
     Instant halted_for = kNever;  ///< a deadline
-    bool maybe_frozen = true;     ///< at first, by an earlier guard
+    Instant warned_for = kNever;
+    Instant frozen_for = kNever;
+    bool maybe_frozen = true;  ///< at first, by an earlier guard
 
     [[nodiscard]] bool thaws(Instant now) const { return maybe_frozen && now < what.deadline; }
+    [[nodiscard]] Instant warning() const {
+      return warned_for == what.deadline ? kNever : std::max(what.deadline, Instant{}) - kWarning;
+    }
   };
 
   void arm(Instant at) {
     const Instant now = boot_time();
     for (const auto& [task, entry] : entries_)
-      at = std::min(at, entry.thaws(now) ? now : entry.next);
+      at = std::min({at, entry.thaws(now) ? now : entry.next, entry.warning()});
     itimerspec when{};
     if (at != kNever) {
       const int64_t ns = std::max<int64_t>(at.time_since_epoch().count(), 1);
@@ -125,8 +135,8 @@ class Guard {
       if (at->second.maybe_frozen) (void)thaw_without_engine(at->second.what);
       if (at->second.process >= 0) close(at->second.process);
       entries_.erase(at);
-    } else if (line == "groups") {
-      say(client, "groups");
+    } else if (line == "groups" || line == "alarms") {
+      say(client, std::string(line));
     } else if (line == "list") {
       for (const auto& [task, entry] : entries_) say(client, guard_line("have", entry.what));
       for (const auto& [task, entry] : entries_)
@@ -194,14 +204,32 @@ class Guard {
     for (const Fence& fence : paused) (void)fence.confine();
   }
 
+  /// The agent may hang, so the copier has to send the last writes on its own. A deadline that has
+  /// passed unwarned is the agent's order to end the container.
+  void warn() {
+    const Instant now = boot_time();
+    bool ends_soon = false;
+    for (auto& [task, entry] : entries_) {
+      if (now < entry.warning()) continue;
+      entry.warned_for = entry.what.deadline;
+      ends_soon = ends_soon || now < entry.what.deadline;
+    }
+    if (ends_soon) raise_lease_alarm(data_dir_, LeaseAlarm::kEndsSoon);
+  }
+
   void fire() {
     thaw_one(boot_time());
     const Instant now = boot_time();
+    bool froze = false;
     for (auto at = entries_.begin(); at != entries_.end();) {
       Entry& entry = at->second;
       if (now >= entry.next) {
         halt_due();
-        if (freeze_without_engine(entry.what)) entry.next = now + kSweep;
+        if (freeze_without_engine(entry.what)) {
+          entry.next = now + kSweep;
+          if (std::exchange(entry.frozen_for, entry.what.deadline) != entry.what.deadline)
+            froze = true;
+        }
       }
       if (now < entry.next) {
         ++at;
@@ -217,8 +245,10 @@ class Guard {
       if (entry.process >= 0) close(entry.process);
       at = entries_.erase(at);
     }
+    if (froze) raise_lease_alarm(data_dir_, LeaseAlarm::kFrozen);
   }
 
+  std::string data_dir_;
   bool can_freeze_ = fence_fault().empty();
   int listener_;
   int timer_;
@@ -259,7 +289,7 @@ int run_guard(const std::string& data_dir) {
   // What is touched stays in memory, so all that it will need is touched now.
   (void)mlockall(MCL_CURRENT | MCL_FUTURE | MCL_ONFAULT);
   (void)end_without_engine({.task = "none", .container = std::string(64, '-'), .gate = "/-"});
-  Guard(listener, timer).run();
+  Guard(data_dir, listener, timer).run();
   // The lock is held until the end, so this is nobody else's.
   (void)unlinkat(dir, kGuardSocket.data(), 0);
   return 0;
