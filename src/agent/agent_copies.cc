@@ -36,7 +36,7 @@ AgentCopies::AgentCopies(Loop& loop, Node& node, const Config& config, const Ide
              std::chrono::milliseconds(config.volumes.max_freeze_ms),
              config.data_dir},
       link_(
-          loop, config.api.socket + ".cp", [this] { return setup(); }, std::move(tell)),
+          loop, own_copier_socket(config.api.socket), [this] { return setup(); }, std::move(tell)),
       data_(loop, node, link_) {}
 
 void AgentCopies::stage(const std::string& id, std::vector<DataTree> trees, StageOrder order,

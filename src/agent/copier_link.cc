@@ -31,6 +31,19 @@ bool has_unit() {
 
 }  // namespace
 
+std::string own_copier_socket(const std::string& api_socket) {
+  return api_socket + ".cp";
+}
+
+/// It takes the connection for that of the next agent.
+void dismiss_own_copier(const std::string& api_socket) {
+  Loop loop;
+  bool ended = false;
+  const Connecting connecting = connect(loop, StreamAddress::local(own_copier_socket(api_socket)),
+                                        5s, [&](const Result<ByteStream>&) { ended = true; });
+  (void)loop.run_until([&] { return ended; }, 10s);
+}
+
 CopierLink::CopierLink(Loop& loop, std::string own_socket,
                        std::function<volumes::CopierSetup()> setup, Told told)
     : loop_(loop),
@@ -145,12 +158,19 @@ void CopierLink::hear(ByteView bytes) {
     auto facts = volumes::decode_facts(line);
     if (!facts) return lost(facts.error().message);
     if (facts->up) failures_ = 0;
+    // A copier of 0.5.0 that has waited since before an upgrade exits only with the connection.
+    if (!facts->up && !std::exchange(was_refused_, true)) return lost(facts->fault);
     if (!facts->up && child_ != 0 && under_systemd()) {
       facts->fault += ". Install kith-copier.service, and start it";
       if (has_unit()) return lost(facts->fault);
     }
     tell(std::move(*facts));
   }
+}
+
+bool CopierLink::awaits_answers() const {
+  return data_jobs_.size() > unsent_data_.size() || checks_.size() > unsent_checks_.size() ||
+         std::ranges::any_of(own_jobs_, [](const auto& own) { return !own.second.unsent; });
 }
 
 void CopierLink::lost(const std::string& why) {
@@ -160,8 +180,7 @@ void CopierLink::lost(const std::string& why) {
   const bool lasts = ++failures_ > kQuickTries;
   retry_.start(lasts ? kSlowRetry : kQuickRetry);
   // A copier can end before its first report, with jobs that it will never answer.
-  if (facts_.up || lasts || data_jobs_.size() > unsent_data_.size())
-    tell({false, lasts ? why : ""});
+  if (facts_.up || lasts || awaits_answers()) tell({false, lasts ? why : ""});
 }
 
 void CopierLink::send(std::vector<CopyJob> jobs) {

@@ -10,6 +10,11 @@
 
 namespace kith {
 
+/// Where a copier listens that the agent with that API socket has started itself.
+[[nodiscard]] std::string own_copier_socket(const std::string& api_socket);
+/// Ends such a copier if it has outlived its agent.
+void dismiss_own_copier(const std::string& api_socket);
+
 /// The agent's side of its copier. It connects when the first command comes, and from then on
 /// whenever the copier is lost. Without systemd's unit it starts the copier itself.
 class CopierLink {
@@ -51,6 +56,7 @@ class CopierLink {
   void start_copier();
   void connected(ByteStream stream);
   void hear(ByteView bytes);
+  [[nodiscard]] bool awaits_answers() const;
   void lost(const std::string& why);
   void send(std::vector<CopyJob> jobs);
   void send_probes();
@@ -67,6 +73,7 @@ class CopierLink {
   ByteStream stream_;
   std::string input_;
   bool wanted_ = false;
+  bool was_refused_ = false;
   int failures_ = 0;
   int child_ = 0;
   volumes::CopierSetup sent_setup_;

@@ -22,4 +22,5 @@ copier_sources = files('archive.cc', 'copier/control.cc', 'copier/copier.cc', 'c
   'copier/installation.cc', 'copier/left_volumes.cc', 'copier/rehearsal.cc', 'copier/receive/read_only.cc', 'access.cc',
   'copier/content.cc', 'copier/receive/earlier.cc', 'copier/send/item_watch.cc', 'copier/mounts.cc',
   'copier/send/backlog_meter.cc', 'copier/send/lag_cause.cc', 'copier/receive/round_log.cc', 'copier/receive/shortage.cc',
-  'copier/checkpoint/busy_files.cc', 'copier/checkpoint/checkpoint_source.cc', 'copier/checkpoint/checkpoint_store.cc', 'copier/checkpoint/checkpoint_tally.cc', 'copier/checkpoint/checkpoint_view.cc', 'copier/work_space.cc')
+  'copier/checkpoint/busy_files.cc', 'copier/checkpoint/checkpoint_source.cc', 'copier/checkpoint/checkpoint_store.cc', 'copier/checkpoint/checkpoint_tally.cc', 'copier/checkpoint/checkpoint_view.cc', 'copier/work_space.cc',
+  'copier/unattended.cc')

@@ -7,6 +7,7 @@
 #include <thread>
 
 #include "agent/address_watch.h"
+#include "agent/copier_link.h"
 #include "agent/setup/cluster_calls.h"
 #include "agent/setup/commands.h"
 #include "agent/setup/docker_context.h"
@@ -192,6 +193,7 @@ Status remove_installation(const UninstallOptions& options) {
     if (Status left = leave(init, config.api.socket); !left) return left;
   if (has_unit)
     if (Status stopped = init.stop_and_disable(); !stopped) return stopped;
+  dismiss_own_copier(config.api.socket);
   if (Status removed = remove_gate(config); !removed) return removed;
   if (Status removed = remove_gate_path(); !removed) return removed;
   FileChanges files;

@@ -9,6 +9,7 @@
 #include <algorithm>
 #include <thread>
 
+#include "agent/copier_link.h"
 #include "agent/host_identity.h"
 #include "agent/identity_file.h"
 #include "agent/setup/commands.h"
@@ -194,6 +195,7 @@ Result<std::string> set_state_aside(const Config& config) {
   const std::string& data_dir = config.data_dir;
   if (access((data_dir + "/identity").c_str(), F_OK) != 0)
     return data_dir + " holds no state, so this host is new already.\n";
+  dismiss_own_copier(config.api.socket);
   const std::string original = load_copied_name(data_dir);
   const auto containers = disown_containers(config, !original.empty());
   if (!containers) return fail(containers.error());

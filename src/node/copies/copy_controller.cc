@@ -55,8 +55,8 @@ bool is_patient(const Context& ctx) {
   return ctx.now.mono < ctx.life.handover->until - kMaxHandover + kToCatchUp;
 }
 
-/// The agent and its copier stop without a handover, and the containers write on until their lease
-/// ends. A standby that recovered later would take over without those writes.
+/// The agent stops without a handover, and the containers write on until their lease ends. A
+/// standby that recovered only later would take over without those writes.
 bool outruns_standbys(const Context& ctx, const CopySet& set,
                       const std::optional<PrimaryRole>& role) {
   return ctx.life.ends_by(Leave::kAgentStop) && set.leased() && set.host == ctx.self() &&

@@ -26,6 +26,7 @@
 #include "volumes/copier/restore/replacements.h"
 #include "volumes/copier/send/sender.h"
 #include "volumes/copier/startup.h"
+#include "volumes/copier/unattended.h"
 #include "volumes/project/file_watch.h"
 
 namespace kith::volumes {
@@ -38,11 +39,6 @@ constexpr Duration kGatherTime = std::chrono::milliseconds(15);
 constexpr Duration kListenRetry = std::chrono::seconds(2);
 /// Longer than a failover's usual delay, so that a promotion needs no walk.
 constexpr Duration kTrackersStay = std::chrono::minutes(10);
-/// Longer than the longest lease, which an agent takes before it stops, and the last round after
-/// it.
-constexpr Duration kOutlivesAgent = std::chrono::seconds(30);
-/// Nobody tells the copier then when the containers stop, and the standby waits only for seconds.
-constexpr Duration kIntervalWithoutAgent = std::chrono::seconds(1);
 /// Each item of a unit may have a connection of its own.
 constexpr size_t kMaxReceivers = kMaxInPlaceItems + 64;
 
@@ -81,30 +77,49 @@ class Copier {
         agent_(std::move(agent)),
         report_(loop, [this] { report(true); }),
         gather_(loop, [this] { report(false); }),
-        listen_(loop, [this] { listen(); }),
-        exit_(loop, [] { _exit(0); }) {
+        listen_(loop, [this] { listen(); }) {
     const auto end = [this] { agent_ended(); };
     agent_.start(
         {[this](ByteView bytes) { hear(bytes); }, end, [end](const Error&) { end(); }, {}});
   }
 
-  [[nodiscard]] bool has_agent() const { return !exit_.active(); }
+  [[nodiscard]] bool has_agent() const { return has_agent_; }
 
  private:
-  /// Containers write on until their lease lapses, and the standby that then takes over needs those
-  /// writes. Nothing else goes on without an agent.
+  /// Containers write on, and a standby that takes over needs those writes. Nothing else goes on
+  /// without an agent.
   void agent_ended() {
-    if (!has_agent()) return;
+    if (!std::exchange(has_agent_, false)) return;
+    if (files_) files_->follow({});
     if (host_) unmount_checkpoints(*host_);  // a view keeps its disk busy
     orders_.receives.clear();
     std::erase_if(orders_.sends, [](const SendOrder& order) {
       return order.idle || order.hand_over != 0 || order.interval == Duration{};
     });
     if (orders_.sends.empty()) _exit(0);
-    for (SendOrder& order : orders_.sends)
-      order.interval = std::min(order.interval, kIntervalWithoutAgent);
-    exit_.start(kOutlivesAgent);
+    alarm_ = std::max(alarm_, LeaseAlarm::kEndsSoon);
     follow_orders(host_->links.credentials());
+    std::thread([this, sends = orders_.sends] {
+      follow_containers(*host_, sends, [this](std::vector<SendOrder> left) {
+        loop_.post([this, left = std::move(left)] {
+          if (left.empty()) _exit(0);
+          orders_.sends = left;
+          follow_orders(host_->links.credentials());
+        });
+      });
+    }).detach();
+  }
+
+  void listen_to_watchdog(const std::string& data_dir) {
+    alarms_ = Fd(listen_for_lease_alarms(data_dir));
+    if (!alarms_)
+      return (void)std::fputs("kith copier: the fencing watchdog cannot reach it\n", stderr);
+    alarmed_.emplace(loop_, alarms_.get(), [this] {
+      const LeaseAlarm alarm = read_lease_alarms(alarms_.get());
+      if (alarm <= alarm_ || orders_.sends.empty()) return;
+      alarm_ = alarm;
+      follow_orders(host_->links.credentials());
+    });
   }
 
   void hear(ByteView bytes) {
@@ -116,8 +131,9 @@ class Copier {
         agent_.write(encode(CopierFacts{false, ready.error().message}));
         continue;
       }
-      if (!line->orders.empty()) {
-        orders_ = line->orders.front();
+      // An agent that writes does not hang, and says itself what has frozen.
+      if (std::exchange(alarm_, LeaseAlarm::kNone) != LeaseAlarm::kNone || !line->orders.empty()) {
+        if (!line->orders.empty()) orders_ = line->orders.front();
         follow_orders(*credentials);
         report(true);
       }
@@ -128,8 +144,11 @@ class Copier {
   }
 
   Status open(const CopierSetup& setup) {
-    if (setup.version != KITH_VERSION)
-      return fail("the copier is of version " KITH_VERSION ". Run `systemctl restart kith-copier`");
+    // It has waited for an agent since before an upgrade. Its unit starts the installed program.
+    if (setup.version != KITH_VERSION) {
+      (void)std::fputs("kith copier: its agent is not of version " KITH_VERSION "\n", stderr);
+      _exit(0);
+    }
     const std::string folder = copies_folder(setup.docker_root);
     // Docker's data has moved. The agent starts another copier, which finds it there.
     if (host_ && (folder != host_->places.folder() || identity_of(folder) != folder_identity_) &&
@@ -164,6 +183,7 @@ class Copier {
         host_->log.shrink();
       }
     }).detach();
+    listen_to_watchdog(setup.data_dir);
     port_ = setup.port;
     listen();
     return {};
@@ -213,11 +233,12 @@ class Copier {
   }
 
   void follow_orders(const Credentials& credentials) {
-    host_->links.set_orders(orders_, credentials);
+    const CopyOrders orders = hurried(orders_, alarm_);
+    host_->links.set_orders(orders, credentials);
     stop_unordered();
     if (std::exchange(left_, orders_.left) != orders_.left) shelter_volumes();
     auto before = std::exchange(senders_, {});
-    for (const SendOrder& order : orders_.sends) {
+    for (const SendOrder& order : orders.sends) {
       if (auto known = before.extract({identity_of_set(order.items), order.to})) {
         if (known.mapped().order != order) known.mapped().session->wake();
         known.mapped().order = order;
@@ -329,12 +350,16 @@ class Copier {
   Loop& loop_;
   const Freezer& freezer_;
   ByteStream agent_;
+  bool has_agent_ = true;
   std::string input_;
   Fd alone_;
   std::string folder_identity_;
   std::optional<CopyHost> host_;
   CopyOrders orders_;
-  std::optional<Items> left_;  ///< of the orders that were followed last
+  Fd alarms_;
+  std::optional<Readable> alarmed_;
+  LeaseAlarm alarm_ = LeaseAlarm::kNone;  ///< the gravest since the agent's last line
+  std::optional<Items> left_;             ///< of the orders that were followed last
   bool sheltering_ = false;
   bool shelter_again_ = false;
   std::string shelter_fault_;
@@ -356,7 +381,6 @@ class Copier {
   Timer report_;
   Timer gather_;
   Timer listen_;
-  Timer exit_;
 };
 
 }  // namespace
