@@ -49,7 +49,7 @@ class Terminal:
     def __init__(self, lab: Lab, folder: str, compose: Path | None = None) -> None:
         self.lab = lab
         self.floating = f"{lab.subnet}.50"
-        self.folder = f"{DATA_FOLDER if lab.systemd else own_folders(lab)}/{folder}"
+        self.folder = f"{DATA_FOLDER if lab.systemd or lab.openrc else own_folders(lab)}/{folder}"
         self.commands: list[str] = []
         self.transcript: list[str] = []
         self.installed = False
@@ -61,7 +61,7 @@ class Terminal:
         plugins = Path(host.dir, "home/.docker/cli-plugins")
         plugins.mkdir(parents=True)
         (plugins / "docker-compose").symlink_to(compose or versions.compose())
-        if not self.lab.systemd:
+        if not (self.lab.systemd or self.lab.openrc):
             Path(host.dir, "home/kith").symlink_to(Path(host.binary).absolute())
 
     def file(self, host: Host, name: str) -> Path:
@@ -76,7 +76,7 @@ class Terminal:
         """What the terminal shows. `text` is the command's input. A host without the project's folder runs it at home."""
         home, begun = f"{host.dir}/home", time.monotonic()
         settings = [f"HOME={home}", f"PATH={home}:{self.lab.client.parent}:/usr/local/bin:/usr/sbin:/usr/bin"]
-        if not self.lab.systemd:
+        if not (self.lab.systemd or self.lab.openrc):
             settings.append(f"KITH_SOCKET={host.kith_socket}")
         process = host.spawn("env", "-i", "-C", self.folder if self.file(host, "").is_dir() else home, *settings, "bash", "-ec", command,
                              stdin=subprocess.PIPE, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True)
