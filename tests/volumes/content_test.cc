@@ -248,15 +248,14 @@ TEST_CASE_FIXTURE(Trees, "content: a tree at rest has no writes to lose") {
   CHECK(changes.may_differ());
 }
 
-TEST_CASE("content: lost writes hold back the others until the services have run on for long") {
+TEST_CASE("content: lost writes hold back the others until a round has their item") {
   const Instant begun = Instant{} + 1h;
-  const Instant late = begun + ItemWatch::kLongestHold;
+  const Instant late = begun + 24h;
   const auto lost = [] { return true; };
   ItemWatch watch;
   CHECK(watch.holds_back(lost, false, begun));
   CHECK(watch.holds_back(lost, true, late));  // as in a takeover
-  CHECK_FALSE(watch.holds_back(lost, false, late));
-  CHECK_FALSE(watch.holds_back(lost, true, late));
+  CHECK(watch.holds_back(lost, false, late));
   watch.imaged(false);
   CHECK_FALSE(watch.holds_back([] { return false; }, false, late));
   CHECK_FALSE(watch.holds_back(lost, false, late));

@@ -16,14 +16,13 @@ std::optional<Error> ItemWatch::resting(Instant now) const {
   return now < retry_at_ ? error_ : std::nullopt;
 }
 
-bool ItemWatch::holds_back(const std::function<bool()>& lost_writes, bool idle, Instant now) {
-  if (!held_until_) held_until_ = lost_writes() ? now + kLongestHold : Instant::min();
-  if (!idle && now >= *held_until_) held_until_ = Instant::min();
-  return *held_until_ != Instant::min();
+bool ItemWatch::holds_back(const std::function<bool()>& lost_writes, bool, Instant) {
+  if (!holds_back_) holds_back_ = lost_writes();
+  return *holds_back_;
 }
 
 void ItemWatch::imaged(bool idle) {
-  held_until_.reset();
+  holds_back_.reset();
   kept_in_stop_ = kept_in_stop_ && idle;
   error_.reset();
   rest_ = {};

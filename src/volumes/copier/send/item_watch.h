@@ -11,10 +11,6 @@ namespace kith::volumes {
 /// What one link's rounds have met in one item, and what follows for the next ones. It does no I/O.
 class ItemWatch {
  public:
-  /// A takeover stops the services well within this. Without one, newer data is worth more than
-  /// data of one instant.
-  static constexpr Duration kLongestHold = std::chrono::minutes(1);
-
   /// Reading it has failed. From the second time in a row it rests, so that the others get rounds.
   void failed(const Error& error, Instant now);
   /// Why it is not tried now.
@@ -22,7 +18,8 @@ class ItemWatch {
   [[nodiscard]] bool has_failed() const { return error_.has_value(); }
   void retry() { retry_at_ = Instant::min(); }
   /// A round cannot include it. Says whether the other items must stay at the standby's instant,
-  /// because their newer writes may depend on ones that are lost. `lost_writes` is asked once.
+  /// because their newer writes may depend on ones that are lost. `lost_writes` is asked once,
+  /// and the answer stands until a round has included the item.
   [[nodiscard]] bool holds_back(const std::function<bool()>& lost_writes, bool idle, Instant now);
   /// A round has included it. `idle`: no service ran.
   void imaged(bool idle);
@@ -41,7 +38,7 @@ class ItemWatch {
   std::optional<Error> error_;
   Instant retry_at_ = Instant::min();
   Duration rest_{};
-  std::optional<Instant> held_until_;  ///< min(): the others go on
+  std::optional<bool> holds_back_;
   Instant racing_since_ = kNever;
   Instant raced_until_ = Instant::min();
   std::string racer_;
