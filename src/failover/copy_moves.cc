@@ -126,6 +126,8 @@ class MovePlanner {
         names.push_back(std::to_string(count - kMostNamed) + " more");
       }
       out.text += hosts_.names({host}) + " has the newest data of " + listed(names) + ". ";
+      if (const std::string half = half_copied(hosts_[host], hosts_[to_], out.items); !half.empty())
+        out.text += half + ". ";
       out.rollback = out.rollback || (wish_.no_copy && replicated() && can_send(host) &&
                                       whole_standbys(hosts_[to_], items_) != items_);
     }

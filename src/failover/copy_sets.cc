@@ -595,6 +595,9 @@ class CopyPlanner {
     const std::string instead = ", bring " + hosts_.name(host) + " back instead";
     if (lacks_restore(standby))
       return ". That copy is from before the last restore. To keep the restored data" + instead;
+    if (const std::string half = half_copied(hosts_[host], hosts_[standby], set_.items);
+        !half.empty())
+      return ". " + half + ". To keep all of it" + instead;
     const StorageItem* item = replaced_since(hosts_[host], hosts_[standby], set_.items);
     const auto state = set_.record.standbys.find(hosts_[standby].id);
     if (item == nullptr || state == set_.record.standbys.end() ||
@@ -801,6 +804,19 @@ const StorageItem* replaced_since(const StorageView::Host& primary,
       return &item;
   }
   return nullptr;
+}
+
+std::string half_copied(const StorageView::Host& primary, const StorageView::Host& standby,
+                        const std::vector<StorageItem>& items) {
+  for (const StorageItem& item : items) {
+    const PublishedCopy* now = record_on(primary, item);
+    const PublishedCopy* copied = record_on(standby, item);
+    if (now != nullptr && now->edited && copied != nullptr && copied->copy.whole() &&
+        now->copy.content == copied->copy.content)
+      return "The copy of " + item.text() +
+             " may have only a part of its new content, such as half of an archive";
+  }
+  return {};
 }
 
 std::string no_copy_moves(const StorageHosts& hosts, const SlotKey& slot,

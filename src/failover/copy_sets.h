@@ -35,6 +35,11 @@ namespace kith {
 [[nodiscard]] const StorageItem* replaced_since(const StorageView::Host& primary,
                                                 const StorageView::Host& standby,
                                                 const std::vector<StorageItem>& items);
+/// A sentence, without its period, if the standby may have copied one of the items while the owner
+/// was still filling it. Empty otherwise.
+[[nodiscard]] std::string half_copied(const StorageView::Host& primary,
+                                      const StorageView::Host& standby,
+                                      const std::vector<StorageItem>& items);
 
 /// `kith move --no-copy` of the slot to each of those hosts that takes tasks.
 [[nodiscard]] std::string no_copy_moves(const StorageHosts& hosts, const SlotKey& slot,

@@ -54,6 +54,9 @@ struct PublishedCopy {
   OwnWrites writes = OwnWrites::kUnchecked;  ///< of a primary with a rival
   std::string trouble = {};  ///< of a unit's item: why no container could start on this copy
   bool wants_room = false;   ///< of a standby: as in CopyLink
+  /// Of a primary: its content was replaced while no task ran, and some standby has had no round
+  /// since the next start. That one may have half of an archive.
+  bool edited = false;
   bool operator==(const PublishedCopy&) const = default;
 };
 

@@ -123,7 +123,7 @@ KITH_JSON(KeptCopy, item, id, path, since, diverged, form, bytes, files, names, 
 KITH_JSON(IgnoredData::Extent, bytes, written, partial)
 KITH_JSON(IgnoredData, item, path, aside, found, copy)
 KITH_JSON(PublishedCopy, copy, since, standbys, stopping, unheard, stale, sent_all, absent, writes,
-          trouble, wants_room)
+          trouble, wants_room, edited)
 KITH_JSON(Backlog, cause, bytes_left, bytes_per_second)
 KITH_JSON(PublishedBacklog, item, standby, backlog, current_at)
 KITH_JSON(AloneStart, decisions, ended)

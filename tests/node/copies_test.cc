@@ -314,6 +314,10 @@ TEST_CASE("moves: one that would discard newer writes says which") {
       lost.text.starts_with("n1 (down) has the newest data of volume logs and volume rows. This "
                             "move discards every write that n2 lacks."));
   CHECK_FALSE(lost.rollback);
+  site.copies[1].copies[kRows].edited = true;
+  CHECK(site.discarded(2, false).value().text.find(
+            "The copy of volume rows may have only a part of its new content") !=
+        std::string::npos);
 
   site.nodes[0].liveness = Liveness::kAlive;
   for (const StorageItem& item : {kLogs, kRows}) make_primary(site.copy(2, item), {5, 7}, site.rng);

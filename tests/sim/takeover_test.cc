@@ -217,8 +217,10 @@ TEST_CASE("sim: a standby from before a replacement takes over only at a user's 
 }
 
 TEST_CASE("sim: a standby that has copied a replacement before the start may have half of it") {
-  for (const bool copied_again : {false, true}) {
-    CAPTURE(copied_again);
+  for (const int variant : {0, 1, 2, 3}) {
+    CAPTURE(variant);
+    const bool copied_again = variant % 2 == 1;
+    const bool restarts = variant >= 2;
     Copied at(937, 3, "quorum");
     const auto set_spec = [&](const Json& spec) {
       const Node& node = at.world.host(at.first).node();
@@ -238,6 +240,11 @@ TEST_CASE("sim: a standby that has copied a replacement before the start may hav
     REQUIRE(at.where().empty());
     at.copiers.replace(at.first, at.item);
     at.world.run_for(5s);
+    if (restarts) {
+      at.world.host(at.first).stop();
+      at.world.start(at.first);
+      at.world.run_for(15s);
+    }
     at.copiers.blocked = !copied_again;
     mark_started(spec);
     set_spec(spec);
@@ -247,6 +254,7 @@ TEST_CASE("sim: a standby that has copied a replacement before the start may hav
     at.copiers.blocked = false;
     at.world.run_for(70s);
     CHECK(at.where() == (copied_again ? std::vector{at.second} : std::vector<size_t>{}));
+    CHECK(status_says(at.world, at.second, "half of an archive") == !copied_again);
     at.reboot(at.first);
     at.comes_to(copied_again ? at.second : at.first, 45s);
   }

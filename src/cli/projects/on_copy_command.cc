@@ -24,6 +24,7 @@ std::string on_copy_words(const Json& plan) {
   if (const auto empty = strings_in(field(plan, {"empty"})); !empty.empty())
     out += node + " has no complete copy of " + listed(empty) +
            ". That starts empty, unless the host has other data under that name.\n";
+  if (const std::string half = text_at(plan, "half_copied"); !half.empty()) out += half + ".\n";
   if (!holder.empty())
     out += "The newer data on " + holder +
            " is no longer used. kith sets it aside there, and `kith conflicts` then lists it.\n";

@@ -97,6 +97,7 @@ CopiesDoc CopiesRecord::draft(const CopierFacts& facts) const {
     if (const auto mark = marks_.find(item); mark != marks_.end()) record.since = mark->second;
     record.stopping = record.unheard = record.sent_all = record.wants_room = false;
     record.absent = record.absent && record.copy.role == CopyRole::kPrimary;
+    record.edited = record.edited && record.copy.role == CopyRole::kPrimary;
     record.writes = OwnWrites::kUnchecked;
   }
   for (size_t i = 0; i < facts.links.size(); ++i)

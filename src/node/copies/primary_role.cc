@@ -50,6 +50,11 @@ uint64_t content_of(const Copy& copy) {
   return copy.content ^ copy.lineage.seed;
 }
 
+/// Its key in `replacements_`.
+StorageItem replacement_key(const CopySet& set, const StorageItem& item) {
+  return set.fate_of(item) == nullptr ? StorageItem{} : item;
+}
+
 const PublishedCopy* published_by(const Context& ctx, const NodeId& node, const StorageItem& item) {
   const auto doc = ctx.catalog.copies().find(node);
   return doc == ctx.catalog.copies().end() ? nullptr : doc->second->find(item);
@@ -77,9 +82,16 @@ PrimaryRole::PrimaryRole(const Context& ctx, const CopySet& set, bool promoted,
                                .as_at_boot = own->standbys.at(node) == StandbyState::kCurrent,
                                .lagged_before = own->standbys.at(node) == StandbyState::kLagging};
   }
-  for (const StorageItem& item : set.items)
-    if (const PublishedCopy* record = published_by(ctx, ctx.self(), item))
-      contents_[item] = content_of(record->copy);
+  for (const StorageItem& item : set.items) {
+    const PublishedCopy* record = published_by(ctx, ctx.self(), item);
+    if (record == nullptr) continue;
+    contents_[item] = content_of(record->copy);
+    if (!record->edited) continue;
+    // If a task has started since, each standby only has to confirm one more round.
+    Replacement& replacement = replacements_[replacement_key(set, item)];
+    replacement.while_idle = true;
+    replacement.edited.insert(item);
+  }
 }
 
 /// The source of a handover has what it has handed over.
@@ -119,6 +131,7 @@ void PrimaryRole::update(const CopySet& set, const CopierFacts& facts, const Tas
   watch_content(set, facts, tasks);
   if (!fenced)
     for (auto& [node, standby] : standbys_) follow_standby(set, node, facts, standby);
+  confirm_edits();
   had_fates_ = set.has_fates();
   listen_for_rivals(set, tasks);
   if (heard_ && successor_.none() && !fenced) choose_standbys(set, facts);
@@ -143,10 +156,26 @@ void PrimaryRole::watch_content(const CopySet& set, const CopierFacts& facts, co
     const uint64_t content = content_of(copy->second);
     if (std::exchange(contents_.try_emplace(item, content).first->second, content) == content)
       continue;
-    const StorageItem key = set.fate_of(item) == nullptr ? StorageItem{} : item;
+    const StorageItem key = replacement_key(set, item);
     replacements_[key].since = ctx_.now.mono;
     replacements_[key].while_idle = !tasks.writes;
+    if (!tasks.writes) replacements_[key].edited.insert(item);
     begin_again(key);
+  }
+}
+
+void PrimaryRole::confirm_edits() {
+  for (auto& entry : replacements_) {
+    const StorageItem& key = entry.first;
+    Replacement& replacement = entry.second;
+    const auto has_later_round = [&](const auto& one) {
+      const Standby& standby = one.second;
+      const auto at = standby.items.find(key);
+      return (at == standby.items.end() ? standby.lead : at->second).current_at >
+             replacement.edits_ended;
+    };
+    if (!replacement.while_idle && std::ranges::all_of(standbys_, has_later_round))
+      replacement.edited.clear();
   }
 }
 
@@ -493,6 +522,8 @@ void PrimaryRole::describe(const CopySet& set, const StorageItem& item, Publishe
                         !(own_fate && defective(Defect::kLastRoundAssumed));
     record.standbys[node] = missed ? StandbyState::kStale : copy.state;
   }
+  record.edited = std::ranges::any_of(
+      replacements_, [&](const auto& one) { return one.second.edited.contains(item); });
   record.stopping = stopping();
   record.unheard = !heard_ && ctx_.now.mono - since_ >= kQuietWait;
 }

@@ -1,6 +1,7 @@
 #pragma once
 
 #include <map>
+#include <set>
 #include <string>
 
 #include "failover/next_step.h"
@@ -73,6 +74,7 @@ class PrimaryRole {
     Instant since = Instant::min();        ///< when it learnt of that
     bool while_idle = false;               ///< and no task has started since
     Instant edits_ended = Instant::min();  ///< when the first task started on such content
+    std::set<StorageItem> edited = {};     ///< as in PublishedCopy
   };
 
   [[nodiscard]] Standby new_standby(const CopySet& set, const NodeId& node,
@@ -80,6 +82,7 @@ class PrimaryRole {
   [[nodiscard]] bool is_excused(const CopySet& set, const StorageItem& item) const;
   [[nodiscard]] bool runs_tasks(const NodeId& node, bool active) const;
   void watch_content(const CopySet& set, const CopierFacts& facts, const Tasks& tasks);
+  void confirm_edits();
   [[nodiscard]] bool has_content(const std::vector<StorageItem>& items, const NodeId& node) const;
   void follow_standby(const CopySet& set, const NodeId& node, const CopierFacts& facts,
                       Standby& standby) const;

@@ -116,7 +116,10 @@ Result<OnCopyStart> plan_on_copy(const std::string& project, const ClusterView& 
        {"data_on", is_gone(view, part->host) ? "" : view.name_of(part->host)},
        {"data_reachable", view.reaches(part->host)},
        {"age_ms", age ? Json(std::chrono::ceil<std::chrono::milliseconds>(*age).count()) : Json()},
-       {"empty", empty}});
+       {"empty", empty},
+       {"half_copied",
+        half_copied({.id = part->host, .copies = &copies_on(view, part->host)},
+                    {.id = view.self, .copies = &copies_on(view, view.self)}, part->items)}});
   return out;
 }
 
