@@ -451,4 +451,29 @@ TEST_CASE_FIXTURE(Pair, "copier: a dead disk is not taken for a damaged file") {
   CHECK_FALSE(send_changes(tracker->changes, *root, sink));
 }
 
+TEST_CASE_FIXTURE(Pair, "copier: whiteouts are copied, also to a standby that has missed them") {
+  if (!start()) return;
+  const std::string mark = a->volume + "/album/deleted";
+  if (mknod(mark.c_str(), S_IFCHR, 0) != 0) return test::skipped("this needs Linux 5.8 or root");
+  fs::create_hard_link(mark, a->volume + "/shares its inode");  // as overlayfs makes them
+  copy();
+
+  // As 0.5.0 leaves a standby: it lacks one whiteout, and has another from its time as the primary.
+  const Hash128 digest = b->copy().digest;
+  const std::string album = b->path() + "/album";
+  const auto time = fs::last_write_time(album);
+  fs::rename(album + "/deleted", album + "/outdated");
+  fs::last_write_time(album, time);
+  b->restart();
+  copy();
+  CHECK(b->copy().digest == digest);
+  CHECK(b->kept().empty());
+
+  const TestLink link(*a, *b);
+  fs::rename(mark, a->volume + "/rows");
+  put_file(mark, "a file again");
+  link.wait_equal();
+  CHECK(fs::is_character_file(b->path() + "/rows"));
+}
+
 }  // namespace kith::volumes::copier_test

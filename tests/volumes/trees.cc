@@ -232,7 +232,7 @@ std::multimap<std::string, ino_t> change_randomly(const Trees& trees, size_t cou
           links.emplace(fresh, info.st_ino);
         break;
       case 5:
-        (void)mkfifo(fresh.c_str(), 0600);
+        (void)mknod(fresh.c_str(), (rng.chance(1, 2) ? S_IFIFO : S_IFCHR) | 0600, 0);
         break;
       case 6:
       case 7:

@@ -8,7 +8,7 @@ namespace kith::volumes {
 KITH_JSON_ENUM(Message::Kind, kDone)
 KITH_JSON_WITH_KEY(Message, at_own_path, "in_place", kind, text, items, copies, bytes, round, exact,
                    lasting, bases, last, manifests, digests, patched, kept, parents, parts, set,
-                   keep, behind, apart, stream, no_room, arrivals, names, changed)
+                   keep, behind, apart, stream, no_room, arrivals, names, changed, whiteouts)
 
 std::string encode(const Message& message) {
   return json_text(message);
@@ -28,7 +28,7 @@ Result<Message> decode_message(std::string_view text) {
       !fits(message->bytes, kind == kSizes) || !fits(message->bases, false) ||
       !fits(message->digests, false) || impossible(message->patched) ||
       !fits(message->names, false) || !fits(message->changed, false) ||
-      std::ranges::any_of(message->changed, impossible) ||
+      !fits(message->whiteouts, false) || std::ranges::any_of(message->changed, impossible) ||
       std::ranges::any_of(message->names,
                           [](int64_t names) { return names < 0 || names > int64_t{1} << 40; }) ||
       std::ranges::any_of(message->bytes, impossible))

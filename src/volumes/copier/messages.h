@@ -74,6 +74,8 @@ struct Message {
   /// measured, and the primary sends the removals from an unfinished copy first.
   std::vector<int64_t> names = {};
   std::vector<int64_t> changed = {};  ///< of a mark: how much of each item the next pass reads
+  /// Of kSizes and its answer: Manifest::whiteouts of each item. 0.5.0 gives none.
+  std::vector<Hash128> whiteouts = {};
 };
 
 /// Whether trying again is of no use until a user has changed something.

@@ -196,6 +196,7 @@ Status Wire::flush() {
 }
 
 Status Wire::put(const Op& op) {
+  if (op.entry.kind == Entry::Kind::kWhiteout && !peer_knows_whiteouts_) return {};
   if (batch_.empty()) batch_.push_back(kOpsFrame);
   encode(op, batch_);
   return batch_.size() < kBatch ? Status{} : flush();
@@ -228,6 +229,7 @@ Result<Message> Wire::receive(OpSink* ops) {
     if (frame[0] == kMessageFrame) {
       auto message = decode_message(as_text(rest));
       refused_for_room = message && message->no_room;
+      if (message && !message->whiteouts.empty()) peer_knows_whiteouts_ = true;
       if (message && message->kind == Message::Kind::kRefusal)
         return fail(message->lasting ? ErrorCode::kInvalid : ErrorCode::kRefused, message->text);
       return message;

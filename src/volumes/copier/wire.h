@@ -35,6 +35,7 @@ class Wire final : public OpSink {
   std::function<Status(size_t)> before_batch;
   bool refused_for_room = false;  ///< the last message was a refusal with Message::no_room
 
+  /// Leaves out whiteouts unless a message of the other end has had Message::whiteouts.
   [[nodiscard]] Status put(const Op& op) override;
   [[nodiscard]] Status progress(int64_t) override { return session_.check(); }
   [[nodiscard]] Status send(const Message& message);
@@ -74,6 +75,7 @@ class Wire final : public OpSink {
   SendWindow window_;
   uint64_t written_ = 0;
   uint64_t round_began_ = 0;  ///< `written_` at the last commit
+  bool peer_knows_whiteouts_ = false;
 };
 
 /// On all addresses, IPv6 too where the host has it. Not blocking.

@@ -118,8 +118,9 @@ Status Applier::change_name(const Op& op) {
   if (!removal && op.entry.kind == kFile) return open_file(*parent, name, op);
   if (Status removed = remove_tree(*parent, name); !removed || removal) return removed;
   if (op.entry.kind == kHardLink) return link(*parent, name, op);
+  const mode_t type = op.entry.kind == kWhiteout ? S_IFCHR : S_IFIFO;
   if ((op.entry.kind == kSymlink ? symlinkat(op.entry.target.c_str(), *parent, name.c_str())
-                                 : mkfifoat(*parent, name.c_str(), 0600)) != 0)
+                                 : mknodat(*parent, name.c_str(), type | 0600, 0)) != 0)
     return errno_fault("create", "it");
   return set_metadata(op.item, op.path, {*parent, name.c_str()}, op.entry);
 }

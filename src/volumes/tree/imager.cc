@@ -224,7 +224,7 @@ class Imager {
     });
   }
 
-  /// A symlink or FIFO. One with several names is copied under each.
+  /// A symlink, FIFO or whiteout. One with several names is copied under each.
   Status special(const std::string& path, const Name& name) {
     std::optional<Known> known = manifest_.find(path);
     if (known && known->matches(name.info)) return {};

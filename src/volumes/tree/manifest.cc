@@ -88,8 +88,10 @@ Manifest::Manifest(uint64_t seed, const std::string& path) : seed_(seed) {
 bool Manifest::load() {
   const std::string kind = std::string(kManifestFormat) + " " + std::to_string(seed_);
   const Hashes stored = unpacked(as_bytes(note("digest")));
-  committed_ = digest_ = stored.empty() ? Hash128{} : stored.front();
-  if ((!empty() && note("format") != kind) || !consistent()) return false;
+  committed_ = sums_ = add_up();
+  if ((!empty() && note("format") != kind) ||
+      digest() != (stored.empty() ? Hash128{} : stored.front()))
+    return false;
   had_links_ =
       Query(*db_, "SELECT 1 FROM entries INDEXED BY links WHERE target IS NOT NULL").step();
   set_note("format", kind);
@@ -101,38 +103,43 @@ Status Manifest::health() const {
   return db_->fault().empty() ? Status{} : fail("cannot keep the list of files: " + db_->fault());
 }
 
-bool Manifest::consistent() {
-  Hash128 sum;
+Manifest::Sums Manifest::add_up() {
+  Sums out;
   for (Query row(*db_, "SELECT folder, name, entry FROM entries"); row.step();)
-    sum += hash_entry(path_in(row), as_text(row.bytes(2)));
-  return sum == digest_ && health();
+    if (const ByteView entry = row.bytes(2); !entry.empty())  // its kind comes first
+      out.of(static_cast<Entry::Kind>(entry[0])) += hash_entry(path_in(row), as_text(entry));
+  return out;
+}
+
+bool Manifest::consistent() {
+  return add_up().digest == digest() && health();
 }
 
 void Manifest::commit(Write write) {
-  if (committed_ != digest_) set_note("digest", std::string(as_text(packed({digest_}))));
+  if (committed_.digest != digest()) set_note("digest", std::string(as_text(packed({digest()}))));
   db_->commit(write);
-  committed_ = digest_;
+  committed_ = sums_;
 }
 
 void Manifest::roll_back() {
   db_->roll_back();
-  digest_ = committed_;
+  sums_ = committed_;
 }
 
 void Manifest::begin_try() {
   db_->begin_try();
-  before_try_ = digest_;
+  before_try_ = sums_;
 }
 
 void Manifest::end_try(bool undo) {
   db_->end_try(undo);
-  if (undo) digest_ = before_try_;
+  if (undo) sums_ = before_try_;
 }
 
 void Manifest::clear() {
   for (const char* sql : {"DELETE FROM entries", "DELETE FROM hashes", "DELETE FROM flaws"})
     Query(*db_, sql).step();
-  digest_ = {};
+  sums_ = {};
   commit();
 }
 
@@ -160,9 +167,9 @@ void Manifest::put(const std::string& path, const Known& now, const std::optiona
   const std::string encoded = encode(now.entry);
   const bool link = now.is(Entry::Kind::kHardLink);
   had_links_ = had_links_ || link;
-  if (before) digest_ -= hash_entry(path, encode(before->entry));
+  if (before) sums_.of(before->entry.kind) -= hash_entry(path, encode(before->entry));
   if (before && before->entry != now.entry) set_flaw(path, {});
-  digest_ += hash_entry(path, encoded);
+  sums_.of(now.entry.kind) += hash_entry(path, encoded);
   Query(*db_, "REPLACE INTO entries VALUES(?, ?, ?, ?, ?, ?, ?, ?, ?, ?, nullif(?, x''))", folder,
         name, encoded, now.stamp.inode, now.stamp.size, now.stamp.ctime_s, now.stamp.ctime_ns,
         now.trust, now.pending ? (link ? 1 : 2) : 0, now.origin,
@@ -196,7 +203,7 @@ Status Manifest::erase(const std::string& path, const Visit& erased) {
 void Manifest::erase_one(const std::string& path, const Known& known) {
   if (known.entry.size > kBlock) erase_hashes(path, 0);
   set_flaw(path, {});
-  digest_ -= hash_entry(path, encode(known.entry));
+  sums_.of(known.entry.kind) -= hash_entry(path, encode(known.entry));
   const auto [folder, name] = split_path(path);
   Query(*db_, "DELETE FROM entries WHERE folder = ? AND name = ?", folder, name).step();
 }

@@ -73,9 +73,12 @@ class Manifest {
   [[nodiscard]] Status health() const;
   [[nodiscard]] Database& database() { return *db_; }
   [[nodiscard]] uint64_t seed() const { return seed_; }
-  /// Equal for equal trees, on any host.
-  [[nodiscard]] const Hash128& digest() const { return digest_; }
-  [[nodiscard]] bool empty() const { return digest_ == Hash128{}; }
+  /// Equal for equal trees, on any host and in any release. So it leaves out whiteouts, which 0.5.0
+  /// does not see. One that comes or goes still changes it, by the time of its folder.
+  [[nodiscard]] const Hash128& digest() const { return sums_.digest; }
+  /// The same for the whiteouts alone.
+  [[nodiscard]] const Hash128& whiteouts() const { return sums_.whiteouts; }
+  [[nodiscard]] bool empty() const { return digest() == Hash128{}; }
   /// Whether the entries add up to the digest. It reads them all.
   [[nodiscard]] bool consistent();
 
@@ -158,15 +161,25 @@ class Manifest {
 
  private:
   using Query = Database::Query;
+  struct Sums {
+    Hash128 digest;
+    Hash128 whiteouts;
+
+    [[nodiscard]] Hash128& of(Entry::Kind kind) {
+      return kind == Entry::Kind::kWhiteout ? whiteouts : digest;
+    }
+  };
+
   [[nodiscard]] bool load();
+  [[nodiscard]] Sums add_up();
   [[nodiscard]] Hash128 hash_entry(const std::string& path, std::string_view encoded) const;
   void rename(const std::string& from, const std::string& to, const Known& known);
 
   std::optional<Database> db_;
   uint64_t seed_;
-  Hash128 digest_;
-  Hash128 committed_;
-  Hash128 before_try_;
+  Sums sums_;
+  Sums committed_;
+  Sums before_try_;
   bool had_links_ = false;  ///< ever since it was loaded
 };
 

@@ -89,6 +89,7 @@ Result<Entry> read_entry(const Handle& handle, const struct stat& info) {
   Entry entry{S_ISDIR(info.st_mode)   ? kFolder
               : S_ISREG(info.st_mode) ? kFile
               : S_ISLNK(info.st_mode) ? kSymlink
+              : S_ISCHR(info.st_mode) ? kWhiteout
                                       : kFifo,
               info.st_mode & 07777U,
               info.st_uid,

@@ -10,13 +10,13 @@
 
 namespace kith::volumes {
 
-/// A file or folder that is open, or else a symlink or FIFO by its name in an open folder.
+/// A file or folder that is open, or else anything by its name in an open folder.
 struct Handle {
   int fd = -1;
   const char* name = nullptr;
 };
 
-/// All but the content. `info` must be of a folder, file, symlink or FIFO.
+/// All but the content. `info` must be of a folder, file, symlink, FIFO or whiteout.
 [[nodiscard]] Result<Entry> read_entry(const Handle& handle, const struct stat& info);
 /// Call it after the last write to a file, which would change its time and drop its capabilities.
 /// An attribute that the file system refuses is left out, and `refused` says why.

@@ -90,7 +90,7 @@ Result<Entry> decode_entry(ByteView bytes) {
   for (uint64_t* value : {&out.size, &out.content.high, &out.content.low}) *value = in.number();
   out.target = as_text(in.bytes());
   out.xattrs = as_text(in.bytes());
-  if (!in.good || out.kind > Entry::Kind::kHardLink || out.mode > 07777 ||
+  if (!in.good || out.kind > Entry::Kind::kWhiteout || out.mode > 07777 ||
       out.mtime_ns >= 1'000'000'000 || out.size > kMaxFileSize || out.xattrs.size() > kMaxXattrs ||
       out.target.find('\0') != std::string::npos)
     return damaged("an entry");

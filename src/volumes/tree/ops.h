@@ -28,7 +28,9 @@ constexpr uint64_t kMaxFileSize = uint64_t{1} << 50;
 
 /// What is copied of one name, besides a file's blocks.
 struct Entry {
-  enum class Kind : uint8_t { kFolder, kFile, kSymlink, kFifo, kHardLink };
+  /// A whiteout is the character device 0:0, by which a layer of overlayfs hides a name of the
+  /// layers below. 0.5.0 knows none.
+  enum class Kind : uint8_t { kFolder, kFile, kSymlink, kFifo, kHardLink, kWhiteout };
   Kind kind = Kind::kFolder;
   uint32_t mode = 0;
   uint32_t uid = 0;

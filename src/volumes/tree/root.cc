@@ -79,7 +79,8 @@ Result<std::optional<Name>> Finder::child(int folder, const std::string& path) c
   const bool other = root_.held && (info.st_ino != top_.st_ino || info.st_dev != top_.st_dev);
   if (root_.required && (!there || !S_ISREG(info.st_mode) || other))
     return fail("the file " + escape_controls(root_.only) + " was removed");
-  if (!there || S_ISSOCK(info.st_mode) || S_ISBLK(info.st_mode) || S_ISCHR(info.st_mode) ||
+  if (!there || S_ISSOCK(info.st_mode) || S_ISBLK(info.st_mode) ||
+      (S_ISCHR(info.st_mode) && info.st_rdev != 0) ||
       (S_ISDIR(info.st_mode) && is_work_folder(found.name)))
     return std::optional<Name>();
   if (path.size() > kMaxPath || std::cmp_greater_equal(std::ranges::count(path, '/'), kMaxDepth))

@@ -35,7 +35,7 @@ struct Root {
 /// A folder or a single file.
 [[nodiscard]] Result<Root> open_tree(const std::string& path);
 
-/// A folder, file, symlink or FIFO of a tree. Sockets and devices are not copied.
+/// A folder, file, symlink, FIFO or whiteout of a tree. Sockets and other devices are not copied.
 struct Name {
   int parent = -1;  ///< borrowed
   std::string name;

@@ -138,6 +138,9 @@ class Tree:
     def symlink(self, target: str, path: str) -> None:
         self._add(path, Node(stat.S_IFLNK | 0o777, target.encode()))
 
+    def whiteout(self, path: str) -> None:
+        self._add(path, Node(stat.S_IFCHR))
+
     def chown(self, path: str, user: int, group: int) -> None:
         self.names[path].owner = user, group
 

@@ -24,7 +24,8 @@ class Workload:
         self.steps: dict[Callable[[], Calls], float] = {
             self.create: 5, self.append: 3, self.overwrite: 6, self.truncate: 2, self.replace: 2, self.remove: 2, self.make_folder: 2,
             self.rename: 4, self.swap: 1, self.link: 1.5, self.symlink: 1, self.change_metadata: 3, self.chown_tree: 0.3,
-            self.set_time_back: 2, self.edit_under_old_time: 1.5, self.fallocate: 2, self.hold: 0.6, self.write_held: 6, self.record: 2}
+            self.set_time_back: 2, self.edit_under_old_time: 1.5, self.fallocate: 2, self.hold: 0.6, self.write_held: 6, self.record: 2,
+            self.whiteout: 1}
 
     @property
     def tree(self) -> Tree:
@@ -141,8 +142,11 @@ class Workload:
     def symlink(self) -> Calls:
         yield "symlink", self.dice.choice((*NAMES, "..", "/nowhere")), self._free_path()
 
+    def whiteout(self) -> Calls:
+        yield "whiteout", self._free_path()
+
     def change_metadata(self) -> Calls:
-        for path in self._pick(lambda _, node: not stat.S_ISLNK(node.mode)):
+        for path in self._pick(lambda _, node: stat.S_ISREG(node.mode) or stat.S_ISDIR(node.mode)):
             yield self.dice.choice((("chmod", path, self.dice.choice((0o600, 0o640, 0o444, 0o755, 0o777))),
                                     ("chown", path, self.dice.choice((0, 33, 1000)), self.dice.choice((0, 100))),
                                     ("setxattr", path, f"user.{self.dice.choice('xy')}", str(self.dice.getrandbits(32)))))

@@ -8,6 +8,7 @@ import ctypes
 import json
 import os
 import random
+import stat
 import sys
 
 PROT_READ_WRITE, MAP_SHARED = 3, 1
@@ -81,6 +82,9 @@ class Writer:
 
     def symlink(self, target: str, path: str) -> None:
         os.symlink(target, path)
+
+    def whiteout(self, path: str) -> None:
+        os.mknod(path, stat.S_IFCHR, 0)
 
     def chown(self, path: str, user: int, group: int) -> None:
         os.lchown(path, user, group)

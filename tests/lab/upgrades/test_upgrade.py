@@ -4,6 +4,7 @@ import contextlib
 import json
 import os
 import shutil
+import stat
 import time
 from pathlib import Path
 
@@ -122,6 +123,9 @@ def upgrade_with_copies(lab, version):
     # A second copy goes the other way, so that each version sends to the other one.
     first.docker("volume", "create", "mail")
     (volume_path(first, "mail") / "box").touch()
+    # Each host has a whiteout that its release does not copy.
+    for primary, volume in ((first, "mail"), (second, "rows")):
+        os.mknod(volume_path(primary, volume) / "deleted", stat.S_IFCHR, 0)
     create(first, "mail", 1, options=("--constraint", "node.hostname!=h3", "--mount", "source=mail,target=/data",
                                       "--label", "io.kith.volume-copies=2", "--label", "io.kith.volume-interval=1s"))
     assert wait_standby(first, "mail") is second
@@ -146,6 +150,8 @@ def upgrade_with_copies(lab, version):
             wait_for(lambda: lab.running("plain_db") + lab.running("plain_web") == 0, 30, "it is removed")
 
     upgrade_under_traffic(lab, [release.PORT, release.PROJECT_PORT], goes_on)
+    for standby, volume in ((second, "mail"), (first, "rows")):
+        wait_for((copies_folder(standby) / f"copy-{volume}" / "deleted").is_char_device, 30, f"the whiteout in {volume} arrives")
     running = all_containers(lab)
     release.deploy_project(first)
     assert all_containers(lab) == running, "deploying the unchanged file restarts nothing"

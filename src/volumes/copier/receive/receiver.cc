@@ -128,9 +128,11 @@ class Receiver {
     for (size_t i = 0; i < items_.size(); ++i) {
       Manifest& manifest = bases_.trackers[i]->manifest;
       done.digests.push_back(manifest.digest());
+      done.whiteouts.push_back(manifest.whiteouts());
       if (bases_.apart[i])
         done.apart.push_back(items_[i]);
-      else if (sizes->digests.empty() || sizes->digests[i] != manifest.digest())
+      else if (sizes->digests.empty() || sizes->digests[i] != manifest.digest() ||
+               (!sizes->whiteouts.empty() && sizes->whiteouts[i] != manifest.whiteouts()))
         if (Status sent = manifest.describe(static_cast<uint8_t>(i), wire_); !sent) return sent;
     }
     const Status sent = wire_.send(done);

@@ -641,6 +641,7 @@ class Sender final : public OpSink, public InstantImager::Owner {
       if (!size) failed_item_ = i;
       if (!size) return fail(size.error().code, items_[i].text() + ": " + size.error().message);
       sizes.bytes.push_back(size->allocated);
+      sizes.whiteouts.push_back(trackers_[i]->manifest.whiteouts());
       if (measures) sizes.names.push_back(size->names);
       total += sizes_[i] = size->bytes;
       learners.emplace_back(trackers_[i]->manifest);
