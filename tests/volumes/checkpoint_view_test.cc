@@ -2,6 +2,7 @@
 
 #include <doctest/doctest.h>
 #include <sys/mount.h>
+#include <sys/xattr.h>
 
 #include "counter.h"
 #include "volumes/copier/checkpoint/busy_files.h"
@@ -102,6 +103,25 @@ TEST_CASE_FIXTURE(Album,
   CHECK(seen("2026/c") != changed);
   host.restart();
   CHECK_FALSE(fs::exists(view));
+}
+
+TEST_CASE_FIXTURE(Album,
+                  "view: a tree with layers of overlayfs is copied whole, with their marks") {
+  if (!has_views()) return;
+  (void)take();
+  CHECK(release() == "");
+  const auto mark = [&](const std::string& name, const char* attribute) {
+    REQUIRE(setxattr(path(name).c_str(), attribute, "y", 1, 0) == 0);
+  };
+  SUBCASE("a whiteout") REQUIRE(mknod(path("2026/deleted").c_str(), S_IFCHR, 0) == 0);
+  SUBCASE("an opaque folder") mark("2026", "trusted.overlay.opaque");
+  SUBCASE("the top folder") mark("", "trusted.overlay.impure");
+  mark("note", "trusted.overlay.metacopy");
+  for (int run = 0; run < 2; ++run) {
+    (void)take();
+    CHECK(difference(describe(trees.source), describe(view)) == "");
+    CHECK(release() == "");
+  }
 }
 
 TEST_CASE_FIXTURE(Album, "view: any change to a file at rest spoils the upload") {

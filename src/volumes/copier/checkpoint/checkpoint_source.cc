@@ -8,9 +8,11 @@
 #include "base/path_pattern.h"
 #include "io/standby_marker.h"
 #include "state/host_paths.h"
+#include "volumes/copier/checkpoint/checkpoint_view.h"
 #include "volumes/copier/content.h"
 #include "volumes/parents.h"
 #include "volumes/sqlite_file.h"
+#include "volumes/tree/metadata.h"
 
 namespace kith::volumes {
 
@@ -77,7 +79,14 @@ Result<SourceSurvey> survey_source(Root root, const BusyFiles& busy,
     return (excluded && excluded(path)) ||
            (!out.repositories.empty() && path.starts_with(out.repositories.back() + "/"));
   };
+  const auto look_for_layers = [&](const Name& name) {
+    if (out.has_layers || S_ISREG(name.info.st_mode)) return;
+    out.has_layers =
+        marks_layer(read_entry({name.parent, name.name.c_str()}, name.info).value_or(Entry{}));
+  };
+  if (const auto top = Finder(root).find(""); top && root.only.empty()) look_for_layers(**top);
   const Status walked = Finder(root).walk([&](const std::string& path, const Name& name) {
+    look_for_layers(name);
     ++out.names;
     if (!S_ISDIR(name.info.st_mode))
       ++out.files;

@@ -21,6 +21,7 @@ struct SourceSurvey {
   int64_t needed_bytes = 0;  ///< of the files that must be copied
   std::pair<int64_t, std::string> largest_needed = {};
   std::vector<std::string> repositories = {};  ///< paths of folders, which are not counted
+  bool has_layers = false;                     ///< see `marks_layer`
 };
 /// `keys`: as in CheckpointOrder.
 [[nodiscard]] Result<SourceSurvey> survey_source(Root root, const BusyFiles& busy,

@@ -96,10 +96,18 @@ Status remove_views(const std::string& folder) {
   return remove_tree(folder);
 }
 
+bool marks_layer(const Entry& entry) {
+  if (entry.kind != Entry::Kind::kFolder) return entry.kind == Entry::Kind::kWhiteout;
+  std::string name;
+  for (std::string_view rest = entry.xattrs, value; next_xattr(rest, name, value);)
+    if (name.starts_with(kOverlayXattrs)) return true;
+  return false;
+}
+
 std::string xattrs_in_view(const std::string& path, const Entry& entry) {
   std::string out;
   std::string name;
-  // Those of a nested Docker's layers would act on the view.
+  // A file that was taken out of a layer may still have some, which would act on the view.
   for (std::string_view rest = entry.xattrs, value; next_xattr(rest, name, value);)
     if (!name.starts_with(kOverlayXattrs)) add_xattr(out, name, value);
   if (entry.content != kContentInPlace) return out;

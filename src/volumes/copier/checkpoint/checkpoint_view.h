@@ -23,6 +23,10 @@ enum class ViewKind : uint8_t {
 /// Unmounts and removes all in that folder. A container keeps the views that it has mounted.
 [[nodiscard]] Status remove_views(const std::string& folder);
 
+/// Whether it shows that its tree holds layers of overlayfs. A view would act on such marks instead
+/// of showing them. Files do not count, since overlayfs also marks the folder of one that it marks.
+[[nodiscard]] bool marks_layer(const Entry& entry);
+
 /// The extended attributes that `entry` gets in a checkpoint that is shown through a view.
 [[nodiscard]] std::string xattrs_in_view(const std::string& path, const Entry& entry);
 

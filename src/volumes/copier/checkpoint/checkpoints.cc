@@ -90,6 +90,7 @@ class Checkpointer {
     bool has_stubs = false;
     bool has_new_stubs = false;
     bool unsealed = false;
+    bool got_layers = false;  ///< this run has copied a mark of one
   };
 
   [[nodiscard]] Result<Root> open_source(const Part& part) const {
@@ -235,7 +236,7 @@ class Checkpointer {
 
   /// Only where a stamp reveals every write can a file stay in place.
   [[nodiscard]] ViewKind view_of(const Part& part) const {
-    if (job_.copying == Copying::kAll || part.tree.file ||
+    if (job_.copying == Copying::kAll || part.tree.file || part.survey.has_layers ||
         part.survey.needed_bytes == part.survey.bytes || has_inner_mount(part))
       return ViewKind::kNone;
     const auto source = open_root(part.source);
@@ -294,9 +295,10 @@ class Checkpointer {
     return {};
   }
 
-  /// A power cut can keep a write and lose its timestamp, so a seal lasts for one boot.
+  /// A power cut can keep a write and lose its timestamp, so a seal lasts for one boot. A copy that
+  /// was made for a view lacks the attributes of layers, although its manifest has them.
   [[nodiscard]] std::string seal_of(const Part& part) const {
-    return host_.boot + identity_of(part.tree.path) +
+    return host_.boot + identity_of(part.tree.path) + (part.survey.has_layers ? "layers" : "") +
            to_hex(packed({part.has.stamps, part.manifest->digest()}));
   }
 
@@ -368,7 +370,11 @@ class Checkpointer {
       if (!from) return blame(part.tree.item, fail(from.error()));
       LocalTree& tree = trees.emplace_back(LocalTree{part.tree.item, part.source, std::move(*from),
                                                      part.copy.fd.get(), *part.manifest});
-      tree.before_op = [&part](const Op& op) { part.tally->note(op); };
+      tree.before_op = [&part](const Op& op) {
+        part.tally->note(op);
+        part.got_layers = part.got_layers || (op.has_entry() && marks_layer(op.entry));
+      };
+      if (part.survey.has_layers) continue;  // its attributes stay as they are
       // Also without a view, because the next checkpoint of this copy may have one.
       tree.leaves = [&part](const struct stat& info, const std::optional<Manifest::Known>& known) {
         const bool stays = stays_in_place(part, stamp_of(info), data_bytes(info), known);
@@ -390,6 +396,10 @@ class Checkpointer {
   }
 
   Status finish(Part& part) {
+    if (part.got_layers && !part.survey.has_layers)
+      return fail(
+          ErrorCode::kUnavailable,
+          part.tree.item.text() + " got its first layer of overlayfs during the checkpoint");
     const auto size = part.tally->finish();
     if (!size) return fail(size.error());
     part.has = *size;
@@ -453,7 +463,7 @@ class Checkpointer {
           part.survey.needed_bytes != part.survey.bytes)
         largest = std::max(largest, {part.survey.bytes, "all of " + item +
                                                             ", because overlayfs cannot show it "
-                                                            "in place on this host"});
+                                                            "in place"});
       else
         largest =
             std::max(largest, {bytes, item + (part.tree.file ? "" : escape_controls("/" + path))});
