@@ -241,7 +241,7 @@ TEST_CASE("sim: a standby that has copied a replacement before the start may hav
     at.copiers.replace(at.first, at.item);
     at.world.run_for(5s);
     if (restarts) {
-      at.world.host(at.first).stop();
+      at.world.host(at.first).kill_agent();
       at.world.start(at.first);
       at.world.run_for(15s);
     }

@@ -41,13 +41,14 @@ Json own_copy_json(const CopySet& set, const MoveOutlook& outlook, const CopierF
   return out;
 }
 
-/// What the owner has replaced on the primary since this host's copy was made; empty: nothing.
-std::string replaced_item(const CopySet& set, const StorageView& view, const NodeId& self) {
+/// What this host's copy lacks of content that the owner has replaced on the primary.
+Json replacement_json(const CopySet& set, const StorageView& view, const NodeId& self) {
   const auto primary = std::ranges::find(view.hosts, set.primary, &StorageView::Host::id);
   const auto own = std::ranges::find(view.hosts, self, &StorageView::Host::id);
-  if (primary == view.hosts.end() || own == view.hosts.end()) return {};
+  if (primary == view.hosts.end() || own == view.hosts.end()) return {{"replaced", ""}};
   const StorageItem* item = replaced_since(*primary, *own, set.items);
-  return item == nullptr ? "" : item->text();
+  return {{"replaced", item == nullptr ? "" : item->text()},
+          {"half_copied", half_copied(*primary, *own, set.items)}};
 }
 
 }  // namespace
@@ -76,7 +77,7 @@ void preview_alone_start(Cluster& cluster, const ExchangePtr& exchange) {
     copies.push_back(own_copy_json(
         set, move_outlook(input.storage, set, cluster.self(), TransferDoc::Mode::kPromote),
         copier));
-    copies.back()["replaced"] = replaced_item(set, input.storage, cluster.self());
+    copies.back().update(replacement_json(set, input.storage, cluster.self()));
   }
   exchange->send_json(200, dump({{"ready", true},
                                  {"unreachable", std::move(unreachable)},

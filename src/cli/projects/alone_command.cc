@@ -30,11 +30,13 @@ Result<Json> ask_alone_plan(const AgentClient& agent, const std::string& project
 std::string own_copy_words(const Json& copy) {
   if (text(copy, "role") == "none") return "has no data";
   const std::string replaced = text(copy, "replaced");
+  const std::string half = text(copy, "half_copied");
   if (const Json& age = field(copy, {"age_ms"}); age.is_number())
     return "would start on this host's standby copy, which was last updated " +
            span_text(std::chrono::milliseconds(age.get<int64_t>())) +
            " ago. It lacks any later writes" +
-           (replaced.empty() ? "" : ", and is from before " + replaced + " was replaced");
+           (replaced.empty() ? "" : ", and is from before " + replaced + " was replaced") +
+           (half.empty() ? "" : ". " + half);
   return "would start on this host's primary copy, which has every write up to its last stop here. "
          "No copy is newer, unless another host has taken over since";
 }
