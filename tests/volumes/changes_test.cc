@@ -165,6 +165,37 @@ TEST_CASE_FIXTURE(
   CHECK(sent(Op::Kind::kData).size() == 1);
 }
 
+TEST_CASE_FIXTURE(Watched, "scrubber: an idle tree is swept for as long as it has outside links") {
+  put_file(source + "/film", "first cut");
+  std::filesystem::create_hard_link(source + "/film", source + "/inside");
+  std::filesystem::create_hard_link(source + "/film", outside + "/link");
+  copy_directly();
+  changes.suspect_all();  // as at the copier's start
+  REQUIRE_FALSE(moved());
+  Now now = read_now();
+  Scrubber scrubber(changes, now);
+  const auto sweeps = [&] {
+    now.mono += Scrubber::kSweepEvery;
+    const bool due = scrubber.busy(now, {});
+    while (scrubber.busy(now, {})) REQUIRE(scrubber.step(source_root, now));
+    return due;
+  };
+  CHECK(sweeps());
+  for (int i = 0; i < 2; ++i) {  // forgets that the copy has opened the file
+    (void)changes.wants_open_files(now);
+    changes.set_open_files(OpenFiles{}, now);
+  }
+  put_file(outside + "/link", "final cut");
+  REQUIRE_FALSE(moved());
+  CHECK(sweeps());
+  copy_directly();
+  CHECK(read_file(copy + "/film").value() == "final cut");
+
+  std::filesystem::remove(outside + "/link");
+  CHECK(sweeps());
+  CHECK_FALSE(sweeps());
+}
+
 TEST_CASE_FIXTURE(Watched,
                   "changes: a program outside the containers is followed once it has stored") {
   put_file(source + "/db", "rows");

@@ -117,6 +117,7 @@ class Changes::Look {
     const bool folder = S_ISDIR(name.info.st_mode);
     const bool same_inode = known && known->stamp.inode == name.info.st_ino &&
                             known->is(Entry::Kind::kFolder) == folder;
+    if (same_inode) owner_.note_links(*known, name.info);
     if (!known || !known->matches(name.info)) {
       add(path, folder && (!known || !known->is(Entry::Kind::kFolder)));
       if (known && !same_inode) add_relatives(path, known->stamp.inode);
@@ -277,6 +278,12 @@ void Changes::collect() {
   opened_lost_ =
       opened_lost_ || notices.lost || notices.opened_lost || opened_.size() > Notices::kMaxOpened;
   if (at_rest_ || opened_.size() > Notices::kMaxOpened) opened_.clear();
+}
+
+void Changes::note_links(const Manifest::Known& known, const struct stat& info) {
+  // Only one of a file's names is of that kind, so each file is counted once.
+  if (!linked_outside_ && known.is(Entry::Kind::kFile) && info.st_nlink > 1)
+    linked_outside_ = manifest_.with_inode(info.st_ino).size() < info.st_nlink;
 }
 
 bool Changes::may_differ() {

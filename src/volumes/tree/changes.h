@@ -79,6 +79,13 @@ class Changes {
     return unwatched_.empty() ? unlisted_ : unwatched_;
   }
 
+  /// Whether some file has another name outside the tree, through which a write causes no event.
+  /// Walks and sweeps find that out.
+  [[nodiscard]] bool linked_outside() const { return linked_outside_; }
+  void note_links(const Manifest::Known& known, const struct stat& info);
+  /// Before all names are noted again.
+  void forget_links() { linked_outside_ = false; }
+
   /// After a look that has found nothing: all paths that the next one would examine, as long as
   /// this is `undisturbed`. Nothing if it has more to do.
   [[nodiscard]] std::optional<std::set<std::string>> polled(const Root& root);
@@ -166,6 +173,7 @@ class Changes {
   FileSystem file_system_ = FileSystem::kTested;
   bool missed_events_;       ///< since a file in the manifest was read
   bool overflowed_ = false;  ///< the watch has ever lost events
+  bool linked_outside_ = false;
 
   OpenFiles open_;
   Now listed_at_{Instant::min(), {}};

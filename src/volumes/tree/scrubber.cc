@@ -84,7 +84,8 @@ bool Scrubber::busy(Now now, Duration interval) {
       since >= std::chrono::ceil<std::chrono::milliseconds>(interval))
     begin_scrub();
   if (phase_ == Phase::kIdle && now.mono >= swept_at_ + kSweepEvery &&
-      swept_ != manifest_.digest()) {
+      (swept_ != manifest_.digest() || (changes_.linked_outside() && !changes_.at_rest()))) {
+    changes_.forget_links();
     phase_ = Phase::kSweep;
     swept_ = manifest_.digest();
   }
@@ -135,6 +136,7 @@ Result<Scrubber::Step> Scrubber::step(const Root& root, Now now) {
     }
     step.cost += kStampCost;
     const auto name = finder.find(row->path);
+    if (name && *name) changes_.note_links(row->known, (*name)->info);
     if (!name || !*name || !row->known.matches((*name)->info))
       changes_.suspect(row->path);
     else if (phase_ == Phase::kScrub && row->known.is(Entry::Kind::kFile) &&

@@ -13,7 +13,8 @@ namespace kith::volumes {
 /// compares only stamps, for the few changes that cause no event.
 class Scrubber {
  public:
-  /// Only if the tree has changed since the last one, so that an idle disk can sleep.
+  /// Only if the tree has changed since the last one, or a primary has hard links from outside, so
+  /// that an idle disk can sleep.
   static constexpr Duration kSweepEvery = std::chrono::hours(1);
 
   struct Step {
