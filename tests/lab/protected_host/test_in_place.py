@@ -19,6 +19,11 @@ from polling import wait_for
 
 HOME = {"agents": False, "witness": True, "needs": (versions.compose,), "seconds": 500}
 COUNTER = "while :; do echo x >> /data/count; usleep 20000; done &"
+# A build step deletes a file and replaces a folder. The second script lists what the two layers then give.
+BUILD = ("cd /state; mkdir -p base/cache step work build; touch base/deploy.key base/cache/old; "
+         "mount -t overlay overlay -o lowerdir=base,upperdir=step,workdir=work build; "
+         "rm -r build/deploy.key build/cache; mkdir build/cache; touch build/cache/new; umount build")
+BUILT = "cd /state; mount -t overlay overlay -o ro,lowerdir=step:base build; find build -type f; umount build"
 
 
 def assorted(home):
@@ -211,8 +216,9 @@ def what_cannot_follow_stays_behind_and_new_projects_join(lab):
 def with_two_hosts_a_failover_takes_one_command(lab):
     home = Homelab(lab)
     nas, nuc = home.primary, home.standby
-    home.up("wiki", {"app": site(8001), "once": service(restart="no")})
+    home.up("wiki", {"app": site(8001), "once": service(restart="no", privileged=True, volumes=["state:/state"])}, volumes={"state": {}})
     said = home.protect()
+    nas.docker("exec", "wiki-once-1", "sh", "-ec", BUILD)
     nas.restart_docker()
     wait_for(lambda: running(nas) == {"wiki-app-1", "wiki-once-1"}, 90, "the containers are back after Docker's restart")
     home.wait_protected(nas)
@@ -222,6 +228,28 @@ def with_two_hosts_a_failover_takes_one_command(lab):
     home.boot(nas)
     home.wait_protected(nuc)
     assert not running(nas)
+    assert nuc.docker("exec", "wiki-once-1", "sh", "-ec", BUILT).split() == ["build/cache/new"]
+    home.run(nuc, "kith volume export wiki_state | kith volume import exported")
+    assert nuc.docker("run", "--rm", "--privileged", "-v", "exported:/state", "lab:1", "sh", "-ec", BUILT).split() == ["build/cache/new"]
+
+
+@case(**HOME, hosts=2, patient=True, data_disk_mb=200)
+def a_dead_disk_holds_the_standby_at_one_instant_until_the_owner_moves(lab):
+    home = Homelab(lab)
+    nas, nuc = home.primary, home.standby
+    writer = ("cd /data; while usleep 20000; do n=$$(date +%s)-$$((i += 1)); "
+              "echo > $$n && sync $$n && echo $$n >> /db/rows; date > /db/seen; done &")
+    home.up("photos", {"app": service(writer, container_name="photos", volumes=["./data:/data", "db:/db"])}, volumes={"db": {}})
+    home.protect()
+    time.sleep(1.6 - time.clock_gettime(time.CLOCK_BOOTTIME) % 1)  # between two rounds
+    nas.data_drive.fail()
+    time.sleep(75)  # earlier releases copied the other disk again after a minute
+    said = home.run(nuc, "kith status || true")
+    assert "stays at the same instant" in said, said
+    suggestions.follow(nuc, said, "kith move", limit=200)
+    wait_for(lambda: "photos" in running(nuc), 60, "it runs on the standby")
+    rows = set(nuc.docker("exec", "photos", "cat", "/db/rows").split())
+    assert rows and rows <= set(nuc.docker("exec", "photos", "ls", "/data").split())
 
 
 @case(**HOME)

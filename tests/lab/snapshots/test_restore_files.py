@@ -3,6 +3,7 @@
 import json
 import os
 import re
+import stat
 
 import images
 import outside
@@ -168,6 +169,13 @@ def an_undo_brings_back_hard_links(lab):
     assert (letter.read_text(), pinned.read_text()) == ("one\n", "two\n")
     photos.sh(f"{RESTORE} --undo")
     assert letter.samefile(pinned) and letter.read_text() == "two\n" and letter.stat().st_nlink == 2
+
+    # The marks of a builder's layers, which come after a checkpoint that has left the film in place.
+    os.mknod(photos.path("library/deleted"), stat.S_IFCHR, 0)
+    os.setxattr(photos.path("library/post"), "trusted.overlay.opaque", b"y")
+    photos.sh(f"kith snapshot create photos; rm -r library/deleted library/post; {RESTORE}")
+    assert photos.path("library/deleted").is_char_device() and os.getxattr(photos.path("library/post"), "trusted.overlay.opaque") == b"y"
+    assert film.read_bytes() == content
 
 
 @case(hosts=1, **RESTIC)
