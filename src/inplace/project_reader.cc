@@ -309,11 +309,11 @@ class ProjectReader {
     }
   }
 
-  /// This project has no container left, and another has the item, as after a rename.
+  /// This project has no container left, and another writes the item, as after a rename.
   [[nodiscard]] bool has_passed_on(const StorageItem& item) const {
     return now_.containers.empty() && std::ranges::any_of(unit_.projects, [&](const auto& other) {
              return other.first != project_ && !other.second.containers.empty() &&
-                    other.second.items.contains(item);
+                    other.second.items.contains(item) && other.second.waits_for(item);
            });
   }
 
