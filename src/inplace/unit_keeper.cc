@@ -134,6 +134,13 @@ struct UnitKeeper::Turn {
            (seen.project == project ||
             (!unit().projects.contains(seen.project) && !rule.projects_of(seen).empty()));
   }
+  /// In any project, also if kith has since created it again.
+  [[nodiscard]] bool has_recorded(const std::string& id) const {
+    const auto is_it = [&](const Container& one) { return one.id == id || one.twins.contains(id); };
+    return std::ranges::any_of(unit().projects, [&](const auto& one) {
+      return definition(one.first) && std::ranges::any_of(definition(one.first)->containers, is_it);
+    });
+  }
   /// Whether a shutdown has removed a fresh container unseen, and it may have replaced a recorded
   /// one. The data is then newer than the definition.
   [[nodiscard]] bool is_lost_update(const std::string& fresh) const {
@@ -141,7 +148,7 @@ struct UnitKeeper::Turn {
     const std::string id = fresh.substr(0, dot);
     const Definition* known = definition(fresh.substr(dot + 1));
     const auto is_gone = [&](const Container& one) { return one.wanted && !docker.find(one.id); };
-    return known != nullptr && docker.find(id) == nullptr && known->find(id) == nullptr &&
+    return known != nullptr && docker.find(id) == nullptr && !has_recorded(id) &&
            std::ranges::any_of(known->containers, is_gone) && step.shutting_down();
   }
   [[nodiscard]] std::vector<const Inspected*> running_on(const std::string& project) const {
@@ -684,7 +691,7 @@ void UnitKeeper::own(Turn& turn) const {
     const bool outdated =
         turn.order.outdated.contains(name) && !turn.marks[Mark::kOpen].contains(name);
     if (!next.projects.contains(name) &&
-        (is_leaving(name) || (turn.has_containers(name) && (listed || outdated))))
+        (listed || is_leaving(name) || (outdated && turn.has_containers(name))))
       next.add(name, before.names.contains(name), {});
   }
   for (const StorageItem& item : turn.unit().items())

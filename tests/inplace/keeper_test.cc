@@ -411,6 +411,26 @@ TEST_CASE_FIXTURE(Home, "keeper: an update that a shutdown has removed unseen ge
   CHECK(fresh == expected);
 }
 
+TEST_CASE_FIXTURE(Home, "keeper: a recorded container is no update of the project that it mounts") {
+  up("blog", {{folder("/srv/wiki"), true}});
+  wait(1s);
+  docker.marks[UnitMarks::Kind::kFresh].insert(id("blog") + ".wiki");
+  docker.shutting_down = true;
+  for (const char* name : {"blog", "wiki"}) docker.compose_down(name);
+  wait(1s);
+  CHECK(docker.marks[UnitMarks::Kind::kFresh].empty());
+}
+
+TEST_CASE_FIXTURE(Home, "keeper: a project that is down keeps the folder that another one reads") {
+  up("blog", {{folder("/srv/wiki"), false}});
+  wait(1s);
+  unit.projects["blog"] = found("blog").summary;
+  docker.compose_down("wiki");
+  wait(5s);
+  CHECK(found("wiki").summary.containers.empty());
+  CHECK(found("wiki").summary.items == std::set{folder("/srv/wiki")});
+}
+
 TEST_CASE_FIXTURE(Home, "keeper: a removal between a start and a move counts") {
   reboot();
   serve();
