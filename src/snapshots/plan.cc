@@ -124,7 +124,7 @@ class SnapshotPlanner {
     if (hosts_.shared(service, need.item)) return "it is on a network share";
     if (role == MountRole::kTooBroad) return "it holds the files of many programs";
     if (role == MountRole::kExcluded && mode != SnapshotMode::kLive)
-      return "`kith protect` excludes it, and it has no io.kith.snapshot=live";
+      return "it is excluded from the protection, and it has no io.kith.snapshot=live";
     const std::string& folder = view_.repository_folder;
     return !folder.empty() && path_within(folder, need.item.name) ? "it holds the repository" : "";
   }
@@ -320,9 +320,10 @@ class SnapshotPlanner {
   /// The owner may take the host's snapshot for one of everything on it.
   void name_unprotected(const HostUnit& unit) {
     for (const std::string& project : unit.skipped)
-      out_.left_out.push_back(project + ": `kith protect` skips it");
-    for (const auto& [names, why] : {std::pair(&unit.excluded, "`kith protect` excludes it"),
-                                     {&unit.shares, "it is on a network share"}})
+      out_.left_out.push_back(project + ": it is skipped, so it is not protected");
+    for (const auto& [names, why] :
+         {std::pair(&unit.excluded, "it is excluded from the protection"),
+          {&unit.shares, "it is on a network share"}})
       for (const std::string& source : *names)
         if (Coverage{}.role_of(source, true) != MountRole::kHosts)
           left_out_[{

@@ -150,10 +150,11 @@ TEST_CASE_FIXTURE(Project, "plan: a host's snapshot names all that is not protec
   places.copy_sets.emplace_back(CopySet{CopySet::Phase::kServing, {{unit.service(), 1, {}}}})
       .primary = nodes[0].id;
   CHECK(plan_snapshot(view).left_out ==
-        std::vector<std::string>{
-            "house: it stays behind, so it is not protected", "test: `kith protect` skips it",
-            "volume blog_cache: `kith protect` excludes it", "/mnt/nfs: it is on a network share",
-            "/srv/films: `kith protect` excludes it"});
+        std::vector<std::string>{"house: it stays behind, so it is not protected",
+                                 "test: it is skipped, so it is not protected",
+                                 "volume blog_cache: it is excluded from the protection",
+                                 "/mnt/nfs: it is on a network share",
+                                 "/srv/films: it is excluded from the protection"});
   CHECK_FALSE(plan_snapshot(view).gaps);
 }
 
