@@ -77,7 +77,7 @@ void FakeUnit::replace_missing_data() {
   for (const PartFate& part : host(*at).set()->fates)
     for (const StorageItem& item : part.items) {
       if (part.state != PartFate::State::kHeld || copiers_.disk(*at).lacks_disk_of(item)) continue;
-      for (const std::string& project : part.projects)
+      for (const std::string& project : part.users())
         // A disk that went just after the deletion has come back without the folder.
         if (Wish& wish = wishes_.at(project);
             wish.deleted.contains(item) &&
@@ -503,7 +503,7 @@ bool FakeUnit::start_on_copy(const std::string& project) {
       return false;
   world_.tell(world_.host(*at).name() + ": " + project + " is started on its copy");
   const ClusterView view = world_.host(*at).node().view(world_.host(*at).now());
-  const auto start = plan_on_copy(project, view);
+  const auto start = plan_on_copy(project, view, host(*at).rehearse_copies(fate->projects));
   if (!start) return world_.tell(start.error().message), false;
   count("starts on the copy");
   checker_->starts_on_copy(*at, project);

@@ -80,6 +80,19 @@ UnitCandidates KeeperDriver::look(const HostUnit& unit, Now now) const {
   }
 }
 
+std::string KeeperDriver::rehearse_copy(const inplace::HostOrders& orders, const std::string& unit,
+                                        const std::string& project, Now now) const {
+  inplace::Sight sight{.docker = docker_.view()};
+  sight.memory = docker_.memory;
+  while (true) {
+    inplace::Step step(sight, now);
+    std::string why = inplace::on_copy_obstacle(step, orders, orders.units.at(unit), project);
+    if (!step.asks()) return why;
+    for (const inplace::Effect& effect : std::move(step).finish())
+      answer(std::get<inplace::Look>(effect), sight);
+  }
+}
+
 // --- Effects -------------------------------------------------------------------------------------
 
 void KeeperDriver::add(Duration takes, std::function<Status()> perform) {

@@ -21,6 +21,10 @@ class KeeperDriver {
   [[nodiscard]] Duration next_takes() const;
   /// As HostKeeper::look. It leaves a pass alone.
   [[nodiscard]] UnitCandidates look(const HostUnit& unit, Now now) const;
+  /// Why a left project could not start on this host's copy. It leaves a pass alone.
+  [[nodiscard]] std::string rehearse_copy(const inplace::HostOrders& orders,
+                                          const std::string& unit, const std::string& project,
+                                          Now now) const;
   [[nodiscard]] std::map<std::string, std::set<std::string>> served() const;
   [[nodiscard]] const inplace::Keeper& keeper() const { return keeper_; }
 

@@ -122,8 +122,8 @@ class Life {
     const auto serving = checker_.server();
     if (const CopySet* set = serving ? unit_.host(*serving).set() : nullptr)
       for (const PartFate& part : set->fates)
-        if (part.state == PartFate::State::kLeft && !part.projects.empty())
-          return *part.projects.begin();
+        if (part.state == PartFate::State::kLeft && !part.users().empty())
+          return *part.users().begin();
     return {};
   }
 

@@ -3,6 +3,7 @@
 #include <algorithm>
 
 #include "base/hash.h"
+#include "base/json.h"
 #include "inplace/standby_verdict.h"
 #include "wishes.h"
 
@@ -433,6 +434,15 @@ void UnitHost::protect(const UnitRequest& request) {
              if (host_.node().data(DataKind::kConfig).empty()) (void)world_.edit(index_, config);
            });
   });
+}
+
+std::string UnitHost::rehearse_copies(const std::set<std::string>& projects) const {
+  Json out = Json::object();
+  if (agent_ && agent_->orders.units.contains(fleet_.names.name))
+    for (const std::string& project : projects)
+      out[project] =
+          agent_->driver.rehearse_copy(agent_->orders, fleet_.names.name, project, host_.now());
+  return out.dump();
 }
 
 // --- Images --------------------------------------------------------------------------------------

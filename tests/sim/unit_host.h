@@ -32,6 +32,8 @@ class UnitHost final : private FakePlaces {
   void tick();
   /// `kith protect --all`
   void protect(const UnitRequest& request);
+  /// The verdicts that `kith start --on-copy` asks for, as JSON.
+  [[nodiscard]] std::string rehearse_copies(const std::set<std::string>& projects) const;
   void prune_images();
   /// As volumes/copier/clearance.
   [[nodiscard]] bool cleared(const NodeId& peer, const std::vector<StorageItem>& items);

@@ -38,7 +38,10 @@ std::set<std::string> needed_by(const Wishes& wishes, const std::string& project
   const auto leads_to = [&](const StorageItem& item, bool writes, const Wish& other) {
     if (other.writes(item)) return true;
     if (other.state == Wish::State::kRemoved && other.settled) return false;
-    if (item == kApps) return other.file.folder.starts_with(kApps.name);
+    if (item == kApps)
+      return std::ranges::any_of(other.file.mounts, [](const auto& mount) {
+        return mount.second && mount.first != kApps && lies_in(mount.first, kApps);
+      });
     // A folder that its project has left behind is one of the files in the parent.
     return !writes && other.writes(kApps) && lies_in(item, kApps) && !has_writer(wishes, item);
   };

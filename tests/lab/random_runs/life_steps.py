@@ -395,7 +395,12 @@ def fail_over_by_hand(world: World, lost: Host) -> None:
     """A shutdown has handed the projects over already."""
     world.until(lambda: lost.name not in world.idle.ready_nodes(), f"{world.idle.name} misses {lost.name}")
     if world.idle.kith.get("/kith/v1/hosts")[0]["primary"] == lost.name:
-        world.run(world.idle, f"kith move --all {world.idle.name} --yes")
+        try:
+            world.run(world.idle, f"kith move --all {world.idle.name} --yes")
+        except CommandFailed as failure:  # the caller checks which projects may be left
+            faults = re.findall(r"^- (.*)", str(failure.out).partition("not all is up:")[2], re.MULTILINE)
+            if not faults or not all(re.search(rf"was left on {lost.name}|waits for", fault) for fault in faults):
+                raise
 
 
 def lose_host(world: World, orderly: bool) -> bool:
