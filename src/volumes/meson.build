@@ -21,6 +21,8 @@ copier_sources = files('archive.cc', 'copier/control.cc', 'copier/copier.cc', 'c
   'copier/restore/linked_trees.cc', 'copier/restore/reuse.cc',
   'copier/installation.cc', 'copier/left_volumes.cc', 'copier/rehearsal.cc', 'copier/receive/read_only.cc', 'access.cc',
   'copier/content.cc', 'copier/receive/earlier.cc', 'copier/send/item_watch.cc', 'copier/mounts.cc',
+  'copier/send/assignment.cc', 'copier/send/link_report.cc', 'copier/send/outgoing_image.cc', 'copier/send/rest.cc',
+  'copier/send/send_connection.cc', 'copier/send/send_round.cc', 'copier/send/send_state.cc', 'copier/send/sent_items.cc',
   'copier/send/backlog_meter.cc', 'copier/send/lag_cause.cc', 'copier/receive/round_log.cc', 'copier/receive/shortage.cc',
   'copier/checkpoint/busy_files.cc', 'copier/checkpoint/checkpoint_source.cc', 'copier/checkpoint/checkpoint_store.cc', 'copier/checkpoint/checkpoint_tally.cc', 'copier/checkpoint/checkpoint_view.cc', 'copier/work_space.cc',
   'copier/unattended.cc')

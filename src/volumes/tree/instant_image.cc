@@ -156,8 +156,9 @@ std::string InstantImager::Owner::torn(const Source& source) {
 
 int64_t InstantImager::readable_in(Duration budget) const {
   const size_t readers =
-      budget > kPauseBudget && read_now().mono >= wary_until_ ? frozen_readers() : 1;
-  return static_cast<int64_t>(bytes_per_second_ * seconds(budget) * static_cast<double>(readers));
+      budget > kPauseBudget && read_now().mono >= experience.wary_until ? frozen_readers() : 1;
+  return static_cast<int64_t>(experience.bytes_per_second * seconds(budget) *
+                              static_cast<double>(readers));
 }
 
 void InstantImager::list_open_files(Sources sources, bool anyway) {
@@ -188,7 +189,7 @@ Result<Changes::Moved> InstantImager::look_at_all(Sources sources, bool brief, I
     sum.any = sum.any || moved->any;
     sum.bytes += moved->bytes;
   }
-  walk_time_ = walks;
+  experience.walk_time = walks;
   return sum;
 }
 
@@ -222,16 +223,18 @@ Status InstantImager::pass(Sources sources, OpSink& sink) {
   const Instant begun = read_now().mono;
   const Duration before = thread_time();
   const Status done = send_all(owner_, sources, counting, false);
-  sink_is_slow_ = counting.waited > std::max(kPauseBudget, (read_now().mono - begun) / 2);
-  met_lock_ = counting.files.size() > kMaxLockTests;
+  experience.sink_is_slow = counting.waited > std::max(kPauseBudget, (read_now().mono - begun) / 2);
+  experience.met_lock = counting.files.size() > kMaxLockTests;
   for (const Source& source : sources)
     for (const auto& [item, path] : counting.files)
-      met_lock_ =
-          met_lock_ || (item == source.how.item && source.root.only.empty() &&
-                        has_exclusive_lock(open_file_beneath(source.root.fd.get(), path).get()));
+      experience.met_lock =
+          experience.met_lock ||
+          (item == source.how.item && source.root.only.empty() &&
+           has_exclusive_lock(open_file_beneath(source.root.fd.get(), path).get()));
   // What a pause reads was written a moment ago, so it is in the page cache.
   if (counting.read >= kEnoughToMeasure && counting.sent < counting.read / 4)
-    bytes_per_second_ = static_cast<double>(counting.read) / seconds(thread_time() - before);
+    experience.bytes_per_second =
+        static_cast<double>(counting.read) / seconds(thread_time() - before);
   return done;
 }
 
@@ -277,7 +280,7 @@ Result<bool> InstantImager::frozen_pass(Sources sources, HeldOps& held, Duration
       },
       pause, lane_);
   owner_.paused(pause);
-  if (!read && read.error().code == ErrorCode::kRefused) wary_until_ = at + kWaryFor;
+  if (!read && read.error().code == ErrorCode::kRefused) experience.wary_until = at + kWaryFor;
   if (!read && read.error().code != ErrorCode::kUnavailable) return fail(read.error());
   // A container that started meanwhile was not frozen.
   const auto after = owner_.writers();
@@ -298,7 +301,7 @@ Status InstantImager::take(Sources sources, OpSink& sink, Instant overdue) {
     if (passes > 0)
       if (Status sent = pass(sources, plan.holds_ops() ? held : sink); !sent) return sent;
     // The owner may not know yet of a container that has mounted that file alone.
-    if (std::exchange(met_lock_, false)) list_open_files(sources, true);
+    if (std::exchange(experience.met_lock, false)) list_open_files(sources, true);
     const Instant at = read_now().mono;
     const std::string torn = passes > 0 ? first_torn(owner_, sources) : "";
     const bool committing = !torn.empty();
@@ -306,10 +309,12 @@ Status InstantImager::take(Sources sources, OpSink& sink, Instant overdue) {
     if (!moved) return fail(moved.error());
     using enum PassPlan::Pause;
     // A frozen look walks the same trees, and no pass shortens that.
-    const Duration walk = moved->any ? walk_time_ : Duration{};
-    const auto for_walk = static_cast<int64_t>(bytes_per_second_ * walk / std::chrono::seconds(1));
-    const auto pause = plan.after({moved->bytes + for_walk, readable_in(kShortPause),
-                                   readable_in(kPauseBudget), at >= overdue, sink_is_slow_});
+    const Duration walk = moved->any ? experience.walk_time : Duration{};
+    const auto for_walk =
+        static_cast<int64_t>(experience.bytes_per_second * walk / std::chrono::seconds(1));
+    const auto pause =
+        plan.after({moved->bytes + for_walk, readable_in(kShortPause), readable_in(kPauseBudget),
+                    at >= overdue, experience.sink_is_slow});
     const Duration budget = pause == kLongest ? owner_.longest_pause()
                             : pause == kUsual ? kPauseBudget
                                               : kShortPause;

@@ -30,6 +30,15 @@ class InstantImager {
   static constexpr Duration kShortPause = std::chrono::milliseconds(10);
   static constexpr Duration kPauseBudget = std::chrono::milliseconds(100);
 
+  /// What its images so far have shown of this host and these trees.
+  struct Experience {
+    bool sink_is_slow = false;
+    Duration walk_time{};
+    bool met_lock = false;  ///< the last pass may have read a database during a commit
+    Instant wary_until = Instant::min();  ///< after an overrun, estimates count one thread
+    double bytes_per_second = 200e6;  ///< of reading and hashing; a small computer's until measured
+  };
+
   /// What the owner of a round does for it.
   class Owner {
    public:
@@ -78,9 +87,11 @@ class InstantImager {
   void confirm(Sources sources, Changes::Rereading when = Changes::Rereading::kInPass);
 
   /// The last pass has spent most of its time waiting for its sink.
-  [[nodiscard]] bool sink_is_slow() const { return sink_is_slow_; }
+  [[nodiscard]] bool sink_is_slow() const { return experience.sink_is_slow; }
   /// What the last look has spent on trees that each look walks, also a frozen one.
-  [[nodiscard]] Duration walk_time() const { return walk_time_; }
+  [[nodiscard]] Duration walk_time() const { return experience.walk_time; }
+
+  Experience experience;  ///< an owner may pass it on to the imager of its next round
 
  private:
   class HeldOps;
@@ -97,11 +108,6 @@ class InstantImager {
   const Freezer& freezer_;
   std::string spill_folder_;
   Freezer::Lane lane_;
-  bool sink_is_slow_ = false;
-  Duration walk_time_{};
-  bool met_lock_ = false;                ///< the last pass may have read a database during a commit
-  Instant wary_until_ = Instant::min();  ///< after an overrun, estimates count one thread
-  double bytes_per_second_ = 200e6;  ///< of reading and hashing; a small computer's until measured
 };
 
 }  // namespace kith::volumes

@@ -16,7 +16,7 @@ std::optional<Error> ItemWatch::resting(Instant now) const {
   return now < retry_at_ ? error_ : std::nullopt;
 }
 
-bool ItemWatch::holds_back(const std::function<bool()>& lost_writes, bool, Instant) {
+bool ItemWatch::holds_back(const std::function<bool()>& lost_writes) {
   if (!holds_back_) holds_back_ = lost_writes();
   return *holds_back_;
 }

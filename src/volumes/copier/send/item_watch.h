@@ -20,7 +20,7 @@ class ItemWatch {
   /// A round cannot include it. Says whether the other items must stay at the standby's instant,
   /// because their newer writes may depend on ones that are lost. `lost_writes` is asked once,
   /// and the answer stands until a round has included the item.
-  [[nodiscard]] bool holds_back(const std::function<bool()>& lost_writes, bool idle, Instant now);
+  [[nodiscard]] bool holds_back(const std::function<bool()>& lost_writes);
   /// A round has included it. `idle`: no service ran.
   void imaged(bool idle);
 

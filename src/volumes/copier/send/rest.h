@@ -1,0 +1,36 @@
+#pragma once
+
+#include <optional>
+
+#include "volumes/copier/send/send_connection.h"
+#include "volumes/tree/stillness.h"
+
+namespace kith::volumes {
+
+/// The time between two rounds.
+class Rest {
+ public:
+  /// What a round asks for.
+  struct Plan {
+    Duration time{};
+    /// After a quiet look. The lookout then takes over, and the rest lasts until that finds
+    /// something.
+    std::optional<Stillness> still = {};
+  };
+
+  Rest(SendState& state, SendConnection& connection, Plan plan);
+
+  /// Scrubs until the next round is due, or the order changes.
+  [[nodiscard]] Status run();
+
+ private:
+  [[nodiscard]] Result<bool> doze();
+  [[nodiscard]] Result<bool> renew_mark();
+
+  SendState& state_;
+  SendConnection& connection_;
+  Instant until_;
+  std::optional<Stillness> still_;
+};
+
+}  // namespace kith::volumes

@@ -1,0 +1,38 @@
+#pragma once
+
+#include "volumes/copier/send/outgoing_image.h"
+#include "volumes/copier/send/rest.h"
+
+namespace kith::volumes {
+
+/// One round: whether it takes an image, and when the next one is due. Call one function, once.
+class SendRound {
+ public:
+  /// `first`: of its connection.
+  SendRound(SendState& state, SendConnection& connection, bool first);
+
+  /// For a standby.
+  [[nodiscard]] Result<Rest::Plan> update();
+  /// For the target of a move. `took`: by the pass before; then by this one.
+  [[nodiscard]] Result<Rest::Plan> pass(Duration& took);
+  /// Sends the rest, and closes the copies. False: the order has changed meanwhile.
+  [[nodiscard]] Result<bool> hand_over();
+
+ private:
+  [[nodiscard]] Result<bool> send_quiet();
+  void note_stillness(Sources sources, WallTime looked);
+  [[nodiscard]] Result<bool> removal_goes_on();
+  void note_stop();
+  [[nodiscard]] Rest::Plan rest_after(Duration work);
+
+  SendState& state_;
+  const Assignment& job_;
+  SentItems& items_;
+  SendConnection& connection_;
+  const bool first_;
+  const Instant begun_ = read_now().mono;
+  OutgoingImage image_;
+  std::optional<Stillness> still_;
+};
+
+}  // namespace kith::volumes
