@@ -317,6 +317,20 @@ TEST_CASE_FIXTURE(ProtectedPair,
   sound(world);
 }
 
+TEST_CASE_FIXTURE(ProtectedPair, "fates: a prune just after a boot spares a project that waits") {
+  REQUIRE(unit.add({.name = "shop", .anonymous = true}));
+  within(world, 60s, "it is protected", [&] { return unit.checker().unfinished().empty(); });
+  const auto mounts = unit.wishes().at("shop").file.mounts;
+  for (size_t host = 0; host < kHostsOfALife; ++host) unit.cut_power(host);
+  unit.boot(0);
+  world.run_for(3s);
+  unit.prune(0, false);
+  CHECK(unit.wishes().at("shop").file.mounts == mounts);
+  for (size_t host = 1; host < kHostsOfALife; ++host) unit.boot(host);
+  within(world, 90s, "it runs", [&] { return unit.checker().runs(unit.wishes().at("shop"), 0); });
+  sound(world);
+}
+
 TEST_CASE_FIXTURE(ProtectedPair, "fates: a home that was cut off does not trust a free lease") {
   unit.cut_power(1);
   world.net().partition({0}, kHostsOfALife);

@@ -36,7 +36,7 @@ constexpr Duration kToRestart = std::chrono::seconds(20);
 constexpr Duration kShortestAbsence = std::chrono::seconds(5);
 /// An agent that stops waits this long for a standby to catch up, as it must after a restart.
 constexpr Duration kToCatchUp = std::chrono::seconds(20);
-/// After an ordinary boot or failover, the task starts within this.
+/// After an ordinary failover, the task starts within this.
 constexpr Duration kToStart = std::chrono::seconds(10);
 
 /// Whether another host would take the set over from this one, with or without its last writes.
@@ -93,15 +93,15 @@ std::optional<FailoverRecord> failover_record(const Context& ctx, const CopySet&
 }
 
 /// The items of the projects that kith keeps from running, as far as this host answers for them.
-/// `since`: when its agent started or took the set over.
 std::vector<StorageItem> kept_from_running(const Context& ctx, const CopySet& set,
-                                           const PrimaryRole::Tasks& tasks, Instant since) {
+                                           const PrimaryRole::Tasks& tasks,
+                                           std::optional<Instant> promoted_at) {
   std::vector<StorageItem> out = tasks.any ? std::vector<StorageItem>{} : set.elsewhere;
   if (set.primary != ctx.self() || set.record.copy.role != CopyRole::kPrimary) return out;
   const auto service = ctx.catalog.services().find(set.slot().service);
-  const bool all_wait = !tasks.writes && ctx.now.mono > since + kToStart && !set.transfer &&
-                        set.heir.none() && !ctx.life.handover &&
-                        service != ctx.catalog.services().end() &&
+  const bool arrives = promoted_at && ctx.now.mono <= *promoted_at + kToStart;
+  const bool all_wait = !tasks.writes && !arrives && !set.transfer && set.heir.none() &&
+                        !ctx.life.handover && service != ctx.catalog.services().end() &&
                         service->second->spec.replicas != 0;
   const auto waits = [&](const std::string& project) {
     return awaited_by(set, project) != nullptr;
@@ -514,9 +514,8 @@ void CopyController::mark(const CopySet& set) {
 void CopyController::follow(const CopySet& set, Part& part, CopyOrders& orders) {
   const NodeId& self = ctx_.self();
   if (set.has_fates() && !defective(Defect::kLeftVolumesPrunable))
-    std::ranges::copy(
-        kept_from_running(ctx_, set, tasks_of(set), part.promoted_at.value_or(ctx_.life.started)),
-        std::back_inserter(orders.left));
+    std::ranges::copy(kept_from_running(ctx_, set, tasks_of(set), part.promoted_at),
+                      std::back_inserter(orders.left));
   if (set.primary == self && set.record.copy.role == CopyRole::kPrimary) {
     if (!part.role)
       part.role.emplace(ctx_, set, part.promoted_at.has_value(), std::exchange(part.source, {}));
