@@ -173,6 +173,19 @@ bool gives_up(const HostUnit& unit, const StorageItem& item, const Copy* copy) {
          (copy->role != CopyRole::kStandby || std::ranges::any_of(unit.projects, holds));
 }
 
+/// Whether the folder was copied whole, and what lies in it is now copied as a parent's entries.
+bool is_divided(const CopySet& set, const StorageItem& folder) {
+  const auto is_in_parent = [&](const auto& project) {
+    return std::ranges::any_of(project.second.parents, [&](const auto& parent) {
+      return path_within(folder.name, parent.first);
+    });
+  };
+  const auto inner =
+      std::ranges::lower_bound(set.items, StorageItem{folder.kind, folder.name + "/"});
+  return inner != set.items.end() && lies_in(*inner, folder) &&
+         std::ranges::any_of(unit_or_empty(set.policy).projects, is_in_parent);
+}
+
 /// Another host is the primary. While that one is down, every other copy stays as it is.
 Step give_way(const CopySet& set, const LocalFacts& facts) {
   if (facts.primary == nullptr || !set.heir.none() || facts.has_task) return {};
@@ -184,6 +197,9 @@ Step give_way(const CopySet& set, const LocalFacts& facts) {
   CopyJob deleted{.kind = CopyJob::Kind::kSetAside, .items = {}};
   for (const StorageItem& item : unit_or_empty(set.policy).deleted)
     if (gives_up(*set.policy.unit, item, facts.own(item))) deleted.items.push_back(item);
+  for (const auto& [item, copy] : facts.copier.copies)
+    if (set.policy.unit && copy.role == CopyRole::kStandby && is_divided(set, item))
+      deleted.items.push_back(item);
   CopyJob retire{.kind = CopyJob::Kind::kRetire, .items = {}};
   CopyJob discard{.kind = CopyJob::Kind::kDiscard, .items = {}};
   for (const StorageItem& item : set.items) {

@@ -3,6 +3,7 @@
 #include <algorithm>
 
 #include "inplace/caveats.h"
+#include "inplace/parent_folders.h"
 
 namespace kith::inplace {
 namespace {
@@ -142,6 +143,7 @@ std::optional<UnitCandidates> Keeper::survey(Step& step, const HostUnit& unit,
   const std::vector<StorageItem> none;
   Surroundings around{unit, none, docker_root, site_.data_dir};
   find_aliases(step, around);
+  release_read_folders(step, around);
   UnitCandidates out;
   for (const auto& [project, containers] : step.sight.docker.projects()) {
     UnitCandidate& candidate = out[project];

@@ -21,6 +21,16 @@ bool is_claimed_by(const UnitProject& project, const StorageItem& item) {
          (item.name == project.folder || std::ranges::none_of(project.parents, has_entry));
 }
 
+bool writes_below(const Inspected& container, const std::string& folder) {
+  const auto is_below = [&](const std::string& path) {
+    return path != folder && path_within(path, folder);
+  };
+  return (container.folder.starts_with('/') && is_below(clean_path(container.folder))) ||
+         std::ranges::any_of(container.mounts, [&](const auto& mount) {
+           return mount.second && is_below(mount.first.name);
+         });
+}
+
 bool holds_one_of(const std::string& folder, const Paths& paths) {
   return std::ranges::any_of(
       paths, [&](const std::string& path) { return path != folder && path_within(path, folder); });
@@ -45,9 +55,7 @@ class ParentLister {
     if (writes ? !holds_others_ && !holds_project_ : listed_.empty() && written_.empty())
       return std::nullopt;
     add_entries(top_);
-    // A reader's folder as one item would tie the writers in it to each other, and to all of it.
-    if (out_.own.size() > kMaxParentEntries && listed_.empty() && (writes || !holds_writer_))
-      return std::nullopt;
+    if (out_.own.size() > kMaxParentEntries && !holds_copy_) return std::nullopt;
     return std::move(out_);
   }
 
@@ -71,6 +79,10 @@ class ParentLister {
       if (!note(item, listed_) || name == project_) continue;
       holds_others_ = true;
       if (is_claimed_by(other, item)) note(item, claimed_);
+      // Another mount of this folder lists the same entries, and gives them up too.
+      if (covers(around_.checked, item) &&
+          (!other.parents.contains(top_) || item.name == other.folder))
+        holds_copy_ = true;
     }
     for (const StorageItem& file : other.files)
       if (name != project_) note(file, claimed_);
@@ -92,8 +104,7 @@ class ParentLister {
       if (into == &spared_ ? !is_spared(seen) : unit_.skipped.contains(seen.project)) continue;
       if (note(folder, *into) && seen.project != project_) holds_project_ = true;
       for (const auto& [item, writes] : seen.mounts)
-        if (writes && note(item, *into) && seen.project != project_ && into == &spared_)
-          holds_writer_ = true;
+        if (writes) note(item, *into);
     }
   }
 
@@ -138,11 +149,31 @@ class ParentLister {
   Paths spared_;                ///< the host's own, or about to be listed by another project
   bool holds_others_ = false;   ///< another project's item
   bool holds_project_ = false;  ///< another project's folder
-  bool holds_writer_ = false;   ///< what another project writes, and will list
+  bool holds_copy_ = false;     ///< another project's item that would lose its standby copy
   ParentEntries out_;
 };
 
 }  // namespace
+
+void release_read_folders(Step& step, Surroundings& around) {
+  const HostUnit& unit = around.unit;
+  // The home would have to make room for the writer in a folder that it keeps in place.
+  if (!unit.by_writers || around.stands_in) return;
+  const size_t room = kMaxInPlaceItems - std::min(kMaxInPlaceItems, unit.items().size());
+  for (const StorageItem& folder : unit.read_only()) {
+    const auto will_write = [&](const auto& one) {
+      const Inspected& seen = one.second;
+      return seen.recordable() && lasts(seen, step.now.wall) &&
+             !unit.skipped.contains(seen.project) && writes_below(seen, folder.name);
+    };
+    const auto has_written = [&](const auto& one) { return one.second.writes_in(folder); };
+    if (std::ranges::any_of(step.sight.docker.containers, will_write) &&
+        std::ranges::none_of(unit.projects, has_written) && !covers(around.absent, folder) &&
+        step.path(folder.name, PathQuestion::Detail::kLinks).entries.size() <=
+            std::min(kMaxParentEntries, room))
+      std::erase(around.checked, folder);
+  }
+}
 
 std::optional<ParentEntries> parent_entries(Step& step, const Surroundings& around,
                                             const std::string& project, const StorageItem& folder,

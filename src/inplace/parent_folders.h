@@ -16,6 +16,10 @@ struct ParentEntries {
   std::set<StorageItem> passed = {};              ///< another project has these, or data in them
 };
 
+/// Takes each folder out of Surroundings::checked that is only read so far, and that a container is
+/// about to write in. It is divided before that writer has a copy to lose.
+void release_read_folders(Step& step, Surroundings& around);
+
 /// Nothing if the folder is to be copied whole. `hosts_entries`: as in Definition.
 [[nodiscard]] std::optional<ParentEntries> parent_entries(
     Step& step, const Surroundings& around, const std::string& project, const StorageItem& folder,

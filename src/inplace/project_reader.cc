@@ -104,9 +104,9 @@ class ProjectReader {
   }
 
   [[nodiscard]] bool is_entry_at_home(const StorageItem& item) const {
-    return around_.at_home && std::ranges::any_of(parents_, [&](const auto& parent) {
-             return path_within(item.name, parent.first);
-           });
+    return !around_.stands_in && std::ranges::any_of(parents_, [&](const auto& parent) {
+      return path_within(item.name, parent.first);
+    });
   }
 
   /// A path that is missing with its disk may come back.
@@ -176,8 +176,7 @@ class ProjectReader {
                                ". Recreate that container");
     if (container.wanted) out_.partners.insert(seen.partners.begin(), seen.partners.end());
     out_.created = out_.created == WallTime{} ? seen.created : std::min(out_.created, seen.created);
-    out_.lasts = out_.lasts || seen.kind == Inspected::Kind::kCompose || seen.restarts ||
-                 (seen.active() && step_.now.wall.ms - seen.created.ms >= kLastsAfterMs);
+    out_.lasts = out_.lasts || lasts(seen, step_.now.wall);
     if (seen.folder.starts_with('/') && seen.created >= newest_) {
       newest_ = seen.created;
       now_.folder = clean_path(seen.folder);
@@ -379,7 +378,9 @@ class ProjectReader {
     if (entries->own.size() > kMaxParentEntries)
       return out_.obstacles.push_back(
           folder.name + " holds protected data, and over " + std::to_string(kMaxParentEntries) +
-          " other files and folders. Move those into one subfolder, or mount only what it needs");
+          " other files and folders. Move those into one subfolder. Or, to copy it whole, run "
+          "`kith "
+          "protect --all` with --skip for the projects in it, and then with --include");
     for (const StorageItem& item : entries->own)
       copy(*(writes ? written_ : read_).insert(item).first);
   }
@@ -458,6 +459,11 @@ class ProjectReader {
 };
 
 }  // namespace
+
+bool lasts(const Inspected& container, WallTime now) {
+  return container.kind == Inspected::Kind::kCompose || container.restarts ||
+         (container.active() && now.ms - container.created.ms >= kLastsAfterMs);
+}
 
 bool is_left_out(const HostUnit& unit, const StorageItem& item) {
   return within_any(unit.excluded, item) || within_any(unit.shares, item);

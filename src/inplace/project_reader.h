@@ -7,6 +7,8 @@ namespace kith::inplace {
 
 /// A container without Compose or a restart policy is a passing one until then.
 constexpr int64_t kLastsAfterMs = 30'000;
+/// As UnitCandidate::lasts.
+[[nodiscard]] bool lasts(const Inspected& container, WallTime now);
 
 /// What all projects of one host are read with.
 struct Surroundings {
@@ -18,6 +20,8 @@ struct Surroundings {
   std::map<std::string, std::string> aliases = {};
   std::vector<StorageItem> absent = {};  ///< as in UnitOrder
   bool at_home = true;                   ///< the host has no projects of its own
+  bool stands_in = false;                ///< the home, first or new, is another host
+  /// The items that stay whole.
   std::vector<StorageItem> checked = unit.checked_items();
 };
 

@@ -467,7 +467,9 @@ void UnitKeeper::record(Turn& turn, Stops stops) {
   Surroundings around{unit, turn.order.placed, turn.orders.docker_root, site_.data_dir};
   around.absent = {turn.order.absent.begin(), turn.order.absent.end()};
   around.at_home = turn.order.at_home;
+  around.stands_in = !turn.order.at_home && !turn.order.new_home;
   find_aliases(turn.step, around);
+  release_read_folders(turn.step, around);
   for (const auto& [name, summary] : unit.projects) turn.present[name];
   const auto is_ours = [&](const std::string& name) {
     const Definition* definition = turn.definition(name);

@@ -170,6 +170,7 @@ UnitOrder order_for(const UnitOrderInput& in, const CopySet& set) {
   order.first = set.phase == CopySet::Phase::kUnclaimed && order.unit->origin == self &&
                 order.unit->task.empty();
   order.at_home = order.unit->origin == self;
+  order.new_home = !order.at_home && order.unit->home == self;
   order.floating = catalog.services().at(order.unit->service())->spec.floating;
   std::set<NodeId> peers;
   for (const auto& [node, state] : set.record.standbys) peers.insert(node);

@@ -136,6 +136,11 @@ bool UnitProject::has_data_in(const StorageItem& outer) const {
   return std::ranges::any_of(items, [&](const StorageItem& item) { return lies_in(item, outer); });
 }
 
+bool UnitProject::writes_in(const StorageItem& outer) const {
+  return std::ranges::any_of(items,
+                             [&](auto& own) { return lies_in(own, outer) && waits_for(own); });
+}
+
 bool UnitProject::writes(const StorageItem& item) const {
   return std::ranges::any_of(items,
                              [&](auto& own) { return lies_in(item, own) && waits_for(own); });
@@ -224,9 +229,7 @@ void keep_outer_items(const HostUnit& before, HostUnit& next) {
     const auto writer = std::ranges::find_if(next.projects, [&](const auto& one) {
       const auto earlier = before.projects.find(one.first);
       return earlier != before.projects.end() && !earlier->second.items.contains(outer) &&
-             std::ranges::any_of(one.second.items, [&](const StorageItem& item) {
-               return lies_in(item, outer) && one.second.waits_for(item);
-             });
+             earlier->second.writes_in(outer) && one.second.writes_in(outer);
     });
     if (writer != next.projects.end()) writer->second.files.insert(outer);
   }

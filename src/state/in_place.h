@@ -85,6 +85,8 @@ struct UnitProject {
   [[nodiscard]] bool waits_for(const StorageItem& item) const;
   /// Whether any of its `items` lies in that one.
   [[nodiscard]] bool has_data_in(const StorageItem& outer) const;
+  /// Whether one that it waits for lies in that one.
+  [[nodiscard]] bool writes_in(const StorageItem& outer) const;
   /// Whether the item lies in one that it waits for.
   [[nodiscard]] bool writes(const StorageItem& item) const;
   /// Whether its containers can see any of that item.

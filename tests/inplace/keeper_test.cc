@@ -687,6 +687,8 @@ TEST_CASE_FIXTURE(Parent, "keeper: a mount of a parent folder takes nothing from
 }
 
 TEST_CASE_FIXTURE(Parent, "keeper: an entry that is removed counts as deleted") {
+  SUBCASE("on the first home") {}
+  SUBCASE("on a new one") order.new_home = std::exchange(order.at_home, false);
   up("tool", {{folder("/srv/a"), false}});
   REQUIRE(list("tool").items.contains(folder("/srv/a/old")));
   std::erase(disk.paths.at("/srv/a").entries, "/srv/a/old");
@@ -695,19 +697,61 @@ TEST_CASE_FIXTURE(Parent, "keeper: an entry that is removed counts as deleted") 
   CHECK(found("tool").deleted == std::set{folder("/srv/a/old")});
 }
 
-TEST_CASE_FIXTURE(Parent, "keeper: a reader with too many entries ties no new writer to them") {
-  unit.all = true;
-  REQUIRE(disk.provide(folder("/srv/media")));
-  for (size_t i = 0; i <= kMaxParentEntries + 1; ++i) {
-    const std::string entry = "/srv/media/" + std::to_string(i);
-    REQUIRE(disk.provide({StorageItem::Kind::kPath, entry}));
-    disk.paths.at("/srv/media").entries.push_back(entry);
+/// `/srv/media` has folders with numbers for names.
+struct Library : Parent {
+  void fill(size_t entries) {
+    REQUIRE(disk.provide(media));
+    for (size_t i = disk.paths.at(media.name).entries.size(); i < entries; ++i) {
+      REQUIRE(disk.provide(entry(i)));
+      disk.paths.at(media.name).entries.push_back(entry(i).name);
+    }
   }
-  up("torrent", {{folder("/srv/media/0"), true}});
-  up("tool", {{folder("/srv/media"), false}});
-  wait(1s);
-  CHECK_FALSE(found("tool").summary.items.contains(folder("/srv/media")));
-  CHECK(found("tool").obstacles.size() == 1);
+  static StorageItem entry(size_t number) { return folder("/srv/media/" + std::to_string(number)); }
+
+  const StorageItem media = folder("/srv/media");
+};
+
+TEST_CASE_FIXTURE(Library, "keeper: a reader that came first ties no later writers together") {
+  fill(3);
+  up("tool", {{media, false}});
+  REQUIRE(list("tool").items.contains(media));
+  up("torrent", {{entry(0), true}});
+  SUBCASE("at home") {
+    CHECK(driver->look(unit, now).at("tool").summary.parents.contains(media.name));
+    CHECK(list("tool").read_only == std::set{entry(1), entry(2)});
+    list("torrent");
+    up("usenet", {{entry(1), true}});
+    list("usenet");
+    CHECK(list("tool").read_only == std::set{entry(2)});
+    for (const UnitPart& part : unit.parts()) CHECK(part.projects.size() <= 1);
+    return;
+  }
+  SUBCASE("but not for a skipped writer") unit.skipped = {"torrent"};
+  SUBCASE("nor with too many entries") fill(kMaxParentEntries + 1);
+  SUBCASE("nor on a host that stands in") order.at_home = false;
+  SUBCASE("nor once a writer has its copy there") {
+    unit.by_writers = false;
+    list("torrent");
+    unit.by_writers = true;
+    up("usenet", {{entry(1), true}});
+  }
+  CHECK(list("tool").read_only == std::set{media});
+}
+
+TEST_CASE_FIXTURE(Library, "keeper: a large parent is copied whole, unless that costs a copy") {
+  fill(kMaxParentEntries + 2);
+  up("torrent", {{entry(0), true}});
+  SUBCASE("both are new") up("tool", {{media, false}});
+  SUBCASE("the writer is protected, and is then skipped") {
+    list("torrent");
+    up("tool", {{media, false}});
+    wait(1s);
+    CHECK_FALSE(found("tool").summary.items.contains(media));
+    CHECK(found("tool").obstacles.size() == 1);
+    unit.projects.erase(*unit.skipped.insert("torrent").first);
+  }
+  CHECK(list("tool").read_only == std::set{media});
+  CHECK(found("tool").obstacles.empty());
 }
 
 TEST_CASE_FIXTURE(Parent, "keeper: an outer item of an earlier release stays whole") {

@@ -195,6 +195,35 @@ TEST_CASE("unit: of deleted items, a standby gives up only the entries of a pare
   CHECK(next_step(set, facts).job.items == std::vector{entry});
 }
 
+TEST_CASE("unit: a standby gives up its whole copy of a folder that has been divided") {
+  HostUnit unit = three_projects();
+  unit.projects["backup"].parents = {{"/srv/dumps", false}};
+  CopierFacts copier{.up = true};
+  CopySet set;
+  set.items = {folder("/srv/dumps-old"), folder("/srv/dumps/monday"), folder("/srv/log/inner")};
+  for (const char* path : {"/srv/dumps", "/srv/dumps/monday", "/srv/dumps/unlisted", "/srv/log"})
+    copier.copies[folder(path)] = {};
+  set.primary = host_id('1');
+  set.policy.unit = std::make_shared<HostUnit>(unit);
+  const CopiesDoc primary;
+  LocalFacts facts{host_id('2'), copier, true, Quorum::kMajority};
+  facts.primary = &primary;
+  CHECK(next_step(set, facts).job.items == std::vector{folder("/srv/dumps")});
+  copier.copies[folder("/srv/dumps")].role = CopyRole::kPrimary;
+  CHECK(next_step(set, facts).job.items.empty());
+}
+
+TEST_CASE("unit: a folder is not kept whole for a project that only begins to write in it") {
+  HostUnit before{.name = "host-nas", .anchored = true, .by_writers = true};
+  before.projects["films"] = {.items = {folder("/srv/media")}, .read_only = {folder("/srv/media")}};
+  before.projects["torrent"] = {};
+  HostUnit next = before;
+  next.projects["films"] = {.parents = {{"/srv/media", false}}};
+  next.projects["torrent"].items = {folder("/srv/media/new")};
+  keep_outer_items(before, next);
+  CHECK(user_items(next.items()) == std::vector{folder("/srv/media/new")});
+}
+
 TEST_CASE("homecoming: it follows a failover and not a move, and waits longer each time") {
   const NodeId home = host_id('1');
   CopySet set;

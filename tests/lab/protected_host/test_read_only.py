@@ -155,3 +155,41 @@ def a_reader_and_a_mount_of_a_parent_folder_take_nothing_from_a_writer(lab):
     wait_fates(home, nuc, wiki="protected", films="protected", manager="protected")
     home.run(nuc, "kith move --all h1")
     wait_running(nas, *everything)
+
+
+@case(**HOME | {"seconds": 900})
+def a_reader_that_came_first_ties_no_writers_and_a_large_library_is_protected(lab):
+    home = Homelab(lab)
+    nas, nuc = home.primary, home.standby
+    home.write("media/old/film", "old film")
+    home.run(nas, "for n in $(seq 300); do mkdir -p music/$n books/$n; echo -n song > music/$n/file; echo -n book > books/$n/file; done")
+
+    def up(name, port, *mounts):
+        home.up(name, {"app": site(port, volumes=["./data:/data", *mounts])})
+
+    up("films", 8001, "../media:/media:ro", "../music:/music:ro")
+    up("ripper", 8002, "../music/new:/music", "../books/new:/books")
+    home.protect("--stay")
+    home.wait_protected(nas, "films", "ripper")
+    assert home.file(nuc, ".kith-standby-media/copy/old/film").exists()
+
+    up("torrent", 8003, "../media/torrent:/downloads")
+    home.wait_protected(nas, "torrent")
+    up("usenet", 8004, "../media/usenet:/downloads")
+    store(nas, "torrent", "new film", "/downloads/film")
+    wait_for(lambda: not home.file(nuc, ".kith-standby-media").exists(), 60, "the whole copy is given up")
+
+    # A large folder would take its copy from a writer that is protected, so that needs the owner's word.
+    up("shelf", 8005, "../books:/books:ro")
+    wait_for(lambda: "with --skip for the projects in it" in " ".join(home.run(nas, "kith status || :").split()), 60, "status says how", every=1)
+    home.run(nas, "kith protect --all --yes --skip ripper")
+    home.run(nas, "kith protect --all --yes --include ripper")
+    home.wait_protected(nas, "films", "ripper", "torrent", "usenet", "shelf")
+
+    take_port(nuc, 8004)
+    wait_fates(home, nas, films="protected", ripper="protected", torrent="protected", usenet="unfit", shelf="protected")
+    home.cut_power(nas)
+    wait_running(nuc, "ripper", "torrent", "shelf")
+    assert nuc.docker("exec", "torrent-app-1", "cat", "/downloads/film") == "new film"
+    assert nuc.docker("exec", "shelf-app-1", "cat", "/books/300/file") == "book"
+    assert home.file(nuc, "media/old/film").read_text() + home.file(nuc, "music/300/file").read_text() == "old filmsong"
