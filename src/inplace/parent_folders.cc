@@ -123,7 +123,7 @@ class ParentLister {
   }
 
   void add_entries(const std::string& folder) {
-    const PathFacts& found = step_.path(folder, PathQuestion::Detail::kLinks);
+    const PathFacts& found = step_.path(folder, PathQuestion::Detail::kEntries);
     for (const std::string& path : found.entries) {
       const StorageItem entry{StorageItem::Kind::kPath, path};
       const bool divide = must_divide(entry);

@@ -362,7 +362,7 @@ class ProjectReader {
     const auto entries =
         parent_entries(step_, around_, project_, folder, writes, now_.hosts_entries);
     if (!entries) return;
-    (void)look(folder.name, Detail::kLinks);
+    (void)look(folder.name, Detail::kEntries);
     parents_[folder.name] = writes;
     drop(folder);
     // The folder has other entries, so its disk is there.

@@ -49,7 +49,8 @@ struct DockerView {
 };
 
 struct PathQuestion {
-  enum class Detail : uint8_t { kNone, kLinks, kText, kDatabase };
+  /// kEntries: as kLinks, and the next change of a name in the folder causes a pass.
+  enum class Detail : uint8_t { kNone, kLinks, kEntries, kText, kDatabase };
   std::string path;
   Detail detail = Detail::kNone;
   auto operator<=>(const PathQuestion&) const = default;

@@ -1,8 +1,10 @@
 #include "agent/inplace/agent_in_place.h"
 
 #include <sys/stat.h>
+#include <unistd.h>
 
 #include <algorithm>
+#include <array>
 
 #include "agent/agent_storage.h"
 #include "agent/log.h"
@@ -25,6 +27,8 @@ constexpr const char* kOwnerEvents =
     R"("disconnect","tag","untag","pull","import","load","delete","reload"]})";
 /// Docker's events come in bursts.
 constexpr Duration kEventsSettle = std::chrono::milliseconds(100);
+/// A temporary file in a parent folder is gone again after this, and needs no copy.
+constexpr Duration kEntriesSettle = std::chrono::milliseconds(500);
 /// For what causes no event, such as a removed folder or gate.
 constexpr Duration kUnitRecheck = std::chrono::seconds(20);
 /// The copier does not say which files a round has changed.
@@ -243,6 +247,16 @@ void AgentInPlace::follow_events() {
                            {}, std::move(callbacks));
 }
 
+void AgentInPlace::follow_entries() {
+  const int events = keeper_.entry_events();
+  if (entry_watch_ || events < 0) return;
+  entry_watch_.emplace(loop_, events, [this, events] {
+    for (std::array<char, 4096> unread{}; read(events, unread.data(), unread.size()) > 0;) {
+    }
+    pass_by(read_now().mono + kEntriesSettle);
+  });
+}
+
 void AgentInPlace::pass_by(Instant at) {
   due_ = std::min(due_, at);
   if (!passing_ && due_ != kNever) timer_.start(due_ - read_now().mono);
@@ -268,6 +282,7 @@ void AgentInPlace::pass() {
 
 void AgentInPlace::passed(const inplace::HostOrders& orders, inplace::HostReport report) {
   passing_ = false;
+  follow_entries();
   const inplace::HostReport before = std::exchange(report_, std::move(report));
   reported_at_ = read_now().mono;
   if (orders.docker_starts != orders_.docker_starts) {

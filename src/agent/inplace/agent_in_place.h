@@ -5,6 +5,7 @@
 #include "agent/inplace/unit_editor.h"
 #include "agent/inplace/unit_tasks.h"
 #include "inplace/docker/host_keeper.h"
+#include "io/readable.h"
 #include "io/worker.h"
 #include "node/node.h"
 #include "node/unit_orders.h"
@@ -36,6 +37,7 @@ class AgentInPlace {
 
  private:
   void follow_events();
+  void follow_entries();
   void pass_by(Instant at);
   void pass();
   void passed(const inplace::HostOrders& orders, inplace::HostReport report);
@@ -75,6 +77,7 @@ class AgentInPlace {
   Instant due_ = kNever;
   Timer timer_;
   Timer copy_watch_;
+  std::optional<Readable> entry_watch_;
   std::unique_ptr<Worker> worker_;  ///< last: joined before what it uses is gone
 };
 

@@ -28,6 +28,8 @@ class HostKeeper {
   void clean_up() const;
   /// HostReport::served
   [[nodiscard]] std::map<std::string, std::set<std::string>> served() const;
+  /// As in PathLooks, and so from any thread.
+  [[nodiscard]] int entry_events() const { return paths_.entry_events(); }
 
  private:
   [[nodiscard]] Status read();

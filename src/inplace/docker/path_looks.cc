@@ -1,5 +1,6 @@
 #include "inplace/docker/path_looks.h"
 
+#include <sys/inotify.h>
 #include <sys/stat.h>
 
 #include <algorithm>
@@ -34,7 +35,7 @@ bool is_owners(const std::filesystem::path& path) {
   return name.find(".kith-") == std::string::npos && name != "lost+found";
 }
 
-PathFacts look_at(const PathQuestion& question) {
+PathFacts look_at(const PathQuestion& question, int entry_events) {
   using enum PathFacts::Kind;
   const std::string& path = question.path;
   struct stat info {};
@@ -45,7 +46,12 @@ PathFacts look_at(const PathQuestion& question) {
   if (ended) return out;
   out.kind = S_ISDIR(info.st_mode) ? kFolder : S_ISREG(info.st_mode) ? kFile : kOther;
   out.identity = std::to_string(info.st_dev) + ":" + std::to_string(info.st_ino);
-  if (out.kind == kFolder && question.detail == PathQuestion::Detail::kLinks)
+  const bool watches = question.detail == PathQuestion::Detail::kEntries;
+  // Before the listing, so that no name is missed. If it fails, the regular passes find them.
+  if (out.kind == kFolder && watches)
+    (void)inotify_add_watch(entry_events, path.c_str(),
+                            IN_CREATE | IN_DELETE | IN_MOVE | IN_ONESHOT);
+  if (out.kind == kFolder && (watches || question.detail == PathQuestion::Detail::kLinks))
     for (std::filesystem::directory_iterator at(path, ended), end; at != end; at.increment(ended)) {
       std::error_code gone;
       if (at->is_symlink(gone)) {
@@ -78,14 +84,18 @@ struct PathLooks::Shared {
   std::mutex mutex;
   std::condition_variable progressed;
   std::multiset<std::string> hung;
+  volumes::Fd entry_events;
 
   void work(LookBatch& batch) {
     for (std::unique_lock lock(mutex); !batch.open.empty(); progressed.notify_all()) {
       const PathQuestion question = batch.open.front();
       PathFacts facts{PathFacts::Kind::kSilent};
       if (std::ranges::none_of(hung, [&](auto& one) { return path_within(question.path, one); })) {
+        if (question.detail == PathQuestion::Detail::kEntries && !entry_events)
+          entry_events = volumes::Fd(inotify_init1(IN_NONBLOCK | IN_CLOEXEC));
+        const int events = entry_events.get();
         lock.unlock();
-        facts = look_at(question);
+        facts = look_at(question, events);
         lock.lock();
       }
       if (batch.abandoned) return void(hung.erase(hung.find(question.path)));
@@ -96,6 +106,11 @@ struct PathLooks::Shared {
 };
 
 PathLooks::PathLooks() : shared_(std::make_shared<Shared>()) {}
+
+int PathLooks::entry_events() const {
+  const std::scoped_lock lock(shared_->mutex);
+  return shared_->entry_events.get();
+}
 
 void PathLooks::answer(const std::set<PathQuestion>& questions,
                        std::map<PathQuestion, PathFacts>& out) {

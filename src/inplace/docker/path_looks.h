@@ -15,6 +15,9 @@ class PathLooks {
   /// Waits `kPatience` for each. A path whose look has yet to end, and all below it, is silent at
   /// once.
   void answer(const std::set<PathQuestion>& questions, std::map<PathQuestion, PathFacts>& out);
+  /// Has something to read once a folder has changed since its last look for kEntries. Negative
+  /// until the first such look. From any thread.
+  [[nodiscard]] int entry_events() const;
 
  private:
   struct Shared;

@@ -130,6 +130,11 @@ def a_reader_and_a_mount_of_a_parent_folder_take_nothing_from_a_writer(lab):
     home.up("manager", {"app": site(8004, volumes=["./data:/data", "..:/stacks"])})
     home.wait_protected(nas, *everything)
     assert copies() == before
+    # Without a watch, only every 20 s would find one, and the second follows just such a pass.
+    for name in ("first", "second"):
+        store(nas, "manager", name, f"/stacks/{name}")
+        wait_for(lambda: home.file(nuc, f".kith-standby-{name}").exists(), 12, f"the {name} new entry is copied", every=0.2)
+        home.wait_protected(nas, *everything)
     nas.docker("exec", "manager-app-1", "sh", "-c", "rm -r /stacks/logs; mkdir /stacks/logs")
     move(nas, nuc)
     assert nuc.docker("exec", "films-app-1", "cat", "/media/old/film", "/media/downloads/film") == "old filmnew film"
