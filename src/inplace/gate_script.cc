@@ -130,6 +130,7 @@ std::vector<std::pair<std::string, Patterns>> project_patterns(const GateRule& r
 std::string unit_call(const GateRule& rule, const std::string& function) {
   Patterns all;
   for (const StorageItem& item : rule.items) add_patterns(item, all);
+  for (const std::string& id : rule.above) all.insert(R"("ID":")" + id + "\"");
   std::string out = function + "() {\n";
   for (const auto& [name, patterns] : project_patterns(rule)) {
     all.insert(patterns.begin(), patterns.end());
@@ -187,7 +188,8 @@ std::set<std::string> GateRule::projects_of(const Inspected& container) const {
 
 bool GateRule::matches(const Inspected& container) const {
   return container.kind != Inspected::Kind::kOfKith &&
-         (mounts_any(container, items) || !projects_of(container).empty());
+         (above.contains(container.id) || mounts_any(container, items) ||
+          !projects_of(container).empty());
 }
 
 std::string gate_script(const std::vector<GateRule>& rules, const std::string& docker_root,

@@ -27,6 +27,9 @@ struct GateRule {
   std::string refusal = {};
   /// A container that mounts a project's data needs that project's part of the permit too.
   std::map<std::string, std::set<StorageItem>> data = {};
+  /// The IDs of other containers that can write to one of `items` through a folder above it. The
+  /// folder would also match the host's own containers, and those that only read.
+  std::set<std::string> above = {};
   bool operator==(const GateRule&) const = default;
 
   /// `loose`: it is one container without Compose.

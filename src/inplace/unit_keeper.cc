@@ -71,6 +71,15 @@ std::string missing_disk(Step& step, const UnitOrder& order, const Definition* d
   return {};
 }
 
+/// A mount of a system folder such as `/` is a tool of the host, which must run without the unit.
+bool writes_above(const Inspected& container, const std::set<StorageItem>& items) {
+  return std::ranges::any_of(container.mounts, [&](const auto& mount) {
+    const auto is_below = [&](const StorageItem& item) { return lies_in(item, mount.first); };
+    return mount.second && Coverage{}.role_of(mount.first.name, true) == MountRole::kData &&
+           std::ranges::any_of(items, is_below);
+  });
+}
+
 /// kith never removes a running container.
 [[maybe_unused]] bool runs_any(const DockerView& docker, const std::set<std::string>& ids) {
   return std::ranges::any_of(ids, [&](const std::string& id) {
@@ -698,6 +707,14 @@ void UnitKeeper::own(Turn& turn) const {
   }
   for (const StorageItem& item : turn.unit().items())
     if (!is_definition(item)) next.items.insert(item);
+  for (const auto& [id, seen] : turn.docker.containers) {
+    const bool is_hosts = turn.unit().skipped.contains(seen.project) ||
+                          (!turn.order.at_home && !before.above.contains(id) &&
+                           turn.marks[Mark::kEarlier].contains(seen.project));
+    if (!is_hosts && seen.kind != Inspected::Kind::kOfKith && !next.matches(seen) &&
+        writes_above(seen, next.items))
+      next.above.insert(id);
+  }
   turn.memory.served = std::move(next);
   turn.commit(turn.memory);
   for (const std::string& name : std::set(turn.marks[Mark::kOpen]))

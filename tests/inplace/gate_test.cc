@@ -20,7 +20,8 @@ struct GateBench {
                         {{StorageItem::Kind::kPath, "/srv/it's $(a) & \"b\""}},
                         "it runs on \"nuc\", see `kith status`",
                         {{"blog", {{StorageItem::Kind::kVolume, "blog_db"}}},
-                         {"wiki", {{StorageItem::Kind::kPath, "/srv/wiki"}}}}};
+                         {"wiki", {{StorageItem::Kind::kPath, "/srv/wiki"}}}},
+                        {"c9"}};
     put("gate/runc", gate_script({rule}, top + "/docker", top + "/run"));
     put("real/runc", "#!/bin/sh\necho \"$@\"\n");
   }
@@ -65,6 +66,8 @@ TEST_CASE_FIXTURE(GateBench, "gate: without a permit it refuses just the unit's 
   CHECK(has("refused/c1"));
   CHECK_FALSE(call("kill").empty());
   CHECK_FALSE(creates(R"({"Name":"/loose"})"));
+  CHECK_FALSE(creates(R"({"ID":"c9"})"));
+  CHECK(creates(R"({"ID":"c91"})"));
   const std::string mount = R"({"source":"/srv/it's $(a) \u0026 \"b\")";
   CHECK_FALSE(creates("{}", mount + "/db\""));
   CHECK(creates("{}", mount + "2\""));

@@ -754,6 +754,31 @@ TEST_CASE_FIXTURE(Library, "keeper: a large parent is copied whole, unless that 
   CHECK(found("tool").obstacles.empty());
 }
 
+TEST_CASE_FIXTURE(Parent, "keeper: an unlisted writer of a parent stops and starts with the unit") {
+  up("manager", {{folder("/srv/a"), true}});
+  up("backup", {{folder("/srv/a"), false}});
+  up("own", {{folder("/srv/a"), true}});
+  unit.skipped = {"own"};
+  wait(1s);
+  pass(Goal::kStop);
+  CHECK_FALSE(runs("manager"));
+  CHECK(runs("backup"));
+  CHECK(runs("own"));
+  reboot();
+  CHECK_FALSE(docker.start(id("manager")));
+  serve();
+  wait(1s);
+  CHECK(runs("manager"));
+}
+
+TEST_CASE_FIXTURE(Parent, "keeper: a host that stands in keeps its own writer of a parent") {
+  up("own", {{folder("/srv/a"), true}});
+  order.at_home = false;
+  serve();
+  pass(Goal::kStop);
+  CHECK(runs("own"));
+}
+
 TEST_CASE_FIXTURE(Parent, "keeper: an outer item of an earlier release stays whole") {
   unit.by_writers = false;
   up("tool", {{folder("/srv/a"), false}});

@@ -437,7 +437,7 @@ void UnitChecker::write(size_t host, const Inspected& container) {
     return mount.first == kApps || copiers_.disk(host).in_place(mount.first) != nullptr;
   };
   if (container.project == kOwnProject || !std::ranges::all_of(container.mounts, is_there)) return;
-  // The gate knows a mount of a parent only by its project: docs/known-problems.md.
+  // The gate knows a mount of a parent only after the keeper's next pass, and no skipped one.
   const auto is_gated = [&](size_t at, const Inspected& one) {
     return docker(at).marks[inplace::UnitMarks::Kind::kLive].contains(one.id);
   };

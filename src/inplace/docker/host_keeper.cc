@@ -65,7 +65,7 @@ bool host_shuts_down() {
 
 }  // namespace
 
-KITH_JSON(GateRule, unit, projects, names, items, data)
+KITH_JSON(GateRule, unit, projects, names, items, data, above)
 KITH_JSON(UnitMemory, served, held, preparation)
 
 Status link_definitions(const std::string& data_dir) {

@@ -7,7 +7,7 @@ import suggestions
 import versions
 from cases import case
 from home_projects import store, take_port, wait_fates, wait_running
-from homelab import Homelab, site
+from homelab import GATE, Homelab, running, site
 from polling import wait_for
 
 HOME = {"agents": False, "witness": True, "needs": (versions.compose,), "seconds": 500}
@@ -136,7 +136,12 @@ def a_reader_and_a_mount_of_a_parent_folder_take_nothing_from_a_writer(lab):
         wait_for(lambda: home.file(nuc, f".kith-standby-{name}").exists(), 12, f"the {name} new entry is copied", every=0.2)
         home.wait_protected(nas, *everything)
     nas.docker("exec", "manager-app-1", "sh", "-c", "rm -r /stacks/logs; mkdir /stacks/logs")
+    # It is not protected yet, and stops with the data that it can write to.
+    nas.docker("run", "-d", "--name=sorter", "--stop-timeout=0", f"-v={home.folder}/media:/media", "lab:1")
+    wait_for(lambda: nas.docker("inspect", "-f", "{{.Id}}", "sorter").strip() in nas.run("cat", GATE), 20, "the gate knows it")
     move(nas, nuc)
+    assert not running(nas) and "kith: " in home.refused(nas, "docker start sorter")
+    nas.docker("rm", "sorter")
     assert nuc.docker("exec", "films-app-1", "cat", "/media/old/film", "/media/downloads/film") == "old filmnew film"
     assert nuc.docker("exec", "manager-app-1", "cat", "/stacks/latest") == "of no project"
     assert not list(home.file(nuc, "logs").iterdir())
