@@ -6,6 +6,7 @@
 
 #include "failover/part_fates.h"
 #include "failover/terms.h"
+#include "state/host_paths.h"
 #include "state/unit_service.h"
 
 namespace kith {

@@ -164,7 +164,8 @@ void release_read_folders(Step& step, Surroundings& around) {
     const auto will_write = [&](const auto& one) {
       const Inspected& seen = one.second;
       return seen.recordable() && lasts(seen, step.now.wall) &&
-             !unit.skipped.contains(seen.project) && writes_below(seen, folder.name);
+             !unit.skipped.contains(seen.project) && !unit.behind.contains(seen.project) &&
+             writes_below(seen, folder.name);
     };
     const auto has_written = [&](const auto& one) { return one.second.writes_in(folder); };
     if (std::ranges::any_of(step.sight.docker.containers, will_write) &&

@@ -130,14 +130,15 @@ def a_reader_and_a_mount_of_a_parent_folder_take_nothing_from_a_writer(lab):
     home.up("manager", {"app": site(8004, volumes=["./data:/data", "..:/stacks"])})
     home.wait_protected(nas, *everything)
     assert copies() == before
-    # Without a watch, only every 20 s would find one, and the second follows just such a pass.
+    # The regular passes are 20 s apart, and one has just found the first entry when the second is made.
     for name in ("first", "second"):
         store(nas, "manager", name, f"/stacks/{name}")
         wait_for(lambda: home.file(nuc, f".kith-standby-{name}").exists(), 12, f"the {name} new entry is copied", every=0.2)
         home.wait_protected(nas, *everything)
     nas.docker("exec", "manager-app-1", "sh", "-c", "rm -r /stacks/logs; mkdir /stacks/logs")
-    # It is not protected yet, and stops with the data that it can write to.
-    nas.docker("run", "-d", "--name=sorter", "--stop-timeout=0", f"-v={home.folder}/media:/media", "lab:1")
+    # It stays behind, and stops with the data that it can write to.
+    take_port(nuc, 8005)
+    home.run(nas, "docker run -d --name sorter --restart always --stop-timeout 0 -p 8005:80 -v $PWD/media:/media lab:1")
     wait_for(lambda: nas.docker("inspect", "-f", "{{.Id}}", "sorter").strip() in nas.run("cat", GATE), 20, "the gate knows it")
     move(nas, nuc)
     assert not running(nas) and "kith: " in home.refused(nas, "docker start sorter")
@@ -187,11 +188,12 @@ def a_reader_that_came_first_ties_no_writers_and_a_large_library_is_protected(la
     home.wait_protected(nas, "torrent")
     up("usenet", 8004, "../media/usenet:/downloads")
     store(nas, "torrent", "new film", "/downloads/film")
-    wait_for(lambda: not home.file(nuc, ".kith-standby-media").exists(), 60, "the whole copy is given up")
+    wait_for(lambda: not home.file(nuc, ".kith-standby-media/copy").exists(), 60, "the whole copy is given up")
 
     # A large folder would take its copy from a writer that is protected, so that needs the owner's word.
     up("shelf", 8005, "../books:/books:ro")
-    wait_for(lambda: "with --skip for the projects in it" in " ".join(home.run(nas, "kith status || :").split()), 60, "status says how", every=1)
+    wait_for(lambda: "with --skip for the projects in it" in " ".join(home.run(nas, "kith status || :").split()), 60, "status says how",
+             every=1)
     home.run(nas, "kith protect --all --yes --skip ripper")
     home.run(nas, "kith protect --all --yes --include ripper")
     home.wait_protected(nas, "films", "ripper", "torrent", "usenet", "shelf")
