@@ -221,6 +221,7 @@ Json places_json(const Project& project, const ClusterView& view, const NodeView
   return {{"to", to.name},
           {"to_id", to.id.docker_id()},
           {"to_key", to.id.hex()},
+          {"checks_loss", true},  // it knows MoveOrder::loss
           {"services", std::move(services)}};
 }
 

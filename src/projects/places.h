@@ -44,8 +44,8 @@ struct Place {
 /// Fails if a move would start on less than the service's newest data.
 [[nodiscard]] Status check_in_reach(const Place& place, const std::string& project,
                                     const ClusterView& view);
-/// GET /kith/v1/projects/places: `{"to", "to_id", "to_key", "services"}`. Hosts appear by their
-/// names.
+/// GET /kith/v1/projects/places: `{"to", "to_id", "to_key", "checks_loss", "services"}`. Hosts
+/// appear by their names.
 [[nodiscard]] Json places_json(const Project& project, const ClusterView& view, const NodeView& to);
 
 }  // namespace kith

@@ -354,6 +354,44 @@ TEST_CASE_FIXTURE(Protected, "operations: a drill that 0.3.0 has left on the sta
   CHECK(last.interrupted);
 }
 
+TEST_CASE("operations: a move gives up the last writes only if that was accepted, or known") {
+  using enum MoveOrder::Loss;
+  struct Case {
+    MoveOrder::Loss loss;
+    bool known;  ///< the primary counts as down when the move begins
+    bool moves;
+  };
+  for (const Case& one :
+       {Case{kRefused, false, false}, Case{kRefused, true, false}, Case{kUnstated, false, false},
+        Case{kUnstated, true, true}, Case{kAccepted, false, true}}) {
+    INFO(static_cast<int>(one.loss) << " " << one.known);
+    World world(first_seed(), 3);
+    ProjectScene scene(world, Start::kUnprotected);
+    scene.make(scene.home,
+               CreateService{
+                   R"({"Name":"shop_db","Labels":{"com.docker.stack.namespace":"shop",)"
+                   R"("io.kith.volume-copies":"2"},"TaskTemplate":{"ContainerSpec":{"Image":"db",)"
+                   R"("Mounts":[{"Type":"volume","Source":"orders","Target":"/data"}]}}})"});
+    world.run_for(60s);
+    const SlotKey slot{"shop_db", 1, {}};
+    const CopySet set = *world.host(scene.home).node().work().storage().copy_set_of(slot);
+    REQUIRE(set.record.standbys.size() == 1);
+    const size_t standby = *world.index_of(set.record.standbys.begin()->first);
+    scene.lose_host(*world.index_of(set.primary));
+    if (one.known) world.run_for(20s);
+    const SimHost& to = world.host(standby);
+    scene.command(standby).begin({.project = "shop",
+                                  .kind = Kind::kMove,
+                                  .patience = 1min,
+                                  .move = {.to = to.id(), .to_name = to.name(), .loss = one.loss}});
+    world.run_for(60s);
+    CHECK(world.running_count("shop_db") == size_t{one.moves});
+    const Operations operations = scene.operations(standby);
+    REQUIRE(operations.all.size() == 1);
+    CHECK((operations.all[0].error.find("is out of reach") == std::string::npos) == one.moves);
+  }
+}
+
 TEST_CASE_FIXTURE(Protected, "operations: a batch has each project once, and no command") {
   const Operation restore = *scene.calls.restores.plan(scene.home, kBlog);
   const auto refusal = [&](const Operation& second) {

@@ -22,6 +22,28 @@ MoveOrder move_order(const Json& places) {
           .to_name = text_at(places, "to")};
 }
 
+namespace {
+
+bool any_out_of_reach(const Json& places) {
+  const Json& all = field(places, {"services"});
+  return std::any_of(all.begin(), all.end(),
+                     [](const Json& place) { return !text_at(place, "out_of_reach").empty(); });
+}
+
+/// In place of MoveOrder::loss, for an agent before 0.6.0.
+Status check_hosts_answer(const AgentClient& agent, const std::string& name, const Json& places) {
+  std::set<std::string> hosts;
+  for (const Json& place : field(places, {"services"}))
+    if (field(place, {"has_data"}) == true) hosts.insert(text_at(place, "host"));
+  for (const std::string& host : hosts)
+    if (!ask_places(agent, name, {}, host))
+      return fail(host + " has the newest data, and does not answer. Nothing was moved. Run the " +
+                  "command again once `kith status` shows that host as up or down");
+  return {};
+}
+
+}  // namespace
+
 Status fetch_project_data(const AgentClient& agent, const Operation& within) {
   const auto places = ask_places(agent, within.project);
   if (!places) return fail(places.error());
@@ -66,6 +88,12 @@ int move_stack(const AgentClient& agent, const std::string& name, const std::str
       .move = move_order(*places)};
   move.move.sets_home = home;
   move.move.leaves = leaves;
+  // The user has seen only a loss that was known before the question.
+  const bool accepted = yes || any_out_of_reach(*places);
+  move.move.loss = accepted ? MoveOrder::Loss::kAccepted : MoveOrder::Loss::kRefused;
+  if (!accepted && field(*places, {"checks_loss"}) != true)
+    if (const Status up = check_hosts_answer(agent, name, *places); !up)
+      return fail_with(up.error());
   // It takes the place of an earlier move, and finds what that has done.
   if (const Status moved = run_operation(agent, move); !moved)
     return fail_with(moved.error().message);

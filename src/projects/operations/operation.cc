@@ -18,7 +18,8 @@ inline void from_json(const nlohmann::json& in, Drill& drill) {
 }
 KITH_JSON_ENUM(Operation::Kind, kEject)
 KITH_JSON_ENUM(Operation::State, kFailed)
-KITH_JSON(MoveOrder, to, to_name, data_only, sets_home, leaves, slot, transfer, brought)
+KITH_JSON_ENUM(MoveOrder::Loss, kAccepted)
+KITH_JSON(MoveOrder, to, to_name, data_only, sets_home, leaves, loss, slot, transfer, brought)
 KITH_JSON(RestoreOrder, record, begun, earlier, spare_id, reader, running, batch, providers,
           abandons, defined, intact, adds, incomplete)
 KITH_JSON(OldContainer, id, name, service, restart_policy, ran, endpoints)
@@ -84,6 +85,7 @@ std::string to_json(const Operation& operation) {
   if (operation.kind != Operation::Kind::kDrill) out.erase("drill");
   if (operation.kind != Operation::Kind::kRestore) out.erase("restore");
   if (operation.move.leaves.empty()) out["move"].erase("leaves");
+  if (operation.move.loss == MoveOrder::Loss::kUnstated) out["move"].erase("loss");
   if (operation.move.to.none()) out.erase("move");
   if (!operation.by_command()) out.erase("way_back");
   return json_read::write(out);

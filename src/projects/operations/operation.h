@@ -21,11 +21,18 @@ constexpr size_t kMaxOperationError = 2000;
 constexpr size_t kMaxOperationNotes = size_t{12} * 1024;  ///< bytes
 
 struct MoveOrder {
+  /// Whether it may start on a standby's copy while the newest data is out of reach.
+  enum class Loss : uint8_t {
+    kUnstated,  ///< only if that is so when it begins, since the client has just shown it then
+    kRefused,
+    kAccepted,
+  };
   NodeId to = {};  ///< none: nothing moves
   std::string to_name = {};
   bool data_only = false;  ///< and never without the last writes
   bool sets_home = false;
   std::set<std::string> leaves = {};  ///< as in TransferDoc
+  Loss loss = Loss::kUnstated;
   // Progress:
   std::string slot = {};      ///< of the last transfer
   std::string transfer = {};  ///< the `data` of the answer to its request, as JSON

@@ -24,6 +24,7 @@ class Mover {
   Next run() {
     const auto places = places_to_move();
     if (!places) return Fail{places.error().message};
+    settle_loss(*places);
     const auto current = std::ranges::find(*places, memory_.subject, &Place::name);
     if (current != places->end() && (memory_.cursor > kPinging || !arrived(*current)))
       return bring(*current);
@@ -62,6 +63,16 @@ class Mover {
       }
     }
     return out;
+  }
+
+  /// A restore replaces the data anyway.
+  void settle_loss(const std::vector<Place>& places) {
+    using enum MoveOrder::Loss;
+    if (turn_.operation.kind != Operation::Kind::kMove || order_.loss != kUnstated) return;
+    const auto lost = [&](const Place& one) {
+      return !check_in_reach(one, turn_.project.name, turn_.view);
+    };
+    order_.loss = std::ranges::any_of(places, lost) ? kAccepted : kRefused;
   }
 
   [[nodiscard]] bool in_hand(const Place& place) const { return place.name == memory_.subject; }
@@ -107,9 +118,8 @@ class Mover {
       return Fail{turn_.operation.owner_name + " was down for too long"};
     // Only a user who is there accepts a standby's copy in place of the newest data.
     if (const Status known = check_in_reach(place, turn_.project.name, turn_.view);
-        !known && (order_.data_only || turn_.resumed))
-      return order_.data_only && !turn_.resumed ? Fail{known.error().message}
-                                                : wait_for(place, known.error().message);
+        !known && (order_.data_only || order_.loss == MoveOrder::Loss::kRefused || turn_.resumed))
+      return turn_.resumed ? wait_for(place, known.error().message) : Fail{known.error().message};
     // A host that has just lost its power still counts as up, and a move would wait for its data.
     if (!answers && !place.host.none() && place.host != turn_.view.self && place.doubt.empty()) {
       if (memory_.asked && turn_.since(*memory_.asked) < kPingAgain)
