@@ -43,7 +43,7 @@ class ClusterStorage {
   /// the request, because it moves without a change of its home.
   [[nodiscard]] virtual std::optional<std::vector<SlotKey>> moved_with(
       const SlotKey& slot) const = 0;
-  /// Whether a move there would copy anonymous volumes.
+  /// Whether a move there would copy anonymous volumes, or be refused because it cannot.
   [[nodiscard]] virtual bool carries_volumes(const SlotKey& slot, const NodeId& to) const = 0;
   [[nodiscard]] virtual FailoverInput placement() const = 0;
   /// This host's, as far as they can be measured.

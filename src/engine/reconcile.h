@@ -86,7 +86,8 @@ struct ReconcileConfig {
   Duration missing_dependency = std::chrono::minutes(1);
 };
 
-/// How long a slot with an anonymous volume waits for Docker before it starts empty elsewhere.
+/// How long a slot with an anonymous volume keeps a task while Docker is down. Placement may then
+/// wait longer: VolumeHosts::kPatience.
 constexpr Duration kEngineWait = std::chrono::minutes(2);
 
 constexpr size_t kMaxLocalTasks = 2'000;  ///< beyond, nothing is started

@@ -2,6 +2,8 @@
 
 #include <algorithm>
 
+#include "state/daily_labels.h"
+
 namespace kith {
 namespace {
 
@@ -31,6 +33,11 @@ bool pinned_replicas(const ServiceSpec& spec) {
 
 bool placed_by_slot(const ServiceSpec& spec) {
   return spec.mode == ServiceMode::kReplicated && (is_pinned(spec) || spec.replicas < 2);
+}
+
+bool keeps_anonymous_volumes(const ServiceSpec& spec) {
+  return spec.mode == ServiceMode::kReplicated && !is_pinned(spec) && !is_scheduled(spec) &&
+         !spec.labels.contains(kOneOffLabel) && chosen_failover(spec) != Failover::kEager;
 }
 
 GroupFailover group_failover(const StorageGroup& group, const std::vector<StorageItem>& items) {

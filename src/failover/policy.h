@@ -18,6 +18,8 @@ namespace kith {
 [[nodiscard]] bool pinned_replicas(const ServiceSpec& spec);
 /// The storage plan can send each of its slots to a host of its own.
 [[nodiscard]] bool placed_by_slot(const ServiceSpec& spec);
+/// Its slots are not pinned, and yet leave their anonymous volumes only if that host has failed.
+[[nodiscard]] bool keeps_anonymous_volumes(const ServiceSpec& spec);
 
 struct GroupFailover {
   Failover policy = Failover::kManual;  ///< or kEager, or kMajority

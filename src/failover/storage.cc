@@ -408,6 +408,19 @@ class StoragePlanner {
     for (const StorageUnit& unit : group)
       if (const auto data = rules.data_hosts(unit))
         if (Set best = narrow(*data, "it has a copy of the data"); !best.empty()) return best;
+    for (const StorageUnit& unit : group) {
+      // A task that is there stays anyway, and a user may move it.
+      const auto has_volumes = [&](uint32_t host) {
+        return hosts_[host].doc != nullptr &&
+               hosts_[host].doc->anonymous.contains(started_key(unit.doc().id, 1)) &&
+               std::ranges::count(unit.service->tasks, hosts_[host].id, &StorageView::Task::node) ==
+                   0;
+      };
+      if (unit.doc().spec.replicas == 1 && keeps_anonymous_volumes(unit.doc().spec))
+        if (Set best = narrow(hosts_.where(has_volumes), "it has the anonymous volumes");
+            !best.empty())
+          return best;
+    }
     for (const StorageUnit& unit : group)
       if (const auto origin = rules.origin_of_paths(unit))
         if (Set best = narrow({*origin}, "its files are on the deploying host"); !best.empty())

@@ -21,7 +21,7 @@ node_sources = files('core.cc', 'engine_state.cc', 'event_log.cc', 'node.cc', 'q
   'store/work.cc',
   'store/moves.cc', 'tasks/arrival_controller.cc', 'tasks/preference_controller.cc', 'tasks/late_hosts.cc', 'tasks/start_queue.cc', 'tasks/task_controller.cc',
   'projects/witness_controller.cc', 'projects/homecoming_controller.cc', 'projects/lost_link_controller.cc',
-  'storage/device_controller.cc',
+  'storage/anonymous_controller.cc', 'storage/device_controller.cc', 'store/volume_hosts.cc',
   'edits/edit_files.cc', 'edits/edit_import.cc', 'projects/files_controller.cc',
   'schedules/run_turns.cc', 'schedules/schedule_controller.cc', 'schedules/service_runner.cc',
   'copies/alone_runs.cc', 'copies/durability_controller.cc', 'store/alone_advice.cc',

@@ -24,6 +24,7 @@
 #include "node/removals/refusal_controller.h"
 #include "node/rollouts/rollout_controller.h"
 #include "node/schedules/schedule_controller.h"
+#include "node/storage/anonymous_controller.h"
 #include "node/storage/device_controller.h"
 #include "node/storage/home_controller.h"
 #include "node/storage/storage_controller.h"
@@ -65,6 +66,7 @@ Node::Node(NodeSetup setup, Rng rng, Now now, NodeEffects& out)
       std::make_shared<HomecomingController>(ctx),
       std::make_shared<LostLinkController>(ctx),
       std::make_shared<PreferenceController>(ctx),
+      std::make_shared<AnonymousController>(ctx),
       std::make_shared<DeviceController>(ctx),
       storage_,
       copies_,

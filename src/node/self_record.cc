@@ -86,6 +86,7 @@ void SelfRecord::publish(Now now) {
   info.ready = was_ready_;
   info.held_down = up && !was_ready_;
   info.hands_over = ctx_.life.handover && !ctx_.life.ends_by(Leave::kAgentStop);
+  info.shuts_down = ctx_.life.ends_by(Leave::kShutdown);
   ctx_.store.publish(node_info_key(ctx_.self()), encode(info), now);
 }
 

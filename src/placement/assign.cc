@@ -31,7 +31,7 @@ std::optional<uint32_t> place(const PlacementView& view, Eligibility& eligibilit
                               const Assignment& assignment, const SlotKey& slot, const NodeId& node,
                               uint32_t last) {
   const SlotTarget* const target = assignment.find(slot);
-  if (target == nullptr || target->target.none()) return std::nullopt;
+  if (target == nullptr || (target->target.none() && target->waits_for.none())) return std::nullopt;
   if (target->target == node) return 0;
   const auto& service = assignment.services.find(slot.service)->second;
   const auto doc = std::find_if(view.services.begin(), view.services.end(),

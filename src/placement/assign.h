@@ -16,7 +16,7 @@ namespace kith {
 enum class Waiting : uint8_t {
   kNo,              ///< it has one
   kNoSuitableNode,  ///< every node was passed over: `explain` says why
-  kHomeAway,        ///< pinned, and its home is dead, gone, drained or not fit; see `waits_for`
+  kHomeAway,  ///< its home, or the host with its anonymous volumes, cannot run it: `waits_for`
 };
 
 /// Where one slot should run.

@@ -247,7 +247,7 @@ void Assigner::place_among(const Candidates& candidates, bool refused_too, const
 /// goes on in that way. False: they are not, and nothing is changed.
 bool Assigner::place_as_new(Placing placing, std::vector<SlotTarget>& slots) {
   if (!is_replicated(placing.doc) || is_job(placing.doc.spec) || slots.size() > kMostAsNew ||
-      !placing.doc.spec.storage.blocked.empty())
+      !placing.doc.spec.storage.blocked.empty() || !placing.doc.spec.storage.kept.empty())
     return false;
   if (std::ranges::none_of(slots, &SlotTarget::seated) ||
       !std::ranges::all_of(slots, [](const SlotTarget& slot) {
@@ -283,6 +283,7 @@ bool Assigner::place_as_new(Placing placing, std::vector<SlotTarget>& slots) {
 
 void Assigner::place_slot(Placing& placing, SlotTarget& target) {
   if (is_global(placing.doc)) return place_at(placing, target, target.slot.node);
+  if (place_with_volumes(placing, target)) return;
   if (!target.waits_for.none()) return place_at(placing, target, target.waits_for);
   const bool blocked = placing.doc.spec.storage.blocked.contains(target.slot.index);
   uint32_t node = blocked ? kNobody : choose(placing, target.slot);
@@ -295,6 +296,28 @@ void Assigner::place_slot(Placing& placing, SlotTarget& target) {
   } else {
     take(placing, target, node);
   }
+}
+
+/// A slot returns to its anonymous volumes, and waits for their host while that is expected. A
+/// single replica without a task also waits for a host that a user has drained or paused, since
+/// only a running task's volumes can move. False: it goes elsewhere.
+bool Assigner::place_with_volumes(Placing& placing, SlotTarget& target) {
+  const ServiceSpec& spec = placing.doc.spec;
+  const auto kept = spec.storage.kept.find(target.slot.index);
+  const auto node = kept == spec.storage.kept.end() ? std::nullopt : index.find(kept->second);
+  if (!node) return false;
+  const Bar bar = placing.candidates.bar[*node];
+  const bool idle = bar == Bar::kDrained || bar == Bar::kPaused;
+  if (view_.nodes[*node].expected || (idle && !target.move && spec.replicas == 1)) {
+    target.waiting = Waiting::kHomeAway;
+    target.waits_for = kept->second;
+    return true;
+  }
+  if ((bar != Bar::kNone && bar != Bar::kHeldDown) || !has_room(placing, *node, target.slot) ||
+      refusal(view_, placing.doc, target.slot, kept->second) != nullptr)
+    return false;
+  take(placing, target, *node);
+  return true;
 }
 
 /// For a slot that can run on one node only. Bounds do not apply to it.

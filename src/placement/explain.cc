@@ -73,6 +73,8 @@ class Explainer {
   std::string name_of(const NodeId& id) const;
   std::string verdict(const SlotExplanation& so_far) const;
   std::string wait_for_home() const;
+  [[nodiscard]] std::string wait_for_volumes(const NodeView& host,
+                                             const std::vector<std::string>& others) const;
   std::string error(const std::map<std::string, size_t>& reasons) const;
 
   const PlacementView& view_;
@@ -218,6 +220,11 @@ std::optional<Objection> Explainer::judge(uint32_t node) const {
   if (is_global(doc_) && id != slot_.slot.node)
     return Objection{"it has its own task of this global service",
                      "it has its own task of this global service"};
+  const auto kept = doc_.spec.storage.kept.find(slot_.slot.index);
+  if (kept != doc_.spec.storage.kept.end() && id != kept->second && !slot_.seated &&
+      (kept->second == slot_.waits_for || kept->second == slot_.target))
+    return Objection{"its anonymous volumes are on another host",
+                     "its anonymous volumes are on another host"};
   if (!slot_.waits_for.none() && id != slot_.waits_for)
     return Objection{"the task is pinned to another host", "the task is pinned to another host"};
   if (auto reason = unable(node)) return reason;
@@ -319,6 +326,18 @@ std::string Explainer::verdict(const SlotExplanation& so_far) const {
   return slot + " goes to " + where + ", the first suitable host";
 }
 
+std::string Explainer::wait_for_volumes(const NodeView& host,
+                                        const std::vector<std::string>& others) const {
+  std::string out =
+      "waits for " + host.name + ", which has its anonymous volumes" +
+      (host.expected ? ", for ten minutes at most"
+                     : "; run `docker node update --availability active " + host.name + "`");
+  if (!others.empty())
+    out += "; " + move_commands("--no-copy " + Subject::of(slot_.slot).name, others) +
+           " starts it without them";
+  return out;
+}
+
 std::string Explainer::wait_for_home() const {
   const std::string waits = "waits for its home " + name_of(slot_.waits_for);
   const Subject slot = Subject::of(slot_.slot);
@@ -332,6 +351,7 @@ std::string Explainer::wait_for_home() const {
     return waits + ": no longer in the cluster; " +
            move_commands("--no-copy " + slot.name, others) +
            " moves it to another host, without the data on its home";
+  if (doc_.spec.failover != Failover::kPinned) return wait_for_volumes(view_.nodes[*home], others);
   const auto objection = judge(*home);
   const std::string why = objection ? objection->full : "not available";
   const Bar bar = candidates_.bar[*home];

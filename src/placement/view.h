@@ -39,6 +39,7 @@ struct NodeView {
   std::vector<uint64_t> invites = {};
   /// It has been available for `stable_wait` of each number below this one.
   uint32_t stable = 0;
+  bool expected = false;  ///< it reboots, or its Docker does: slots wait for their volumes there
   bool operator==(const NodeView&) const = default;
 };
 

@@ -231,6 +231,7 @@ constexpr auto kInfoFields = [](auto& field, auto& info) {
   field("ready", info.ready);
   field("held_down", info.held_down);
   field("hands_over", info.hands_over);
+  field("shuts_down", info.shuts_down);
   field("labels", info.labels);
   field("nano_cpus", info.nano_cpus);
   field("memory_bytes", info.memory_bytes);

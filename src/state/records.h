@@ -212,6 +212,7 @@ struct NodeInfo {
   bool ready = true;         ///< false: boots, leaves, or is held down; gates new placement only
   bool held_down = false;    ///< not ready, for it flapped alone
   bool hands_over = false;   ///< is about to leave: counts as drained, whatever the roster says
+  bool shuts_down = false;   ///< and is expected back
   std::map<std::string, std::string> labels;  ///< node.labels of its own configuration
   int64_t nano_cpus = 0;
   int64_t memory_bytes = 0;

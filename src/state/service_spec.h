@@ -105,6 +105,8 @@ struct StorageLimits {
   std::vector<NodeId> unfit = {};   ///< ordered; an outdated task there moves instead of updating
   bool bound = false;               ///< any task on an unfit host moves
   std::set<uint32_t> blocked = {};  ///< pinned slots that cannot start anywhere
+  /// The hosts with the anonymous volumes of slots that are not pinned: node/store/volume_hosts.h.
+  std::map<uint32_t, NodeId> kept = {};
   bool operator==(const StorageLimits&) const = default;
 };
 

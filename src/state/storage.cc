@@ -111,6 +111,7 @@ std::optional<NodeId> node_of_storage_key(std::string_view key) {
 std::string to_json(const StorageDoc& doc) {
   Json json = {{"node", doc.node.hex()}, {"name", doc.name}, {"started", doc.started}};
   if (doc.truncated) json["truncated"] = true;
+  if (!doc.anonymous.empty()) json["anonymous"] = doc.anonymous;
   for (const auto& [item, kept] : doc.items) {
     Json one = Json::object();
     if (kept.presence != Presence::kData) one["is"] = to_string(kept.presence);
@@ -135,9 +136,13 @@ Result<StorageDoc> storage_from_json(std::string_view text) {
   root["truncated"].read(doc.truncated);
   read_items(root["volumes"], StorageItem::Kind::kVolume, fault, doc);
   read_items(root["paths"], StorageItem::Kind::kPath, fault, doc);
-  if (const Value started = root["started"]; started.present() && started.json()->is_object())
-    for (const auto& [key, count] : started.json()->items())
-      Value(&count, key, fault).read_number(doc.started[key], 0, kMaxCount);
+  const auto read_counts = [&](const Value& counts, std::map<std::string, uint64_t>& out) {
+    if (!counts.present() || !counts.json()->is_object()) return;
+    for (const auto& [key, count] : counts.json()->items())
+      Value(&count, key, fault).read_number(out[key], 0, kMaxCount);
+  };
+  read_counts(root["started"], doc.started);
+  read_counts(root["anonymous"], doc.anonymous);
   if (fault.any()) return fail(ErrorCode::kInvalid, "storage record: " + fault.message);
   return doc;
 }

@@ -197,6 +197,9 @@ struct StorageDoc {
   /// The slots that have run here, by `started_key`: one more than the slot's moves by then.
   std::map<std::string, uint64_t> started;
   bool truncated = false;  ///< it has more volumes than fit
+  /// The slots whose anonymous volumes were last used here, by `started_key`, with a count like
+  /// Kept::used.
+  std::map<std::string, uint64_t> anonymous = {};
   bool operator==(const StorageDoc&) const = default;
 
   [[nodiscard]] const Kept* find(const StorageItem& item) const;

@@ -1,7 +1,9 @@
-// Standbys and moves of anonymous volumes: src/node/storage/README.md.
+// Reboots, drains, standbys and moves of anonymous volumes: src/node/storage/README.md.
 
 #include "failover/forecast.h"
 #include "fake_copiers.h"
+#include "node/store/copy_policy.h"
+#include "node/store/storage_needs.h"
 #include "people.h"
 #include "scenario.h"
 
@@ -56,6 +58,32 @@ struct Hosts {
     if (!upgraded) std::erase(world.host(on).capabilities.features, kAnonymousCopiesFeature);
     world.start(on);
     world.run_for(60s);
+  }
+  void shut_down(const std::vector<size_t>& hosts) {
+    for (const size_t on : hosts) world.host(on).leave(Leave::kShutdown);
+    for (const size_t on : hosts) {
+      within(world, 70s, "its agent exits", [&] { return !world.host(on).agent_up(); });
+      world.host(on).crash();
+    }
+  }
+  void boot(size_t on) {
+    world.host(on).boot();
+    world.start(on);
+    world.run_for(60s);
+  }
+  void set(size_t on, Availability availability) {
+    people::set_availability(world, world.live().front(), on, availability);
+    world.run_for(60s);
+  }
+  uint64_t starts_beside(size_t on) {
+    uint64_t out = 0;
+    for (size_t other = 0; other < world.size(); ++other)
+      if (other != on) out += world.host(other).engine().starts();
+    return out;
+  }
+  std::string refusal(const Edit& edit) {
+    const Answer answer = world.ask(world.live().front(), edit);
+    return answer.error ? answer.error->message : "";
   }
   /// Crashes its host, and boots that again once a standby has taken over.
   void fails_over() {
@@ -126,6 +154,163 @@ TEST_CASE("sim: a move carries an anonymous volume without a standby, there and 
       at.update(spec);
       CHECK(at.doc().storage.anonymous.empty());
     }
+}
+
+const std::vector<std::string> kWaiting = {"", R"("io.kith.failover":"manual")",
+                                           R"("io.kith.failover":"majority")"};
+
+TEST_CASE("sim: a slot waits for the reboot of the host with its anonymous volume") {
+  for (const std::string& labels : kWaiting) {
+    INFO(labels);
+    Hosts at;
+    at.ask(CreateService{db_spec(labels, "")});
+    const size_t home = at.host();
+    at.shut_down({home});
+    at.world.run_for(8min);
+    CHECK(at.node().explain(kSlot)->verdict.find("which has its anonymous volumes") !=
+          std::string::npos);
+    at.boot(home);
+    CHECK(at.host() == home);
+    CHECK(at.starts_beside(home) == 0);
+  }
+}
+
+TEST_CASE_FIXTURE(Hosts,
+                  "sim: each replica returns to its anonymous volume after all hosts were off") {
+  std::string spec = db_spec("", "");
+  ask(CreateService{spec.insert(1, R"("Mode":{"Replicated":{"Replicas":3}},)")});
+  const auto before = world.running();
+  shut_down({0, 1, 2});
+  for (const size_t on : {2, 1, 0}) {
+    boot(on);
+    for (const auto& [slot, hosts] : world.running()) CHECK(hosts == before.at(slot));
+  }
+  CHECK(world.running() == before);
+}
+
+TEST_CASE(
+    "sim: a slot leaves its anonymous volume for eager, a failure, a long absence or a user") {
+  for (const std::string why : {"eager", "failure", "absence", "user"}) {
+    INFO(why);
+    Hosts at;
+    at.ask(CreateService{db_spec(why == "eager" ? R"("io.kith.failover":"eager")" : "", "")});
+    CHECK(at.survival() == Survival::kLosesData);
+    const size_t first = at.host();
+    why == "failure" ? at.world.host(first).crash() : at.shut_down({first});
+    at.world.run_for(20s);
+    CHECK(at.world.running_count("db") == size_t{why == "eager" || why == "failure"});
+    if (why == "absence") at.world.run_for(10min);
+    if (why == "user") {
+      SimHost& other = at.world.host(at.world.live().front());
+      CHECK(at.refusal(MoveSlot{kSlot, other.id()}).find("--no-copy") != std::string::npos);
+      REQUIRE(other.node().take_over(kSlot, other.now()));
+      at.world.run_for(20s);
+    }
+    const size_t second = at.host();
+    CHECK(at.starts_beside(first) == 1);
+    at.boot(first);
+    CHECK(at.host() == second);
+    // The newer volume is now the one that counts.
+    if (why == "eager") continue;
+    at.shut_down({second});
+    at.boot(second);
+    CHECK(at.host() == second);
+  }
+}
+
+TEST_CASE("sim: a drain and a leave take an anonymous volume along without a standby") {
+  for (const std::string& labels : kWaiting)
+    for (const bool leaves : {false, true}) {
+      INFO(labels << " " << leaves);
+      Hosts at;
+      at.ask(CreateService{db_spec(labels, "")});
+      const size_t from = at.host();
+      if (leaves) {
+        at.world.host(from).leave(Leave::kStop);
+        at.world.run_for(90s);
+      } else {
+        at.set(from, Availability::kDrain);
+      }
+      REQUIRE(at.host() != from);
+      REQUIRE_FALSE(at.data(from).writes.empty());
+      CHECK(at.data(from).within(at.data(at.host())));
+      CHECK(at.starts_beside(from) == 1);
+    }
+}
+
+TEST_CASE_FIXTURE(Hosts,
+                  "sim: a task serves on a drained host until its anonymous volume is copied") {
+  ask(CreateService{db_spec("", "")});
+  const size_t from = host();
+  copiers.copy_steps = 1'000'000;
+  set(from, Availability::kDrain);
+  CHECK(node().work().storage().copy_set_of(kSlot) != nullptr);
+  CHECK(host() == from);
+  CHECK(starts_beside(from) == 0);
+}
+
+TEST_CASE_FIXTURE(Hosts, "sim: a drain that cannot copy an anonymous volume says so, and waits") {
+  restart_agent(2, false);
+  ask(CreateService{db_spec("", "")});
+  const size_t from = host();
+  set(from, Availability::kDrain);
+  CHECK(host() == from);
+  CHECK(status_says(world, (from + 1) % 3, "its anonymous volumes have not moved"));
+  SimHost& other = world.host((from + 1) % 3);
+  REQUIRE(other.node().take_over(kSlot, other.now()));
+  world.run_for(30s);
+  CHECK(host() == (from + 1) % 3);
+}
+
+TEST_CASE_FIXTURE(Hosts,
+                  "sim: a move of a slot that does not run leaves no anonymous volume unasked") {
+  ask(CreateService{db_spec("", kNamed)});
+  const size_t home = host();
+  const NodeId to = world.host((home + 1) % 3).id();
+  set(home, Availability::kDrain);
+  REQUIRE(world.running_count("db") == 0);
+  CHECK(refusal(MoveSlot{kSlot, to})
+            .starts_with("db.1 does not run, so its anonymous volumes on " +
+                         world.host(home).name()));
+  set(home, Availability::kActive);
+  ask(MoveSlot{kSlot, to});
+  CHECK(data(home).within(data(host())));
+  set(host(), Availability::kDrain);
+  ask(MoveSlot{kSlot, world.host(home).id()});  // the first move has listed it
+  CHECK(host() == home);
+}
+
+TEST_CASE_FIXTURE(Hosts, "sim: copies are refused for an anonymous volume that cannot be copied") {
+  const auto mount = [](const std::string& driver) {
+    return kNamed + R"(,{"Type":"volume","Target":"/x","VolumeOptions":{"DriverConfig":)" + driver +
+           "}}";
+  };
+  const std::string plugin = mount(R"({"Name":"rexray"})");
+  std::string many = kNamed;
+  for (int i = 0; i <= 16; ++i)
+    many += R"(,{"Type":"volume","Target":"/)" + std::to_string(i) + "\"}";
+  const auto names = [&](const Edit& edit, const std::string& path) {
+    return refusal(edit).find("cannot copy its anonymous volume at " + path + ",") !=
+           std::string::npos;
+  };
+  CHECK(names(CreateService{db_spec(kCopied, plugin)}, "/x"));
+  CHECK(names(CreateService{db_spec(kCopied, mount(R"({"Options":{"size":"1g"}})"))}, "/x"));
+  CHECK(names(CreateService{db_spec(kCopied, many)}, "/16"));
+  ask(CreateService{db_spec(kCopied, mount(R"({"Options":{"type":"tmpfs","device":"tmpfs"}})"))});
+  CHECK(names(UpdateService{doc().id, index_of(node().documents(), service_key("db")),
+                            db_spec(kCopied, plugin)},
+              "/x"));
+
+  // As 0.5.0 has stored it.
+  ServiceDoc stored = doc();
+  stored.spec_json = db_spec(kCopied, plugin);
+  stored.spec = *parse_service_spec(stored.spec_json);
+  CHECK(storage_needs(stored).copies.count == 2);
+  ServiceDoc updated = stored;
+  updated.spec_json = db_spec(kCopied, plugin, "volume:2");
+  CHECK(check_copyable(updated, &stored));
+  stored.storage.copies_since = 0;
+  CHECK_FALSE(check_copyable(updated, &stored));
 }
 
 TEST_CASE("sim: copies follow an image that drops an anonymous volume, and one that adds it") {

@@ -156,12 +156,33 @@ std::vector<std::string> projects_with(const StorageItem& item, const StoragePla
   return out;
 }
 
-void mark_last_used(std::vector<VolumeCopy>& copies, ClusterStorage& storage) {
+/// The slot for which kith has named an anonymous volume `kith-volume-SERVICE.SLOT.HASH`.
+struct OwningSlot {
+  std::string service;  ///< empty: it is no such volume, or its service is gone
+  std::string key;      ///< as in StorageDoc::anonymous
+};
+
+OwningSlot owning_slot(const StorageItem& item, const std::vector<ServiceEntry>& services) {
+  constexpr std::string_view kPrefix = "kith-volume-";
+  if (item.kind != Kind::kVolume || !item.name.starts_with(kPrefix)) return {};
+  const std::string slot = item.name.substr(kPrefix.size(), item.name.rfind('.') - kPrefix.size());
+  const std::string name = slot.substr(0, slot.rfind('.'));
+  for (const ServiceEntry& service : services)
+    if (service.doc.name == name) return {name, service.doc.id + slot.substr(name.size())};
+  return {};
+}
+
+void mark_last_used(std::vector<VolumeCopy>& copies, ClusterStorage& storage,
+                    const std::vector<ServiceEntry>& services) {
   const auto remembered = storage.remembered();
   const auto used = [&](const VolumeCopy& copy) -> uint64_t {
     const auto doc = remembered.find(copy.node);
-    const auto* kept = doc == remembered.end() ? nullptr : doc->second->find(copy.item);
-    return kept == nullptr || copy.of_copier() ? 0 : kept->used;
+    if (doc == remembered.end() || copy.of_copier()) return 0;
+    const auto& anonymous = doc->second->anonymous;
+    if (const auto at = anonymous.find(owning_slot(copy.item, services).key); at != anonymous.end())
+      return at->second;
+    const auto* kept = doc->second->find(copy.item);
+    return kept == nullptr ? 0 : kept->used;
   };
   for (auto first = copies.begin(); first != copies.end();) {
     const auto end = std::find_if(first, copies.end(),
@@ -220,6 +241,7 @@ std::vector<VolumeCopy> volume_copies(Cluster& cluster, const Survey::Outcome& s
     return is_anchor(copy.kept ? copy.kept->item : copy.item);
   });
   const auto users = storage.users();
+  const std::vector<ServiceEntry> living = cluster.services();
   for (VolumeCopy& copy : out) {
     copy.projects = projects_with(copy.kept ? copy.kept->item : copy.item, storage.copies().plan());
     const auto keeps_it = [&](const CopySet& set) {
@@ -231,11 +253,13 @@ std::vector<VolumeCopy> volume_copies(Cluster& cluster, const Survey::Outcome& s
     std::set<std::string> services(copy.services.begin(), copy.services.end());
     if (const auto named = users.find(copy.item); named != users.end())
       services.insert(named->second.begin(), named->second.end());
+    if (const OwningSlot owner = owning_slot(copy.item, living); !owner.service.empty())
+      services.insert(owner.service);
     copy.services.assign(services.begin(), services.end());
   }
   std::ranges::sort(
       out, {}, [](const VolumeCopy& copy) { return std::tie(copy.item, copy.host, copy.node); });
-  mark_last_used(out, storage);
+  mark_last_used(out, storage, living);
   return out;
 }
 

@@ -111,6 +111,8 @@ Status note_storage(ServiceDoc& doc, const ServiceDoc* before, const NodeId& sel
                                          "each replica's own; use fewer replicas or mounts");
   if (needs_differ(needs, before)) doc.storage.origin = self;
   if (const auto policy = copy_policy(doc, needs.items); !policy) return fail(policy.error());
+  if (needs.copies.count > 1)
+    if (Status copyable = check_copyable(doc, before); !copyable) return copyable;
   if (needs.copies.count < 2)
     doc.storage.copies_since = 0;
   else if (doc.storage.copies_since == 0)
@@ -573,7 +575,11 @@ Result<Drafted> make(const MoveSlot& edit, const Catalog& catalog, const DocStor
   auto home = make(MoveHome{edit.slot, edit.to}, catalog, docs, work, self, now);
   if (!home) return home;
   std::vector<ServiceDoc> listed;
-  if (!edit.no_copy) listed = listed_for_move(edit.slot, catalog, work);
+  if (!edit.no_copy) {
+    if (auto all = check_volumes_follow(edit.slot, edit.to, catalog, work); !all)
+      return fail(all.error());
+    listed = listed_for_move(edit.slot, catalog, work);
+  }
   auto transfer = draft_transfer(edit, catalog, work, listed);
   if (!transfer) return fail(transfer.error());
   if (!*transfer) return home;

@@ -145,6 +145,7 @@ void StorageController::data_replaced(const std::vector<StorageItem>& items) {
 }
 
 void StorageController::reconcile(Now now) {
+  if (ctx_.life.synced) memory_.follow_tasks();
   if (ctx_.work.storage().services.empty() && facts_.empty()) return;
   std::set<std::string> ids;
   tasks_.each_task([&](const TaskRecord& task) {

@@ -6,6 +6,7 @@
 #include "failover/policy.h"
 #include "node/edits/edit_queue.h"
 #include "node/self_record.h"
+#include "node/store/listed_volumes.h"
 #include "node/store/storage_view.h"
 #include "state/protection.h"
 
@@ -16,6 +17,8 @@ using Kind = StorageItem::Kind;
 
 constexpr Duration kWritePause = std::chrono::milliseconds(500);
 constexpr Duration kWriteRetry = std::chrono::seconds(5);
+/// So many fit into a document that has nothing else.
+constexpr size_t kMaxAnonymousUses = 1'000;
 
 /// A host's list of volumes has neither folders nor the anonymous volumes that a service adopted.
 bool unlisted(const StorageItem& item) {
@@ -111,6 +114,35 @@ void StorageMemory::has_newest(const StorageItem& item) {
   dirty_ = true;
 }
 
+/// A duplicate does not count, since it may be the one that stops.
+std::map<std::string, uint64_t> StorageMemory::anonymous_uses() const {
+  const VolumeHosts& hosts = ctx_.work.volume_hosts();
+  const auto& services = ctx_.catalog.services();
+  std::map<std::string, uint64_t> out;
+  for (const auto& [slot, use] : hosts.last_uses())
+    if (use.node == ctx_.self() && services.contains(slot.service))
+      out[started_key(services.at(slot.service)->id, slot.index)] = use.count;
+  for (const SlotTarget* target : ctx_.work.mine()) {
+    const SlotKey& slot = target->slot;
+    const auto service = services.find(slot.service);
+    if (service == services.end() || service->second->spec.mode != ServiceMode::kReplicated)
+      continue;
+    const TaskRecord* task = sole_task(*service->second, slot.index, ctx_.catalog, ctx_.work);
+    if (task == nullptr || task->node != ctx_.self()) continue;
+    if (!task->exclusive_volumes)
+      out.erase(started_key(task->service_id, slot.index));
+    else if (out.size() < kMaxAnonymousUses)
+      out.try_emplace(started_key(task->service_id, slot.index), hosts.last_use(slot).count + 1);
+  }
+  return out;
+}
+
+void StorageMemory::follow_tasks() {
+  if (dirty_) return;
+  const auto uses = anonymous_uses();
+  dirty_ = written() != nullptr ? uses != written()->anonymous : !uses.empty();
+}
+
 void StorageMemory::add_named(const StorageItem& item, StorageDoc& doc) const {
   const StorageDoc::Kept* before = kept(item);
   StorageDoc::Kept now = before != nullptr ? *before : StorageDoc::Kept{Presence::kMissing};
@@ -138,6 +170,7 @@ void StorageMemory::add_named(const StorageItem& item, StorageDoc& doc) const {
 
 StorageDoc StorageMemory::wanted() const {
   StorageDoc doc{ctx_.self(), ctx_.setup.name, {}, marks_.started};
+  doc.anonymous = anonymous_uses();
   for (const auto& [name, presence] : *volumes_) {
     const StorageItem item{Kind::kVolume, name};
     const StorageDoc::Kept* before = kept(item);
@@ -171,8 +204,9 @@ void StorageMemory::advance(Now now) {
   if (now.mono < next_deadline()) return;
   dirty_ = false;
   StorageDoc doc = wanted();
-  const bool unchanged =
-      written() != nullptr ? *written() == doc : doc.items.empty() && doc.started.empty();
+  const bool unchanged = written() != nullptr
+                             ? *written() == doc
+                             : doc.items.empty() && doc.started.empty() && doc.anonymous.empty();
   Marks marks = std::exchange(marks_, {});
   if (unchanged) return;
   not_before_ = now.mono + kWriteRetry;

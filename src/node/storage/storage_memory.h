@@ -24,6 +24,8 @@ class StorageMemory {
   void task_runs(const ServiceDoc& service, uint32_t slot);
   /// The same for data that a service names, and that has come here without a start.
   void has_newest(const StorageItem& item);
+  /// Notes the anonymous volumes that this host's tasks use now.
+  void follow_tasks();
   void outdated() { dirty_ = true; }
   [[nodiscard]] bool truncated() const;
 
@@ -39,6 +41,7 @@ class StorageMemory {
 
   [[nodiscard]] const StorageDoc* written() const;
   [[nodiscard]] StorageDoc wanted() const;
+  [[nodiscard]] std::map<std::string, uint64_t> anonymous_uses() const;
   void add_named(const StorageItem& item, StorageDoc& doc) const;
   [[nodiscard]] uint64_t next_use(const StorageItem& item, bool sole_writer) const;
 

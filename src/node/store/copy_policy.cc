@@ -3,6 +3,8 @@
 #include <algorithm>
 
 #include "base/size_text.h"
+#include "engine/host.h"
+#include "failover/policy.h"
 #include "node/store/storage_needs.h"
 #include "state/copies.h"
 #include "state/protection.h"
@@ -66,7 +68,47 @@ Status read_label(const ServiceDoc& doc, const std::string& label, const std::st
   return {};
 }
 
+/// One in memory or on a network share needs no copy. A plugin's has another name on each host.
+bool is_anonymous_data(const MountSpec& mount) {
+  const auto type = mount.driver_options.find("type");
+  const bool in_memory = type != mount.driver_options.end() && type->second == "tmpfs";
+  const bool local = mount.driver.empty() || mount.driver == "local";
+  return mount.type == "volume" && mount.source.empty() &&
+         !(local && (in_memory || shared_volume(mount.driver, mount.driver_options)));
+}
+
+/// Why kith cannot copy the service's `number`th anonymous volume; empty if it can.
+std::string why_uncopied(const ServiceSpec& spec, const MountSpec& mount, size_t number) {
+  if (!volume_options(mount.driver, mount.driver_options).empty())
+    return "it has a driver or driver options";
+  if (!placed_by_slot(spec)) return "the service has several replicas that are not pinned";
+  if (mount.target.size() >= kMaxAnonymousPath) return "its path is too long";
+  if (number > kMaxAnonymousNames)
+    return "the service has more than " + std::to_string(kMaxAnonymousNames) + " of them";
+  return {};
+}
+
 }  // namespace
+
+Status check_copyable(const ServiceDoc& doc, const ServiceDoc* before) {
+  const bool had_copies = before != nullptr && before->storage.copies_since != 0;
+  if (had_copies && doc.spec_json == before->previous_json) return {};  // a rollback
+  size_t number = 0;
+  for (const MountSpec& mount : doc.spec.mounts) {
+    if (!is_anonymous_data(mount)) continue;
+    const auto same = [&](const MountSpec& old) {
+      return is_anonymous_data(old) && old.target == mount.target && old.driver == mount.driver &&
+             old.driver_options == mount.driver_options;
+    };
+    const std::string why = why_uncopied(doc.spec, mount, ++number);
+    if (!why.empty() && !(had_copies && std::ranges::any_of(before->spec.mounts, same)))
+      return fail(ErrorCode::kInvalid,
+                  doc.name + " cannot have a standby: kith cannot copy its anonymous volume at " +
+                      mount.target + ", because " + why +
+                      ". Mount a named volume there, or a tmpfs if the files need no copy");
+  }
+  return {};
+}
 
 Result<CopyPolicy> copy_policy(const ServiceDoc& doc, const std::vector<StorageNeed>& needs) {
   const ServiceSpec& spec = doc.spec;

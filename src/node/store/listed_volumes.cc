@@ -25,20 +25,6 @@ bool may_list(const ServiceSpec& spec, const Catalog& catalog) {
                                   has_feature(catalog.features_in_use()));
 }
 
-/// Null unless exactly one task of the slot runs on the reachable hosts.
-const TaskRecord* sole_task(const ServiceDoc& doc, uint32_t slot, const Catalog& catalog,
-                            const Work& work) {
-  const TaskRecord* found = nullptr;
-  for (const TaskIndex::Entry& entry : catalog.tasks_by_slot()->of({doc.name, slot, {}})) {
-    const TaskRecord& task = *entry.record;
-    if (task.service_id != doc.id || task.state != TaskState::kRunning || !present(task) ||
-        work.hidden(task.node))
-      continue;
-    if (std::exchange(found, &task) != nullptr) return nullptr;
-  }
-  return found;
-}
-
 /// The slot's task, if its anonymous volumes differ from the list and may replace it.
 const TaskRecord* unlisted_task(const ServiceDoc& doc, uint32_t slot, const Catalog& catalog,
                                 const Work& work) {
@@ -75,7 +61,41 @@ void list_volumes(ServiceDoc& doc, uint32_t slot, const Catalog& catalog, const 
         before[path].name == name ? before[path] : newly_listed(name, catalog);
 }
 
+/// The host on which a move would leave the anonymous volumes of a slot that does not run. None if
+/// that host has failed, since the slot then goes on without them anyway.
+NodeId stranded_on(const ServiceDoc& doc, uint32_t index, const NodeId& to, const Catalog& catalog,
+                   const Work& work) {
+  const SlotKey slot{doc.name, index, {}};
+  const NodeId host = work.volume_hosts().last_use(slot).node;
+  const auto node = find_node(work.view(), host);
+  if (!node || host == to || (work.hidden(host) && !work.nodes()[*node].expected)) return {};
+  const ServiceStorage* storage = work.storage().find(doc.name);
+  const bool located = is_pinned(doc.spec) || (storage != nullptr && storage->sent);
+  const bool carried = work.storage().copy_set_of(slot) != nullptr ||
+                       (located && !listed_volumes(doc, index).empty());
+  return carried || sole_task(doc, index, catalog, work) != nullptr ? NodeId{} : host;
+}
+
+std::vector<SlotKey> group_or_slot(const SlotKey& slot, const Work& work) {
+  std::vector<SlotKey> group = work.storage().group_of(slot);
+  if (group.empty()) group.push_back(slot);
+  return group;
+}
+
 }  // namespace
+
+const TaskRecord* sole_task(const ServiceDoc& doc, uint32_t slot, const Catalog& catalog,
+                            const Work& work) {
+  const TaskRecord* found = nullptr;
+  for (const TaskIndex::Entry& entry : catalog.tasks_by_slot()->of({doc.name, slot, {}})) {
+    const TaskRecord& task = *entry.record;
+    if (task.service_id != doc.id || task.state != TaskState::kRunning || !present(task) ||
+        work.hidden(task.node))
+      continue;
+    if (std::exchange(found, &task) != nullptr) return nullptr;
+  }
+  return found;
+}
 
 std::optional<ServiceDoc> relisted(const ServiceDoc& doc, const Catalog& catalog, const Work& work,
                                    const NodeId& self) {
@@ -95,10 +115,8 @@ std::optional<ServiceDoc> relisted(const ServiceDoc& doc, const Catalog& catalog
 
 std::vector<ServiceDoc> listed_for_move(const SlotKey& slot, const Catalog& catalog,
                                         const Work& work) {
-  std::vector<SlotKey> group = work.storage().group_of(slot);
-  if (group.empty()) group.push_back(slot);
   std::vector<ServiceDoc> out;
-  for (const SlotKey& member : group) {
+  for (const SlotKey& member : group_or_slot(slot, work)) {
     const auto service = catalog.services().find(member.service);
     const uint32_t index = std::max(member.index, 1U);
     if (service == catalog.services().end() ||
@@ -111,10 +129,28 @@ std::vector<ServiceDoc> listed_for_move(const SlotKey& slot, const Catalog& cata
   return out;
 }
 
+Status check_volumes_follow(const SlotKey& slot, const NodeId& to, const Catalog& catalog,
+                            const Work& work) {
+  for (const SlotKey& member : group_or_slot(slot, work)) {
+    const auto service = catalog.services().find(member.service);
+    if (service == catalog.services().end()) continue;
+    const uint32_t index = std::max(member.index, 1U);
+    if (const NodeId host = stranded_on(*service->second, index, to, catalog, work); !host.none())
+      return fail(ErrorCode::kConflict,
+                  SlotKey{member.service, index, {}}.text() +
+                      " does not run, so its anonymous volumes on " + catalog.name_of(host) +
+                      " cannot be copied. Let it run there first, or add --no-copy to start on "
+                      "whatever " +
+                      catalog.name_of(to) + " has, or empty if it has nothing");
+  }
+  return {};
+}
+
 bool has_volumes_to_carry(const SlotKey& slot, const NodeId& to, const Catalog& catalog,
                           const Work& work) {
   const auto service = catalog.services().find(slot.service);
   if (service == catalog.services().end()) return false;
+  if (!check_volumes_follow(slot, to, catalog, work)) return true;
   const TaskRecord* task = sole_task(*service->second, slot.index, catalog, work);
   return task != nullptr && task->node != to && !task->anonymous_names.empty() &&
          may_list(service->second->spec, catalog);

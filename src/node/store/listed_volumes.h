@@ -11,6 +11,10 @@
 
 namespace kith {
 
+/// Null unless exactly one task of the slot runs on the reachable hosts.
+[[nodiscard]] const TaskRecord* sole_task(const ServiceDoc& doc, uint32_t slot,
+                                          const Catalog& catalog, const Work& work);
+
 /// The service with the anonymous volumes that its tasks have now, for the slots that have standby
 /// copies or a list already. Nothing if they are listed, or if another node is to write them.
 [[nodiscard]] std::optional<ServiceDoc> relisted(const ServiceDoc& doc, const Catalog& catalog,
@@ -20,7 +24,12 @@ namespace kith {
 [[nodiscard]] std::vector<ServiceDoc> listed_for_move(const SlotKey& slot, const Catalog& catalog,
                                                       const Work& work);
 
-/// Whether the slot runs on another host than `to`, with anonymous volumes that a move can copy.
+/// Fails if a member of the slot's group does not run, so that its anonymous volumes would stay.
+[[nodiscard]] Status check_volumes_follow(const SlotKey& slot, const NodeId& to,
+                                          const Catalog& catalog, const Work& work);
+
+/// Whether another host than `to` has anonymous volumes of the slot that a move copies, or over
+/// which it is refused.
 [[nodiscard]] bool has_volumes_to_carry(const SlotKey& slot, const NodeId& to,
                                         const Catalog& catalog, const Work& work);
 

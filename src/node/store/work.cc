@@ -118,7 +118,7 @@ void Work::settle_liveness(const Catalog& catalog, const Swim& swim, std::set<No
   });
 }
 
-void Work::tell_of_nodes(const std::set<NodeId>& ids, const Catalog& catalog) {
+void Work::tell_of_nodes(const std::set<NodeId>& ids, const Catalog& catalog, Instant now) {
   std::vector<NodeView> nodes;
   nodes.reserve(ids.size());
   for (const NodeId& id : ids) {
@@ -128,6 +128,7 @@ void Work::tell_of_nodes(const std::set<NodeId>& ids, const Catalog& catalog) {
       continue;
     }
     nodes.push_back(node_view(entry->second, catalog.info(id), liveness_->at(id)));
+    nodes.back().expected = volume_hosts_.expect(nodes.back(), catalog.info(id), now);
     if (const MeshRecord* mesh = catalog.mesh(id)) add_tunnels(*mesh, nodes.back());
     if (defective(Defect::kPlacementOfSelf) && id == self_) nodes.back().weight *= 2;
   }
@@ -187,7 +188,9 @@ void Work::tell_of_service(const std::string& name, const Catalog& catalog) {
       ruled_out_.insert(name);
   }
   if (gone) return;
-  placer_.set_service(storage_.limited(*at->second));
+  ServiceDoc limited = storage_.limited(*at->second);
+  limited.spec.storage.kept = volume_hosts_.kept(name);
+  placer_.set_service(std::move(limited));
   services_[name] = at->second;
 }
 
@@ -228,9 +231,13 @@ bool Work::may_start(const SlotKey& slot, const Catalog& catalog) const {
 void Work::update(const Catalog& catalog, Catalog::News news, const Swim& swim, bool calm,
                   Instant now) {
   const bool members_changed = swim_changes_ != swim.changes();
+  volume_hosts_.overdue(now, news.nodes);
   settle_liveness(catalog, swim, news.nodes);
-  tell_of_nodes(news.nodes, catalog);
+  tell_of_nodes(news.nodes, catalog, now);
+  const uint64_t unplanned = changes_;
   replan_storage(catalog, news, members_changed);
+  if (news.storage || !news.services.empty() || changes_ != unplanned)
+    volume_hosts_.update(catalog, storage_, news.services);
   for (const NodeId& node : news.nodes) tell_of_tasks(node, catalog);
   for (const std::string& service : news.services) tell_of_service(service, catalog);
   std::erase_if(ruled_out_, [&](const std::string& name) {
@@ -362,14 +369,25 @@ bool Work::may_make_way(const SlotKey& slot, const ServiceDoc& doc, const TaskIn
   return most == 0 || std::cmp_less(std::ranges::count_if(slots, under_way), most);
 }
 
+NodeId Work::carried_from(const SlotTarget& slot) const {
+  if (!slot.move || slot.target.none()) return {};
+  const NodeId host = volume_hosts_.kept_on(slot.slot);
+  const auto node = placer_.find(host);
+  const bool drained = node && nodes()[*node].availability == Availability::kDrain;
+  return drained && !hidden(host) && services_.at(slot.slot.service)->spec.replicas == 1 ? host
+                                                                                         : NodeId{};
+}
+
 SlotFacts Work::facts_of(const SlotTarget& slot, const ServiceDoc& doc, const TaskIndex& tasks) {
   const ServiceSpec& spec = doc.spec;
   SlotFacts facts;
   facts.target = slot.target;
+  const NodeId kept = volume_hosts_.kept_on(slot.slot);
+  const bool with_volumes = !kept.none() && (kept == slot.target || kept == slot.waits_for);
   // Who comes next matters only while no copy is present: the search is dear.
   if (slot.target == self_)
     facts.place = 0;
-  else if (!slot.seated && !slot.move)
+  else if (!slot.seated && !slot.move && !with_volumes)
     facts.place = placer_.place(slot.slot, self_, kLastPlace);
   facts.pinned = spec.failover == Failover::kPinned || spec.failover == Failover::kManual;
   facts.all_refused = slot.all_refused;
@@ -379,11 +397,16 @@ SlotFacts Work::facts_of(const SlotTarget& slot, const ServiceDoc& doc, const Ta
   facts.outgrown = slot.outgrown;
   // What may run nowhere else ends with its node's drain; of a pinned one the home must be known
   // without it.
-  const bool at_home = slot.waiting == Waiting::kHomeAway && slot.waits_for == self_ &&
-                       (doc.homes.contains(slot.slot.index) || storage_.find(doc.name) != nullptr);
+  const bool at_home =
+      slot.waiting == Waiting::kHomeAway && slot.waits_for == self_ &&
+      (doc.homes.contains(slot.slot.index) || storage_.find(doc.name) != nullptr || with_volumes);
   const auto node = placer_.find(self_);
   const bool drained = node && nodes()[*node].availability == Availability::kDrain;
-  if (drained && (nowhere || at_home)) facts.evicted = at_home || !waits_for_others(spec);
+  // It serves while a move copies its data, after which the set evicts it.
+  const CopySet* set = drained && nowhere ? storage_.copy_set_of(slot.slot) : nullptr;
+  const bool copying = set != nullptr && set->transfer && set->since.empty();
+  if (drained && (nowhere || at_home) && !copying)
+    facts.evicted = at_home || !waits_for_others(spec);
   if (constraint_stops(slot, doc)) facts.evicted = true;
   facts.alone = node && (spec.update.start_first || spec.rollback.start_first) &&
                 !has_room_for_another(spec, *node);
@@ -401,7 +424,7 @@ SlotFacts Work::facts_of(const SlotTarget& slot, const ServiceDoc& doc, const Ta
   // What a drained node runs of a job ends before it starts elsewhere: not the two at one time.
   if (slot.move && is_job(spec))
     facts.evicted = true;
-  else if (slot.move &&
+  else if (slot.move && carried_from(slot).none() &&
            (!needs_lease(doc) || drained || slot.outgrown || may_make_way(slot.slot, doc, tasks)))
     facts.move_to = slot.target;
   return facts;

@@ -12,6 +12,7 @@
 #include "failover/storage.h"
 #include "membership/swim.h"
 #include "node/store/catalog.h"
+#include "node/store/volume_hosts.h"
 #include "placement/placer.h"
 #include "placement/rebalance.h"
 
@@ -39,6 +40,10 @@ class Work {
   [[nodiscard]] const Assignment& assignment() const { return *assignment_; }
   [[nodiscard]] const Ring& ring() const { return placer_.ring(); }
   [[nodiscard]] const StoragePlan& storage() const { return storage_; }
+  [[nodiscard]] const VolumeHosts& volume_hosts() const { return volume_hosts_; }
+  /// The host that a user drains, if the slot's task stays there until its anonymous volumes have
+  /// moved to the slot's target. Else none.
+  [[nodiscard]] NodeId carried_from(const SlotTarget& slot) const;
   /// Whether this host has the slot's storage, and runs the services whose namespaces it joins.
   [[nodiscard]] bool may_start(const SlotKey& slot, const Catalog& catalog) const;
   /// Whether this node could, wherever the slot is to go.
@@ -88,7 +93,7 @@ class Work {
 
   void track_vacancies(const Catalog& catalog, Instant now);
   void settle_liveness(const Catalog& catalog, const Swim& swim, std::set<NodeId>& touched);
-  void tell_of_nodes(const std::set<NodeId>& ids, const Catalog& catalog);
+  void tell_of_nodes(const std::set<NodeId>& ids, const Catalog& catalog, Instant now);
   void tell_of_tasks(const NodeId& id, const Catalog& catalog);
   void tell_of_service(const std::string& name, const Catalog& catalog);
   void replan_storage(const Catalog& catalog, Catalog::News& news, bool members_changed);
@@ -103,6 +108,7 @@ class Work {
   NodeId self_;
   StoragePlan storage_;
   uint64_t layout_changes_ = 0;  ///< the catalog's, of which `storage_` is
+  VolumeHosts volume_hosts_;
   Placer placer_;
   const Assignment* assignment_;
   std::vector<const SlotTarget*> mine_;

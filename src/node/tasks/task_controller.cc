@@ -223,6 +223,16 @@ std::string TaskController::stays(const ServiceDoc& service, const SlotKey& slot
          "io.kith.apart; give the service the label io.kith.rebalance=manual first";
 }
 
+/// Only its anonymous volumes keep the slot from going elsewhere. A task under a lease would not
+/// make way.
+bool TaskController::awaits_volumes(const SlotKey& slot) const {
+  const SlotTarget* target = work_.assignment().find(slot);
+  if (target == nullptr || work_.volume_hosts().kept_on(slot).none()) return false;
+  if (!target->move) return target->waiting == Waiting::kHomeAway;
+  return !work_.carried_from(*target).none() &&
+         !needs_lease(*ctx_.catalog.services().at(slot.service));
+}
+
 Status TaskController::take_over(const SlotKey& slot, Now now) {
   const auto no = [&](const std::string& why) {
     return fail(ErrorCode::kConflict,
@@ -231,7 +241,7 @@ Status TaskController::take_over(const SlotKey& slot, Now now) {
   const auto at = ctx_.catalog.services().find(slot.service);
   if (at == ctx_.catalog.services().end() || !wants(*at->second, slot))
     return fail(ErrorCode::kNotFound, "slot " + slot.text() + " not found");
-  if (work_.awaited(*at->second, slot, ctx_.catalog) == nullptr)
+  if (work_.awaited(*at->second, slot, ctx_.catalog) == nullptr && !awaits_volumes(slot))
     if (const std::string why = stays(*at->second, slot); !why.empty()) return no(why);
   if (!work_.can_run(slot))
     return no("this node cannot run it, as `kith explain " + Subject::of(slot).name + "` says");
@@ -256,6 +266,7 @@ void TaskController::add_takeovers(Situation& situation, Now now) {
   });
   for (const auto& [slot, until] : takeovers_) {
     situation.slots[slot].move_to = ctx_.self();
+    if (awaits_volumes(slot)) situation.slots[slot].target = ctx_.self();
     situation.slots[slot].provisional = false;  // a user has chosen this host
   }
 }

@@ -60,6 +60,7 @@ class TaskController final : public Controller, public LocalTasks {
   };
 
   [[nodiscard]] std::string stays(const ServiceDoc& service, const SlotKey& slot) const;
+  [[nodiscard]] bool awaits_volumes(const SlotKey& slot) const;
   void add_takeovers(Situation& situation, Now now);
   void make_way(Situation& situation, Instant now);
   /// Sets SlotFacts::moved of the slots that this host may start.

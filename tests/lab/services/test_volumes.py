@@ -143,8 +143,8 @@ def a_renamed_service_starts_after_the_old_one_has_stopped(lab):
     assert second.cli("exec", "shop_new.1", "cat", "/data/log").splitlines() == ["start old", "stop old", "start new"]
 
 
-@case(hosts=2, patient=True)
-def a_move_without_copy_says_that_anonymous_volumes_stay_and_a_move_back_finds_them(lab):
+@case(hosts=2, patient=True, seconds=300)
+def anonymous_volumes_stay_behind_only_for_a_move_without_copy(lab):
     lab["h1"].kith_docker("service", "create", "-d", "--name", "db", "--mount", "dst=/data", lab.image)
     wait_known(lab, "db", 30)
     home, other = sorted(lab, key=lambda host: not host.engine.running("db"))
@@ -154,3 +154,23 @@ def a_move_without_copy_says_that_anonymous_volumes_stay_and_a_move_back_finds_t
     wait_known(lab, "db", 30)
     home.cli("move", "--no-copy", "db.1", home.name, timeout=60)
     assert home.cli("exec", "db.1", "cat", "/data/f").strip() == "rows"
+
+    wait_for(lambda: not other.engine.containers("db", running=False), 60, "the other task is gone")
+    assert other.cli("volume", "ls", "--orphans", "--format", "json").strip() == "[]"
+    home.cli("leave", "--shutdown", timeout=80)
+    home.stop_docker()
+    home.power_off()
+    wait_for(lambda: len(other.ready_nodes()) == 1, 60, "its host counts as down")
+    assert f"waits for {home.name}, which has its anonymous volumes" in other.cli("explain", "db.1")
+    refused = other.cli("move", "db.1", other.name, check=False)
+    assert refused.returncode == 1 and "--no-copy" in refused.stderr, refused
+    home.power_on()
+    home.start_agent(timeout=60)
+    wait_known(lab, "db", 90)
+    assert home.engine.running("db") and not other.engine.containers("db", running=False)
+
+    home.cli("exec", "db.1", "sh", "-c", "echo more >> /data/f")
+    other.kith_docker("node", "update", "--availability", "drain", home.name)
+    wait_for(lambda: other.engine.running("db"), 90, "the drain has moved it")
+    wait_known(lab, "db", 30)
+    assert other.cli("exec", "db.1", "cat", "/data/f").split() == ["rows", "more"]
