@@ -71,6 +71,7 @@ struct Pinned {
     start_clone(*world, home, spare);
     world->run_for(25s);
     CHECK(starts(spare) == 0);
+    if (other != home) confirm_host(*world, spare, world->key());
     within(*world, 40s, "it runs on the restored host", [&] { return runs_only_on(spare); });
   }
 
@@ -347,6 +348,32 @@ TEST_CASE("sim: identity: a restored host takes the place of its original, which
   // It is at home on its new machine now.
   restart(world, scene.spare, world.key());
   within(world, 4s, "it is in sync", [&] { return world.host(scene.spare).node().synced(); });
+}
+
+TEST_CASE("sim: identity: a clone with data that boots first waits, and yields to the original") {
+  const Pinned scene(7519);
+  World& world = *scene.world;
+  world.host(scene.home).crash();
+  start_clone(world, scene.home, scene.spare);
+  world.run_for(5min);
+  CHECK(scene.starts(scene.spare) == 0);
+  CHECK(status_says(world, scene.spare, "may only be switched off"));
+  CHECK(status_says(world, scene.spare, "`kith confirm`"));
+  world.host(scene.home).boot();
+  world.start(scene.home);
+  scene.until_exited(scene.spare);
+  within(world, 20s, "it runs on the original", [&] { return scene.runs_only_on(scene.home); });
+  CHECK(scene.starts(scene.spare) == 0);
+}
+
+TEST_CASE("sim: identity: a restored host without data takes its place unasked") {
+  const Pinned scene(7520);
+  World& world = *scene.world;
+  world.host(scene.other).crash();
+  start_clone(world, scene.other, scene.spare);
+  world.run_for(25s);
+  CHECK_FALSE(world.host(scene.spare).node().synced());
+  within(world, 40s, "it is in sync", [&] { return world.host(scene.spare).node().synced(); });
 }
 
 TEST_CASE("sim: identity: a restored host without peers waits, or is confirmed") {

@@ -86,6 +86,17 @@ std::vector<Peer> IdentityCheck::other_hosts() const {
   return others;
 }
 
+/// By the documents on this disk, which are as old as its data.
+bool IdentityCheck::has_data() const {
+  const auto copies = ctx_.catalog.copies().find(ctx_.self());
+  if (copies != ctx_.catalog.copies().end() && !copies->second->copies.empty()) return true;
+  const auto storage = ctx_.catalog.storage().find(ctx_.self());
+  return storage != ctx_.catalog.storage().end() &&
+         (!storage->second->anonymous.empty() ||
+          std::ranges::any_of(storage->second->items,
+                              [](const auto& item) { return item.second.used != 0; }));
+}
+
 void IdentityCheck::greeted(const std::optional<Introduction>& theirs, const Endpoint& dialled,
                             Now now) {
   if (ctx_.life.tenure != Tenure::kProbation) return;
@@ -95,7 +106,7 @@ void IdentityCheck::greeted(const std::optional<Introduction>& theirs, const End
     quiet_since_.reset();
   else if (!quiet_since_)
     quiet_since_ = now.mono;
-  else if (now.mono - *quiet_since_ >= kProbation)
+  else if (now.mono - *quiet_since_ >= kProbation && !has_data())
     take_identity(now);
 }
 
@@ -160,13 +171,16 @@ std::string IdentityCheck::notice() const {
            ". If this host is the original, its data may be the newer: switch the other one off, "
            "and run " +
            confirm + " here";
+  const bool asks = has_data() && !other_hosts().empty();
+  const std::string until =
+      asks ? "you say which of the two counts" : "the cluster shows that the original is gone";
   const std::string state = !alive_at_.empty() ? "The cluster still sees it alive at " + alive_at_
-                            : quiet_since_ || other_hosts().empty()
-                                ? "That takes about 30 s"
-                                : "No other host has answered yet";
+                            : !quiet_since_ && !other_hosts().empty()
+                                ? "No other host has answered yet"
+                            : asks ? "The original may only be switched off, and have newer data"
+                                   : "That takes about 30 s";
   return "this data_dir comes from another machine, " + name + " at " + original_ +
-         ". No task starts here until the cluster shows that the original is gone. " + state +
-         ". To " + fix;
+         ". No task starts here until " + until + ". " + state + ". To " + fix;
 }
 
 std::string IdentityCheck::warning(const NodeId& node, const Copy& copy) const {

@@ -18,7 +18,9 @@ namespace kith {
 /// Tells a copy of a host from a host that has moved to another machine, and reports copies.
 ///
 /// On probation a node only exchanges greetings. It yields as soon as it reaches an agent with its
-/// identity. It takes the identity once its peers have not seen such an agent for kProbation.
+/// identity. It takes the identity once its peers have not seen such an agent for kProbation. No
+/// timer tells a clone from a restored host, so one that has data and peers waits for `kith
+/// confirm`.
 class IdentityCheck {
  public:
   /// Longer than a restart of the original's agent.
@@ -55,6 +57,7 @@ class IdentityCheck {
     Instant seen;
   };
   [[nodiscard]] std::vector<Peer> other_hosts() const;
+  [[nodiscard]] bool has_data() const;
   [[nodiscard]] std::string warning(const NodeId& node, const Copy& copy) const;
   void take_identity(Now now);
   void store(Tenure tenure);
