@@ -249,16 +249,13 @@ TEST_CASE_FIXTURE(Trees, "content: a tree at rest has no writes to lose") {
 }
 
 TEST_CASE("content: lost writes hold back the others until a round has their item") {
-  const Instant begun = Instant{} + 1h;
-  const Instant late = begun + 24h;
   const auto lost = [] { return true; };
   ItemWatch watch;
-  CHECK(watch.holds_back(lost, false, begun));
-  CHECK(watch.holds_back(lost, true, late));  // as in a takeover
-  CHECK(watch.holds_back(lost, false, late));
+  CHECK(watch.holds_back(lost));
+  CHECK(watch.holds_back([] { return false; }));
   watch.imaged(false);
-  CHECK_FALSE(watch.holds_back([] { return false; }, false, late));
-  CHECK_FALSE(watch.holds_back(lost, false, late));
+  CHECK_FALSE(watch.holds_back([] { return false; }));
+  CHECK_FALSE(watch.holds_back(lost));
 }
 
 TEST_CASE_FIXTURE(TwoVolumes,
