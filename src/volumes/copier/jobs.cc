@@ -5,6 +5,7 @@
 #include <unistd.h>
 
 #include <algorithm>
+#include <cassert>
 #include <cerrno>
 #include <cstring>
 #include <filesystem>
@@ -81,6 +82,7 @@ Status make_primaries(CopyHost& host, const Copies& copies, const CopyRank& rank
       if (const Copy& latest = state.copies[item];
           latest.role == CopyRole::kPrimary && latest.lineage.branch() == copy.lineage.branch())
         copy = latest;
+      assert(copy.whole());
       make_primary(copy, copy.rank.below(rank) ? rank : copy.rank, rng);
       copy.boot = host.boot;
       state.copies[item] = std::move(copy);

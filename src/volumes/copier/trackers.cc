@@ -3,6 +3,7 @@
 #include <unistd.h>
 
 #include <algorithm>
+#include <cassert>
 
 #include "io/loop.h"
 
@@ -88,6 +89,7 @@ void Trackers::open_stored(Shelf& shelf, const Copy& copy) {
 
 TrackerHold Trackers::lend(Shelf& shelf, Slot* slot, const Copy& copy) {
   if (slot == nullptr) return std::make_shared<Tracker>(copy.lineage.seed, "", notifier_, ranges_);
+  assert(!slot->lent);
   slot->lent = true;
   return {slot->tracker.get(), [&shelf, slot](Tracker* tracker) {
             tracker->changes.roll_back();

@@ -1,6 +1,7 @@
 #include "volumes/ranges/changed_ranges.h"
 
 #include <algorithm>
+#include <cassert>
 
 #include "base/escape.h"
 
@@ -25,6 +26,7 @@ void ChangedRanges::trace(const Root& root, int fd, const struct stat& info) {
     files_.erase(
         std::ranges::min_element(files_, {}, [](auto& one) { return one.second.changed_at(); }));
   files_.try_emplace(info.st_ino, support_->trace, info.st_ino);
+  assert(files_.size() <= kMaxFiles);
 }
 
 void ChangedRanges::mark_unread(uint64_t inode) {

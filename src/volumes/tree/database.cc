@@ -5,6 +5,7 @@
 #include <sys/statvfs.h>
 #include <unistd.h>
 
+#include <cassert>
 #include <cerrno>
 
 #include "io/loop.h"
@@ -92,6 +93,7 @@ void Database::begin() {
 
 void Database::commit(Write write) {
   constexpr int64_t kManyRows = 20'000;
+  assert(!trying_);
   if (write == Write::kLater && fault_.empty() && read_now().mono < write_at_ &&
       sqlite3_total_changes64(db_) < written_changes_ + kManyRows) {
     Query(*this, "RELEASE committed").step();
@@ -107,10 +109,14 @@ void Database::roll_back() {
 }
 
 void Database::begin_try() {
+  assert(!trying_);
+  trying_ = true;
   Query(*this, "SAVEPOINT tried").step();
 }
 
 void Database::end_try(bool undo) {
+  assert(trying_);
+  trying_ = false;
   if (undo) Query(*this, "ROLLBACK TO tried").step();
   Query(*this, "RELEASE tried").step();
 }

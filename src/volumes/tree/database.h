@@ -93,6 +93,7 @@ class Database {
   std::map<const char*, sqlite3_stmt*> statements_;
   std::string fault_;
   bool corrupt_ = false;
+  bool trying_ = false;
   Instant write_at_ = Instant::min();
   int64_t written_changes_ = 0;  ///< SQLite's count of rows
 };

@@ -1,5 +1,7 @@
 #include "volumes/copier/receive/round.h"
 
+#include <cassert>
+
 #include "base/size_text.h"
 #include "io/loop.h"
 #include "state/in_place.h"
@@ -213,6 +215,7 @@ Status Round::seal(size_t index, Message& commit) {
     if (!scanned) return fail(scanned.error());
     if (tracker.manifest.digest() != commit.copies[index].digest) return changed_by_others();
   }
+  assert(bases_.apart[index] || tracker.manifest.digest() == commit.copies[index].digest);
   commit.bases.push_back(part.base);
   if (!part.keeper || part.keeper->kept() == find_kept(host_.ledger, part.keeper->kept().id))
     return {};
@@ -238,6 +241,7 @@ Status Round::settle() {
 }
 
 Status Round::log(ByteView ops, Message commit) {
+  assert(before_ != 0 && !commit.last && commit.kept.empty());
   for (Copy& copy : commit.copies)
     copy = {.lineage = copy.lineage,
             .rank = copy.rank,

@@ -1,5 +1,7 @@
 #include "volumes/copier/receive/shortage.h"
 
+#include <cassert>
+
 #include "state/in_place.h"
 
 namespace kith::volumes {
@@ -32,6 +34,7 @@ Status give_up_copy(CopyHost& host, const StorageItem& item, const std::string& 
   return host.ledger.change([&](LedgerState& state) -> Status {
     const auto at = state.copies.find(item);
     if (at == state.copies.end() || at->second.role != CopyRole::kStandby) return gone(item);
+    assert(!at->second.at_own_path);
     at->second.round = 0;
     at->second.needed_room = true;
     for (KeptCopy& kept : state.kept)

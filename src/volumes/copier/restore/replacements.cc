@@ -4,6 +4,7 @@
 #include <unistd.h>
 
 #include <algorithm>
+#include <cassert>
 #include <nlohmann/json.hpp>
 
 #include "io/loop.h"
@@ -58,6 +59,7 @@ Result<Replacement> last_replacement(const CopyHost& host, const std::string& pr
 }
 
 Status enter_phase(CopyHost& host, Replacement& one, SwapPhase phase) {
+  assert(phase != SwapPhase::kDone);  // that takes the write which lists the kept copies
   one.phase = phase;
   return host.ledger.change([&](LedgerState& state) {
     // A sender may have looked at the trees in between.

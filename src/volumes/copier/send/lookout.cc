@@ -3,6 +3,7 @@
 #include <poll.h>
 
 #include <algorithm>
+#include <cassert>
 
 #include "io/loop.h"
 #include "volumes/copier/copy_host.h"
@@ -35,6 +36,7 @@ bool Lookout::stalled(Instant now) const {
 
 std::optional<Lookout::End> Lookout::doze(const Post& post, Instant until,
                                           const std::function<bool()>& stays) {
+  assert(post.stream != 0 && post.interval > Duration{} && post.still.possible());
   std::unique_lock lock(mutex_);
   if (stalled(read_now().mono)) return std::nullopt;
   if (!thread_.joinable()) thread_ = std::thread([this] { run(); });

@@ -1,6 +1,7 @@
 #include "volumes/copier/send/outgoing_image.h"
 
 #include <algorithm>
+#include <cassert>
 
 #include "base/size_text.h"
 #include "volumes/tree/removals.h"
@@ -120,6 +121,7 @@ void OutgoingImage::show_lag_cause(Instant until) {
 }
 
 Status OutgoingImage::put(const Op& op) {
+  assert(!frozen_);
   return connection_.put(op);
 }
 
@@ -131,6 +133,7 @@ Status OutgoingImage::progress(int64_t bytes) {
 }
 
 Status OutgoingImage::attempt(bool sends) {
+  assert(!frozen_);
   if (Status cleared = connection_.await_clearance(); !cleared) return cleared;
   Message mark{.kind = Message::Kind::kMark, .last = job_.order.hand_over != 0};
   if (sends) announce_pass(mark);
@@ -256,6 +259,7 @@ std::string OutgoingImage::torn(const Source& source) {
 }
 
 void OutgoingImage::paused(Duration time) {
+  frozen_ = false;
   pause_ += time;
   state_.report.paused(time);
 }

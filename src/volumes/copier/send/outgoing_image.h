@@ -39,6 +39,7 @@ class OutgoingImage final : public OpSink, public InstantImager::Owner {
   std::string refuse_pause() override;
   std::string torn(const Source& source) override;
   void failed_at(uint8_t item) override { connection_.setback.item = item; }
+  void frozen(const std::vector<std::string>& /*writers*/) override { frozen_ = true; }
   void paused(Duration time) override;
 
   void confirm(Sources sources, bool last);
@@ -57,6 +58,7 @@ class OutgoingImage final : public OpSink, public InstantImager::Owner {
   LagCause lag_cause_;
   Sources unswept_;  ///< until the first pass of a connection
   Duration pause_{};
+  bool frozen_ = false;        ///< nothing may wait for the network meanwhile
   bool awaits_pause_ = false;  ///< it was refused one, and goes on
 };
 

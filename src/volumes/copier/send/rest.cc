@@ -1,6 +1,7 @@
 #include "volumes/copier/send/rest.h"
 
 #include <algorithm>
+#include <cassert>
 
 namespace kith::volumes {
 
@@ -11,6 +12,8 @@ Rest::Rest(SendState& state, SendConnection& connection, Plan plan)
       still_(std::move(plan.still)) {}
 
 Status Rest::run() {
+  // Scrubs commit the manifests, which must stay what the standby has.
+  assert(!state_.job.exact() || !connection_.has_ops());
   SentItems& items = state_.items;
   // A sleep within the round may have taken the wake-up of a new order.
   while (state_.job.stands() && !items.replaced()) {

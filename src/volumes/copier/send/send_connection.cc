@@ -1,6 +1,7 @@
 #include "volumes/copier/send/send_connection.h"
 
 #include <algorithm>
+#include <cassert>
 
 #include "volumes/parents.h"
 
@@ -198,6 +199,8 @@ Status SendConnection::commit(bool last) {
   const uint64_t round = random_number();
   std::vector<Copy> copies = items_.image;
   for (const auto& [index, why] : items_.left_out()) {
+    // Only a copy that can stay as it is, and never in a handover.
+    assert(items_.follows(index) && !last);
     copies[index] = items_.theirs[index];
     copies[index].rank = items_.image[index].rank;
   }
@@ -237,6 +240,7 @@ bool SendConnection::may_be_quiet(Instant now) const {
 }
 
 Status SendConnection::send_quiet(Instant looked) {
+  assert(items_.peer_has_manifests && items_.complete() && !has_ops());
   return wire_.send({.kind = Message::Kind::kQuiet, .quiet = looked - answered_at_});
 }
 

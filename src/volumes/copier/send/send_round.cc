@@ -3,6 +3,7 @@
 #include <unistd.h>
 
 #include <algorithm>
+#include <cassert>
 
 namespace kith::volumes {
 namespace {
@@ -146,6 +147,7 @@ Result<bool> SendRound::hand_over() {
   const auto moved = sources ? image_.look(*sources) : fail(sources.error());
   if (!moved) return fail(moved.error());
   if (moved->any) return fail("something wrote to it after its service had stopped");
+  assert(items_.complete() && !connection_.has_ops());
   const Status closed = job_.host.ledger.change([&](LedgerState& ledger) -> Status {
     if (Status same = items_.check_primary(ledger); !same) return same;
     for (const StorageItem& item : job_.items) {
