@@ -12,6 +12,7 @@
 #include "io/loop.h"
 #include "volumes/copier/jobs.h"
 #include "volumes/copier/kept.h"
+#include "volumes/copier/send/round_budget.h"
 #include "volumes/tree/repair.h"
 
 namespace kith::volumes::copier_test {
@@ -104,6 +105,55 @@ TEST_CASE_FIXTURE(Pair,
     CHECK(link.state().sent_bytes < 10'000);
   }
   CHECK(b->kept().empty());
+}
+
+TEST_CASE("budget: rounds that writes start add at most three to those of the timer") {
+  // As a sender uses it. After a change, the timer's next look takes a whole round too.
+  const auto rounds = [](Duration every, Duration interval) {
+    RoundBudget budget;
+    std::pair<int, int> by_write_and_all;
+    auto& [by_write, all] = by_write_and_all;
+    bool armed = RoundBudget::exists_for(interval);
+    bool changed = false;
+    bool quiet = true;
+    for (Duration time = 1ms; time <= 10min; time += 1ms) {
+      const bool writes = time % every == 7ms;
+      changed = changed || writes;
+      const bool early = writes && armed;
+      if (!early && time % interval != 0ms) continue;
+      if (changed || !quiet) budget.spend(Instant{} + time, interval), ++all;
+      by_write += early ? 1 : 0;
+      quiet = !std::exchange(changed, false);
+      armed = budget.has_round(Instant{} + time, interval);
+    }
+    return by_write_and_all;
+  };
+  for (const Duration every : {10ms, 100ms, 900ms, 1000ms, 1100ms, 1700ms, 2000ms}) {
+    CAPTURE(every.count());
+    CHECK(rounds(every, 1s).second <= 600 + RoundBudget::kMostRounds);
+  }
+  CHECK(rounds(10ms, 1s).first == RoundBudget::kMostRounds);
+  CHECK(rounds(5s, 1s).first == 120);
+  CHECK(rounds(1min, 10s).first == 0);
+}
+
+TEST_CASE_FIXTURE(Pair, "copier: a write after a quiet moment leaves at once, a removal does not") {
+  if (!start()) return;
+  const TestLink link(*a, *b, 1s);
+  const auto write = [&] { put_file(a->volume + "/rows", random_id()); };
+  link.wait_equal();
+  // A busy machine can hold up one of them.
+  CHECK((link.sends_at_once(write) || link.sends_at_once(write) || link.sends_at_once(write)));
+  link.wait_equal();
+  CHECK_FALSE(link.sends_at_once([&] { fs::remove(a->volume + "/album/0"); }));
+  link.wait_equal();
+
+  const uint64_t before = a->copy().lineage.sequence;
+  const Instant begun = read_now().mono;
+  for (; read_now().mono < begun + 4s; std::this_thread::sleep_for(50ms)) write();
+  const auto images = static_cast<int64_t>(a->copy().lineage.sequence - before);
+  CHECK(images <= (read_now().mono - begun) / 1s + 1 + RoundBudget::kMostRounds);
+  link.wait_equal();
 }
 
 TEST_CASE_FIXTURE(Pair, "copier: renames are sent as renames, also without enough watches") {

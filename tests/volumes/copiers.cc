@@ -158,6 +158,17 @@ void TestLink::wait_current() const {
     wait_until([&, begun = read_now().mono] { return state().current_at > begun; });
 }
 
+bool TestLink::sends_at_once(const std::function<void()>& write,
+                             const std::function<Instant()>& current_at) const {
+  using std::chrono::seconds;
+  const auto current = [&] { return current_at ? current_at() : state().current_at; };
+  wait_until([&, quiet = read_now().mono + seconds(3)] { return current() > quiet; });
+  const Instant written = read_now().mono;
+  write();
+  wait_until([&] { return current() > written; });
+  return current() < std::chrono::ceil<seconds>(written);
+}
+
 void TestLink::wait_equal() const {
   wait_current();
   REQUIRE(difference(describe(from_.path()), describe(to_.path())) == "");

@@ -72,6 +72,10 @@ class TestLink {
   void wait_until(const std::function<bool()>& condition) const;
   /// Until the standby has applied all that was written so far.
   void wait_current() const;
+  /// With an interval of 1 s: calls `write` after three quiet seconds, just after a look of the
+  /// timer. True if the standby has an image from between then and the next such look.
+  [[nodiscard]] bool sends_at_once(const std::function<void()>& write,
+                                   const std::function<Instant()>& current_at = {}) const;
   /// Also checks that the two trees are equal.
   void wait_equal() const;
 

@@ -237,6 +237,20 @@ TEST_CASE_FIXTURE(TwoProjects, "parts: those at rest stay current without their 
   link.wait_until([&] { return read_file(b.path() + "/rows").value_or("") == "1"; });
 }
 
+TEST_CASE_FIXTURE(TwoProjects, "parts: a write wakes one at rest before the lookout does") {
+  if (!start()) return;
+  const TestLink link(a, b, 1s, parts);
+  const auto sends_at_once = [&] {
+    link.wait_until([&] { return a.copier->lookout.dozing() == parts.size(); });
+    return link.sends_at_once([&] { put_file(a.volume + "/rows", random_id()); },
+                              [&] { return current_at(a, parts[1]); });
+  };
+  // A busy machine can hold up one of them.
+  CHECK((sends_at_once() || sends_at_once() || sends_at_once()));
+  link.wait_until(
+      [&] { return read_file(b.path() + "/rows").value_or("") == *read_file(a.volume + "/rows"); });
+}
+
 TEST_CASE_FIXTURE(Trees, "stillness: it ends with whatever a look would find") {
   if (file_system_of(source_fd.get()) != FileSystem::kTested)
     return test::skipped("this needs TMPDIR on ext4, XFS or Btrfs");

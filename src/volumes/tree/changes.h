@@ -72,6 +72,10 @@ class Changes {
   /// False only if the tree is known to equal the manifest. It does not touch the tree's disk.
   [[nodiscard]] bool may_differ();
   [[nodiscard]] bool watched() const { return watch_.has_value(); }
+  /// As Watch::set_alarm. Without a watch it never rings.
+  void set_alarm(std::function<void()> alarm) {
+    if (watch_) watch_->set_alarm(std::move(alarm));
+  }
   /// Whether each look walks the tree.
   [[nodiscard]] bool blind() const { return !watch_ || (!at_rest_ && !listed_ && opened_lost_); }
   /// Why each look walks the tree, with the fix; empty if it does not.

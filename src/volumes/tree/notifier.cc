@@ -100,6 +100,7 @@ void Notifier::drain() {
                                 event.len == 0 ? "" : &buffer[at + sizeof event]);
       if ((event.mask & IN_IGNORED) != 0) folders_.erase(event.wd);
     }
+    if (got != 0) std::ranges::for_each(watches_, &Watch::ring_if_changed);
   }
 }
 
@@ -196,6 +197,16 @@ void Watch::hear(uint32_t mask, uint32_t cookie, const std::string& folder, cons
   if (of_folder && (mask & kNameEvents) != 0) flags |= Notices::kBelow;
   if (!of_folder && (mask & IN_MODIFY) != 0) flags |= Notices::kWritten;
   if ((mask & IN_CLOSE_WRITE) != 0) flags |= Notices::kClosed;
+}
+
+void Watch::ring_if_changed() {
+  if (alarm_ && (!notices_.paths.empty() || notices_.lost)) std::exchange(alarm_, {})();
+}
+
+void Watch::set_alarm(std::function<void()> alarm) {
+  const std::lock_guard lock(notifier_.mutex_);
+  alarm_ = std::move(alarm);
+  ring_if_changed();
 }
 
 Notices Watch::take() {

@@ -1,6 +1,7 @@
 #pragma once
 
 #include <cstdint>
+#include <functional>
 #include <map>
 #include <mutex>
 #include <set>
@@ -91,6 +92,9 @@ class Watch {
   /// kTooLarge, and another tree learns of it as lost events and from `health`.
   [[nodiscard]] Status add(int folder, const std::string& path);
   [[nodiscard]] Status health() const;
+  /// Calls `alarm` once, as soon as this is not `quiet`. That can be in any thread, which must not
+  /// be held up. An empty one takes it back.
+  void set_alarm(std::function<void()> alarm);
   /// All that has happened since the last call.
   [[nodiscard]] Notices take();
   /// Whether nothing has changed since then.
@@ -108,10 +112,12 @@ class Watch {
   friend class Notifier;
   void hear(uint32_t mask, uint32_t cookie, const std::string& folder, const char* name);
   void remove_folders();
+  void ring_if_changed();
 
   Notifier& notifier_;
   Status health_;
   Notices notices_;
+  std::function<void()> alarm_;
   std::pair<uint32_t, std::string> last_left_;  ///< the cookie of a rename, and its old path
 };
 

@@ -35,6 +35,7 @@ IMPORT_MB, SLOW_MBIT = 24, 24
 PAUSES_S = (0, 0, 0, 0.005, 0.03, 0.1, 0.2)  # after a step
 REST_S, RESTS = 1.5, 0.01  # in a rest, kith takes an image without a freeze
 PATIENCE_S = 150
+QUIET_S, STORES = 3, 60  # after which kith has rounds to spare; that race with the round of a single write
 
 
 def image() -> Path:
@@ -213,6 +214,34 @@ class Oracle:
         assert self._newest and self.history.judge(self._newest, "the image, read again,", primary) == primary
         self.say("the standby has caught up")
         self.writing.start()
+
+    # Rounds that a write starts
+
+    def fall_quiet(self) -> None:
+        """Returns with a new mapped file, just after one of kith's looks, which are at each full second of the monotonic clock."""
+        self.writing.stop()
+        self._send(self.workload.replayed(self.workload.map_new(pages=256)))
+        self.wait(lambda: self._newest and self.history.is_last(self._newest), "the standby has the last state")
+        time.sleep(QUIET_S + (0.05 - time.monotonic()) % 1)
+
+    def single_write(self, stores: int = STORES) -> Path:
+        """Stores follow it for as long as its round takes. Returns the place of its file on the standby."""
+        top, name = self.dice.choice(TOPS), f"note{self.history.last}"
+        self._send(self.workload.replayed(self.workload.note(f"{top}/{name}")))
+        for _ in range(stores):
+            self._send(self.workload.replayed(self.workload.store_to_newest()))
+            time.sleep(0.001)
+        return self._copy()[top] / name
+
+    def single_write_leaves_at_once(self) -> bool:
+        """Whether it is on the standby before kith's next look."""
+        self.fall_quiet()
+        look = time.monotonic() // 1 + 1
+        copied = self.single_write()
+        wait_for(copied.exists, PATIENCE_S, "the single write arrives", every=0.02)
+        early = look - time.monotonic()
+        self.say(f"a single write has arrived {abs(early):.2f} s {'before' if early > 0 else 'after'} the next look")
+        return early > 0
 
     # Transfers
 

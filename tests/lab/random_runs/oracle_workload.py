@@ -195,6 +195,19 @@ class Workload:
             else:
                 yield self._write(handle, self._offset(node))
 
+    def map_new(self, pages: int) -> Calls:
+        """It may be one more than MOST_HELD."""
+        handle = next(self._numbers)
+        yield from (("open", handle, self._free_path()), ("truncate", handle, 4096 * pages), ("map", handle))
+
+    def store_to_newest(self) -> Calls:
+        """At any page of the file that was mapped last, so mostly at a clean one."""
+        handle = max(self.tree.mapped)
+        yield "store", handle, 4 * self.dice.randrange(self.tree.mapped[handle] // 4), self.dice.getrandbits(32)
+
+    def note(self, path: str) -> Calls:
+        yield from self._opened(path, lambda handle, _: [self._write(handle, 0)])
+
     def record(self) -> Calls:
         """A camera adds a recording, and deletes the oldest."""
         folder = f"{TOPS[0]}/recordings"

@@ -8,7 +8,7 @@ import versions
 from cases import case
 from copies import slow_link
 from homelab import UNIT
-from random_runs.oracle_run import IMPORT_MB, Oracle, image
+from random_runs.oracle_run import IMPORT_MB, STORES, Oracle, image
 
 ORACLE = {"hosts": 2, "agents": False, "patient": True, "seconds": 900, "disk_mb": 3000, "data_disk_mb": 600}
 NEEDS = (versions.compose, image)
@@ -48,6 +48,22 @@ def standby_runs_out_of_room(oracle):
         oracle.wait(lambda: re.search("is full|No space|no room", oracle.status()), "status names the full disk", every=1)
 
 
+def single_writes_start_rounds(oracle):
+    """A writer through a mapped file races with each. Then either host loses its power during such a round."""
+    at_once = [oracle.single_write_leaves_at_once() for _ in range(4)]
+    assert any(at_once), "each write has waited for the timer"
+    for host in oracle.standby, oracle.primary:
+        oracle.fall_quiet()
+        oracle.single_write(stores=oracle.dice.randrange(STORES // 2))
+        oracle.cut_power(host)
+        oracle.home.boot(host)
+        if host is oracle.primary:
+            oracle.go_on()
+        else:
+            oracle.home.wait_protected(oracle.primary)
+        oracle.watch()
+
+
 def standby_takes_over(oracle):
     """Both hosts lose their power. The old primary returns with writes of its own, and becomes the standby."""
     oracle.resumed_transfer()
@@ -63,7 +79,7 @@ def every_image_is_a_state(lab):
     oracle = Oracle(lab)
     first_copy(oracle)
     oracle.snapshot()
-    faults = [standby_loses_power, primary_loses_power, standby_runs_out_of_room]
+    faults = [standby_loses_power, primary_loses_power, standby_runs_out_of_room, single_writes_start_rounds]
     oracle.dice.shuffle(faults)
     for fault in (*faults, Oracle.snapshot, standby_takes_over):
         fault(oracle)

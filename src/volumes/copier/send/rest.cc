@@ -9,14 +9,26 @@ Rest::Rest(SendState& state, SendConnection& connection, Plan plan)
     : state_(state),
       connection_(connection),
       until_(read_now().mono + plan.time),
-      still_(std::move(plan.still)) {}
+      still_(std::move(plan.still)) {
+  for (size_t i = 0; plan.ends_at_write && i < state.job.items.size(); ++i)
+    // A new definition has to wait for its clearance anyway.
+    if (!is_definition(state.job.items[i]))
+      state.items.trackers[i]->changes.set_alarm([this] {
+        written_ = true;
+        state_.job.session.wake();
+      });
+}
+
+Rest::~Rest() {
+  for (const TrackerHold& tracker : state_.items.trackers) tracker->changes.set_alarm({});
+}
 
 Status Rest::run() {
   // Scrubs commit the manifests, which must stay what the standby has.
   assert(!state_.job.exact() || !connection_.has_ops());
   SentItems& items = state_.items;
   // A sleep within the round may have taken the wake-up of a new order.
-  while (state_.job.stands() && !items.replaced()) {
+  while (!written_ && state_.job.stands() && !items.replaced()) {
     const auto wait = state_.job.exact() && !items.displaced() ? state_.scrubs.advance()
                                                                : Duration(std::chrono::seconds(1));
     // The next round deals with an item that has just gone.
@@ -38,7 +50,7 @@ Result<bool> Rest::doze() {
     // Between two looks, so that it misses none.
     const auto end =
         job.host.lookout.doze(connection_.post(*still_), state_.confirm_at + job.order.interval / 2,
-                              [&] { return job.stands(); });
+                              [&] { return !written_ && job.stands(); });
     if (!end) return still_.reset(), dozed;
     state_.marked = end->current_at;
     if (Status silent = connection_.check_silent(); !silent) return fail(silent.error());

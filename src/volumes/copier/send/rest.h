@@ -1,5 +1,6 @@
 #pragma once
 
+#include <atomic>
 #include <optional>
 
 #include "volumes/copier/send/send_connection.h"
@@ -16,12 +17,17 @@ class Rest {
     /// After a quiet look. The lookout then takes over, and the rest lasts until that finds
     /// something.
     std::optional<Stillness> still = {};
+    bool ends_at_write = false;
   };
 
   Rest(SendState& state, SendConnection& connection, Plan plan);
+  ~Rest();
+  Rest(const Rest&) = delete;
+  Rest& operator=(const Rest&) = delete;
 
   /// Scrubs until the next round is due, or the order changes.
   [[nodiscard]] Status run();
+  [[nodiscard]] bool ended_at_write() const { return written_; }
 
  private:
   [[nodiscard]] Result<bool> doze();
@@ -31,6 +37,7 @@ class Rest {
   SendConnection& connection_;
   Instant until_;
   std::optional<Stillness> still_;
+  std::atomic<bool> written_ = false;
 };
 
 }  // namespace kith::volumes

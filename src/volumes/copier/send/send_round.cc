@@ -10,6 +10,8 @@ namespace {
 
 /// A removal from a stopped service's data is sent once it has not grown for this long.
 constexpr Duration kRemovalEnds = std::chrono::seconds(2);
+/// Until then, a round looks for a brief pause. A short interval is no wish for long ones.
+constexpr Duration kLeastPatience = std::chrono::seconds(2);
 /// A first round that takes longer is followed by another at once.
 constexpr Duration kBriefFirstRound = std::chrono::seconds(1);
 
@@ -22,19 +24,28 @@ Instant next_round(Instant begun, Duration interval) {
 
 }  // namespace
 
-SendRound::SendRound(SendState& state, SendConnection& connection, bool first)
+SendRound::SendRound(SendState& state, SendConnection& connection, Cause cause)
     : state_(state),
       job_(state.job),
       items_(state.items),
       connection_(connection),
-      first_(first),
-      image_(state, connection, first) {}
+      cause_(cause),
+      image_(state, connection, first_) {}
 
 Result<Rest::Plan> SendRound::update() {
   const Duration before = thread_time();
+  const Duration interval = job_.order.interval;
   const auto quiet = send_quiet();
   if (!quiet) return fail(quiet.error());
+  if (!*quiet || cause_ == Cause::kWrite) state_.budget.spend(begun_, interval);
   if (*quiet) return rest_after(thread_time() - before);
+  if (cause_ == Cause::kWrite) {
+    const auto found = find_removals();
+    if (!found) return fail(found.error());
+    // It may be the start of `rm -r`, and the standby keeps only what one round removes.
+    if (found->removed != 0 && found->renamed == 0)
+      return Rest::Plan{next_round(begun_, interval) - read_now().mono};
+  }
   const auto waits = removal_goes_on();
   if (!waits) return fail(waits.error());
   if (*waits) return Rest::Plan{kRemovalEnds};
@@ -43,7 +54,7 @@ Result<Rest::Plan> SendRound::update() {
   if (Status read = verifies && items_.complete() ? state_.scrubs.run_all(job_.session) : Status{};
       !read)
     return fail(read.error());
-  if (Status sent = image_.send(begun_ + 2 * job_.order.interval, false); !sent)
+  if (Status sent = image_.send(begun_ + std::max(2 * interval, kLeastPatience), false); !sent)
     return fail(sent.error());
   const bool outdated = first_ && read_now().mono - begun_ >= kBriefFirstRound;
   state_.report.caught_up(!outdated);
@@ -90,12 +101,23 @@ Result<bool> SendRound::removal_goes_on() {
   if (!state_.stopped() || items_.after_restore(0) ||
       (max_lag != Duration{} && begun_ > state_.marked + max_lag / 2))
     return false;
+  const auto found = find_removals();
+  if (!found) return fail(found.error());
+  return std::exchange(state_.last_image.removed_since, found->removed) != found->removed &&
+         found->removed != 0;
+}
+
+/// Only `removed` and `renamed`, of all items together.
+Result<Changes::Moved> SendRound::find_removals() {
   const auto sources = items_.open();
   const auto moved = sources ? image_.look(*sources) : fail(sources.error());
   if (!moved) return fail(moved.error());
-  int64_t removed = 0;
-  for (const Source& source : *sources) removed += source.changes.last_look().removed;
-  return std::exchange(state_.last_image.removed_since, removed) != removed && removed != 0;
+  Changes::Moved sum;
+  for (const Source& source : *sources) {
+    sum.removed += source.changes.last_look().removed;
+    sum.renamed += source.changes.last_look().renamed;
+  }
+  return sum;
 }
 
 /// The last writes have gone first. The next round walks the trees too, if there is time for it.
@@ -116,9 +138,13 @@ Rest::Plan SendRound::rest_after(Duration work) {
   const Instant now = read_now().mono;
   const Instant paid =
       state_.pacing.after({begun_, state_.marked, now, image_.pause(), work}, job_.order);
-  const Instant next = std::max(next_round(begun_, job_.order.interval), paid);
+  const Duration interval = job_.order.interval;
+  const Instant next = std::max(next_round(begun_, interval), paid);
   image_.show_lag_cause(std::max(next, now));
-  return {next - now, std::move(still_)};
+  if (job_.order.idle || !RoundBudget::exists_for(interval)) return {next - now, std::move(still_)};
+  // The lookout would keep it beyond the time at which it has a round to spare.
+  if (paid > now || !state_.budget.has_round(now, interval)) return {next - now};
+  return {next - now, std::move(still_), true};
 }
 
 Result<Rest::Plan> SendRound::pass(Duration& took) {

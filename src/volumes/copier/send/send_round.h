@@ -8,8 +8,13 @@ namespace kith::volumes {
 /// One round: whether it takes an image, and when the next one is due. Call one function, once.
 class SendRound {
  public:
-  /// `first`: of its connection.
-  SendRound(SendState& state, SendConnection& connection, bool first);
+  enum class Cause : uint8_t {
+    kConnection,  ///< it is the first of its connection
+    kTimer,       ///< or a new order, or the lookout
+    kWrite,
+  };
+
+  SendRound(SendState& state, SendConnection& connection, Cause cause);
 
   /// For a standby.
   [[nodiscard]] Result<Rest::Plan> update();
@@ -22,6 +27,7 @@ class SendRound {
   [[nodiscard]] Result<bool> send_quiet();
   void note_stillness(Sources sources, WallTime looked);
   [[nodiscard]] Result<bool> removal_goes_on();
+  [[nodiscard]] Result<Changes::Moved> find_removals();
   void note_stop();
   [[nodiscard]] Rest::Plan rest_after(Duration work);
 
@@ -29,7 +35,8 @@ class SendRound {
   const Assignment& job_;
   SentItems& items_;
   SendConnection& connection_;
-  const bool first_;
+  const Cause cause_;
+  const bool first_ = cause_ == Cause::kConnection;
   const Instant begun_ = read_now().mono;
   OutgoingImage image_;
   std::optional<Stillness> still_;

@@ -8,6 +8,7 @@
 #include "volumes/copier/scrubs.h"
 #include "volumes/copier/send/link_report.h"
 #include "volumes/copier/send/pacing.h"
+#include "volumes/copier/send/round_budget.h"
 
 namespace kith::volumes {
 
@@ -48,6 +49,7 @@ struct SendState {
   LinkReport report{job, items};
   Scrubs scrubs{job.host, job.items, items.trackers};
   Pacing pacing;
+  RoundBudget budget;
   InstantImager::Experience experience;
   Instant confirm_at = read_now().mono + kConfirmEvery;
   Instant whole_round_at = read_now().mono + kRoundAtRestEvery;

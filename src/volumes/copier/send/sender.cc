@@ -11,6 +11,9 @@ namespace {
 
 using namespace std::chrono_literals;
 
+/// With the notifier's own delay, this lets the writes of one transaction leave in one round.
+constexpr Duration kTransactionEnds = 5ms;
+
 /// Makes one connection after another, and runs rounds on each: src/volumes/copier/README.md.
 class Sender {
  public:
@@ -75,10 +78,11 @@ class Sender {
   Status run_rounds(SendConnection& connection) {
     const bool exact = job_.exact();
     Duration last_pass{};
-    for (bool first = true;; first = false) {
+    using enum SendRound::Cause;
+    for (SendRound::Cause cause = kConnection;;) {
       if (Status ordered = state_.read_order(); !ordered) return ordered;
       if (exact != job_.exact() || state_.items.replaced() || job_.share.over) return {};
-      SendRound round(state_, connection, first);
+      SendRound round(state_, connection, cause);
       if (job_.order.hand_over != 0) {
         const auto closed = round.hand_over();
         handed_over_ = closed.value_or(false);
@@ -87,10 +91,13 @@ class Sender {
       state_.report.begin_round(read_now().mono);
       auto plan = exact ? round.update() : round.pass(last_pass);
       if (!plan) return fail(plan.error());
-      state_.report.end_round(first);
+      state_.report.end_round(cause == kConnection);
       if (job_.share.kind == Share::Kind::kAdded) return job_.share.over = true, Status{};
       if (connection.reopens()) return {};
-      if (Status rested = Rest(state_, connection, std::move(*plan)).run(); !rested) return rested;
+      Rest rest(state_, connection, std::move(*plan));
+      if (Status rested = rest.run(); !rested) return rested;
+      cause = rest.ended_at_write() ? kWrite : kTimer;
+      if (cause == kWrite) std::this_thread::sleep_for(kTransactionEnds);
     }
   }
 
