@@ -21,6 +21,7 @@
 #include "state/removed_node.h"
 #include "state/run_options.h"
 #include "state/schedule_labels.h"
+#include "state/service_spec.h"
 #include "state/storage.h"
 #include "state/swarm_import.h"
 
@@ -110,6 +111,16 @@ bool asks_for_copies(const Value& service) {
   });
 }
 
+/// An agent that refuses such an interval takes the service for one without copies.
+bool has_short_interval(const Value& service) {
+  return std::ranges::any_of(std::array{"spec", "previous"}, [&](const char* spec) {
+    std::string text;
+    service[spec]["Labels"]["io.kith.volume-interval"].read(text);
+    const auto interval = duration_from(text);
+    return interval && *interval < std::chrono::seconds(1);
+  });
+}
+
 bool is_protected(const Value& service) {
   return std::ranges::any_of(std::array{"spec", "previous"}, [&](const char* spec) {
     return service[spec]["Labels"][kProtectedLabel].present();
@@ -182,6 +193,7 @@ constexpr std::array kFeatures = {
     Feature{kCopiesFeature, "service/", asks_for_copies},
     Feature{kCopiesFeature, kCopiesPrefix, by_all},
     Feature{kCopiesFeature, kTransferPrefix, by_all},
+    Feature{"short-intervals", "service/", has_short_interval},
     Feature{kRivalWritesFeature, kCopiesPrefix, by_none},
     Feature{kAnonymousCopiesFeature, "service/",
             [](const Value& doc) { return doc["storage"]["anonymous"].present(); }},

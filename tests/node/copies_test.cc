@@ -153,12 +153,27 @@ TEST_CASE("copy labels: a wrong one is refused with its value and the fix") {
         Contains("no effect without io.kith.volume-copies=2"));
   CHECK(text(refusal(database(kTwoCopies, folder("/srv/rows")))) ==
         Contains("needs a named local volume"));
-  CHECK(text(with("interval", "soon")) == Contains("'soon' must be a time from 1 s"));
+  CHECK(text(with("interval", "soon")) == Contains("'soon' must be a time from 100 ms"));
+  CHECK(text(with("interval", "99ms")) == Contains("'99ms' must be a time from 100 ms to 24 h"));
+  CHECK(text(with("delay", "4s")) == Contains("'4s' must be a time from 5 s to 24 h"));
   CHECK(text(with("max-lag", "15s")) == Contains("at least twice the interval"));
   CHECK(text(with("binds", "/srv/other")) == Contains("'/srv/other' is not a folder or file"));
   CHECK(text(with("binds", "/")) == Contains("system folder"));
   CHECK(text(with("copys", "2")) == Contains("io.kith.volume-copys is unknown"));
   CHECK(bench.ctx.catalog.services().empty());
+}
+
+TEST_CASE("copy labels: only an interval below a second keeps older agents out") {
+  const auto needs_feature = [](const std::string& spec, const std::string& interval) {
+    const std::string body =
+        R"({")" + spec + R"(":{"Labels":{"io.kith.volume-interval":")" + interval + R"("}}})";
+    return std::ranges::count(required_features(with_required_features("service/db", body, "")),
+                              "short-intervals") != 0;
+  };
+  CHECK(needs_feature("spec", "100ms"));
+  CHECK(needs_feature("previous", "999ms"));
+  CHECK_FALSE(needs_feature("spec", "1s"));
+  CHECK_FALSE(needs_feature("spec", "1000ms"));
 }
 
 TEST_CASE("copies: a copy is given up for room only when it is too old, and after its alert") {

@@ -23,11 +23,11 @@ tl::unexpected<Error> bad_label(std::string_view label, const std::string& value
 Status read_time(const std::string& label, const std::string& value, Duration least,
                  Duration& out) {
   const auto time = duration_from(value);
-  if (!time || *time < least || *time > std::chrono::hours(24))
-    return bad_label(label, value,
-                     "must be a time from " + span_text(least) + " to 24 h, such as 30s or 5m");
-  out = *time;
-  return {};
+  if (time && *time >= least && *time <= std::chrono::hours(24)) return out = *time, Status{};
+  const std::string from = least < std::chrono::seconds(1)
+                               ? std::to_string(least / std::chrono::milliseconds(1)) + " ms"
+                               : span_text(least);
+  return bad_label(label, value, "must be a time from " + from + " to 24 h, such as 30s or 5m");
 }
 
 Status read_binds(const ServiceDoc& doc, const std::string& label, std::string_view list,
@@ -52,7 +52,7 @@ Status read_label(const ServiceDoc& doc, const std::string& label, const std::st
                   CopyPolicy& policy) {
   using namespace std::chrono_literals;
   const std::string_view key = std::string_view(label).substr(kVolumeLabels.size());
-  if (key == "interval") return read_time(label, value, 1s, policy.interval);
+  if (key == "interval") return read_time(label, value, 100ms, policy.interval);
   if (key == "delay") return read_time(label, value, 5s, policy.delay);
   if (key == "max-lag") return read_time(label, value, 5s, policy.max_lag);
   if (key == "binds" && doc.spec.labels.contains(kProtectedLabel)) return {};

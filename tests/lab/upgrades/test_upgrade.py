@@ -17,7 +17,8 @@ import suggestions
 import versions
 from agents import switch
 from cases import case, containers, create, down, views_agree, wait_each_once, wait_known, wait_settled
-from copies import copies_folder, kept, volume_path, wait_standby
+from copies import COPIES, copies_folder, kept, metric, volume_path, wait_commits_copied, wait_standby
+from databases import Sqlite
 from folders import put
 from home_projects import store, take_port, wait_fates, wait_running
 from homelab import Homelab, site, starts
@@ -371,6 +372,41 @@ def hosts_of_two_versions_protect_each_other_and_get_fates_with_the_last_upgrade
     home.cut_power(old)
     wait_running(new, "wiki", "blog")
     wait_fates(home, new, mail="left")
+
+
+@case(hosts=2, agents=False, patient=True, needs=(release.last_binary,), seconds=400)
+def copies_go_both_ways_with_the_last_release_and_a_short_interval_waits_for_its_upgrade(lab):
+    new, old = lab
+    old.binary = release.last_binary()
+    lab.start_agents()
+    db = Sqlite(lab, *COPIES, megabytes=2)
+
+    def set_interval(interval):
+        return new.kith_docker("service", "update", "-d", "--no-resolve-image", f"--label-add=io.kith.volume-interval={interval}", "db",
+                               check=False)
+
+    def copy_and_move():
+        primary, standby = db.host(), wait_standby(new)
+        db.acks.clear()
+        with db.load():
+            wait_commits_copied(db, standby)
+        primary.cli("volume", "verify", "db", timeout=90)
+        primary.cli("move", "db.1", standby.name, timeout=90)
+        assert db.check() >= db.acks[-1][1] and db.host() is standby
+
+    copy_and_move()
+    copy_and_move()
+    assert "feature short-intervals on every node. Upgrade kith on h2" in set_interval("100ms").stderr
+    switch(old, None)
+    assert "must be a time from 100 ms to 24 h" in set_interval("99ms").stderr
+    wait_for(lambda: set_interval("100ms").returncode == 0, 20, "the interval is accepted")
+    wait_standby(new)
+    lags = []
+    with db.load():
+        wait_for(lambda: lags.append(metric(db.host(), "kith_volume_copy_lag_seconds")) or len(lags) >= 10 and max(lags[-10:]) < 0.5, 60,
+                 "the lag of a steady writer stays far below a second", every=0.2)
+    copy_and_move()
+    assert kept(new) == []
 
 
 @case(hosts=2, agents=False, needs=(release.binary,), seconds=180)
