@@ -12,6 +12,7 @@
 #include "base/hash.h"
 #include "io/address.h"
 #include "io/loop.h"
+#include "volumes/tree/scratch.h"
 
 namespace kith::volumes {
 namespace {
@@ -110,15 +111,16 @@ Status Wire::shake_hands() {
 }
 
 Status Wire::read_more() {
-  input_.resize(channel_->established() ? 2 * kBatch : 1024);
+  const Scratch<uint8_t> scratch(channel_->established() ? 2 * kBatch : 1024);
+  const std::span input = scratch.span();
   ssize_t got = 0;
-  do got = recv(socket_.get(), input_.data(), input_.size(), 0);
+  do got = recv(socket_.get(), input.data(), input.size(), 0);
   while (got < 0 && errno == EINTR);
   if (got == 0) errno = ECONNRESET;
   if (got <= 0) return broken();
   std::vector<Bytes> frames;
   Bytes answer;
-  if (Status taken = channel_->receive({input_.data(), static_cast<size_t>(got)}, frames, answer);
+  if (Status taken = channel_->receive({input.data(), static_cast<size_t>(got)}, frames, answer);
       !taken)
     return taken;
   std::ranges::move(frames, std::back_inserter(frames_));
@@ -204,6 +206,9 @@ Status Wire::put(const Op& op) {
 
 Status Wire::send(const Message& message) {
   if (Status flushed = flush(); !flushed) return flushed;
+  // The next round may be hours away.
+  if (message.kind == Message::Kind::kCommit || message.kind == Message::Kind::kDone)
+    batch_ = Bytes();
   if (message.kind == Message::Kind::kCommit) round_began_ = written_;
   if (message.kind == Message::Kind::kQuiet) {
     const auto ms =
@@ -259,7 +264,9 @@ void Wire::refuse(const Error& why) {
     return;
   // Closing with unread input would reset the connection, and the reason could be lost.
   const Instant deadline = read_now().mono + std::chrono::seconds(kHandshakeSeconds);
-  while (read_now().mono < deadline && recv(socket_.get(), input_.data(), input_.size(), 0) > 0) {
+  const Scratch<uint8_t> scratch(kBatch);
+  const std::span input = scratch.span();
+  while (read_now().mono < deadline && recv(socket_.get(), input.data(), input.size(), 0) > 0) {
   }
 }
 

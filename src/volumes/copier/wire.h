@@ -71,7 +71,6 @@ class Wire final : public OpSink {
   std::optional<SecureChannel> channel_;
   std::deque<Bytes> frames_;
   Bytes batch_;
-  Bytes input_;
   SendWindow window_;
   uint64_t written_ = 0;
   uint64_t round_began_ = 0;  ///< `written_` at the last commit

@@ -54,6 +54,9 @@ bool copy_pages(sqlite3* from, sqlite3* to) {
 }  // namespace
 
 void Database::spill_to(const std::string& folder) {
+  // Each item has a database, and most are idle. So none reserves pages or slots in advance.
+  sqlite3_config(SQLITE_CONFIG_PAGECACHE, nullptr, 0, 0);
+  sqlite3_config(SQLITE_CONFIG_LOOKASIDE, 0, 0);
   sqlite3_temp_directory = sqlite3_mprintf("%s", folder.c_str());
   sqlite3_soft_heap_limit64(kHeapLimit);
 }

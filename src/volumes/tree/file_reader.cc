@@ -10,6 +10,7 @@
 #include "io/in_parallel.h"
 #include "volumes/tree/block_hashes.h"
 #include "volumes/tree/root.h"
+#include "volumes/tree/scratch.h"
 
 namespace kith::volumes {
 namespace {
@@ -22,7 +23,8 @@ constexpr size_t kMostReaders = 8;  // more only wait for memory
 
 /// A bit for each block of a whole chunk whose hash is not the old one, or that cannot be read.
 uint64_t differing_blocks(int fd, uint64_t chunk, const Hashes& old, uint64_t seed) {
-  thread_local Bytes buffer(kMaxOpData);
+  const Scratch<uint8_t> scratch(kMaxOpData);
+  const std::span buffer = scratch.span();
   (void)posix_fadvise(fd, static_cast<off_t>(chunk * kChunk + kReadAhead), kChunk,
                       POSIX_FADV_WILLNEED);
   uint64_t bits = 0;
@@ -134,7 +136,8 @@ class FileReader {
       return hashes_ == old_ ? sink_.progress(0) : send_zeros(start, length);
     }
     // Small pieces stay in the processor's cache between the read and the hash.
-    thread_local Bytes buffer(kMaxOpData);
+    const Scratch<uint8_t> scratch(kMaxOpData);
+    const std::span buffer = scratch.span();
     hashes_.clear();
     int64_t read = 0;
     for (size_t at = 0; at < length; at = hashes_.size() * kBlock) {

@@ -12,6 +12,7 @@
 
 #include "base/escape.h"
 #include "volumes/tree/files.h"
+#include "volumes/tree/scratch.h"
 
 namespace kith::volumes {
 namespace {
@@ -28,13 +29,9 @@ std::string path_of(const Handle& handle) {
   return "/proc/self/fd/" + std::to_string(handle.fd) + "/" + handle.name;
 }
 
-std::span<char> scratch() {
-  thread_local std::string buffer(XATTR_SIZE_MAX, '\0');
-  return buffer;
-}
-
 Result<std::set<std::string>> xattr_names(const Handle& handle) {
-  const std::span<char> list = scratch();
+  const Scratch<char> scratch(XATTR_LIST_MAX);
+  const std::span list = scratch.span();
   const auto get = [&](size_t room) {
     return handle.name == nullptr ? flistxattr(handle.fd, list.data(), room)
                                   : llistxattr(path_of(handle).c_str(), list.data(), room);
@@ -96,7 +93,8 @@ Result<Entry> read_entry(const Handle& handle, const struct stat& info) {
               info.st_gid,
               info.st_mtim.tv_sec,
               static_cast<uint32_t>(info.st_mtim.tv_nsec)};
-  const std::span<char> buffer = scratch();
+  const Scratch<char> scratch(XATTR_SIZE_MAX);
+  const std::span buffer = scratch.span();
   if (entry.kind == kFile) entry.size = static_cast<uint64_t>(info.st_size);
   if (entry.kind == kSymlink) {
     const ssize_t size = readlinkat(handle.fd, handle.name, buffer.data(), buffer.size());

@@ -8,6 +8,7 @@
 #include "io/loop.h"
 #include "volumes/tree/block_hashes.h"
 #include "volumes/tree/changes.h"
+#include "volumes/tree/scratch.h"
 
 namespace kith::volumes {
 namespace {
@@ -22,11 +23,12 @@ bool is_hole(int fd, uint64_t offset, size_t length) {
 
 /// Through the page cache, which has the stores. Empty after an error.
 Hashes hashes_in_cache(int fd, uint64_t offset, size_t length, uint64_t seed) {
-  thread_local Bytes buffer(kMaxOpData);
+  const Scratch<uint8_t> scratch(kMaxOpData);
+  const std::span buffer = scratch.span();
   if (length > kBlock) (void)posix_fadvise(fd, 0, 0, POSIX_FADV_RANDOM);
   Hashes out;
   for (size_t done = 0; done < length; done += buffer.size()) {
-    const auto piece = std::span(buffer).first(std::min(buffer.size(), length - done));
+    const auto piece = buffer.first(std::min(buffer.size(), length - done));
     if (read_at(fd, piece, offset + done).value_or(0) != piece.size()) return {};
     for (size_t at = 0; at < piece.size(); at += kBlock)
       out.push_back(hash_of(piece.subspan(at, std::min(kBlock, piece.size() - at)), seed));
