@@ -1,9 +1,10 @@
 """What a standby costs for large, busy data, beside no protection, PostgreSQL's streaming replication and release 0.3.0.
 
     ./run bench cost [steady] [small] [rate] [loss] [memory] [--workloads A,B] [--sizes MB,MB] [--peers A,B] [--seconds N] [--jobs N]
+    ./run bench cost [single] [many] [--seconds N]    a single commit and a steady writer; 40 idle projects. Both beside 0.5.0.
     ./run bench cost household [OPTIONS]    a part of its own, in household.py
 
-Without a word it runs the first five, which takes about an hour. The filled databases stay in the lab's cache as `data-*`, about 9 GB.
+Without a word it runs the first seven, which takes about an hour. The filled databases stay in the lab's cache as `data-*`, about 9 GB.
 Disk writes are those of a host's whole disk, with the application's. Reads are the bytes of the copier's read calls, cached or not.
 """
 
@@ -16,6 +17,7 @@ import multiprocessing
 import os
 import random
 import statistics
+import subprocess
 import sys
 import time
 import traceback
@@ -27,8 +29,9 @@ from sides import Lab, wait_for
 
 import household
 import release
-from copies import copier_pid, volume_path
+from copies import copier_pid, copies_folder, volume_path
 from folders import own_folders, put
+from homelab import Homelab, service
 from host import Host
 from household import number, numbers, words
 from idle import sent_bytes
@@ -40,24 +43,27 @@ from workloads import INTERVAL_S, WORKLOADS, Download, Postgres, Workload, boot,
 
 Figures = dict[str, float]
 Results = dict[tuple[str, str, int, str], Figures]  # by part, workload, size and peer
-RELEASE = "0.3.0"
+RELEASE, LAST = "0.3.0", "0.5.0"
 PEERS = ("streaming", "unprotected", "kith", RELEASE)
 ROLES = ("primary", "standby")
 COMMIT_PAUSE_S = 0.1
 SETTLE_S = 12  # the copier reads files twice that have just changed
 WARM_UP_S = 3
+QUIET_S, SINGLE_COMMITS, SINGLE_MB, MANY = 5, 11, 20, 40
+FLOOD = "while :; do dd if=/dev/zero of=/data/flood bs=1 count=1000000 conv=notrunc status=none; done"
 LOGGER = ("sh", "-c", "trap exit TERM; exec >>/data/log; while sleep 1; do printf '%0199d\\n' $((n += 1)); done")
 
 
 def show(part: str, name: str, size: int, peer: str, figures: Figures) -> Results:
-    title = f"{part}, {name}, {size} {'project(s)' if part == 'small' else 'MB'}, {peer}{' (unoptimised)' if peer == RELEASE else ''}"
+    unit = "project(s)" if part in ("small", "many") else "MB"
+    title = f"{part}, {name}, {size} {unit}, {peer}{' (unoptimised)' if peer in (RELEASE, LAST) else ''}"
     print(f"{title}: {'; '.join(f'{what} {number(value)}' for what, value in figures.items())}\n", end="", flush=True)
     return {(part, name, size, peer): figures}
 
 
 def start_agents(lab: Lab, peer: str) -> None:
     for host in lab:
-        host.binary = str(release.binary(RELEASE)) if peer == RELEASE else None
+        host.binary = str(release.binary(peer)) if peer in (RELEASE, LAST) else None
     lab.start_agents(timeout=60)
 
 
@@ -190,8 +196,8 @@ def small(peer: str, asked: argparse.Namespace) -> Results:
     """Each project logs 200 bytes a second. An image here is one of every project."""
     with Lab(2, patient=True, disk_mb=3000) as lab:
         folder, home, counts = own_folders(lab), lab[0], sorted(set(asked.projects))
-        service = {"image": lab.image, "restart": "always", "volumes": ["./data:/data"],
-                   "command": [word.replace("$", "$$") for word in LOGGER]}
+        logger = {"image": lab.image, "restart": "always", "volumes": ["./data:/data"],
+                  "command": [word.replace("$", "$$") for word in LOGGER]}
 
         def add(index: int) -> None:
             project = f"{folder}/app{index}"
@@ -199,7 +205,7 @@ def small(peer: str, asked: argparse.Namespace) -> Results:
             if peer == "unprotected":
                 home.docker("run", "-d", f"-v={project}/data:/data", lab.image, *LOGGER)
                 return
-            put(home, f"{project}/compose.yaml", json.dumps({"services": {"main": service}}))
+            put(home, f"{project}/compose.yaml", json.dumps({"services": {"main": logger}}))
             home.run("env", f"KITH_SOCKET={home.kith_socket}", os.path.abspath(home.binary), "protect", "--yes",
                      "-f", f"{project}/compose.yaml", timeout=300)
 
@@ -267,8 +273,60 @@ def memory(peer: str, asked: argparse.Namespace) -> Results:
                     {f"{role} MB": process_figure(host, "status", "VmHWM") * 1024 / 1e6 for role, host in zip(ROLES, lab)})
 
 
+def single_commit(db: Workload) -> float:
+    """The seconds from its acknowledgement until the standby's files have it. They get a round only once that is on the disk."""
+    primary, standby = db.lab
+    logs = primary.path(volume_path(primary, db.name) / "pg_wal"), standby.path(copies_folder(standby) / f"copy-{db.name}/pg_wal")
+    command = ["docker", "-H", f"unix://{primary.docker_socket}", "exec", "-i", db.place()[1], "sh", "-c", db.client]
+    with subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True, env=primary.client_env()) as client:
+        assert client.stdin and client.stdout
+        time.sleep(QUIET_S + random.random())
+        print(db.commit, file=client.stdin, flush=True)
+        assert client.stdout.readline().strip().isdigit()
+        acknowledged = time.monotonic()
+        written, name = max((file.stat().st_mtime_ns, file.name) for file in logs[0].iterdir() if file.is_file())
+        wait_for(lambda: (logs[1] / name).stat().st_mtime_ns >= written, 60, "the standby has the commit", every=0.004)
+        return time.monotonic() - acknowledged
+
+
+def single(peer: str, asked: argparse.Namespace) -> Results:
+    """Single commits to PostgreSQL, and then a steady writer."""
+    with installed(Postgres.name, SINGLE_MB) as db:
+        protect(db, peer)
+        waits = [1000 * single_commit(db) for _ in range(SINGLE_COMMITS)]
+        return show("single", db.name, SINGLE_MB, peer,
+                    {"single commit ms": statistics.median(waits), "worst single commit ms": max(waits)} | under_load(db, asked))
+
+
+def many(peer: str, asked: argparse.Namespace) -> Results:
+    """A protected host's idle projects, each with a folder. Then one writes single bytes as fast as it can."""
+    with Lab(2, patient=True, disk_mb=3000) as lab:
+        for host in lab:
+            host.binary = str(release.binary(peer)) if peer == LAST else None
+        home = Homelab(lab, agents=False)
+        idler = service("exec 3>>/data/log; date >&3", volumes=["./data:/data"], network_mode="none")
+        with ThreadPoolExecutor(3) as pool:
+            list(pool.map(lambda index: home.up(f"app{index}", {"app": idler}), range(MANY)))
+        home.start_agents()
+        home.protect()
+        home.wait_protected(home.primary, timeout=300)
+        time.sleep(SETTLE_S + 30)  # until the files are read a second time
+
+        def copiers_share() -> float:
+            before = sum(processor_time(copier_pid(host)) for host in lab)
+            time.sleep(asked.seconds)
+            return float(100 * (sum(processor_time(copier_pid(host)) for host in lab) - before) / asked.seconds)
+
+        found = {"idle CPU %": copiers_share()}
+        found |= {f"{role} MB": process_figure(host, "status", "RssAnon") * 1024 / 1e6 for role, host in zip(ROLES, lab)}
+        found |= {"primary resident MB": process_figure(home.primary, "status", "VmRSS") * 1024 / 1e6}
+        home.primary.docker_exec("-d", "app0-app-1", "sh", "-c", FLOOD)
+        time.sleep(WARM_UP_S)
+        return show("many", "idle", MANY, peer, found | {"flooded CPU %": copiers_share()})
+
+
 def plan(asked: argparse.Namespace) -> dict[str, list[Callable[..., Results]]]:
-    """The labs of each part. Only `steady` and `small` have targets against the release, so the others run it only on request."""
+    """The labs of each part. `rate`, `loss` and `memory` have no targets against a release, so they run it only on request."""
     peers = [peer for peer in PEERS if peer in (asked.peers or PEERS)]
     versions = [peer for peer in asked.peers or ["kith"] if peer in ("kith", RELEASE)]
     names = asked.workloads or list(WORKLOADS)
@@ -282,7 +340,8 @@ def plan(asked: argparse.Namespace) -> dict[str, list[Callable[..., Results]]]:
             "small": [job(small, peer) for peer in peers if peer != "streaming"],
             "rate": [job(rate, name, min(asked.sizes), peer) for name in names if name != Download.name for peer in versions],
             "loss": [job(loss, name, max(asked.sizes), peer) for name in asked.workloads or [Postgres.name] for peer in versions],
-            "memory": [job(memory, peer) for peer in versions]}
+            "memory": [job(memory, peer) for peer in versions],
+            **{part.__name__: [job(part, peer) for peer in ("kith", LAST) if peer in (asked.peers or [peer])] for part in (single, many)}}
 
 
 def targets(results: Results) -> Iterator[tuple[str, float, float]]:
@@ -297,6 +356,10 @@ def targets(results: Results) -> Iterator[tuple[str, float, float]]:
             ratios += [("primary read MB/image", size, RELEASE, 0.01)] if size >= 2000 else []
         elif part == "small":
             ratios += [("written kB/image", size, RELEASE, 0.15 if size >= 10 else 0.3)]
+        elif part == "single":
+            ratios += [("single commit ms", size, LAST, 0.2), ("standby written GB/day", size, LAST, 1.1), ("sent GB/day", size, LAST, 1.1)]
+        elif part == "many":
+            ratios += [("primary resident MB", size, LAST, 0.5), ("idle CPU %", size, LAST, 1.1), ("flooded CPU %", size, LAST, 1.1)]
         elif part == "rate":
             yield f"{title}: share of the commit rate lost", 1 - ours["ratio"], 0.1
         elif part == "loss":
@@ -322,9 +385,10 @@ def main(argv: list[str]) -> int:
     if argv[:1] == ["household"]:
         return household.compare(argv[1:])
     parser = argparse.ArgumentParser(prog="./run bench cost")
-    parser.add_argument("parts", nargs="*", help="steady, small, rate, loss, memory (all); or `household` alone, which has its own --help")
+    parser.add_argument("parts", nargs="*", help="steady, small, rate, loss, memory, single, many (all); or `household` alone, with its own --help")
     parser.add_argument("--workloads", type=words, default=[], help=f"{','.join(WORKLOADS)} (all; postgres for `loss`)")
-    parser.add_argument("--peers", type=words, default=[], help=f"{','.join(PEERS)} (all; kith for `rate`, `loss` and `memory`)")
+    parser.add_argument("--peers", type=words, default=[],
+                        help=f"{','.join(PEERS)},{LAST} (all; kith for `rate`, `loss` and `memory`)")
     parser.add_argument("--sizes", type=numbers, default=[200, 2000], help="in MB; `rate` takes the least, `loss` the largest (200,2000)")
     parser.add_argument("--seconds", type=positive, default=30, help="length of a measurement (30)")
     parser.add_argument("--patience", type=positive, default=120, help="seconds to wait for an image at each end of a measurement (120)")
@@ -335,15 +399,15 @@ def main(argv: list[str]) -> int:
     parser.add_argument("--jobs", type=positive, default=1, help="labs side by side, which disturbs lags, freezes and rates (1)")
     asked = parser.parse_args(argv)
     parts = plan(asked)
-    for given, known in ((asked.parts, list(parts)), (asked.workloads, list(WORKLOADS)), (asked.peers, list(PEERS))):
+    for given, known in ((asked.parts, list(parts)), (asked.workloads, list(WORKLOADS)), (asked.peers, [*PEERS, LAST])):
         if unknown := [word for word in given if word not in known]:
             parser.error(f"'{unknown[0]}' is unknown; choose from {', '.join(known)}")
     jobs = [job for part in asked.parts or parts for job in parts[part]]
     if not jobs:
         parser.error("these parts have none of these peers and workloads")
     os.environ.setdefault("KITH_LOG", "info")
-    if RELEASE in (asked.peers or PEERS):
-        print(f"{RELEASE} is built without optimisation, which inflates its processor time, freezes and lag.", flush=True)
+    if {RELEASE, LAST} & {*(asked.peers or PEERS)}:
+        print("Releases are built without optimisation, which inflates their processor time, freezes and lag.", flush=True)
     with ProcessPoolExecutor(asked.jobs, multiprocessing.get_context("fork")) as pool:
         outcomes = list(pool.map(attempt, jobs, [asked] * len(jobs))) if asked.jobs > 1 else [attempt(job, asked) for job in jobs]
     verdicts = list(targets({key: figures for outcome in outcomes for key, figures in outcome.items()}))
