@@ -365,8 +365,7 @@ StorageItem standby_copy_of(const StorageItem& definition) {
 
 std::string on_copy_obstacle(Step& step, const HostOrders& orders, const UnitOrder& order,
                              const std::string& project) {
-  const auto* copy = step.definition(standby_copy_of(order.unit->definition(project)));
-  return copy && *copy ? judge_copies(step, orders, order, {project})[project].text() : "";
+  return judge_copies(step, orders, order, {project})[project].text();
 }
 
 }  // namespace kith::inplace

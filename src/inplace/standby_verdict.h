@@ -34,7 +34,7 @@ struct PlanVerdict {
 /// The folder of this host's standby copy of a definition.
 [[nodiscard]] StorageItem standby_copy_of(const StorageItem& definition);
 /// Why a project that is left could not start on that copy, as far as its trials have answers.
-/// Empty if it could, or if there is none.
+/// Empty if it could. Without that copy, it goes by the unit's list.
 [[nodiscard]] std::string on_copy_obstacle(Step& step, const HostOrders& orders,
                                            const UnitOrder& order, const std::string& project);
 
