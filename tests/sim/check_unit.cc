@@ -209,6 +209,10 @@ std::string_view UnitChecker::unsettled(const Wish& wish, size_t serving) const 
       return "the hosts' lists differ";
   if (!set->policy.unit->projects.contains(project))
     return wish.state == Wish::State::kRemoved && wish.host == serving ? "" : "it is not listed";
+  for (const auto& [mount, writes] : wish.file.mounts)
+    if (wish.state == Wish::State::kUp && mount.kind == StorageItem::Kind::kVolume &&
+        !set->policy.unit->projects.at(project).uses(mount))
+      return "its new volume is not listed";
   const StorageItem item = fleet_.names.definition(project);
   const PartFate* fate = set->fate_of(item);
   if (set->has_fates() ? fate == nullptr || fate->state != PartFate::State::kProtected
@@ -372,7 +376,8 @@ void UnitChecker::restores(size_t host, const std::string& project, const Wishes
     Content& content = contents_[item];
     const Folder* old = copiers_.disk(host).in_place(item);
     content = {old == nullptr ? std::vector<uint64_t>{} : old->writes, host};
-    bool written = false;
+    // A folder that it only reads is filled if it is empty.
+    bool written = content.writes.empty();
     for (const std::string& one : returning) {
       const Wish& wish = then.at(one);
       if (!wish.writes(item) && !item.name.starts_with(one + "_") &&
