@@ -74,7 +74,8 @@ class ProjectReader {
     const std::vector<StorageItem> outer = outermost(now_.items);
     std::erase_if(now_.files, [&](const StorageItem& file) { return covers(outer, file); });
     out_.summary = now_.summary();
-    if (absent_) parents_.insert(listed_.parents.begin(), listed_.parents.end());
+    if (absent_ || now_.containers.empty())
+      parents_.insert(listed_.parents.begin(), listed_.parents.end());
     out_.summary.parents = parents_;
     out_.summary.items = {outer.begin(), outer.end()};
     for (const StorageItem& item : outer)
@@ -308,12 +309,23 @@ class ProjectReader {
     }
   }
 
-  /// This project has no container left, and another writes the item, as after a rename.
-  [[nodiscard]] bool has_passed_on(const StorageItem& item) const {
-    return now_.containers.empty() && std::ranges::any_of(unit_.projects, [&](const auto& other) {
-             return other.first != project_ && !other.second.containers.empty() &&
-                    other.second.items.contains(item) && other.second.waits_for(item);
-           });
+  /// Another project writes the item, and this one was renamed or removed. One that is only down
+  /// still has its folder to itself.
+  bool has_passed_on(const StorageItem& item) {
+    if (!now_.containers.empty()) return false;
+    return std::ranges::any_of(unit_.projects, [&](const auto& entry) {
+      const auto& [name, other] = entry;
+      return name != project_ && !other.containers.empty() && other.items.contains(item) &&
+             other.waits_for(item) &&
+             (now_.folder.empty() || other.folder == now_.folder || is_deleted(now_.folder));
+    });
+  }
+
+  /// It only reads the item, or has it as an entry of a parent folder.
+  [[nodiscard]] bool is_borrowed(const StorageItem& item) const {
+    const auto holds_it = [&](const auto& parent) { return path_within(item.name, parent.first); };
+    return listed_.read_only.contains(item) ||
+           (item.name != now_.folder && std::ranges::any_of(listed_.parents, holds_it));
   }
 
   /// Nothing is taken for deleted because no container uses it.
@@ -335,6 +347,10 @@ class ProjectReader {
           (listed_.read_only.contains(item) && covers(around_.absent, item) &&
            !covers(placed_, item) && !is_left_out(unit_, item)))
         copy(item);
+    // Others' data does not keep a removed project on the list.
+    if (now_.containers.empty() && !held_ &&
+        std::ranges::all_of(now_.items, [&](const auto& item) { return is_borrowed(item); }))
+      for (const StorageItem& item : std::set(now_.items)) drop(item);
     for (const StorageItem& file : before_.files) add_file(file.name);
     if (absent_) return;
     std::erase_if(now_.volumes, [&](const auto& one) { return !volume_remains(one.first); });

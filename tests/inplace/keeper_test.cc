@@ -421,8 +421,23 @@ TEST_CASE_FIXTURE(Home, "keeper: a recorded container is no update of the projec
   CHECK(docker.marks[UnitMarks::Kind::kFresh].empty());
 }
 
-TEST_CASE_FIXTURE(Home, "keeper: a project that is down keeps the folder that another one reads") {
-  up("blog", {{folder("/srv/wiki"), false}});
+TEST_CASE_FIXTURE(Home, "keeper: what a removed project has only read does not keep it listed") {
+  up("blog", {{folder("/srv/wiki/pages"), false}});
+  wait(1s);
+  unit.projects["blog"] = found("blog").summary;
+  docker.compose_down("blog");
+  wait(5s);
+  CHECK(found("blog").summary.items.contains(folder("/srv/wiki/pages")));
+  disk.paths.erase("/srv/blog");
+  wait(5s);
+  CHECK(found("blog").removed);
+}
+
+TEST_CASE_FIXTURE(Home, "keeper: a project that is down keeps the folder that another one mounts") {
+  bool writes = false;
+  SUBCASE("read-only") {}
+  SUBCASE("writable") writes = true;
+  up("blog", {{folder("/srv/wiki"), writes}});
   wait(1s);
   unit.projects["blog"] = found("blog").summary;
   docker.compose_down("wiki");
