@@ -93,6 +93,35 @@ TEST_CASE_FIXTURE(Standby, "standby: the rehearsal fails as the promotion does")
   CHECK(copier.ledger.find(item)->role == CopyRole::kStandby);
 }
 
+TEST_CASE_FIXTURE(Standby, "standby: a probe puts a deleted marker back") {
+  if (!start()) return;
+  const Identity sender = Identity::generate();
+  copier.links.set_orders({{}, {{.items = {item}, .from = sender.id(), .from_name = "nas"}}},
+                          {host.identity, KeyRing(ClusterKey::generate())});
+  fs::remove(item.name);
+  ItemLocks::Hold job;
+  bool returns = false;
+  SUBCASE("it is missing") {
+    returns = true;
+  }
+  SUBCASE("Docker has made an empty folder") {
+    returns = fs::create_directory(item.name);
+  }
+  SUBCASE("not over the owner's files") {
+    put_file(item.name + "/rows", "a backup");
+  }
+  SUBCASE("not during a promotion") {
+    job = copier.locks.hold({item}, nullptr);
+  }
+  SUBCASE("not once it is excluded") {
+    FileOrders orders;
+    orders.projects.emplace_back().bundle.excluded = {item.name};
+    copier.links.set_excluded(orders);
+  }
+  CHECK(ask(CopyJob::Kind::kProbe).error == "");
+  CHECK(is_standby_marker(item.name) == returns);
+}
+
 TEST_CASE_FIXTURE(Standby, "standby: a passed rehearsal expires") {
   if (!start()) return;
   CHECK(rehearse() == "");

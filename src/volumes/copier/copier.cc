@@ -285,7 +285,10 @@ class Copier {
       files_.emplace(host_->places.folder(), self, [this](const FileWatch::Reports& reports) {
         loop_.post([this, reports] { file_reports_ = reports, report(true); });
       });
-    for (const FileOrders& orders : line.files) files_->follow(orders.projects);
+    for (const FileOrders& orders : line.files) {
+      host_->links.set_excluded(orders);
+      files_->follow(orders.projects);
+    }
     for (const auto& question : line.checks)
       std::thread([this, question] {
         FileCheck check = files_->check(question.second);

@@ -112,6 +112,18 @@ ReceiveOrder Links::source_of(const StorageItem& item) const {
   return {};
 }
 
+void Links::set_excluded(const FileOrders& orders) {
+  const std::lock_guard lock(mutex_);
+  excluded_.clear();
+  for (const FileOrder& order : orders.projects)
+    excluded_.insert(order.bundle.excluded.begin(), order.bundle.excluded.end());
+}
+
+bool Links::excludes(const StorageItem& item) const {
+  const std::lock_guard lock(mutex_);
+  return excluded_.contains(item.name);
+}
+
 Items Links::left() const {
   const std::lock_guard lock(mutex_);
   return orders_.left;
@@ -207,6 +219,18 @@ void Links::stay_current(const Items& items, const NodeId& peer,
   }
 }
 
+ItemLocks::Hold ItemLocks::pin(const StorageItem& item) {
+  const std::lock_guard lock(mutex_);
+  const auto holder = held_.find(item);
+  if ((holder != held_.end() && holder->second == nullptr) || !pinned_.insert(item).second)
+    return {};
+  return {this, [this, item](void*) {
+            const std::lock_guard releasing(mutex_);
+            pinned_.erase(item);
+            released_.notify_all();
+          }};
+}
+
 ItemLocks::Hold ItemLocks::hold(const Items& items, Session* yields) {
   std::unique_lock lock(mutex_);
   released_.wait(lock, [&] {
@@ -216,7 +240,7 @@ ItemLocks::Hold ItemLocks::hold(const Items& items, Session* yields) {
         if (holder->second != nullptr) holder->second->stop();
         free = false;
       }
-    return free;
+    return free && std::ranges::none_of(items, [&](auto& item) { return pinned_.contains(item); });
   });
   for (const StorageItem& item : items) held_[item] = yields;
   return {this, [this, items](void*) {

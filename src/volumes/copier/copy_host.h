@@ -43,6 +43,9 @@ class Links {
   /// The order that brings the item here; an empty one if there is none.
   [[nodiscard]] ReceiveOrder source_of(const StorageItem& item) const;
   [[nodiscard]] Items left() const;
+  /// The paths and volumes that projects exclude. An order can bring them for a while longer.
+  void set_excluded(const FileOrders& orders);
+  [[nodiscard]] bool excludes(const StorageItem& item) const;
   /// These copies have caught up, so they are not expendable until the agent says so again.
   void revoke_permits(const Items& items);
   /// The hosts that the item is sent to.
@@ -81,6 +84,7 @@ class Links {
 
   mutable std::mutex mutex_;
   CopyOrders orders_;
+  std::set<std::string> excluded_;
   std::optional<Credentials> credentials_;
   std::map<std::pair<Items, NodeId>, Link> links_;
   std::function<void()> changed_;
@@ -92,11 +96,14 @@ class ItemLocks {
   using Hold = std::shared_ptr<void>;
   /// Waits for the holders. Those that gave a session are stopped, and so may this one be.
   [[nodiscard]] Hold hold(const Items& items, Session* yields);
+  /// Keeps the item's role as it is for a moment, and stops no session. Null if a job has the item.
+  [[nodiscard]] Hold pin(const StorageItem& item);
 
  private:
   std::mutex mutex_;
   std::condition_variable released_;
   std::map<StorageItem, Session*> held_;
+  std::set<StorageItem> pinned_;
 };
 
 /// One limit for all that this host sends, or scrubs.

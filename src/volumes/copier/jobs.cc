@@ -12,6 +12,7 @@
 
 #include "base/listed.h"
 #include "io/loop.h"
+#include "io/standby_marker.h"
 #include "state/in_place.h"
 #include "volumes/copier/checkpoint/checkpoint_store.h"
 #include "volumes/copier/checkpoint/checkpoints.h"
@@ -369,6 +370,23 @@ Status probe_items(CopyHost& host, const CopyJob& job, ProbedMounts& passed) {
   return {};
 }
 
+/// Puts back one that was deleted. A protected host does not need that, since it has the gate.
+void restore_marker(CopyHost& host, const StorageItem& item) {
+  const auto stands_by = [&](const std::optional<Copy>& copy) {
+    return copy && copy->role == CopyRole::kStandby && !copy->at_own_path;
+  };
+  if (!stands_by(host.ledger.find(item)) || is_standby_marker(host.places.marker_path(item)))
+    return;
+  const ReceiveOrder order = host.links.source_of(item);
+  if (order.from.none() || (is_volume(item) && !order.project) || host.links.excludes(item) ||
+      std::ranges::any_of(order.items, is_definition))
+    return;
+  const ItemLocks::Hold pin = host.locks.pin(item);
+  if (const auto copy = host.ledger.find(item);
+      pin && stands_by(copy) && host.places.locate(item, *copy) == host.places.standby(item, *copy))
+    host.places.mark_absence(item, *copy, order.from_name);
+}
+
 Status probe(CopyHost& host, const CopyJob& job, Failed& failed) {
   ProbedMounts passed;
   const auto disks = [&](const CopyJob& part) { return probe_items(host, part, passed); };
@@ -376,6 +394,7 @@ Status probe(CopyHost& host, const CopyJob& job, Failed& failed) {
   const Status docker = probe_folder(host.places.folder(), "Docker's data", &passed);
   if (docker)
     return each_part(job, failed, [&](const CopyJob& part) {
+      for (const StorageItem& item : part.items) restore_marker(host, item);
       return host.rehearsal.run(part.items, read_now().mono);
     });
   // Containers run on beside a full disk, but a failed one has their programs.
