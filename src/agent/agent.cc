@@ -474,6 +474,7 @@ std::string Agent::run() {
   loop_.run();
   keep_copy_notice();
   std::string removal = node_->removal();
+  if (in_place_ && (!removal.empty() || left_clean())) in_place_->release_converted();
   if (removal.empty() || left_clean()) return stop_reason_;
   if (const Status kept = save_removal(config_.data_dir, removal); !kept)
     log_line(LogLevel::kError, kept.error().message);

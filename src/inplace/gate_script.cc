@@ -88,6 +88,35 @@ fi
 exec "$runc" "$@"
 )";
 
+// `$1` in the message is the service. A task can have Compose's labels from its image.
+constexpr std::string_view kConvertedBegin = R"sh(
+# Converted projects: kith runs these services.
+label() {
+  value=${labels#*\"com.docker.compose.$1\":\"}
+  value=${value%%\"*}
+}
+converted() {
+  [ "$1" = "$service" ] && { [ "$2" = "$directory" ] || [ "$2" -ef "$directory" ]; } || return 0
+  [ -e "$run/$given_back$id" ] || refuse "\"kith: $1 is a service of kith, and this container would be a second instance. Use \`kith deploy\`, or \`kith eject\` first. If kith is broken and this host has the only instance and the newest data, remove $0\""
+}
+labels='' service=''
+[ "$verb" = create ] && labels=$(grep -osE '"(com\.docker\.compose\.[a-z._]*|io\.kith\.task)":"[^"]*"' "$record")
+case $labels in
+  *'"io.kith.task":'*) ;;
+  *'"com.docker.compose.oneoff":"False"'*)
+    label project.working_dir && directory=$value
+    label project && service=$value
+    label service && service=$(echo "${service}_$value" | tr . -) ;;
+esac
+)sh";
+constexpr std::string_view kConvertedEnd = "# End of converted projects\n";
+/// The section goes before this, so that no unit registers a container that is then refused.
+constexpr std::string_view kUnitFunction = "\nunit() {";
+
+std::string converted_call(const std::string& service) {
+  return "\nconverted " + shell_word(service) + " ";
+}
+
 /// As Go's encoder writes it, without the quotes.
 std::string go_text(const std::string& text) {
   const std::string quoted = dump(Json(text));
@@ -205,6 +234,41 @@ std::string gate_script(const std::vector<GateRule>& rules, const std::string& d
   for (size_t i = 0; i < rules.size(); ++i)
     out += unit_call(rules[i], "projects" + std::to_string(i));
   return out.append(kGateEnd);
+}
+
+bool guards_a_unit(const std::string& script) {
+  return script.find("\nunit ") != std::string::npos;
+}
+
+std::string converted_section(const ConvertedServices& services) {
+  if (services.empty()) return {};
+  std::string out = std::string(kConvertedBegin) + "given_back=" + kGivenBack;
+  for (const auto& [service, directory] : services) {
+    // `label` ends a value at its first quote, even at an escaped one.
+    const std::string text = go_text(directory);
+    out += converted_call(service) + shell_word(text.substr(0, text.find('"')));
+  }
+  return out.append("\n").append(kConvertedEnd);
+}
+
+std::string converted_section_in(const std::string& script) {
+  const size_t begin = script.find("\n# Converted projects");
+  const size_t end = script.rfind(kConvertedEnd);
+  if (begin == std::string::npos || end == std::string::npos) return {};
+  return script.substr(begin, end + kConvertedEnd.size() - begin);
+}
+
+std::string with_converted_section(std::string script, const std::string& section) {
+  if (section.empty() && !guards_a_unit(script)) return {};
+  if (const std::string old = converted_section_in(script); !old.empty())
+    script.erase(script.find(old), old.size());
+  if (const size_t at = script.find(kUnitFunction); at != std::string::npos)
+    script.insert(at, section);
+  return script;
+}
+
+bool guards_service(const std::string& script, const std::string& service) {
+  return script.find(converted_call(service)) != std::string::npos;
 }
 
 }  // namespace kith::inplace

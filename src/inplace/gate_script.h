@@ -1,8 +1,9 @@
 #pragma once
 
 // The gate: a shell script that containerd finds in place of runc. It needs no other file of kith,
-// and passes on every call that does not concern a protected container.
+// and passes on every call that concerns neither a protected container nor a converted project.
 
+#include <map>
 #include <set>
 #include <string>
 #include <vector>
@@ -17,6 +18,9 @@ constexpr std::string_view kGateHead = "#!/bin/sh\n# kith's gate";
 /// The gate refuses a container of this name, and says so, while a file of this name is in `run`.
 constexpr const char* kCanary = "kith-gate-canary";
 constexpr const char* kCanaryRefused = "kith: the gate holds";
+/// The gate passes a container of a converted project while `run` has a file of this name and its
+/// ID.
+constexpr const char* kGivenBack = "given-back-";
 
 /// The containers that need one unit's permit.
 struct GateRule {
@@ -45,5 +49,18 @@ struct GateRule {
 /// `run`: kInPlaceRun.
 [[nodiscard]] std::string gate_script(const std::vector<GateRule>& rules,
                                       const std::string& docker_root, const std::string& run);
+[[nodiscard]] bool guards_a_unit(const std::string& script);
+
+/// The project's folder of each service, by its name in kith. The gate refuses Compose's containers
+/// of these services, apart from one-offs.
+using ConvertedServices = std::map<std::string, std::string>;
+
+// The rules for converted projects are a section of the script. Each of the two kinds of rules is
+// replaced without knowledge of the other, which may be from an earlier agent.
+[[nodiscard]] std::string converted_section(const ConvertedServices& services);
+[[nodiscard]] std::string converted_section_in(const std::string& script);
+/// In place of the one that it has. Empty if the script then guards nothing.
+[[nodiscard]] std::string with_converted_section(std::string script, const std::string& section);
+[[nodiscard]] bool guards_service(const std::string& script, const std::string& service);
 
 }  // namespace kith::inplace

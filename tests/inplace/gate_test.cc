@@ -4,6 +4,7 @@
 #include <filesystem>
 #include <fstream>
 
+#include "base/json.h"
 #include "inplace/gate_script.h"
 #include "volumes/tree/files.h"
 
@@ -22,7 +23,8 @@ struct GateBench {
                         {{"blog", {{StorageItem::Kind::kVolume, "blog_db"}}},
                          {"wiki", {{StorageItem::Kind::kPath, "/srv/wiki"}}}},
                         {"c9"}};
-    put("gate/runc", gate_script({rule}, top + "/docker", top + "/run"));
+    units = gate_script({rule}, top + "/docker", top + "/run");
+    put("gate/runc", units);
     put("real/runc", "#!/bin/sh\necho \"$@\"\n");
   }
   ~GateBench() { (void)volumes::remove_tree(top); }
@@ -52,6 +54,7 @@ struct GateBench {
   }
 
   std::string top = std::filesystem::temp_directory_path() / "kith-gate-XXXXXX";
+  std::string units;
 };
 
 constexpr const char* kOfBlog = R"({"com.docker.compose.project":"blog"})";
@@ -112,6 +115,58 @@ TEST_CASE_FIXTURE(GateBench, "gate: no permit covers a mount of a standby copy")
       creates(kOfBlog, R"({"source":"/srv/.kith-standby-it's $(a) \u0026 \"b\"/copy/db"})"));
   CHECK(volumes::read_file(top + "/log").value_or("").find("standby copy") != std::string::npos);
   CHECK_FALSE(has("refused/c1"));
+}
+
+std::string of_compose(const std::string& directory, const Json& changes = Json::object()) {
+  Json labels = {{"com.docker.compose.oneoff", "False"},
+                 {"com.docker.compose.project", "shop"},
+                 {"com.docker.compose.project.config_files", directory + "/compose.yaml"},
+                 {"com.docker.compose.project.working_dir", directory},
+                 {"com.docker.compose.service", "my.db"}};
+  labels.update(changes);
+  return dump({{"Config", {{"Labels", labels}}}});
+}
+
+TEST_CASE_FIXTURE(GateBench, "gate: of a converted project it refuses only a second instance") {
+  const std::string folder = top + "/it's $(a) \\ *";
+  const std::string plain = top + "/shop";
+  put("shop/compose.yaml");
+  std::filesystem::create_directory_symlink("shop", top + "/link");
+  const std::string bare = gate_script({}, top + "/docker", top + "/run");
+  const std::string section = converted_section(
+      {{"shop_my-db", plain}, {"odd_my-db", folder}, {"quoted_my-db", "/srv/\"a\"\nb"}});
+  put("gate/runc", with_converted_section(bare, section));
+  CHECK(creates("{}"));
+  CHECK_FALSE(creates(of_compose(plain)));
+  const Json said = parse_json(volumes::read_file(top + "/log").value_or("")).value_or(Json());
+  CHECK(text_of(member(said, "msg")).starts_with("kith: shop_my-db is a service of kith"));
+  CHECK(call("exec") == "--log log exec --bundle b c1\n");
+  CHECK_FALSE(creates(of_compose(top + "/link")));
+  CHECK_FALSE(creates(of_compose(folder, {{"com.docker.compose.project", "odd"}})));
+  CHECK_FALSE(creates(of_compose("/srv/\"a\"\nb", {{"com.docker.compose.project", "quoted"}})));
+  CHECK(creates(of_compose(plain + "2")));
+  CHECK(creates(of_compose(plain, {{"com.docker.compose.project", "shop2"}})));
+  CHECK(creates(of_compose(plain, {{"com.docker.compose.service", "tool"}})));
+  CHECK(creates(of_compose(plain, {{"com.docker.compose.oneoff", "True"}})));
+  CHECK(creates(of_compose(plain, {{"io.kith.task", "t1"}})));
+  put(std::string("run/") + kGivenBack + "c1");
+  CHECK(creates(of_compose(plain)));
+}
+
+TEST_CASE_FIXTURE(GateBench, "gate: the rules of units and of converted projects change apart") {
+  const std::string section = converted_section({{"shop_my-db", "/srv/shop"}});
+  const std::string both = with_converted_section(
+      with_converted_section(units, converted_section({{"old_db", "/srv/old"}})), section);
+  CHECK(converted_section_in(both) == section);
+  CHECK(guards_service(both, "shop_my-db"));
+  CHECK_FALSE(guards_service(both, "shop_my"));
+  CHECK_FALSE(guards_service(both, "old_db"));
+  CHECK(with_converted_section(both, {}) == units);
+  CHECK(with_converted_section(gate_script({}, "/docker", "/run"), {}).empty());
+  put("gate/runc", both);
+  CHECK_FALSE(creates(kOfBlog));
+  CHECK_FALSE(creates(of_compose("/srv/shop")));
+  CHECK(creates(of_compose("/srv/other")));
 }
 
 }  // namespace

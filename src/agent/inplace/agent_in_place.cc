@@ -68,7 +68,8 @@ AgentInPlace::AgentInPlace(Loop& loop, Cluster& cluster, const Node& node, Guard
       report_{.served = keeper_.served()},
       rehearsals_(loop, config),
       timer_(loop, [this] { pass(); }),
-      copy_watch_(loop, [this] { watch_copies(); }) {}
+      copy_watch_(loop, [this] { watch_copies(); }),
+      converted_recheck_(loop, [this] { guard_converted(*converted_); }) {}
 
 Worker& AgentInPlace::worker() {
   if (!worker_) worker_ = std::make_unique<Worker>(loop_);
@@ -192,7 +193,27 @@ void AgentInPlace::publish_verdicts() {
 
 // --- Orders --------------------------------------------------------------------------------------
 
+/// On a host without the gate, the markers and ComposeTwins are the only guards.
+void AgentInPlace::guard_converted(const inplace::ConvertedServices& services) {
+  converted_ = services;
+  converted_recheck_.stop();
+  if (services.empty() && !inplace::is_there(inplace::kGatePath)) return;
+  converted_recheck_.start(kUnitRecheck);
+  (void)worker().submit(
+      [services, root = orders_.docker_root] { return inplace::gate_converted(services, root); },
+      [this](const Status& done) {
+        const std::string fault = done ? "" : done.error().message;
+        if (std::exchange(converted_fault_, fault) != fault && !done)
+          log_line(LogLevel::kWarn,
+                   "the gate's rules for converted projects cannot be written: " + fault);
+      });
+}
+
 void AgentInPlace::refresh() {
+  if (node_.synced() && !orders_.docker_root.empty() && !docker_apart_)
+    if (const auto services = converted_rules_.of(node_.self(), node_.catalog());
+        services != converted_)
+      guard_converted(services);
   std::map<std::string, UnitTask> tasks;
   for (const auto& [unit, task] : tasks_.by_unit()) {
     using enum UnitTasks::Task::Phase;

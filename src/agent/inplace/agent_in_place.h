@@ -7,14 +7,15 @@
 #include "inplace/docker/host_keeper.h"
 #include "io/readable.h"
 #include "io/worker.h"
+#include "node/converted_rules.h"
 #include "node/node.h"
 #include "node/unit_orders.h"
 
 namespace kith {
 
 /// Protects containers in place: derives this host's orders from the node, has a thread carry them
-/// out whenever they or Docker's containers change, and passes on what that finds. It does nothing
-/// on a host without a part in a unit.
+/// out whenever they or Docker's containers change, and passes on what that finds. The same thread
+/// keeps the gate's rules for converted projects. It does nothing on a host without either.
 class AgentInPlace {
  public:
   using TellUnfit = std::function<void(UnfitProjects)>;
@@ -28,6 +29,8 @@ class AgentInPlace {
   void observe(HostEvent& event);
   /// After each turn of the node.
   void refresh();
+  /// This host is out of the cluster for good. The destructor waits for the rules to go.
+  void release_converted() { guard_converted({}); }
   /// POST /kith/v1/hosts/protect
   void protect(const std::string& body, const Cluster::Created& done);
   /// POST /kith/v1/hosts/rehearse
@@ -36,6 +39,7 @@ class AgentInPlace {
   void describe(HostFacts& facts, bool plans) const;
 
  private:
+  void guard_converted(const inplace::ConvertedServices& services);
   void follow_events();
   void follow_entries();
   void pass_by(Instant at);
@@ -59,6 +63,9 @@ class AgentInPlace {
   UnitEditor editor_;
   inplace::HostKeeper keeper_;  ///< the worker's
   LatestRestores restores_;
+  ConvertedRules converted_rules_;
+  std::optional<inplace::ConvertedServices> converted_;  ///< as last given to the worker
+  std::string converted_fault_;                          ///< as last logged
   inplace::HostOrders orders_;
   inplace::HostReport report_;
   std::optional<UnfitProjects> unfit_;  ///< as the node knows them
@@ -77,6 +84,7 @@ class AgentInPlace {
   Instant due_ = kNever;
   Timer timer_;
   Timer copy_watch_;
+  Timer converted_recheck_;
   std::optional<Readable> entry_watch_;
   std::unique_ptr<Worker> worker_;  ///< last: joined before what it uses is gone
 };

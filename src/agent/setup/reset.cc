@@ -21,6 +21,7 @@
 #include "cli/client.h"
 #include "cli/terminal.h"
 #include "engine/docker/container_spec.h"
+#include "inplace/docker/gate.h"
 #include "io/http.h"
 #include "overlay/vxlan/engine_networks.h"
 #include "state/leave.h"
@@ -199,6 +200,8 @@ Result<std::string> set_state_aside(const Config& config) {
   const std::string original = load_copied_name(data_dir);
   const auto containers = disown_containers(config, !original.empty());
   if (!containers) return fail(containers.error());
+  if (!config.engine.docker_socket.empty())
+    if (Status freed = inplace::gate_converted({}, {}); !freed) return fail(freed.error());
   if (!original.empty())
     if (Status saved = save_taken_name(data_dir, original); !saved) return fail(saved.error());
   const auto folder = retire_identity(data_dir, "reset");

@@ -4,6 +4,8 @@
 #include "cli/named_network.h"
 #include "cli/projects/adopted_volumes.h"
 #include "cli/projects/old_containers.h"
+#include "inplace/docker/gate.h"
+#include "inplace/docker/marks.h"
 #include "io/http.h"
 
 namespace kith {
@@ -25,11 +27,17 @@ Result<Json> inspect_if_there(const AgentClient& agent, const std::string& path)
              : fail(ErrorCode::kUnavailable, found.error().message);
 }
 
-/// Docker removes the containers of services, and the bridges of overlays, a moment after kith.
+/// The containers of services, the gate's rules and the bridges of overlays go a moment after kith
+/// has removed them.
 Status check_released(const AgentClient& agent, const op::LocalWork& work) {
-  for (const std::string& service : work.services)
+  const std::string gate = inplace::installed_gate();
+  for (const std::string& service : work.services) {
     if (const Status gone = check_no_container(agent, service); !gone)
       return fail(ErrorCode::kUnavailable, gone.error().message);
+    if (inplace::guards_service(gate, service))
+      return fail(ErrorCode::kUnavailable, inplace::kGatePath + (" still refuses " + service) +
+                                               ". The agent's log says why");
+  }
   for (const auto& [name, creation] : work.way_back.networks) {
     const auto found = network_named(agent, name);
     if (!found) return fail(ErrorCode::kUnavailable, found.error().message);
@@ -59,7 +67,11 @@ Status give_back(const AgentClient& agent, const OldContainer& container) {
   const Json policy = {{"RestartPolicy", parse_json(container.restart_policy).value_or(Json())}};
   if (Status done = tell_docker(agent, path + "/update", dump(policy)); !done) return done;
   if (!container.ran) return {};
+  // A service from before the command stays, and so does its rule.
+  const std::string pass = inplace::kGivenBack + container.id;
+  inplace::mark(kInPlaceRun, pass);
   const Status started = tell_docker(agent, path + "/start");
+  inplace::unmark(kInPlaceRun, pass);
   const auto now = ask_json(agent, path + "/json");
   return now && field(*now, {"State", "Running"}) == true ? Status{} : started;
 }

@@ -14,6 +14,7 @@
 #include "cli/report.h"
 #include "cli/table.h"
 #include "cli/terminal.h"
+#include "inplace/gate_script.h"
 #include "io/http.h"
 #include "io/loop.h"
 #include "state/host_paths.h"
@@ -223,6 +224,9 @@ void StackProtection::print_plan(const std::string& runner) const {
                                         : "A failover takes one command.\n";
   if (text_at(plan_, "failover") == "eager")
     text += "With --failover eager, both hosts can run it during a network fault.\n";
+  if (!stored_)
+    text += std::string("Its hosts get the script ") + inplace::kGatePath +
+            " if they support it, so that Compose starts no second instance.\n";
   if (!stored_ && runner.find("Compose") != std::string::npos)
     text +=
         "To keep using Docker Compose, with no restart, run `kith protect --in-place` instead.\n";

@@ -196,6 +196,22 @@ Status install_gate(const std::string& script) {
   return volumes::sync_folder(kGateFolder);
 }
 
+std::string installed_gate() {
+  return gate_place_taken() ? "" : volumes::read_file(kGatePath).value_or("");
+}
+
+Status gate_units(const std::vector<GateRule>& rules, const std::string& docker_root) {
+  return install_gate(with_converted_section(gate_script(rules, docker_root, kInPlaceRun),
+                                             converted_section_in(installed_gate())));
+}
+
+Status gate_converted(const ConvertedServices& services, const std::string& docker_root) {
+  std::string script = installed_gate();
+  if (services.empty() && converted_section_in(script).empty()) return {};
+  if (!guards_a_unit(script)) script = gate_script({}, docker_root, kInPlaceRun);
+  return install_gate(with_converted_section(std::move(script), converted_section(services)));
+}
+
 void remove_canary(const volumes::Engine& engine) {
   const std::string name = kCanary;
   (void)engine.ask("DELETE", "/containers/" + name + "?force=1");

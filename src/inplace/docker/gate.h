@@ -20,6 +20,12 @@ constexpr const char* kOpenRcPathLine =
 [[nodiscard]] std::string openrc_service_to_restart();
 /// In one step, and never over another program's file. An empty script removes the gate.
 [[nodiscard]] Status install_gate(const std::string& script);
+/// Empty if there is none.
+[[nodiscard]] std::string installed_gate();
+/// Each of these two leaves the other's rules as they are. The gate goes with its last rule.
+[[nodiscard]] Status gate_units(const std::vector<GateRule>& rules, const std::string& docker_root);
+[[nodiscard]] Status gate_converted(const ConvertedServices& services,
+                                    const std::string& docker_root);
 /// Fails unless the gate refuses a container under that runtime. Empty: Docker's default.
 [[nodiscard]] Status prove_gate(const DockerState& docker, const std::string& runtime);
 /// The container and the image of a proof, if Docker has them.

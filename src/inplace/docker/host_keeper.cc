@@ -207,8 +207,7 @@ Status HostKeeper::perform(const Commit& effect) {
         !written)
       return written;
   stored_ = effect.memory;
-  return install_gate(
-      effect.rules.empty() ? "" : gate_script(effect.rules, orders_.docker_root, kInPlaceRun));
+  return gate_units(effect.rules, orders_.docker_root);
 }
 
 Status HostKeeper::perform(const RemovePermit& effect) {

@@ -7,6 +7,7 @@ import versions
 from bare_host import attempt, shell, strip
 from cases import case
 from folders import own_folders, put
+from homelab import GATE
 from installation import form_cluster
 from lab import wait_for
 from project_shell import Terminal, service
@@ -157,7 +158,9 @@ def uninstalling_strands_no_project(lab):
         return done.stderr
 
     suggestions.follow(home, refusal(home), "kith move")
+    assert home.path(GATE).exists() and not third.path(GATE).exists()
     assert "Moving this host's tasks" in shell(home, "kith uninstall")
+    assert not home.path(GATE).exists()
     assert "no majority" in (said := refusal(third))
     suggestions.follow(third, said, "kith protect --off", answer="y")
     assert "`kith eject`" in suggestions.follow(third, said, "--force")
