@@ -28,9 +28,9 @@ constexpr std::string_view kScratchPrefix = ".kith-scratch-";
 
 /// A folder for one command, beside where its content is to go. The next command removes one that a
 /// killed command has left.
-class Scratch {
+class WorkFolder {
  public:
-  explicit Scratch(const std::string& above) : above_(above), path_(new_path()) {
+  explicit WorkFolder(const std::string& above) : above_(above), path_(new_path()) {
     if (const auto folder = open_root(above + "/"))
       (void)each_name(folder->get(), [&](const char* name) {
         const Fd old = std::string_view(name).starts_with(kScratchPrefix)
@@ -40,9 +40,9 @@ class Scratch {
                                                                : Status{};
       });
   }
-  ~Scratch() { (void)remove_tree(path_); }
-  Scratch(const Scratch&) = delete;
-  Scratch& operator=(const Scratch&) = delete;
+  ~WorkFolder() { (void)remove_tree(path_); }
+  WorkFolder(const WorkFolder&) = delete;
+  WorkFolder& operator=(const WorkFolder&) = delete;
 
   /// The tree lies inside a private folder, because it gets the owner and mode of its source.
   Status create() {
@@ -261,7 +261,7 @@ bool is_single_file(const std::string& tree) {
          });
 }
 
-Status extract(int in, const Scratch& scratch) {
+Status extract(int in, const WorkFolder& scratch) {
   std::array<int, 2> ends{};
   if (pipe2(ends.data(), O_CLOEXEC) != 0) return errno_fault("create", "a pipe");
   Fd to_read(ends[0]);
@@ -287,7 +287,7 @@ Status export_tree(const std::string& agent_socket, const std::string& name, int
   const auto site = open_site(agent_socket, name);
   const auto path = site ? path_of(**site) : fail(site.error());
   if (!path) return fail(path.error());
-  Scratch scratch((*site)->places.folder());
+  WorkFolder scratch((*site)->places.folder());
   if (Status made = scratch.create(); !made) return made;
   Result<KeptCopy> missing;
   if (kept_named((*site)->ledger.state(), name))
@@ -311,7 +311,7 @@ Result<Repairs> repair_tree(const std::string& agent_socket, const std::string& 
   const auto path = path_of(**site);
   const auto root = path ? open_tree(*path) : fail(path.error());
   if (!root) return fail(root.error());
-  Scratch scratch((*site)->places.folder());
+  WorkFolder scratch((*site)->places.folder());
   if (Status made = scratch.create(); !made) return fail(made.error());
   if (Status read = extract(in, scratch); !read) return fail(read.error());
   const auto good = open_tree(scratch.tree());
@@ -335,7 +335,7 @@ Status import_tree(const std::string& agent_socket, const std::string& name, int
     return site.places.check_unused(site.item, path, Readers::kRefuse);
   };
   if (Status free = check_free(); !free) return free;
-  Scratch scratch(folder ? split_path(*real).first : site.places.folder());
+  WorkFolder scratch(folder ? split_path(*real).first : site.places.folder());
   if (Status made = scratch.create(); !made) return made;
   if (Status read = extract(in, scratch); !read) return read;
   if (Status free = check_free(); !free) return free;

@@ -163,9 +163,10 @@ struct OwningSlot {
 };
 
 OwningSlot owning_slot(const StorageItem& item, const std::vector<ServiceEntry>& services) {
-  constexpr std::string_view kPrefix = "kith-volume-";
-  if (item.kind != Kind::kVolume || !item.name.starts_with(kPrefix)) return {};
-  const std::string slot = item.name.substr(kPrefix.size(), item.name.rfind('.') - kPrefix.size());
+  constexpr std::string_view kOwnPrefix = "kith-volume-";
+  if (item.kind != Kind::kVolume || !item.name.starts_with(kOwnPrefix)) return {};
+  const std::string slot =
+      item.name.substr(kOwnPrefix.size(), item.name.rfind('.') - kOwnPrefix.size());
   const std::string name = slot.substr(0, slot.rfind('.'));
   for (const ServiceEntry& service : services)
     if (service.doc.name == name) return {name, service.doc.id + slot.substr(name.size())};
