@@ -644,3 +644,32 @@ def the_sample_files_of_the_fifth_release_open_with_a_left_project_and_a_mount_o
     diary.check(home, "old")
     left.check(home, "late")
     check_all_was_read(lab)
+
+
+@case(hosts=2, agents=False, seconds=300, patient=True, needs=(release.last_binary,))
+def a_move_just_after_a_failure_gives_up_no_write_with_a_command_or_an_agent_of_the_last_release(lab):
+    primary, standby = lab
+    new, old = primary.binary, release.last_binary()
+    standby.binary = old
+    lab.start_agents()
+    primary.docker("run", "--rm", "--network", "none", "-v", "db:/data", lab.image, "touch", "/data/old")  # data places the service
+    create(primary, "shop_db", 1, options=("--mount", "src=db,dst=/data", "--label", "com.docker.stack.namespace=shop",
+                                           "--label", "io.kith.volume-copies=2", "--label", "io.kith.volume-interval=1s"))
+
+    def refused_move(command):
+        assert wait_standby(standby) is standby
+        primary.power_off()
+        standby.binary = command
+        said = standby.cli("move", "--stack", "shop", standby.name, timeout=90, check=False)
+        assert said.returncode == 1 and not standby.engine.running("shop_db"), said
+        return said.stderr
+
+    assert "h1 has the newest data, and does not answer" in refused_move(new)
+    primary.power_on()
+    primary.start_agent(timeout=60)
+    standby.stop_agent()
+    standby.start_agent(timeout=60)
+    wait_known(lab, "shop_db", 90)
+    assert "is out of reach" in refused_move(old)
+    assert "discards every write" in standby.cli("move", "--stack", "shop", standby.name, timeout=90)
+    wait_for(lambda: standby.engine.running("shop_db"), 30, "it runs on the copy, now that the loss was shown")
