@@ -370,7 +370,7 @@ class ProjectReader {
   }
 
   void divide_if_parent(const StorageItem& folder) {
-    if (covers(around_.checked, folder) ||
+    if (covers(around_.checked, folder) || entries_.contains(folder) ||
         !std::ranges::binary_search(outermost(now_.items), folder))
       return;
     const bool writes = written_.contains(folder) ||
@@ -395,10 +395,11 @@ class ProjectReader {
       return out_.obstacles.push_back(
           folder.name + " holds protected data, and over " + std::to_string(kMaxParentEntries) +
           " other files and folders. Move those into one subfolder. Or, to copy it whole, run "
-          "`kith "
-          "protect --all` with --skip for the projects in it, and then with --include");
-    for (const StorageItem& item : entries->own)
+          "`kith protect --all` with --skip for the projects in it, and then with --include");
+    for (const StorageItem& item : entries->own) {
+      if (!written_.contains(item) && !read_.contains(item)) entries_.insert(item);
       copy(*(writes ? written_ : read_).insert(item).first);
+    }
   }
 
   /// The copy of a folder has its links, and not what they lead to.
@@ -469,7 +470,8 @@ class ProjectReader {
   std::set<StorageItem> read_;
   std::set<StorageItem> written_;
   std::map<std::string, bool> parents_;
-  std::string silent_;  ///< a path that does not answer
+  std::set<StorageItem> entries_;  ///< not mounted themselves, so only their parent divides them
+  std::string silent_;             ///< a path that does not answer
   WallTime newest_;
   bool absent_ = false;  ///< a recorded container does not exist here
 };

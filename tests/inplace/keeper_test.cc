@@ -701,6 +701,15 @@ TEST_CASE_FIXTURE(Parent, "keeper: a mount of a parent folder takes nothing from
   CHECK(found("tool").obstacles.size() == 1);
 }
 
+TEST_CASE_FIXTURE(Parent, "keeper: an entry stays whole when it becomes a project's folder") {
+  up("tool", {{folder("/srv/a"), false}});
+  REQUIRE(list("tool").items.contains(folder("/srv/a/old")));
+  disk.paths.at("/srv/a/old").entries = {"/srv/a/old/data"};
+  up("old", {{folder("/srv/a/old/data"), true}});
+  CHECK(list("old").items == std::set{folder("/srv/a/old")});
+  CHECK(list("tool").items == std::set{folder("/srv/a/tool")});
+}
+
 TEST_CASE_FIXTURE(Parent, "keeper: an entry that is removed counts as deleted") {
   SUBCASE("on the first home") {}
   SUBCASE("on a new one") order.new_home = std::exchange(order.at_home, false);
