@@ -246,7 +246,7 @@ def a_dead_disk_holds_the_standby_at_one_instant_until_the_owner_moves(lab):
     time.sleep(75)  # earlier releases copied the other disk again after a minute
     said = home.run(nuc, "kith status || true")
     assert "stays at the same instant" in said, said
-    suggestions.follow(nuc, said, "kith move", limit=200)
+    suggestions.follow(nuc, said, "kith move", limit=200, answer="y")
     wait_for(lambda: "photos" in running(nuc), 60, "it runs on the standby")
     rows = set(nuc.docker("exec", "photos", "cat", "/db/rows").split())
     assert rows and rows <= set(nuc.docker("exec", "photos", "ls", "/data").split())
