@@ -362,7 +362,7 @@ TEST_CASE_FIXTURE(Hosts, "translation: a network of an earlier turn is replaced 
   SUBCASE("and its twins with it") {
     const UnitOrder order{.unit = std::make_shared<HostUnit>()};
     Create create{{{"shop", shop}}, {{"shop", {.networks = {"a"}}, "twin"}}};
-    CHECK(provide(standby, order, {"shop"}, {"shop"}, create).empty());
+    CHECK(provide(standby, order, {"shop"}, {.served = {"host-nas", {"shop"}}}, create).empty());
     CHECK(create.jobs.at(0).id.empty());
     CHECK(create.replaced["shop"].contains("twin"));
   }
