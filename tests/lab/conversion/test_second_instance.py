@@ -53,10 +53,14 @@ def compose_up_without_the_agent_starts_no_second_writer(lab):
     lab.start_agents(list(lab), timeout=60)
     wait_for(marker.is_symlink, 30, "the marker has replaced Docker's empty folder")
 
-    here("kith stop; compose up -d db; compose down")
+    here("kith stop; compose up -d db")
     assert "shop_db" in standby.path(GATE).read_text()
-    here("kith start db")
-    assert starts(here) == 4
+    # The service is from before this adoption, so it keeps its rule while the adoption is undone.
+    here.write(SERVICES | {"db": SERVICES["db"] | {"command": ["false"]}})
+    said = here("kith protect --yes --timeout 20", 1)
+    assert "Started container shop-db-1" in said and "cannot restore" not in said, said
+    here.write(SERVICES)
+    here("compose down; kith deploy")
 
     # The standby no longer supports the gate.
     standby.run("ln", "-sf", str(standby.daemon.program.parent / "runc"), GATE)
@@ -67,9 +71,14 @@ def compose_up_without_the_agent_starts_no_second_writer(lab):
     standby.run("rm", GATE)
     wait_gates([standby], True)
 
+    here(f"kith eject --yes; test ! -e {GATE}; compose up -d")
+    wait_gates([standby], False)
+
+    here("kith protect --yes")
+    wait_gates(lab, True)
     standby.stop_agent()
     wait_for(lambda: home.nodes()["h2"] == "down", 90, "the standby is away")
-    here(f"kith eject --yes; test ! -e {GATE}; compose up -d")
+    here(f"kith protect --off --yes; kith eject --yes; test ! -e {GATE}; compose up -d")
     assert standby.path(GATE).exists()
     standby.start_agent()
     wait_gates([standby], False)
