@@ -100,6 +100,8 @@ class ParentLister {
   void note_container(const Inspected& seen) {
     const StorageItem folder{StorageItem::Kind::kPath,
                              seen.folder.starts_with('/') ? clean_path(seen.folder) : ""};
+    // As an entry, it would move away from under a project that keeps running.
+    if (unit_.skipped.contains(seen.project)) note(folder, spared_);
     for (Paths* into : {&written_, &spared_}) {
       if (into == &spared_ ? !is_spared(seen) : unit_.skipped.contains(seen.project)) continue;
       if (note(folder, *into) && seen.project != project_) holds_project_ = true;

@@ -321,11 +321,16 @@ class ProjectReader {
     });
   }
 
-  /// It only reads the item, or has it as an entry of a parent folder.
+  /// It only reads the item, or has it as an entry of a parent folder. Away from home, an item that
+  /// no other project lists has yet to be taken back there.
   [[nodiscard]] bool is_borrowed(const StorageItem& item) const {
     const auto holds_it = [&](const auto& parent) { return path_within(item.name, parent.first); };
-    return listed_.read_only.contains(item) ||
-           (item.name != now_.folder && std::ranges::any_of(listed_.parents, holds_it));
+    const auto lists_it = [&](const auto& other) {
+      return other.first != project_ && other.second.writes(item);
+    };
+    return (listed_.read_only.contains(item) ||
+            (item.name != now_.folder && std::ranges::any_of(listed_.parents, holds_it))) &&
+           (!around_.stands_in || std::ranges::any_of(unit_.projects, lists_it));
   }
 
   /// Nothing is taken for deleted because no container uses it.

@@ -710,6 +710,20 @@ TEST_CASE_FIXTURE(Parent, "keeper: an entry stays whole when it becomes a projec
   CHECK(list("tool").items == std::set{folder("/srv/a/tool")});
 }
 
+TEST_CASE_FIXTURE(Parent,
+                  "keeper: the entries of a removed project are listed until they are home") {
+  up("tool", {{folder("/srv/a"), true}});
+  REQUIRE(list("tool").items.contains(folder("/srv/a/old")));
+  order.at_home = false;
+  docker.compose_down("tool");
+  disk.paths.erase("/srv/a/tool");
+  wait(5s);
+  CHECK(list("tool").items == std::set{folder("/srv/a/old")});
+  order.at_home = true;
+  wait(1s);
+  CHECK(found("tool").removed);
+}
+
 TEST_CASE_FIXTURE(Parent, "keeper: an entry that is removed counts as deleted") {
   SUBCASE("on the first home") {}
   SUBCASE("on a new one") order.new_home = std::exchange(order.at_home, false);
@@ -834,6 +848,7 @@ TEST_CASE_FIXTURE(Parent, "keeper: a new parent has every entry that no other pr
   up("dns");
   unit.behind["gpu"] = "It needs a GPU";
   SUBCASE("at home") {}
+  SUBCASE("but for the folder of a skipped one") unit.skipped = {"dns"};
   SUBCASE("on another host") {
     order.at_home = unit.all = false;
     reboot();

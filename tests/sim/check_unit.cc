@@ -341,10 +341,11 @@ void UnitChecker::changes_members(size_t members) {
 }
 
 void UnitChecker::starts_on_copy(size_t host, const std::string& project) {
-  expect(
-      world_, "starts on a copy",
-      !wishes_.at(project).settled || progress_[project].blocked_since > world_.now() - kToNotice,
-      [&] { return name(host) + " gives up data of " + project + ", whose port is taken"; });
+  const Wish& wish = wishes_.at(project);
+  expect(world_, "starts on a copy",
+         !wish.settled || !docker(host).taken_ports.contains(wish.file.port) ||
+             progress_[project].blocked_since > world_.now() - kToNotice,
+         [&] { return name(host) + " gives up data of " + project + ", whose port is taken"; });
   accepts_loss(project);
 }
 
