@@ -942,9 +942,12 @@ TEST_CASE_FIXTURE(Home, "keeper: a project that is left says whether its copy co
   CHECK_FALSE(report.unfit.contains(unit.definition("wiki")));
 }
 
-TEST_CASE_FIXTURE(Home, "keeper: a project without containers gives up what another one has") {
+TEST_CASE_FIXTURE(Home, "keeper: a renamed project gives its folder up to its successor") {
   docker.compose_down("blog");
   unit.projects.at("wiki").items.insert(folder("/srv/blog"));
+  wait(5s);
+  CHECK_FALSE(found("blog").removed);
+  unit.projects.at("wiki").folder = "/srv/blog";
   wait(5s);
   CHECK(found("blog").removed);
 }
