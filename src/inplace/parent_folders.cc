@@ -118,10 +118,14 @@ class ParentLister {
   }
 
   [[nodiscard]] bool must_divide(const StorageItem& entry) const {
-    return !covers(around_.checked, entry) && !claimed_.contains(entry.name) &&
-           !written_.contains(entry.name) && !is_left_out(unit_, entry) &&
-           (holds_one_of(entry.name, listed_) || holds_one_of(entry.name, claimed_) ||
-            holds_one_of(entry.name, written_) || holds_one_of(entry.name, spared_));
+    if (covers(around_.checked, entry) || claimed_.contains(entry.name) ||
+        is_left_out(unit_, entry))
+      return false;
+    // What a container mounts stays whole, unless it would become an item around another.
+    if (written_.contains(entry.name))
+      return is_free(entry.name) && holds_one_of(entry.name, listed_);
+    return holds_one_of(entry.name, listed_) || holds_one_of(entry.name, claimed_) ||
+           holds_one_of(entry.name, written_) || holds_one_of(entry.name, spared_);
   }
 
   void add_entries(const std::string& folder) {

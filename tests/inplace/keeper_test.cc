@@ -776,6 +776,18 @@ TEST_CASE_FIXTURE(Library, "keeper: a reader that came first ties no later write
   CHECK(list("tool").read_only == std::set{media});
 }
 
+TEST_CASE_FIXTURE(Parent, "keeper: a folder of a project that stays behind swallows no item") {
+  const StorageItem inner = folder("/srv/a/old/inner");
+  REQUIRE(disk.provide(inner));
+  disk.paths.at("/srv/a/old").entries = {inner.name};
+  up("wiki", {{inner, true}});
+  list("wiki");
+  up("sorter", {{folder("/srv/a/old"), true}});
+  unit.behind["sorter"] = "Its port is taken";
+  up("tool", {{folder("/srv/a"), false}});
+  CHECK(list("tool").items == std::set{folder("/srv/a/tool")});
+}
+
 TEST_CASE_FIXTURE(Library, "keeper: a large parent is copied whole, unless that costs a copy") {
   fill(kMaxParentEntries + 2);
   up("torrent", {{entry(0), true}});

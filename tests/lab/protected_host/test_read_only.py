@@ -141,7 +141,8 @@ def a_reader_and_a_mount_of_a_parent_folder_take_nothing_from_a_writer(lab):
     home.run(nas, "docker run -d --name sorter --restart always --stop-timeout 0 -p 8005:80 -v $PWD/media:/media lab:1")
     wait_for(lambda: nas.docker("inspect", "-f", "{{.Id}}", "sorter").strip() in nas.run("cat", GATE), 20, "the gate knows it")
     move(nas, nuc)
-    assert not running(nas) and "kith: " in home.refused(nas, "docker start sorter")
+    assert not running(nas), running(nas)
+    assert "kith: " in (said := home.refused(nas, "docker start sorter")), said
     nas.docker("rm", "sorter")
     assert nuc.docker("exec", "films-app-1", "cat", "/media/old/film", "/media/downloads/film") == "old filmnew film"
     assert nuc.docker("exec", "manager-app-1", "cat", "/stacks/latest") == "of no project"
