@@ -229,7 +229,9 @@ void FakeCopiers::step(size_t host) {
       process.jobs.push_back(job);
       continue;
     }
-    for (const StorageItem& item : job.items) disks_[host].sheltered.erase(item);
+    // The copier shelters it again after the job.
+    for (const StorageItem& item : job.items)
+      if (std::ranges::count(process.orders.left, item) == 0) disks_[host].sheltered.erase(item);
     Failed failed;
     const Status done = run_parts(host, job, failed);
     process.news = true;

@@ -323,7 +323,7 @@ TEST_CASE_FIXTURE(ProtectedPair, "fates: a prune just after a boot spares a proj
   const auto mounts = unit.wishes().at("shop").file.mounts;
   for (size_t host = 0; host < kHostsOfALife; ++host) unit.cut_power(host);
   unit.boot(0);
-  world.run_for(3s);
+  world.run_for(5s);
   unit.prune(0, false);
   CHECK(unit.wishes().at("shop").file.mounts == mounts);
   for (size_t host = 1; host < kHostsOfALife; ++host) unit.boot(host);
