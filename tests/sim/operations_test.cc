@@ -377,7 +377,8 @@ TEST_CASE("operations: a move gives up the last writes only if that was accepted
     const CopySet set = *world.host(scene.home).node().work().storage().copy_set_of(slot);
     REQUIRE(set.record.standbys.size() == 1);
     const size_t standby = *world.index_of(set.record.standbys.begin()->first);
-    scene.lose_host(*world.index_of(set.primary));
+    world.disturb();
+    world.host(*world.index_of(set.primary)).crash();
     if (one.known) world.run_for(20s);
     const SimHost& to = world.host(standby);
     scene.command(standby).begin({.project = "shop",

@@ -673,3 +673,23 @@ def a_move_just_after_a_failure_gives_up_no_write_with_a_command_or_an_agent_of_
     assert "is out of reach" in refused_move(old)
     assert "discards every write" in standby.cli("move", "--stack", "shop", standby.name, timeout=90)
     wait_for(lambda: standby.engine.running("shop_db"), 30, "it runs on the copy, now that the loss was shown")
+
+
+@case(hosts=2, agents=False, seconds=300, patient=True, needs=(release.last_binary,))
+def a_standby_of_the_last_release_that_lacks_an_anonymous_volume_stays_updatable_and_status_names_it(lab):
+    new, old = lab
+    old.binary = release.last_binary()
+    lab.start_agents()
+    options = ("--label", "io.kith.volume-copies=2", *(f"--mount=dst=/{letter}" for letter in "abcdefghijklmnopq"))
+    create(old, "db", 1, options=options)
+    wait_known(lab, "db", 90)
+    before = containers(lab, "db")
+    old.stop_agent()
+    old.binary = new.binary
+    old.start_agent(timeout=60)
+    named = "the standby of db.1 lacks its anonymous volume at /q"
+    wait_for(lambda: named in new.cli("status"), 60, "status names it", every=1)
+    new.kith_docker("service", "update", "-d", "--no-resolve-image", "--label-add", "tier=data", "db")
+    assert containers(lab, "db") == before
+    refused = new.kith_docker("service", "create", "-d", "--no-resolve-image", "--name", "other", *options, lab.image, check=False)
+    assert refused.returncode and "cannot copy its anonymous volume at /q" in refused.stderr, refused
