@@ -385,7 +385,8 @@ def main(argv: list[str]) -> int:
     if argv[:1] == ["household"]:
         return household.compare(argv[1:])
     parser = argparse.ArgumentParser(prog="./run bench cost")
-    parser.add_argument("parts", nargs="*", help="steady, small, rate, loss, memory, single, many (all); or `household` alone, with its own --help")
+    parser.add_argument("parts", nargs="*",
+                        help="steady, small, rate, loss, memory, single, many (all); or `household` alone, with its own --help")
     parser.add_argument("--workloads", type=words, default=[], help=f"{','.join(WORKLOADS)} (all; postgres for `loss`)")
     parser.add_argument("--peers", type=words, default=[],
                         help=f"{','.join(PEERS)},{LAST} (all; kith for `rate`, `loss` and `memory`)")
