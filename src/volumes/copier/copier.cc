@@ -36,6 +36,8 @@ namespace {
 constexpr Duration kReportPause = std::chrono::milliseconds(250);
 /// What the links tell within this goes into one report.
 constexpr Duration kGatherTime = std::chrono::milliseconds(15);
+/// After a round, the memory that is free by then goes back to the kernel.
+constexpr Duration kTrimAfter = std::chrono::seconds(20);
 constexpr Duration kListenRetry = std::chrono::seconds(2);
 /// Longer than a failover's usual delay, so that a promotion needs no walk.
 constexpr Duration kTrackersStay = std::chrono::minutes(10);
@@ -77,6 +79,7 @@ class Copier {
         agent_(std::move(agent)),
         report_(loop, [this] { report(true); }),
         gather_(loop, [this] { report(false); }),
+        trim_(loop, [] { malloc_trim(0); }),
         listen_(loop, [this] { listen(); }) {
     const auto end = [this] { agent_ended(); };
     agent_.start(
@@ -316,7 +319,8 @@ class Copier {
     agent_.write(encode(CopierFacts{
         true, fault_, port_, state.copies, state.kept, links, std::exchange(done_, {}),
         file_reports_, std::exchange(checked_, {}), std::exchange(replaced_, {}), ignored}));
-    reported_serial_ = serial;
+    if (std::exchange(reported_serial_, serial) != serial && !trim_.active())
+      trim_.start(kTrimAfter);
     reported_links_ = std::move(links);
   }
 
@@ -383,6 +387,7 @@ class Copier {
   std::vector<CopyLink> reported_links_;
   Timer report_;
   Timer gather_;
+  Timer trim_;
   Timer listen_;
 };
 
