@@ -49,6 +49,7 @@ ROLES = ("primary", "standby")
 COMMIT_PAUSE_S = 0.1
 SETTLE_S = 12  # the copier reads files twice that have just changed
 WARM_UP_S = 3
+CYCLE_S = 30  # of the copier's periodic work
 QUIET_S, SINGLE_COMMITS, SINGLE_MB, MANY = 5, 11, 20, 40
 FLOOD = "while :; do dd if=/dev/zero of=/data/flood bs=1 count=1000000 conv=notrunc status=none; done"
 LOGGER = ("sh", "-c", "trap exit TERM; exec >>/data/log; while sleep 1; do printf '%0199d\\n' $((n += 1)); done")
@@ -310,12 +311,13 @@ def many(peer: str, asked: argparse.Namespace) -> Results:
         home.start_agents()
         home.protect()
         home.wait_protected(home.primary, timeout=300)
-        time.sleep(SETTLE_S + 30)  # until the files are read a second time
+        time.sleep(SETTLE_S + CYCLE_S)  # until the files are read a second time
+        seconds = CYCLE_S * math.ceil(asked.seconds / CYCLE_S)
 
         def copiers_share() -> float:
             before = sum(processor_time(copier_pid(host)) for host in lab)
-            time.sleep(asked.seconds)
-            return float(100 * (sum(processor_time(copier_pid(host)) for host in lab) - before) / asked.seconds)
+            time.sleep(seconds)
+            return float(100 * (sum(processor_time(copier_pid(host)) for host in lab) - before) / seconds)
 
         found = {"idle CPU %": copiers_share()}
         found |= {f"{role} MB": process_figure(host, "status", "RssAnon") * 1024 / 1e6 for role, host in zip(ROLES, lab)}
