@@ -61,6 +61,15 @@ void list_volumes(ServiceDoc& doc, uint32_t slot, const Catalog& catalog, const 
         before[path].name == name ? before[path] : newly_listed(name, catalog);
 }
 
+/// The user has said so, or could not let the slot run for a move.
+bool does_without_volumes(const ServiceDoc& doc, const SlotKey& slot, const Catalog& catalog) {
+  std::vector<const TaskRecord*> records;
+  for (const TaskIndex::Entry& entry : catalog.tasks_by_slot()->of(slot))
+    records.push_back(entry.record.get());
+  return chosen_failover(doc.spec) == Failover::kEager || is_scheduled(doc.spec) ||
+         finished(doc, slot, doc.generation, records);
+}
+
 /// The host on which a move would leave the anonymous volumes of a slot that does not run. None if
 /// that host has failed, since the slot then goes on without them anyway.
 NodeId stranded_on(const ServiceDoc& doc, uint32_t index, const NodeId& to, const Catalog& catalog,
@@ -69,6 +78,7 @@ NodeId stranded_on(const ServiceDoc& doc, uint32_t index, const NodeId& to, cons
   const NodeId host = work.volume_hosts().last_use(slot).node;
   const auto node = find_node(work.view(), host);
   if (!node || host == to || (work.hidden(host) && !work.nodes()[*node].expected)) return {};
+  if (does_without_volumes(doc, slot, catalog)) return {};
   const ServiceStorage* storage = work.storage().find(doc.name);
   const bool located = is_pinned(doc.spec) || (storage != nullptr && storage->sent);
   const bool carried = work.storage().copy_set_of(slot) != nullptr ||
