@@ -249,6 +249,94 @@ TEST_CASE_FIXTURE(Hosts,
   CHECK(starts_beside(from) == 0);
 }
 
+TEST_CASE("sim: a slot goes on without its anonymous volume if its host goes during the copy") {
+  for (const std::string how : {"leave", "failure", "shutdown"}) {
+    INFO(how);
+    Hosts at;
+    at.ask(CreateService{db_spec("", "")});
+    const size_t from = at.host();
+    at.copiers.copy_steps = 1'000'000;
+    if (how == "leave") {
+      at.world.host(from).leave(Leave::kStop);
+      within(at.world, 90s, "its agent exits", [&] { return !at.world.host(from).agent_up(); });
+    } else {
+      at.set(from, Availability::kDrain);
+      how == "failure" ? at.world.host(from).crash() : at.shut_down({from});
+    }
+    if (how == "shutdown") {
+      at.world.run_for(8min);
+      CHECK(at.world.running_count("db") == 0);
+      at.world.run_for(2min);
+    }
+    at.world.run_for(45s);
+    const size_t to = at.host();
+    CHECK(to != from);
+    if (how == "leave") continue;
+    at.boot(from);
+    CHECK(at.node().work().storage().copy_set_of(kSlot) == nullptr);
+    CHECK(at.host() == to);
+  }
+}
+
+TEST_CASE_FIXTURE(Hosts, "sim: a member that has run once holds up no move of its group") {
+  ask(CreateService{db_spec("", kNamed)});
+  ask(CreateService{R"({"Name":"init","TaskTemplate":{"RestartPolicy":{"Condition":"none"},)"
+                    R"("ContainerSpec":{"Image":"volume","Mounts":[)" +
+                    kNamed + "]}}}"});
+  const size_t from = host();
+  for (const auto& entry : node().catalog().tasks_by_slot()->of({"init", 1, {}}))
+    world.host(from).engine().exit(entry.record->id, 0);
+  world.run_for(20s);
+  REQUIRE(world.running_count("init") == 0);
+  ask(MoveSlot{kSlot, world.host((from + 1) % 3).id()});
+  CHECK(host() == (from + 1) % 3);
+}
+
+TEST_CASE_FIXTURE(Hosts, "sim: a slot that has run elsewhere since waits for no drained host") {
+  ask(CreateService{db_spec("", "")});
+  const size_t first = host();
+  world.host(first).crash();
+  world.run_for(45s);
+  update(db_spec("", "", "plain"));
+  boot(first);
+  set(first, Availability::kDrain);
+  world.host(host()).crash();
+  world.run_for(45s);
+  CHECK(world.running_count("db") == 1);
+}
+
+TEST_CASE("sim: an anonymous volume in memory holds up no drain") {
+  for (const std::string image : {"plain", "volume"}) {
+    INFO(image);
+    Hosts at;
+    at.ask(
+        CreateService{db_spec("",
+                              R"({"Type":"volume","Target":"/x","VolumeOptions":)"
+                              R"({"DriverConfig":{"Options":{"type":"tmpfs","device":"tmpfs"}}}})",
+                              image)});
+    const size_t from = at.host();
+    at.set(from, Availability::kDrain);
+    REQUIRE(at.host() != from);
+    if (image == "volume") CHECK(at.data(from).within(at.data(at.host())));
+  }
+}
+
+TEST_CASE_FIXTURE(Hosts, "sim: the advice for a held slot under a lease works") {
+  restart_agent(2, false);
+  const std::string spec = db_spec(kWaiting.back(), "");
+  ask(CreateService{spec});
+  const size_t from = host();
+  set(from, Availability::kDrain);
+  CHECK(status_says(world, (from + 1) % 3, "`docker service scale db=0` and then `db=1`"));
+  update(std::string(spec).insert(1, R"("Mode":{"Replicated":{"Replicas":0}},)"));
+  update(spec);
+  CHECK(world.running_count("db") == 0);
+  SimHost& other = world.host((from + 1) % 3);
+  REQUIRE(other.node().take_over(kSlot, other.now()));
+  world.run_for(30s);
+  CHECK(host() == (from + 1) % 3);
+}
+
 TEST_CASE_FIXTURE(Hosts, "sim: a drain that cannot copy an anonymous volume says so, and waits") {
   restart_agent(2, false);
   ask(CreateService{db_spec("", "")});

@@ -299,6 +299,10 @@ void FakeEngine::start(const StartTask& command) {
     made.info.volumes.push_back({"/v", name, name});
     made.writes.push_back({StorageItem::Kind::kVolume, name});
   }
+  for (const MountSpec& mount : spec ? spec->mounts : std::vector<MountSpec>{})
+    if (mount.source.empty() && mount.driver_options.contains("type") &&
+        mount.driver_options.at("type") == "tmpfs")
+      made.info.volumes.push_back({.target = mount.target, .key = {}, .name = {}, .plain = false});
   guard(made);
   for (const TaskNetwork& network : command.networks) {
     made.info.attachments.push_back(network.attachment);

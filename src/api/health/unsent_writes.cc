@@ -13,10 +13,21 @@ std::string unsent_writes(Cluster& cluster, const NodeId& node) {
   if (cluster.storage() == nullptr) return {};
   const FailoverInput placement = cluster.storage()->placement();
   const auto host = std::ranges::find(placement.storage.hosts, node, &StorageView::Host::id);
-  if (host == placement.storage.hosts.end() || host->copies == nullptr) return {};
+  if (host == placement.storage.hosts.end()) return {};
   std::vector<std::string> names;
-  for (const CopySet& set : placement.plan.copy_sets)
-    if (!set.items.empty() && set.primary == node) names.push_back(set.name());
+  std::vector<std::string> moving;
+  for (const CopySet& set : placement.plan.copy_sets) {
+    if (set.since.empty() && set.transfer && set.host == node)
+      moving.push_back(set.name());
+    else if (!set.items.empty() && set.primary == node)
+      names.push_back(set.name());
+  }
+  const std::string unmoved =
+      moving.empty() ? ""
+                     : "the move of " + listed(moving) +
+                           " has not finished, so that data is only on the host that left. Keep "
+                           "its volumes";
+  if (host->copies == nullptr) return unmoved;
   // A service with no replicas has no set, and its standby has not followed the last writes.
   const auto primary = [&](const StorageNeed& need) {
     const PublishedCopy* record = host->copies->find(need.item);
@@ -27,8 +38,8 @@ std::string unsent_writes(Cluster& cluster, const NodeId& node) {
         (std::ranges::any_of(service.needs->items, primary) ||
          std::ranges::any_of(service.needs->anonymous, primary)))
       names.push_back(service.doc->name);
-  if (names.empty()) return {};
-  return "no standby took over " + listed(names) +
+  if (names.empty()) return unmoved;
+  return (unmoved.empty() ? "" : unmoved + ". Also, ") + "no standby took over " + listed(names) +
          ", so the latest writes may be only on the host that left. Keep its volumes. To hand them "
          "over, start kith there again before a standby is promoted, and drain that host";
 }

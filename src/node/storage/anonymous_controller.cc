@@ -2,7 +2,10 @@
 
 #include <algorithm>
 
+#include "engine/plan.h"
+#include "failover/policy.h"
 #include "node/edits/edit_queue.h"
+#include "node/storage/data_paths.h"
 #include "node/store/listed_volumes.h"
 #include "node/store/work.h"
 
@@ -22,10 +25,32 @@ std::vector<const SlotTarget*> held_slots(const Work& work) {
 }
 
 /// The paths of those that no move or standby can take.
-std::vector<std::string> uncopyable_paths(const TaskRecord& task) {
-  std::vector<std::string> out = task.anonymous_paths;
+std::vector<std::string> uncopyable_paths(const TaskRecord& task, const ServiceSpec& spec) {
+  std::vector<std::string> out = anonymous_data_paths(task, spec);
   std::erase_if(out, [&](const std::string& path) { return task.anonymous_names.contains(path); });
   return out;
+}
+
+/// Whether the set's move is all that keeps a slot waiting for a drained host that has failed or
+/// left. A source that has handed its copy over is no longer the set's host.
+bool has_lost_its_source(const CopySet& set, const Catalog& catalog, const Work& work) {
+  if (!set.transfer || !set.since.empty() || set.phase != CopySet::Phase::kHostDown) return false;
+  const TransferDoc& move = *set.transfer;
+  const auto service = catalog.services().find(move.slot.service);
+  if (move.mode != TransferDoc::Mode::kCarry || set.host != move.from ||
+      service == catalog.services().end() || !keeps_anonymous_volumes(service->second->spec))
+    return false;
+  const auto index = find_node(work.view(), move.from);
+  if (!index) return true;
+  const NodeView& source = work.nodes()[*index];
+  return !source.expected &&
+         (source.availability == Availability::kDrain || source.liveness == Liveness::kLeft);
+}
+
+/// A host that is cut off cannot tell how far the move has come, unless it is the target.
+bool may_end(const TransferDoc& move, const NodeId& self, const Work& work) {
+  return move.to == self || ((work.hidden(move.to) || !find_node(work.view(), move.to)) &&
+                             quorum_of(work.nodes()) != Quorum::kMinority);
 }
 
 }  // namespace
@@ -33,7 +58,8 @@ std::vector<std::string> uncopyable_paths(const TaskRecord& task) {
 bool AnonymousController::can_carry(const SlotTarget& slot) const {
   const ServiceDoc& doc = *ctx_.catalog.services().at(slot.slot.service);
   const TaskRecord* task = sole_task(doc, slot.slot.index, ctx_.catalog, ctx_.work);
-  return task != nullptr && task->node == ctx_.self() && uncopyable_paths(*task).empty() &&
+  return task != nullptr && task->node == ctx_.self() &&
+         uncopyable_paths(*task, doc.spec).empty() &&
          has_volumes_to_carry(slot.slot, slot.target, ctx_.catalog, ctx_.work);
 }
 
@@ -41,12 +67,19 @@ void AnonymousController::reconcile(Now now) {
   std::erase_if(tried_, [&](const auto& one) { return now.mono - one.second >= kRetry; });
   retry_at_ = kNever;
   if (!ctx_.life.synced || ctx_.life.leaving) return;
-  for (const SlotTarget* slot : held_slots(ctx_.work)) {
-    if (!can_carry(*slot)) continue;
-    const auto [tried, first] = tried_.try_emplace(slot->slot, now.mono);
+  const auto ask = [&](const SlotKey& slot, auto edit) {
+    const auto [tried, first] = tried_.try_emplace(slot, now.mono);
     retry_at_ = std::min(retry_at_, tried->second + kRetry);
-    if (first) (void)ctx_.edits.submit(MoveSlot{slot->slot, slot->target}, [](bool) {});
-  }
+    if (first) (void)ctx_.edits.submit(std::move(edit), [](bool) {});
+  };
+  for (const SlotTarget* slot : held_slots(ctx_.work))
+    if (can_carry(*slot)) ask(slot->slot, MoveSlot{slot->slot, slot->target});
+  // The end is stored, or a source that returns would resume the move over newer data.
+  for (const CopySet& set : ctx_.work.storage().copy_sets)
+    if (has_lost_its_source(set, ctx_.catalog, ctx_.work) &&
+        may_end(*set.transfer, ctx_.self(), ctx_.work))
+      ask(set.transfer->slot, EndTransfer{set.transfer->slot, set.transfer->decisions,
+                                          "its source went down before the copy was complete"});
 }
 
 void AnonymousController::advance(Now now) {
@@ -75,7 +108,7 @@ void AnonymousController::report_uncopied(const CopySet& set, StatusReport& repo
     const TaskRecord* task =
         sole_task(*service->second, std::max(member.index, 1U), ctx_.catalog, ctx_.work);
     if (task == nullptr) continue;
-    for (const std::string& path : uncopyable_paths(*task))
+    for (const std::string& path : uncopyable_paths(*task, service->second->spec))
       report.warn("volume_uncopied", task->slot.text() + ":" + path,
                   "the standby of " + task->slot.text() + " lacks its anonymous volume at " + path +
                       ", which kith cannot copy. Mount a named volume there, or a tmpfs if the "
@@ -87,12 +120,18 @@ void AnonymousController::report(StatusReport& report) const {
   for (const CopySet& set : ctx_.work.storage().copy_sets) report_uncopied(set, report);
   for (const SlotTarget* slot : held_slots(ctx_.work)) {
     const std::string name = slot->slot.text();
+    const std::string& service = slot->slot.service;
+    // Its lease lets no other host start it while it runs.
+    const std::string first = needs_lease(*ctx_.catalog.services().at(service))
+                                  ? ", once you have stopped it with `docker service scale " +
+                                        service + "=0` and then `" + service + "=1`"
+                                  : "";
     report.warn(
         "drain_held", name,
         name + " stays on " + ctx_.catalog.name_of(ctx_.work.carried_from(*slot)) +
             ", which is drained, because its anonymous volumes have not moved. `kith move " + name +
             " " + ctx_.catalog.name_of(slot->target) +
-            "` says why, and with --no-copy leaves them behind");
+            "` says why, and with --no-copy leaves them behind" + first);
   }
 }
 

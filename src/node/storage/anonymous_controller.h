@@ -4,6 +4,7 @@
 #include <map>
 
 #include "node/controller.h"
+#include "placement/assign.h"
 
 namespace kith {
 

@@ -6,6 +6,7 @@
 #include "failover/policy.h"
 #include "node/edits/edit_queue.h"
 #include "node/self_record.h"
+#include "node/storage/data_paths.h"
 #include "node/store/listed_volumes.h"
 #include "node/store/storage_view.h"
 #include "state/protection.h"
@@ -119,9 +120,14 @@ std::map<std::string, uint64_t> StorageMemory::anonymous_uses() const {
   const VolumeHosts& hosts = ctx_.work.volume_hosts();
   const auto& services = ctx_.catalog.services();
   std::map<std::string, uint64_t> out;
-  for (const auto& [slot, use] : hosts.last_uses())
-    if (use.node == ctx_.self() && services.contains(slot.service))
-      out[started_key(services.at(slot.service)->id, slot.index)] = use.count;
+  for (const auto& [slot, use] : hosts.last_uses()) {
+    if (use.node != ctx_.self() || !services.contains(slot.service)) continue;
+    const ServiceDoc& service = *services.at(slot.service);
+    // The slot has gone on elsewhere, perhaps on a host that counts no use.
+    const TaskRecord* task = sole_task(service, slot.index, ctx_.catalog, ctx_.work);
+    if (task == nullptr || task->node == ctx_.self())
+      out[started_key(service.id, slot.index)] = use.count;
+  }
   for (const SlotTarget* target : ctx_.work.mine()) {
     const SlotKey& slot = target->slot;
     const auto service = services.find(slot.service);
@@ -129,7 +135,7 @@ std::map<std::string, uint64_t> StorageMemory::anonymous_uses() const {
       continue;
     const TaskRecord* task = sole_task(*service->second, slot.index, ctx_.catalog, ctx_.work);
     if (task == nullptr || task->node != ctx_.self()) continue;
-    if (!task->exclusive_volumes)
+    if (anonymous_data_paths(*task, service->second->spec).empty())
       out.erase(started_key(task->service_id, slot.index));
     else if (out.size() < kMaxAnonymousUses)
       out.try_emplace(started_key(task->service_id, slot.index), hosts.last_use(slot).count + 1);

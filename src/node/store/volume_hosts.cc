@@ -105,7 +105,7 @@ void VolumeHosts::overdue(Instant now, std::set<NodeId>& out) {
 
 Instant VolumeHosts::next_deadline() const {
   Instant next = kNever;
-  if (kept_.empty()) return next;
+  if (last_uses_.empty()) return next;
   for (const auto& [node, until] : expected_until_) next = std::min(next, until);
   return next;
 }
