@@ -8,6 +8,9 @@
 namespace kith::volumes {
 namespace {
 
+/// In an item's manifest: it dropped out of the rounds without writes that the standby lacks.
+constexpr const char* kNothingLostNote = "nothing_lost";
+
 bool can_read(const Root& root, const std::string& path) {
   const Fd file = open_file_beneath(root.fd.get(), root.only.empty() ? path : root.only);
   if (!file) return vanished();
@@ -119,11 +122,18 @@ bool SentItems::unused_since_crash(size_t index) {
 
 /// The same holds if its disk is lost with writes that the standby lacks.
 bool SentItems::holds_back(size_t index) {
+  if (job_.items.size() == 1) return false;
+  Manifest& manifest = trackers[index]->manifest;
+  // The next copier's tracker has watched nothing, and could not tell.
+  if (!manifest.note(kNothingLostNote).empty()) return false;
   const auto lost_writes = [&] {
-    return job_.items.size() > 1 && trackers[index]->changes.may_differ() &&
+    return trackers[index]->changes.may_differ() &&
            disk_is_lost(job_.host, job_.items[index], image[index]);
   };
-  return watches[index].holds_back(lost_writes);
+  if (watches[index].holds_back(lost_writes)) return true;
+  manifest.set_note(kNothingLostNote, "1");
+  manifest.commit();
+  return false;
 }
 
 Result<std::vector<Source>> SentItems::open(bool checks) {
@@ -135,6 +145,7 @@ Result<std::vector<Source>> SentItems::open(bool checks) {
     auto content = open_item(i, checks);
     displaced_ = displaced_ || !content || content->displaced;
     if (content) {
+      trackers[i]->manifest.set_note(kNothingLostNote, "");  // committed with the round
       if (before.contains(i))
         trackers[i]->changes.suspect_all(), trackers[i]->changes.confirm_all();
       if (!content->flaw.empty()) content_flaw_ = content->flaw;
@@ -153,7 +164,7 @@ Result<std::vector<Source>> SentItems::open(bool checks) {
     if ((held_ = holds_back(i)))
       return fail(ErrorCode::kInvalid,
                   content.error().message +
-                      ". Its last writes are missing there, so the other data stays at the same "
+                      ". Its last writes may be missing there, so the other data stays at the same "
                       "instant");
   }
   if (out.empty()) return fail(left_out_.begin()->second);
