@@ -1,7 +1,10 @@
 #include "volumes/copier/content.h"
 
 #include <doctest/doctest.h>
+#include <fcntl.h>
+#include <sys/mman.h>
 #include <sys/stat.h>
+#include <unistd.h>
 
 #include <algorithm>
 #include <filesystem>
@@ -14,6 +17,7 @@
 #include "volumes/copier/receive/earlier.h"
 #include "volumes/copier/send/item_watch.h"
 #include "volumes/copier/send/pacing.h"
+#include "volumes/copier/unattended.h"
 #include "volumes/tree/pass_plan.h"
 
 namespace kith::volumes::content_test {
@@ -236,6 +240,84 @@ TEST_CASE_FIXTURE(TwoVolumes,
   CHECK(link.state().error.ends_with("stays at the same instant"));
   CHECK(copied(a.item, "rows") == "0");
   CHECK(promotable(b.copier->ledger.state().copies, b.items));
+}
+
+TEST_CASE_FIXTURE(TwoVolumes,
+                  "content: a volume that went without unsent writes holds back none after its "
+                  "copier's restart") {
+  fs::create_directories(www);
+  const TestDisk disk(a.root + "/volumes/www", 16);
+  if (!disk.mounted()) return test::skipped("this needs root and loop devices");
+  if (!start()) return;
+  {
+    const TestLink link(a, b);
+    link.wait_current();
+    fs::rename(www, www + ".away");
+    link.wait_until([&] { return !link.state().error.empty(); });
+    rows_arrive(link, "1");
+  }
+  REQUIRE(syncfs(Fd(open((www + ".away").c_str(), O_RDONLY | O_CLOEXEC)).get()) == 0);
+  disk.fail();
+  a.restart();
+  const auto is_held = [&](const std::string& rows) {
+    put_file(a.volume + "/rows", rows);
+    const TestLink link(a, b);
+    link.wait_until([&] { return link.state().held || copied(a.item, "rows") == rows; });
+    return link.state().held;
+  };
+  CHECK_FALSE(is_held("2"));
+
+  // Once a round has had it again, the next loss is judged anew.
+  disk.mount_again();
+  fs::rename(www + ".away", www);
+  put_file(www + "/page", "again");
+  TestLink(a, b).wait_current();
+  REQUIRE(copied(site, "page") == "again");
+  put_file(www + "/upload", "photo");
+  disk.fail();
+  CHECK(is_held("3"));
+}
+
+TEST_CASE_FIXTURE(TwoVolumes, "content: each alarm of the watchdog has mapped files read again") {
+  if (!start()) return;
+  const Fd file(open((a.volume + "/rows").c_str(), O_RDWR | O_CLOEXEC));
+  void* mapped = mmap(nullptr, 1, PROT_WRITE, MAP_SHARED, file.get(), 0);
+  REQUIRE(mapped != MAP_FAILED);
+  const TestLink link(a, b);
+  for (const char row : {'1', '2', '3', '4'}) {
+    link.wait_current();
+    *static_cast<char*>(mapped) = row;
+    ++a.copier->freeze_alarms;
+    link.wait_current();
+    link.wait_current();
+    CHECK(copied(a.item, "rows") == std::string(1, row));
+  }
+  munmap(mapped, 1);
+}
+
+TEST_CASE_FIXTURE(TwoVolumes, "content: without an agent, copies pause while no container runs") {
+  if (!start()) return;
+  const CountingChild child({});
+  if (!child.runs()) return;
+  a.run_container(child.id, child.pid, a.volume);
+  a.run_nothing();
+  const Instant begun = read_now().mono;
+  const SendOrder order{a.items, b.identity.id(), {}, {""}, 1s};
+  std::atomic<size_t> orders = 1;
+  Session session;
+  const TestLink link(a, b);
+  const std::jthread follower([&] {
+    follow_containers(*a.copier, session, {order},
+                      [&](const std::vector<SendOrder>& active) { orders = active.size(); });
+  });
+  const auto wait_for = [&](size_t count) {
+    while (orders != count && read_now().mono < begun + 1min) std::this_thread::sleep_for(10ms);
+    CHECK(orders == count);
+  };
+  wait_for(0);
+  a.run_again();
+  wait_for(1);
+  session.stop();
 }
 
 TEST_CASE_FIXTURE(Trees, "content: a tree at rest has no writes to lose") {

@@ -31,6 +31,7 @@ class TestHost {
   void run_container(const std::string& id, int pid, const std::string& folder);
   /// That container has stopped.
   void run_nothing() { stopped_ = true; }
+  void run_again() { stopped_ = false; }
   [[nodiscard]] Copy copy() const { return copier->ledger.find(item).value_or(Copy{}); }
   [[nodiscard]] std::string path() const { return copier->places.locate(item, copy()); }
   [[nodiscard]] std::vector<KeptCopy> kept() const { return copier->ledger.state().kept; }

@@ -103,9 +103,9 @@ class Copier {
     alarm_ = std::max(alarm_, LeaseAlarm::kEndsSoon);
     follow_orders(host_->links.credentials());
     std::thread([this, sends = orders_.sends] {
-      follow_containers(*host_, sends, [this](std::vector<SendOrder> left) {
+      Session endless;
+      follow_containers(*host_, endless, sends, [this](std::vector<SendOrder> left) {
         loop_.post([this, left = std::move(left)] {
-          if (left.empty()) _exit(0);
           orders_.sends = left;
           follow_orders(host_->links.credentials());
         });
@@ -119,9 +119,11 @@ class Copier {
       return (void)std::fputs("kith copier: the fencing watchdog cannot reach it\n", stderr);
     alarmed_.emplace(loop_, alarms_.get(), [this] {
       const LeaseAlarm alarm = read_lease_alarms(alarms_.get());
-      if (alarm <= alarm_ || orders_.sends.empty()) return;
-      alarm_ = alarm;
-      follow_orders(host_->links.credentials());
+      if (orders_.sends.empty()) return;
+      if (alarm > alarm_) alarm_ = alarm, follow_orders(host_->links.credentials());
+      if (alarm != LeaseAlarm::kFrozen) return;
+      ++host_->freeze_alarms;
+      for (const auto& [key, sending] : senders_) sending.session->wake();
     });
   }
 

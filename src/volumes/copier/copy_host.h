@@ -1,5 +1,6 @@
 #pragma once
 
+#include <atomic>
 #include <condition_variable>
 #include <functional>
 #include <map>
@@ -167,6 +168,8 @@ struct CopyHost {
   FileMounts file_mounts;
   ItemLocks locks;
   std::mutex parts_begin;
+  /// How often the watchdog has frozen containers. It does not say whose, so each is for all sets.
+  std::atomic<uint32_t> freeze_alarms = 0;
   Trackers trackers;
   Lookout lookout{ledger, links, trackers.notifier()};
   QuietStreams quiet_streams{links};

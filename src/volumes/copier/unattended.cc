@@ -1,7 +1,7 @@
 #include "volumes/copier/unattended.h"
 
 #include <algorithm>
-#include <thread>
+#include <utility>
 
 #include "io/loop.h"
 
@@ -11,6 +11,8 @@ namespace {
 constexpr Duration kUnattendedInterval = std::chrono::seconds(1);
 /// For the last round over a link that reports an error.
 constexpr Duration kLastRoundPatience = std::chrono::seconds(45);
+/// How often Docker is asked for new containers of a dormant order.
+constexpr Duration kDormantInterval = std::chrono::seconds(10);
 
 class UnattendedOrder {
  public:
@@ -18,22 +20,27 @@ class UnattendedOrder {
 
   [[nodiscard]] const SendOrder& order() const { return order_; }
 
-  void update(const CopyHost& host) {
-    order_.idle = processes_of(groups_).empty() && !find_writers(host);
+  [[nodiscard]] bool dormant() const { return dormant_; }
+
+  /// `asks_docker`: even if it is dormant.
+  void update(const CopyHost& host, bool asks_docker) {
+    order_.idle =
+        processes_of(groups_).empty() && ((dormant_ && !asks_docker) || !find_writers(host));
     idle_since_ = order_.idle ? std::min(idle_since_, read_now().mono) : kNever;
+    dormant_ = order_.idle && (dormant_ || has_sent_all(host.links.all()));
   }
 
-  [[nodiscard]] bool is_over(const std::vector<CopyLink>& links) const {
+ private:
+  [[nodiscard]] bool has_sent_all(const std::vector<CopyLink>& links) const {
     const auto has_ended = [this](const CopyLink& link) {
       // A round that began earlier may not be one of the idle order.
       return !link.part && link.peer == order_.to && link.items == order_.items &&
              (link.current_at > idle_since_ + kUnattendedInterval ||
               (!link.error.empty() && read_now().mono > idle_since_ + kLastRoundPatience));
     };
-    return order_.idle && std::ranges::any_of(links, has_ended);
+    return std::ranges::any_of(links, has_ended);
   }
 
- private:
   [[nodiscard]] bool is_writer(const CopyHost& host, const Engine::Container& container) const {
     const auto writes = [&](const StorageItem& item) {
       return container.mounts(item, host.ledger.find(item).value_or(Copy{}).path, true) ||
@@ -47,19 +54,20 @@ class UnattendedOrder {
   bool find_writers(const CopyHost& host) {
     const auto running = host.engine.running();
     if (!running) return groups_.empty() && !order_.idle;
-    groups_.clear();
     bool found = false;
     for (const Engine::Container& container : *running) {
       if (!is_writer(host, container)) continue;
-      found = true;
+      if (!std::exchange(found, true)) groups_.clear();
       if (auto group = host.engine.freezer(container)) groups_.push_back(std::move(*group));
     }
     return found;
   }
 
   SendOrder order_;
-  std::vector<std::string> groups_;  ///< the freezers of its writers, as of Docker's last answer
+  /// The freezers of the last writers that Docker has named. One that starts again has the same.
+  std::vector<std::string> groups_;
   Instant idle_since_ = kNever;
+  bool dormant_ = false;
 };
 
 }  // namespace
@@ -69,23 +77,25 @@ CopyOrders hurried(CopyOrders orders, LeaseAlarm alarm) {
     if (alarm == LeaseAlarm::kNone || order.hand_over != 0 || order.interval == Duration{})
       continue;
     order.interval = std::min(order.interval, kUnattendedInterval);
-    order.frozen = order.frozen || alarm == LeaseAlarm::kFrozen;
   }
   return orders;
 }
 
-void follow_containers(const CopyHost& host, const std::vector<SendOrder>& orders,
+void follow_containers(const CopyHost& host, Session& session, const std::vector<SendOrder>& orders,
                        const std::function<void(std::vector<SendOrder>)>& changed) {
-  std::vector<UnattendedOrder> left(orders.begin(), orders.end());
-  for (std::vector<SendOrder> told = orders; !told.empty();
-       std::this_thread::sleep_for(kUnattendedInterval)) {
-    for (UnattendedOrder& one : left) one.update(host);
-    const std::vector<CopyLink> links = host.links.all();
-    std::erase_if(left, [&](const UnattendedOrder& one) { return one.is_over(links); });
+  std::vector<UnattendedOrder> all(orders.begin(), orders.end());
+  std::vector<SendOrder> told = orders;
+  Instant asked = read_now().mono;
+  do {
+    const bool asks_docker = read_now().mono >= asked + kDormantInterval;
+    if (asks_docker) asked = read_now().mono;
     std::vector<SendOrder> current;
-    std::ranges::transform(left, std::back_inserter(current), &UnattendedOrder::order);
+    for (UnattendedOrder& one : all) {
+      one.update(host, asks_docker);
+      if (!one.dormant()) current.push_back(one.order());
+    }
     if (current != told) changed(told = std::move(current));
-  }
+  } while (session.sleep(kUnattendedInterval));
 }
 
 }  // namespace kith::volumes

@@ -7,6 +7,7 @@
 
 #include "io/lease_alarm.h"
 #include "volumes/copier/copy_host.h"
+#include "volumes/copier/session.h"
 
 namespace kith::volumes {
 
@@ -14,9 +15,10 @@ namespace kith::volumes {
 [[nodiscard]] CopyOrders hurried(CopyOrders orders, LeaseAlarm alarm);
 
 /// Does the agent's part for orders that it has left behind. An order turns idle when its
-/// containers have stopped, and ends after its last round, since the owner may then be at work on
-/// the data. `changed` gets the orders that remain. Returns when there are none.
-void follow_containers(const CopyHost& host, const std::vector<SendOrder>& orders,
+/// containers have stopped. After its last round it is dormant until one runs again, since the
+/// owner may be at work on the data. `changed` gets the orders that are not dormant. Returns when
+/// `session` is stopped.
+void follow_containers(const CopyHost& host, Session& session, const std::vector<SendOrder>& orders,
                        const std::function<void(std::vector<SendOrder>)>& changed);
 
 }  // namespace kith::volumes

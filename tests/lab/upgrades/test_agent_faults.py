@@ -152,8 +152,9 @@ def break_the_agent_in_every_way(lab):
         notes, = first.engine.containers("notes")
         first.docker("stop", notes["Id"])
 
-    copiers = set(home.pids(first, "copier"))
-    wait_for(lambda: not copiers & set(home.pids(first, "copier")), 30, "the copier exits after the last round", every=0.3)
+    wait_for(lambda: not first.run("ss", "-Htn", "state", "established", "dport", "=", "7120").strip(), 30,
+             "the copier rests after the last round", every=0.3)
+    assert home.pids(first, "copier"), "it waits for the containers to start again"
     copied = home.run(second, "kith volume export notes | tar -xO --wildcards '*rows'").split()
     assert not {row for _, row in home.stored["notes"]} - set(copied), "the standby has what was written without an agent"
 

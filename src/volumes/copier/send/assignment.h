@@ -32,13 +32,16 @@ struct Assignment {
   const Share& share;
   NodeId to;
   const Items& items = share.items;
-  SendOrder order = {};  ///< as last read, narrowed to the share
+  SendOrder order = {};        ///< as last read, narrowed to the share
+  uint32_t freeze_alarms = 0;  ///< the host's, when `order` was read
 
   /// False for a move, whose copy is written directly.
   [[nodiscard]] bool exact() const { return order.interval != Duration{}; }
   /// What `order` would be if it were read now. Nothing once it is cancelled.
   [[nodiscard]] std::optional<SendOrder> latest() const;
-  [[nodiscard]] bool stands() const { return latest() == order && !share.over; }
+  [[nodiscard]] bool stands() const {
+    return latest() == order && freeze_alarms == host.freeze_alarms && !share.over;
+  }
 };
 
 }  // namespace kith::volumes

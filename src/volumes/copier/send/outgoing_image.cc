@@ -55,7 +55,7 @@ Status OutgoingImage::send(Instant overdue, bool last) {
     watch.imaged(job_.order.idle);
     if (!watch.racer(state_.marked).empty()) connection_.end_quiet();
   }
-  state_.last_image = {job_.order.idle, job_.order.frozen};
+  state_.last_image = {job_.order.idle, job_.order.frozen, job_.freeze_alarms};
   state_.report.imaged(*sources, state_.marked);
   state_.scrubs.settle();
   return {};
@@ -73,7 +73,8 @@ Status OutgoingImage::send_loosely(Sources sources) {
 /// Has the files read again that may have missed a store, if that is due.
 void OutgoingImage::confirm(Sources sources, bool last) {
   if (last || (job_.order.idle && !state_.last_image.idle) ||
-      (job_.order.frozen && !state_.last_image.frozen)) {
+      (job_.order.frozen && !state_.last_image.frozen) ||
+      job_.freeze_alarms != state_.last_image.freeze_alarms) {
     for (const TrackerHold& tracker : items_.trackers) tracker->changes.confirm_all();
     return;
   }

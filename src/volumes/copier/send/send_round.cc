@@ -67,7 +67,8 @@ Result<Rest::Plan> SendRound::update() {
 /// False: it takes a whole round.
 Result<bool> SendRound::send_quiet() {
   const WallTime looked = read_now().wall;
-  if (!connection_.may_be_quiet(begun_)) return false;
+  if (!connection_.may_be_quiet(begun_) || job_.freeze_alarms != state_.last_image.freeze_alarms)
+    return false;
   const auto sources = items_.open();
   const auto moved = sources ? image_.look(*sources) : fail(sources.error());
   if (!moved) return fail(moved.error());

@@ -9,6 +9,7 @@ Status SendState::read_order() {
   if (!order) return fail("it was cancelled");
   if (job.order != *order) std::ranges::for_each(items.watches, &ItemWatch::retry);
   job.order = *order;
+  job.freeze_alarms = job.host.freeze_alarms;
   return {};
 }
 

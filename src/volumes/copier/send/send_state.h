@@ -69,6 +69,7 @@ struct SendState {
   struct Image {
     bool idle = false;
     bool frozen = false;
+    uint32_t freeze_alarms = 0;
     int64_t removed_since = 0;  ///< names, at the last look of a stopped set
   } last_image;
 };
