@@ -5,6 +5,7 @@
 #include "fake_unit.h"
 #include "life.h"
 #include "scenario.h"
+#include "state/voters_doc.h"
 
 namespace kith::sim {
 namespace {
@@ -136,6 +137,40 @@ TEST_CASE("fates: two hosts need no majority without their witness, until a new 
   unit.cut_power(0);
   within(world, 60s, "it fails over",
          [&] { return unit.checker().runs(unit.wishes().at("base"), 1); });
+  sound(world);
+}
+
+TEST_CASE(
+    "fates: a witness that is removed before it has replaced the last one stops nothing for good") {
+  use_fake_crypto();
+  World world{1, kHostsOfALife + 2};
+  FakeUnit& unit = FakeUnit::add_to(world, add_copiers(world));
+  for (const size_t host : {2, 3, 4}) world.host(host).witness = true;
+  for (const size_t host : {0, 1, 2}) world.start(host);
+  within(world, 30s, "the hosts meet", [&] { return world.converged(); });
+  unit.add({.name = "base"});
+  world.run_for(3s);
+  unit.protect({.stay = true});
+  world.run_for(60s);
+  const auto replace = [&](size_t witness) {
+    unit.cut_power(witness);
+    within(world, 30s, "it is removed",
+           [&] { return world.ask(0, RemoveNode{world.host(witness).id()}).result.has_value(); });
+    world.start(witness + 1);
+  };
+  const auto runs_on = [&](size_t at) { return unit.checker().runs(unit.wishes().at("base"), at); };
+  replace(2);
+  within(world, 2min, "there are four voters", [&] {
+    return std::ranges::any_of(world.host(0).node().documents().list(kVotersPrefix), [](auto* one) {
+      return voters_from(one->key, one->body)->voters.size() == 4;
+    });
+  });
+  replace(3);
+  within(world, 30s, "the lease ends", [&] { return !runs_on(0); });
+  within(world, 60s, "it runs again", [&] { return runs_on(0); });
+  CHECK_FALSE(world.run_until([&] { return !runs_on(0); }, 2min));
+  unit.cut_power(0);
+  within(world, 60s, "it fails over", [&] { return runs_on(1); });
   sound(world);
 }
 

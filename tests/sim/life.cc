@@ -397,7 +397,9 @@ class Life {
     pause(2s, 4s);
     if (!wait_for(3min,
                   [&] {
-                    return lasting_ == 0 && checker_.server() && all_settled() &&
+                    const CopySet* set = unit_.host(0).set();
+                    return lasting_ == 0 && checker_.server() && set != nullptr &&
+                           set->phase == CopySet::Phase::kServing && all_settled() &&
                            !checker_.awaits_start();
                   }) &&
         world_.violations().empty())

@@ -4,9 +4,11 @@
 
 #include "base/defects.h"
 #include "node/edits/edit_queue.h"
+#include "node/leases/voters.h"
 #include "node/store/replica.h"
 #include "node/store/work.h"
 #include "state/protection.h"
+#include "state/voters_doc.h"
 
 namespace kith {
 namespace {
@@ -28,6 +30,15 @@ std::optional<Protection> setting_to_apply(const Catalog& catalog, const Service
     return std::nullopt;
   auto setting = protection_in(config->second->labels);
   return setting && setting->failover == "auto" ? setting : std::nullopt;
+}
+
+/// As after the removal of two witnesses in a row. It gets new voters by way of `manual`.
+bool has_lost_its_voters(const Context& ctx, const ServiceDoc& service) {
+  if (service.spec.failover != Failover::kMajority) return false;
+  const std::string key = voters_key(service.voters);
+  const Document* document = ctx.store.docs().find(key);
+  const auto doc = document == nullptr ? std::nullopt : voters_from(key, document->body);
+  return doc && given_up(ctx, {doc->number, doc->voters});
 }
 
 }  // namespace
@@ -52,7 +63,8 @@ void WitnessController::reconcile(Now now) {
   const bool wanted =
       !ctx_.work.storage().copy_sets.empty() && is_its_turn() &&
       std::ranges::any_of(ctx_.catalog.services(), [&](const auto& service) {
-        return setting_to_apply(ctx_.catalog, service.second->spec, witnessed()).has_value();
+        const bool votes = witnessed() && !has_lost_its_voters(ctx_, *service.second);
+        return setting_to_apply(ctx_.catalog, service.second->spec, votes).has_value();
       });
   due_ = wanted ? std::min(due_, now.mono + kWitnessSettles) : kNever;
 }
@@ -60,11 +72,13 @@ void WitnessController::reconcile(Now now) {
 void WitnessController::advance(Now now) {
   if (now.mono < due_) return;
   due_ = now.mono + kWitnessSettles;
-  for (const auto& [name, service] : ctx_.catalog.services())
-    if (const auto setting = setting_to_apply(ctx_.catalog, service->spec, witnessed()))
-      if (auto spec = with_protection(service->spec_json, &*setting, witnessed()))
+  for (const auto& [name, service] : ctx_.catalog.services()) {
+    const bool votes = witnessed() && !has_lost_its_voters(ctx_, *service);
+    if (const auto setting = setting_to_apply(ctx_.catalog, service->spec, votes))
+      if (auto spec = with_protection(service->spec_json, &*setting, votes))
         (void)ctx_.edits.submit(UpdateService{
             service->id, index_of(ctx_.store.docs(), service_key(name)), std::move(*spec)});
+  }
 }
 
 }  // namespace kith
