@@ -278,20 +278,20 @@ TEST_CASE_FIXTURE(TwoVolumes,
   CHECK(is_held("3"));
 }
 
-TEST_CASE_FIXTURE(TwoVolumes, "content: each alarm of the watchdog has mapped files read again") {
+TEST_CASE_FIXTURE(TwoVolumes, "content: each alarm of the watchdog sends a mapped file at once") {
   if (!start()) return;
   const Fd file(open((a.volume + "/rows").c_str(), O_RDWR | O_CLOEXEC));
   void* mapped = mmap(nullptr, 1, PROT_WRITE, MAP_SHARED, file.get(), 0);
   REQUIRE(mapped != MAP_FAILED);
-  const TestLink link(a, b);
+  TestLink link(a, b, 1h);
+  link.wait_until([&] { return link.state().caught_up; });
   for (const char row : {'1', '2', '3', '4'}) {
-    link.wait_current();
     *static_cast<char*>(mapped) = row;
     ++a.copier->freeze_alarms;
-    link.wait_current();
-    link.wait_current();
-    CHECK(copied(a.item, "rows") == std::string(1, row));
+    link.change_order([](SendOrder&) {});  // only wakes it
+    link.wait_until([&] { return copied(a.item, "rows") == std::string(1, row); });
   }
+  CHECK(link.state().error == "");
   munmap(mapped, 1);
 }
 
