@@ -41,12 +41,13 @@ std::string missing_source(Step& step, const UnitOrder& order, const std::string
   return {};
 }
 
-/// Docker would start it on an outdated folder, or on an empty one.
-std::string absent_source(const UnitOrder& order, const Definition& definition) {
+/// Docker would start it on an outdated folder, or on an empty one. A stopped one that `arrives`
+/// could not be created, and would later pass for removed.
+std::string absent_source(const UnitOrder& order, const Definition& definition, bool arrives) {
   for (const Container& one : definition.containers)
     for (const StorageItem& item : one.copied)
       for (const StorageItem& absent : order.absent)
-        if (one.wanted && overlap(item, absent))
+        if ((one.wanted || arrives) && overlap(item, absent))
           return "container " + one.name + " waits for " + absent.text();
   return {};
 }
@@ -308,7 +309,7 @@ void UnitKeeper::classify(Turn& turn) {
             : "";
     if (turn.step.asks()) continue;
     if (lacks.empty() && !open && definition != nullptr && !order.held.contains(name))
-      lacks = absent_source(order, *definition);
+      lacks = absent_source(order, *definition, definition->author != turn.author);
     if (unreadable || !lacks.empty())
       project.trouble = unreadable ? stored->error().message : lacks;
     if (unreadable || !lacks.empty() || (order.held.contains(name) && !open)) {

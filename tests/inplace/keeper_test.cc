@@ -897,6 +897,19 @@ TEST_CASE_FIXTURE(Parent, "keeper: a reader waits for a left writer, and no writ
   CHECK(runs("tool"));
 }
 
+TEST_CASE_FIXTURE(Parent, "keeper: a stopped reader does not arrive without what it reads") {
+  up("tool", {{folder("/srv/a/blog"), false}});
+  list("tool");
+  docker.compose_stop("tool");
+  wait(5s);
+  reboot();
+  other_host_updates("tool");
+  order.left = {{"blog", true}};
+  order.absent = {folder("/srv/a/blog")};
+  serve();
+  CHECK(phase("tool") == ProjectPhase::kHeld);
+}
+
 TEST_CASE_FIXTURE(Parent, "keeper: a held reader lists the image that its rounds wait for") {
   up("tool", {{folder("/srv/a/blog"), false}});
   list("tool");
