@@ -160,11 +160,12 @@ class Host:
             self.init.kill()
             for drive in self.drives:
                 drive.resume()
-            self.lab.cgroups.thaw_all(self.name)
-            for process in self.spawned:  # process 1 is not gone before its namespace is empty, of our zombies too
-                process.wait()
+            # Process 1 is not gone before its namespace is empty, of our zombies too. Until the copier has ended,
+            # it can freeze a container again, and under cgroup v1 a frozen process does not die.
+            while None in [process.poll() for process in (*self.spawned, self.init)]:
+                self.lab.cgroups.thaw_all(self.name)
+                time.sleep(0.01)
             self.spawned.clear()
-            self.init.wait()
             for pipe in (self.init.stdin, self.init.stdout, self.init.stderr):
                 pipe.close()
             self.init = None
