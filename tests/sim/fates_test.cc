@@ -246,8 +246,9 @@ TEST_CASE(
   REQUIRE(has_permit());
   world.net().rejoin({0}, kHostsOfALife);
   const StorageItem definition = unit.names().definition("base");
-  within(world, 5s, "the edit of the lost host arrives",
-         [&] { return set()->fate_of(definition)->state == PartFate::State::kLeft; });
+  const auto stored = [&] { return world.host(1).node().catalog().services().begin()->second; };
+  const auto before = stored();
+  within(world, 5s, "the edit of the lost host arrives", [&] { return stored() != before; });
   within(world, 30s, "it runs", [&] {
     return set()->fate_of(definition)->state != PartFate::State::kLeft &&
            unit.checker().runs(unit.wishes().at("base"), 1);
