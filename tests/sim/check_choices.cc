@@ -16,6 +16,7 @@ class ChoiceChecker final : public Checker {
     next_look_ = world.now() + std::chrono::milliseconds(500);
     has_own_project_ = has_own_project_ || copiers_.disk(1).in_place(kOwnFolder) != nullptr;
     if (has_own_project_) check_own_project(world);
+    note_what_kith_knows(world);
     if (const auto serving = unit_.server()) check_removed_volumes(world, *serving);
     for (size_t host = 0; host < 2 && unit_.members() == 2 && unit_.is_steady(); ++host)
       if (const FakeDocker& docker = fleet_.hosts[host]->docker; docker.has_permit())
@@ -47,6 +48,22 @@ class ChoiceChecker final : public Checker {
         });
   }
 
+  /// A volume that is missing while its project is held, as after a boot, is no known deletion.
+  void note_what_kith_knows(World& world) {
+    for (size_t host = 0; host < 2; ++host) {
+      const FakeCopiers::Disk& disk = copiers_.disk(host);
+      const CopySet* set = fleet_.hosts[host]->set();
+      for (const auto& [item, copy] : disk.ledger)
+        if (copied_.contains(item)) known_roots_.insert(copy.root);
+      if (set == nullptr || set->primary != world.host(host).id()) continue;
+      for (const auto& [project, wish] : wishes_)
+        for (const StorageItem& item : wish.deleted)
+          if (disk.in_place(item) == nullptr && std::ranges::binary_search(set->items, item) &&
+              !fleet_.hosts[host]->is_open(project))
+            copied_.erase(item);
+    }
+  }
+
   void check_removed_volumes(World& world, size_t serving) {
     for (const auto& [project, wish] : wishes_) {
       for (const auto& [item, writes] : wish.file.mounts) {
@@ -61,7 +78,10 @@ class ChoiceChecker final : public Checker {
         removed_.insert(item);
         // An empty one may remain of an earlier turn, until the project arrives.
         const Folder* found = copiers_.disk(serving).in_place(item);
-        if (wish.settled)
+        // A host keeps one that it had made and written just before it failed, and never listed.
+        if (found != nullptr && !found->writes.empty() && !known_roots_.contains(found->root))
+          copied_.erase(item);
+        else if (wish.settled)
           expect(world, "removed volumes",
                  found == nullptr ||
                      (found->writes.empty() && !fleet_.hosts[serving]->is_open(project)),
@@ -79,6 +99,7 @@ class ChoiceChecker final : public Checker {
   const UnitChecker& unit_;
   std::set<StorageItem> copied_;   ///< volumes that have been protected since they were last made
   std::set<StorageItem> removed_;  ///< of those
+  std::set<std::string> known_roots_;  ///< of their copies
   bool has_own_project_ = false;
   bool was_home_ = false;  ///< the second host
   Instant next_look_ = Instant::min();

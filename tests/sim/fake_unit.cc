@@ -314,7 +314,10 @@ bool FakeUnit::toggle_volume(const std::string& project, const std::string& key)
   const StorageItem item = volume_of(project, key);
   const bool has = wishes_.contains(project) && wishes_.at(project).file.mounts.contains(item);
   return command(project, item.text() + (has ? " is deleted" : " is added"),
-                 [&](Wish& wish, size_t) {
+                 [&](Wish& wish, size_t at) {
+                   // What a restore has left of a later version goes first.
+                   if (wish.deleted.contains(item) && !host(at).docker.mounts(item))
+                     delete_data(at, item);
                    has ? (void)wish.file.mounts.erase(item) : (void)(wish.file.mounts[item] = true);
                    has ? (void)wish.deleted.insert(item) : (void)wish.deleted.erase(item);
                    wish.state = WishState::kUp;
