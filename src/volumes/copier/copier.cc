@@ -1,10 +1,12 @@
 #include "volumes/copier/copier.h"
 
 #include <malloc.h>
+#include <sys/auxv.h>
 #include <sys/resource.h>
 #include <sys/socket.h>
 #include <sys/stat.h>
 #include <sys/syscall.h>
+#include <sys/wait.h>
 #include <unistd.h>
 
 #include <algorithm>
@@ -55,6 +57,18 @@ void lower_priority() {
     (void)std::fclose(score);
   }
   mallopt(M_ARENA_MAX, 2);
+}
+
+/// Makes way for the next agent's copier. systemd would not restart the unit while kith.service is
+/// being stopped, and that agent's handover needs a copier. Any other agent starts its own.
+[[noreturn]] void start_over(const std::string& socket) {
+  if (socket == kCopierUnitSocket) {
+    setpriority(PRIO_PROCESS, 0, 0);  // for the freezer's watchdog
+    // NOLINTNEXTLINE(performance-no-int-to-ptr): the kernel passes the path as a number
+    const auto* installed = reinterpret_cast<const char*>(getauxval(AT_EXECFN));
+    execl(installed, installed, kCopierCommand, socket.c_str(), nullptr);
+  }
+  _exit(0);
 }
 
 Result<Credentials> credentials_of(const CopierSetup& setup) {
@@ -396,6 +410,7 @@ class Copier {
 }  // namespace
 
 int run_copier(const std::string& socket) {
+  while (waitpid(-1, nullptr, WNOHANG) > 0) continue;  // watchdogs from before start_over
   const Freezer freezer(split_path(socket).first);
   lower_priority();
   Loop loop;
@@ -403,7 +418,7 @@ int run_copier(const std::string& socket) {
   const auto listener =
       Listener::open(loop, StreamAddress::local(socket), {.mode = 0600}, [&](ByteStream agent) {
         if (!copier) copier.emplace(loop, freezer, std::move(agent));
-        if (!copier->has_agent()) _exit(0);  // the next agent starts its own
+        if (!copier->has_agent()) start_over(socket);
       });
   if (!listener) {
     (void)std::fprintf(stderr, "kith copier: %s\n", listener.error().message.c_str());
