@@ -84,7 +84,7 @@ class RestoreScope {
     const Selection replaced = source_.without_spared(record_).selection();
     for (const auto& [name, project] : now_)
       for (const std::string& path : own_data(now_, name))
-        if (!is_restored(name) && !project.containers.empty() && !owns(then_, name, path))
+        if (!is_restored(name) && still_uses(name, path) && !owns(then_, name, path))
           if (Status free = check_newer(name, path, replaced); !free) return free;
     find_stops(replaced);
     return {};
@@ -119,6 +119,22 @@ class RestoreScope {
   [[nodiscard]] bool owns(const ProjectsByName& projects, const std::string& name,
                           const std::string& path) const {
     return own_data(projects, name).contains(path);
+  }
+
+  /// A project that is down has given way to one that returns, but not to one that it shares the
+  /// path with now. Without any data of its own, it was removed.
+  [[nodiscard]] bool still_uses(const std::string& name, const std::string& path) const {
+    const auto is_shared = [&](const std::string& data) {
+      return std::ranges::any_of(now_, [&](const auto& other) {
+        return other.first != name && owns(now_, other.first, data);
+      });
+    };
+    const auto returns_to_it = [&](const auto& old) {
+      return is_restored(old.first) && owns(then_, old.first, path) && !owns(now_, old.first, path);
+    };
+    return !now_.at(name).containers.empty() ||
+           (is_shared(path) && std::ranges::none_of(then_, returns_to_it) &&
+            !std::ranges::all_of(own_data(now_, name), is_shared));
   }
 
   /// The host has nothing there, and no other project writes there. An entry goes by its parent.

@@ -364,6 +364,12 @@ TEST_CASE_FIXTURE(NestedScene,
     record.spared = {"/app/wiki"};
     CHECK(outcome("wiki") == "+/stacks/wiki, stops manager wiki");
   }
+  SUBCASE("it is down") {
+    now.projects["news"].containers = {};
+    CHECK(outcome("wiki").starts_with("this would replace /app/wiki of news"));
+    now.projects["news"].items = {folder("/app/wiki")};  // as after its removal
+    CHECK(outcome("wiki") == "+/app/wiki +/stacks/wiki, stops manager news wiki");
+  }
   SUBCASE("it has taken the other's place") {
     now.projects.erase("wiki");
     record.spared = {"/app/wiki"};
