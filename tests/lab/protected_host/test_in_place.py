@@ -10,7 +10,7 @@ from pathlib import Path
 import outside
 import suggestions
 import versions
-from cases import case
+from cases import case, down
 from copies import mount_small_disk
 from folders import mount_own_folder
 from homelab import GATE, UNIT, Homelab, fenced, inspect_all, running, service, shapes, site, starts
@@ -353,6 +353,7 @@ def what_only_compose_run_uses_fails_over_too(lab):
     home.compose("shop", "run --rm -T after touch /out/two")
     home.wait_protected(nas)
     home.cut_power(nas)
+    wait_for(lambda: down(nuc, "h1"), 60, "h1 counts as down")
     home.run(nuc, "kith move --all h2")
     assert [home.compose("shop", f"run --rm -T {name} ls /out", nuc).strip() for name in tools] == ["one", "two"]
 
