@@ -121,8 +121,13 @@ void FakeEngine::fence(const std::string& task_id) {
 
 void FakeEngine::keep(const KeepTask& command) {
   const auto at = containers_.find(command.task_id);
-  if (at == containers_.end() || at->second.info.run_until == kNever) return;
+  if (at == containers_.end()) return;
   Container& container = at->second;
+  if (container.info.run_until == kNever) {
+    // Only a unit's gate is there without a lease.
+    if (&container != unit_task()) return;
+    container.info.run_until = Instant::min();
+  }
   container.info.freezes = command.freezes;
   if (command.run_until == Instant::min()) {
     queue_->after(Duration{}, [this, id = command.task_id] {

@@ -134,7 +134,7 @@ TEST_CASE("fates: two hosts need no majority without their witness, until a new 
   CHECK_FALSE(world.run_until(stops, 150s));
   CHECK(leased());
   CHECK(unit.host(0).set()->policy.unit->task == task);
-  unit.cut_power(0);
+  world.net().partition({0}, world.size());  // only the new lease stops its containers
   within(world, 60s, "it fails over",
          [&] { return unit.checker().runs(unit.wishes().at("base"), 1); });
   sound(world);
@@ -253,6 +253,38 @@ TEST_CASE(
     return set()->fate_of(definition)->state != PartFate::State::kLeft &&
            unit.checker().runs(unit.wishes().at("base"), 1);
   });
+  sound(world);
+}
+
+TEST_CASE("fates: a part runs at home again after a power cut just behind the claim of its news") {
+  use_fake_crypto();
+  World world{2, kHostsOfALife};
+  FakeCopiers& copiers = add_copiers(world);
+  FakeUnit& unit = FakeUnit::add_to(world, copiers);
+  world.host(2).witness = true;
+  world.start_all();
+  within(world, 30s, "the hosts meet", [&] { return world.converged(); });
+  unit.add({.name = "base"});
+  unit.add({.name = "wiki"});
+  world.run_for(3s);
+  unit.protect({.stay = true});
+  world.run_for(60s);
+  REQUIRE(unit.add({.name = "mate", .shares = "base"}));
+  const auto claimed = [&] {
+    return copiers.disk(0).ledger.contains(unit.names().definition("mate"));
+  };
+  for (const Instant until = world.now() + 5s; !claimed() && world.now() < until;)
+    world.run_for(100us);
+  REQUIRE(claimed());
+  unit.cut_power(0);
+  const auto runs = [&](const char* project, size_t host) {
+    return unit.checker().runs(unit.wishes().at(project), host);
+  };
+  within(world, 60s, "the other project fails over", [&] { return runs("wiki", 1); });
+  unit.boot(0);
+  world.run_for(60s);
+  unit.move_to(0);
+  within(world, 60s, "all run at home", [&] { return runs("base", 0) && runs("mate", 0); });
   sound(world);
 }
 

@@ -540,7 +540,13 @@ HostUnit settled_unit(const HostUnit& before, HostUnit next, const Project& host
     return highest_rank(storage, {one}).generation;
   };
   std::erase_if(next.taking, [&](const auto& one) {
-    return !is_item(one.first) || generation(one.first) > one.second.after ||
+    // A host that fails just after its claim has not noted whose copy it is, and must claim again.
+    const auto has_claimed = [&](const StorageView::Host& its) {
+      const PublishedCopy* record = its.copies == nullptr ? nullptr : its.copies->find(one.first);
+      return record != nullptr && record->copy.role != CopyRole::kStandby &&
+             record->copy.rank.generation > one.second.after && !record->since.empty();
+    };
+    return !is_item(one.first) || std::ranges::any_of(storage.hosts, has_claimed) ||
            (one.second.on_copy && one.second.host != view.self);
   });
   // The first claim of a new unit is of all its items at once.
