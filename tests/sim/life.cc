@@ -325,6 +325,12 @@ class Life {
     world_.run_for(12s);
     if (!is_calm() || checker_.server() != primary) return;
     const std::set<std::string> before = belongings(at);
+    // The standby deletes the containers of a project whose removal reaches it meanwhile.
+    const auto removed = [&] {
+      const CopySet* set = standby.set();
+      return set == nullptr ? std::vector<std::string>{} : set->policy.unit->removed;
+    };
+    const std::vector<std::string> removed_before = removed();
     bool failed_over = false;
     const auto run_until = [&](Duration limit, const std::function<bool()>& condition) {
       for (const Instant until = world_.now() + limit; world_.now() < until && !condition();) {
@@ -344,7 +350,8 @@ class Life {
     world_.net().rejoin({apart}, kHostsOfALife);
     run_until(12s, [] { return false; });
     run_until(30s, [&] { return failed_over || (is_calm() && belongings(at) == before); });
-    if (!failed_over && is_calm() && belongings(at) != before && world_.violations().empty())
+    if (!failed_over && is_calm() && belongings(at) != before && removed() == removed_before &&
+        world_.violations().empty())
       world_.violated("unit", "the Docker of " + world_.host(at).name() +
                                   " is not as it was before a failover that has not come");
   }
