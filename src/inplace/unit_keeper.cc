@@ -336,10 +336,15 @@ void UnitKeeper::clear(Turn& turn, const std::string& name) const {
     std::erase_if(next.items, [&](const StorageItem& item) {
       return covers({turn.unit().joining.begin(), turn.unit().joining.end()}, item);
     });
-  // The list follows the containers after a moment. Only what both call read-only may lag.
+  // The list follows the containers after a moment, and not at all in a handover. Only what both
+  // call read-only may lag, such as a new entry of a parent.
   if (turn.unit().has_fates())
     std::erase_if(next.items, [&](const StorageItem& item) {
-      return only_reads(turn.unit().projects.at(name), item) &&
+      const UnitProject& listed = turn.unit().projects.at(name);
+      const auto is_read_there = [&](const auto& parent) {
+        return !parent.second && path_within(item.name, parent.first) && !listed.writes(item);
+      };
+      return (only_reads(listed, item) || std::ranges::any_of(listed.parents, is_read_there)) &&
              only_reads(found_.at(name).summary, item);
     });
   // One that has yet to arrive can name data that was deleted or passed on after its last round.

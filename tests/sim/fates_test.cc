@@ -288,6 +288,37 @@ TEST_CASE("fates: a part runs at home again after a power cut just behind the cl
   sound(world);
 }
 
+TEST_CASE("fates: a shutdown is not held up by an entry that a parent gains meanwhile") {
+  use_fake_crypto();
+  World world{1, kHostsOfALife};
+  FakeUnit& unit = FakeUnit::add_to(world, add_copiers(world));
+  world.host(2).witness = true;
+  world.start_all();
+  within(world, 30s, "the hosts meet", [&] { return world.converged(); });
+  unit.furnish();
+  unit.add({.name = "base"});
+  unit.add({.name = "backup", .writes_parent = false});
+  world.run_for(3s);
+  unit.protect({.stay = true});
+  world.run_for(60s);
+  unit.operations().change_home(1);
+  world.run_for(60s);
+  unit.move_to(0);
+  world.run_for(10s);
+  // It is older than the next turn, and so stays the former home's own project. Once its systemd
+  // unit has taken it down, its folder is an entry.
+  REQUIRE(unit.add({.name = "local", .systemd = true, .reads = "base"}));
+  unit.cut_power(0);
+  unit.boot(0);
+  world.run_for(25s);
+  REQUIRE(unit.checker().runs(unit.wishes().at("backup"), 0));
+  REQUIRE_FALSE(unit.host(0).set()->policy.unit->projects.contains("local"));
+  unit.shut_down(0);
+  within(world, 10s, "the reader of the parent is handed over",
+         [&] { return unit.checker().runs(unit.wishes().at("backup"), 1); });
+  sound(world);
+}
+
 TEST_CASE("fates: a removed project leaves the list, although a failover has undone that edit") {
   use_fake_crypto();
   World world{1, kHostsOfALife};
