@@ -319,6 +319,28 @@ TEST_CASE("fates: a shutdown is not held up by an entry that a parent gains mean
   sound(world);
 }
 
+TEST_CASE("fates: a move that waits for one project's last round keeps the other copies current") {
+  use_fake_crypto();
+  World world{1, kHostsOfALife};
+  FakeUnit& unit = FakeUnit::add_to(world, add_copiers(world), "20s");
+  world.host(2).witness = true;
+  world.start_all();
+  within(world, 30s, "the hosts meet", [&] { return world.converged(); });
+  unit.add({.name = "base"});
+  unit.add({.name = "wiki"});
+  world.run_for(3s);
+  unit.protect({.stay = true});
+  world.run_for(60s);
+  unit.slow_down("base", 100s);
+  unit.move_to(1);
+  world.run_for(40s);
+  REQUIRE(unit.host(0).set()->phase == CopySet::Phase::kHandingOver);
+  unit.cut_power(0);
+  within(world, 60s, "the other project fails over",
+         [&] { return unit.checker().runs(unit.wishes().at("wiki"), 1); });
+  sound(world);
+}
+
 TEST_CASE("fates: a removed project leaves the list, although a failover has undone that edit") {
   use_fake_crypto();
   World world{1, kHostsOfALife};

@@ -437,12 +437,16 @@ void PrimaryRole::plan_handover(const CopySet& set, const CopierFacts& facts, co
   // A user's move takes every part that runs. Only a standby has a connection for each.
   bool all_work = true;
   bool all_ready = true;
+  // The handover has one connection, on which a slow project would let all copies grow old.
+  bool all_sent = true;
   for (const StorageItem& item : set.items)
     if (const PartFate* part = set.fate_of(item);
         carries(set) && part != nullptr && !stays_in_move(set, *part)) {
       const CopyLink* own = part_link(facts, set, to, &item);
       all_work = all_work && own != nullptr && (hand_over_ != 0 || own->error.empty());
       all_ready = all_ready && all_work && (own->caught_up || !standbys_.contains(to));
+      if (standbys_.contains(to) && standbys_.at(to).items.contains(item) && !ctx_.life.handover)
+        all_sent = all_sent && standbys_.at(to).items.at(item).has_all;
     }
   if (const auto doc = ctx_.catalog.copies().find(to);
       carries(set) && doc != ctx_.catalog.copies().end() && awaits_verdict(set, doc->second.get()))
@@ -452,7 +456,7 @@ void PrimaryRole::plan_handover(const CopySet& set, const CopierFacts& facts, co
       !set.unfit.contains(to) && (!carries(set) || start_doubt(ctx_.catalog.info(to)) == nullptr);
   // One project's last round must not keep all of them down. They start again, and the move waits.
   const bool stalls =
-      carries(set) && set.has_fates() && hand_over_ != 0 && !ctx_.life.handover &&
+      carries(set) && set.has_fates() && !successor_.none() && !ctx_.life.handover &&
       std::max(idle_since_, handover_not_before_) <= ctx_.now.mono - kLastWritesLimit;
   // A standby's link is about to end if the move takes more than the set's items.
   const bool works = heard_ && facts.up && link != nullptr && link->error.empty() && all_work &&
@@ -469,7 +473,7 @@ void PrimaryRole::plan_handover(const CopySet& set, const CopierFacts& facts, co
   }
   const bool ordered = std::exchange(hand_over_, 0) != 0;
   if (!successor_.none() && set.phase == CopySet::Phase::kHandingOver && !tasks.any &&
-      (ordered || choose_staying(set)) &&
+      (ordered || (all_sent && choose_staying(set))) &&
       (files_handed_over(ctx_, set, facts) || idle_since_ <= ctx_.now.mono - kLastWritesRetried))
     hand_over_ = carries(set) ? set.transfer->decisions : set.outranks + 1;
 }
