@@ -28,24 +28,10 @@ std::string names_of(const Context& ctx, const VoterList& list) {
   return out;
 }
 
-bool present_voter(const Context& ctx, const NodeId& node) {
-  const Member* member = ctx.members.find(node);
-  return node == ctx.self() || (member != nullptr && member->present());
-}
-
 bool can_vote(const Context& ctx, const VoterList& list) {
   const auto here = std::count_if(list.voters.begin(), list.voters.end(),
                                   [&](const NodeId& node) { return present_voter(ctx, node); });
   return static_cast<size_t>(here) >= list.majority();
-}
-
-/// So many of them were removed from the cluster that the rest is no majority. To be out of reach
-/// is not enough: beyond a cut they go on granting leases.
-bool given_up(const Context& ctx, const VoterList& list) {
-  const auto left = std::ranges::count_if(list.voters, [&](const NodeId& node) {
-    return present_voter(ctx, node) || ctx.catalog.roster().contains(node);
-  });
-  return static_cast<size_t>(left) < list.majority();
 }
 
 /// What this host would propose as the first list of a group; refused at once where a `Founding`

@@ -4,8 +4,8 @@
 
 #include "base/defects.h"
 #include "node/edits/edit_queue.h"
-#include "node/leases/voters.h"
 #include "node/store/replica.h"
+#include "node/store/voter_presence.h"
 #include "node/store/work.h"
 #include "state/protection.h"
 #include "state/voters_doc.h"

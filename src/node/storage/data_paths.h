@@ -1,9 +1,9 @@
 #pragma once
 
-#include <filesystem>
 #include <string>
 #include <vector>
 
+#include "state/host_paths.h"
 #include "state/records.h"
 #include "state/service_spec.h"
 
@@ -16,9 +16,7 @@ namespace kith {
   for (const MountSpec& mount : spec.mounts)
     if (const auto type = mount.driver_options.find("type");
         type != mount.driver_options.end() && type->second == "tmpfs")
-      std::erase_if(out, [&](const std::string& path) {
-        return std::filesystem::path(mount.target + "/").lexically_normal() == path + "/";
-      });
+      std::erase_if(out, [&](const std::string& path) { return clean_path(mount.target) == path; });
   return out;
 }
 
