@@ -563,8 +563,13 @@ HostUnit settled_unit(const HostUnit& before, HostUnit next, const Project& host
       return one.node != nullptr && copies_on(view, one.id).find(item) != nullptr &&
              (!view.reaches(one.id) || was_entry(before, item));
     };
+    // This host may have taken over before it could give up its copy from an earlier turn.
+    const bool outdated_here = has_in_place(item, true) && host.set != nullptr &&
+                               copies_on(view, view.self).find(item)->copy.rank.generation <
+                                   host.set->record.copy.rank.generation;
     return std::ranges::any_of(items, overlaps) ||
-           !(has_in_place(item, false) || std::ranges::any_of(storage.hosts, may_have_it));
+           !(outdated_here || has_in_place(item, false) ||
+             std::ranges::any_of(storage.hosts, may_have_it));
   });
   std::erase_if(next.unfit, [&](const auto& one) { return !next.projects.contains(one.first); });
   std::erase_if(next.behind_on, [&](const auto& one) { return !next.behind.contains(one.first); });
