@@ -158,6 +158,14 @@ std::string with_settled_pin(const std::string& spec_json, const ServiceDoc& old
   return keeps ? with_image_pin(spec_json, settled) : spec_json;
 }
 
+/// Docker's client adds the tag in every update, which would restart all projects of a unit.
+std::string with_kept_unit_image(std::string spec_json, const ServiceDoc& old) {
+  const std::string tagged = '"' + old.spec.image + ":latest\"";
+  if (const size_t at = spec_json.find(tagged); is_unit(old.spec) && at != std::string::npos)
+    spec_json.replace(at, tagged.size(), '"' + old.spec.image + '"');
+  return spec_json;
+}
+
 Result<Drafted> make(const UpdateService& edit, const Catalog& catalog, const DocStore& docs,
                      const Work& work, const Drafting& host, WallTime now) {
   const auto old = by_id(catalog, edit.id);
@@ -166,10 +174,10 @@ Result<Drafted> make(const UpdateService& edit, const Catalog& catalog, const Do
     return fail(ErrorCode::kConflict, std::string(kOutOfSequence));
   if (edit.rollback && old->previous_json.empty())
     return fail(ErrorCode::kInvalid, "service " + old->id + " does not have a previous spec");
-  auto next =
-      with_free_ports(edit.rollback ? old->previous_json
-                                    : with_kept_end(with_settled_pin(edit.spec_json, *old), *old),
-                      catalog, host.ports);
+  const std::string posted = with_kept_unit_image(edit.spec_json, *old);
+  auto next = with_free_ports(
+      edit.rollback ? old->previous_json : with_kept_end(with_settled_pin(posted, *old), *old),
+      catalog, host.ports);
   if (!next) return fail(next.error());
   auto spec = parse_service_spec(*next);
   if (!spec) return fail(spec.error());

@@ -72,8 +72,10 @@ def three_projects_in_trouble_hold_up_no_other_in_a_power_cut_or_a_shutdown(lab)
     home.up("shop", {"app": site(8004, image="shop")})
     films_on_usb(home)
     home.protect(SOON)
+    before = starts(nas)
     nas.kith_docker("service", "update", "--label-add", "io.kith.volume-max-lag=40s", f"{UNIT}_containers", timeout=120)
     home.wait_protected(nas)
+    assert starts(nas) == before, "a label restarts nothing"
 
     # The standby boots without its disk, cannot load the new image of the shop, and has a program on the port of mail.
     nuc.power_off()
