@@ -3,6 +3,7 @@
 #include <algorithm>
 
 #include "check_choices.h"
+#include "failover/copy_moves.h"
 #include "projects/hosts/unit_on_copy.h"
 
 namespace kith::sim {
@@ -485,6 +486,11 @@ void FakeUnit::move_to(size_t to) {
   const auto from = checker_->server();
   if (!from || from == to) return;
   world_.tell(world_.host(*from).name() + ": the unit is moved to " + world_.host(to).name());
+  if (const SimHost& host = world_.host(*from);
+      host.agent_up() && discarded_writes(host.node().view(host.now()).placement->storage,
+                                          host.node().work().storage(),
+                                          {{names().service(), 1, {}}, world_.host(to).id()}))
+    return world_.tell("the owner is asked to discard writes, and declines");
   const auto answer =
       world_.edit(*from, MoveSlot{{names().service(), 1, {}}, world_.host(to).id()});
   world_.at(200ms, [this, answer] {
