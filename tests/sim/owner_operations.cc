@@ -83,6 +83,11 @@ bool OwnerOperations::restore(size_t at, const std::string& project) {
   const CopySet* set = fleet_.hosts[at]->set();
   if (set == nullptr || set->phase != CopySet::Phase::kServing || set->transfer || is_busy())
     return false;
+  // A writer that the plan does not know yet makes the swap refuse, as any unprotected one does.
+  const auto is_joining = [&](const auto& one) {
+    return !one.second.has_joined && one.second.changed_at > world_.now() - std::chrono::seconds(1);
+  };
+  if (std::ranges::any_of(wishes_, is_joining)) return false;
   const auto planned = calls_.restores.plan(at, fleet_.names.name, project);
   world_.tell(world_.host(at).name() + ": " + project +
               (planned ? " is restored" : " is not restored: " + planned.error().message));
