@@ -78,14 +78,18 @@ void FakeUnit::replace_missing_data() {
   for (const PartFate& part : host(*at).set()->fates)
     for (const StorageItem& item : part.items) {
       if (part.state != PartFate::State::kHeld || copiers_.disk(*at).lacks_disk_of(item)) continue;
-      for (const std::string& project : part.users())
+      for (const std::string& project : part.users()) {
+        Wish& wish = wishes_.at(project);
+        // After `down -v`, the project has got another anonymous volume.
+        const bool replaced = anonymous_.contains(item) && anonymous_.at(item) == project &&
+                              !wish.file.mounts.contains(item);
         // A disk that went just after the deletion has come back without the folder.
-        if (Wish& wish = wishes_.at(project);
-            wish.deleted.contains(item) &&
+        if ((replaced || wish.deleted.contains(item)) &&
             (wish.doubtful || (!wish.settled && item.name.starts_with(kUsbDisk)))) {
           copiers_.create(*at, item);
           wish.doubtful = true;
         }
+      }
     }
 }
 
