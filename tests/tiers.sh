@@ -199,6 +199,7 @@ checks() {
   noted suite 'web client: types, lint and tests' check_web_client
   noted suite 'test runners' python3 tests/test_runners.py
   noted suite 'test runners: parts and resuming' python3 tests/test_parts.py
+  noted suite 'demo: its recording, without a lab' python3 tests/test_recording.py
   noted suite 'chaos: its checks, without a lab' python3 tests/test_chaos_checks.py
   noted suite 'file oracle: its comparison, without a lab' as_root python3 tests/test_oracle_checks.py
   needs build_binary build/src/kith

@@ -115,9 +115,9 @@ def run_a_service(lab, owner):
     type_at_cluster(owner, nas, "docker network create --driver overlay --attachable app")
     type_at_cluster(owner, nas, f"docker service create -d --name web --replicas {REPLICAS} --network app "
                                 f"--hostname 'web.{{{{.Task.Slot}}}}-on-{{{{.Node.Hostname}}}}' {lab.image} /lab/web")
-    show_replicas(owner, nas, [nas, nuc, pi], REPLICAS)
     type_at_cluster(owner, nuc, f"docker run -d --name client --network app {lab.image}")
     call_by_name(owner, nuc, [nas, nuc, pi])
+    show_replicas(owner, nas, [nas, nuc, pi], REPLICAS)
 
     title("the cable of nas, where the service was created, is cut; events at nuc")
     events = Events(nuc)
