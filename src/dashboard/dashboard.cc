@@ -28,6 +28,7 @@ constexpr Duration kSurveyAge = std::chrono::milliseconds(2500);
 constexpr Duration kSurvivalAge = std::chrono::seconds(4);  ///< runs placement for every host
 constexpr Duration kWritersAge = std::chrono::seconds(10);
 constexpr Duration kSizesAge = std::chrono::seconds(60);  ///< measuring reads every volume's files
+constexpr Duration kSnapshotsAge = std::chrono::seconds(60);  ///< listing runs restic
 
 constexpr Duration kRelayTimeout = std::chrono::seconds(45);
 constexpr const char* kProjectsRoute = "/kith/v1/projects?hosts=1";
@@ -137,6 +138,7 @@ class Dashboard::Server {
          [](Server& s, const Call& c) { s.relay(c, "/kith/v1/volumes?sizes=0", kSurveyAge); }},
         {{"GET", "/ui/api/volume-sizes", kAdmin},
          [](Server& s, const Call& c) { s.relay(c, "/kith/v1/volumes", kSizesAge); }},
+        {{"GET", "/ui/api/snapshots", kAdmin}, [](Server& s, const Call& c) { s.snapshots(c); }},
         {{"GET", "/ui/api/services/{id}", kAdmin},
          [](Server& s, const Call& c) {
            s.share(c, [&] { return service_detail_json(s.cluster_, c.argument); });
@@ -236,6 +238,13 @@ class Dashboard::Server {
     answers_.answer(call.exchange, target, max_age, [&](SharedAnswers::Done done) {
       calls_.ask(cluster_.self(), {"GET", target, {}, {}}, kRelayTimeout, std::move(done));
     });
+  }
+
+  /// The route ignores `newest`. It keeps an older list from a page that knows of a new snapshot.
+  void snapshots(const Call& call) {
+    relay(call,
+          "/kith/v1/snapshots?all=1&newest=" + percent_encode(parameter(call.exchange, "newest")),
+          kSnapshotsAge);
   }
 
   /// Without `details`, in which a log option can put environment values.

@@ -16,6 +16,7 @@ WRITERS = {
     "Host Service Task AnonymousVolume State Risk ServiceDetail Fate Share": ["dashboard/page_json.cc"],
     "HostUsage": ["dashboard/page_json.cc", "dashboard/host_survey.cc"],
     "Unattended Snapshot Schedule Run": ["api/health/unattended.cc", "api/schedules/schedule_status.cc"],
+    "StoredSnapshot": ["api/snapshots/snapshots_api.cc"],
     "Project": ["projects/protection.cc", "api/projects/project_json.cc"],
     "Drill": ["projects/operations/drill_record.cc"],
     "Operation": ["projects/operations/operation_report.cc"],

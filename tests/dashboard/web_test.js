@@ -5,9 +5,9 @@ import test from "node:test";
 import { MAX_SPANS, paint } from "../../src/dashboard/web/ansi";
 import { appLink, projectLinks, proxyLinks } from "../../src/dashboard/web/app_link";
 import { LogDecoder } from "../../src/dashboard/web/log_decoder";
-import { isBehind, isTold, protectionStatus, serviceStatus, taskStatus } from "../../src/dashboard/web/status";
+import { isBehind, isTold, protectionStatus, serviceStatus, taskStatus, worstFirst } from "../../src/dashboard/web/status";
 import { visible } from "../../src/dashboard/web/text";
-import { verdict } from "../../src/dashboard/web/verdict";
+import { tallies, verdict } from "../../src/dashboard/web/verdict";
 import { volumeName } from "../../src/dashboard/web/volume_names";
 
 const PREFIX = "2026-01-02T03:04:05.678901234Z com.docker.swarm.node.id=n,com.docker.swarm.task.id=t1,tag=x ";
@@ -79,8 +79,9 @@ test("control characters are spelled out, but for tab and newline", () => {
 const unattended = { problems: [] };
 
 test("the verdict is green only if every service that should run does", () => {
-  const of = (...states) => verdict({ services: states.map((state) => ({ state })), hosts: [], causes: [], unattended });
-  assert.deepEqual(of("up", "up", "stopped", "completed"), { tone: "good", word: "All 2 services are up" });
+  const of = (...states) => verdict({ services: states.map((state) => ({ state, hosts: [] })), hosts: [], causes: [], unattended });
+  assert.deepEqual(of("up", "up", "stopped", "completed"), { tone: "good", word: "2 services are up" });
+  assert.deepEqual([of("up"), of("up", "up"), of("up", "up", "up")].map(({ word }) => word), ["The service is up", "Both services are up", "All 3 services are up"]);
   assert.deepEqual(of("up", "degraded", "down"), { tone: "bad", word: "1 of 3 services is down" });
   for (const state of ["starting", "updating", "degraded"]) assert.notEqual(of("up", state).tone, "good");
   assert.equal(of().tone, "idle");
@@ -106,7 +107,7 @@ test("nothing that rests on a silent host is green", () => {
 });
 
 test("a project at risk, a failed drill and a second writer show in the verdict", () => {
-  const state = { services: [{ state: "up" }], hosts: hostsWith({}), causes: [], unattended };
+  const state = { services: [{ state: "up", hosts: [] }], hosts: hostsWith({}), causes: [], unattended };
   assert.equal(verdict(state, [], [BLOG], [{ fault: false }]).tone, "good");
   assert.equal(verdict(state, [], [BLOG], [{ fault: true }]).tone, "bad");
   for (const change of [{ protection: "at_risk" }, { drill: { result: "failed" } }])
@@ -116,7 +117,7 @@ test("a project at risk, a failed drill and a second writer show in the verdict"
 test("a failed snapshot shows in the verdict, also if nothing runs", () => {
   const failed = { hosts: [], causes: [], unattended: { problems: [{ code: "snapshot_failed" }] } };
   for (const state of ["up", "scheduled"]) {
-    const { tone, word } = verdict({ ...failed, services: [{ state }] });
+    const { tone, word } = verdict({ ...failed, services: [{ state, hosts: [] }] });
     assert.equal(tone, "warn");
     assert.match(word, /, but a snapshot failed$/);
   }
@@ -180,24 +181,43 @@ test("the headline counts the projects of a protected host, and is green only wh
   };
   const away = { runs_on: "nuc", standbys: ["nas"] };
   const lost = { hosts: hostsWith({ nas: "dead" }), causes: [{ host: "nas" }] };
-  const behind = { state: "", protection: "off", behind: "It mounts /" };
+  const behind = { state: "", protection: "off", behind: "It mounts /", host: "nas", containers: [{ state: "running" }] };
   const drill = (result) => [
     { name: NAS.name, unit: NAS.name, services: [NAS.service], drill: { result } },
     { name: "wiki", unit: NAS.name, services: [], drill: { result } },
   ];
-  assert.equal(of({}), "good: All 2 projects are up");
-  assert.equal(of({}, {}, { services: [{ state: "up" }] }), "good: 2 projects and 1 service are up");
-  assert.equal(of({ state: "degraded" }), "warn: 1 of 2 projects is degraded");
-  assert.equal(of({ protection: "at_risk" }), "warn: All 2 projects are up, but photos is at risk");
-  assert.equal(of(behind), "good: The project is up");
-  assert.equal(of({ ...behind, findings: [{}] }), "warn: The project is up, but photos is at risk");
+  assert.equal(of({}), "good: 2 projects are up");
+  assert.equal(of({}, {}, { services: [{ state: "up", hosts: [] }] }), "good: 2 projects and 1 service are up");
+  assert.equal(of({ state: "degraded" }), "warn: 1 of 3 projects is degraded");
+  assert.equal(of({ protection: "at_risk" }), "warn: 2 projects are up, but photos is at risk");
+  assert.equal(of(behind), "good: 2 projects are up");
+  assert.equal(of({ ...behind, state: "down" }, away, lost), "bad: 1 of 3 projects is down");
+  assert.equal(of(behind, away, { hosts: hostsWith({ nas: "suspect" }) }), "warn: nas is not answering");
+  assert.equal(of(behind, away), "busy: 2 projects are up, away from nas");
+  assert.equal(of({ ...behind, findings: [{}] }), "warn: 2 projects are up, but photos is at risk");
   assert.equal(of({}, {}, lost), "bad: nas is down");
-  assert.equal(of({}, away, lost), "warn: All 2 projects are up on nuc, but nas is down");
-  assert.equal(of({ state: "down", fate: "left" }, away, lost), "bad: 1 of 2 projects is down");
-  assert.equal(of({}, away), "busy: All 2 projects are up on nuc, away from nas");
+  assert.equal(of({}, away, lost), "warn: 2 projects are up on nuc, but nas is down");
+  assert.equal(of({ state: "down", fate: "left" }, away, lost), "bad: 1 of 3 projects is down");
+  assert.equal(of({}, away), "busy: 2 projects are up on nuc, away from nas");
   assert.equal(of({ state: "down" }, {}, {}, drill("running")), "busy: The projects of nas are in a drill");
-  assert.equal(of({}, {}, {}, drill("failed")), "warn: All 2 projects are up, but the last drill failed");
+  assert.equal(of({}, {}, {}, drill("failed")), "warn: 2 projects are up, but the last drill failed");
   assert.equal(verdict({ protects: true, services: [{ state: "up" }] }).word, "Status unknown");
+});
+
+test("the counts add up to the rows of the lists", () => {
+  const projects = [member("wiki"), member("films", { state: "stopped" }), member("metrics", { state: "down", behind: "It mounts /" }), member("mail")];
+  const services = ["up", "scheduled", "degraded"].map((state) => ({ state, hosts: ["nuc"] }));
+  const state = { protects: true, services, hosts: hostsWith({}), causes: [], unattended };
+  assert.equal(verdict(state, [{ ...NAS, projects }]).word, "1 of 4 projects is down");
+  assert.deepEqual(tallies(state, [{ ...NAS, projects }]), ["4 projects: 1 down, 2 up, 1 stopped", "3 services: 1 degraded, 1 up, 1 scheduled"]);
+  assert.deepEqual(tallies({ ...state, services: [] }, [{ ...NAS, projects: [member("wiki"), member("mail")] }]), []);
+  const silent = { ...state, protects: false, services: services.slice(0, 2), hosts: hostsWith({ nuc: "engine down" }) };
+  assert.deepEqual([verdict(silent).word, ...tallies(silent, [])], ["nuc is down", "2 services: 1 unknown, 1 scheduled"]);
+});
+
+test("what is down comes first, and a rollout moves nothing", () => {
+  const cards = ["up", "updating", "up degraded", "stopped", "degraded down", "down"];
+  assert.deepEqual(worstFirst(cards, (card) => card.split(" ")), ["degraded down", "down", "up degraded", "up", "updating", "stopped"]);
 });
 
 test("a fault is left out only if the host's card tells it", () => {

@@ -4,6 +4,7 @@ import { HostPage, Hosts } from "./pages/hosts";
 import { MemberPage } from "./pages/member";
 import { Overview } from "./pages/overview";
 import { ServicePage } from "./pages/service";
+import { SnapshotsPage } from "./pages/snapshots";
 import { VolumesPage } from "./pages/volumes";
 import { fresh, type Polled, usePoll, useVisible } from "./poll";
 import { useRoute } from "./route";
@@ -16,7 +17,7 @@ import { AnonymousVolumes, Empty, Icon, Progress } from "./widgets";
 const STATE_EVERY_MS = 1000;
 const PROTECTED_EVERY_MS = 2000;
 const STATE_TIMEOUT_MS = 5000;
-const SECTIONS = { "": "Apps", hosts: "Hosts", volumes: "Volumes", events: "Events" };
+const SECTIONS = { "": "Apps", hosts: "Hosts", volumes: "Volumes", snapshots: "Snapshots", events: "Events" };
 
 type Props = { route: string[]; state: State; guarded: Polled<ProtectedHost[]>; stale: boolean };
 
@@ -34,6 +35,7 @@ function Page({ route, state, guarded, stale }: Props) {
   if (section === "") return <Overview state={state} guarded={guarded} stale={stale} />;
   if (section === "hosts" && !name) return <Hosts state={state} guarded={known} />;
   if (section === "volumes") return <VolumesPage state={state} guarded={known} />;
+  if (section === "snapshots") return <SnapshotsPage unattended={state.unattended} />;
   if (section === "events") return <Events self={state.self} />;
   return (
     <Empty>

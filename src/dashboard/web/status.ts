@@ -39,7 +39,13 @@ const PROTECTION: Record<Protection, Status> = {
   down: { tone: "bad", word: "down" },
 };
 const COPYING: Status = { tone: "busy", word: "copying" };
-const UNSURE: Status = { tone: "warn", word: "unknown" };
+export const UNSURE: Status = { tone: "warn", word: "unknown" };
+
+/** What is down comes first, and then what is degraded. The rest keeps its order, so that a rollout moves no row. */
+export function worstFirst<T>(items: T[], statesOf: (item: T) => string[]): T[] {
+  const rank = (states: string[]) => (states.includes("down") ? 0 : states.includes("degraded") ? 1 : 2);
+  return [0, 1, 2].flatMap((wanted) => items.filter((item) => rank(statesOf(item)) === wanted));
+}
 
 /** The host or its Docker does not answer. */
 export function isSilent(host: Host): boolean {
@@ -146,7 +152,7 @@ export function memberStatus({ state, host, containers }: ProtectedProject, host
   if (state === "moving") return { tone: "busy", word: state };
   if (state === "up" && !isWell(host, hosts)) return UNSURE;
   if (state) return { tone: SERVICE_TONES[state], word: state };
-  if (!isWell(host, hosts)) return { tone: "bad", word: "down" };
+  if (!isWell(host, hosts)) return UNSURE;
   const tones = containers.map((container) => containerStatus(container).tone);
   if (tones.includes("bad")) return { tone: "warn", word: "degraded" };
   return tones.includes("good")

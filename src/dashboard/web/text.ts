@@ -36,11 +36,13 @@ export function span(ms: number): string {
 
 const TIME = new Intl.DateTimeFormat(undefined, { timeStyle: "medium", hourCycle: "h23" });
 const DAY = new Intl.DateTimeFormat(undefined, { month: "short", day: "numeric" });
+const DATE = new Intl.DateTimeFormat(undefined, { dateStyle: "medium" });
 
-/** With the day unless that is today. */
+/** With the day unless that is today, and with the year unless it is this one. */
 export function clock(ms: number): string {
-  const today = new Date(ms).toDateString() === new Date().toDateString();
-  return today ? TIME.format(ms) : `${DAY.format(ms)} ${TIME.format(ms)}`;
+  const [then, now] = [new Date(ms), new Date()];
+  if (then.toDateString() === now.toDateString()) return TIME.format(ms);
+  return `${(then.getFullYear() === now.getFullYear() ? DAY : DATE).format(ms)} ${TIME.format(ms)}`;
 }
 
 /** The agent's clauses lack a full stop, and some a capital. A name at the start keeps its spelling. */

@@ -71,6 +71,19 @@ export type Snapshot = {
   failed: boolean;
   left_out: string[];
 };
+/** A row of `GET /kith/v1/snapshots`. `has` and `lacks` name the projects of a protected host. */
+export type StoredSnapshot = {
+  id: string;
+  project: string;
+  time: string;
+  kind: "scheduled" | "manual" | "deploy";
+  good: boolean;
+  gaps: boolean;
+  has: string[];
+  lacks: string[];
+  own: boolean;
+  bytes: number;
+};
 export type Run = { started: string | null; ended: string | null; outcome: string; node: string };
 export type Schedule = {
   service: string;

@@ -1,6 +1,17 @@
 // The answer to "are my apps up?".
 
-import { isAway, isDrilled, isSilent, memberProtection, memberStatus, protectionStatus, type Status } from "./status";
+import {
+  isAway,
+  isDrilled,
+  isSilent,
+  isWell,
+  memberProtection,
+  memberStatus,
+  protectionStatus,
+  type Status,
+  serviceStatus,
+  UNSURE,
+} from "./status";
 import { count } from "./text";
 import type { Project, ProtectedHost, State, Writer } from "./types";
 
@@ -17,7 +28,6 @@ const LAPSES: Record<string, string> = {
   no_curl: "a host cannot send alerts",
 };
 
-const AT_REST = ["stopped", "completed", "scheduled"];
 const WORST_FIRST: Status[] = [
   { tone: "bad", word: "down" },
   { tone: "warn", word: "degraded" },
@@ -32,26 +42,51 @@ function subject(all: { name: string }[], noun: string): string {
   return all.length === 1 ? `${all[0]?.name} is` : `${count(all.length, noun)} are`;
 }
 
-/** From the states of the projects of protected hosts, and of the services. */
-function runningVerdict(projects: string[], services: string[]): Status {
-  const kinds = Object.entries({ project: projects, service: services });
-  const expected = kinds
-    .map(([noun, states]) => ({ noun, states: states.filter((state) => !AT_REST.includes(state)) }))
-    .filter(({ states }) => states.length > 0);
+/** The badge of each row on the first page. Every count is made from these, so it agrees with the lists. */
+type Rows = { noun: string; states: string[] }[];
+
+/** `drilled`: these have no rows. */
+function rowsOf({ services, hosts }: State, guarded: ProtectedHost[], drilled: Project[] = []): Rows {
+  const projects = guarded.flatMap((host) =>
+    host.projects.filter((project) => project.behind || !isDrilled(host.service, drilled)),
+  );
+  const others = services.filter((service) => !isDrilled(service.name, drilled));
+  return [
+    { noun: "project", states: projects.map((project) => memberStatus(project, hosts).word) },
+    { noun: "service", states: others.map((service) => serviceStatus(service, hosts).word) },
+  ].filter(({ states }) => states.length > 0);
+}
+
+const number = (states: string[], word: string) => states.filter((state) => state === word).length;
+
+/** `4 projects: 1 down, 2 up, 1 stopped`, unless they all have one state, which the headline names. */
+export function tallies(state: State, guarded: ProtectedHost[]): string[] {
+  const rows = rowsOf(state, guarded);
+  if (new Set(rows.flatMap(({ states }) => states)).size === 1) return [];
+  return rows.map(({ noun, states }) => {
+    const words = new Set(
+      [...WORST_FIRST.map(({ word }) => word), "up", ...states].filter((word) => states.includes(word)),
+    );
+    return `${count(states.length, noun)}: ${[...words].map((word) => `${number(states, word)} ${word}`).join(", ")}`;
+  });
+}
+
+function runningVerdict(rows: Rows): Status {
+  const having = (word: string) => rows.filter(({ states }) => states.includes(word));
+  const all = rows.flatMap(({ states }) => states);
   for (const { tone, word } of WORST_FIRST) {
-    const some = (states: string[]) => states.filter((state) => state === word).length;
-    const parts = expected.filter(({ states }) => some(states) > 0);
-    const named = parts.map(({ noun, states }) => `${some(states)} of ${count(states.length, noun)}`).join(" and ");
-    if (named) return { tone, word: `${named} ${are(some(parts.flatMap(({ states }) => states)))} ${word}` };
+    const named = having(word).map(({ noun, states }) => `${number(states, word)} of ${count(states.length, noun)}`);
+    if (named.length) return { tone, word: `${named.join(" and ")} ${are(number(all, word))} ${word}` };
   }
-  const [first, second] = expected;
-  if (!first) {
-    const noun = kinds.find(([, states]) => states.length > 0)?.[0];
-    return { tone: "idle", word: noun ? `No ${noun} is running` : "No services yet" };
-  }
-  if (!second && first.states.length === 1) return { tone: "good", word: `The ${first.noun} is up` };
-  const all = expected.map(({ noun, states }) => count(states.length, noun)).join(" and ");
-  return { tone: "good", word: `${second ? "" : "All "}${all} are up` };
+  const up = number(all, "up");
+  const [first, second] = rows;
+  if (!first) return { tone: "idle", word: "No services yet" };
+  if (up === 0) return all.includes(UNSURE.word) ? UNKNOWN : { tone: "idle", word: `No ${first.noun} is running` };
+  const named = having("up")
+    .map(({ noun, states }) => count(number(states, "up"), noun))
+    .join(" and ");
+  const whole = [`The ${first.noun}`, `Both ${first.noun}s`][up - 1] ?? `All ${named}`;
+  return { tone: "good", word: `${second || up < all.length ? named : whole} ${are(up)} up` };
 }
 
 /**
@@ -59,20 +94,17 @@ function runningVerdict(projects: string[], services: string[]): Status {
  * protected hosts are not known. `hosted`: the rows of those hosts and their projects, which `projects` lacks.
  */
 export function verdict(
-  { services, hosts, causes, unattended, protects }: State,
+  state: State,
   guarded?: ProtectedHost[],
   projects: Project[] = [],
   writers: Writer[] = [],
   hosted: Project[] = [],
 ): Status {
+  const { services, hosts, causes, unattended, protects } = state;
   if (writers.some((writer) => writer.fault)) return { tone: "bad", word: "A service runs twice on the same data" };
   if (protects && !guarded) return UNKNOWN;
   const members = (guarded ?? []).flatMap((host) => host.projects.map((project) => ({ ...project, of: host })));
-  const running = (except: Project[]) =>
-    runningVerdict(
-      members.filter((one) => !one.behind && !isDrilled(one.of.service, except)).map((one) => one.state),
-      services.filter((service) => !isDrilled(service.name, except)).map((service) => service.state),
-    );
+  const running = (except: Project[]) => runningVerdict(rowsOf(state, guarded ?? [], except));
   const status = running([]);
   const rows = [...projects, ...hosted];
   // Each project of a protected host repeats the host's drill, and has no service.
@@ -84,15 +116,19 @@ export function verdict(
   const but = (flaw: string): Status => ({ tone: "warn", word: `${status.word}, but ${flaw}` });
   const problem = unattended.problems[0];
   const lapse = problem && but(LAPSES[problem.code] ?? "snapshots need attention");
-  if (status.tone === "idle" && lapse) return lapse;
-  if (status.tone !== "good") return status;
+  if (status.tone !== "good" && status !== UNKNOWN) return (status.tone === "idle" && lapse) || status;
   const suspect = hosts.filter((host) => host.state === "suspect");
   if (suspect.length) return { tone: "warn", word: `${subject(suspect, "host")} not answering` };
-  // The state is newer than `guarded`, which has yet to hear of the loss.
-  const lost = members.find((one) => one.state === "up" && memberStatus(one, hosts).tone !== "good");
-  if (lost) return { tone: "bad", word: `${lost.host} is down` };
+  // The hosts can be newer than the rows, which have yet to hear of the loss.
+  const lost = [
+    ...members.filter((one) => memberStatus(one, hosts) === UNSURE).map((one) => one.host),
+    ...services.filter((one) => serviceStatus(one, hosts) === UNSURE).flatMap((one) => one.hosts),
+  ].find((name) => !isWell(name, hosts));
+  if (lost) return { tone: "bad", word: `${lost} is down` };
+  if (status === UNKNOWN) return status;
   const away = guarded?.find(isAway);
-  if (away && guarded?.length === 1 && services.length === 0) status.word += ` on ${away.runs_on}`;
+  if (away && services.length === 0 && members.every((one) => one.host === away.runs_on))
+    status.word += ` on ${away.runs_on}`;
   const failed = hosts.filter((host) => causes.some((cause) => cause.host === host.id));
   if (failed.length) return but(`${subject(failed, "host")} down`);
   const exposed = [

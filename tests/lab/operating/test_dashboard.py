@@ -115,6 +115,8 @@ def lose_a_host(lab, browser):
     placed = slots(lab, "photos_web", lab.others("pi"))
     assert all(placed[int(slot)] == [host] for slot, host in forecast.items()), (forecast, placed)
     browser.wait_text(".service", "nas, nuc 3/3")
+    browser.wait_text(".verdict", "5 services: 1 down, 4 up")
+    assert re.match(r"down hub .* waits for pi", browser.texts(".service")[0]), browser.texts(".service")
     shoot(browser, "host-down")
     browser.click("nav a", "Events")
     browser.wait_text(".events .bad", "pi")
@@ -228,7 +230,7 @@ def protect_blog(lab, browser):
     wait_for(lambda: re.search(r"Copied [\d.]+ of 24 MiB", browser.texts("main")[0]), 120, "the first copy advances", every=0.5)
     shoot(browser, "project-copying")
     assert protect.wait(180) == 0
-    browser.wait_text(".verdict.good", "1 of 2 projects protected")
+    browser.wait_text(".verdict.good", "1 project protected")
     wait_for(lambda: re.match(r"Primary nas Standby nuc Lag \d+ s Last drill never", browser.texts(".protection")[0]), 30, "the figures")
     links = browser.js("[...document.querySelectorAll('.address a')].map(link => link.href)")
     assert links == [f"http://{address}/", f"http://{nas.address}:8123/"], links
@@ -244,7 +246,7 @@ def drill_blog(lab, browser):
     shoot(browser, "project-drill")
     browser.wait_text(".protection", "passed just now", 180)
     assert slots(lab, "blog_db") == {1: ["nas"]} and not before & set(containers(lab, "blog_db"))
-    browser.wait_text(".verdict.good", "1 of 2 projects protected", 60)
+    browser.wait_text(".verdict.good", "1 project protected", 60)
     shoot(browser, "project")
 
 
@@ -306,6 +308,20 @@ def metric(host, series):
     return float(re.search(rf"^{re.escape(series)} (\S+)$", host.kith.raw("GET", "/metrics")[1].decode(), re.MULTILINE)[1])
 
 
+def list_snapshots(host, browser, first):
+    """Takes another while the page is open, and returns that."""
+    browser.click("nav a", "Snapshots")
+    browser.wait_text(".stored", first["id"], 60)
+    host.cli("snapshot", "create", "blog", timeout=180)
+    second = json.loads(host.cli("snapshot", "ls", "blog", "--format", "json", timeout=60))[-1]
+    browser.wait_text(".stored", second["id"], 45)
+    card = browser.texts(".card")[0]
+    assert re.match(rf"blog 2 snapshots complete .* {second['id']} .* taken by hand complete .* {first['id']} ", card), card
+    shoot(browser, "snapshots")
+    browser.click("nav a", "Apps")
+    return second
+
+
 @case(agents=False, names=("nas",), seconds=500, images=("restic",), needs=(chromium, outside.programs), patient=True)
 def snapshots_and_runs_show_and_their_failures_are_faults(lab):
     nas, browser, server = lab["nas"], start(lab), outside.RestServer(lab)
@@ -313,10 +329,13 @@ def snapshots_and_runs_show_and_their_failures_are_faults(lab):
     deploy(nas, "blog_db", lab.image, "--mount=src=blog_db,dst=/data")
     deploy(nas, "blog_dump", lab.image, "--mount=src=blog_db,dst=/data", "--label=io.kith.schedule=0 3 29 2 *",
            command=("sh", "-c", "mkdir /data/once"))
-    browser.wait_text(".verdict.good", "The service is up", 90)
+    browser.wait_text(".verdict.good", "1 service is up", 90)
     assert [text.split(" Run ")[0] for text in browser.texts(".safeguard")] == ["Alerts not set up", "Snapshots not set up"]
     assert nas.cli("status").count("not set up") == 2 and re.search(r"ok +curl", nas.cli("doctor"))
     shoot(browser, "unattended-off")
+    browser.click("nav a", "Snapshots")
+    browser.wait_text(".empty", "kith snapshot setup")
+    browser.click("nav a", "Apps")
 
     nas.cli("snapshot", "setup", "--env-file", server.env_file(), "--at", "0 3 29 2 *", timeout=120)
     nas.cli("snapshot", "create", timeout=180)
@@ -332,6 +351,7 @@ def snapshots_and_runs_show_and_their_failures_are_faults(lab):
         assert metric(nas, "kith_start_time_seconds") <= metric(nas, series) <= metric(nas, "kith_time_seconds")
     assert nas.kith.get("/kith/v1/faults") == []
     shoot(browser, "unattended")
+    good = list_snapshots(nas, browser, good)
 
     nas.cli("schedule", "run", "blog_dump", timeout=90, check=False)
     browser.wait_text(".verdict.warn", "but a scheduled run failed", 60)
@@ -447,8 +467,8 @@ def shoot_for_owner(browser, name):
 
 
 def see_projects_at_home(home, browser):
-    browser.wait_text(".verdict.good", "All 2 projects are up", 120)
-    browser.wait_text(".verdict", "2 of 2 projects protected · 1 project stopped · 1 project stays behind", 120)
+    browser.wait_text(".verdict.good", "3 projects are up", 120)
+    browser.wait_text(".verdict", "4 projects: 3 up, 1 stopped · 2 projects protected · 1 project stays behind", 120)
     for text in ("db photos/db:16 running server photos/server:2.4 healthy", "player films/player:10.9 stopped",
                  "s behind protected", "stays behind exporter node-metrics:1.8 running", "--exclude /"):
         browser.wait_text(".member", text, 60)
@@ -497,16 +517,19 @@ def drill_the_host(browser):
     browser.wait_text("h1", "The projects of nas are in a drill", 60)
     shoot_for_owner(browser, "drill")
     browser.wait_text(".protection", "passed just now", 300)
-    browser.wait_text(".verdict.good", "2 of 2 projects protected", 120)
+    browser.wait_text(".verdict.good", "2 projects protected", 120)
 
 
 def fail_over_and_move_home(home, browser):
     home.cut_power(home.primary)
-    browser.wait_text("h1", "All 2 projects are up on nuc, but nas is down", 180)
+    browser.wait_text("h1", "1 of 4 projects is down", 180)
+    browser.wait_text(".verdict", "4 projects: 1 down, 2 up, 1 stopped", 180)
     browser.wait_text(".note", "Its projects run on nuc, with data from")  # uncounted, because one is stopped
     browser.wait_text(".note", "metrics is down, because it is not protected")
     browser.wait_text(".note", "after nas is back")
     browser.wait_text(".member", "server photos/server:2.4 healthy", 60)
+    first = browser.texts(".member")[0]
+    assert re.match(r"down metrics .* It is not protected, so it waits for nas\. .* mounts /", first), first
     shoot_for_owner(browser, "failed-over")
     assert len(browser.texts(".note")) == 1, browser.texts(".note")
     home.boot(home.primary)
@@ -517,7 +540,7 @@ def fail_over_and_move_home(home, browser):
     shoot_for_owner(browser, "move")
     confirm(browser, "Move")
     browser.wait_text(".protection", "At home on nas Standby nuc", 180)
-    browser.wait_text(".verdict", "2 of 2 projects protected", 180)
+    browser.wait_text(".verdict", "2 projects protected", 180)
     assert "photos-db-1" in homelab.running(home.primary) - homelab.running(home.standby)
 
 
@@ -531,7 +554,8 @@ def leave_a_project_in_its_first_copy(home, browser):
     shoot_for_owner(browser, "syncing")
     home.cut_power(home.primary)
     browser.wait_text(".member", "down videos left on nas", 180)
-    browser.wait_text("h1", "1 of 3 projects is down", 120)
+    browser.wait_text("h1", "2 of 5 projects are down", 120)
+    assert [text.split()[1] for text in browser.texts(".member")] == ["videos", "metrics", "films", "photos", "wiki"]
     shoot_for_owner(browser, "left")
 
 

@@ -1,6 +1,6 @@
-import { Fragment } from "preact";
+import { Fragment, type VNode } from "preact";
 import { hostLink, serviceLink } from "../route";
-import { isBehind, isDrilled, isTold } from "../status";
+import { isBehind, isDrilled, isTold, worstFirst } from "../status";
 import { listed, sentence } from "../text";
 import type { Cause, Host, Project, ProtectedHost, Service, State, Symptom } from "../types";
 import { Folded, Note, Sentence, useFirst } from "../widgets";
@@ -37,9 +37,13 @@ type Props = { state: State; projects: Project[] };
 
 const sentencesOf = (symptoms: Symptom[]) => symptoms.flatMap(({ text, output }) => (output ? [text, output] : text));
 
+function harmedBy(cause: Cause | undefined, state: State): Service[] {
+  return state.services.filter((service) => cause?.services.includes(service.name));
+}
+
 function Message({ cause, state, projects }: Props & { cause: Cause }) {
   const host = state.hosts.find((one) => one.id === cause.host);
-  const services = state.services.filter((service) => cause.services.includes(service.name));
+  const services = harmedBy(cause, state);
   const exposed = projects
     .filter((project) => isBehind(cause, project) && !services.some((service) => service.stack === project.name))
     .map((project) => project.name);
@@ -65,8 +69,8 @@ function Message({ cause, state, projects }: Props & { cause: Cause }) {
 function Story({ host, cause, state }: { host: ProtectedHost; cause?: Cause; state: State }) {
   const text = sentence(host.story);
   const lead = text.indexOf(". ") + 1 || text.length;
-  const services = state.services.filter((service) => cause?.services.includes(service.name));
-  const outage = host.state === "down" || host.projects.some((project) => project.fate === "left");
+  const services = harmedBy(cause, state);
+  const outage = host.state === "down" || [...host.projects, ...services].some((one) => one.state === "down");
   return (
     <Note tone={outage ? "bad" : host.lost_host ? "warn" : "busy"}>
       <b>
@@ -107,15 +111,23 @@ export function Causes({ state, projects, hosted, guarded }: Props & { hosted: P
       return { host, cause: causes.find((cause) => lost.some((one) => one.id === cause.host)) };
     });
   const untold = causes.filter((cause) => !stories.some((story) => story.cause === cause));
-  const [shown, more] = useFirst(untold, 8);
+  const messages: { about: { state: string }[]; note: VNode }[] = [
+    ...stories.map(({ host, cause }) => ({
+      about: [host, ...host.projects, ...harmedBy(cause, state)],
+      note: <Story key={host.name} host={host} cause={cause} state={state} />,
+    })),
+    ...untold.map((cause) => ({
+      about: harmedBy(cause, state),
+      note: <Message key={cause.key} cause={cause} state={state} projects={projects} />,
+    })),
+  ];
+  const [shown, more] = useFirst(
+    worstFirst(messages, ({ about }) => about.map((one) => one.state)),
+    8,
+  );
   return (
     <>
-      {stories.map(({ host, cause }) => (
-        <Story key={host.name} host={host} cause={cause} state={state} />
-      ))}
-      {shown.map((cause) => (
-        <Message key={cause.key} cause={cause} state={state} projects={projects} />
-      ))}
+      {shown.map(({ note }) => note)}
       {more}
     </>
   );

@@ -1,10 +1,19 @@
 import { useState } from "preact/hooks";
 import { fresh, type Polled, usePoll } from "../poll";
 import { hostLink, serviceLink } from "../route";
-import { hostStatus, isGone, isSilent, memberProtection, protectionStatus, serviceStatus } from "../status";
-import { count, listed, shortName, withoutDigest } from "../text";
+import {
+  hostStatus,
+  isGone,
+  isSilent,
+  memberProtection,
+  memberStatus,
+  protectionStatus,
+  serviceStatus,
+  worstFirst,
+} from "../status";
+import { count, listed, sentence, shortName, withoutDigest } from "../text";
 import type { Host, Project, ProtectedHost, Risk, Risks, Service, State, Usage, Writer } from "../types";
-import { UNKNOWN, verdict } from "../verdict";
+import { tallies, UNKNOWN, verdict } from "../verdict";
 import { Badge, Card, contains, Empty, EventList, Icon, Meters, Note, Rollout, Search, Sentence } from "../widgets";
 import { Causes } from "./causes";
 import { ProjectHeader, Protection, useProjects } from "./project";
@@ -23,7 +32,6 @@ function Verdict({ state, guarded, projects, hosted, risks, writers, stale }: Ve
   const members = state.hosts.filter((host) => host.state !== "left");
   const owned = (guarded ?? []).flatMap((host) => host.projects.map((project) => ({ host, project })));
   const behind = owned.filter(({ project }) => project.behind).length;
-  const resting = owned.filter(({ project }) => project.state === "stopped").length;
   const all = [
     ...projects.filter((project) => !project.stateless).map((project) => protectionStatus(project, state.hosts)),
     ...owned
@@ -33,13 +41,11 @@ function Verdict({ state, guarded, projects, hosted, risks, writers, stale }: Ve
   const safe = all.filter((status) => status.word === "protected").length;
   const unsure = Object.values(risks).filter((risk) => risk.survival === "unknown").length;
   const fragile = Object.values(risks).filter((risk) => risk.survival !== "degraded").length - unsure;
-  const stopped = state.services.filter((service) => service.state === "stopped").length;
   const details = [
     `${members.filter((host) => !isSilent(host)).length} of ${count(members.length, "host")} up`,
-    safe > 0 && `${safe} of ${count(all.length, "project")} protected`,
-    resting > 0 && `${count(resting, "project")} stopped`,
+    ...tallies(state, guarded ?? []),
+    safe > 0 && `${count(safe, "project")} protected`,
     behind > 0 && `${count(behind, "project")} ${behind === 1 ? "stays" : "stay"} behind`,
-    stopped > 0 && `${count(stopped, "service")} stopped`,
     fragile > 0 && `${count(fragile, "service")} would not survive the loss of a host`,
     unsure > 0 && `${count(unsure, "service")} may not survive the loss of a host`,
   ];
@@ -81,6 +87,11 @@ function ServiceRow({ service, state, risk }: { service: Service; state: State; 
         {service.state !== "scheduled" &&
           (job ? `${service.completed}/${service.total}` : `${service.running}/${service.desired}`)}
       </b>
+      {["down", "degraded"].includes(service.state) && service.reason && (
+        <p class="detail">
+          <Sentence text={sentence(service.reason)} />
+        </p>
+      )}
       <Rollout service={service} />
       {schedule && <Runs schedule={schedule} />}
     </li>
@@ -102,7 +113,7 @@ function Stack({ title, services, project, state, risks, forecast }: StackProps)
     <Card title={title} aside={project && <ProjectHeader project={project} state={state} forecast={forecast} />}>
       {guarded && <Protection project={project} state={state} />}
       <ul class="rows">
-        {services.map((service) => (
+        {worstFirst(services, (service) => [service.state]).map((service) => (
           <ServiceRow key={service.id} service={service} state={state} risk={risks[service.id]} />
         ))}
       </ul>
@@ -127,17 +138,16 @@ function Stacks({ state, guarded = [], projects, hosted, risks, forecast }: Know
     stacks.set(service.stack, [...(stacks.get(service.stack) ?? []), service]);
   }
   const names = [...stacks.keys()].sort((a, b) => Number(!a) - Number(!b) || a.localeCompare(b));
-  return (
-    <div class="column">
-      {guarded.map((host) => (
-        <HostCard key={host.name} host={host} projects={hosted} state={state} />
-      ))}
-      {(services.length >= SEARCH_FROM || wanted) && (
-        <Search label="Find a service" value={wanted} onChange={setWanted} />
-      )}
-      {names.map((name) => (
+  const cards = [
+    ...guarded.map((host) => ({
+      states: host.projects.map((project) => memberStatus(project, state.hosts).word),
+      card: <HostCard key={`host ${host.name}`} host={host} projects={hosted} state={state} />,
+    })),
+    ...names.map((name) => ({
+      states: (stacks.get(name) ?? []).map((service) => service.state),
+      card: (
         <Stack
-          key={name}
+          key={`stack ${name}`}
           title={name || (names.length > 1 ? "Other services" : "Services")}
           services={stacks.get(name) ?? []}
           project={projects.find((project) => project.name === name)}
@@ -145,7 +155,15 @@ function Stacks({ state, guarded = [], projects, hosted, risks, forecast }: Know
           risks={risks}
           forecast={forecast}
         />
-      ))}
+      ),
+    })),
+  ];
+  return (
+    <div class="column">
+      {(services.length >= SEARCH_FROM || wanted) && (
+        <Search label="Find a service" value={wanted} onChange={setWanted} />
+      )}
+      {worstFirst(cards, ({ states }) => states).map(({ card }) => card)}
       {names.length === 0 && (wanted || !state.protects) && (
         <Card title="Services">
           <Empty>
@@ -182,6 +200,14 @@ function HostSummary({ hosts }: { hosts: Host[] }) {
   );
 }
 
+function writerNote({ fault, text }: Writer) {
+  return (
+    <Note key={text} tone={fault ? "bad" : "idle"}>
+      <Sentence text={text} />
+    </Note>
+  );
+}
+
 type Props = { state: State; guarded: Polled<ProtectedHost[]>; stale: boolean };
 
 export function Overview({ state, guarded: polled, stale }: Props) {
@@ -207,12 +233,9 @@ export function Overview({ state, guarded: polled, stale }: Props) {
   return (
     <>
       <Verdict {...known} writers={writers} stale={stale} />
-      {writers.map(({ fault, text }) => (
-        <Note key={text} tone={fault ? "bad" : "idle"}>
-          <Sentence text={text} />
-        </Note>
-      ))}
+      {writers.filter(({ fault }) => fault).map(writerNote)}
       <Causes state={state} guarded={guarded ?? []} projects={projects} hosted={hosted} />
+      {writers.filter(({ fault }) => !fault).map(writerNote)}
       {failure && !stale && <Note tone="warn">The protection of projects is unknown. {failure.message}</Note>}
       <div class="split">
         <Stacks {...known} forecast={fresh(survival)} />

@@ -14,6 +14,7 @@ import {
   memberStatus,
   protectionStatus,
   takesTasks,
+  worstFirst,
 } from "../status";
 import { count, sentence, span, withoutDigest } from "../text";
 import { Ago } from "../times";
@@ -56,7 +57,9 @@ export function MemberNotes({ project, row }: MemberProps) {
   const { findings, behind, backlog } = project;
   // A finding about one that stays behind has its reason, and one about its lag has the backlog.
   const untold = (text: string) => text && !findings.some((finding) => finding.text.includes(text));
-  const notes = [...findings.map((finding) => finding.text), ...[behind, backlog].filter(untold)];
+  const waits =
+    behind && project.state === "down" ? [`It is not protected, so it waits for ${project.host || "its host"}`] : [];
+  const notes = [...waits, ...findings.map((finding) => finding.text), ...[behind, backlog].filter(untold)];
   return (
     <>
       {notes.length > 0 && (
@@ -264,7 +267,7 @@ export function HostCard({ host, state, projects }: Props & { projects: Project[
     <Card title={`Projects of ${host.home}`} aside={aside}>
       <Summary host={host} state={state} row={row} lags={members.flatMap((member) => lagOf(member) ?? [])} />
       <ul class="rows">
-        {members.map((member) => (
+        {worstFirst(members, ({ project }) => [memberStatus(project, state.hosts).word]).map((member) => (
           <MemberRow key={member.project.name} {...member} />
         ))}
       </ul>

@@ -7,7 +7,8 @@ import type { Schedule, Unattended } from "../types";
 import { Badge, Card, Sentence } from "../widgets";
 
 /** The project that holds the services outside stacks. */
-const CLUSTER_PROJECT = "_cluster";
+export const CLUSTER_PROJECT = "_cluster";
+export const SNAPSHOT_HINT = "Run `kith snapshot setup` to back up your projects.";
 const NOT_SET_UP: Status = { tone: "idle", word: "not set up" };
 
 function Next({ time }: { time: string | null }) {
@@ -78,10 +79,13 @@ function snapshotStatus({ snapshot_state, snapshots, problems }: Unattended): St
 export function Safeguards({ unattended }: { unattended: Unattended }) {
   const rows: [string, Status, string][] = [
     ["Alerts", alertStatus(unattended), "Run `kith alerts add` to hear of failures."],
-    ["Snapshots", snapshotStatus(unattended), "Run `kith snapshot setup` to back up your projects."],
+    ["Snapshots", snapshotStatus(unattended), SNAPSHOT_HINT],
   ];
   return (
-    <Card title="Alerts and snapshots">
+    <Card
+      title="Alerts and snapshots"
+      aside={unattended.snapshot_state !== "off" && <a href="#/snapshots">Show snapshots</a>}
+    >
       <ul class="rows">
         {rows.map(([name, status, hint]) => (
           <li key={name} class="safeguard">
