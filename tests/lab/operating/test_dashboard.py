@@ -116,7 +116,7 @@ def lose_a_host(lab, browser):
     assert all(placed[int(slot)] == [host] for slot, host in forecast.items()), (forecast, placed)
     browser.wait_text(".service", "nas, nuc 3/3")
     browser.wait_text(".verdict", "5 services: 1 down, 4 up")
-    assert re.match(r"down hub .* waits for pi", browser.texts(".service")[0]), browser.texts(".service")
+    assert re.match(r"down hub .* home_hub.1 waits for .*pi", browser.texts(".service")[0]), browser.texts(".service")
     shoot(browser, "host-down")
     browser.click("nav a", "Events")
     browser.wait_text(".events .bad", "pi")

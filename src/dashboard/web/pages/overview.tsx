@@ -49,12 +49,14 @@ function Verdict({ state, guarded, projects, hosted, risks, writers, stale }: Ve
     fragile > 0 && `${count(fragile, "service")} would not survive the loss of a host`,
     unsure > 0 && `${count(unsure, "service")} may not survive the loss of a host`,
   ];
+  // No line ends with a number.
+  const facts = details.filter(Boolean).join(" · ").replace(/(\d) /g, "$1\u00a0");
   return (
     <div class={`verdict ${tone}`} role="status">
       <Icon name={tone} />
       <div>
         <h1>{word}</h1>
-        <p>{stale ? "The lists below show the last known state." : details.filter(Boolean).join(" · ")}</p>
+        <p>{stale ? "The lists below show the last known state." : facts}</p>
       </div>
     </div>
   );
