@@ -6,6 +6,7 @@
 #include "base/size_text.h"
 #include "engine/plan.h"
 #include "failover/unit_moves.h"
+#include "projects/hosts/unit_history.h"
 
 namespace kith {
 namespace {
@@ -18,6 +19,15 @@ std::string tenths_text(Duration time) {
   if (time >= std::chrono::minutes(1)) return span_text(time);
   const int64_t tenths = (whole_ms(time) + 99) / 100;
   return std::to_string(tenths / 10) + "." + std::to_string(tenths % 10) + " s";
+}
+
+/// The task of a protected host only lets its containers start.
+bool projects_run(const Context& ctx, const CopySet& set, const TaskRecord& task) {
+  const auto& unit = ctx.catalog.services().at(task.slot.service)->spec.unit;
+  return !unit || std::ranges::all_of(unit->projects, [&](const auto& one) {
+    return !one.second.runs || is_stranded(set, one.first) ||
+           project_runs(*unit, one.first, task.id);
+  });
 }
 
 }  // namespace
@@ -35,7 +45,7 @@ bool FailoverReport::finish(Context& ctx, const CopySet& set, const LocalTasks& 
   tasks.each_task([&](const TaskRecord& task) {
     if (!set.has(task.slot) || !present(task)) return;
     here.insert(task.slot.service);
-    well = well && healthy(task);
+    well = well && healthy(task) && projects_run(ctx, set, task);
     if (task.state == TaskState::kRunning && !started_at_) started_at_ = now;
   });
   for (const SlotKey& member : set.members) {

@@ -3,6 +3,7 @@
 #include <algorithm>
 
 #include "base/json_fields.h"
+#include "failover/part_fates.h"
 
 namespace kith {
 namespace {
@@ -52,6 +53,19 @@ ReturnRecord return_record_in(const ActionRecord& record) {
   out.wait_ms = plausible_ms(out.wait_ms);
   if (out.due_ms) out.due_ms = plausible_ms(*out.due_ms);
   return out;
+}
+
+bool is_stranded(const CopySet& set, const std::string& project) {
+  const auto strands = [&](const PartFate& part) {
+    return part.projects.contains(project) &&
+           (part.state == PartFate::State::kLeft || part.state == PartFate::State::kHeld);
+  };
+  return awaited_by(set, project) != nullptr || std::ranges::any_of(set.fates, strands);
+}
+
+bool project_runs(const HostUnit& unit, const std::string& project, const std::string& task) {
+  const UnitProject& reported = unit.projects.at(project);
+  return unit.task == task && !reported.starting && reported.trouble.empty();
 }
 
 }  // namespace kith

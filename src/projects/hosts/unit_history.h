@@ -12,6 +12,9 @@
 
 namespace kith {
 
+struct CopySet;
+struct HostUnit;
+
 constexpr const char* kUnitActions = "unit/";
 
 /// `unit/UNIT/failover`: the last time that its writer has taken over from a failed primary.
@@ -40,5 +43,11 @@ struct ReturnRecord {
 /// An unreadable one has no `service_id`.
 [[nodiscard]] FailoverRecord failover_record_in(const ActionRecord& record);
 [[nodiscard]] ReturnRecord return_record_in(const ActionRecord& record);
+
+/// The project is left or held, or waits for one that is.
+[[nodiscard]] bool is_stranded(const CopySet& set, const std::string& project);
+/// The host of that task has reported that the project's containers are up.
+[[nodiscard]] bool project_runs(const HostUnit& unit, const std::string& project,
+                                const std::string& task);
 
 }  // namespace kith
