@@ -223,7 +223,8 @@ int show_events(const AgentClient& agent, bool follow, const std::string& since,
       print(std::string(line) + "\n");
     } else if (const auto json = parse_json(line)) {
       const auto event = answer_from<EventAnswer>(*json);
-      print(event.at + "  " + one_line(event.text, 1000, format) + "\n");
+      print(event.at + "  " +
+            one_line(event.summary.empty() ? event.text : event.summary, 1000, format) + "\n");
     }
     std::fflush(stdout);
   };

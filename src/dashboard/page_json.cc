@@ -24,6 +24,7 @@
 #include "projects/readiness.h"
 #include "projects/service_view.h"
 #include "report/answers.h"
+#include "report/event_summary.h"
 #include "state/image_pin.h"
 #include "state/in_place.h"
 
@@ -151,7 +152,8 @@ bool is_minor_event(const ClusterEvent& event) {
 Json newest_events(const std::vector<ClusterEvent>& events, size_t most) {
   Json out = Json::array();
   for (auto one = events.rbegin(); one != events.rend() && out.size() < most; ++one)
-    out.push_back(answer_json(EventRow{one->at.ms, one->type, one->action, one->text}));
+    out.push_back(
+        answer_json(EventRow{one->at.ms, one->type, one->action, one->text, event_summary(*one)}));
   return out;
 }
 

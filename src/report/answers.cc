@@ -6,8 +6,8 @@ namespace kith {
 
 KITH_FIELDS(SymptomAnswer, code, text, output, service, project)
 KITH_FIELDS(FaultAnswer, key, code, title, host, services, projects, local, urgency, symptoms)
-KITH_FIELDS(EventAnswer, at, at_ms, type, action, id, name, text, attributes)
-KITH_FIELDS(EventRow, at, type, action, text)
+KITH_FIELDS(EventAnswer, at, at_ms, type, action, id, name, text, attributes, summary)
+KITH_FIELDS(EventRow, at, type, action, text, summary)
 KITH_FIELDS(ConflictAnswer, key, reason, lost_at, lost_author, won_at, won_author, lost, id,
             removal, doubt, restorable, obstacle, current)
 KITH_FIELDS(KeptCopyAnswer, id, name, path, volume, form, bytes, files, names, partial, power_cut)

@@ -45,6 +45,7 @@ struct EventAnswer {
   std::string name = {};
   std::string text = {};
   std::map<std::string, std::string> attributes = {};
+  std::string summary = {};  ///< see event_summary
 };
 
 /// What the dashboard gets of an event.
@@ -53,6 +54,7 @@ struct EventRow {
   std::string type = {};
   std::string action = {};
   std::string text = {};
+  std::string summary = {};
 };
 
 /// An element of GET /kith/v1/conflicts. See ConflictEntry. An empty optional has no key.

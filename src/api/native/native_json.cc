@@ -12,6 +12,7 @@
 #include "projects/protection.h"
 #include "projects/service_view.h"
 #include "report/answers.h"
+#include "report/event_summary.h"
 #include "state/kinds.h"
 #include "state/voters_doc.h"
 
@@ -332,8 +333,9 @@ std::string key_json(const std::string& id) {
 }
 
 std::string native_event_json(const ClusterEvent& event) {
-  return dump(answer_json(EventAnswer{rfc3339(event.at), event.at.ms, event.type, event.action,
-                                      event.id, event.name, event.text, event.attributes}));
+  return dump(
+      answer_json(EventAnswer{rfc3339(event.at), event.at.ms, event.type, event.action, event.id,
+                              event.name, event.text, event.attributes, event_summary(event)}));
 }
 
 }  // namespace kith

@@ -236,8 +236,11 @@ void Replica::note_task(const TaskRecord* before, const TaskRecord& after, Now n
   std::string text = subject + " " + state + " on " + node;
   if (!after.error.empty()) text += ": " + after.error;
   if (after.backing_off) text += ", " + after.message;
+  std::map<std::string, std::string> about = {{"node", node}};
+  if (!after.error.empty()) about["error"] = after.error;
+  if (after.backing_off) about["retry"] = after.message;
   ctx_.events.note("task", state, after.id, after.slot.text(), std::move(text), now,
-                   {{"node", node}});
+                   std::move(about));
 }
 
 void Replica::collect_garbage(Now now) {
