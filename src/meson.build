@@ -7,7 +7,7 @@ inc = include_directories('.')
 light = get_option('buildtype') == 'release' and get_option('optimization') != '0' and not get_option('defects') ? ['optimization=1'] : []
 
 foreach folder : ['base', 'io', 'gossip', 'membership', 'lease', 'state', 'placement', 'failover', 'schedules', 'overlay', 'engine', 'volumes',
-                  'report', 'alerts', 'snapshots', 'projects', 'inplace', 'cluster', 'snapshots/restic', 'alerts/delivery', 'node', 'api', 'dashboard',
+                  'report', 'history', 'alerts', 'snapshots', 'projects', 'inplace', 'cluster', 'snapshots/restic', 'alerts/delivery', 'node', 'api', 'dashboard',
                   'compose', 'cli', 'agent', 'agent/setup']
   subdir(folder)
 endforeach
@@ -22,7 +22,7 @@ libraries = {
   'state': [state_sources, [], [json, msgpack, sodium, sqlite]],
   'placement': [placement_sources + failover_sources, [], []],
   'plans': [overlay_plan_sources + overlay_names_sources + plan_sources, light, []],
-  'projects': [snapshots_sources + projects_sources + inplace_sources + report_sources, waiting, [json]],
+  'projects': [snapshots_sources + projects_sources + inplace_sources + report_sources + history_sources, waiting, [json]],
   'node': [node_sources, light, [json]],
   'compose': [compose_sources, light, [json, yaml]],
   'netlink': [netlink_sources, light, []],

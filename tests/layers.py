@@ -9,7 +9,7 @@ SRC = os.path.join(os.path.dirname(os.path.dirname(os.path.abspath(__file__))), 
 
 UNATTENDED = {"alerts", "schedules", "snapshots"}
 EVERYTHING = {"base", "io", "gossip", "lease", "membership", "state", "placement", "failover", "engine", "overlay", "report", "projects",
-              "cluster", "api"} | UNATTENDED
+              "cluster", "api", "history"} | UNATTENDED
 MAY_INCLUDE = {
     "base": set(),
     "io": {"base"},
@@ -22,6 +22,7 @@ MAY_INCLUDE = {
     "engine": {"base", "io", "lease", "state"},
     "overlay": {"base", "io", "state"},
     "report": {"base", "state", "placement", "failover"},
+    "history": {"base", "state"},
     "schedules": {"base", "state", "placement", "failover", "report"},
     "alerts": {"base", "state", "placement", "failover", "report"},
     "snapshots": {"base", "state", "placement", "failover", "report", "schedules"},
@@ -58,7 +59,7 @@ SINGLE |= {("engine", f'#include "overlay/nat/{name}.h"') for name in ("nft_batc
 # A core takes (input, now) and returns effects: no sockets, clocks, files, threads, chance of its own.
 # Subfolders count by themselves: engine/docker is a driver.
 CORES = ("gossip", "lease", "membership", "placement", "failover", "engine", "overlay/plan", "report", "state", "projects",
-         "projects/hosts", "projects/operations", "inplace", *UNATTENDED)
+         "projects/hosts", "projects/operations", "inplace", "history", *UNATTENDED)
 # All of node/ is a core too. The exception in state/ is the SQLite driver.
 DRIVERS = {"state/persist.cc", "state/persist.h"}
 WORLD = re.compile(r'#include <(uv\.h|thread|mutex|fstream|iostream|random|filesystem|spdlog/.*|sys/socket\.h|unistd\.h)>'

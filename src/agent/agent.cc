@@ -11,6 +11,7 @@
 
 #include "agent/address_watch.h"
 #include "agent/agent_copies.h"
+#include "agent/agent_history.h"
 #include "agent/agent_lan.h"
 #include "agent/agent_mesh.h"
 #include "agent/agent_names.h"
@@ -98,6 +99,7 @@ Agent::~Agent() {
   dashboard_.reset();
   calls_.reset();
   api_.reset();
+  history_.reset();
   in_place_.reset();
   storage_.reset();
   copies_.reset();
@@ -457,6 +459,7 @@ std::string Agent::run() {
     });
     docker_->start();
   }
+  history_ = std::make_unique<AgentHistory>(loop_, *this, *node_, in_place_.get());
   if (address_watch_->gone())
     log_line(LogLevel::kWarn,
              "this host does not have its address " + address_ +
@@ -548,6 +551,7 @@ void Agent::carry_out() {
   if (docker_)
     for (const ImageCommand& command : effects.images) docker_->images().run(command);
   if (in_place_) in_place_->refresh();
+  if (history_) history_->refresh();
   for (const CopierCommand& command : effects.copier) copies_->link().run(command);
   for (const OperationCall& call : effects.calls) calls_->run(call);
   if (effects.mesh) mesh_->driver().want(std::move(*effects.mesh));
@@ -562,6 +566,7 @@ void Agent::carry_out() {
   resets_->reset(effects.lost);
   for (const ClusterEvent& event : effects.events) {
     if (event.type == "node") address_watch_->members_changed();
+    if (history_) history_->notice(event);
     publish(event);
   }
   for (EditDone& done : effects.edits) {

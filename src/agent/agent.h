@@ -30,6 +30,7 @@ namespace kith {
 
 class AddressWatch;
 class AgentCopies;
+class AgentHistory;
 class AgentInPlace;
 class AgentLan;
 class AgentMesh;
@@ -224,6 +225,7 @@ class Agent final : public Cluster, private ClusterAdmission {
   std::unique_ptr<GuardLink> guard_;
   std::unique_ptr<DockerHost> docker_;
   std::unique_ptr<AgentInPlace> in_place_;  ///< null on a witness
+  std::unique_ptr<AgentHistory> history_;
   std::unique_ptr<AgentCopies> copies_;
   std::unique_ptr<AgentStorage> storage_;
   std::unique_ptr<OverlayDriver> overlay_;

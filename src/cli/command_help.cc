@@ -40,6 +40,7 @@ const std::map<std::string, std::string>& examples() {
       {"kith events", "kith events -f --since 10m"},
       {"kith exec", "kith exec db psql -U postgres\nkith exec -it shop_web.2 sh"},
       {"kith explain", "kith explain web\nkith explain web.2"},
+      {"kith history", "kith history"},
       {"kith images", "kith images push own:1"},
       {"kith images push", "kith images push own:1\nkith images push own:1 nas"},
       {"kith import", "kith import swarm --dry-run"},
@@ -134,7 +135,7 @@ std::vector<HelpSection> help_sections() {
            {"start", "restart", "down", "run", "diff", "ps", "cp", "service"}},
           {"Check the cluster",
            {"status", "doctor", "ui", "alerts"},
-           {"explain", "events", "conflicts", "dns", "schedule"}},
+           {"history", "explain", "events", "conflicts", "dns", "schedule"}},
           {"Manage hosts",
            {"install", "invite"},
            {"node", "rebalance", "images", "key", "leave", "uninstall", "agent", "init"}}};

@@ -961,6 +961,8 @@ class CommandLine {
                               [&o] { return show_name(o.agent(), o.slot, o.network, o.shape()); });
     dns->add_option("NAME", o.slot, "Such as web, tasks.web, 2.web or web.NETWORK")->required();
     dns->add_option("--network", o.network, "On this network only");
+    add_table(app_, "history", "List the last year's outages, with their causes",
+              [&o] { return show_history(o.agent(), o.shape()); });
     CLI::App* events = add_cut_table(app_, "events", "Show cluster events", [&o] {
       return show_events(o.agent(), o.follow, o.since, o.shape());
     });

@@ -15,5 +15,5 @@ cli_sources = files('alert_commands.cc', 'backup_commands.cc', 'cause_view.cc', 
   'snapshots/restore_command.cc', 'snapshots/restore_project.cc', 'snapshots/snapshot_commands.cc', 'snapshots/snapshot_env.cc',
   'snapshots/recovery_file.cc',
   'import/import_command.cc', 'import/swarm_plan.cc', 'import/swarm_secrets.cc',
-  'host_logs.cc', 'host_view.cc',
+  'history_command.cc', 'host_logs.cc', 'host_view.cc',
   'node_commands.cc', 'named_network.cc')

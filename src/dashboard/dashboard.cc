@@ -133,6 +133,8 @@ class Dashboard::Server {
          [](Server& s, const Call& c) { s.relay(c, "/kith/v1/storage/writers", kWritersAge); }},
         {{"GET", "/ui/api/events", kAdmin},
          [](Server& s, const Call& c) { s.share(c, [&] { return events_json(s.cluster_); }); }},
+        {{"GET", "/ui/api/history", kAdmin},
+         [](Server& s, const Call& c) { s.relay(c, "/kith/v1/history", kStateAge); }},
         {{"GET", "/ui/api/usage", kAdmin}, [](Server& s, const Call& c) { s.all_usage(c); }},
         {{"GET", "/ui/api/volumes", kAdmin},
          [](Server& s, const Call& c) { s.relay(c, "/kith/v1/volumes?sizes=0", kSurveyAge); }},

@@ -125,6 +125,13 @@ void AgentInPlace::describe(HostFacts& facts, bool plans) const {
     facts.served.insert(projects.begin(), projects.end());
 }
 
+WallTime AgentInPlace::started(const std::string& unit, const std::string& project) const {
+  const auto found = report_.units.find(unit);
+  const bool known =
+      found != report_.units.end() && found->second && found->second->contains(project);
+  return known ? found->second->at(project).started : WallTime{};
+}
+
 // --- Rehearsals ----------------------------------------------------------------------------------
 
 void AgentInPlace::rehearse(const std::string& body, const Cluster::Created& done) {

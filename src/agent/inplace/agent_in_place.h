@@ -37,6 +37,8 @@ class AgentInPlace {
   void rehearse(const std::string& body, const Cluster::Created& done);
   /// `plans`: also what would speak against a gate that is not installed.
   void describe(HostFacts& facts, bool plans) const;
+  /// When the project's last container started here; zero if that is not known.
+  [[nodiscard]] WallTime started(const std::string& unit, const std::string& project) const;
 
  private:
   void guard_converted(const inplace::ConvertedServices& services);

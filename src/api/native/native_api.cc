@@ -23,6 +23,7 @@
 #include "base/time_text.h"
 #include "cluster/cluster_storage.h"
 #include "cluster/cluster_view.h"
+#include "history/incidents.h"
 #include "projects/protection_checks.h"
 #include "report/answers.h"
 
@@ -162,6 +163,12 @@ void NativeApi::events(const Call& call) {
                                              "seconds since 1970) nor a span such as 10m"});
   }
   events_.open(exchange, std::move(options));
+}
+
+void NativeApi::incidents(const Call& call) {
+  const auto accounts = history::accounts_in(cluster_.actions(history::kRecordPrefix));
+  call.exchange->send_json(
+      200, history::history_json(history::incidents_of(accounts), read_now().wall.ms));
 }
 
 void NativeApi::metrics(const Call& call) {

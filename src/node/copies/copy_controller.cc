@@ -717,6 +717,10 @@ void CopyController::promote(const CopySet& set, Part& part, CopyJob job) {
     about = {{"from", ctx_.catalog.name_of(set.owner())},
              {"node", ctx_.setup.name},
              {"generation", std::to_string(job.rank.generation)}};
+  if (oldest &&
+      (set.how == CopySet::Succession::kFailover || set.how == CopySet::Succession::kChoice))
+    about["lost_ms"] =
+        std::to_string(std::chrono::ceil<std::chrono::milliseconds>(*oldest).count());
   if (at_risk > Duration{}) about["at_risk"] = span_text(*at_risk);
   const auto lag = source.none() && !reported ? facts_of(set, part).lag : std::nullopt;
   const std::string text =

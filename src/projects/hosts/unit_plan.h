@@ -31,6 +31,7 @@ struct UnitCandidate {
   std::map<std::string, int64_t> unmounted = {};
   std::set<Caveat> caveats = {};  ///< only for a plan
   WallTime created = {};          ///< its oldest container
+  WallTime started = {};          ///< its last container that is meant to run
   bool lasts = false;             ///< it is Compose's, has a restart policy, or has run for a while
   /// Nothing new is known of it, as when its data is on another host. `summary` is the unit's.
   bool unseen = false;

@@ -1,0 +1,167 @@
+#include "agent/agent_history.h"
+
+#include <algorithm>
+#include <cstdlib>
+
+#include "agent/inplace/agent_in_place.h"
+#include "engine/plan.h"
+#include "node/node.h"
+#include "projects/hosts/unit_history.h"
+
+namespace kith {
+namespace {
+
+/// Changes within this time are looked at together.
+constexpr Duration kHistoryPause = std::chrono::milliseconds(100);
+constexpr Duration kHistoryTick = std::chrono::seconds(2);
+constexpr Duration kHistoryIdleTick = std::chrono::minutes(1);
+/// Every host syncs each write to its disk, which a failover needs too.
+constexpr Duration kBetweenPages = std::chrono::seconds(3);
+
+const CopySet* copy_set_of_service(const Work& work, const std::string& service) {
+  for (const CopySet& set : work.storage().copy_sets)
+    if (std::ranges::count(set.members, service, &SlotKey::service) != 0) return &set;
+  return nullptr;
+}
+
+}  // namespace
+
+AgentHistory::AgentHistory(Loop& loop, Cluster& cluster, const Node& node,
+                           const AgentInPlace* in_place)
+    : cluster_(cluster),
+      node_(node),
+      in_place_(in_place),
+      recorder_(node.self()),
+      timer_(loop, [this] { look(); }) {}
+
+void AgentHistory::refresh() {
+  const std::array<uint64_t, 4> changes = {node_.observed().root(), node_.documents().root(),
+                                           node_.membership().changes(), node_.work().changes()};
+  if (std::exchange(changes_, changes) != changes && !std::exchange(look_due_, true))
+    timer_.start(kHistoryPause);
+}
+
+void AgentHistory::notice(const ClusterEvent& event) {
+  if (event.action != "promoted") return;
+  const auto lost = event.attributes.find("lost_ms");
+  const auto note = [&](const std::string& workload) {
+    if (lost == event.attributes.end())
+      lost_.erase(workload);
+    else
+      lost_[workload] = std::strtoll(lost->second.c_str(), nullptr, 10);
+  };
+  for (const CopySet& set : node_.work().storage().copy_sets) {
+    if (set.name() != event.name) continue;
+    for (const SlotKey& member : set.members) note(member.service);
+    if (const auto& unit = set.policy.unit)
+      for (const auto& [name, project] : unit->projects) note(unit->name + "/" + name);
+  }
+}
+
+void AgentHistory::look() {
+  const Now now = read_now();
+  look_due_ = false;
+  timer_.start(kHistoryTick);
+  if (!node_.synced() || !node_.catalog().roster().contains(node_.self())) return;
+  std::vector<uint64_t> pages;
+  for (const Document* page :
+       node_.documents().list(std::string(kActionPrefix) + history::kRecordPrefix))
+    pages.push_back(version_digest(page->key, page->version));
+  if (std::exchange(pages_, pages) != pages)
+    recorder_.read(action_records(node_.documents(), history::kRecordPrefix));
+
+  history::Sight sight{now.wall.ms};
+  see_hosts(sight, now);
+  for (const auto& [name, service] : node_.catalog().services()) see_service(sight, *service);
+  std::erase_if(lost_, [&](const auto& one) { return !sight.workloads.contains(one.first); });
+  recorder_.look(sight);
+  store(now);
+  if (recorder_.idle()) timer_.start(kHistoryIdleTick);
+}
+
+/// After a failure, a later look tries again.
+void AgentHistory::store(Now now) {
+  if (now.mono < store_at_) return;
+  for (ActionRecord& page : recorder_.unwritten(now.wall.ms)) {
+    store_at_ = kNever;
+    cluster_.write_action(std::move(page.name), std::move(page.body),
+                          [this](const Status&) { store_at_ = read_now().mono + kBetweenPages; });
+  }
+}
+
+void AgentHistory::see_hosts(history::Sight& sight, Now now) const {
+  const SwimConfig& swim = node_.membership().config();
+  // A host is suspected about this long after its last answer.
+  const Duration unnoticed = swim.probe_interval + swim.direct_timeout_min + swim.indirect_timeout;
+  for (const auto& [id, entry] : node_.catalog().roster()) {
+    const Member* member = node_.membership().find(id);
+    if (member == nullptr) continue;
+    const NodeInfo* info = node_.catalog().info(id);
+    const Observed* record = node_.observed().find(id, node_info_key(id));
+    const bool current = info != nullptr && record != nullptr && record->epoch == member->epoch;
+    const bool left = member->state == MemberState::kLeft;
+    const bool answers = member->state == MemberState::kAlive || id == node_.self();
+    history::Sight::Host& host = sight.hosts[id] = {node_.catalog().name_of(id), member->epoch};
+    if (!answers)
+      host.silent =
+          now.wall.ms - (now.mono - member->since + unnoticed) / std::chrono::milliseconds(1);
+    if (left)
+      host.up = true;  // nobody waits for it
+    else if (current && info->shuts_down)
+      host.down = history::Cause::kReboot;
+    else if (!answers && member->state == MemberState::kDead)
+      host.down = history::Cause::kHostDown;
+    else if (answers && current && (info->engine.up || !info->engine.present))
+      host.up = true;
+    else if (answers && current && !info->engine.error.empty())
+      host.down = history::Cause::kDockerDown;
+    if (id == node_.self() && info != nullptr && !info->addresses.empty())
+      sight.unplugged = std::ranges::count(info->addresses, Mac{}, &LanAddress::mac) ==
+                        std::ssize(info->addresses);
+  }
+}
+
+void AgentHistory::see_service(history::Sight& sight, const ServiceDoc& service) {
+  const ServiceSpec& spec = service.spec;
+  if (is_job(spec) || is_scheduled(spec) || (spec.replicas == 0 && !is_global(spec))) return;
+  history::Sight::Workload whole{.leased = spec.failover == Failover::kMajority,
+                                 .project = spec.unit != nullptr};
+  std::vector<const TaskRecord*> running;
+  WallTime newest;
+  node_.catalog().tasks_by_slot()->each_of(service.name, [&](const TaskIndex::Entry& entry) {
+    const TaskRecord& task = *entry.record;
+    const auto host = sight.hosts.find(task.node);
+    if (host == sight.hosts.end() || host->second.silent || entry.epoch != host->second.epoch ||
+        host->second.down == history::Cause::kDockerDown)
+      return;
+    if (present(task) && task.created >= newest) newest = task.created, whole.moved = task.moved;
+    if (healthy(task)) running.push_back(&task);
+  });
+  const auto add = [&](const std::string& key) -> history::Sight::Workload& {
+    history::Sight::Workload& out = sight.workloads[key] = whole;
+    if (lost_.contains(key) && lost_.at(key) > 0) out.lost_ms = lost_.at(key);
+    return out;
+  };
+  if (!spec.unit) {
+    history::Sight::Workload& workload = add(service.name);
+    for (const TaskRecord* task : running)
+      workload.runs[task->node] = task->id + "." + std::to_string(task->pid);
+    return;
+  }
+  const CopySet* set = copy_set_of_service(node_.work(), service.name);
+  for (const auto& [name, project] : spec.unit->projects) {
+    if (!project.runs) continue;
+    const std::string key = spec.unit->name + "/" + name;
+    history::Sight::Workload& workload = add(key);
+    if (set != nullptr && is_stranded(*set, name)) {
+      // It did not come with that promotion.
+      if (spec.unit->task == (running.empty() ? "" : running.front()->id)) lost_.erase(key);
+      continue;
+    }
+    for (const TaskRecord* task : running)
+      if (project_runs(*spec.unit, name, task->id)) workload.runs[task->node] = task->id;
+    if (in_place_ != nullptr) workload.started = in_place_->started(spec.unit->name, name).ms;
+  }
+}
+
+}  // namespace kith

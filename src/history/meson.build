@@ -1,0 +1,1 @@
+history_sources = files('account.cc', 'incidents.cc', 'recorder.cc')

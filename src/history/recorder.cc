@@ -1,0 +1,248 @@
+#include "history/recorder.h"
+
+#include <algorithm>
+#include <cstdlib>
+#include <utility>
+
+#include "history/incidents.h"
+
+namespace kith::history {
+namespace {
+
+/// What stopped this long before its host went down belongs to that incident. Docker stops its
+/// containers before it stops itself.
+constexpr int64_t kStopsFirstMs = 15'000;
+/// A host sees within this time what another one has recorded.
+constexpr int64_t kToSeeMs = 10'000;
+/// Moves from one host with a shorter pause are one incident.
+constexpr int64_t kOneMoveMs = 30'000;
+/// A move has its new task within this time. What stopped before was down for another reason.
+constexpr int64_t kToMoveMs = 600'000;
+/// An account that has ended is offered for storing for this long.
+constexpr int64_t kToStoreMs = 120'000;
+/// Containers under a lease are frozen if their agent is away for longer.
+constexpr int64_t kLongestLeaseMs = 20'000;
+
+std::vector<NodeId> answering(const Sight& sight) {
+  std::vector<NodeId> out;
+  for (const auto& [id, host] : sight.hosts)
+    if (!host.silent) out.push_back(id);
+  return out;
+}
+
+/// The failure of a host is no move: it has its own incident.
+std::optional<Cause> cause_of(MoveCause moved) {
+  if (moved == MoveCause::kNone || moved == MoveCause::kHostDown) return std::nullopt;
+  return moved == MoveCause::kUnfit || moved == MoveCause::kFailed ? Cause::kUnfit : Cause::kMove;
+}
+
+}  // namespace
+
+void Recorder::read(std::vector<ActionRecord> records) {
+  const std::vector<Account> accounts = accounts_in(records);
+  for (const Account& one : accounts)
+    episodes_[one.host] = std::max(episodes_[one.host], one.episode);
+  incidents_ = incidents_of(accounts);
+  std::erase_if(records, [&](const ActionRecord& one) { return one.host != self_; });
+  pages_ = std::move(records);
+  stored_ = accounts_in(pages_);
+}
+
+void Recorder::look(const Sight& sight) {
+  if (!started_) started_ = sight.now;
+  std::vector<NodeId> writers = rank_hosts(kRecordPrefix, answering(sight));
+  writers.resize(std::min(writers.size(), kWriters));
+  writes_ = std::ranges::count(writers, self_) != 0;
+
+  std::erase_if(own_, [&](const Account& one) {
+    return one.ended().value_or(sight.now) < sight.now - kToStoreMs;
+  });
+  adopt(sight);
+  for (const auto& [id, host] : sight.hosts) follow_host(id, host, sight);
+  std::erase_if(runs_, [&](const auto& one) { return !sight.workloads.contains(one.first); });
+  for (auto& [key, run] : runs_) note_stop(key, run, sight);
+  for (Account& one : own_) {
+    const auto host = sight.hosts.find(one.host);
+    if (!one.back && (host == sight.hosts.end() || host->second.up)) {
+      one.back = sight.now;
+      if (one.cause == Cause::kHostDown && host != sight.hosts.end() &&
+          host->second.epoch == one.epoch)
+        one.cause = Cause::kPartition;
+    }
+    end_outages(one, sight);
+  }
+  for (const auto& [key, workload] : sight.workloads)
+    if (!workload.runs.empty()) runs_[key] = {workload.runs};
+}
+
+/// Its witnesses may be down or may have restarted, so every host goes on with an open incident.
+void Recorder::adopt(const Sight& sight) {
+  const auto before = std::exchange(heard_, {});
+  for (const Account& incident : incidents_) {
+    if (incident.ended()) continue;
+    const std::pair id(incident.host, incident.episode);
+    const int64_t heard = heard_[id] = before.contains(id) ? before.at(id) : sight.now;
+    const auto host = sight.hosts.find(incident.host);
+    const bool seen_down = !incident.back && host != sight.hosts.end() && !host->second.up;
+    // Its own view may be older than that record, and would end the incident at once.
+    const bool caught_up = sight.now >= heard + kToSeeMs;
+    auto own = std::ranges::find_if(own_, [&](auto& one) { return one.same_incident(incident); });
+    if (own == own_.end()) {
+      if (!seen_down && !caught_up) continue;
+      own = own_.insert(own, incident);
+      own->outages.clear();
+      own->witness = self_;
+    }
+    for (const auto& [key, outage] : incident.outages) {
+      const auto workload = sight.workloads.find(key);
+      if (!outage.down_ms && own->outages.size() < kMaxOutages &&
+          (caught_up || (workload != sight.workloads.end() && workload->second.runs.empty())))
+        own->outages.try_emplace(key, Outage{std::max(outage.began, own->began)});
+    }
+  }
+}
+
+Account* Recorder::while_down(const NodeId& host) {
+  const auto at =
+      std::ranges::find_if(own_, [&](const Account& one) { return one.host == host && !one.back; });
+  return at == own_.end() ? nullptr : &*at;
+}
+
+/// Hosts that open an incident at once give it the same number.
+uint32_t Recorder::episode_for(const NodeId& host, int64_t began) const {
+  uint32_t last = episodes_.contains(host) ? episodes_.at(host) : 0;
+  for (const Account& one : own_)
+    if (one.host == host) last = std::max(last, one.episode);
+  for (const Account& one : incidents_)
+    if (one.host == host && std::abs(one.began - began) <= kToSeeMs &&
+        std::ranges::none_of(own_, [&](const Account& own) { return own.same_incident(one); }))
+      return one.episode;
+  return last + 1;
+}
+
+Account& Recorder::open(const NodeId& host, Cause cause, int64_t began, const Sight& sight) {
+  const std::vector<NodeId> side = answering(sight);
+  own_.push_back({.host = host,
+                  .episode = episode_for(host, began),
+                  .name = sight.hosts.at(host).name,
+                  .epoch = epochs_.contains(host) ? epochs_.at(host) : 0,
+                  .cause = cause,
+                  .began = began,
+                  .witness = self_,
+                  .reach = sight.unplugged ? 0 : static_cast<uint32_t>(side.size()),
+                  .side = side.empty() ? self_ : side.front()});
+  return own_.back();
+}
+
+void Recorder::follow_host(const NodeId& id, const Sight::Host& host, const Sight& sight) {
+  if (host.silent)
+    silent_.try_emplace(id, *host.silent);
+  else
+    silent_.erase(id);
+  if (host.up) epochs_[id] = host.epoch;
+  if (!host.down || (!epochs_.contains(id) && sight.now < *started_ + kBootMs)) return;
+  if (Account* account = while_down(id); account == nullptr)
+    open(id, *host.down, host.silent ? silent_.at(id) : sight.now, sight);
+  else if (account->cause == Cause::kDockerDown && host.down == Cause::kHostDown)
+    account->cause = Cause::kHostDown;
+}
+
+void Recorder::note_stop(const std::string& key, Run& run, const Sight& sight) {
+  const Sight::Workload& workload = sight.workloads.at(key);
+  if (run.noted || (!run.stopped && !workload.runs.empty())) return;
+  if (!run.stopped) {
+    run.stopped = 0;
+    for (const auto& [host, name] : run.on)
+      run.stopped = std::max(*run.stopped, silent_.contains(host) ? silent_.at(host) : sight.now);
+  }
+  const int64_t stopped = *run.stopped;
+  for (const auto& [host, name] : run.on) {
+    Account* account = while_down(host);
+    if (account != nullptr && stopped < account->began - kStopsFirstMs) continue;
+    const std::optional<Cause> cause = cause_of(workload.moved.cause);
+    if (account == nullptr && cause && sight.hosts.contains(host) && !silent_.contains(host) &&
+        sight.hosts.at(host).name == workload.moved.from && stopped > sight.now - kToMoveMs) {
+      const auto goes_on = std::ranges::find_if(own_, [&, &from = host](const Account& one) {
+        return one.host == from && one.cause == cause && !one.outages.contains(key) &&
+               one.began > stopped - kToMoveMs &&
+               one.ended().value_or(stopped) > stopped - kOneMoveMs;
+      });
+      account = goes_on != own_.end() ? &*goes_on : &open(host, *cause, stopped, sight);
+      account->back = account->back.value_or(stopped);
+    }
+    if (account == nullptr) continue;
+    // The page of an account follows from its beginning, and must not change.
+    Account earlier{.began = std::min(account->began, stopped)};
+    if (earlier.page() == account->page()) account->began = earlier.began;
+    if (account->outages.size() < kMaxOutages)
+      account->outages[key] = {std::max(stopped, account->began)};
+    run.noted = true;
+    return;
+  }
+}
+
+void Recorder::end_outages(Account& account, const Sight& sight) const {
+  for (auto& [key, outage] : account.outages) {
+    if (outage.down_ms) continue;
+    const auto found = sight.workloads.find(key);
+    if (found != sight.workloads.end() && found->second.runs.empty()) continue;
+    outage.down_ms = std::max<int64_t>(sight.now - outage.began, 1);
+    if (found == sight.workloads.end()) continue;
+    const Sight::Workload& workload = found->second;
+    outage.first_hand = workload.runs.contains(self_);
+    const auto& [host, run] =
+        *(outage.first_hand ? workload.runs.find(self_) : workload.runs.begin());
+    outage.ran_on = sight.hosts.at(host).name;
+    if (outage.first_hand && workload.started > outage.began)
+      outage.down_ms = std::min(*outage.down_ms, workload.started - outage.began);
+    if (outage.first_hand && host != account.host) outage.lost_ms = workload.lost_ms;
+
+    // Containers outlive their agent, and with live-restore their Docker.
+    const auto before = runs_.find(key);
+    const bool restarted = sight.hosts.at(host).epoch != account.epoch;
+    if (host != account.host || before == runs_.end() || !before->second.on.contains(host) ||
+        before->second.on.at(host) != run ||
+        (!restarted && (account.cause != Cause::kDockerDown || workload.project)))
+      continue;
+    if (account.cause == Cause::kHostDown) account.cause = Cause::kAgentDown;
+    if (!workload.leased || (restarted && outage.down_ms < kLongestLeaseMs)) outage.down_ms = 0;
+  }
+}
+
+std::vector<ActionRecord> Recorder::unwritten(int64_t now) const {
+  if (own_.empty()) return {};
+  std::vector<Account> accounts = stored_;
+  std::map<std::string, std::vector<Account>> changed;
+  for (Account one : own_) {
+    const auto stored =
+        std::ranges::find_if(accounts, [&](const auto& other) { return other.same_incident(one); });
+    if (stored == accounts.end()) {
+      const auto first_hand = [](const auto& outage) { return outage.second.first_hand; };
+      if (!writes_ && std::ranges::none_of(one.outages, first_hand)) continue;
+      changed[one.page()];
+      accounts.push_back(std::move(one));
+      continue;
+    }
+    // After a restart it has adopted only the open outages, and others' times.
+    one.began = std::min(one.began, stored->began);
+    if (one.page() != stored->page()) one.began = stored->began;
+    one.reach = stored->reach;
+    one.side = stored->side;
+    for (const auto& [key, outage] : stored->outages)
+      if (one.outages.size() < kMaxOutages) one.outages.try_emplace(key, outage);
+    for (auto& [key, outage] : one.outages) outage.began = std::max(outage.began, one.began);
+    if (*stored != one) changed[one.page()];
+    *stored = std::move(one);
+  }
+  for (Account& one : accounts)
+    if (const auto page = changed.find(one.page()); page != changed.end())
+      page->second.push_back(std::move(one));
+  std::vector<ActionRecord> out;
+  for (auto& [name, list] : changed)
+    if (ActionRecord page{name, self_, page_json(std::move(list), now)};
+        std::ranges::count(pages_, page) == 0)
+      out.push_back(std::move(page));
+  return out;
+}
+
+}  // namespace kith::history

@@ -1,0 +1,26 @@
+#include "report/event_summary.h"
+
+#include <doctest/doctest.h>
+
+namespace kith {
+namespace {
+
+std::string summary(const char* type, const char* action, const char* name,
+                    std::map<std::string, std::string> attributes = {{"node", "nuc"}}) {
+  return event_summary({{1}, type, action, "id", name, "the text", std::move(attributes)});
+}
+
+TEST_CASE("events: the summary comes from the codes, and keeps an error") {
+  CHECK(summary("node", "suspect", "nas") == "nas does not answer");
+  CHECK(summary("task", "shutdown", "host-nas_containers.1") ==
+        "nas's projects have stopped on nuc");
+  CHECK(summary("task", "shutdown", "web.1", {{"node", "nuc"}, {"error", "100% @ once"}}) ==
+        "web.1 has stopped on nuc: 100% @ once");
+  CHECK(summary("service", "update", "host-nas_containers") ==
+        "kith has noted a change in nas's projects");
+  CHECK(summary("service", "update", "web") == "the text");
+  CHECK(summary("task", "failed", "web.1") == "the text");
+}
+
+}  // namespace
+}  // namespace kith

@@ -1,0 +1,261 @@
+#include <doctest/doctest.h>
+
+#include <algorithm>
+#include <set>
+
+#include "base/json.h"
+#include "history/incidents.h"
+#include "history/recorder.h"
+
+namespace kith::history {
+namespace {
+
+constexpr int64_t kStart = 1'790'000'000'000;
+
+NodeId id_of(size_t host) {
+  const size_t digits = NodeId{}.hex().size();
+  return NodeId::from_hex(std::string(digits, static_cast<char>('1' + host))).value();
+}
+
+/// Hosts h0, h1, ... with their recorders. Those that reach each other share their pages.
+struct Hosts {
+  struct Host {
+    Recorder recorder;
+    uint64_t epoch = 1;
+    int side = 0;
+    bool on = true;
+    std::optional<Cause> says = {};
+    int64_t clock = 0;
+    std::map<std::string, std::pair<int, ActionRecord>> pages = {};
+    std::map<size_t, int64_t> lost = {};  ///< since when it has not reached each
+  };
+  std::vector<Host> all;
+  std::map<std::string, Sight::Workload> workloads;
+  int64_t now = kStart;
+  int writes = 0;
+
+  explicit Hosts(size_t count) {
+    for (size_t i = 0; i < count; ++i) all.push_back({Recorder(id_of(i))});
+    start("web", 0);
+    run(5);
+  }
+
+  void start(const std::string& name, size_t host) {
+    workloads[name].runs = {{id_of(host), std::to_string(now)}};
+  }
+  void restart(size_t host) {
+    all[host].recorder = Recorder(id_of(host));
+    ++all[host].epoch;
+    all[host].on = true;
+    all[host].says.reset();
+    all[host].lost.clear();
+  }
+  void power_off(size_t host) {
+    all[host].on = false;
+    for (auto& [name, workload] : workloads) workload.runs.erase(id_of(host));
+  }
+
+  Sight sight_of(Host& self) {
+    Sight out{now + self.clock, {}, workloads};
+    for (size_t i = 0; i < all.size(); ++i) {
+      Sight::Host& seen = out.hosts[id_of(i)] = {"h" + std::to_string(i), all[i].epoch};
+      if (all[i].on && all[i].side == self.side) {
+        self.lost.erase(i);
+        seen.down = all[i].says;
+        seen.up = !seen.down;
+        for (const auto& [key, page] : all[i].pages)
+          if (page.first > self.pages[key].first) self.pages[key] = page;
+        continue;
+      }
+      const int64_t since = self.lost.try_emplace(i, now).first->second;
+      seen.silent = since + self.clock;
+      if (now >= since + 2000) seen.down = all[i].says.value_or(Cause::kHostDown);
+      for (auto& [name, workload] : out.workloads) workload.runs.erase(id_of(i));
+    }
+    return out;
+  }
+
+  [[nodiscard]] static std::vector<ActionRecord> records_of(const Host& host) {
+    std::vector<ActionRecord> out;
+    for (const auto& [key, page] : host.pages) out.push_back(page.second);
+    return out;
+  }
+
+  void run(int seconds) {
+    for (; seconds > 0; --seconds, now += 1000)
+      for (Host& host : all) {
+        if (!host.on) continue;
+        const Sight sight = sight_of(host);
+        host.recorder.read(records_of(host));
+        host.recorder.look(sight);
+        for (const ActionRecord& page : host.recorder.unwritten(sight.now))
+          host.pages[action_key(page.name, page.host)] = {++writes, page};
+      }
+  }
+
+  /// It must be the same on all hosts that are on.
+  [[nodiscard]] Json history() const {
+    std::set<std::string> answers;
+    for (const Host& host : all)
+      if (host.on) answers.insert(history_json(incidents_of(accounts_in(records_of(host))), now));
+    REQUIRE(answers.size() == 1);
+    return Json::parse(*answers.begin());
+  }
+  [[nodiscard]] Json only() const {
+    const Json found = history();
+    REQUIRE_MESSAGE(found.size() == 1, found.dump());
+    return found[0];
+  }
+};
+
+TEST_CASE("history: a failover is one incident, and then nothing is written") {
+  Hosts hosts(5);
+  hosts.all[2].clock = 40'000;
+  hosts.run(300);
+  CHECK(hosts.writes == 0);
+  const int64_t cut = hosts.now;
+  hosts.power_off(0);
+  hosts.run(14);
+  CHECK(hosts.only()["summary"] == "h0 went down; web is still down.");
+  hosts.start("web", 1);
+  hosts.workloads["web"].lost_ms = 800;
+  hosts.workloads["web"].started = hosts.now - 1500;
+  hosts.run(60);
+  CHECK(hosts.only()["ended_ms"].is_null());
+  hosts.restart(0);
+  hosts.run(30);
+  const Json incident = hosts.only();
+  CHECK(incident["began_ms"] == cut);
+  CHECK(incident["ended_ms"] == cut + 74'000);
+  CHECK(incident["cause"] == "host_down");
+  CHECK(incident["planned"] == false);
+  CHECK(incident["outages"][0]["down_ms"] == 12'500);
+  CHECK(incident["summary"] ==
+        "h0 went down; web was down for 13 s and came back on h1, and up to 1 s of writes may be "
+        "lost.");
+  const int writes = hosts.writes;
+  hosts.run(300);
+  CHECK(hosts.writes == writes);
+}
+
+TEST_CASE("history: an open incident goes on after all agents restart, without any one witness") {
+  for (const size_t lost : {1U, 2U}) {
+    Hosts hosts(3);
+    hosts.power_off(0);
+    hosts.run(20);
+    hosts.restart(1);
+    hosts.restart(2);
+    hosts.run(20);
+    hosts.power_off(lost);
+    hosts.restart(0);
+    hosts.start("web", 0);
+    hosts.run(30);
+    const Json found = hosts.history();
+    REQUIRE_MESSAGE(found.size() == 2, found.dump());
+    CHECK(found[0]["host"] == "h" + std::to_string(lost));
+    CHECK(found[1]["ended_ms"].is_number());
+    CHECK(found[1]["outages"][0]["down_ms"] == 40'000);
+  }
+}
+
+TEST_CASE("history: a partition has one entry for each host that was cut off") {
+  for (const auto& [count, cut] : {std::pair(2U, 1U), {3U, 1U}, {4U, 2U}, {5U, 2U}}) {
+    CAPTURE(count);
+    Hosts hosts(count);
+    for (size_t i = 0; i < cut; ++i) hosts.all[i].side = 1;
+    hosts.run(10);
+    hosts.workloads["web"].runs[id_of(count - 1)] = "the standby's";
+    hosts.run(20);
+    hosts.workloads["web"].runs.erase(id_of(0));
+    for (size_t i = 0; i < cut; ++i) hosts.all[i].side = 0;
+    hosts.run(30);
+    std::multiset<std::string> found;
+    for (const Json& incident : hosts.history()) {
+      found.insert(incident["host"].get<std::string>());
+      CHECK(incident["cause"] == "partition");
+      CHECK(incident["ended_ms"].is_number());
+    }
+    CHECK(found ==
+          (cut == 1 ? std::multiset<std::string>{"h0"} : std::multiset<std::string>{"h0", "h1"}));
+  }
+}
+
+TEST_CASE("history: the last host that is up records the others") {
+  Hosts hosts(3);
+  hosts.power_off(0);
+  hosts.power_off(1);
+  hosts.run(30);
+  hosts.restart(0);
+  hosts.restart(1);
+  hosts.run(30);
+  CHECK(hosts.history().size() == 2);
+}
+
+TEST_CASE("history: a move and a reboot are planned") {
+  Hosts hosts(3);
+  hosts.start("host-h0/blog", 0);
+  hosts.run(5);
+  for (auto& [name, workload] : hosts.workloads) workload.runs.clear();
+  hosts.run(2);
+  for (auto& [name, workload] : hosts.workloads) workload.moved = {MoveCause::kRequested, "h0"};
+  hosts.run(2);
+  hosts.start("web", 1);
+  hosts.run(3);
+  hosts.start("host-h0/blog", 1);
+  hosts.run(20);
+  CHECK(hosts.only()["planned"] == true);
+  CHECK(hosts.only()["summary"] ==
+        "Containers were moved away from h0; blog and web were down for up to 7 s and came back on "
+        "h1.");
+  hosts.all[0].says = Cause::kReboot;
+  hosts.run(2);
+  hosts.power_off(0);
+  hosts.run(30);
+  hosts.restart(0);
+  hosts.run(20);
+  REQUIRE(hosts.history().size() == 2);
+  CHECK(hosts.history()[0]["cause"] == "reboot");
+  CHECK(hosts.history()[0]["planned"] == true);
+}
+
+TEST_CASE("history: containers that outlive their agent were not down") {
+  Hosts hosts(3);
+  hosts.all[0].on = false;
+  hosts.run(60);
+  hosts.restart(0);
+  hosts.run(30);
+  CHECK(hosts.only()["cause"] == "agent_down");
+  CHECK(hosts.only()["outages"].empty());
+}
+
+TEST_CASE("history: a page keeps the newest outages within its limit, for a year") {
+  std::vector<Account> accounts;
+  for (uint32_t i = 1; i <= 2000; ++i) {
+    accounts.push_back({id_of(0), i, "h0", 1, Cause::kHostDown, kStart + i, kStart + i + 1});
+    if (i <= 1000) accounts.back().outages["web"] = {kStart + i, 1, "h1"};
+  }
+  const std::vector<ActionRecord> page = {{"history/0", id_of(1), page_json(accounts, kStart)}};
+  CHECK(page[0].body.size() <= kMaxActionBody);
+  const std::vector<Account> kept = incidents_of(accounts_in(page));
+  REQUIRE(kept.size() > 100);
+  CHECK(std::ranges::count(kept, 1000U, &Account::episode) == 1);
+  CHECK(std::ranges::count(kept, 1U, &Account::episode) == 0);
+  CHECK(Json::parse(history_json(kept, kStart + kKeptMs)).size() == kept.size());
+  CHECK(history_json(kept, kStart + kKeptMs + 10'000) == "[]");
+  std::set<std::string> pages;
+  for (int64_t day = 0; day < 3000; ++day) pages.insert(Account{.began = day * 86'400'000}.page());
+  CHECK(pages.size() == kPages);
+}
+
+TEST_CASE("history: what is unreadable in a page is skipped") {
+  const std::string good =
+      R"({"host":")" + id_of(0).hex() +
+      R"(","episode":1,"began":5,"cause":99,"outages":[7,["a"],[1,2,3,4,5,6]]})";
+  const std::vector<ActionRecord> pages = {
+      {"history/0", id_of(1), "["},
+      {"history/1", id_of(1), R"({"incidents":[3,{},)" + good + "]}"}};
+  CHECK(Json::parse(history_json(incidents_of(accounts_in(pages)), 10)).size() == 1);
+}
+
+}  // namespace
+}  // namespace kith::history

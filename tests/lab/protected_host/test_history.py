@@ -1,0 +1,98 @@
+"""`kith history` against what a client on the LAN measures."""
+
+import json
+import threading
+import time
+from typing import Any
+
+import versions
+from cases import case
+from homelab import Homelab, site
+from host import Host
+from lab import Lab
+from polling import wait_for
+
+PORTS = {"wiki": 8001, "blog": 8002}
+
+
+class Client:
+    """Requests one site without a pause, and notes each gap of more than a second between two answers."""
+
+    def __init__(self, home: Homelab, port: int) -> None:
+        self.gaps: list[float] = []
+        self.done = threading.Event()
+        threading.Thread(target=self._ask, args=(home, port), daemon=True).start()
+
+    def _ask(self, home: Homelab, port: int) -> None:
+        last = time.monotonic()
+        while not self.done.wait(0.1):
+            try:
+                if "ok" not in home.get(port):
+                    continue
+            except OSError:
+                continue
+            if time.monotonic() - last > 1:
+                self.gaps.append(time.monotonic() - last)
+            last = time.monotonic()
+
+
+def history(host: Host) -> list[dict[str, Any]]:
+    return list(json.loads(host.cli("history", "--format", "json")))
+
+
+def outages(incident: dict[str, Any]) -> dict[str, Any]:
+    """Those that are over."""
+    return {one["name"]: one for one in incident["outages"] if one["down_ms"] is not None}
+
+
+@case(agents=False, needs=(versions.compose,), seconds=600)
+def the_history_has_the_outages_that_a_client_measures(lab: Lab) -> None:
+    home = Homelab(lab)
+    nas, nuc, pi = lab
+    for name, port in PORTS.items():
+        home.up(name, {"app": site(port)})
+    home.protect("--return-after 10s")
+    home.wait_protected(nas)
+    assert "No incident" in pi.cli("history")
+    clients = {name: Client(home, port) for name, port in PORTS.items()}
+
+    def compare(cause: str, host: Host) -> None:
+        def recorded() -> dict[str, Any] | None:
+            found = [outages(one) for one in history(host) if one["cause"] == cause]
+            return found[0] if found and found[0].keys() == PORTS.keys() else None
+
+        wait_for(lambda: recorded() and all(client.gaps for client in clients.values()), 180, f"the outages of {cause}", every=1)
+        for name, client in clients.items():
+            def agree(name: str = name, measured: float = max(client.gaps)) -> bool:
+                outage = (recorded() or {})[name]
+                assert outage["ran_on"] == host.name and abs(outage["down_ms"] / 1000 - measured) < 2, (outage, measured)
+                print(f"{cause}: {name} was down for {measured:.1f} s, and the history says {outage['down_ms']} ms")
+                return True
+
+            wait_for(agree, 15, f"the history agrees with the client of {name}", every=1)
+            client.gaps.clear()
+
+    try:
+        home.cut_power(nas)
+        compare("host_down", nuc)
+        home.boot(nas)
+        compare("move", nas)
+    finally:
+        for client in clients.values():
+            client.done.set()
+
+    def settled() -> list[dict[str, Any]]:
+        first, *others = (history(host) for host in lab)
+        assert others == [first, first] and all(one["ended_ms"] for one in first), (first, others)
+        return first
+
+    before = wait_for(settled, 30, "all hosts have the same history", every=1)
+    assert [(one["host"], one["cause"], one["planned"]) for one in before] == [("h2", "move", True), ("h1", "host_down", False)], before
+    assert all(one["lost_ms"] is None for one in before[0]["outages"]), before
+    assert "h1 went down; blog and wiki were down for up to" in pi.cli("history")
+    print(pi.cli("history"), nuc.cli("events"))
+
+    for host in lab:
+        host.kill_agent()
+    pi.start_agent(engine={"docker": "none"}, timeout=60)
+    assert [one["cause"] for one in history(pi)] == ["move", "host_down"] and outages(history(pi)[1]).keys() == PORTS.keys()
