@@ -51,7 +51,7 @@ std::vector<Request> Alerter::tick(Facts facts, Now now) {
       failing.insert(to.name);
   Tracker::shed(site, failing, incidents);
   Tracker::renumber(own_.incidents, incidents);
-  tracker_.watch(site, facts.faults, elapsed, now);
+  tracker_.watch(site, facts.faults, incidents, elapsed, now);
   tracker_.withdraw(site, incidents);
   for (const Event& event : facts.events) Tracker::note(site, event, incidents, now);
   if (now.mono >= synced_at_) tracker_.judge(site, incidents, now);
@@ -61,11 +61,16 @@ std::vector<Request> Alerter::tick(Facts facts, Now now) {
 
   std::vector<Request> out;
   for (const Receiver& to : site.receivers) {
-    const Delivery delivery = delivery_to(to, facts.records, incidents, site.hosts);
+    const Incidents due = tracker_.true_for(site, to.name, incidents, now.mono);
+    const Delivery delivery = delivery_to(to, facts.records, due, site.hosts);
+    const bool kept_back = due.size() != incidents.size();
     Turn& turn = turns_[to.name];
     if (std::exchange(turn.setting, to.id) != to.id) turn.not_before = Instant::min();
-    if (std::exchange(turn.last, delivery.last) != delivery.last || delivery.waiting == 0)
+    // The turns only pause while nothing is true, so that a fault that comes and goes is sent.
+    if (std::exchange(turn.last, delivery.last) != delivery.last ||
+        (delivery.waiting == 0 && !kept_back))
       turn.since.reset();
+    if (delivery.waiting == 0 && turn.since) *turn.since += elapsed;
     if (turn.busy || now.mono < turn.not_before) continue;
     const bool withheld = to.is_heartbeat() && !failing.empty();
     if (to.is_heartbeat() && !withheld && beats(site.self, delivery)) {
@@ -75,7 +80,8 @@ std::vector<Request> Alerter::tick(Facts facts, Now now) {
       if (delivery.waiting != 0 || withheld) continue;
       // Failures with alerts that were withdrawn, or that another side has sent, delay no later
       // one.
-      if (delivery.last.failures != 0 && own_.attempts.contains(to.name))
+      if (delivery.last.failures != 0 && own_.attempts.contains(to.name) &&
+          (!kept_back || access_of(site.self, to, facts.records).last.accepted()))
         own_.attempts[to.name].failures = 0;
       const std::optional<Request> test = tester_.due(site, to, own_.access, now.mono);
       if (!test) continue;
@@ -85,8 +91,7 @@ std::vector<Request> Alerter::tick(Facts facts, Now now) {
       out.push_back({Request::Kind::kProbe, to});
     } else {
       out.push_back({Request::Kind::kMessage, to,
-                     compose(site, to, incidents, tracker_.easing(site, incidents, now.mono),
-                             tracker_.unannounced(incidents, now.mono))});
+                     compose(site, to, due, tracker_.easing(site, due, now.mono))});
     }
     turn.busy = true;
   }
@@ -164,10 +169,8 @@ void Alerter::await_sync(const Site& site, bool resumed, Instant now) {
 
 bool Alerter::message_due(const Site& site, const Delivery& delivery, Turn& turn,
                           Instant now) const {
-  if (delivery.waiting == 0 || now < synced_at_) {
-    turn.since.reset();
-    return false;
-  }
+  if (now < synced_at_) turn.since.reset();
+  if (now < synced_at_ || delivery.waiting == 0) return false;
   // If a host drops out, the next may be sending already.
   const size_t place = place_of(site.self, delivery);
   if (!turn.since || place < turn.place) turn.since = now;

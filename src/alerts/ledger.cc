@@ -31,6 +31,7 @@ json_read::Json incident_json(const IncidentId& id, const Incident& one) {
               {"title", one.title},
               {"details", one.details},
               {"harms", one.harms},
+              {"since", one.since.ms},
               {"exempt", one.exempt}});
   for (const auto& [receiver, step] : one.told)
     out["told"].push_back({{"to", receiver}, {"step", step}});
@@ -57,6 +58,8 @@ void read_incident(const Value& json, Incidents& out) {
   json["details"].read(one.details);
   json["began"].read_number(one.began.ms, 0, kMaxTimeMs);
   json["changed"].read_number(one.changed.ms, 0, kMaxTimeMs);
+  one.since = one.began;
+  json["since"].read_number(one.since.ms, 0, kMaxTimeMs);
   json["harms"].for_each([&](const Value& harm) {
     if (uint32_t hash = 0; harm.read_number(hash, 0, kMaxCount)) one.harms.insert(hash);
   });
@@ -67,6 +70,10 @@ void read_incident(const Value& json, Incidents& out) {
 }
 
 }  // namespace
+
+bool is_host_failure(std::string_view code) {
+  return code == kHostDown || code == "host_left" || code == "docker_down";
+}
 
 bool Incident::known_to(const std::string& receiver) const {
   return told.contains(receiver) && told.at(receiver) != 0;
@@ -85,7 +92,8 @@ bool Incident::owed_to(const std::string& receiver) const {
 
 void Incident::merge(const Incident& other) {
   const auto precedence = [](const Incident& one) {
-    return std::tie(one.state, one.revision, one.reach, one.details, one.witness, one.changed);
+    return std::tie(one.state, one.revision, one.reach, one.details, one.witness, one.changed,
+                    one.since);
   };
   auto all = told;
   for (const auto& [receiver, step] : other.told) all[receiver] = std::max(all[receiver], step);

@@ -59,6 +59,7 @@ struct Incident {
   std::string exempt = {};        ///< a receiver that is not to hear of it
   WallTime began = {};
   WallTime changed = {};
+  WallTime since = {};  ///< what `title` says has held without a break from then on
   /// By receiver: the last `step` that it has accepted; 0: none yet.
   std::map<std::string, uint32_t> told = {};
   bool operator==(const Incident&) const = default;
@@ -129,11 +130,15 @@ struct Delivery {
 
 // Codes of faults and events.
 constexpr const char* kHostDown = "host_down";
+constexpr const char* kHostSuspect = "host_suspect";
 constexpr const char* kUndelivered = "alert_undelivered";
 constexpr const char* kCannotAlert = "host_cannot_alert";
 constexpr const char* kNoCurl = "no_curl";
 constexpr const char* kFailover = "failover";
 constexpr const char* kRolledBack = "rolled_back";
 constexpr const char* kTooManyFaults = "too_many_faults";
+
+/// The host is down, has left, or its Docker is down.
+[[nodiscard]] bool is_host_failure(std::string_view code);
 
 }  // namespace kith::alerts

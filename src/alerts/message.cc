@@ -41,6 +41,7 @@ std::string headline(const Site& site, const Message::Item& item) {
   if (item.status == Message::Status::kResolved && item.incident.code == kHostDown &&
       std::ranges::count(site.hosts, host, &Host::name) != 0)
     return host + " was back, but is down again";
+  if (item.again) return "Ended, and began again: " + item.incident.title;
   if (item.status == Message::Status::kReminder) return "Reminder: " + item.incident.title;
   if (item.status == Message::Status::kResolved) return "Resolved: " + item.incident.title;
   return item.incident.title;
@@ -56,7 +57,7 @@ std::string paragraph(const Site& site, const Receiver& to, const Message::Item&
   if (!one.details.empty() && resolved && !one.known_to(to.name))
     out += "It ended before this alert could be delivered. The alert said:\n" + one.details + "\n";
   if (event && host_well) out += one.host + " is up now. ";
-  out += (event ? "At " : resolved ? "From " : "Since ") + utc_minute(one.began);
+  out += (event ? "At " : resolved ? "From " : "Since ") + utc_minute(item.began());
   if (resolved && one.changed > one.began)
     out += ", for " + span_text(std::chrono::milliseconds(one.changed.ms - one.began.ms));
   return out + (one.flaps > 1 && !resolved ? ". This has happened repeatedly.\n\n" : ".\n\n");
@@ -117,7 +118,7 @@ Duration Site::delay() const {
 }
 
 Message compose(const Site& site, const Receiver& to, const Incidents& incidents,
-                const std::set<IncidentId>& easing, std::span<const std::string> unannounced) {
+                const std::set<IncidentId>& easing) {
   std::vector<Message::Item> owed;
   std::string lasting;
   std::string recovering;
@@ -131,23 +132,24 @@ Message compose(const Site& site, const Receiver& to, const Incidents& incidents
       (easing.contains(id) ? recovering : lasting) += " [" + one.title + "]";
   }
   assert(!owed.empty());
-  for (Message::Item& item : owed)
-    item.host_back = item.status == Message::Status::kResolved && item.incident.code == kHostDown &&
-                     site.reaches(item.incident.host);
-  std::string wrong;
-  if (std::ranges::any_of(owed, &Message::Item::host_back))
-    for (const std::string& title : unannounced) wrong += " [" + title + "]";
+  for (Message::Item& item : owed) {
+    if (item.status != Message::Status::kResolved) continue;
+    item.host_back = item.incident.code == kHostDown && site.reaches(item.incident.host);
+    item.again = std::ranges::any_of(incidents, [&](const auto& other) {
+      return other.first.key == item.id.key && other.second.state == Incident::State::kOpen;
+    });
+  }
   std::ranges::sort(owed, {}, [](const Message::Item& item) {
     return std::tuple(item.status, item.incident.code != kHostDown, item.id);
   });
 
   // A phone shows only the title, which must not read as if all were well.
-  const bool unfinished = owed.front().host_back && !(lasting + wrong).empty();
+  const bool unfinished = owed.front().host_back && !lasting.empty();
   Message out = titled(site, owed.front().status,
                        headline(site, owed.front()) + (unfinished ? ", but not all is well" : ""));
-  out.others_open = !(lasting + wrong).empty();
-  const std::string end = context("Still open:", lasting) + context("Still wrong:", wrong) +
-                          context("Recovering:", recovering) + signature(site);
+  out.others_open = !lasting.empty();
+  const std::string end =
+      context("Still open:", lasting) + context("Recovering:", recovering) + signature(site);
   const auto full = [&](const Message::Item& item) {
     return paragraph(site, to, item,
                      site.reaches(item.incident.host) && !unwell.contains(item.incident.host));

@@ -2,7 +2,6 @@
 
 // The words of an alert.
 
-#include <span>
 #include <string>
 #include <string_view>
 #include <vector>
@@ -19,6 +18,12 @@ struct Message {
     Incident incident;
     Status status;
     bool host_back = false;  ///< it is resolved, because the host that was down is up
+    bool again = false;      ///< it is resolved, but a later episode is open
+
+    /// The start of a fault that has ended, and otherwise the time since which the title holds.
+    [[nodiscard]] WallTime began() const {
+      return status == Status::kResolved ? incident.began : incident.since;
+    }
   };
   Status status = Status::kTest;
   std::string cluster = {};
@@ -51,10 +56,8 @@ struct Site {
 
 /// Of what the receiver is owed, which is not nothing, as much as fits one message. It also
 /// names the other open incidents. `easing`: those that only wait for their recovery.
-/// `unannounced`: the titles of faults that have not lasted long enough to be incidents.
 [[nodiscard]] Message compose(const Site& site, const Receiver& to, const Incidents& incidents,
-                              const std::set<IncidentId>& easing,
-                              std::span<const std::string> unannounced = {});
+                              const std::set<IncidentId>& easing);
 [[nodiscard]] Message test_message(const Site& site);
 
 /// One line of valid UTF-8 without control characters, of at most `bytes`.

@@ -89,16 +89,18 @@ std::string discord_url(const Receiver& to) {
 
 json_read::Json webhook_body(const Message& message) {
   json_read::Json list = json_read::Json::array();
-  for (const auto& [id, one, status, host_back] : message.items)
-    list.push_back({{"key", id.key},
-                    {"episode", id.episode},
+  for (const Message::Item& item : message.items) {
+    const Incident& one = item.incident;
+    list.push_back({{"key", item.id.key},
+                    {"episode", item.id.episode},
                     {"revision", one.revision},
-                    {"status", to_string(status)},
+                    {"status", to_string(item.status)},
                     {"code", one.code},
                     {"host", one.host},
                     {"title", one.title},
                     {"details", one.details},
-                    {"began_ms", one.began.ms}});
+                    {"began_ms", item.began().ms}});
+  }
   return {{"cluster", message.cluster},
           {"sender", message.sender},
           {"status", to_string(message.status)},

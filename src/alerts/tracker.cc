@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include <tuple>
+#include <utility>
 
 #include "base/hash.h"
 
@@ -14,6 +15,8 @@ using Kind = Incident::Kind;
 constexpr size_t kMaxTitle = 240;
 constexpr size_t kMaxDetails = 1000;
 constexpr size_t kMaxHarms = 64;
+/// A witness that restarts begins its wait for a recovery anew.
+constexpr Duration kWitnessLag = std::chrono::minutes(5);
 
 /// Only for what a wrong clock cannot harm.
 Duration wall_age(WallTime then, Now now) {
@@ -74,7 +77,8 @@ Incident witnessed(const Site& site, Kind kind, Now now) {
                .witness = site.self,
                .reach = site.reach(),
                .began = now.wall,
-               .changed = now.wall};
+               .changed = now.wall,
+               .since = now.wall};
   for (const Receiver& receiver : site.receivers)
     if (!receiver.is_heartbeat()) out.told[receiver.name] = 0;
   return out;
@@ -124,22 +128,92 @@ Duration settle_time(const Site& site, const Incident& incident) {
   return std::min(out, Tracker::kMaxSettle);
 }
 
+/// Whether `other` can keep the fault of the incident from showing, or is worse in its place.
+bool can_hide(const Fault& other, const Incident& incident,
+              const std::optional<std::set<std::string>>& harmed) {
+  if (is_host_failure(other.code))
+    return other.outage || !other.projects.empty() || other.host == incident.host;
+  const auto is_harmed = [&](const std::string& name) { return !harmed || harmed->contains(name); };
+  return other.outage && (std::ranges::any_of(other.projects, is_harmed) ||
+                          std::ranges::any_of(other.services, is_harmed));
+}
+
+/// An incident about a host's failure has nothing to say once the host is up.
+bool is_back(const Site& site, const Incident& incident, const Fault* fault) {
+  // A reinstalled host has the name of the one that is down.
+  return incident.code == kHostDown && site.reaches(incident.host) &&
+         (fault == nullptr || fault->code != kHostDown);
+}
+
 }  // namespace
 
-void Tracker::watch(const Site& site, std::span<const Fault> faults, Duration elapsed, Now now) {
+void Tracker::Watch::update(const Fault& latest, bool unbroken, Duration elapsed, Now now) {
+  const bool was_passing = fault.urgency == Urgency::kPassing;
+  if (!unbroken || (was_passing && latest.urgency != Urgency::kPassing) ||
+      (latest.code != fault.code && !latest.host.empty())) {
+    start = now.mono;
+    began = now.wall;
+  }
+  // The plan also covers what follows the work, such as a boot, but no new failure.
+  if (latest.planned != Duration{}) {
+    if (!planned_until || !unbroken || (fault.planned == Duration{} && !fault.outage))
+      planned_until = now.mono + latest.planned;
+    if (now.mono >= *planned_until) serious = std::max(serious, latest.planned);
+  } else if (latest.code == kHostDown || latest.urgency == Urgency::kAtOnce ||
+             (latest.outage && !fault.outage)) {
+    planned_until.reset();
+  }
+  passing = latest.urgency == Urgency::kPassing || (planned_until && now.mono < *planned_until);
+  present += elapsed;
+  if (!passing) serious += elapsed;
+  fault = latest;
+  seen = now.mono;
+}
+
+void Tracker::watch(const Site& site, std::span<const Fault> faults, const Incidents& incidents,
+                    Duration elapsed, Now now) {
   absorbed_.clear();
+  in_doubt_ = false;
+  const Instant last = std::exchange(watched_, now.mono);
   for (const Fault& fault : faults) {
     absorbed_.insert(fault.absorbed.begin(), fault.absorbed.end());
+    in_doubt_ = in_doubt_ || std::ranges::count(fault.symptoms, kHostSuspect, &Symptom::code) != 0;
     const auto [at, fresh] = watches_.try_emplace(fault.key);
-    Watch& one = at->second;
-    if (fresh) one.began = now.wall;
-    if (!fresh) one.present += elapsed;
-    if (!fresh && fault.urgency != Urgency::kPassing) one.serious += elapsed;
-    one.fault = fault;
-    one.seen = now.mono;
+    at->second.update(fault, !fresh && at->second.seen == last, fresh ? Duration{} : elapsed, now);
   }
   std::erase_if(watches_,
                 [&](const auto& one) { return now.mono - one.second.seen >= site.delay(); });
+  std::erase_if(traces_, [&](const auto& one) {
+    return !incidents.contains(one.first) || incidents.at(one.first).state == State::kDone;
+  });
+  for (const auto& [id, one] : incidents)
+    if (one.state != State::kDone && one.kind != Kind::kEvent) trace(site, id, one, now.mono);
+}
+
+void Tracker::trace(const Site& site, const IncidentId& id, const Incident& incident, Instant now) {
+  Trace& own = traces_.try_emplace(id, Trace{now, now}).first->second;
+  if (const Watch* one = current(id.key, now)) {
+    own = {own.first, now, std::set(one->fault.projects.begin(), one->fault.projects.end())};
+    own.harmed->insert(one->fault.services.begin(), one->fault.services.end());
+    return;
+  }
+  // It stays hidden until a host that has returned has caught up.
+  if (current(own.hidden_by, now) != nullptr) return;
+  own.hidden_by.clear();
+  // A host's own state always shows, and only its witness can tell of a local fault.
+  if (is_host_failure(incident.code) ||
+      (incident.kind == Kind::kLocalFault && incident.witness != site.self))
+    return;
+  for (const auto& [key, other] : watches_)
+    if (other.seen == now &&
+        (other.fault.title == incident.title ||
+         (other.start + kOverlap > own.seen && can_hide(other.fault, incident, own.harmed))))
+      own.hidden_by = key;
+}
+
+bool Tracker::is_hidden(const IncidentId& id) const {
+  const auto at = traces_.find(id);
+  return absorbed_.contains(id.key) || (at != traces_.end() && !at->second.hidden_by.empty());
 }
 
 void Tracker::note(const Site& site, const Event& event, Incidents& incidents, Now now) {
@@ -220,26 +294,63 @@ std::set<IncidentId> Tracker::easing(const Site& site, const Incidents& incident
   for (const auto& [id, one] : incidents) {
     if (one.state != State::kOpen || (one.kind == Kind::kLocalFault && one.witness != site.self))
       continue;
-    const Fault* fault = current(id.key, now);
-    if ((one.code == kHostDown && site.reaches(one.host)) ||
-        (fault == nullptr ? !absorbed_.contains(id.key)
-                          : fault->urgency == Urgency::kPassing && fault->code != one.code))
+    const Watch* seen = current(id.key, now);
+    if (is_back(site, one, seen == nullptr ? nullptr : &seen->fault) ||
+        (seen == nullptr ? !is_hidden(id) : seen->passing && seen->fault.code != one.code))
       out.insert(id);
   }
   return out;
 }
 
-std::vector<std::string> Tracker::unannounced(const Incidents& incidents, Instant now) const {
-  std::vector<std::string> out;
-  for (const auto& [key, one] : watches_)
-    if (one.seen == now && one.fault.urgency != Urgency::kPassing && !is_open(incidents, key))
-      out.push_back(one.fault.title);
-  return out;
+bool Tracker::is_true(const Site& site, const IncidentId& id, const Incidents& incidents,
+                      Instant now) const {
+  const Incident& one = incidents.at(id);
+  const Watch* seen = current(id.key, now);
+  if (one.kind == Kind::kEvent) return true;
+  if (one.state == State::kOpen) {
+    if (one.kind == Kind::kLocalFault && one.witness != site.self) return true;
+    if (is_back(site, one, seen == nullptr ? nullptr : &seen->fault)) return false;
+    if (seen != nullptr) return !seen->passing || seen->fault.code == one.code;
+    // Its witness would have ended it by now, and so sees more than this host.
+    const auto timers = timers_.find(id);
+    return absorbed_.contains(id.key) ||
+           (one.witness != site.self && site.reaches(one.witness) && timers != timers_.end() &&
+            now - timers->second.seen > settle_time(site, one) + kWitnessLag);
+  }
+  // If it has come back, its end goes out with the alert about that.
+  if (is_open(incidents, id.key))
+    return is_true(site, last_episode(incidents, id.key)->first, incidents, now);
+  if (seen != nullptr || in_doubt_ || is_hidden(id)) return false;
+  // A host's return reads as an all-clear. It waits until each other fault has ended or is an
+  // incident, which gets an all-clear of its own.
+  return one.code != kHostDown || std::ranges::none_of(watches_, [&](const auto& other) {
+           return other.second.seen == now && !other.second.passing &&
+                  other.second.serious < site.delay() && !is_open(incidents, other.first);
+         });
 }
 
-const Fault* Tracker::current(const std::string& key, Instant now) const {
+Incidents Tracker::true_for(const Site& site, const std::string& receiver, Incidents incidents,
+                            Instant now) const {
+  std::vector<IncidentId> untrue;
+  for (auto& [id, one] : incidents) {
+    if (!one.owed_to(receiver)) continue;
+    if (!is_true(site, id, incidents, now)) untrue.push_back(id);
+    if (const Watch* seen = current(id.key, now);
+        seen != nullptr && has_restarted(id, *seen) && seen->fault.code == one.code)
+      one.since = seen->began;
+  }
+  for (const IncidentId& id : untrue) incidents.erase(id);
+  return incidents;
+}
+
+bool Tracker::has_restarted(const IncidentId& id, const Watch& seen) const {
+  const auto known = traces_.find(id);
+  return known != traces_.end() && seen.start > known->second.first;
+}
+
+const Tracker::Watch* Tracker::current(const std::string& key, Instant now) const {
   const auto at = watches_.find(key);
-  return at != watches_.end() && at->second.seen == now ? &at->second.fault : nullptr;
+  return at != watches_.end() && at->second.seen == now ? &at->second : nullptr;
 }
 
 void Tracker::follow(const Site& site, const IncidentId& id, Incident& incident, Now now) {
@@ -250,23 +361,28 @@ void Tracker::follow(const Site& site, const IncidentId& id, Incident& incident,
     timers = {incident.revision,
               now.mono - (restarted ? wall_age(incident.changed, now) : Duration{}), now.mono};
   }
-  const Fault* fault = current(id.key, now.mono);
-  if (fault != nullptr || absorbed_.contains(id.key)) timers.seen = now.mono;
-  if (fault == nullptr || fault->urgency == Urgency::kPassing ||
-      with_harms_of(*fault, incident.harms) == incident.harms)
+  const Watch* seen = current(id.key, now.mono);
+  if (seen != nullptr || is_hidden(id)) timers.seen = now.mono;
+  // A host can be down again, or back with other trouble, without any new harm.
+  if (seen == nullptr || seen->passing ||
+      (with_harms_of(seen->fault, incident.harms) == incident.harms &&
+       (seen->fault.code == kHostDown) == (incident.code == kHostDown)))
     timers.worse.reset();
   else if (!timers.worse)
     timers.worse = now.mono;
   if (!tends(site, incident)) return;
 
-  if (const Duration absent = now.mono - timers.seen; absent >= settle_time(site, incident)) {
+  if (const Duration absent = now.mono - timers.seen;
+      absent >= settle_time(site, incident) && !in_doubt_) {
     incident.state = State::kEnded;
     incident.changed = {now.wall.ms - absent / std::chrono::milliseconds(1)};
     return;
   }
   const bool worse = timers.worse && now.mono - *timers.worse >= site.delay();
-  if (fault == nullptr || (!worse && now.mono - timers.revised < kReminder)) return;
-  describe(incident, *fault);
+  if (seen == nullptr || (!worse && now.mono - timers.revised < kReminder)) return;
+  if (has_restarted(id, *seen) || (seen->fault.code != incident.code && !seen->fault.host.empty()))
+    incident.since = seen->began;
+  describe(incident, seen->fault);
   ++incident.revision;
   incident.reminder = !worse;
   incident.changed = now.wall;
@@ -279,14 +395,13 @@ void Tracker::open_due(const Site& site, Incidents& incidents, Now now) {
   });
   for (const auto& [key, one] : watches_) {
     const Fault& fault = one.fault;
-    const bool due =
-        fault.urgency == Urgency::kPassing
-            ? one.present >= kPassingDelay
-            : one.serious >= site.delay() || (fault.urgency == Urgency::kAtOnce && !failing_over);
+    const bool due = one.passing ? one.present >= kPassingDelay
+                                 : one.serious >= site.delay() ||
+                                       (fault.urgency == Urgency::kAtOnce && !failing_over);
     if (!due || one.seen != now.mono || is_open(incidents, key)) continue;
     Incident incident = witnessed(site, fault.local ? Kind::kLocalFault : Kind::kFault, now);
     describe(incident, fault);
-    incident.began = one.began;
+    incident.began = incident.since = one.began;
     // It could only get there once it is no longer true.
     if (fault.code == kUndelivered && !fault.symptoms.empty())
       incident.exempt = fault.symptoms.front().subject;
@@ -300,6 +415,7 @@ void Tracker::open_due(const Site& site, Incidents& incidents, Now now) {
       if (wall_age(last->second.changed, now) < kMaxSettle) incident.flaps = last->second.flaps + 1;
     }
     timers_[id] = {incident.revision, now.mono, now.mono};
+    trace(site, id, incident, now.mono);
     incidents[id] = std::move(incident);
   }
 }
@@ -311,8 +427,8 @@ void Tracker::release_events(const Site& site, Incidents& incidents, Now now) {
     const Duration held =
         now.mono - timers_.try_emplace(id, Timers{1, now.mono, now.mono}).first->second.seen;
     const std::string key = "host/" + one.host;
-    const Fault* cause = current(key, now.mono);
-    const bool coming = cause != nullptr && cause->urgency != Urgency::kPassing;
+    const Watch* cause = current(key, now.mono);
+    const bool coming = cause != nullptr && !cause->passing;
     if (is_open(incidents, key) || held >= site.delay() * (coming ? 2 : 1)) ready.insert(one.host);
   }
   for (auto& [id, one] : incidents)

@@ -459,6 +459,10 @@ bool has_failed(const NodeView& host) {
   return !is_reachable(host) || (host.engine.present && !host.engine.up);
 }
 
+bool was_shut_down(const NodeEntry& host) {
+  return host.view.liveness == Liveness::kDead && host.info && host.info->shuts_down;
+}
+
 bool ends_by_itself(const Reason& reason) {
   using enum ReasonCode;
   constexpr std::array kCodes = {kNoStandby,        kStandbyIncomplete, kStorageUnchecked,

@@ -76,6 +76,8 @@ void add_survival(std::span<ServiceHealth> services, Forecasts forecasts);
 
 /// The host or its Docker is down.
 [[nodiscard]] bool has_failed(const NodeView& host);
+/// It is down, and had announced that, as at a reboot.
+[[nodiscard]] bool was_shut_down(const NodeEntry& host);
 /// It needs nobody's help, like a first copy.
 [[nodiscard]] bool ends_by_itself(const Reason& reason);
 

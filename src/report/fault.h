@@ -5,6 +5,7 @@
 #include <string>
 #include <vector>
 
+#include "base/instant.h"
 #include "report/symptom.h"
 
 namespace kith {
@@ -25,6 +26,9 @@ struct Fault {
   Urgency urgency = Urgency::kLasting;
   /// The keys that its symptoms would have without this cause. Those faults have not ended.
   std::vector<std::string> absorbed = {};
+  bool outage = false;  ///< a service or a project is down or degraded by it
+  /// Not zero for planned work, such as a reboot or a move: it is no fault for that long.
+  Duration planned = {};
 };
 
 }  // namespace kith

@@ -83,6 +83,7 @@ class World {
     const Machine& one = hosts[host];
     return delivery_to(receivers[0], one.disk, merged(one.disk), facts_of(one).site.hosts);
   }
+  [[nodiscard]] int64_t now_ms() const { return hosts[0].clock_ms + seconds_ * 1000; }
   /// As the last host knows it.
   [[nodiscard]] Access access(size_t host) const {
     return access_of(hosts[host].host.id, receivers[0], hosts.back().disk);
@@ -96,6 +97,8 @@ class World {
   std::map<std::string, std::vector<Message>> got;
   Proxy proxy = Proxy::kAll;
   int writes = 0;
+  std::function<void(Facts&)> perceive;      ///< changes what a host sees at a tick
+  std::function<void(const Message&)> sent;  ///< as it leaves a host, even if it will not arrive
 
  private:
   static bool connected(const Machine& a, const Machine& b) {
@@ -113,6 +116,7 @@ class World {
       if (!connected(self, other))
         out.faults.push_back({"host/" + name, kHostDown, name + " is down", {}, name});
     }
+    if (perceive) perceive(out);
     return out;
   }
 
@@ -157,6 +161,8 @@ class World {
         sync(self);
         self.under_way = self.agent->tick(facts_of(self), now);
         self.events.clear();
+        for (const Request& request : self.under_way)
+          if (sent && request.kind == Request::Kind::kMessage) sent(request.message);
       }
       store(self);
     }

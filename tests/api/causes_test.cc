@@ -140,6 +140,36 @@ TEST_CASE("causes: a dead host whose name a new one has is to be removed, not re
   CHECK(t.found().at(0).symptoms.at(0).text.find(removal) != std::string::npos);
 }
 
+TEST_CASE("causes: a shutdown is planned, unless a service or a project is down by it") {
+  Trouble t;
+  t.nas().liveness = Liveness::kDead;
+  CHECK(t.found().at(0).planned == Duration{});
+  t.nodes[0].info.emplace().shuts_down = true;
+  t.status.warn("", {ReasonCode::kStandbyDown, {"db", 1, {}}, "nas"});
+  CHECK(t.found().at(0).title == "nas was shut down");
+  CHECK(t.found().at(0).planned > Duration{});
+  SUBCASE("a service") {
+    t.ran_on_nas("web").target = t.nas().id;
+  }
+  SUBCASE("a project") {
+    t.others = {{.code = "container_down", .subject = "blog", .text = "down", .host = "nas"}};
+  }
+  REQUIRE(t.keys() == Names{"host/nas"});
+  CHECK(t.found()[0].outage);
+  CHECK(t.found()[0].planned == Duration{});
+}
+
+TEST_CASE("causes: services that wait for their move are planned work") {
+  Trouble t;
+  t.ran_on_nas("db").target = t.nodes[1].view.id;
+  t.plan.copy_sets.push_back({.members = {{"db", 1, {}}}, .primary = t.nas().id});
+  CHECK(t.found().at(0).planned == Duration{});
+  t.plan.copy_sets[0].transfer.emplace(TransferDoc{});
+  CHECK(t.found().at(0).planned > Duration{});
+  t.plan.copy_sets[0].transfer->mode = TransferDoc::Mode::kPromote;
+  CHECK(t.found().at(0).planned == Duration{});
+}
+
 TEST_CASE("causes: what a copier reports for several projects is one") {
   Trouble t;
   const auto reports = [&](const char* project, const char* host) {

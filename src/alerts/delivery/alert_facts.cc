@@ -54,6 +54,14 @@ void shorten_title(Fault& fault) {
   fault.title.erase(end);
 }
 
+/// The one service of a protected host runs all of its projects.
+void add_projects_in_place(const StoragePlan& plan, Fault& fault) {
+  for (const std::string& service : fault.services)
+    if (const CopySet* set = plan.copy_set_of({service, 1, {}}))
+      for (const auto& [name, project] : unit_or_empty(set->policy).projects)
+        fault.projects.push_back(name);
+}
+
 /// As the new primary of a protected host has recorded it. Empty if that is not known.
 std::string recorded_loss(Cluster& cluster, const CopySet& set) {
   for (const ActionRecord& record : cluster.actions(kUnitActions))
@@ -113,9 +121,9 @@ std::vector<Fault> faults_to_send(Cluster& cluster, std::vector<Fault> faults) {
   std::optional<std::vector<std::string>> exposed;
   for (Fault& fault : faults) {
     shorten_title(fault);
-    const bool host_failed =
-        fault.code == alerts::kHostDown || fault.code == "docker_down" || fault.code == "host_left";
-    if (!host_failed || cluster.storage() == nullptr) continue;
+    if (cluster.storage() == nullptr) continue;
+    add_projects_in_place(cluster.storage()->copies().plan(), fault);
+    if (!alerts::is_host_failure(fault.code)) continue;
     if (!exposed) exposed = last_legs(cluster);
     if (exposed->empty()) continue;
     fault.symptoms.insert(fault.symptoms.begin(), {fault.code, fault.host,

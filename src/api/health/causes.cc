@@ -9,6 +9,7 @@
 #include <utility>
 
 #include "failover/policy.h"
+#include "projects/hosts/unit_status.h"
 #include "projects/service_view.h"
 #include "report/copy_warning.h"
 #include "state/protection.h"
@@ -25,6 +26,11 @@ constexpr std::array<std::string_view, 10> kOfReturningHost = {
     "standby_down",      "standby_incomplete", "standby_lags", "standby_stale", "voter_restarted",
     "storage_unchecked", "image_unconfirmed",  "not_synced",   "host_flapped",  "docker_silent"};
 
+/// A host that was shut down should be back within this.
+constexpr Duration kRebootTime = std::chrono::minutes(10);
+/// A move should have started its services again within this.
+constexpr Duration kMoveTime = std::chrono::minutes(2);
+
 void add_once(std::vector<std::string>& names, const std::string& name) {
   if (!name.empty() && std::ranges::count(names, name) == 0) names.push_back(name);
 }
@@ -37,7 +43,8 @@ bool is_replaced(const NodeView& host, std::span<const NodeEntry> nodes) {
 }
 
 /// Nothing if the host is well. The symptom of a failed host is its fix.
-std::optional<Fault> fault_of_host(const NodeView& host, std::span<const NodeEntry> nodes) {
+std::optional<Fault> fault_of_host(const NodeEntry& node, std::span<const NodeEntry> nodes) {
+  const NodeView& host = node.view;
   const std::string& name = host.name;
   const auto fault = [&](const char* code, const std::string& title, const std::string& fix,
                          Urgency urgency = Urgency::kLasting) {
@@ -57,6 +64,12 @@ std::optional<Fault> fault_of_host(const NodeView& host, std::span<const NodeEnt
     return fault(
         "host_down", "The earlier " + name + " is down",
         "If the new " + name + " replaces it, run `kith node rm " + host.id.docker_id() + "`.");
+  if (was_shut_down(node)) {
+    Fault out = fault("host_down", name + " was shut down",
+                      "Unless " + name + " is rebooting, switch it on.");
+    out.planned = kRebootTime;
+    return out;
+  }
   if (host.liveness == Liveness::kDead)
     return fault("host_down", name + " is down",
                  "Check the power, the network and the agent of " + name + ".");
@@ -91,6 +104,14 @@ class CauseFinder {
     for (const Symptom& symptom : in_.others) add(symptom);
     std::erase_if(
         out_, [](const Fault& one) { return one.code == "host_left" && one.symptoms.size() == 1; });
+    for (Fault& one : out_) {
+      one.outage =
+          !one.services.empty() || std::ranges::any_of(one.symptoms, [](const Symptom& it) {
+            return is_outage({it.code, {}});
+          });
+      // A shutdown is meant to hand the host's work over.
+      if (one.outage && one.code == "host_down") one.planned = {};
+    }
     // No other host may miss it.
     for (Fault& one : out_)
       if (one.code == "host_left" &&
@@ -117,7 +138,7 @@ class CauseFinder {
 
   void add_hosts() {
     for (const NodeEntry& node : in_.nodes) {
-      std::optional<Fault> fault = fault_of_host(node.view, in_.nodes);
+      std::optional<Fault> fault = fault_of_host(node, in_.nodes);
       if (!fault) continue;
       fault->key = host_fault_key(node.view, in_.nodes);
       const size_t at = fault_at(fault->key);
@@ -294,7 +315,11 @@ class CauseFinder {
         return fault_at(key_of(symptom_of(problem, {})), problem.host);
     if (const Found host = failed(set->rival)) return host;
     if (const Found host = lost_host(); host && set->leased() && outvoted()) return host;
-    return fault_at("service/" + set->slot().service);
+    const size_t own = fault_at("service/" + set->slot().service);
+    if (set->transfer && set->transfer->mode == TransferDoc::Mode::kCarry &&
+        !set->transfer->for_link)
+      out_[own].planned = kMoveTime;
+    return own;
   }
 
   [[nodiscard]] bool outvoted() const {

@@ -267,6 +267,5 @@ def with_the_defaults_a_drill_is_silent_and_a_failover_is_one_message(lab):
     book.check_and_write(standby, "failed-over")
     assert phone.expect("] h1 is down", "book failed over from h1 to h2", "book would not survive").count("failed over") == 1
     book.boot(home)
-    phone.expect("] h1 is back")
-    phone.expect("] book runs on h2, away from its home h1", "`kith move --stack book h1`")
+    phone.expect("] book runs on h2, away from its home h1", "h1 is back", "`kith move --stack book h1`")
     phone.expect_silence()
