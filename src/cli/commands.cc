@@ -95,8 +95,9 @@ int list_nodes(const AgentClient& agent, Format format) {
   for (const Json& node : *nodes) {
     const bool self = text(node, "self") == "true";
     table.add({text(node, "id") + (self ? " *" : ""), text(node, "name"),
-               since(node, text(node, "state")), capital(text(node, "availability")),
-               text(node, "address"), text(node, "engine"), text(node, "version")});
+               since(node, text(node, "shut_down") == "true" ? "shut down" : text(node, "state")),
+               capital(text(node, "availability")), text(node, "address"), text(node, "engine"),
+               text(node, "version")});
   }
   print(table.text());
   return 0;

@@ -56,6 +56,9 @@ void check_node(const Json& node, std::vector<Check>& out) {
                    false, name});
   } else if (state == "ready" || state == "left" || state == "witness") {
     out.push_back({"node", true, what});
+  } else if (field(node, {"shut_down"}) == true) {
+    out.push_back({"node", false, name + " was shut down: unless it is rebooting, switch it on",
+                   false, name});
   } else if (state != "dead" && state != "suspect") {
     out.push_back({"node", false, what + ": run `kith doctor` there", false, name});
   } else {

@@ -201,7 +201,7 @@ void print_unattended(const Json& unattended, std::span<const ProtectedHost> hos
 std::string hosts_summary(const Json& nodes) {
   std::map<std::pair<bool, std::string>, std::vector<std::string>> by_state;
   for (const Json& node : nodes) {
-    std::string state = text_at(node, "state");
+    std::string state = field(node, {"shut_down"}) == true ? "shut down" : text_at(node, "state");
     const std::string availability = text_at(node, "availability");
     if (state == "ready" && availability != "active")
       state = availability == "drain" ? "drained" : "paused";

@@ -45,6 +45,7 @@ Json host_row(const NodeEntry& node, const std::vector<LinkEntry>& links) {
           {"name", node.view.name},
           {"version", std::to_string(node.version_index)},  // too large for JavaScript's numbers
           {"state", node_state(node)},
+          {"shut_down", was_shut_down(node)},
           {"availability", availability_word(node.view.availability)},
           {"address", node.view.address.empty() ? node.address.host : node.view.address},
           {"path", link == links.end() ? "" : link_text(*link)},

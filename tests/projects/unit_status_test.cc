@@ -153,6 +153,15 @@ struct Home {
   }
 };
 
+TEST_CASE_FIXTURE(Home, "unit status: the lag of a host that has just returned is no fault") {
+  mail_link().current_at = now.mono - 40s;
+  nodes.back().since = {now.wall.ms - 5000};
+  CHECK(troubled().summary() ==
+        "is not protected yet: the copy of mail on nuc lags by 40 s. It has yet to catch up");
+  nodes.back().since = {now.wall.ms - 180'000};
+  CHECK(troubled().summary() == Contains("Check the link"));
+}
+
 TEST_CASE_FIXTURE(Home, "unit status: a project that lags is at risk alone") {
   CHECK(host().state == ProjectState::kProtected);
   CHECK(host().lag == 1s);
@@ -831,6 +840,12 @@ TEST_CASE_FIXTURE(Owner, "owner: a project has only its own findings, lag and co
   CHECK(host.projects.at(1).state == "degraded");
   CHECK(host.projects[1].lag_ms == 1000);
   CHECK(host.projects[1].containers.at(0).name == "wiki");
+}
+
+TEST_CASE_FIXTURE(Owner, "owner: a host that has announced its shutdown did not go down") {
+  fail_over();
+  nodes.front().info->shuts_down = true;
+  CHECK(told().story.starts_with("nas was shut down at T-60. "));
 }
 
 TEST_CASE_FIXTURE(Owner, "owner: a failover is told with its time, its loss and the return") {

@@ -10,6 +10,7 @@
 #include "base/json.h"
 #include "base/time_text.h"
 #include "projects/protection.h"
+#include "projects/readiness.h"
 #include "projects/service_view.h"
 #include "report/answers.h"
 #include "report/event_summary.h"
@@ -175,6 +176,7 @@ std::string native_nodes_json(std::span<const NodeEntry> nodes) {
                    {"name", node.view.name},
                    {"self", node.self},
                    {"state", node_state(node)},
+                   {"shut_down", was_shut_down(node)},
                    {"since", rfc3339(node.since)},
                    {"availability", availability_word(node.view.availability)},
                    {"address", node.address.text()},

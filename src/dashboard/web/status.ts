@@ -114,6 +114,7 @@ export function takesTasks(host: Host): boolean {
 }
 
 export function hostStatus(host: Host): Status {
+  if (host.shut_down) return { tone: "warn", word: "shut down" };
   if (host.state === "dead") return { tone: "bad", word: "down" };
   if (host.state === "left") return { tone: "idle", word: "left" };
   if (host.state === "engine down") return { tone: "bad", word: "Docker down" };

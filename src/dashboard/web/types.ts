@@ -5,6 +5,7 @@ export type Host = {
   name: string;
   version: string;
   state: "ready" | "not ready" | "held down" | "witness" | "engine down" | "suspect" | "dead" | "left";
+  shut_down: boolean;
   availability: "active" | "pause" | "drain";
   address: string;
   path: string;

@@ -16,6 +16,10 @@ void note_member_event(const Context& ctx, const MemberEvent& event, Now now) {
   const auto say = [&](const char* action, const std::string& text) {
     std::map<std::string, std::string> attributes;
     if (!by.empty()) attributes["by"] = by;
+    if (const NodeInfo* info = ctx.catalog.info(event.node);
+        info != nullptr && info->shuts_down &&
+        (event.kind == MemberEventKind::kSuspect || event.kind == MemberEventKind::kDead))
+      attributes["shut_down"] = "true";
     ctx.events.note("node", action, event.node.docker_id(), name, text, now, std::move(attributes));
   };
   switch (event.kind) {

@@ -237,7 +237,10 @@ class HostDescription {
     if (node.view.liveness == Liveness::kAlive) return "Docker is down on " + name + ". ";
     const bool recorded = failover() != nullptr && failover()->from == name;
     const WallTime at = recorded ? WallTime{failover()->at_ms} : node.since;
-    return name + (node.view.liveness == Liveness::kLeft ? " left the cluster" : " went down") +
+    return name +
+           (node.view.liveness == Liveness::kLeft ? " left the cluster"
+            : was_shut_down(node)                 ? " was shut down"
+                                                  : " went down") +
            (at.ms > 0 ? " at " + clock_(at) : "") + ". ";
   }
 

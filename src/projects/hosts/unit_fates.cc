@@ -23,6 +23,13 @@ Objection copier_trouble(const std::string& host, const std::string& text) {
   return {std::string(reason.name()), reason.text(), false, host};
 }
 
+/// A copy lags by the time for which its host was away, without any fault of a link or a disk.
+bool has_just_returned(const ClusterView& view, const NodeId& host) {
+  constexpr int64_t kCatchUpMs = 120'000;
+  const NodeEntry* node = view.node(host);
+  return node != nullptr && view.now.wall.ms - node->since.ms < kCatchUpMs;
+}
+
 /// For a host that has no copy. The answer's age counts as lag, so an old answer says nothing.
 std::optional<Duration> lag_by_evidence(const ClusterView& view, const NodeId& primary,
                                         const NodeId& standby, std::span<const StorageItem> items) {
@@ -217,15 +224,18 @@ Objections PartVerdict::risks_on(const NodeId& standby) const {
   const auto& [behind, backlog] = whole;
   const std::string lag = "the copy of " + name_ + " on " + there + " lags" +
                           (behind ? " by " + span_text(*behind) : "");
+  const bool resumes =
+      !backlog && (has_just_returned(view_, standby) || has_just_returned(view_, set_.primary));
   const std::string fix =
-      backlog ? ". " + backlog.text()
-              : ". Check the link and the disks, or exclude files that change too fast";
+      backlog   ? ". " + backlog.text()
+      : resumes ? ". It has yet to catch up"
+                : ". Check the link and the disks, or exclude files that change too fast";
   if (part_.state == FateState::kTooOld)
     out.push_back({code_name(ReasonCode::kStandbyStale),
                    lag + ". It is too old, so " + leaves + fix, false, there});
   else if (std::ranges::any_of(part_.items, lags) ||
            (behind && !check_lag(there, *behind, set_.policy.interval).empty()))
-    out.push_back({code_name(ReasonCode::kStandbyLags), lag + fix, false, there});
+    out.push_back({code_name(ReasonCode::kStandbyLags), lag + fix, resumes, there});
   for (const CopyLink* link : links_to(standby))
     if (!link->slowed.empty())
       out.push_back(

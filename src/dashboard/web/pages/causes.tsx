@@ -29,6 +29,7 @@ function Harmed({ services, state }: { services: Service[]; state: Service["stat
 
 function HostFault({ host }: { host: Host }) {
   const link = <a href={hostLink(host.id)}>{host.name}</a>;
+  if (host.shut_down) return <b>{link} was shut down.</b>;
   if (host.state === "dead") return <b>{link} is down.</b>;
   return host.state === "left" ? <b>{link} has left the cluster.</b> : <b>Docker is down on {link}.</b>;
 }
