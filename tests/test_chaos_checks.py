@@ -11,8 +11,10 @@ sys.path.insert(0, str(Path(__file__).parent / "lab"))
 
 import suggestions  # noqa: E402
 from polling import wait_for  # noqa: E402
+from random_runs import alert_checks  # noqa: E402
 from random_runs import chaos_checks as checks  # noqa: E402
-from random_runs.chaos_events import KINDS, plan  # noqa: E402
+from random_runs.alert_checks import Alert, Message, Record, Span  # noqa: E402
+from random_runs.chaos_events import KINDS, PARTITIONS, PLANNED, plan  # noqa: E402
 from random_runs.chaos_history import (PROTECTED, SERVICES, Attempt, Command, Event, History, Operation, Sighting, Snapshot,  # noqa: E402
                                        Status, Stored, Usage, Write)
 
@@ -46,6 +48,80 @@ class Check(unittest.TestCase):
         verdict = self.check(recorded)
         self.assertFalse(verdict.passed)
         self.assertIn(text, verdict.findings[0].text)
+
+
+def told(*messages, **more):
+    """By default, h1 loses its power from second 100 to 300."""
+    return Record(["h1", "h2"], list(messages), **{"away": {"h1": [Span(100, 300)]}, "troubles": [Span(100, 300)], **more})
+
+
+def down(at=140, began=103, text="h1 is down", episode=1):
+    return Message(at, "h1 is down", text, [Alert("host/h1", "firing", "host_down", "h1", episode, began)])
+
+
+def back(at=350, title="h1 is back"):
+    return Message(at, title, "h1 is back", [Alert("host/h1", "resolved", "host_down", "h1", began=103)])
+
+
+def risk(at, status, began=10):
+    return Message(at, "blog is at risk", "", [Alert("at_risk/blog", status, "port_taken", began=began)])
+
+
+class AlertsAreTrue(Check):
+    check = staticmethod(alert_checks.alerts_are_true)
+
+    def test_a_host_is_called_down_only_while_it_is(self):
+        self.passes(told(down(), down(315), back()))
+        self.fails(told(down(330)), "h1 is up")
+        self.fails(told(down(text="h1 is up now")), "h1 is up")
+        self.passes(told(down(), away={}, partitions=[Span(100, 300)]))
+
+    def test_its_time_is_not_that_of_an_earlier_blip(self):
+        self.fails(told(down(began=40), away={"h1": [Span(40, 45), Span(100, 300)]}), "60 s later than it says")
+
+    def test_a_host_is_not_back_while_it_is_down(self):
+        self.fails(told(back(200)), "h1 is down")
+        self.passes(told(back(110)))
+
+    def test_a_power_cut_resolves_nothing(self):
+        self.fails(told(risk(135, "resolved")), "just after h1 went down")
+        self.passes(told(risk(90, "resolved"), risk(350, "resolved")))
+        self.passes(told(risk(135, "resolved"), away={"h3": [Span(100, 300)]}))
+
+
+class AlertsEnd(Check):
+    check = staticmethod(alert_checks.alerts_end)
+
+    def test_each_alert_has_its_all_clear_unless_its_fault_lasts(self):
+        self.passes(told(down(), back()))
+        self.fails(told(down(), risk(200, "firing"), back()), "at_risk/blog")
+        self.passes(told(down(), lasting=["host/h1"]))
+
+    def test_that_of_an_earlier_episode_does_not_count(self):
+        self.fails(told(down(episode=2), back()), "host/h1")
+
+    def test_the_last_word_is_that_all_is_well(self):
+        self.fails(told(down(), back(title="h1 is back, but not all is well")), "no all-clear follows")
+
+
+class PlannedWork(Check):
+    check = staticmethod(alert_checks.planned_work_is_silent)
+
+    def test_an_alert_needs_trouble_before_it(self):
+        self.passes(told(down(), back(900), risk(950, "firing", began=400)))
+        self.fails(told(down(), troubles=[]), "only planned work")
+        self.fails(told(risk(50, "firing")), "only planned work")
+        self.fails(told(risk(600, "firing", began=500)), "only planned work")
+
+    def test_so_does_one_that_had_ended_when_it_was_sent(self):
+        self.fails(told(back(), troubles=[]), "only planned work")
+
+    def test_a_host_that_stays_shut_down_is_trouble(self):
+        self.passes(told(down(720), away={"h1": [Span(100, 800)]}, troubles=[]))
+        self.fails(told(down(600), away={"h1": [Span(100, 800)]}, troubles=[]), "only planned work")
+
+    def test_the_lists_name_kinds_that_exist(self):
+        self.assertLessEqual(PLANNED | PARTITIONS, set(KINDS))
 
 
 class Writes(Check):

@@ -1,7 +1,7 @@
 """Ordinary trouble on real hosts, judged by what a user sees. tests/lab/README.md describes it.
 
-    ./run chaos [--seed N] [--events N] [--hosts 2 | --in-place] [--busy-file] [--only KIND,...] [--skip KIND,...] [--plan]
-    ./run chaos --in-place --life [--seed N] [--steps N] [--only KIND,...] [--skip KIND,...]
+    ./run chaos [--seed N] [--events N] [--hosts 2 | --in-place] [--busy-file] [--alerts] [--only KIND,...] [--skip KIND,...] [--plan]
+    ./run chaos --in-place --life [--seed N] [--steps N] [--alerts] [--only KIND,...] [--skip KIND,...]
     ./run chaos --in-place --options [--seed N] [--seeds N] [--only OPTION,...] [--skip OPTION,...] [--plan]
 
 A seed also picks how the hosts differ, unless --equal-hosts is given.
@@ -27,9 +27,10 @@ from downloads import Unavailable
 from host import REPO
 from lab import Lab
 from random_runs import life, option_run
+from random_runs.alert_watch import AlertWatch
 from random_runs.chaos_checks import CHECKS
 from random_runs.chaos_client import Users
-from random_runs.chaos_events import KINDS, plan
+from random_runs.chaos_events import KINDS, PARTITIONS, PLANNED, plan
 from random_runs.chaos_history import PROTECTED, History, Usage
 from random_runs.chaos_scene import Scene, Step, recovers
 from random_runs.chaos_snapshots import Snapshots
@@ -72,7 +73,15 @@ def usage(cluster: Cluster) -> dict[str, Usage]:
     return found
 
 
-def record(cluster: Cluster, steps: list[Step]) -> None:
+def watch_alerts(cluster: Cluster) -> AlertWatch:
+    """An event can begin another before its own repair. Its trouble lasts until the next event."""
+    events = cluster.history.events
+    return AlertWatch(cluster.lab, cluster.history.hosts, cluster.history.say,
+                      troubled=lambda: any(one.kind not in PLANNED for one in events if not one.end or one is events[-1]),
+                      partitioned=lambda: any(one.kind in PARTITIONS for one in events if not one.end))
+
+
+def record(cluster: Cluster, steps: list[Step], watch: AlertWatch | None) -> None:
     history, users, snapshots = cluster.history, Users(cluster), Snapshots(cluster)
     if steps[0].kind == "upgrade":
         for host in cluster.hosts:
@@ -84,9 +93,10 @@ def record(cluster: Cluster, steps: list[Step]) -> None:
         if not recovers(users):
             raise RuntimeError(f"before the first event: {'; '.join(history.unhealed)}")
         history.first_usage = {host.name: cluster.usage(host) for host in cluster.hosts}
-        run_steps(cluster, users, steps)
-        if not history.unhealed:
-            snapshots.take_last()
+        with watch.listening(cluster.hosts[0]) if watch else contextlib.nullcontext():
+            run_steps(cluster, users, steps)
+            if not history.unhealed:
+                snapshots.take_last()
     history.last_usage = usage(cluster)
     history.stored = {service: cluster.stored(service) for service in PROTECTED}
     snapshots.read_all()
@@ -114,7 +124,8 @@ def keep_logs(cluster: Cluster, folder: Path) -> None:
     print(f"the logs are in {folder}")
 
 
-def run(steps: list[Step], hosts: int, logs: Path, in_place: bool, busy_file: bool, traits: list[unlike.Traits]) -> list[bool]:
+def run(steps: list[Step], hosts: int, logs: Path, in_place: bool, busy_file: bool, traits: list[unlike.Traits],
+        alerts: bool) -> list[bool]:
     """Whether each check passed. A run that breaks off counts as one failure."""
     outside.programs()
     versions.compose()
@@ -126,8 +137,9 @@ def run(steps: list[Step], hosts: int, logs: Path, in_place: bool, busy_file: bo
         cluster = Cluster(lab, History(lab.names, majority=hosts > 2, in_place=in_place, busy_file=busy_file))
         print(f"second 0 is {cluster.history.began}", flush=True)
         try:
-            record(cluster, steps)
-            results = judge(cluster.history)
+            watch = watch_alerts(cluster) if alerts else None
+            record(cluster, steps, watch)
+            results = judge(cluster.history) + (watch.judge() if watch else [])
         except (Exception, SystemExit):  # an interrupted run keeps its logs too
             print(f"FAILED  the run broke off\n{traceback.format_exc()}")
             results = [False]
@@ -174,6 +186,7 @@ def main() -> int:
     parser.add_argument("--seeds", type=positive, default=1, metavar="N", help="with --options: so many seeds from --seed on, side by side")
     parser.add_argument("--equal-hosts", action="store_true", help="by default, the seed picks how the hosts differ")
     parser.add_argument("--busy-file", action="store_true", help="the main project also keeps writing to a file of 24 MB")
+    parser.add_argument("--alerts", action="store_true", help="a real receiver gets the alerts, and they are checked too")
     parser.add_argument("--only", type=kinds, default=[], metavar="KIND,...", help="draw only these kinds")
     parser.add_argument("--skip", type=kinds, default=[], metavar="KIND,...", help="do not draw these kinds")
     parser.add_argument("--plan", action="store_true", help="print the events and end")
@@ -181,8 +194,8 @@ def main() -> int:
     if asked.in_place and asked.hosts == 2:
         parser.error("--in-place needs three hosts, because two do not fail over by themselves")
     if asked.options:
-        if not asked.in_place or asked.life or asked.busy_file or asked.events:
-            parser.error("--options needs --in-place, and takes none of --life, --busy-file and --events")
+        if not asked.in_place or asked.life or asked.busy_file or asked.alerts or asked.events:
+            parser.error("--options needs --in-place, and takes none of --life, --busy-file, --alerts and --events")
         wish = option_run.Wish(choose(parser, asked, option_run.option_names(), "option"), bool(asked.only), asked.equal_hosts)
         seeds = range(asked.seed, asked.seed + asked.seeds)
         if asked.plan:
@@ -196,7 +209,8 @@ def main() -> int:
             parser.error("--life needs --in-place, and takes neither --busy-file nor --plan")
         chosen, count = choose(parser, asked, list(STEPS)), asked.events or 60
         print(f"seed {asked.seed}, {count} steps", flush=True)
-        return conclude(lambda: life.run(asked.seed, count, chosen, LOGS / f"seed-{asked.seed}-life", asked.equal_hosts))
+        return conclude(lambda: life.run(asked.seed, count, chosen, LOGS / f"seed-{asked.seed}-life", asked.equal_hosts,
+                                         asked.alerts))
     if asked.in_place:
         asked.skip.append("upgrade")  # the last release cannot protect in place
     steps = plan(asked.seed, asked.events or 12, [f"h{number + 1}" for number in range(asked.hosts)], choose(parser, asked, list(KINDS)))
@@ -206,7 +220,7 @@ def main() -> int:
         print("\n".join(f"{number}. {describe(step)}" for number, step in enumerate(steps, 1)))
         return 0
     logs = LOGS / f"seed-{asked.seed}-hosts-{asked.hosts}"
-    return conclude(lambda: run(steps, asked.hosts, logs, asked.in_place, asked.busy_file, traits))
+    return conclude(lambda: run(steps, asked.hosts, logs, asked.in_place, asked.busy_file, traits, asked.alerts))
 
 
 if __name__ == "__main__":

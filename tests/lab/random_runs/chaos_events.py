@@ -384,6 +384,10 @@ KINDS = {
     **chaos_operations.KINDS,
 }
 
+# For the checks of the alerts.
+PLANNED = {"reboot", "upgrade", "agent-restart", "copier-restart", "deploy", "add-volume", "rename", "move", "drain", "prune", "stop"}
+PARTITIONS = {"cable", "switch-reboot", "packet-loss", "one-way", "firewall-reload"}
+
 
 def plan(seed: int, count: int, hosts: Sequence[str], kinds: Sequence[str]) -> list[Step]:
     """No kind comes twice before all have come once. An upgrade comes first or not at all, since the cluster starts on the release."""

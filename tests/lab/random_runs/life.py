@@ -15,6 +15,7 @@ import versions
 from lab import Lab
 from owner import DISK_MB
 from random_runs import life_cluster, life_steps, life_tools
+from random_runs.alert_watch import AlertWatch
 from random_runs.life_steps import FEWEST, add, give_up_the_standby, lose_host, pull_restic, settle_at_home
 from random_runs.life_world import World
 
@@ -33,15 +34,19 @@ STEPS: dict[str, tuple[Callable[[World], bool], int]] = {
     "drill": (life_steps.drill, 1), "move": (life_steps.move_on_purpose, 2),
     "witness": (life_cluster.change_witness, 3), "home": (life_cluster.change_home, 2),
 }
+UNPLANNED = ("blackout", "witness")  # besides those that leave `World.troubled` true: all projects stop, or a witness dies
 
 
-def live(world: World, steps: int, kinds: list[str], done: list[str]) -> None:
+def set_up(world: World) -> None:
     for _ in range(FEWEST + 1):
         add(world)
     world.protect_all()
     pull_restic(world)
     world.run(world.primary, f"kith snapshot setup --env-file {world.backups.env_file()} --at @yearly")
     world.check()
+
+
+def live(world: World, steps: int, kinds: list[str], done: list[str]) -> None:
     seconds: dict[str, list[float]] = {}
     while len(done) < steps:
         began = time.monotonic()
@@ -61,6 +66,9 @@ def live(world: World, steps: int, kinds: list[str], done: list[str]) -> None:
     world.heading = "At the end, the projects go home"
     settle_at_home(world)
     world.check()
+
+
+def end(world: World) -> None:
     give_up_the_standby(world)
     world.check()
     for command in sorted(command for command, followed in world.advice.items() if not followed):
@@ -80,7 +88,7 @@ def report(world: World, logs: Path) -> None:
     print(f"the logs are in {logs}")
 
 
-def run(seed: int, steps: int, kinds: list[str], logs: Path, equal_hosts: bool = False) -> list[bool]:
+def run(seed: int, steps: int, kinds: list[str], logs: Path, equal_hosts: bool = False, alerts: bool = False) -> list[bool]:
     """It ends at the first fault, because the twin is no oracle after that."""
     outside.programs()
     versions.compose()
@@ -91,7 +99,13 @@ def run(seed: int, steps: int, kinds: list[str], logs: Path, equal_hosts: bool =
     with Lab(4, systemd=True, disk_mb=DISK_MB, traits=unlike.with_twin(traits)) as lab:
         world = World(lab, seed)
         try:
-            live(world, steps, kinds, done)
+            set_up(world)
+            watch = AlertWatch(lab, lab.names[:3], lambda text: print(text, flush=True),
+                               lambda: world.troubled() or any(kind in UNPLANNED for kind in done[-1:])) if alerts else None
+            with watch.listening(world.primary) if watch else contextlib.nullcontext():
+                live(world, steps, kinds, done)
+            assert not watch or all(watch.judge()), "the alerts fail their checks"
+            end(world)
         except (Exception, SystemExit):  # an interrupted run keeps its logs too
             passed = False
             world.say("")

@@ -64,6 +64,7 @@ class World(Homelab):
         self.snapshot: dict[int, tuple[Project, State]] = {}
         self.changed_at = time.monotonic()
         self.slow = False
+        self.powerless: set[Host] = set()  # by a power cut
         self.sent_away = False  # by `kith move`, so they do not return by themselves
         self.numbers, self.rows = itertools.count(1), itertools.count(1)
         self.acknowledged: list[tuple[float, str, str]] = []  # when, project, row
@@ -132,6 +133,18 @@ class World(Homelab):
 
     def type(self, command: str) -> None:
         self.on_both(lambda host: self.run(host, command.replace("docker compose", "docker compose --progress quiet")))
+
+    def cut_power(self, host: Host) -> None:
+        self.powerless.add(host)
+        super().cut_power(host)
+
+    def boot(self, host: Host) -> None:
+        super().boot(host)
+        self.powerless.discard(host)
+
+    def troubled(self) -> bool:
+        """Something is wrong that the owner has not planned."""
+        return bool(self.powerless or self.left or self.occupied or self.broken or self.slow)
 
     def protect_all(self) -> None:
         self.lab.each(lambda host: host.docker("run", "-d", f"--name={own_container(host)}", "--restart=always", self.lab.image),
