@@ -3,6 +3,7 @@
 #include <algorithm>
 
 #include "state/copies_json.h"
+#include "state/copy_standing.h"
 
 namespace kith {
 
@@ -43,7 +44,8 @@ std::optional<Duration> own_copy_lag(const CopierFacts& facts, const StorageItem
 std::vector<CopyLag> copy_lags(const CopierFacts& facts, const NodeId& self, Now now) {
   std::map<std::pair<StorageItem, NodeId>, Duration> lags;
   for (const auto& [item, copy] : facts.copies)
-    if (const auto lag = own_copy_lag(facts, item, now)) lags[{item, self}] = *lag;
+    if (const auto lag = dated_lag(own_copy_lag(facts, item, now), now.wall))
+      lags[{item, self}] = *lag;
   for (const CopyLink& link : facts.links)
     for (const StorageItem& item : link.items)
       if (link.sends && link.current_at != Instant::min())

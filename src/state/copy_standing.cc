@@ -2,12 +2,27 @@
 
 #include <algorithm>
 
+#include "state/in_place.h"
+
 namespace kith {
 namespace {
 
 constexpr Duration kLagOfABacklog = std::chrono::seconds(10);
 
+/// A project's definition is no copy of its data.
+bool has_none_whole(const CopiesDoc& standby, const std::vector<StorageItem>& items) {
+  const std::vector<StorageItem> data = user_items(items);
+  return std::ranges::none_of(data.empty() ? items : data, [&](const StorageItem& item) {
+    const PublishedCopy* record = standby.find(item);
+    return record != nullptr && record->copy.whole();
+  });
+}
+
 }  // namespace
+
+std::optional<Duration> dated_lag(std::optional<Duration> lag, WallTime now) {
+  return lag && now.ms > 0 && *lag / std::chrono::milliseconds(1) >= now.ms ? std::nullopt : lag;
+}
 
 bool is_sum_of_parts(const std::vector<CopyLink>& links, size_t index) {
   return !links[index].part && index + 1 < links.size() && links[index + 1].part;
@@ -60,6 +75,8 @@ CopyStanding CopyWitness::standing(const std::vector<StorageItem>& items) const 
     if (theirs->copy.needed_room && !theirs->copy.whole())
       out.backlog += {Backlog::Cause::kNeededRoom};
   }
+  out.no_copy = of_standby != nullptr && has_none_whole(*of_standby, items);
+  out.lag = out.no_copy ? std::nullopt : dated_lag(out.lag, now.wall);
   return out;
 }
 

@@ -18,6 +18,7 @@ struct CopyStanding {
   /// The two ends of a link know it. Other hosts do only during a backlog.
   std::optional<Duration> lag = {};
   Backlog backlog = {};
+  bool no_copy = false;  ///< the standby has none of the data whole, and so no lag
 
   /// One of the two codes above, or null.
   [[nodiscard]] const char* room_warning() const;
@@ -34,6 +35,10 @@ struct CopyWitness {
 
   [[nodiscard]] CopyStanding standing(const std::vector<StorageItem>& items) const;
 };
+
+/// For people. A former primary's copy has no date until its first round as a standby. Decisions
+/// count it as of 1970, and this gives none instead.
+[[nodiscard]] std::optional<Duration> dated_lag(std::optional<Duration> lag, WallTime now);
 
 /// Whether the links after that one are its parts.
 [[nodiscard]] bool is_sum_of_parts(const std::vector<CopyLink>& links, size_t index);

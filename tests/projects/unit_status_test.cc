@@ -362,6 +362,30 @@ TEST_CASE_FIXTURE(Home, "unit status: a first copy shows its progress, or what h
   CHECK_FALSE(host().copying);
 }
 
+TEST_CASE_FIXTURE(Home, "unit status: a first copy that stalls stays in the host's total") {
+  for (PartFate& part : set.fates) part.state = Fate::kFirstCopy;
+  for (CopyLink& link : copier.links) link.current_at = Instant::min(), link.total_bytes = 100;
+  mail_link().error = "connection reset";
+  REQUIRE(host().copying);
+  CHECK(host().copying->total_bytes == 200);
+}
+
+TEST_CASE_FIXTURE(Home, "unit status: a project has no lag without a copy, or without a date") {
+  make_mail(Fate::kLeft);
+  REQUIRE(troubled().lag == 12min);
+  SUBCASE("only its definition is there") {
+    copier.copies.erase(data_of("mail"));
+    docs[kNas].copies.erase(data_of("mail"));
+  }
+  SUBCASE("no round has dated it") {
+    copier.copies[data_of("mail")].taken = {};
+    for (const CopyLag& one : copy_lags(copier, kNas, now)) CHECK(one.lag <= 12min);
+    // No failover may take it for current.
+    CHECK(own_copy_lag(copier, data_of("mail"), now) > 24h);
+  }
+  CHECK_FALSE(troubled().lag);
+}
+
 TEST_CASE_FIXTURE(Home, "unit status: a taken port is named once") {
   const std::string why = "A program on nuc listens at port 25/tcp";
   make_mail(Fate::kUnfit, why);

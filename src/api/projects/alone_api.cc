@@ -12,6 +12,7 @@
 #include "failover/policy.h"
 #include "failover/unit_moves.h"
 #include "io/loop.h"
+#include "state/copy_standing.h"
 
 namespace kith {
 namespace {
@@ -36,7 +37,7 @@ Json own_copy_json(const CopySet& set, const MoveOutlook& outlook, const CopierF
   for (const StorageItem& item : set.items)
     if (!std::ranges::binary_search(outlook.staying, item))
       lag = std::max(lag, own_copy_lag(copier, item, now));
-  if (lag && copy.role != CopyRole::kPrimary)
+  if (dated_lag(lag, now.wall) && copy.role != CopyRole::kPrimary)
     out["age_ms"] = std::chrono::ceil<std::chrono::milliseconds>(*lag).count();
   return out;
 }

@@ -10,6 +10,7 @@
 #include "base/json_path.h"
 #include "base/shell_word.h"
 #include "base/size_text.h"
+#include "cli/projects/copy_meter.h"
 #include "cli/projects/deployed_project.h"
 #include "cli/projects/stack_input.h"
 #include "cli/terminal.h"
@@ -41,8 +42,7 @@ Result<Json> find_project(const Result<Json>& projects, const std::string& name)
 /// One line that a terminal overwrites. A log gets a new one every few seconds.
 class CopyProgress {
  public:
-  /// False if it is the same as before.
-  bool show(const std::string& line, Instant now) {
+  void show(const std::string& line, Instant now) {
     constexpr Duration kLogEvery = std::chrono::seconds(3);
     if (terminal_ && line != last_) {
       if (line.starts_with("Copying") && last_.starts_with("Copying"))
@@ -55,7 +55,7 @@ class CopyProgress {
       print_out("%s\n", (logged_ = line).c_str());
       log_at_ = now + kLogEvery;
     }
-    return std::exchange(last_, line) != line;
+    last_ = line;
   }
   void end() const {
     if (terminal_ && !last_.empty()) print("\n");
@@ -68,14 +68,11 @@ class CopyProgress {
   Instant log_at_ = Instant::min();
 };
 
-/// `most`: the largest total so far. A project's bytes leave the total when its copy has ended.
-std::string progress_line(const Json& project, int64_t& most) {
+std::string progress_line(const Json& project, CopyMeter& meter) {
   const Json& copy = field(project, {"copying"});
   if (copy.is_null()) return "Waiting: " + text_at(field(project, {"objections"}).front(), "text");
-  const auto total = copy.value("total_bytes", int64_t{0});
-  most = std::max(most, total);
-  return "Copying  " + size_text(most - total + copy.value("read_bytes", int64_t{0})) + " of " +
-         size_text(most);
+  meter.note(copy.value("read_bytes", int64_t{0}), copy.value("total_bytes", int64_t{0}));
+  return "Copying  " + size_text(meter.done()) + " of " + size_text(meter.total());
 }
 
 /// Nothing if there is none, or if the cluster also has a service of that name.
@@ -235,7 +232,8 @@ Result<Json> await_protected(const AgentClient& agent, const std::string& name, 
   constexpr Duration kObjectionLasts = std::chrono::seconds(45);
   constexpr Duration kQuiet = std::chrono::seconds(2);
   CopyProgress progress;
-  int64_t most_bytes = 0;
+  CopyMeter meter;
+  Json last_copy;
   const Instant began = read_now().mono;
   Instant changed_at = began;
   Instant syncing_at = began;
@@ -256,9 +254,12 @@ Result<Json> await_protected(const AgentClient& agent, const std::string& name, 
         copying || text_at(*project, "protection") == "syncing" ||
         (!borne.empty() && std::all_of(objections.begin(), objections.end(), passes));
     if (syncing) syncing_at = now;
-    if ((copying || now - (syncing ? began : syncing_at + 2 * kQuiet) >= kQuiet) &&
-        progress.show(progress_line(*project, most_bytes), now) && copying)
+    // A copy that starts over advances although its line stays.
+    if (copying &&
+        std::exchange(last_copy, field(*project, {"copying"})) != field(*project, {"copying"}))
       changed_at = now;
+    if (copying || now - (syncing ? began : syncing_at + 2 * kQuiet) >= kQuiet)
+      progress.show(progress_line(*project, meter), now);
     if (now - changed_at < patience && now - syncing_at < kObjectionLasts) continue;
     progress.end();
     const Subject subject = Subject::of_project(name, text_at(*project, "unit") == name);

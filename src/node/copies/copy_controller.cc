@@ -14,6 +14,7 @@
 #include "node/engine_state.h"
 #include "node/self_record.h"
 #include "projects/hosts/unit_history.h"
+#include "state/copy_standing.h"
 
 namespace kith {
 namespace {
@@ -88,7 +89,8 @@ std::optional<FailoverRecord> failover_record(const Context& ctx, const CopySet&
     return std::nullopt;
   FailoverRecord out{service->second->id, 0, ctx.catalog.name_of(set.owner()), lost.ms};
   out.outdated = outdated_projects(set, ctx.catalog.info(ctx.self()));
-  if (lag) out.lost_ms = std::chrono::ceil<std::chrono::milliseconds>(*lag).count();
+  if (dated_lag(lag, lost))
+    out.lost_ms = std::chrono::ceil<std::chrono::milliseconds>(*lag).count();
   return out;
 }
 

@@ -221,7 +221,8 @@ Objections PartVerdict::risks_on(const NodeId& standby) const {
     return record != nullptr && record->standbys.contains(standby) &&
            record->standbys.at(standby) == StandbyState::kLagging;
   };
-  const auto& [behind, backlog] = whole;
+  const std::optional<Duration>& behind = whole.lag;
+  const Backlog& backlog = whole.backlog;
   const std::string lag = "the copy of " + name_ + " on " + there + " lags" +
                           (behind ? " by " + span_text(*behind) : "");
   const bool resumes =
@@ -260,8 +261,10 @@ std::optional<Duration> PartVerdict::lag() const {
   std::optional<Duration> out;
   if (part_.state == FateState::kFirstCopy) return out;
   for (const auto& [node, state] : set_.record.standbys) {
-    const std::optional<Duration> known = standing_on(node, part_.items).lag;
-    out = std::max(out, known ? known : lag_by_evidence(view_, set_.primary, node, part_.items));
+    const CopyStanding known = standing_on(node, part_.items);
+    if (known.no_copy) continue;
+    out = std::max(out,
+                   known.lag ? known.lag : lag_by_evidence(view_, set_.primary, node, part_.items));
   }
   return out;
 }
@@ -284,12 +287,12 @@ CopyStanding PartVerdict::standing_on(const NodeId& node,
       .standing(items);
 }
 
-std::optional<ProjectStatus::FirstCopy> PartVerdict::copying() const {
+std::optional<ProjectStatus::FirstCopy> PartVerdict::copying(bool stalled_too) const {
   std::optional<ProjectStatus::FirstCopy> out;
   for (const auto& [node, state] : set_.record.standbys)
     for (const CopyLink* link : links_to(node))
-      if (link->current_at == Instant::min() && link->error.empty() && link->total_bytes > 0 &&
-          troubles(node).empty()) {
+      if (link->current_at == Instant::min() && link->total_bytes > 0 &&
+          (stalled_too || (link->error.empty() && troubles(node).empty()))) {
         if (!out) out = ProjectStatus::FirstCopy{};
         out->read_bytes += std::min(link->read_bytes, link->total_bytes);
         out->total_bytes += link->total_bytes;

@@ -41,8 +41,8 @@ class PartVerdict {
   /// and on all during a backlog.
   [[nodiscard]] std::optional<Duration> lag() const;
   [[nodiscard]] Backlog backlog() const;
-  /// Known on the primary. Nothing while a fault holds the copy up.
-  [[nodiscard]] std::optional<ProjectStatus::FirstCopy> copying() const;
+  /// Known on the primary. Nothing while a fault holds the copy up, unless `stalled_too`.
+  [[nodiscard]] std::optional<ProjectStatus::FirstCopy> copying(bool stalled_too = false) const;
 
  private:
   [[nodiscard]] Objection left() const;

@@ -186,22 +186,26 @@ void add_to_host(Objections own, ProjectStatus& host, const std::string& stuck =
   }
 }
 
-/// The host's lag is the longest of its parts', and its first copy is their sum.
+/// The host's lag is the longest of its parts', and its first copy is their sum. A part leaves that
+/// sum only when its copy has ended.
 void sum_up_parts(const Project& host, const ClusterView& view, ProjectStatus& out) {
   bool complete = true;
+  bool advances = false;
   for (const PartFate& part : host.set->fates) {
     if (!runs_on_primary(part)) continue;
     const PartVerdict verdict(host, part, {}, view);
     complete = complete && part.state != PartFate::State::kFirstCopy;
     out.lag = std::max(out.lag, verdict.lag());
     out.backlog += verdict.backlog();
-    const auto copying = verdict.copying();
+    advances = advances || verdict.copying().has_value();
+    const auto copying = verdict.copying(true);
     if (!copying) continue;
     if (!out.copying) out.copying = ProjectStatus::FirstCopy{};
     out.copying->read_bytes += copying->read_bytes;
     out.copying->total_bytes += copying->total_bytes;
   }
   if (!complete) out.lag.reset();
+  if (!advances && host.set->has_fates()) out.copying.reset();
 }
 
 /// `whole`, with what describes this project.
