@@ -9,7 +9,9 @@
 #include <utility>
 
 #include "api/health/disk_use.h"
+#include "api/storage/storage_json.h"
 #include "base/json.h"
+#include "cluster/cluster_copies.h"
 #include "failover/input.h"
 #include "node/store/listed_volumes.h"
 #include "node/store/storage_needs.h"
@@ -18,6 +20,7 @@
 #include "overlay/netlink/host_listeners.h"
 #include "projects/device_check.h"
 #include "state/host_facts.h"
+#include "volumes/copier/places.h"
 
 namespace kith {
 namespace {
@@ -45,6 +48,23 @@ Status try_nftables() {
   NftBatch removal(NFPROTO_IPV4, kName);
   removal.delete_table();
   return send(removal);
+}
+
+/// Puts the paths of this host's standby copies in the place of their `standby_alias`. Gives those
+/// aliases by path.
+std::map<StorageItem, StorageItem> locate_standbys(std::vector<StorageItem>& items,
+                                                   const Copies& copies,
+                                                   const std::string& docker_root) {
+  std::map<StorageItem, StorageItem> aliases;
+  for (const auto& [item, copy] : copies) {
+    const auto asked = std::ranges::find(items, standby_alias(item));
+    if (asked == items.end() || copy.role != CopyRole::kStandby || copy.at_own_path) continue;
+    const StorageItem path{
+        StorageItem::Kind::kPath,
+        volumes::usual_standby_path(volumes::copies_folder(docker_root), item, copy.path)};
+    aliases[path] = std::exchange(*asked, path);
+  }
+  return aliases;
 }
 
 }  // namespace
@@ -85,16 +105,20 @@ void AgentStorage::probe(StorageQuestion question,
   };
   const bool devices =
       question.host && (plans || std::ranges::any_of(node_.catalog().services(), uses_devices));
+  const auto aliases = plans
+                           ? locate_standbys(question.items, copies_.copier().copies, docker_root_)
+                           : std::map<StorageItem, StorageItem>{};
   if (probe_)
-    return probe_->ask(std::move(question), devices,
-                       [this, plans, done = std::move(done)](Result<StorageAnswer> answer) {
-                         if (answer)
-                           answer->lags = copy_lags(copies_.copier(), node_.self(), read_now());
-                         if (answer && answer->host) add_kernel_facts(*answer->host);
-                         if (answer && answer->host && more_facts_)
-                           more_facts_(*answer->host, plans);
-                         done(std::move(answer));
-                       });
+    return probe_->ask(
+        std::move(question), devices,
+        [this, plans, aliases, done = std::move(done)](Result<StorageAnswer> answer) {
+          for (const auto& [path, alias] : aliases)
+            if (answer) answer->items[alias] = answer->items[path];
+          if (answer) answer->lags = copy_lags(copies_.copier(), node_.self(), read_now());
+          if (answer && answer->host) add_kernel_facts(*answer->host);
+          if (answer && answer->host && more_facts_) more_facts_(*answer->host, plans);
+          done(std::move(answer));
+        });
   loop_.post([done = std::move(done)] {
     done(fail(ErrorCode::kUnavailable, "this host runs no containers"));
   });

@@ -61,6 +61,7 @@ const std::map<std::string, std::string>& examples() {
       {"kith volume verify", "kith volume verify shop_db"},
       {"kith volume inspect", "kith volume inspect shop_db"},
       {"kith volume ls", "kith volume ls\nkith volume ls --orphans"},
+      {"kith volume prune", "kith volume prune\nkith volume prune shop_db@1a2b3c4d"},
       {"kith volume rm", "kith volume rm shop_db\nkith volume rm --node pi shop_db"},
       {"kith key", "kith key rotate"},
       {"kith key add", "kith key add"},

@@ -39,6 +39,12 @@ bool is_kept_copy(const ConflictAnswer& conflict) {
   return conflict.key.starts_with("volume/");
 }
 
+/// The owner has replaced or removed it, and no other change was involved.
+bool is_earlier_content(const ConflictAnswer& conflict) {
+  return is_kept_copy(conflict) &&
+         answer_from<KeptCopyAnswer>(conflict.lost).id.starts_with("earlier-");
+}
+
 void print_detail(const std::string& text) {
   print("  " + one_line(text, 0, Format::kFullTable) + "\n");
 }
@@ -117,8 +123,8 @@ void print_kept_copy(const ConflictAnswer& conflict, std::span<const ProtectedHo
   const std::string& host = conflict.lost_author;
   const std::string name = as_argument(kept.name);
   const std::string& form = kept.form;
-  print_detail(host + " set " + (kept.bytes ? size_text(*kept.bytes) : "this copy") + " aside at " +
-               conflict.lost_at + ", in " + kept.path + ".");
+  print_detail(host + " has kept " + (kept.bytes ? size_text(*kept.bytes) : "this data") +
+               " since " + conflict.lost_at + ", in " + kept.path + ".");
   if (const auto projects = owners_of(kept.volume, hosts); !projects.empty())
     print_detail("It is data of " + listed(projects) +
                  (conflict.won_author.empty()
@@ -129,10 +135,7 @@ void print_kept_copy(const ConflictAnswer& conflict, std::span<const ProtectedHo
     for (const std::string& file : kept.names) print_detail("  " + file);
     if (kept.names.size() < kept.files) print_detail("  and more in that folder");
   }
-  if (kept.partial)
-    print_detail("The disk had no room for all old files, so this copy is partial.");
-  if (kept.id.starts_with("earlier-"))
-    print_detail("This is the content from before that change. kith deletes it within 7 days.");
+  if (kept.partial) print_detail("The disk had no room for all old files, so some are missing.");
   if (form != "good_files")
     return print_detail("Read it there with `kith volume export " + name +
                         "`, or delete it with `kith volume rm " + name + "`.");
@@ -142,7 +145,7 @@ void print_kept_copy(const ConflictAnswer& conflict, std::span<const ProtectedHo
         "check.");
   const std::string& primary = conflict.won_author;
   print_detail(
-      "These are the standby's earlier versions. Check the disk of that time's primary, and the "
+      "These are the standby's previous versions. Check the disk of that time's primary, and the "
       "files" +
       (primary.empty() ? "" : " on " + primary) + ". If they are damaged, run there as root:");
   print_detail("  " +
@@ -180,7 +183,7 @@ void print_conflict(const AgentClient& agent, const ConflictAnswer& conflict,
   const std::string& author = conflict.lost_author;
   const std::string& at = conflict.lost_at;
   std::string subject = conflict.key;
-  if (subject.starts_with("volume//")) subject.replace(0, subject.find('/') + 1, "folder ");
+  if (is_kept_copy(conflict)) subject.replace(0, subject.find('/') + 1, "kept data ");
   if (const Subject service = Subject::of(subject.substr(subject.find('/') + 1));
       subject.starts_with("service/") && service.is_host())
     subject = service.text();
@@ -241,7 +244,10 @@ int list_conflicts(const AgentClient& agent, Format format) {
   const auto conflicts = ask_list(agent, "/kith/v1/conflicts");
   if (!conflicts) return fail_with(conflicts.error());
   if (format == Format::kJson) return report_json(*conflicts);
-  const auto all = answers_from<ConflictAnswer>(*conflicts);
+  auto all = answers_from<ConflictAnswer>(*conflicts);
+  std::vector<ConflictAnswer> earlier;
+  std::ranges::copy_if(all, std::back_inserter(earlier), is_earlier_content);
+  std::erase_if(all, is_earlier_content);
   if (all.empty()) print("No conflicts.\n");
   std::vector<ProtectedHost> hosts;
   if (std::ranges::any_of(all, is_kept_copy)) hosts = ask_protected_hosts(agent).value_or(hosts);
@@ -249,6 +255,11 @@ int list_conflicts(const AgentClient& agent, Format format) {
     if (&conflict != &all.front()) print("\n");
     print_conflict(agent, conflict, hosts, format);
   }
+  if (!earlier.empty())
+    print("\nKept data from before your own changes, which expires and needs no action:\n");
+  for (const ConflictAnswer& one : earlier)
+    print_detail(answer_from<KeptCopyAnswer>(one.lost).name + " on " + one.lost_author +
+                 ", since " + one.lost_at);
   return 0;
 }
 

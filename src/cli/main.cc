@@ -860,6 +860,12 @@ class CommandLine {
     rm->add_option("--node", o.node, "The host whose copy to delete, if there are several");
     rm->add_flag("-f,--force", o.force,
                  "Even if a service needs it; on a host that is down or removed, only forget it");
+    CLI::App* prune =
+        add(volume, "prune", "List the kept data of all hosts, and remove what exists elsewhere",
+            [&o] { return prune_volumes(o.agent(), o.names, o.dry_run, o.yes); });
+    prune->add_option("NAME", o.names, "Remove this kept data too, even if it is the only copy");
+    prune->add_flag("--dry-run", o.dry_run, "Only list it");
+    prune->add_flag("-y,--yes", o.yes, "Do not ask");
     add(volume, "verify", "Compare the standby copies of volumes with their primary",
         [&o] { return verify_volumes(o.agent(), o.names); })
         ->add_option("VOLUME", o.names, "Names, or paths of folders")
@@ -867,7 +873,7 @@ class CommandLine {
     add(volume, "export",
         "Write a volume of this host to standard output as a consistent tar stream",
         [&o] { return export_volume(o.agent(), o.slot); })
-        ->add_option("VOLUME", o.slot, "A name, the path of a folder, or a kept copy")
+        ->add_option("VOLUME", o.slot, "A name, the path of a folder, or kept data")
         ->required();
     add(volume, "import",
         "Fill a new or empty volume of this host from a tar stream on standard input",
@@ -991,8 +997,8 @@ class CommandLine {
 
   void conflict_commands() {
     Options& o = options_;
-    CLI::App* conflicts = add_cut_table(
-        app_, "conflicts", "Show overwritten changes, and volume copies that were set aside", {});
+    CLI::App* conflicts =
+        add_cut_table(app_, "conflicts", "Show overwritten changes, and kept data to review", {});
     conflicts->callback([this, conflicts, &o] {
       if (conflicts->get_subcommands().empty())
         run_ = [&o] { return list_conflicts(o.agent(), o.shape()); };

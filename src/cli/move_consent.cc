@@ -33,7 +33,7 @@ bool consent_to_move(const AgentClient& agent, const std::vector<std::string>& s
     for (const Json& sentence : field(*preview, {"stays"})) others += text_of(&sentence) + ".\n";
     if (const auto paths = strings_in(field(*preview, {"displaces"})); !paths.empty())
       others += node + " has files of its own in " + listed(paths) +
-                ". The move sets them aside, and `kith conflicts` then lists them.\n";
+                ". They become kept data, which `kith conflicts` lists.\n";
     std::string discards = text_at(*preview, "discards");
     if (discards.empty() || !said.insert(discards).second) continue;
     if (const Json& age = field(*preview, {"age_ms"}); age.is_number())

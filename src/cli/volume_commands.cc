@@ -26,15 +26,6 @@
 namespace kith {
 namespace {
 
-/// A volume's name as it is, and a folder by its absolute path.
-std::string full_name(const std::string& given) {
-  if (!given.starts_with('.') && given.find('/') == std::string::npos) return given;
-  std::error_code unknown;
-  std::string path = (std::filesystem::current_path(unknown) / given).lexically_normal().string();
-  if (path.size() > 1 && path.ends_with('/')) path.pop_back();
-  return path;
-}
-
 /// Of all volumes, or of the one with that name.
 Result<Json> ask_volumes(const AgentClient& agent, const std::optional<std::string>& name = {}) {
   return ask_json(agent, "/kith/v1/volumes" + (name ? "?name=" + percent_encode(*name) : ""));
@@ -66,7 +57,7 @@ std::string users_of(const VolumeRow& volume) {
   if (volume.name.starts_with("kith-restic-"))
     return volume.name.starts_with("kith-restic-builds-") ? "(images saved for snapshots)"
                                                           : "(snapshots)";
-  if (volume.orphan) return "(orphan)";
+  if (volume.orphan) return "(unused)";
   std::string out;
   for (const std::string& service : volume.services)
     if (const Subject user = Subject::of(service); volume.projects.empty() || !user.is_host())
@@ -90,7 +81,8 @@ std::string host_of(const VolumeRow& volume) {
 }
 
 std::string role_of(const VolumeRow& volume) {
-  return (volume.role == "kept" ? "set aside" : volume.role.value_or("")) +
+  if (volume.kept_reason) return "kept data: " + *volume.kept_reason;
+  return (volume.role == "kept" ? "kept data" : volume.role.value_or("")) +
          (volume.lag_ms ? ", " + span_text(std::chrono::milliseconds(*volume.lag_ms)) + " behind"
                         : "");
 }
@@ -196,6 +188,14 @@ Result<bool> verify_volume(const AgentClient& agent, const std::string& name) {
 
 }  // namespace
 
+std::string full_volume_name(const std::string& given) {
+  if (!given.starts_with('.') && given.find('/') == std::string::npos) return given;
+  std::error_code unknown;
+  std::string path = (std::filesystem::current_path(unknown) / given).lexically_normal().string();
+  if (path.size() > 1 && path.ends_with('/')) path.pop_back();
+  return path;
+}
+
 int list_volumes(const AgentClient& agent, bool orphans, Format format) {
   const auto answer = ask_volumes(agent);
   if (!answer) return fail_with(answer.error().message);
@@ -218,12 +218,12 @@ int inspect_volumes(const AgentClient& agent, const std::vector<std::string>& na
   Json all = Json::array();
   int status = 0;
   for (const std::string& name : names) {
-    const auto answer = ask_volumes(agent, full_name(name));
+    const auto answer = ask_volumes(agent, full_volume_name(name));
     if (!answer) return fail_with(answer.error().message);
     if (&name == &names.front()) warn_of_unchecked(volume_list_from(*answer));
     if (name.empty() || (*answer)["volumes"].empty()) {
       status = fail_with("volume " + name + " not found on any host" +
-                         near_volume_hint(agent, full_name(name)));
+                         near_volume_hint(agent, full_volume_name(name)));
       continue;
     }
     for (const Json& copy : (*answer)["volumes"]) all.push_back(copy);
@@ -236,10 +236,11 @@ int remove_volumes(const AgentClient& agent, const std::vector<std::string>& nam
                    const std::string& node, bool force) {
   int status = 0;
   for (const std::string& name : names) {
-    const auto answer = agent.ask("DELETE",
-                                  "/kith/v1/volumes?name=" + percent_encode(full_name(name)) +
-                                      "&node=" + percent_encode(node) + (force ? "&force=1" : ""),
-                                  {}, AgentClient::kForEver);
+    const auto answer =
+        agent.ask("DELETE",
+                  "/kith/v1/volumes?name=" + percent_encode(full_volume_name(name)) +
+                      "&node=" + percent_encode(node) + (force ? "&force=1" : ""),
+                  {}, AgentClient::kForEver);
     if (!answer) {
       status = fail_with(answer.error().message);
       continue;
@@ -255,7 +256,7 @@ int remove_volumes(const AgentClient& agent, const std::vector<std::string>& nam
 int verify_volumes(const AgentClient& agent, const std::vector<std::string>& names) {
   int status = 0;
   for (const std::string& name : names) {
-    const auto same = verify_volume(agent, full_name(name));
+    const auto same = verify_volume(agent, full_volume_name(name));
     if (!same) fail_with(same.error().message);
     if (!same || !*same) status = 1;
   }
@@ -263,7 +264,7 @@ int verify_volumes(const AgentClient& agent, const std::vector<std::string>& nam
 }
 
 int export_volume(const AgentClient& agent, const std::string& given) {
-  const std::string name = full_name(given);
+  const std::string name = full_volume_name(given);
   if (isatty(STDOUT_FILENO) != 0)
     return fail_with("this writes a tar stream. Redirect it to a file or a pipe");
   // A host keeps the volume that a service has moved away from, and a backup of that would be
@@ -302,7 +303,7 @@ int export_volume(const AgentClient& agent, const std::string& given) {
 }
 
 int import_volume(const AgentClient& agent, const std::string& given) {
-  const std::string name = full_name(given);
+  const std::string name = full_volume_name(given);
   if (isatty(STDIN_FILENO) != 0)
     return fail_with("this reads a tar stream. Redirect a file or a pipe into it");
   const auto known = ask_volumes(agent, name);
@@ -325,7 +326,7 @@ int import_volume(const AgentClient& agent, const std::string& given) {
 int repair_volume(const AgentClient& agent, const std::string& given) {
   if (isatty(STDIN_FILENO) != 0)
     return fail_with("this reads a tar stream. `kith conflicts` shows the whole command");
-  const auto done = volumes::repair_tree(agent.socket(), full_name(given), STDIN_FILENO);
+  const auto done = volumes::repair_tree(agent.socket(), full_volume_name(given), STDIN_FILENO);
   if (!done) return fail_with(done.error().message);
   for (const std::string& path : done->restored)
     print_out("Restored %s\n", escape_controls(path).c_str());

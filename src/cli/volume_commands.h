@@ -7,6 +7,9 @@
 
 namespace kith {
 
+/// A volume's name as it is, and a folder by its absolute path.
+[[nodiscard]] std::string full_volume_name(const std::string& given);
+
 // `kith volume`. Each returns the exit status.
 
 int list_volumes(const AgentClient& agent, bool orphans, Format format);
@@ -15,6 +18,9 @@ int inspect_volumes(const AgentClient& agent, const std::vector<std::string>& na
 /// `node`: empty if there is only one copy.
 int remove_volumes(const AgentClient& agent, const std::vector<std::string>& names,
                    const std::string& node, bool force);
+/// `names`: the kept data to remove although it may exist nowhere else.
+int prune_volumes(const AgentClient& agent, const std::vector<std::string>& names, bool dry_run,
+                  bool yes);
 int verify_volumes(const AgentClient& agent, const std::vector<std::string>& names);
 int export_volume(const AgentClient& agent, const std::string& given);
 int import_volume(const AgentClient& agent, const std::string& given);

@@ -8,24 +8,15 @@
 #include <string>
 #include <vector>
 
+#include "failover/kept_data.h"
 #include "report/entries.h"
-#include "state/copies.h"
 
 namespace kith {
 
 /// The answer of GET /kith/v1/storage/elsewhere. It has only what hosts have confirmed just now.
 struct Elsewhere {
-  /// The primary copy from which this host's standby copy was last updated.
-  struct Source {
-    StorageItem item;
-    std::string host = {};  ///< its name
-    uint64_t seed = 0;
-    uint64_t generation = 0;
-    bool has_data = false;
-    int64_t bytes = -1;  ///< -1: it was not measured in full
-    WallTime modified = {};
-  };
-  std::vector<Source> sources = {};
+  /// The primary copies from which this host's standby copies were last updated.
+  std::vector<CopySource> sources = {};
   /// The IDs of images that another host has under a name that kith never removes.
   std::set<std::string> images = {};
 
@@ -35,8 +26,7 @@ struct Elsewhere {
   /// `list`: another host's answer to GET /images/json.
   void add_images(const std::string& list);
 
-  /// Why this host's standby copy may be the only or the newest one. Empty if it is neither.
-  /// `bytes` and `written`: of its files.
+  /// See `why_copy_is_needed`.
   [[nodiscard]] std::string why_needed(const StorageItem& item, const Copy& own, int64_t bytes,
                                        WallTime written) const;
 };

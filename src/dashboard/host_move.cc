@@ -40,7 +40,7 @@ MovePreview move_preview_from(const std::string& answer, const std::string& to) 
   }
   if (!displaced.empty())
     out.warnings.push_back(to + " has files of its own in " + listed(displaced) +
-                           ". The move sets them aside, and `kith conflicts` then lists them.");
+                           ". They become kept data, which `kith conflicts` lists.");
   out.version = etag_of(dump(accepted));
   std::erase(out.version, '"');
   return out;

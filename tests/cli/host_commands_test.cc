@@ -2,6 +2,7 @@
 
 #include "api/storage/volume_list.h"
 #include "base/json.h"
+#include "cli/projects/copy_meter.h"
 #include "projects/hosts/protected_host.h"
 #include "scripted_agent.h"
 
@@ -249,13 +250,28 @@ TEST_CASE_FIXTURE(HostAgent, "protected host: volumes are listed by project, wit
       VolumeList{{{.name = "/run/kith/in-place/definitions/host-nas.wiki", .services = services},
                   {.name = "/srv/a", .services = services, .projects = {"wiki"}},
                   {.name = "/srv/b@1", .role = "kept", .projects = {"blog"}},
-                  {.name = "cache", .orphan = true}}});
+                  {.name = "cache", .orphan = true, .kept_reason = "former standby copy"}}});
   const std::string out = ask({"volume", "ls"}).out;
   CAPTURE(out);
   CHECK(out.find("blog      /srv/b@1") < out.find("wiki      /srv/a"));
   CHECK(out.find("wiki      /srv/a") < out.find("cache"));
-  CHECK(has(out, "set aside"));
+  CHECK(has(out, "kept data\n"));
+  CHECK(has(out, "kept data: former standby copy"));
+  CHECK_FALSE(has(out, "orphan"));
   CHECK_FALSE(has(out, "host-nas"));
+}
+
+TEST_CASE("first copy: the progress never goes back") {
+  CopyMeter meter;
+  const auto after = [&](int64_t read, int64_t total) {
+    meter.note(read, total);
+    return std::to_string(meter.done()) + " of " + std::to_string(meter.total());
+  };
+  CHECK(after(90, 150) == "90 of 150");
+  CHECK(after(10, 50) == "110 of 150");   // one project has ended
+  CHECK(after(20, 140) == "120 of 240");  // another has begun
+  CHECK(after(0, 140) == "120 of 240");   // they have reconnected
+  CHECK(after(140, 140) == "240 of 240");
 }
 
 TEST_CASE("logs: the runs that have ended are read first, the oldest first") {

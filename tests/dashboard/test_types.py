@@ -10,7 +10,7 @@ TYPES = SOURCE / "dashboard" / "web" / "types.ts"
 # Their structs have KITH_FIELDS in the .cc file of the same name, and a type in types.ts.
 HEADERS = ("projects/hosts/protected_host.h", "api/storage/volume_list.h", "dashboard/host_move.h", "report/answers.h")
 RENAMED = {"FaultAnswer": "Cause", "SymptomAnswer": "Symptom", "EventRow": "ClusterEvent"}
-ONLY_FOR_COMMANDS = {"EventAnswer", "ConflictAnswer", "KeptCopyAnswer"}
+ONLY_FOR_COMMANDS = {"EventAnswer", "ConflictAnswer", "KeptCopyAnswer", "PruneRequest", "KeptRow", "PruneList"}
 # The other answers are written key by key in these files.
 WRITERS = {
     "Host Service Task AnonymousVolume State Risk ServiceDetail Fate Share": ["dashboard/page_json.cc"],

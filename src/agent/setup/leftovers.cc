@@ -155,7 +155,7 @@ class LeftoverSearch {
   void add_kept_copies() {
     for (const KeptCopy& kept : state_.kept)
       if (volumes::name_exists(kept.path))
-        out_.push_back({"the kept copy of " + kept.item.text() + " in " + kept.path +
+        out_.push_back({"the kept data of " + kept.item.text() + " in " + kept.path +
                             (kept.bytes < 0 ? "" : ", " + size_text(kept.bytes)),
                         "no other host has these files",
                         {},

@@ -39,9 +39,8 @@ std::string why_not_restored(const ConflictEntry& conflict) {
   if (conflict.key.starts_with(kKeptCopyPrefix)) {
     std::string beside = name;
     if (const size_t id = beside.rfind('@'); id != std::string::npos) beside[id] = '-';
-    return name + " is a copy of a volume. To use its data, run `kith volume export " +
-           shell_word(name) + " | kith volume import " + shell_word(beside) + "` on " +
-           conflict.lost_author;
+    return name + " is kept data. To use it, run `kith volume export " + shell_word(name) +
+           " | kith volume import " + shell_word(beside) + "` on " + conflict.lost_author;
   }
   const auto node = kind == "roster" ? NodeId::from_hex(name) : std::nullopt;
   if (!kind_of(conflict.key).in_backups)
@@ -133,8 +132,8 @@ void dismiss_conflict(const ExchangePtr& exchange, Cluster& cluster, const std::
   if (conflict->key.starts_with(kKeptCopyPrefix)) {
     const std::string name = conflict->key.substr(kKeptCopyPrefix.size());
     return exchange->send_error(
-        409, name + " is a copy of a volume, and is listed for as long as it exists. To delete " +
-                 "its data, run `kith volume rm " + name + "`");
+        409, name + " is kept data, and is listed for as long as it exists. To delete " +
+                 "it, run `kith volume rm " + name + "`");
   }
   if (conflict->doubt == Doubt::kKeptHere)
     return exchange->send_error(

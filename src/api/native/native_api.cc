@@ -457,6 +457,10 @@ void NativeApi::remove_volume(const Call& call) {
   storage_.remove(call.exchange, query("name"), query("node"), docker_bool(query("force")));
 }
 
+void NativeApi::prune_volumes(const Call& call) {
+  storage_.prune(call.exchange);
+}
+
 void NativeApi::leave(const Call& call) {
   const ExchangePtr& exchange = call.exchange;
   const bool keep = docker_bool(query_of(exchange, "keep_running"));

@@ -145,6 +145,7 @@ class NativeApi {
   void snapshots(const Call& call) { snapshots_.handle(call.exchange, call.argument); }
   void list_volumes(const Call& call);
   void remove_volume(const Call& call);
+  void prune_volumes(const Call& call);
 
   /// Whether the query names another node, which then answers.
   [[nodiscard]] bool forwarded(const Call& call);

@@ -96,6 +96,7 @@ std::span<const NativeApi::Row> NativeApi::table() {
       {{"GET", "/kith/v1/projects/places", kAdmin}, &NativeApi::places},
       {{"GET", "/kith/v1/volumes", kAdmin}, &NativeApi::list_volumes},
       {{"DELETE", "/kith/v1/volumes", kAdmin}, &NativeApi::remove_volume},
+      {{"POST", "/kith/v1/volumes/prune", kAdmin}, &NativeApi::prune_volumes},
       {{"GET", "/kith/v1/projects/files", kAdmin}, &NativeApi::project_files},
       {{"POST", "/kith/v1/projects/files", kAdmin}, &NativeApi::project_files},
       {{"POST", "/kith/v1/projects/files/check", kAdmin}, &NativeApi::project_files},

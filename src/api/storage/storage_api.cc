@@ -8,6 +8,7 @@
 #include "api/filters.h"
 #include "api/lookup.h"
 #include "api/projects/project_json.h"
+#include "api/storage/volume_list.h"
 #include "base/advice.h"
 #include "base/json.h"
 #include "cluster/cluster_copies.h"
@@ -19,6 +20,7 @@
 #include "failover/outside_writers.h"
 #include "failover/storage_hosts.h"
 #include "io/http.h"
+#include "state/in_place.h"
 
 namespace kith {
 namespace {
@@ -95,13 +97,18 @@ void StorageApi::survey(const StorageQuestion& question,
       patience);
 }
 
+bool StorageApi::pass_on(const ExchangePtr& exchange) {
+  const std::string* name = exchange->request().query_value("node");
+  if (name == nullptr) return false;
+  const auto nodes = cluster_.nodes();
+  const auto node = find_node(nodes, *name);
+  if (!node) return refuse_with(exchange, node.error()), true;
+  if (!(*node)->self) forward_(exchange, (*node)->view.id);
+  return !(*node)->self;
+}
+
 void StorageApi::probe(const ExchangePtr& exchange) {
-  if (const std::string* name = exchange->request().query_value("node")) {
-    const auto nodes = cluster_.nodes();
-    const auto node = find_node(nodes, *name);
-    if (!node) return refuse_with(exchange, node.error());
-    if (!(*node)->self) return forward_(exchange, (*node)->view.id);
-  }
+  if (pass_on(exchange)) return;
   exchange->collect(kMaxBody, [this, exchange](const Bytes& body) {
     auto question = question_from(std::string(as_text(body)));
     if (!question) return refuse_with(exchange, question.error());
@@ -217,20 +224,34 @@ void StorageApi::elsewhere(const ExchangePtr& exchange) {
   survey(question, answer);
 }
 
-StorageQuestion StorageApi::question_about(const std::string& name) const {
-  if (!name.empty()) return {.items = {item_named(name)}, .measure = true, .users = true};
-  std::set<StorageItem> folders;
+StorageQuestion StorageApi::question_about(const std::string& name, bool sizes) const {
+  const bool all = name.empty();
+  std::set<StorageItem> items;
+  if (!all) items.insert(item_named(name));
   for (const auto& [node, doc] : cluster_.storage()->remembered())
     for (const auto& [item, kept] : doc->items)
-      if (item.kind == StorageItem::Kind::kPath && kept.used != 0) folders.insert(item);
-  return {{folders.begin(), folders.end()}, true, true, true, true};
+      if (all && item.kind == StorageItem::Kind::kPath && kept.used != 0) items.insert(item);
+  for (const auto& [node, doc] : cluster_.storage()->copies().records()) {
+    for (const auto& [item, record] : doc->copies) {
+      if (!sizes || (!all && item.name != name)) continue;
+      if (item.kind == StorageItem::Kind::kPath) items.insert(item);
+      if (record.copy.role == CopyRole::kStandby) items.insert(standby_alias(item));
+    }
+    for (const KeptCopy& kept : doc->kept)
+      if (sizes && kept.bytes < 0 && kept.path.starts_with('/') && (all || kept.name() == name))
+        items.insert(item_named(kept.path));
+  }
+  return {.items = {items.begin(), items.end()},
+          .list = all,
+          .measure = sizes,
+          .users = true,
+          .all = all};
 }
 
 void StorageApi::list(const ExchangePtr& exchange, const std::string& name) {
   if (!admit(exchange)) return;
-  StorageQuestion question = question_about(name);
-  if (const std::string* sizes = exchange->request().query_value("sizes"))
-    question.measure = docker_bool(*sizes);
+  const std::string* sizes = exchange->request().query_value("sizes");
+  const StorageQuestion question = question_about(name, sizes == nullptr || docker_bool(*sizes));
   survey(question, [this, exchange, name](const Survey::Outcome& outcome) {
     std::vector<VolumeCopy> copies = volume_copies(cluster_, outcome);
     if (!name.empty())
@@ -266,14 +287,22 @@ void StorageApi::remove_copy(const ExchangePtr& exchange, const VolumeCopy& copy
       copy.silent.empty() && (copy.item.kind == StorageItem::Kind::kVolume || copy.of_copier());
   const std::string answer =
       dump({{"name", copy.item.name}, {"node", copy.host}, {"deleted", deletes}});
-  const auto reply = [exchange, answer](const Status& status) {
+  const auto reply = [exchange, answer](const auto& status) {
     if (!status) return refuse_with(exchange, status.error());
     exchange->send_json(200, answer);
   };
   if (!deletes) return cluster_.storage()->forget(copy.node, copy.item, reply);
   if (copy.of_copier() && copy.node != cluster_.self()) return forward_(exchange, copy.node);
+  delete_copy(copy, reply);
+}
+
+void StorageApi::delete_copy(const VolumeCopy& copy, std::function<void(Answer<void>)> done) {
   if (copy.of_copier())
-    return cluster_.storage()->copies().discard(copy.item, copy.kept ? copy.kept->id : "", reply);
+    return cluster_.storage()->copies().discard(
+        copy.item, copy.kept ? copy.kept->id : "", [done = std::move(done)](const Status& status) {
+          if (!status) return done(tl::unexpected(to_api_error(status.error())));
+          done({});
+        });
   HttpClient engine = copy.node == cluster_.self()
                           ? HttpClient(loop_, StreamAddress::local(cluster_.engine_socket()))
                           : HttpClient(loop_, "node " + copy.host,
@@ -283,14 +312,65 @@ void StorageApi::remove_copy(const ExchangePtr& exchange, const VolumeCopy& copy
   const auto at = removals_.emplace(removals_.end());
   *at = engine.request(
       std::move(request), {.timeout = kRemovalTime},
-      [this, at, exchange, answer, host = copy.host](const Result<HttpResponse>& removed) {
+      [this, at, done = std::move(done), host = copy.host](const Result<HttpResponse>& removed) {
         const HttpCall over = std::move(*at);
         removals_.erase(at);
-        if (!removed) return refuse_with(exchange, removed.error());
+        if (!removed) return done(tl::unexpected(to_api_error(removed.error())));
         if (removed->status / 100 != 2)
-          return exchange->send_error(removed->status, host + ": " + message_in(removed->body));
-        exchange->send_json(200, answer);
+          return done(refuse(removed->status, host + ": " + message_in(removed->body)));
+        done({});
       });
+}
+
+struct StorageApi::Pruning {
+  ExchangePtr exchange;
+  std::vector<PruneVerdict> verdicts;
+  size_t next = 0;
+  bool failed = false;
+};
+
+void StorageApi::prune(const ExchangePtr& exchange) {
+  if (pass_on(exchange)) return;
+  exchange->collect(kMaxBody, [this, exchange](const Bytes& body) {
+    const auto posted = parse_json(as_text(body));
+    if (!posted) return refuse_with(exchange, posted.error());
+    if (!posted->is_object()) return exchange->send_error(400, "the body is not a JSON object");
+    if (!admit(exchange)) return;
+    survey(question_about({}, true), [this, exchange, request = prune_request_from(*posted)](
+                                         const Survey::Outcome& outcome) {
+      PruneView view{volume_copies(cluster_, outcome),
+                     copy_sources(cluster_.storage()->copies().records(), outcome.answers)};
+      for (const NodeEntry& node : cluster_.nodes())
+        if (outcome.silent.contains(node.view.id)) view.unseen.push_back(node.view.name);
+      view.named = {request.named.begin(), request.named.end()};
+      if (request.remove.empty())
+        return exchange->send_json(200, prune_json(plan_prune(view), cluster_, outcome));
+      view.agreed.emplace(request.remove.begin(), request.remove.end());
+      std::vector<PruneVerdict> own = plan_prune(view);
+      std::erase_if(own, [&](const PruneVerdict& one) {
+        return one.copy.node != cluster_.self() || !view.agreed->contains(one.copy.item.name);
+      });
+      prune_next(std::make_shared<Pruning>(Pruning{exchange, std::move(own)}));
+    });
+  });
+}
+
+void StorageApi::prune_next(const std::shared_ptr<Pruning>& pruning) {
+  while (pruning->next < pruning->verdicts.size()) {
+    PruneVerdict& one = pruning->verdicts[pruning->next++];
+    if (one.stays.empty() && pruning->failed && is_definition(one.copy.origin()))
+      one.stays = "it goes with data that could not be removed";
+    // A large copy before it may have taken minutes.
+    if (one.stays.empty() &&
+        items_in_sets(cluster_.storage()->copies().plan()).contains(one.copy.item))
+      one.stays = "it is in use again";
+    if (!one.stays.empty()) continue;
+    return delete_copy(one.copy, [this, pruning, &one](const Answer<void>& deleted) {
+      if (!deleted) one.stays = deleted.error().message, pruning->failed = true;
+      prune_next(pruning);
+    });
+  }
+  pruning->exchange->send_json(200, prune_json(pruning->verdicts, cluster_, {}));
 }
 
 }  // namespace kith

@@ -5,6 +5,7 @@
 #include <memory>
 #include <string>
 
+#include "api/error.h"
 #include "api/storage/storage_json.h"
 #include "cluster/cluster.h"
 #include "cluster/survey.h"
@@ -35,14 +36,23 @@ class StorageApi {
   /// `node`: a name or id; empty if there is only one copy.
   void remove(const ExchangePtr& exchange, const std::string& name, const std::string& node,
               bool force);
+  /// Lists the kept data of all hosts, or removes some of this host's: see PruneRequest.
+  void prune(const ExchangePtr& exchange);
 
  private:
+  struct Pruning;
+
+  /// True if the request names another host, or none that exists, and is dealt with.
+  bool pass_on(const ExchangePtr& exchange);
   /// False, and the client is told, if the agent has no storage to ask or too much is under way.
   bool admit(const ExchangePtr& exchange);
   void survey(const StorageQuestion& question, std::function<void(const Survey::Outcome&)> then,
               Duration patience = Survey::kPatience);
-  [[nodiscard]] StorageQuestion question_about(const std::string& name) const;
+  [[nodiscard]] StorageQuestion question_about(const std::string& name, bool sizes) const;
   void remove_copy(const ExchangePtr& exchange, const VolumeCopy& copy);
+  /// A Docker volume of any host, or what this host's copier holds.
+  void delete_copy(const VolumeCopy& copy, std::function<void(Answer<void>)> done);
+  void prune_next(const std::shared_ptr<Pruning>& pruning);
 
   Loop& loop_;
   Cluster& cluster_;

@@ -98,6 +98,25 @@ std::optional<Duration> lag_of(const VolumeCopy& copy, const Survey::Outcome& su
   return found;
 }
 
+/// Gives the copy the size that its host has found under that name, if any.
+void take_size(VolumeCopy& copy, const StorageItem& name, const Survey::Outcome& survey) {
+  const auto answer = survey.answers.find(copy.node);
+  if (answer == survey.answers.end() || !answer->second.items.contains(name)) return;
+  const StorageFacts& found = answer->second.items.at(name);
+  const bool empty = found.presence == Presence::kEmpty;
+  copy.facts.bytes = empty ? 0 : found.bytes;
+  copy.facts.partial = found.partial;
+  copy.facts.modified = empty ? WallTime{} : found.modified;
+}
+
+std::vector<UncheckedHost> unchecked_hosts(const Cluster& cluster, const Survey::Outcome& survey) {
+  const Names names = node_names(cluster);
+  std::vector<UncheckedHost> out;
+  for (const auto& [node, why] : survey.silent)
+    if (names.contains(node)) out.push_back({names.at(node), why});
+  return out;
+}
+
 /// Adds what copiers have outside Docker's volumes, and the roles of the rest.
 void add_copies(ClusterCopies& copies, const Names& names, const Survey::Outcome& survey,
                 std::vector<VolumeCopy>& out) {
@@ -119,9 +138,12 @@ void add_copies(ClusterCopies& copies, const Names& names, const Survey::Outcome
         copy.item = item;
         copy.verified = record.copy.verified;
         copy.role = record.copy.whole() ? "standby" : "incomplete";
+        copy.record = record.copy;
+        take_size(copy, record.copy.at_own_path ? item : standby_alias(item), survey);
         if (record.copy.whole()) copy.lag = lag_of(copy, survey);
       } else if (const auto copy = std::ranges::find_if(out, same); copy != out.end()) {
         copy->verified = record.copy.verified;
+        copy->record = record.copy;
         for (const CopySet& set : copies.plan().copy_sets)
           if (!set.primary.none() && std::ranges::binary_search(set.items, item))
             copy->role = set.primary == node ? "primary" : "old";
@@ -132,6 +154,7 @@ void add_copies(ClusterCopies& copies, const Names& names, const Survey::Outcome
         primary.item = item;
         primary.verified = record.copy.verified;
         primary.role = "primary";
+        take_size(primary, item, survey);
       }
     }
     for (const KeptCopy& kept : doc->kept) {
@@ -140,6 +163,7 @@ void add_copies(ClusterCopies& copies, const Names& names, const Survey::Outcome
       copy.role = "kept";
       copy.kept = kept;
       copy.facts.bytes = kept.bytes;
+      if (kept.bytes < 0) take_size(copy, {Kind::kPath, kept.path}, survey);
       copy.facts.modified = kept.since;
     }
   }
@@ -196,6 +220,10 @@ void mark_last_used(std::vector<VolumeCopy>& copies, ClusterStorage& storage,
 
 }  // namespace
 
+StorageItem standby_alias(const StorageItem& item) {
+  return {Kind::kPath, "/run/kith/standby-of/" + item.name};
+}
+
 std::vector<VolumeCopy> volume_copies(Cluster& cluster, const Survey::Outcome& survey) {
   ClusterStorage& storage = *cluster.storage();
   const Names names = node_names(cluster);
@@ -238,19 +266,15 @@ std::vector<VolumeCopy> volume_copies(Cluster& cluster, const Survey::Outcome& s
                        {kept.presence}});
   }
   add_copies(storage.copies(), names, survey, out);
-  std::erase_if(out, [](const VolumeCopy& copy) {
-    return is_anchor(copy.kept ? copy.kept->item : copy.item);
-  });
+  std::erase_if(out, [](const VolumeCopy& copy) { return is_anchor(copy.origin()); });
+  const std::set<StorageItem> in_sets = items_in_sets(storage.copies().plan());
   const auto users = storage.users();
   const std::vector<ServiceEntry> living = cluster.services();
   for (VolumeCopy& copy : out) {
-    copy.projects = projects_with(copy.kept ? copy.kept->item : copy.item, storage.copies().plan());
-    const auto keeps_it = [&](const CopySet& set) {
-      return std::ranges::binary_search(set.all_items(), copy.item) ||
-             std::ranges::binary_search(set.elsewhere, copy.item);
-    };
-    if (copy.of_copier() && std::ranges::none_of(storage.copies().plan().copy_sets, keeps_it))
-      continue;
+    copy.projects = projects_with(copy.origin(), storage.copies().plan());
+    copy.in_set = in_sets.contains(copy.item);
+    copy.written = written_to(copy.node, copy.item);
+    if (copy.of_copier() && !copy.in_set) continue;
     std::set<std::string> services(copy.services.begin(), copy.services.end());
     if (const auto named = users.find(copy.item); named != users.end())
       services.insert(named->second.begin(), named->second.end());
@@ -291,10 +315,27 @@ std::string volumes_json(const std::vector<VolumeCopy>& copies, const Cluster& c
     if (!copy.role.empty()) one.role = copy.role;
     if (copy.lag) one.lag_ms = std::chrono::ceil<std::chrono::milliseconds>(*copy.lag).count();
     if (copy.kept) one.path = copy.kept->path;
+    if (const char* reason = kept_reason(copy)) one.kept_reason = reason;
   }
-  const Names names = node_names(cluster);
-  for (const auto& [node, why] : survey.silent)
-    if (names.contains(node)) out.unchecked.push_back({names.at(node), why});
+  out.unchecked = unchecked_hosts(cluster, survey);
+  return dump(to_json(out));
+}
+
+std::string prune_json(std::span<const PruneVerdict> verdicts, const Cluster& cluster,
+                       const Survey::Outcome& survey) {
+  PruneList out{{}, unchecked_hosts(cluster, survey)};
+  for (const auto& [copy, stays] : verdicts) {
+    KeptRow& row = out.kept.emplace_back(KeptRow{.name = copy.item.name,
+                                                 .node = copy.host,
+                                                 .node_id = copy.node.docker_id(),
+                                                 .reachable = copy.silent.empty(),
+                                                 .bytes_partial = copy.facts.partial,
+                                                 .since_ms = copy.facts.modified.ms,
+                                                 .reason = kept_reason(copy)});
+    if (copy.facts.bytes >= 0) row.bytes = copy.facts.bytes;
+    if (is_definition(copy.origin())) row.definition_of = project_defined_by(copy.origin());
+    if (!stays.empty()) row.stays = stays;
+  }
   return dump(to_json(out));
 }
 

@@ -1,6 +1,7 @@
 #pragma once
 
-// The answer to GET /kith/v1/volumes. The names of the fields are its JSON keys.
+// The bodies of GET /kith/v1/volumes and POST /kith/v1/volumes/prune. The names of the fields are
+// its JSON keys.
 
 #include <cstdint>
 #include <optional>
@@ -32,8 +33,9 @@ struct VolumeRow {
   bool orphan = false;
   std::optional<std::string> role = {};
   std::optional<int64_t> lag_ms = {};
-  std::optional<std::string> path = {};    ///< of a copy that was set aside
-  std::vector<std::string> projects = {};  ///< of a protected host, whose data it is or was
+  std::optional<std::string> path = {};         ///< of a copy that was set aside
+  std::vector<std::string> projects = {};       ///< of a protected host, whose data it is or was
+  std::optional<std::string> kept_reason = {};  ///< of kept data
 };
 
 struct UncheckedHost {
@@ -46,6 +48,34 @@ struct VolumeList {
   std::vector<UncheckedHost> unchecked = {};
 };
 
+struct PruneRequest {
+  std::vector<std::string> named = {};   ///< as in PruneView
+  std::vector<std::string> remove = {};  ///< on the host that answers; empty: only list
+};
+
+/// One host's piece of kept data.
+struct KeptRow {
+  std::string name = {};
+  std::string node = {};
+  std::string node_id = {};
+  bool reachable = false;
+  std::optional<int64_t> bytes = {};
+  bool bytes_partial = false;
+  int64_t since_ms = 0;  ///< when it was kept, or last changed; 0: not known
+  std::string reason = {};
+  std::optional<std::string> definition_of = {};  ///< the project, if it is kith's own record
+  std::optional<std::string> stays = {};          ///< why; none: it is, or would be, removed
+};
+
+struct PruneList {
+  std::vector<KeptRow> kept = {};
+  std::vector<UncheckedHost> unchecked = {};
+};
+
+[[nodiscard]] Json to_json(const PruneRequest& request);
+[[nodiscard]] PruneRequest prune_request_from(const Json& body);
+[[nodiscard]] Json to_json(const PruneList& list);
+[[nodiscard]] PruneList prune_list_from(const Json& answer);
 [[nodiscard]] Json to_json(const VolumeList& list);
 [[nodiscard]] VolumeList volume_list_from(const Json& answer);
 

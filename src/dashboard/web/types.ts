@@ -263,6 +263,7 @@ export type VolumeRow = {
   role: "primary" | "standby" | "incomplete" | "old" | "kept" | null;
   lag_ms: number | null;
   orphan: boolean;
+  kept_reason: string | null;
   projects: string[];
 };
 export type UncheckedHost = { node: string; why: string };

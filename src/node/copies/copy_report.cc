@@ -6,6 +6,7 @@
 #include "base/escape.h"
 #include "base/size_text.h"
 #include "failover/copy_sets.h"
+#include "failover/kept_data.h"
 #include "node/copies/fitness.h"
 #include "node/copies/ignored_data.h"
 #include "node/copies/part_checks.h"
@@ -14,7 +15,6 @@
 #include "report/answers.h"
 #include "report/copy_warning.h"
 #include "state/copy_standing.h"
-#include "state/damaged_copy.h"
 #include "state/data_jobs.h"
 #include "state/in_place.h"
 #include "state/protection.h"
@@ -233,17 +233,6 @@ std::vector<std::pair<const CopiesDoc*, const KeptCopy&>> users_kept_copies(cons
   return out;
 }
 
-const char* reason_of(const KeptCopy& kept) {
-  if (kept.form == KeptCopy::Form::kGoodFiles)
-    return kept.diverged ? "files changed in a power cut of the primary"
-                         : "files seem damaged on the primary";
-  if (kept.earlier()) return "replaced or removed on the primary";
-  if (kept.id.starts_with(kDamagedCopyPrefix)) return "damaged standby copy";
-  if (kept.id.starts_with(kReplacedFilesPrefix)) return "only the files that a restore replaced";
-  if (kept.id.starts_with(kReplacedCopyPrefix)) return "replaced by a restore or by new data";
-  return kept.diverged ? "written on both sides" : "in the way of a copy";
-}
-
 std::string kept_json(const KeptCopy& kept) {
   constexpr std::array kForms = {"whole", "differences", "good_files"};
   KeptCopyAnswer out{.id = escape_controls(kept.id),
@@ -280,7 +269,7 @@ void report_copies(const Context& ctx, const CopierFacts& facts, StatusReport& r
           "two_histories", one.name(),
           "two hosts wrote to " + one.item.text() + " around a start with --alone. The writes of " +
               doc->name +
-              " are set aside there, and are not in use. `kith conflicts` shows how to export "
+              " are kept data there, and are not in use. `kith conflicts` shows how to export "
               "or delete them");
       continue;
     }
@@ -295,7 +284,7 @@ void report_copies(const Context& ctx, const CopierFacts& facts, StatusReport& r
             (one.diverged ? " changed in a power cut of its primary, by a last write or by damage"
                           : " seem damaged on its primary") +
             (one.names.empty() ? "" : ", such as " + one.names.front()) + ". " + doc->name +
-            " has set their earlier versions aside, and `kith conflicts` shows "
+            " has their previous versions as kept data, and `kith conflicts` shows "
             "the command that restores them");
     if (one.diverged) damage.urgency = Urgency::kPassing;
   }
@@ -303,8 +292,8 @@ void report_copies(const Context& ctx, const CopierFacts& facts, StatusReport& r
   Symptom& review = report.warn(
       "copies_kept", {},
       std::to_string(kept) + (kept == 1 ? " copy of a volume was" : " copies of volumes were") +
-          " set aside instead of being overwritten. Each may hold data that "
-          "exists nowhere else; review them with `kith conflicts`");
+          " kept instead of being overwritten. Kept data may hold writes that "
+          "exist nowhere else; review it with `kith conflicts`");
   review.urgency = Urgency::kPassing;
 }
 
@@ -316,7 +305,7 @@ std::vector<ConflictEntry> kept_copies(const Context& ctx) {
       if (!set.primary.none() && std::ranges::binary_search(set.items, kept.item))
         winner = ctx.catalog.name_of(set.primary);
     out.push_back({"volume/" + kept.name(), kept.since, doc->name, kept.since, winner,
-                   kept_json(kept), reason_of(kept)});
+                   kept_json(kept), kept_reason(kept)});
   }
   return out;
 }

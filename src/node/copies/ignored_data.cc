@@ -36,7 +36,8 @@ std::string ignored_data_text(const IgnoredData& data, const std::string& host,
                                     " " + host + for_each("stop") + " && " + swap +
                                     for_each("start") + "` there";
   return host + " is a standby, so kith does not use the files in " + data.path + " there (" +
-         extent(data.found) + "). A failover sets them aside and starts on kith's copy (" +
+         extent(data.found) +
+         "). A failover turns them into kept data, and starts on kith's copy (" +
          extent(data.copy) + "). To go on with kith's copy, run `" + clear + "` on " + host +
          ". To use those files instead, " + use;
 }

@@ -143,10 +143,15 @@ Status Places::check_outside(const StorageItem& item, const std::string& real) c
   return data_dir_.empty() ? Status{} : check(data_dir_, "kith's data_dir");
 }
 
+std::string usual_standby_path(const std::string& folder, const StorageItem& item,
+                               const std::string& path) {
+  return is_volume(item) ? folder + "/copy-" + item.name : shelter_of(path) + "/copy";
+}
+
 std::string standby_path(const std::string& folder, const StorageItem& item,
                          const std::string& path) {
-  if (is_volume(item)) return folder + "/copy-" + item.name;
-  const std::string sheltered = shelter_of(path) + "/copy";
+  std::string sheltered = usual_standby_path(folder, item, path);
+  if (is_volume(item)) return sheltered;
   const std::string old = unsheltered(path);
   return identity_of(sheltered).empty() && !identity_of(old).empty() ? old : sheltered;
 }

@@ -317,7 +317,7 @@ Status set_deleted_aside(CopyHost& host, const StorageItem& item) {
   const auto copy = host.ledger.find(item);
   if (!copy) return {};
   const std::string from = host.places.standby(item, *copy);
-  if (copy->role != CopyRole::kStandby) return host.places.set_aside(item, Places::Why::kReplaced);
+  if (copy->role != CopyRole::kStandby) return host.places.set_aside(item, Places::Why::kDeleted);
   if (host.places.locate(item, *copy) == from && has_entries(from)) {
     KeptCopy kept = host.places.new_kept(item, copy->path, KeptCopy::kEarlierPrefix + random_id());
     kept.bytes = measure(from).value_or(TreeSize{}).allocated;

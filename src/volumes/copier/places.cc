@@ -14,6 +14,7 @@
 #include "io/standby_marker.h"
 #include "state/damaged_copy.h"
 #include "state/data_jobs.h"
+#include "state/deleted_copy.h"
 #include "volumes/parents.h"
 #include "volumes/tree/files.h"
 
@@ -119,11 +120,13 @@ Status Places::set_aside(const StorageItem& item, Why why, uint64_t refused) {
       if (Status unused = check_unused(item, copy.path); !unused) return unused;
     const std::string_view prefix = why == Why::kDiverged   ? ""
                                     : why == Why::kReplaced ? kReplacedCopyPrefix
+                                    : why == Why::kDeleted  ? kDeletedCopyPrefix
                                                             : kDamagedCopyPrefix;
     KeptCopy kept = new_kept(item, copy.path, std::string(prefix) + random_id());
     kept.diverged = true;
     kept.refused = refused;
-    if (copy.whole() && why != Why::kReplaced) kept.seed = copy.lineage.seed;
+    if (copy.whole() && why != Why::kReplaced && why != Why::kDeleted)
+      kept.seed = copy.lineage.seed;
     if (why != Why::kDamaged) kept.branch = copy.lineage.branch();
     if (Status moved = keep(kept, from); !moved) return moved;
     if (from == copy.path) drop_volume(item, from);

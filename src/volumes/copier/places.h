@@ -17,6 +17,10 @@ namespace kith::volumes {
   return item.kind == StorageItem::Kind::kVolume;
 }
 
+/// Where 0.4.0 and later keep a standby copy. It reads no disk. `path`: as in Copy.
+[[nodiscard]] std::string usual_standby_path(const std::string& folder, const StorageItem& item,
+                                             const std::string& path);
+
 [[nodiscard]] std::string random_id();
 [[nodiscard]] uint64_t random_number();
 
@@ -79,6 +83,7 @@ class Places {
     kDamaged,   ///< it may also have rounds that the next primary lacks
     kRepair,    ///< it is damaged, and the primary has all its rounds
     kReplaced,  ///< by a restore
+    kDeleted,   ///< by the owner, on another host
   };
   /// Keeps the copy's files for a user to look at, and forgets the copy. The host's own files stay
   /// where they are. `refused`: as in KeptCopy.

@@ -61,7 +61,7 @@ def the_standby_gets_what_is_mounted_and_after_a_restart_what_is_at_the_path(lab
     book.shell(home, "kith restart")
     assert book.inside(home, "cat /data/rows /single /dist/page").split() == copies() == ["new"] * 3
     earlier, = [name for name, _ in kept(home) if name.startswith(f"{book.folder}/data@earlier-")]
-    assert book.exported(standby, earlier, "rows") == "mounted" and "set aside" not in warnings(home)
+    assert book.exported(standby, earlier, "rows") == "mounted" and "Kept data" not in warnings(home)
 
     book.shell(home, "kith stop; rm data; mkdir data; echo third > data/rows; kith move --stack book h2; kith start")
     assert book.inside(standby, "cat /data/rows") == "third"

@@ -306,7 +306,7 @@ def a_deleted_volume_is_made_anew_on_either_host(lab):
         home.compose("shop", "up -d", host)
         wait_for(lambda: home.projects(host)["shop"]["protection"] == "manual", 60, "the new volume is copied", every=0.5)
         assert host.docker("exec", "shop-db-1", "ls", "/rows") == ""
-        assert "set aside" not in home.run(host, "kith status")
+        assert "Kept data" not in home.run(host, "kith status")
 
 
 @case(**HOME, hosts=2, patient=True)

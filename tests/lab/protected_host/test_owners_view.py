@@ -57,7 +57,7 @@ def the_reports_tell_of_a_failover_and_the_return(lab):
     home.wait_protected(nas)
     assert "The last failover was" in said(home, nas, "status")
     volumes = said(home, nas, "volume ls")
-    for row in (r"wiki +h1 .* primary", r"wiki +h2 .* standby, .*", r"wiki@\w+ +h1 .* set aside"):
+    for row in (r"wiki +h1 .* primary", r"wiki +h2 .* standby, .*", r"wiki@\w+ +h1 .* kept data: written on both sides"):
         assert re.search(rf"^wiki +\S+/stacks/{row}$", volumes, re.M), volumes
     conflicts = said(home, nas, "conflicts")
     assert "It is data of wiki" in conflicts, conflicts

@@ -192,5 +192,5 @@ def protection_returns_after_ten_failovers_on_disks_that_the_data_fills_to_60_pe
         assert fail_over(db, primary, standby) >= db.acknowledged(safe) > 0
         boot(primary)
     assert wait_standby(standby, timeout=120) is primary
-    assert re.search(r"set [\d.]+ [kM]B aside .*\n +Files that differ: \d\n +db", standby.cli("conflicts")), standby.cli("conflicts")
-    assert re.search(r"db@\w+ +h\d +[\d.]+ [kM]B +.* ago +set aside", standby.cli("volume", "ls"))
+    assert re.search(r"has kept [\d.]+ [kM]B since .*\n +Files that differ: \d\n +db", standby.cli("conflicts")), standby.cli("conflicts")
+    assert re.search(r"db@\w+ +h\d +[\d.]+ [kM]B +.* ago +kept data", standby.cli("volume", "ls"))

@@ -11,14 +11,15 @@ const SIZES_EVERY_MS = 600_000;
 
 function copyStatus(copy: VolumeRow, alone: boolean): Status {
   if (!copy.reachable) return { tone: "bad", word: "unreachable" };
+  if (copy.kept_reason || copy.role === "kept") return { tone: "warn", word: "kept data" };
   if (copy.role === "primary") return { tone: "good", word: "primary" };
   if (copy.role === "standby") return { tone: copy.lag_ms === null ? "warn" : "busy", word: "standby", icon: "shield" };
   if (copy.role === "incomplete") return { tone: "warn", word: "incomplete" };
-  if (copy.role === "kept") return { tone: "warn", word: "set aside" };
   return { tone: "idle", word: copy.role === "old" ? "outdated" : alone ? "only copy" : "separate" };
 }
 
-function lag(copy: VolumeRow): string {
+function detail(copy: VolumeRow): string {
+  if (copy.kept_reason) return copy.kept_reason;
   if (copy.role !== "standby" || !copy.reachable) return "";
   return copy.lag_ms === null ? "lag unknown" : `${span(copy.lag_ms)} behind`;
 }
@@ -58,7 +59,7 @@ function VolumeItem({ volume, sizes }: { volume: Volume; sizes: Map<string, stri
           <li key={keyOf(copy)} class="copy">
             <Badge status={copyStatus(copy, copies.length === 1)} />
             <a href={hostLink(copy.node_id)}>{copy.node}</a>
-            <span class="muted">{[lag(copy), sizes.get(keyOf(copy))].filter(Boolean).join(" · ")}</span>
+            <span class="muted">{[detail(copy), sizes.get(keyOf(copy))].filter(Boolean).join(" · ")}</span>
           </li>
         ))}
       </ul>

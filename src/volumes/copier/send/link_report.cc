@@ -185,7 +185,7 @@ Status LinkReport::verified(const std::string& differing) {
   if (!differing.empty())
     found = "the copy of " + differing +
             " was changed or damaged there since the last verify. kith repairs that from the "
-            "primary, and `kith conflicts` lists any file that it has set aside";
+            "primary, and `kith conflicts` lists any file that it has kept";
   else if (!items_.complete())
     found = items_.left_out().begin()->second.message;
   else if (damage_)

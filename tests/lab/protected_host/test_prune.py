@@ -1,0 +1,78 @@
+"""`kith volume prune` after an owner has changed, removed and ejected projects."""
+
+import re
+
+import suggestions
+import versions
+from cases import case
+from copies import kept
+from homelab import Homelab, site
+from polling import wait_for
+from service_data import fill, reads, with_mount
+
+
+def plan(host, **request):
+    return host.kith.call("POST", "/kith/v1/volumes/prune", request)["kept"]
+
+
+def names(host):
+    return {one["name"] for one in plan(host)}
+
+
+@case(agents=False, needs=(versions.compose,), seconds=600)
+def a_prune_removes_only_what_exists_elsewhere_or_is_named(lab):
+    home = Homelab(lab)
+    nas, nuc, _ = lab
+    home.write("shared.env", "COLOUR=red\n")
+    home.up("wiki", {"app": site(8001, env_file="../shared.env")})
+    home.up("notes", {"app": site(8002, volumes=["./data:/data", "rows:/rows"])}, volumes={"rows": {}})
+    nas.docker("exec", "notes-app-1", "sh", "-c", "echo years > /rows/all")
+    home.protect()
+    home.wait_protected(nas, "wiki", "notes")
+    listed = home.run(nas, "kith volume ls")
+    for host in ("h1", "h2"):
+        assert re.search(rf"/stacks/wiki +{host} +[\d.]+ k?B ", listed), listed
+    assert "There is no kept data" in home.run(nas, "kith volume prune")
+    assert "notes_rows is not kept data" in home.refused(nas, "kith volume prune --yes notes_rows")
+
+    home.run(nas, "sed -i s/red/blue/ shared.env")
+    wait_for(lambda: kept(nas), 60, "the standby keeps the file from before", every=0.5)
+    assert home.run(nas, "kith conflicts").startswith("No conflicts.")
+
+    home.compose("notes", "down -v")
+    wait_for(lambda: "notes_rows" in names(nas), 90, "the removal is recorded", every=1)
+    assert re.search(r"notes_rows +h2 .* kept data: former standby copy", home.run(nas, "kith volume ls"))
+    wiki = f"{home.folder}/wiki"
+    assert wiki not in names(nas)
+    home.run(nas, "kith eject --all --yes")
+    before = wait_for(lambda: wiki in (found := names(nuc)) and found, 60, "the protection has ended", every=1)
+
+    nas.stop_agent()
+    said = home.run(nuc, "kith volume prune --yes")
+    assert "warning: h1" in said and "may be the last copy" in said and "Removed" not in said, said
+    nas.start_agent(timeout=60)
+    wait_for(lambda: [one for one in plan(nuc) if not one["stays"]], 60, "h1 answers again", every=1)
+
+    # The holder decides for itself, and silence is no yes.
+    refused, = plan(nuc, remove=["notes_rows"])
+    assert refused["stays"], refused
+    assert "no answer" in home.refused(nas, "kith volume prune </dev/null")
+    assert names(nuc) == before
+
+    said = home.run(nas, "kith volume prune --yes")
+    assert f"Removed {wiki} on h2" in said and "Removed notes_rows" not in said and "Removed kith's" not in said, said
+    assert not home.file(nuc, ".kith-standby-wiki/copy").exists()
+    assert home.file(nas, "wiki/data/index.html").read_text() == "wiki ok"
+    assert "years" in home.run(nuc, "kith volume export notes_rows | tar xO")
+
+    command = re.search(r"^  (kith volume prune .*)", said, re.M).group(1)
+    assert "definitions" not in command, command
+    assert "Removed kith's record of project notes on h2" in suggestions.run(nas, command + " --yes")
+    wait_for(lambda: not names(nas), 30, "nothing is left", every=1)
+
+    fill(nas, "db")
+    with_mount(nas, "db", "source=db")
+    assert reads(lab, "db", hosts=[nas]) == ("h1", "years")
+    nas.cli("move", "db.1", "h2", timeout=120)
+    wait_for(lambda: "Removed db on h1" in home.run(nuc, "kith volume prune --yes"), 60, "the old copy goes", every=1)
+    assert reads(lab, "db", hosts=[nuc]) == ("h2", "years") and "db" not in nas.docker("volume", "ls", "-q").split()
