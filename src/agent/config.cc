@@ -601,7 +601,7 @@ Result<Config> load_config(const std::string& path) {
                     ": key: is the example of config/kith.yaml, which everybody knows; `kith "
                     "init` makes one, the same on every host");
   struct stat info {};
-  if (text.find("\nkey:") != std::string::npos && stat(path.c_str(), &info) == 0 &&
+  if (with_line_feeds(text).find("\nkey:") != std::string::npos && stat(path.c_str(), &info) == 0 &&
       (info.st_mode & S_IROTH) != 0)
     config->warnings.push_back("key: everybody on this host can read " + path +
                                "; fix it with chmod 600 " + path);
@@ -609,10 +609,11 @@ Result<Config> load_config(const std::string& path) {
 }
 
 Result<Config> parse_config(const std::string& text, const std::string& file) {
-  auto config = Reader(file).read(text);
+  const std::string lines = with_line_feeds(text);
+  auto config = Reader(file).read(lines);
   // They cannot be seen, and what the parser says of them misleads. So they come first.
   std::string blanks;
-  for (const OddBlank& blank : find_odd_blanks(text)) {
+  for (const OddBlank& blank : find_odd_blanks(lines)) {
     std::string line = file + ":" + std::to_string(blank.line) + ": " + blank.advice;
     blanks += line + "\n";
     if (config) config->warnings.push_back(std::move(line));

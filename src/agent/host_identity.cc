@@ -14,8 +14,10 @@
 
 #include "agent/identity_file.h"
 #include "agent/setup/layout.h"
+#include "base/odd_blanks.h"
 #include "base/shell_word.h"
 #include "gossip/message.h"
+#include "volumes/tree/files.h"
 
 namespace kith {
 
@@ -51,8 +53,10 @@ bool unchanged_since_last_start(const Config& config) {
     return stat(path.c_str(), &file) == 0 && lstat(path.c_str(), &link) == 0 &&
            before(file.st_ctim) && before(link.st_ctim);
   };
+  const auto text = volumes::read_file(config.file);
+  if (!text) return false;
   try {
-    const YAML::Node file = YAML::LoadFile(config.file);
+    const YAML::Node file = YAML::Load(with_line_feeds(*text));
     return is_older(config.file) &&
            (!file["key_file"] || is_older(file["key_file"].as<std::string>()));
   } catch (const YAML::Exception&) {

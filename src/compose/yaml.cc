@@ -52,7 +52,8 @@ class Reader {
     out.place = place(from);
     if (depth > kMaxDepth)
       stop(out.place, path, "nested more than " + std::to_string(kMaxDepth) + " deep");
-    charge(out.place, path, 0);
+    if (budget_.nodes == 0) too_large(out.place, path, std::to_string(kMaxNodes) + " values");
+    budget_.nodes -= 1;
     if (from.Tag() == "!reset") out.tag = Node::Tag::kReset;
     if (from.Tag() == "!override") out.tag = Node::Tag::kOverride;
     if (from.IsScalar()) {
@@ -77,13 +78,10 @@ class Reader {
     faults_.add(at, path, why);
     throw Stop{};
   }
-  void charge(const Place& at, const std::string& path, size_t text) {
-    if (budget_.nodes == 0 || budget_.text < text)
-      stop(at, path,
-           "with its anchors expanded it has more than " + std::to_string(kMaxNodes) +
-               " values or 8 MiB; repeat less of it");
-    budget_.nodes -= 1;
-    budget_.text -= text;
+  [[noreturn]] void too_large(const Place& at, const std::string& path, const std::string& limit) {
+    stop(at, path,
+         "the project's files have more than " + limit +
+             ", counting each use of an alias; shorten them, or split the project");
   }
 
   void scalar(const YAML::Node& from, const std::string& path, Node& out) {
@@ -94,7 +92,8 @@ class Reader {
       return;
     }
     for (const std::string& name : unset) faults_.warn(out.place, path, unset_words(name));
-    charge(out.place, path, text->size());
+    if (budget_.text < text->size()) too_large(out.place, path, "8 MiB of text");
+    budget_.text -= text->size();
     out.text = std::move(*text);
     out.quoted = from.Tag() == "!" || from.Tag() == "tag:yaml.org,2002:str" ||
                  from.Scalar().find('$') != std::string::npos;
@@ -173,8 +172,9 @@ std::string advice_at(const std::string& text, int line) {
 
 }  // namespace
 
-std::vector<Node> read_yaml(const std::string& text, const std::shared_ptr<const Source>& source,
+std::vector<Node> read_yaml(const std::string& written, const std::shared_ptr<const Source>& source,
                             Budget& budget, Faults& faults) {
+  const std::string text = with_line_feeds(written);
   if (text.size() > kMaxFile) {
     faults.add({source, 0}, "", "larger than 1 MiB");
     return {};

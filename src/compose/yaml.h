@@ -23,7 +23,7 @@ struct Budget {
 
 /// Reads the documents of one file, with aliases and merge keys followed and variables put in. What
 /// is wrong goes to `faults`; then the result is good for nothing.
-[[nodiscard]] std::vector<Node> read_yaml(const std::string& text,
+[[nodiscard]] std::vector<Node> read_yaml(const std::string& written,
                                           const std::shared_ptr<const Source>& source,
                                           Budget& budget, Faults& faults);
 

@@ -202,6 +202,19 @@ TEST_CASE("config: a tab or a no-break space is named as such") {
   CHECK(config->warnings[0].starts_with("kith.yaml:3: line 3 has a no-break space"));
 }
 
+TEST_CASE("config: a CR by itself ends a line") {
+  const auto with_cr = [](const std::string& more) {
+    std::string text = "# a note\n" + with(more);
+    std::ranges::replace(text, '\n', '\r');
+    return text;
+  };
+  const auto config = parse_config(with_cr("node:\n  name: pi\n"), "kith.yaml");
+  REQUIRE(config);
+  CHECK(config->node.name == "pi");
+  CHECK(fault_of(with_cr("node:\n\tname: pi\n")).starts_with("kith.yaml:5: line 5 is indented"));
+  CHECK(fault_of(with("node:\r\n\tname: pi\r\n")).starts_with("kith.yaml:4: line 4 is indented"));
+}
+
 TEST_CASE("config: node.advertise is an address or a name, without a port") {
   for (const std::string good : {"203.0.113.7", "2001:db8::7", "home.example.org", "none"})
     CHECK(parse_config(with("node: {advertise: \"" + good + "\"}\n"), "")->node.advertise == good);

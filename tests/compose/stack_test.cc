@@ -54,6 +54,22 @@ TEST_CASE("compose: anchors, merge keys and x- fields") {
   CHECK(two["TTY"] == true);
 }
 
+TEST_CASE("compose: each item of a list counts as one value") {
+  const auto list = [](int items) {
+    std::string out = "x-list: [x";
+    for (int i = 1; i < items; ++i) out += ",x";
+    return out + "]\n" + web("");
+  };
+  CHECK(has(Folder(list(49'900) + "bogus: 1\n").wrong(), "bogus"));
+  CHECK(
+      has(Folder(list(50'000)).wrong(), "x-list[49998]: the project's files have more than 50000"));
+}
+
+TEST_CASE("compose: a CR by itself ends a line") {
+  CHECK(has(Folder("# old\rservices:\r  web:\r    image: a\r    bogus: 1\r").wrong(),
+            ":5: services.web.bogus"));
+}
+
 TEST_CASE("compose: an anchor bomb is found before it goes off") {
   std::string bomb = "x-a0: &a0 [x,x,x,x,x,x,x,x,x,x]\n";
   for (int i = 1; i < 12; ++i) {
@@ -62,11 +78,11 @@ TEST_CASE("compose: an anchor bomb is found before it goes off") {
     for (int k = 0; k < 9; ++k) bomb += "," + last;
     bomb += "]\n";
   }
-  CHECK(has(Folder(bomb + web("")).wrong(), "with its anchors expanded it has more than"));
+  CHECK(has(Folder(bomb + web("")).wrong(), "more than 50000 values, counting each use"));
   CHECK(has(Folder("x-a: &a [*a]\n" + web("")).wrong(), "nested more than 64 deep"));
   std::string text =
       "x-t: &t \"" + std::string(900'000, 'x') + "\"\nx-u: [*t,*t,*t,*t,*t,*t,*t,*t,*t,*t]\n";
-  CHECK(has(Folder(text + web("")).wrong(), "or 8 MiB"));
+  CHECK(has(Folder(text + web("")).wrong(), "more than 8 MiB of text"));
   std::string deep = "x-d: ";
   for (int i = 0; i < 2000; ++i) deep += "[";
   const std::string too_deep = Folder(deep + "\n").wrong();

@@ -17,6 +17,7 @@
 #include "agent/setup/commands.h"
 #include "agent/setup/file_changes.h"
 #include "agent/setup/preflight.h"
+#include "base/odd_blanks.h"
 #include "cli/terminal.h"
 #include "volumes/tree/files.h"
 
@@ -134,7 +135,7 @@ void follow_address_family(const std::string& own, Config& config) {
 Result<std::string> rejoined_config(const std::string& text, const Config& shared,
                                     bool all_shared) {
   try {
-    YAML::Node file = YAML::Load(text);
+    YAML::Node file = YAML::Load(with_line_feeds(text));
     file.remove("key_file");
     file["cluster"] = shared.cluster;
     file["key"] = to_base64(shared.key);
