@@ -12,9 +12,9 @@ namespace {
 const std::map<std::string, std::string>& examples() {
   static const std::map<std::string, std::string> kExamples = {
       {"kith",
-       "kith install    # on the first host; `kith invite` adds the others\n"
-       "docker -H unix:///run/kith/docker.sock service create -p 80:80 nginx    # as in Swarm\n"
-       "kith protect --all    # a standby for this host's Compose projects; nothing restarts"},
+       "kith install          # on the first host; `kith invite` adds the others\n"
+       "kith deploy           # a cluster of services: this folder's project, across the hosts\n"
+       "kith protect --all    # or a protected host: a standby for all that Compose runs here"},
       {"kith agent", "kith agent --config /etc/kith/kith.yaml"},
       {"kith alerts", "echo https://ntfy.sh/TOPIC | kith alerts add phone\nkith alerts ls"},
       {"kith alerts add",
@@ -32,8 +32,7 @@ const std::map<std::string, std::string>& examples() {
       {"kith deploy",
        "kith deploy -f compose.yaml -f production.yaml shop\nkith deploy --dry-run --prune shop"},
       {"kith protect",
-       "kith protect --all --address 192.168.1.50\nkith protect --all --skip backup --dry-run\n"
-       "kith protect --in-place -p blog"},
+       "kith protect --all --address 192.168.1.50 --skip backup\nkith protect --in-place -p blog"},
       {"kith diff", "kith diff -f compose.yaml shop"},
       {"kith dns", "kith dns web\nkith dns db --network shop_default"},
       {"kith doctor", "kith doctor\nkith doctor --verbose"},
@@ -73,7 +72,9 @@ const std::map<std::string, std::string>& examples() {
       {"kith logs", "kith logs -f --since 10m web"},
       {"kith man", "kith man | man -l -"},
       {"kith down", "kith down"},
-      {"kith drill", "kith drill\nkith drill blog"},
+      {"kith drill",
+       "kith drill         # a protected host, in any folder\nkith drill blog    # the host that "
+       "protects blog, or the converted project blog"},
       {"kith operation", "kith operation\nkith operation follow\nkith operation cancel -p blog"},
       {"kith eject",
        "kith eject --all\nkith eject && docker compose up -d    # a converted project"},
@@ -128,18 +129,18 @@ struct HelpSection {
 };
 
 std::vector<HelpSection> help_sections() {
-  return {{"Protect a host",
-           {"protect", "drill", "snapshot", "eject"},
-           {"move", "operation", "volume"}},
-          {"Run services",
+  return {{"A cluster of services",
            {"deploy", "stop", "logs", "exec"},
            {"start", "restart", "down", "run", "diff", "ps", "cp", "service"}},
-          {"Check the cluster",
+          {"A protected host",
+           {"protect", "drill", "snapshot", "eject"},
+           {"move", "operation", "volume"}},
+          {"Set up hosts, for both",
+           {"install", "invite", "init"},
+           {"node", "rebalance", "images", "key", "leave", "uninstall", "agent"}},
+          {"Check, for both",
            {"status", "doctor", "ui", "alerts"},
-           {"history", "explain", "events", "conflicts", "dns", "schedule"}},
-          {"Manage hosts",
-           {"install", "invite"},
-           {"node", "rebalance", "images", "key", "leave", "uninstall", "agent", "init"}}};
+           {"history", "explain", "events", "conflicts", "dns", "schedule"}}};
 }
 
 std::string words_of(const CommandHelp& command) {

@@ -449,26 +449,22 @@ class CommandLine {
               return flags.off ? end_protection(o.agent(), o.stack)
                                : protect_project(o.agent(), o.stack);
             });
-    file_options(protect);
-    project_option(protect);
-    protect->add_flag("--all", flags.all,
-                      "Protect all containers of this host in place (recommended)");
+    project_option(protect, "NAME,", "that of this folder; --all needs none");
+    protect->add_flag("--all", flags.all, "Protect all containers of this host");
     protect
         ->add_flag("--in-place", flags.in_place,
-                   "Only this project and those linked to it; otherwise it is converted")
+                   "Protect only this project, and those linked to it")
         ->excludes("--all");
-    protect->add_option("--standby", flags.standby, "In place: the host that takes over")
-        ->type_name("HOST");
-    protect->add_option("--skip", flags.skip, "In place: leave this project or container out")
+    protect->add_option("--standby", flags.standby, "The host that takes over")->type_name("HOST");
+    protect->add_option("--skip", flags.skip, "Leave this project or container out")
         ->allow_extra_args(false)
         ->type_name("NAME");
     protect->add_flag_callback(
-        "--stay", [&flags] { flags.stay = true; }, "In place: do not move back after a failover");
+        "--stay", [&flags] { flags.stay = true; }, "Do not move back after a failover");
     protect->add_flag_callback(
         "--no-stay", [&flags] { flags.stay = false; }, "Undo --stay");
     protect
-        ->add_option("--return-after", flags.return_after,
-                     "In place: the wait before that move; default 5m")
+        ->add_option("--return-after", flags.return_after, "The wait before that move; default 5m")
         ->type_name("DURATION");
     protect
         ->add_option("--address", flags.address, "An unused LAN address that follows it, or none")
@@ -493,6 +489,14 @@ class CommandLine {
                       "Send registry credentials to the hosts");
     protect->add_option("--timeout", o.stack.timeout_s, "Seconds to wait without progress")
         ->capture_default_str();
+    file_options(protect);
+    for (const char* name :
+         {"--all", "--in-place", "--standby", "--skip", "--stay", "--no-stay", "--return-after"})
+      protect->get_option(name)->group("A protected host, where nothing restarts");
+    for (const char* name : {"--off", "--force", "--with-registry-auth", "--file", "--env-file",
+                             "--project-directory", "--profile"})
+      protect->get_option(name)->group(
+          "Without --all or --in-place, this folder's project is converted to services");
   }
 
   void stack_commands() {
@@ -894,10 +898,9 @@ class CommandLine {
     CLI::App* eject = add(
         app_, "eject", "End the protection, and hand the projects back to Docker Compose",
         [&o] { return (o.whole_host ? eject_host : eject_project)(o.agent(), o.stack, o.yes); });
-    for (CLI::App* command : {drill, eject}) {
-      file_options(command);
-      project_option(command);
-    }
+    for (CLI::App* command : {drill, eject}) file_options(command);
+    project_option(drill, "NAME,", "that of this folder, or else the protected host");
+    project_option(eject, "NAME,", "that of this folder; --all needs none");
     eject->add_flag("--all", o.whole_host, "End the protection in place; nothing restarts");
     eject->add_flag("-y,--yes", o.yes, "Do not ask");
     CLI::App* move =

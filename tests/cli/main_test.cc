@@ -83,16 +83,31 @@ TEST_CASE("help: every command has one screen, with an example that is understoo
   }
 }
 
-TEST_CASE("help: commands are grouped by task, protection first, and none is left out") {
+TEST_CASE("help: commands are grouped by task, the two ways first, and none is left out") {
   const std::string help = kith({"--help"}).out;
   INFO(help);
   CHECK(help.starts_with("kith is a Docker cluster without managers"));
   CHECK(help.find("\n  kith protect --all ") < help.find("\nUsage:"));
-  CHECK(help.find("\nProtect a host:\n") < help.find("\nRun services:\n  deploy "));
+  CHECK(help.find("\n  kith deploy ") < help.find("\nUsage:"));
+  size_t at = 0;
+  for (const char* next :
+       {"\nA cluster of services:\n  deploy ", "\nA protected host:\n  protect ", "\n  init "})
+    CHECK((at = help.find(next, at)) != std::string::npos);
   CHECK(help.find("\nOther commands: backup, completions, confirm, import, man, reset, restore and "
                   "version\n") != std::string::npos);
   for (const auto& words : all_commands())
     if (words.size() == 1) CHECK(help.find(" " + words[0]) != std::string::npos);
+}
+
+TEST_CASE("help: protect groups its options by way, and drill needs no folder") {
+  const std::string help = kith({"protect", "--help"}).out;
+  INFO(help);
+  size_t at = 0;
+  for (const char* next :
+       {"\nOptions:", "\n  --address ", "\n  --timeout ", "\nA protected host", "\n  --all ",
+        "\n  --return-after ", "converted to services:\n", "\n  --off ", "\n  --profile "})
+    CHECK_MESSAGE((at = help.find(next, at)) != std::string::npos, next);
+  CHECK(kith({"drill", "--help"}).out.find("or else the protected host") != std::string::npos);
 }
 
 TEST_CASE("help: exec says what it takes, and what follows the slot is the command's") {
