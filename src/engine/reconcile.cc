@@ -231,6 +231,7 @@ void Reconciler::look(const SlotKey& slot, Now now, ReconcileEffects& out) {
   }
   LocalSlot& local = at->second;
   drop_stale_refusal(slot, local, now, out);
+  forget_failures(slot, local);
   end_stale_back_off(slot, local, now.mono);
   if (now.mono >= engine_awaited_until_ && !local.tasks.empty() &&
       !awaits_engine(local.tasks.back().record, now.mono))
@@ -504,6 +505,19 @@ void Reconciler::drop_stale_refusal(const SlotKey& slot, LocalSlot& local, Now n
   }
   clear_refusal(slot, local, out);
   local.restarts = {};
+  local.not_before = Instant::min();
+}
+
+void Reconciler::forget_failures(const SlotKey& slot, LocalSlot& local) const {
+  if (local.restarts.failures == 0 || !local.tasks.empty() || local.refused || paused(slot)) return;
+  const SlotFacts facts = facts_of(slot);
+  const auto runs_there = [&](const TaskIndex::Entry& entry) {
+    return counts(entry) && !peer_of(entry).hidden && healthy(*entry.record);
+  };
+  if (!(facts.elsewhere || facts.evicted) || facts.move_to == self_ ||
+      std::ranges::none_of(situation_.tasks->of(slot), runs_there))
+    return;
+  local.restarts = {.attempts = local.restarts.attempts};
   local.not_before = Instant::min();
 }
 

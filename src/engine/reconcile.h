@@ -237,6 +237,8 @@ class Reconciler {
   [[nodiscard]] static Duration grace_left(const LocalSlot& local, Duration grace, Instant now);
   void clear_refusal(const SlotKey& slot, LocalSlot& local, ReconcileEffects& out);
   void drop_stale_refusal(const SlotKey& slot, LocalSlot& local, Now now, ReconcileEffects& out);
+  /// Once the slot has moved away and runs there, its next start here is a first one.
+  void forget_failures(const SlotKey& slot, LocalSlot& local) const;
   void refuse(const TaskRecord& task, LocalSlot& local, Duration longest, Instant now,
               ReconcileEffects& out);
   /// Keeps `side` of the slot's tasks up to date while a duplicate is unreachable.

@@ -127,6 +127,43 @@ TEST_CASE("reconciler: a slot that moves away and back has no failures from befo
   CHECK(bench.reconciler.tasks().at(0).failures == 0);
 }
 
+TEST_CASE("reconciler: failed starts are forgotten once the slot runs on another host") {
+  Bench bench;
+  bench.up();
+  bench.facts.target = Bench::me();
+  bench.update();
+  for (int i = 0; i < 3; ++i) {
+    while (bench.sent<StartTask>().empty())
+      bench.pass(bench.reconciler.next_deadline() - bench.now);
+    bench.tell(TaskFailed{.task_id = bench.sent<StartTask>()[0].task_id,
+                          .phase = TaskState::kStarting,
+                          .error = "bind source path does not exist"});
+  }
+  TaskRecord other = bench.reconciler.history().at(0);
+  other.id = "other";
+  other.node.key[0] = 2;
+  other.desired = other.state = TaskState::kRunning;
+  bench.facts = {
+      .target = other.node, .move_to = {}, .place = {}, .elsewhere = true, .evicted = true};
+  uint32_t failures = 3;
+  SUBCASE("it runs there") {
+    failures = 0;
+  }
+  SUBCASE("it has not started there") {
+    other.state = TaskState::kPreparing;
+  }
+  SUBCASE("it is still moving here") {
+    bench.facts.move_to = Bench::me();
+  }
+  bench.peers = {std::make_shared<const TaskRecord>(other)};
+  bench.update();
+  bench.pass(seconds(15));
+  bench.peers.clear();
+  bench.facts = {.target = Bench::me(), .move_to = {}, .place = {}};
+  bench.update();
+  CHECK(bench.reconciler.tasks().at(0).failures == failures);
+}
+
 TEST_CASE("reconciler: on-failure lets a success be") {
   Bench bench;
   bench.doc.spec.restart.condition = RestartCondition::kOnFailure;
