@@ -135,12 +135,24 @@ std::map<std::string, std::string> provide(const DockerView& docker, const UnitO
       out.volumes.emplace(name, Provision{Provision::Action::kRemove});
   out.networks = plan_networks(to, out.definitions);
   out.hosts_tags = hosts_tags(docker, projects, order.at_home);
+  if (!order.at_home) out.hosts_tags.insert(memory.own_tags.begin(), memory.own_tags.end());
   for (Creation& job : out.jobs) {
     if (job.error.empty()) job.error = ignored_setting(job.recorded, docker.host);
     fit_job(job, out);
   }
   replace_dependent_twins(out);
   return stuck;
+}
+
+void note_own_tags(const DockerView& docker, const HostUnit& unit, UnitMemory& memory) {
+  std::set<std::string> used = std::exchange(memory.own_tags, {});
+  for (const auto& [id, seen] : docker.containers)
+    if (seen.kind == Inspected::Kind::kCompose && !unit.projects.contains(seen.project) &&
+        !memory.served.projects.contains(seen.project))
+      used.insert(seen.tag);
+  for (const auto& [name, project] : unit.projects)
+    for (const UnitImage& image : project.images)
+      if (used.contains(image.name)) memory.own_tags.insert(image.name);
 }
 
 void plan_repair(const DockerView& docker, const UnitOrder& order, const std::string& project,

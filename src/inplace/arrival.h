@@ -34,6 +34,10 @@ void plan_repair(const DockerView& docker, const UnitOrder& order, const std::st
                                                          const std::set<std::string>& arriving,
                                                          const UnitMemory& memory, Create& out);
 
+/// Brings UnitMemory::own_tags up to date. After `docker compose down`, Docker has no trace of
+/// them.
+void note_own_tags(const DockerView& docker, const HostUnit& unit, UnitMemory& memory);
+
 /// Notes what `done` has translated, so that the owner's networks and tags stay in the definition.
 void adopt_provisions(const DockerView& docker, const Create& done, bool arrives,
                       Definition& definition);

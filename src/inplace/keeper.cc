@@ -75,7 +75,8 @@ void Keeper::commit(Step& step, std::map<std::string, UnitMemory> memory) const 
         !rule.projects.empty() || !rule.items.empty())
       rules.push_back(std::move(rule));
   std::erase_if(memory, [](const auto& one) {
-    return one.second.served.projects.empty() && one.second.preparation.empty();
+    return one.second.served.projects.empty() && one.second.preparation.empty() &&
+           one.second.own_tags.empty();
   });
   step.commit(std::move(memory), std::move(rules));
 }

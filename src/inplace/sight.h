@@ -92,6 +92,9 @@ struct UnitMemory {
   std::set<std::string> held = {};
   /// Names the networks that were created for a takeover, until it has come or they are removed.
   std::string preparation = {};
+  /// Of the unit's image tags: a Compose project of this standby has used them too, and may be
+  /// down.
+  std::set<std::string> own_tags = {};
   bool operator==(const UnitMemory&) const = default;
 };
 

@@ -250,6 +250,7 @@ void UnitKeeper::stand_by(Turn& turn) {
   for (const std::string& project : std::set(turn.memory.served.projects))
     if (!turn.unit().projects.contains(project) && !turn.has_containers(project))
       turn.memory.served.forget(project);
+  if (!turn.order.at_home) note_own_tags(turn.docker, turn.unit(), turn.memory);
   turn.commit(turn.memory);
   if (turn.order.judges()) verdict_ = standby_verdict(turn.step, turn.orders, turn.order);
 }
@@ -579,7 +580,11 @@ void UnitKeeper::create(Turn& turn) {
     project.hosts_entries = hosts_entries(turn.step, turn.unit(), name, turn.memory.served.items);
     for (const auto& [link, text] : definition->entry_links) project.hosts_entries.erase(link);
   }
+  // The owner has removed that image too, so the tag is free for the projects that arrive.
+  const auto is_gone = [&](const std::string& tag) { return turn.step.tag(tag).key.empty(); };
+  const bool freed = !lacking.empty() && std::erase_if(turn.memory.own_tags, is_gone) != 0;
   if (turn.step.asks()) return;
+  if (freed) return turn.commit(turn.memory);
   Create plan;
   for (auto& [name, project] : projects_) {
     const Definition* definition = turn.definition(name);

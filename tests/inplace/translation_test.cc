@@ -440,6 +440,32 @@ TEST_CASE_FIXTURE(Hosts, "translation: a tag of the standby's own project is not
   CHECK(hosts_tags(standby, {"shop"}, true).size() == 1);
 }
 
+TEST_CASE_FIXTURE(Hosts,
+                  "translation: a tag of the standby's own project stays while that is down") {
+  HostUnit unit;
+  unit.projects["shop"].images = {{"db:latest", "a"}, {"web:latest", "b"}};
+  for (const auto& [project, tag] : {std::pair("own", "db:latest"), std::pair("shop", "web:latest"),
+                                     std::pair("other", "proxy:latest")}) {
+    Inspected& container = add_container(project);
+    container.kind = Inspected::Kind::kCompose;
+    container.tag = tag;
+  }
+  UnitMemory memory;
+  note_own_tags(standby, unit, memory);
+  standby.containers.clear();
+  note_own_tags(standby, unit, memory);
+  UnitOrder arrival{.unit = std::make_shared<HostUnit>(unit)};
+  for (const bool at_home : {false, true}) {
+    arrival.at_home = at_home;
+    Create create;
+    CHECK(provide(standby, arrival, {"shop"}, memory, create).empty());
+    CHECK(create.hosts_tags ==
+          (at_home ? std::set<std::string>{} : std::set<std::string>{"db:latest"}));
+  }
+  note_own_tags(standby, {}, memory);
+  CHECK(memory.own_tags.empty());
+}
+
 TEST_CASE("translation: an unknown field of a network or a volume is passed on") {
   const Json shown = {{"Name", "a"}, {"Future", 1}, {"Status", {{"used", 2}}}};
   for (const std::string& request : {network_request(shown, {}), volume_request(shown)}) {

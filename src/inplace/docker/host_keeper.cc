@@ -66,7 +66,7 @@ bool host_shuts_down() {
 }  // namespace
 
 KITH_JSON(GateRule, unit, projects, names, items, data, above)
-KITH_JSON(UnitMemory, served, held, preparation)
+KITH_JSON(UnitMemory, served, held, preparation, own_tags)
 
 Status link_definitions(const std::string& data_dir) {
   const std::string folder = data_dir + "/definitions";

@@ -113,3 +113,29 @@ def an_earlier_turn_leaves_no_old_subnet_or_folder_and_moves_no_tag_of_the_stand
     assert subnet(nuc, "shop_default") == "10.2.0.0/24"
     assert subnet(nas, "idle") == subnet(nuc, "idle") == "10.71.0.0/24"
     assert image_of(nuc) == images[1]
+
+
+@case(**HOME)
+def a_move_keeps_the_tag_of_a_project_that_is_down_on_the_standby_until_its_image_is_removed(lab):
+    home = Homelab(lab)
+    nas, nuc = home.primary, home.standby
+    tags = ("database:latest", "cache:latest")
+
+    def version(*words):
+        return nuc.docker(*words, "sh", "-c", "echo $VERSION").strip()
+
+    for tag in tags:
+        home.release(tag, 1)
+        home.release(tag, 2, nuc)
+    services = {tag.partition(":")[0]: service(image=tag) for tag in tags}
+    home.up("own", services, nuc)
+    home.up("shop", services)
+    home.protect()
+    home.compose("own", "down", nuc)
+    nuc.docker("rmi", "cache:latest")
+    nuc.stop_agent()
+    nuc.start_agent()
+    home.wait_protected(nas, "shop")
+    move(home, nas, nuc)
+    assert [version("exec", f"shop-{name}-1") for name in services] == ["1", "1"]
+    assert [version("run", "--rm", "--network=none", "--entrypoint=", tag) for tag in tags] == ["2", "1"]
