@@ -34,6 +34,9 @@ bool consent_to_move(const AgentClient& agent, const std::vector<std::string>& s
     if (const auto paths = strings_in(field(*preview, {"displaces"})); !paths.empty())
       others += node + " has files of its own in " + listed(paths) +
                 ". They become kept data, which `kith conflicts` lists.\n";
+    if (const std::string link = text_at(*preview, "unlinked");
+        !link.empty() && others.find(link) == std::string::npos)
+      others += link + "\n";
     std::string discards = text_at(*preview, "discards");
     if (discards.empty() || !said.insert(discards).second) continue;
     if (const Json& age = field(*preview, {"age_ms"}); age.is_number())

@@ -145,7 +145,9 @@ void report_transfer(const Json& progress, const std::string& subject, WaitRepor
   if (!outlook.empty()) return report.fault(subject + " cannot move yet", outlook);
   if (state == "copying") {
     report.copied(progress);
-    return report.step(from + " to copy the data to " + to);
+    const std::string image = text_at(progress, "image");
+    return report.step(from + " to copy the data to " + to +
+                       (image.empty() ? "" : ", and for " + to + " to fetch image " + image));
   }
   report.end_line();
   if (state == "stopping")

@@ -41,6 +41,10 @@ MovePreview move_preview_from(const std::string& answer, const std::string& to) 
   if (!displaced.empty())
     out.warnings.push_back(to + " has files of its own in " + listed(displaced) +
                            ". They become kept data, which `kith conflicts` lists.");
+  if (const std::string link = text_at(json, "unlinked"); !link.empty()) {
+    accepted.push_back(link);
+    out.warnings.push_back(link);
+  }
   out.version = etag_of(dump(accepted));
   std::erase(out.version, '"');
   return out;

@@ -5,6 +5,7 @@
 #include <algorithm>
 
 #include "base/hash.h"
+#include "state/image_pin.h"
 #include "state/records.h"
 
 namespace kith {
@@ -17,6 +18,14 @@ namespace kith {
 /// Whether the host says that it has the image with that key.
 [[nodiscard]] inline bool lists_image(const NodeInfo* info, const std::string& key) {
   return info != nullptr && std::ranges::binary_search(info->images, image_mark(key));
+}
+
+/// The name of the spec's image, if the host can fetch it ahead and does not list it yet.
+[[nodiscard]] inline std::string awaited_image(std::string_view spec_json, const NodeInfo* info) {
+  const auto pin = image_pin_of(spec_json);
+  const bool awaited = pin && !pin->pending() && info != nullptr && !lists_image(info, pin->key) &&
+                       pin->applies_to(platform_text(info->engine.os, info->engine.architecture));
+  return awaited ? pin->name : "";
 }
 
 }  // namespace kith

@@ -14,6 +14,8 @@
 #include "failover/input.h"
 #include "failover/part_fates.h"
 #include "failover/unit_moves.h"
+#include "state/ingress.h"
+#include "state/listed_images.h"
 
 namespace kith {
 namespace {
@@ -121,6 +123,28 @@ std::string hindrance(const CopySet& set, const std::vector<NodeEntry>& nodes,
   return down.empty() ? trouble : listed(down) + (down.size() == 1 ? " is down" : " are down");
 }
 
+/// Of one of the set's services. Empty if the target of its move has them all.
+std::string image_to_fetch(const CopySet& set, const StorageView& view) {
+  const auto to = std::ranges::find(view.hosts, set.transfer->to, &StorageView::Host::id);
+  for (const StorageView::Service& service : view.services)
+    if (to != view.hosts.end() &&
+        std::ranges::count(set.members, service.doc->name, &SlotKey::service) != 0)
+      if (std::string name = awaited_image(service.doc->spec_json, to->info); !name.empty())
+        return name;
+  return {};
+}
+
+/// A floating address that only the set's own host can serve, and that `to` has no link for.
+std::string unlinked_address(const FailoverInput& input, const SlotKey& slot, const NodeId& to) {
+  const CopySet* set = input.plan.copy_set_of(slot);
+  if (set == nullptr || !set->unlinked.contains(to) || set->primary == to) return {};
+  for (const StorageView::Service& service : input.storage.services)
+    if (std::ranges::count(set->members, service.doc->name, &SlotKey::service) != 0 &&
+        !service.doc->spec.floating.empty() && has_local_ports(service.doc->spec))
+      return set->unlinked.at(to).text();
+  return {};
+}
+
 }  // namespace
 
 std::string CopiesApi::name_of(const NodeId& node) const {
@@ -189,6 +213,9 @@ void CopiesApi::preview(const ExchangePtr& exchange, const SlotKey& slot, const 
     answer.update({{"stays", outlook.stays},
                    {"displaces", outlook.displaced},
                    {"unfit", unfit_projects(input, wish)}});
+    if (const std::string address = unlinked_address(input, slot, to); !address.empty())
+      answer["unlinked"] = name_of(to) + " has no working link in the subnet of " + address +
+                           ", so no client will reach that address after the move.";
   }
   exchange->send_json(200, dump(answer));
 }
@@ -222,6 +249,8 @@ void CopiesApi::progress(const ExchangePtr& exchange, const SlotKey& slot) {
     answer.update({{"total_bytes", link->total_bytes},
                    {"read_bytes", link->read_bytes},
                    {"sent_bytes", link->sent_bytes}});
+  if (sends && set->phase == CopySet::Phase::kCopying)
+    answer["image"] = image_to_fetch(*set, cluster_.storage()->placement().storage);
   answer["error"] = hindrance(*set, cluster_.nodes(), copies);
   if (set->waits.lasting())
     answer.update({{"reason", set->waits.text()}, {"reason_code", set->waits.name()}});

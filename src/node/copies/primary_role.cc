@@ -9,6 +9,7 @@
 
 #include "failover/copy_sets.h"
 #include "node/store/work.h"
+#include "state/listed_images.h"
 
 namespace kith {
 namespace {
@@ -24,6 +25,8 @@ constexpr Duration kLongestRetry = 5min;
 /// How long the last writes may take over a link that reports errors, and over any.
 constexpr Duration kLastWritesRetried = 10s;
 constexpr Duration kLastWritesLimit = 45s;
+/// A task may get an image that its host cannot fetch ahead, as on a nearly full disk.
+constexpr Duration kImageWaitLimit = 5min;
 
 bool carries(const CopySet& set) {
   return set.transfer && set.transfer->mode == TransferDoc::Mode::kCarry && !set.arrived;
@@ -425,6 +428,20 @@ bool PrimaryRole::choose_staying(const CopySet& set) {
   return wait == Duration{} || idle_since_ <= ctx_.now.mono - wait;
 }
 
+/// The tasks serve until the target of a move has their images, unless they are about to stop or
+/// are out of reach anyway.
+bool PrimaryRole::awaits_image(const CopySet& set, const Tasks& tasks) {
+  const auto lacks = [&](const SlotKey& member) {
+    const auto service = ctx_.catalog.services().find(member.service);
+    return service != ctx_.catalog.services().end() &&
+           !awaited_image(service->second->spec_json, ctx_.catalog.info(set.transfer->to)).empty();
+  };
+  const bool awaits = carries(set) && tasks.running && !ctx_.life.handover &&
+                      !set.transfer->for_link && std::ranges::any_of(set.members, lacks);
+  image_awaited_since_ = awaits ? std::min(image_awaited_since_, ctx_.now.mono) : kNever;
+  return awaits && ctx_.now.mono - image_awaited_since_ < kImageWaitLimit;
+}
+
 void PrimaryRole::plan_handover(const CopySet& set, const CopierFacts& facts, const Tasks& tasks) {
   const NodeView* self = view_of(ctx_, ctx_.self());
   // In a minority it would outrank a promotion that the others have made.
@@ -436,7 +453,7 @@ void PrimaryRole::plan_handover(const CopySet& set, const CopierFacts& facts, co
   const CopyLink* whole = link_to(facts, set, to);
   // A user's move takes every part that runs. Only a standby has a connection for each.
   bool all_work = true;
-  bool all_ready = true;
+  bool all_ready = !awaits_image(set, tasks);
   // The handover has one connection, on which a slow project would let all copies grow old.
   bool all_sent = true;
   for (const StorageItem& item : set.items)

@@ -93,6 +93,7 @@ class PrimaryRole {
   void choose_standbys(const CopySet& set, const CopierFacts& facts);
   [[nodiscard]] NodeId spare(const CopySet& set) const;
   [[nodiscard]] bool choose_staying(const CopySet& set);
+  [[nodiscard]] bool awaits_image(const CopySet& set, const Tasks& tasks);
   void plan_handover(const CopySet& set, const CopierFacts& facts, const Tasks& tasks);
 
   const Context& ctx_;
@@ -114,6 +115,7 @@ class PrimaryRole {
   NodeId successor_;                     ///< its tasks stop for a handover to this host
   uint64_t hand_over_ = 0;               ///< see SendOrder
   std::set<StorageItem> staying_;        ///< here, while the others are handed over
+  Instant image_awaited_since_ = kNever;
   Instant handover_not_before_ = Instant::min();
   Duration handover_retry_ = std::chrono::seconds(5);
 };

@@ -135,7 +135,24 @@ void ImageController::host_event(HostEvent& event, Now now) {
   list_by(now.mono);
 }
 
+void ImageController::follow_moves(Instant now) {
+  std::set<std::string> keys;
+  for (const CopySet& set : ctx_.work.storage().copy_sets)
+    for (const SlotKey& member : set.members)
+      if (const auto known = services_.find(member.service);
+          set.transfer && set.transfer->to == ctx_.self() && known != services_.end() &&
+          known->second.current)
+        keys.insert(known->second.current->pin.key);
+  if (std::exchange(arriving_, keys) == keys) return;
+  for (auto& [key, attempt] : attempts_)
+    if (keys.contains(key)) attempt.not_before = Instant::min();
+  plan_.reset();
+  plan_at_ = now;
+  list_by(now);
+}
+
 void ImageController::reconcile(Now now) {
+  follow_moves(now.mono);
   const bool moved = std::exchange(planned_changes_, ctx_.work.changes()) != ctx_.work.changes();
   if (moved && !services_.empty()) plan_outdated_ = true;
   if (plan_outdated_ && ctx_.setup.images.standby_bytes != 0)
@@ -291,8 +308,9 @@ void ImageController::fetch_next(Instant now) {
       continue;
     }
     const uint64_t size = attempt.over_limit ? std::max<uint64_t>(*attempt.over_limit, 1) : 0;
-    // Without its images a unit is not copied, so only the disk limits them.
-    if (unit_needs(request.pin.key)) return send(FetchImage{request, UINT64_MAX});
+    // Without its images a unit is not copied and a move waits, so only the disk limits them.
+    if (unit_needs(request.pin.key) || arriving_.contains(request.pin.key))
+      return send(FetchImage{request, UINT64_MAX});
     if (size <= room()) return send(FetchImage{request, room()});
     const uint64_t excess = stock_.unused_bytes() + size - ctx_.setup.images.standby_bytes;
     if (std::string tag = stock_.evictable(excess, wanted_, now); !tag.empty() && may_remove())

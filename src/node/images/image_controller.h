@@ -70,6 +70,7 @@ class ImageController final : public Controller {
   [[nodiscard]] std::vector<std::string> unit_entries(const std::string& service) const;
   [[nodiscard]] bool unit_needs(const std::string& key) const;
   void read_snapshot_setting(Instant now);
+  void follow_moves(Instant now);
   void plan(Instant now);
   void want(const std::set<std::string>& services, Instant now);
   void list_by(Instant at) { list_at_ = std::min(list_at_, at); }
@@ -91,6 +92,7 @@ class ImageController final : public Controller {
   Instant plan_at_ = kNever;  ///< of the next step, or of the next plan
   bool plan_outdated_ = false;
   uint64_t planned_changes_ = 0;             ///< Work::changes, as of the last pass
+  std::set<std::string> arriving_;           ///< the keys of images that a move to here waits for
   std::vector<ImageRequest> wanted_;         ///< builds first
   std::map<std::string, Attempt> attempts_;  ///< of `wanted_`, by key
   std::vector<uint64_t> described_;          ///< NodeInfo::images

@@ -50,6 +50,8 @@ def the_projects_follow_the_lan_to_the_standby_and_come_home_with_it(lab):
     doctor = nas.cli("doctor", check=False)
     assert any(line.startswith("FAULT") and "out of reach" in line for line in doctor.stdout.splitlines()), doctor.stdout
     assert starts(nas) == before
+    assert f"h2 has no working link in the subnet of {ADDRESS}, so no client" in home.refused(nas, "kith move --all h2")
+    assert starts(nas) == before
 
     home.write("wiki/data/index.html", "the last write")
     cable(nuc, "up")

@@ -2,14 +2,16 @@
 
 import os
 import shutil
+import time
 
 import release
 import versions
 from agents import switch
 from app_versions import APP, build, deploy, push, running, stack_file, wait_version
-from cases import case, containers
+from cases import case, containers, wait_known
 from lab import wait_for
 from registry import AT, Registry, big_image
+from service_data import fill, reads
 
 
 def tags(host):
@@ -160,3 +162,25 @@ def an_image_that_was_just_fetched_survives_a_power_cut(lab):
     second.power_on()
     tag = second.docker("images", "--format={{.Repository}}:{{.Tag}}", "own").strip()
     assert second.docker("run", "--rm", tag, "wc", "-c", "/data/noise").split()[0] == "100000"
+
+
+@case(hosts=2, patient=True, seconds=240)
+def a_move_stops_the_service_only_once_its_target_has_the_image(lab):
+    h1, h2 = lab
+    h2.stop_agent()
+    h2.start_agent(images={"standby_mb": 0})
+    wait_for(lambda: set(h1.nodes().values()) == {"ready"}, 30, "the agent is back")
+    build(h1, "one")
+    fill(h1, "site")
+    h1.kith_docker("service", "create", "-d", "--name", "app", "--mount", "source=site,target=/data", APP)
+    assert reads(lab, "app") == ("h1", "years")
+    wait_known(lab, "app", 30)
+    assert tags(h2) == []
+    h1.cli("move", "app.1", "h2", timeout=120)
+    assert reads(lab, "app") == ("h2", "years")
+
+    def first(host, kind, action):
+        return int(host.docker("events", "--since=1", f"--until={time.time()}", f"--filter=type={kind}", f"--filter=event={action}",
+                               "--format={{.TimeNano}}").split()[0])
+
+    assert first(h2, "image", "tag") < first(h1, "container", "kill")
