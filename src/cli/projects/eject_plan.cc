@@ -36,10 +36,8 @@ class EjectPlanner {
       : agent_(agent), stack_(stack), plan_{stack.name} {}
 
   Result<EjectPlan> run() {
-    if (const std::string other = namesake_folder(agent_, stack_); !other.empty())
-      return fail("this host has another Compose project named " + plan_.name + ", in " + other +
-                  ", and Compose would mix the two. Eject on another host");
     if (Status read = read_state(); !read) return fail(read.error());
+    if (Status apart = check_namesake(); !apart) return fail(apart.error());
     for (EjectedService& service : plan_.services) {
       if (!service.id.empty()) check_deployed(service);
       if (Status found = find_unlisted_volumes(service); !found) return fail(found.error());
@@ -106,6 +104,23 @@ class EjectPlanner {
         add_mounts(remembered->at(service.name).mounts, service);
       plan_.services.push_back(std::move(service));
     }
+    return {};
+  }
+
+  /// Compose tells the containers of two projects with one name apart only by their services.
+  Status check_namesake() {
+    const std::string folder = namesake_folder(agent_, stack_);
+    if (folder.empty()) return {};
+    const std::string other =
+        "this host has another Compose project named " + plan_.name + ", in " + folder;
+    for (const ComposeContainer& container : plan_.containers)
+      if (!container.placeholder &&
+          std::ranges::count(plan_.services, container.key, &EjectedService::key) != 0)
+        return fail(other + ", and Compose would replace its container " + container.name +
+                    ". Run `docker compose down` in that folder, or eject on another host");
+    plan_.notes.push_back(other +
+                          ". The two will share networks of the same name, and Compose's "
+                          "--remove-orphans in either folder would remove the other's containers");
     return {};
   }
 

@@ -141,6 +141,14 @@ def a_project_of_the_same_name_on_the_standby_is_left_alone(lab):
     assert "another Compose project named shop" in away("kith eject --yes", 1)
     assert other("compose ps -q") == theirs and len(theirs.split()) == 2
 
+    other("compose down")
+    other.write({"notes": service("notes")})
+    theirs = other("compose up -d; compose ps -q notes")
+    away("kith exec db sh -c 'echo rows > /data/rows'")
+    assert "--remove-orphans in either folder" in away("kith eject --yes")
+    assert away("compose up -d >&2; compose exec -T db cat /data/rows").strip() == "rows"
+    assert other("compose ps -q notes") == theirs
+
 
 @case(hosts=3, agents=False, systemd=True, patient=True, disk_mb=2000, seconds=420)
 def uninstalling_strands_no_project(lab):
