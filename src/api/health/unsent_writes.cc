@@ -4,10 +4,56 @@
 #include <vector>
 
 #include "base/listed.h"
+#include "cluster/cluster_copies.h"
 #include "cluster/cluster_storage.h"
 #include "failover/input.h"
+#include "failover/policy.h"
 
 namespace kith {
+namespace {
+
+/// 0 if there is none. The move of a group is stored under any one of its members.
+uint64_t last_move_from_here(Cluster& cluster, const SlotKey& slot) {
+  const ClusterCopies& copies = cluster.storage()->copies();
+  if (const CopySet* set = copies.plan().copy_set_of(slot); set != nullptr && set->transfer)
+    return 0;
+  std::vector<SlotKey> group = copies.plan().group_of(slot);
+  group.push_back(slot);
+  uint64_t last = 0;
+  for (const SlotKey& member : group)
+    if (const TransferDoc* move =
+            copies.last_move({member.service, std::max(member.index, 1U), {}});
+        move != nullptr && move->from == cluster.self() && move->refused.empty())
+      last = std::max(last, move->decisions);
+  return last;
+}
+
+}  // namespace
+
+CarriedSlots slots_to_carry(Cluster& cluster) {
+  CarriedSlots out;
+  if (cluster.storage() == nullptr || cluster.nodes().size() < 2) return out;
+  for (const TaskRecord& task : cluster.tasks())
+    if (task.node == cluster.self() && task.exclusive_volumes &&
+        task.desired == TaskState::kRunning)
+      for (const ServiceEntry& service : cluster.services_matching(task.service_id))
+        if (service.doc.id == task.service_id && service.doc.spec.replicas == 1 &&
+            keeps_anonymous_volumes(service.doc.spec))
+          out[task.slot] = last_move_from_here(cluster, task.slot);
+  return out;
+}
+
+std::string uncarried_volumes(Cluster& cluster, const CarriedSlots& before) {
+  std::vector<std::string> names;
+  for (const auto& [slot, earlier] : before)
+    // `unsent_writes` speaks of a slot with a standby, or whose move is under way.
+    if (cluster.storage()->copies().plan().copy_set_of(slot) == nullptr &&
+        last_move_from_here(cluster, slot) <= earlier)
+      names.push_back(slot.text());
+  if (names.empty()) return {};
+  return "the anonymous volumes of " + listed(names) +
+         " have not moved, so that data is only on the host that left. Keep its volumes";
+}
 
 std::string unsent_writes(Cluster& cluster, const NodeId& node) {
   if (cluster.storage() == nullptr) return {};

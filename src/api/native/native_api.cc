@@ -475,11 +475,14 @@ void NativeApi::leave(const Call& call) {
   const Leave plain = shutdown ? down : Leave::kStop;
   const Leave how = keep ? Leave::kKeepRunning : clean ? Leave::kClean : plain;
   const bool force = docker_bool(query_of(exchange, "force"));
-  cluster_.leave(how, force, [this, exchange](const Status& status) {
+  const CarriedSlots carried = keep || shutdown ? CarriedSlots{} : slots_to_carry(cluster_);
+  cluster_.leave(how, force, [this, exchange, carried](const Status& status) {
     if (!status) return refuse_with(exchange, to_api_error(status.error()));
     Json left = {{"pinned", pinned_here(cluster_)}};
-    if (const std::string why = unsent_writes(cluster_, cluster_.self()); !why.empty())
-      left["warning"] = why;
+    std::string why = uncarried_volumes(cluster_, carried);
+    if (const std::string unsent = unsent_writes(cluster_, cluster_.self()); !unsent.empty())
+      why += (why.empty() ? "" : ". Also, ") + unsent;
+    if (!why.empty()) left["warning"] = why;
     exchange->send_json(200, dump(left));
   });
 }

@@ -174,3 +174,18 @@ def anonymous_volumes_stay_behind_only_for_a_move_without_copy(lab):
     wait_for(lambda: other.engine.running("db"), 90, "the drain has moved it")
     wait_known(lab, "db", 30)
     assert other.cli("exec", "db.1", "cat", "/data/f").split() == ["rows", "more"]
+
+
+@case(hosts=3, patient=True, seconds=300)
+def a_leave_fails_if_an_anonymous_volume_stays_behind(lab):
+    h1, h2, h3 = lab
+    h1.kith_docker("node", "update", "--availability", "pause", "h2")
+    h1.kith_docker("service", "create", "-d", "--name", "db", "--mount", "dst=/data", "--constraint", "node.hostname!=h3", lab.image)
+    wait_known(lab, "db", 30)
+    h1.cli("exec", "db.1", "sh", "-c", "echo rows > /data/f")
+    h1.kith_docker("node", "update", "--availability", "active", "h2")
+    h1.cli("leave", timeout=90)
+    wait_for(lambda: h2.cli("exec", "db.1", "cat", "/data/f").strip() == "rows", 60, "the volume has moved")
+    wait_known([h2, h3], "db", 30)
+    left = h2.cli("leave", timeout=90, check=False)
+    assert left.returncode == 1 and "the anonymous volumes of db.1 have not moved" in left.stderr, left
