@@ -56,6 +56,32 @@ void print_replica(const Json& story, const std::string& name, bool brief) {
   print_other_hosts(field(story, {"walk"}));
 }
 
+/// Docker has the output, and a container that was replaced as unhealthy stays for its log.
+/// `tasks`: the newest first. Only the slot's task and the one before it count.
+void print_failed_check(const AgentClient& agent, const Json& tasks, const std::string& slot) {
+  constexpr size_t kOutputWidth = 500;
+  int seen = 0;
+  for (const Json& task : tasks) {
+    if (text_at(task, "slot") != slot || ++seen > 2) continue;
+    const std::string health = text_at(task, "health");
+    const std::string container = text_at(task, "container");
+    if (health == "healthy") return;
+    if (health.empty() || container.empty()) continue;
+    const auto answer = agent.ask("GET", "/containers/" + percent_encode(container) + "/json", {},
+                                  std::chrono::seconds(2));
+    const Json inspected = Json::parse(answer.value_or(""), nullptr, false);
+    const Json& log = field(inspected, {"State", "Health", "Log"});
+    if (!log.is_array() || log.empty() || field(log.back(), {"ExitCode"}) == 0) continue;
+    std::string output = text_at(log.back(), "Output");
+    output.erase(output.find_last_not_of(" \r\n") + 1);
+    return print("  Its last health check on " + text_at(task, "node") + " exited with " +
+                 dump(field(log.back(), {"ExitCode"})) +
+                 (output.empty() ? " and printed nothing."
+                                 : ": " + one_line(output, kOutputWidth, Format::kTable)) +
+                 "\n");
+  }
+}
+
 void print_service(const Json& service) {
   const std::string name = text_at(service, "name");
   const std::string state = text_at(service, "state");
@@ -146,6 +172,7 @@ int explain_service(const AgentClient& agent, const std::string& name, Format fo
     if (!story) return fail_with(story.error());
     if (!json && stories.empty()) print("\n");
     if (!json) print_replica(*story, slot, runs);
+    if (!json) print_failed_check(agent, *tasks, slot);
     stories.push_back(std::move(*story));
   }
   return json ? report_json({{"service", *service}, {"slots", std::move(stories)}}) : 0;
@@ -162,6 +189,9 @@ int show_explanation(const AgentClient& agent, const std::string& name, Format f
   if (!story) return fail_with(story.error());
   if (format == Format::kJson) return report_json(*story);
   print_replica(*story, name, false);
+  const std::string service = percent_encode(name.substr(0, name.find('.')));
+  print_failed_check(agent, ask_list(agent, "/kith/v1/tasks?service=" + service).value_or(Json()),
+                     name);
   return 0;
 }
 

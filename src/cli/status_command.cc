@@ -11,6 +11,7 @@
 #include "base/time_text.h"
 #include "cli/cause_view.h"
 #include "cli/host_view.h"
+#include "cli/import/import_command.h"
 #include "cli/report.h"
 #include "cli/snapshots/verify_command.h"
 #include "cli/table.h"
@@ -312,8 +313,12 @@ int show_status(const AgentClient& agent, bool verbose, Format format) {
   (*status)["projects"] = *projects;
   (*status)["outside_writers"] = field(outside, {"writers"});
   (*status)["service_health"] = *services;
-  if (format == Format::kJson) return report_json(*status);
   const auto nodes = ask_list(agent, "/kith/v1/nodes");
+  for (const Json& node : nodes.value_or(Json()))
+    if (field(node, {"self"}) == true && text_at(node, "state") == "ready")
+      if (const std::string why = unfinished_import(agent, text_at(node, "id")); !why.empty())
+        (*status)["warnings"].push_back(why);
+  if (format == Format::kJson) return report_json(*status);
   if (!nodes) return fail_with(nodes.error());
 
   *projects = without_hosts(*projects, *hosts);

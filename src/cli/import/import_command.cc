@@ -577,3 +577,17 @@ int kith::import_swarm(const AgentClient& agent, const ImportChoice& choice) {
     return fail_with("this host is a witness. Run the command on a Swarm manager");
   return swarm::Importer(agent, socket, choice).run();
 }
+
+std::string kith::unfinished_import(const AgentClient& agent, const std::string& node) {
+  const std::string socket = text_at(
+      ask_json(agent, "/kith/v1/nodes/" + node + "/host").value_or(Json()), "docker_socket");
+  if (socket.empty()) return {};
+  const auto answer = AgentClient(socket).ask("GET", "/nodes", {}, std::chrono::seconds(1));
+  for (const Json& one : parse_json(answer.value_or("[]")).value_or(Json()))
+    if (const Json& labels = field(one, {"Spec", "Labels"});
+        labels.contains(swarm::kMarkLabel) && !labels.contains(swarm::kDoneLabel))
+      return "`kith import swarm` has not finished, so services may run in neither cluster. Unless "
+             "it is still running, run it again, or go back to Swarm with `kith import swarm "
+             "--undo`";
+  return {};
+}

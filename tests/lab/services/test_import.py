@@ -445,3 +445,16 @@ def bad_input_is_refused_before_anything_changes(lab):
     manager.docker("swarm", "update", "--autolock")
     manager.restart_docker()
     assert "docker swarm unlock" in swarms.run(manager, status=1)
+
+
+@case(hosts=1, patient=True, br_netfilter=True, seconds=300)
+def status_warns_of_an_import_until_it_has_finished(lab):
+    manager, = lab
+    swarms.form(lab)
+    swarms.create(manager, "web")
+    swarms.wait_settled(manager)
+    assert "import" not in manager.cli("status")
+    kill_at(manager, "Stopping Swarm")
+    assert "WARNING: `kith import swarm` has not finished" in manager.cli("status")
+    swarms.run(manager)
+    assert "import" not in manager.cli("status")

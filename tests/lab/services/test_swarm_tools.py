@@ -99,3 +99,16 @@ def a_task_gets_its_own_ingress_network_driver_options_and_named_resource(lab):
     lab.wait_running("gpu", 1, 60)
     assert "DOCKER_RESOURCE_GPU=b" in host.docker("inspect", host.engine.containers("gpu")[0]["Id"])
     assert "insufficient gpu=b" in json.dumps(host.tasks("gpu"))
+
+
+@case(hosts=2, patient=True, seconds=240)
+def explain_shows_the_output_of_a_failing_health_check(lab):
+    create(lab["h1"], "app", 1, options=("--no-resolve-image", "--constraint", "node.hostname==h2", "--stop-grace-period", "1s",
+                                         "--health-cmd", r"printf 'no \033[2Jdatabase\n'; exit 1", "--health-interval", "500ms"))
+
+    def shown(name):
+        said = lab["h1"].cli("explain", name)
+        assert "\033" not in said and re.search(r"Its last health check on h2 exited with 1: no .*database\n", said), said
+        return True
+
+    wait_for(lambda: shown("app") and shown("app.1"), 60, "explain has the output", every=0.3)
