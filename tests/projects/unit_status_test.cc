@@ -901,6 +901,7 @@ TEST_CASE_FIXTURE(Owner, "owner: a failover is told with its time, its loss and 
   SUBCASE("a project has stayed behind") {
     unit->behind["house"] = "It uses a device";
     CHECK(told().story.ends_with("nas is back. house is down, because it is not protected"));
+    CHECK(told().story == Contains("Its projects run on nuc"));
     CHECK(told().projects.back().state == "down");
     nodes.front().view.liveness = Liveness::kAlive;
     CHECK(told().projects.back().state.empty());

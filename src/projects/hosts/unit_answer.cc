@@ -218,9 +218,10 @@ class HostDescription {
 
   /// `Its 10 projects` after a sentence about their home, and otherwise `The 10 projects of nas`.
   [[nodiscard]] std::string subject(bool after_home) const {
-    const bool all_run =
-        std::ranges::count(out_.projects, "stopped", &ProtectedProject::state) == 0;
-    const size_t count = all_run ? unit_.projects.size() : 0;
+    const bool of_all = std::ranges::all_of(out_.projects, [](const ProtectedProject& one) {
+      return one.state != "stopped" && one.behind.empty();
+    });
+    const size_t count = of_all ? unit_.projects.size() : 0;
     const std::string projects = (count > 1 ? std::to_string(count) + " " : "") + "projects";
     return after_home ? "Its " + projects : "The " + projects + " of " + out_.home;
   }
