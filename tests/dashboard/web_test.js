@@ -6,7 +6,7 @@ import { MAX_SPANS, paint } from "../../src/dashboard/web/ansi";
 import { appLink, projectLinks, proxyLinks } from "../../src/dashboard/web/app_link";
 import { LogDecoder } from "../../src/dashboard/web/log_decoder";
 import { isBehind, isTold, protectionStatus, serviceStatus, taskStatus, worstFirst } from "../../src/dashboard/web/status";
-import { visible } from "../../src/dashboard/web/text";
+import { duration, visible } from "../../src/dashboard/web/text";
 import { tallies, verdict } from "../../src/dashboard/web/verdict";
 import { volumeName } from "../../src/dashboard/web/volume_names";
 
@@ -74,6 +74,11 @@ test("a colour lasts into the next line of its own task only", () => {
 
 test("control characters are spelled out, but for tab and newline", () => {
   assert.equal(visible("a\x00\r\x7f\x9b\u202eb\t\n😀"), "a\\u0000\\u000d\\u007f\\u009b\\u202eb\t\n😀");
+});
+
+test("an outage keeps its seconds", () => {
+  const shown = [30, 12_200, 59_600, 134_000, 3_599_700, 7_500_000, 259_200_000].map(duration);
+  assert.deepEqual(shown, ["0.1 s", "13 s", "1 min 0 s", "2 min 14 s", "1 h 0 min", "2 h 5 min", "3 days"]);
 });
 
 const unattended = { problems: [] };

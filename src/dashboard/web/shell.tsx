@@ -1,5 +1,6 @@
 import { useEffect, useRef } from "preact/hooks";
 import { Events } from "./pages/events";
+import { HistoryPage } from "./pages/history";
 import { HostPage, Hosts } from "./pages/hosts";
 import { MemberPage } from "./pages/member";
 import { Overview } from "./pages/overview";
@@ -17,7 +18,14 @@ import { AnonymousVolumes, Empty, Icon, Progress } from "./widgets";
 const STATE_EVERY_MS = 1000;
 const PROTECTED_EVERY_MS = 2000;
 const STATE_TIMEOUT_MS = 5000;
-const SECTIONS = { "": "Apps", hosts: "Hosts", volumes: "Volumes", snapshots: "Snapshots", events: "Events" };
+const SECTIONS = {
+  "": "Apps",
+  hosts: "Hosts",
+  volumes: "Volumes",
+  snapshots: "Snapshots",
+  history: "History",
+  events: "Events",
+};
 
 type Props = { route: string[]; state: State; guarded: Polled<ProtectedHost[]>; stale: boolean };
 
@@ -36,6 +44,7 @@ function Page({ route, state, guarded, stale }: Props) {
   if (section === "hosts" && !name) return <Hosts state={state} guarded={known} />;
   if (section === "volumes") return <VolumesPage state={state} guarded={known} />;
   if (section === "snapshots") return <SnapshotsPage unattended={state.unattended} />;
+  if (section === "history") return <HistoryPage />;
   if (section === "events") return <Events self={state.self} />;
   return (
     <Empty>

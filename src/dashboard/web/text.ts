@@ -34,6 +34,15 @@ export function span(ms: number): string {
   return seconds < 172800 ? `${Math.floor(seconds / 3600)} h` : `${Math.floor(seconds / 86400)} days`;
 }
 
+/** `2 min 14 s`. Unlike `span`, it keeps the seconds of anything below an hour. It rounds them up. */
+export function duration(ms: number): string {
+  if (ms < 10_000) return `${(Math.ceil(Math.max(ms, 0) / 100) / 10).toFixed(1)} s`;
+  const seconds = Math.ceil(ms / 1000);
+  if (seconds < 60) return `${seconds} s`;
+  if (seconds < 3600) return `${Math.floor(seconds / 60)} min ${seconds % 60} s`;
+  return seconds < 172800 ? `${Math.floor(seconds / 3600)} h ${Math.floor(seconds / 60) % 60} min` : span(ms);
+}
+
 const TIME = new Intl.DateTimeFormat(undefined, { timeStyle: "medium", hourCycle: "h23" });
 const DAY = new Intl.DateTimeFormat(undefined, { month: "short", day: "numeric" });
 const DATE = new Intl.DateTimeFormat(undefined, { dateStyle: "medium" });

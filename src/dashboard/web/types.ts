@@ -50,7 +50,21 @@ export type Task = {
   error: string;
 };
 
-export type ClusterEvent = { at: number; type: string; action: string; text: string };
+/** `summary`: the `text` in the words of a Docker user. */
+export type ClusterEvent = { at: number; type: string; action: string; text: string; summary: string };
+
+/** `down_ms` is null while it is down. */
+export type Outage = { name: string; down_ms: number | null; ran_on: string; lost_ms: number | null };
+
+/** A row of `GET /kith/v1/history`. */
+export type Incident = {
+  id: string;
+  began_ms: number;
+  ended_ms: number | null;
+  planned: boolean;
+  summary: string;
+  outages: Outage[];
+};
 
 export type Symptom = { code: string; text: string; output: string; service: string; project: string };
 

@@ -201,7 +201,7 @@ export function EventList({ events }: { events: ClusterEvent[] }) {
         <li key={event.at + event.text} class={EVENT_TONES[event.action]}>
           <time>{clock(event.at)}</time>
           <span>
-            <Sentence text={withoutNodeId(event.text)} />
+            <Sentence text={withoutNodeId(event.summary || event.text)} />
           </span>
         </li>
       ))}

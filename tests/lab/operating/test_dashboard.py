@@ -119,8 +119,12 @@ def lose_a_host(lab, browser):
     assert re.match(r"down hub .* home_hub.1 waits for .*pi", browser.texts(".service")[0]), browser.texts(".service")
     shoot(browser, "host-down")
     browser.click("nav a", "Events")
-    browser.wait_text(".events .bad", "pi")
+    browser.wait_text(".events .bad", "pi is down or unreachable")
     shoot(browser, "events")
+    browser.click("nav a", "History")
+    browser.wait_text(".incident .bad", "home_hub is still down.", 60)
+    assert browser.texts(".incident .badge") == ["ongoing"]
+    shoot(browser, "history")
 
 
 def read_logs(browser):
@@ -490,7 +494,7 @@ def see_projects_at_home(home, browser):
     browser.wait_text(".note", "metrics would stay down. 3 projects would move.")
     shoot_for_owner(browser, "what-if")
     browser.click("nav a", "Events")
-    browser.wait_text(".events", "nas's workload")
+    browser.wait_text(".events", "nas's projects")
     shoot_for_owner(browser, "events")
     browser.click("nav a", "Apps")
 
@@ -541,6 +545,11 @@ def fail_over_and_move_home(home, browser):
     confirm(browser, "Move")
     browser.wait_text(".protection", "At home on nas Standby nuc", 180)
     browser.wait_text(".verdict", "2 projects protected", 180)
+    browser.click("nav a", "History")
+    wait_for(lambda: any(re.match(r"photos was down for .* s, and then ran on nuc\. It lost up to ", text)
+                         for text in browser.texts(".incident li")), 60, "the failover is in the history")
+    shoot_for_owner(browser, "history")
+    browser.click("nav a", "Apps")
     assert "photos-db-1" in homelab.running(home.primary) - homelab.running(home.standby)
 
 

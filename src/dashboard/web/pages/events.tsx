@@ -6,7 +6,9 @@ import { Card, contains, EventList, Progress, Search, useFirst } from "../widget
 export function Events({ self }: { self: string }) {
   const polled = usePoll<ClusterEvent[]>("events", 2000);
   const [wanted, setWanted] = useState("");
-  const matching = (polled.data ?? []).filter((event) => contains(`${event.type} ${event.text}`, wanted));
+  const matching = (polled.data ?? []).filter((event) =>
+    contains(`${event.type} ${event.summary || event.text}`, wanted),
+  );
   const [events, more] = useFirst(matching, 200);
   return (
     <>

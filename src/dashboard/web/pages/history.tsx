@@ -1,0 +1,74 @@
+// The incidents of the last year, as `kith history` lists them.
+
+import { useState } from "preact/hooks";
+import { usePoll } from "../poll";
+import type { Status } from "../status";
+import { clock, duration, sentence } from "../text";
+import type { Incident, Outage } from "../types";
+import { Badge, Card, contains, Empty, Progress, Search, Sentence, useFirst } from "../widgets";
+
+function incidentStatus({ planned, ended_ms }: Incident): Status {
+  if (planned) return { tone: ended_ms === null ? "busy" : "idle", word: "planned" };
+  return ended_ms === null ? { tone: "bad", word: "ongoing" } : { tone: "idle", word: "ended" };
+}
+
+function outageText({ down_ms, ran_on, lost_ms }: Outage): string {
+  if (down_ms === null) return "is still down.";
+  const loss = lost_ms ? ` It lost up to ${duration(lost_ms)} of writes.` : "";
+  return `was down for ${duration(down_ms)}${ran_on && `, and then ran on ${ran_on}`}.${loss}`;
+}
+
+function Row({ incident }: { incident: Incident }) {
+  const { began_ms, ended_ms, summary } = incident;
+  const lasting = (outage: Outage) => Number(outage.down_ms === null);
+  const [outages, more] = useFirst(
+    [...incident.outages].sort((a, b) => lasting(b) - lasting(a)),
+    8,
+  );
+  return (
+    <li class="incident">
+      <Badge status={incidentStatus(incident)} />
+      <time>
+        {clock(began_ms)}
+        {ended_ms !== null && <small>lasted {duration(ended_ms - began_ms)}</small>}
+      </time>
+      <div>
+        <Sentence text={sentence(summary)} />
+        <ul>
+          {outages.map((outage) => (
+            <li key={outage.name} class={lasting(outage) ? "bad" : undefined}>
+              <b>{outage.name}</b> {outageText(outage)}
+            </li>
+          ))}
+        </ul>
+        {more}
+      </div>
+    </li>
+  );
+}
+
+export function HistoryPage() {
+  const polled = usePoll<Incident[]>("history", 3000);
+  const [wanted, setWanted] = useState("");
+  const matching = (polled.data ?? []).filter(({ summary, outages }) =>
+    contains([summary, ...outages.map(({ name }) => name)].join(" "), wanted),
+  );
+  const [incidents, more] = useFirst(matching, 50);
+  return (
+    <>
+      <div class="title">
+        <h1>History</h1>
+      </div>
+      <Card title="The last year" aside={<Search label="Filter incidents" value={wanted} onChange={setWanted} />}>
+        <Progress of={polled} />
+        {polled.data && matching.length === 0 && <Empty>{wanted ? "No incident matches." : "No incidents."}</Empty>}
+        <ul class="rows">
+          {incidents.map((incident) => (
+            <Row key={incident.id} incident={incident} />
+          ))}
+        </ul>
+        {more}
+      </Card>
+    </>
+  );
+}
