@@ -584,7 +584,7 @@ void UnitKeeper::create(Turn& turn) {
   const auto is_gone = [&](const std::string& tag) { return turn.step.tag(tag).key.empty(); };
   const bool freed = !lacking.empty() && std::erase_if(turn.memory.own_tags, is_gone) != 0;
   if (turn.step.asks()) return;
-  if (freed) return turn.commit(turn.memory);
+  if (freed) turn.commit(turn.memory);
   Create plan;
   for (auto& [name, project] : projects_) {
     const Definition* definition = turn.definition(name);
