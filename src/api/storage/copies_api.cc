@@ -14,8 +14,8 @@
 #include "failover/input.h"
 #include "failover/part_fates.h"
 #include "failover/unit_moves.h"
+#include "state/images_under_way.h"
 #include "state/ingress.h"
-#include "state/listed_images.h"
 
 namespace kith {
 namespace {
@@ -123,14 +123,14 @@ std::string hindrance(const CopySet& set, const std::vector<NodeEntry>& nodes,
   return down.empty() ? trouble : listed(down) + (down.size() == 1 ? " is down" : " are down");
 }
 
-/// Of one of the set's services. Empty if the target of its move has them all.
+/// Of one of the set's services. Empty if the target of its move fetches none.
 std::string image_to_fetch(const CopySet& set, const StorageView& view) {
   const auto to = std::ranges::find(view.hosts, set.transfer->to, &StorageView::Host::id);
   for (const StorageView::Service& service : view.services)
     if (to != view.hosts.end() &&
-        std::ranges::count(set.members, service.doc->name, &SlotKey::service) != 0)
-      if (std::string name = awaited_image(service.doc->spec_json, to->info); !name.empty())
-        return name;
+        std::ranges::count(set.members, service.doc->name, &SlotKey::service) != 0 &&
+        fetches_image(service.doc->spec_json, to->info))
+      return awaited_image(service.doc->spec_json, to->info);
   return {};
 }
 

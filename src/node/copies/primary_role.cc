@@ -9,7 +9,7 @@
 
 #include "failover/copy_sets.h"
 #include "node/store/work.h"
-#include "state/listed_images.h"
+#include "state/images_under_way.h"
 
 namespace kith {
 namespace {
@@ -25,7 +25,8 @@ constexpr Duration kLongestRetry = 5min;
 /// How long the last writes may take over a link that reports errors, and over any.
 constexpr Duration kLastWritesRetried = 10s;
 constexpr Duration kLastWritesLimit = 45s;
-/// A task may get an image that its host cannot fetch ahead, as on a nearly full disk.
+/// How long the target of a move has to say that it fetches an image, and then to fetch it.
+constexpr Duration kImageAnswerLimit = 5s;
 constexpr Duration kImageWaitLimit = 5min;
 
 bool carries(const CopySet& set) {
@@ -428,18 +429,22 @@ bool PrimaryRole::choose_staying(const CopySet& set) {
   return wait == Duration{} || idle_since_ <= ctx_.now.mono - wait;
 }
 
-/// The tasks serve until the target of a move has their images, unless they are about to stop or
-/// are out of reach anyway.
+/// The tasks serve while the target of a move fetches their images, unless they are about to stop
+/// or are out of reach anyway.
 bool PrimaryRole::awaits_image(const CopySet& set, const Tasks& tasks) {
-  const auto lacks = [&](const SlotKey& member) {
-    const auto service = ctx_.catalog.services().find(member.service);
-    return service != ctx_.catalog.services().end() &&
-           !awaited_image(service->second->spec_json, ctx_.catalog.info(set.transfer->to)).empty();
-  };
-  const bool awaits = carries(set) && tasks.running && !ctx_.life.handover &&
-                      !set.transfer->for_link && std::ranges::any_of(set.members, lacks);
-  image_awaited_since_ = awaits ? std::min(image_awaited_since_, ctx_.now.mono) : kNever;
-  return awaits && ctx_.now.mono - image_awaited_since_ < kImageWaitLimit;
+  Duration limit{};
+  if (carries(set) && tasks.running && !ctx_.life.handover && !set.transfer->for_link) {
+    const NodeInfo* target = ctx_.catalog.info(set.transfer->to);
+    for (const SlotKey& member : set.members)
+      if (const auto at = ctx_.catalog.services().find(member.service);
+          at != ctx_.catalog.services().end() &&
+          !awaited_image(at->second->spec_json, target).empty())
+        limit = std::max(limit, fetches_image(at->second->spec_json, target) ? kImageWaitLimit
+                                                                             : kImageAnswerLimit);
+  }
+  const bool lacks = limit != Duration{};
+  image_awaited_since_ = lacks ? std::min(image_awaited_since_, ctx_.now.mono) : kNever;
+  return lacks && ctx_.now.mono - image_awaited_since_ < limit;
 }
 
 void PrimaryRole::plan_handover(const CopySet& set, const CopierFacts& facts, const Tasks& tasks) {

@@ -16,6 +16,7 @@
 #include "node/store/work.h"
 #include "placement/wishes.h"
 #include "snapshots/setting.h"
+#include "state/images_under_way.h"
 #include "state/in_place.h"
 #include "state/unit_service.h"
 
@@ -27,6 +28,12 @@ constexpr Duration kBetweenPlanSteps = std::chrono::milliseconds(5);
 bool runs_current_version(const TaskRecord& task, const ServiceDoc& service) {
   return task.service_id == service.id && task.generation == service.generation &&
          task.state == TaskState::kRunning && present(task);
+}
+
+/// Neither is the image known to be here, nor has a fetch failed since its move began.
+bool is_outstanding(const auto& attempts, const std::string& key) {
+  const auto at = attempts.find(key);
+  return at == attempts.end() || (!at->second.present && at->second.not_before == Instant::min());
 }
 
 }  // namespace
@@ -141,7 +148,7 @@ void ImageController::follow_moves(Instant now) {
     for (const SlotKey& member : set.members)
       if (const auto known = services_.find(member.service);
           set.transfer && set.transfer->to == ctx_.self() && known != services_.end() &&
-          known->second.current)
+          known->second.current && !known->second.current->pin.pending())
         keys.insert(known->second.current->pin.key);
   if (std::exchange(arriving_, keys) == keys) return;
   for (auto& [key, attempt] : attempts_)
@@ -149,6 +156,7 @@ void ImageController::follow_moves(Instant now) {
   plan_.reset();
   plan_at_ = now;
   list_by(now);
+  if (present() != described_) ctx_.self_record.publish(ctx_.now);
 }
 
 void ImageController::reconcile(Now now) {
@@ -207,7 +215,9 @@ void ImageController::plan(Instant now) {
 }
 
 void ImageController::want(const std::set<std::string>& services, Instant now) {
-  const auto is_built = [](const ImageRequest& one) { return one.pin.built; };
+  const auto rank = [this](const ImagePin& pin) {
+    return std::pair(!arriving_.contains(pin.key), !pin.built);
+  };
   std::vector<ImageRequest> wanted;
   std::map<std::string, Attempt> attempts;
   for (const std::string& name : services) {
@@ -216,12 +226,15 @@ void ImageController::want(const std::set<std::string>& services, Instant now) {
     const std::optional<ImageRequest>& request = known->second.current;
     if (!request || request->pin.pending()) continue;
     const ImagePin& pin = request->pin;
+    const bool arrives = arriving_.contains(pin.key);
+    if (!arrives && ctx_.setup.images.standby_bytes == 0 && !unit_needs(pin.key)) continue;
     // The host that needs it now has the uplink first, and shows that the image can be pulled.
-    if (!pin.built && !attempts_.contains(pin.key) &&
+    if (!arrives && !pin.built && !attempts_.contains(pin.key) &&
         !runs_somewhere(*ctx_.catalog.services().at(name)))
       continue;
     if (attempts.try_emplace(pin.key, attempts_[pin.key]).second)
-      wanted.insert(pin.built ? std::ranges::partition_point(wanted, is_built) : wanted.end(),
+      wanted.insert(std::ranges::partition_point(
+                        wanted, [&](const auto& one) { return rank(one.pin) <= rank(pin); }),
                     {pin, request->registry_auth});
   }
   const EngineInfo& engine = ctx_.engine.facts().info;
@@ -229,13 +242,19 @@ void ImageController::want(const std::set<std::string>& services, Instant now) {
       attempts.try_emplace(restic_->key, attempts_[restic_->key]).second)
     wanted.push_back({*restic_});
   attempts_ = std::move(attempts);
-  if (wanted == wanted_) return;
-  wanted_ = std::move(wanted);
-  list_by(now);
+  // A move must not wait behind the fetch of another image.
+  const auto is_urgent = [&](const std::string& key) {
+    return arriving_.contains(key) && is_outstanding(attempts_, key);
+  };
+  if (std::exchange(wanted_, wanted) != wanted) list_by(now);
   const auto* fetch = under_way_ ? std::get_if<FetchImage>(&*under_way_) : nullptr;
-  if (fetch == nullptr || attempts_.contains(fetch->request.pin.key)) return;
+  if (fetch == nullptr) return;
+  const std::string& key = fetch->request.pin.key;
+  if (attempts_.contains(key) && (is_urgent(key) || std::ranges::none_of(arriving_, is_urgent)))
+    return;
   ctx_.out.images.emplace_back(CancelFetch{});
   under_way_.reset();
+  list_by(now);
 }
 
 /// The host of the first running slot writes the pin. It waits for the end of an update, because
@@ -329,6 +348,9 @@ std::vector<uint64_t> ImageController::present() const {
   std::vector<uint64_t> out;
   for (const auto& [key, attempt] : attempts_)
     if (attempt.present && out.size() < kMaxImagesListed) out.push_back(image_mark(key));
+  for (const std::string& key : arriving_)
+    if (active() && is_outstanding(attempts_, key) && out.size() < kMaxImagesListed)
+      out.push_back(image_mark(key_under_way(key)));
   std::ranges::sort(out);
   return out;
 }

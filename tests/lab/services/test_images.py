@@ -9,6 +9,7 @@ import versions
 from agents import switch
 from app_versions import APP, build, deploy, push, running, stack_file, wait_version
 from cases import case, containers, wait_known
+from copies import slow_link
 from lab import wait_for
 from registry import AT, Registry, big_image
 from service_data import fill, reads
@@ -170,12 +171,13 @@ def a_move_stops_the_service_only_once_its_target_has_the_image(lab):
     h2.stop_agent()
     h2.start_agent(images={"standby_mb": 0})
     wait_for(lambda: set(h1.nodes().values()) == {"ready"}, 30, "the agent is back")
-    build(h1, "one")
+    h1.import_image(big_image(20_000_000), APP)
     fill(h1, "site")
     h1.kith_docker("service", "create", "-d", "--name", "app", "--mount", "source=site,target=/data", APP)
     assert reads(lab, "app") == ("h1", "years")
     wait_known(lab, "app", 30)
     assert tags(h2) == []
+    slow_link(h2, 15)
     h1.cli("move", "app.1", "h2", timeout=120)
     assert reads(lab, "app") == ("h2", "years")
 
@@ -184,3 +186,16 @@ def a_move_stops_the_service_only_once_its_target_has_the_image(lab):
                                "--format={{.TimeNano}}").split()[0])
 
     assert first(h2, "image", "tag") < first(h1, "container", "kill")
+
+
+@case(hosts=2, disk_mb=800, patient=True, seconds=240)
+def a_move_does_not_wait_for_a_target_that_has_no_room_to_fetch_ahead(lab):
+    h1, h2 = lab
+    build(h1, "one")
+    fill(h1, "site")
+    h1.kith_docker("service", "create", "-d", "--name", "app", "--mount", "source=site,target=/data", APP)
+    assert reads(lab, "app") == ("h1", "years")
+    wait_known(lab, "app", 30)
+    wait_for(lambda: "Make room for twice that" in h2.log(), 30, "the fetch for a failover has failed")
+    h1.cli("move", "app.1", "h2", timeout=60)
+    assert reads(lab, "app") == ("h2", "years")
