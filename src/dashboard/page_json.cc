@@ -152,9 +152,12 @@ bool is_minor_event(const ClusterEvent& event) {
 
 Json newest_events(const std::vector<ClusterEvent>& events, size_t most) {
   Json out = Json::array();
-  for (auto one = events.rbegin(); one != events.rend() && out.size() < most; ++one)
+  for (auto one = events.rbegin(); one != events.rend() && out.size() < most; ++one) {
+    // The action gives the row its colour, and a shutdown is no failure.
+    const std::string action = one->attributes.contains("shut_down") ? "shut_down" : one->action;
     out.push_back(
-        answer_json(EventRow{one->at.ms, one->type, one->action, one->text, event_summary(*one)}));
+        answer_json(EventRow{one->at.ms, one->type, action, one->text, event_summary(*one)}));
+  }
   return out;
 }
 

@@ -39,6 +39,8 @@ constexpr auto kEventWords = std::to_array<EventWords>({
 }  // namespace
 
 std::string event_summary(const ClusterEvent& event) {
+  if (event.attributes.contains("shut_down"))
+    return event.name + (event.action == "dead" ? " was shut down" : " is shutting down");
   const auto* const row = std::ranges::find_if(kEventWords, [&](const EventWords& one) {
     return one.type == event.type && one.action == event.action;
   });

@@ -12,6 +12,8 @@ std::string summary(const char* type, const char* action, const char* name,
 
 TEST_CASE("events: the summary comes from the codes, and keeps an error") {
   CHECK(summary("node", "suspect", "nas") == "nas does not answer");
+  CHECK(summary("node", "suspect", "nas", {{"shut_down", "true"}}) == "nas is shutting down");
+  CHECK(summary("node", "dead", "nas", {{"shut_down", "true"}}) == "nas was shut down");
   CHECK(summary("task", "shutdown", "host-nas_containers.1") ==
         "nas's projects have stopped on nuc");
   CHECK(summary("task", "shutdown", "web.1", {{"node", "nuc"}, {"error", "100% @ once"}}) ==
