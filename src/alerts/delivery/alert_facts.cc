@@ -6,11 +6,13 @@
 #include "base/size_text.h"
 #include "cluster/cluster_copies.h"
 #include "cluster/cluster_storage.h"
+#include "cluster/cluster_view.h"
 #include "failover/forecast.h"
 #include "failover/homecoming.h"
 #include "failover/part_fates.h"
 #include "failover/terms.h"
 #include "failover/unit_moves.h"
+#include "projects/hosts/unit_fates.h"
 #include "projects/hosts/unit_history.h"
 #include "projects/project.h"
 #include "state/protection.h"
@@ -60,6 +62,15 @@ void add_projects_in_place(const StoragePlan& plan, Fault& fault) {
     if (const CopySet* set = plan.copy_set_of({service, 1, {}}))
       for (const auto& [name, project] : unit_or_empty(set->policy).projects)
         fault.projects.push_back(name);
+}
+
+/// Status reminds the owner of such a project, but the move was planned work.
+bool is_away_on_purpose(Cluster& cluster, const Fault& fault) {
+  if (fault.code != "project_away" || fault.projects.empty()) return false;
+  const ClusterView view = cluster_view(cluster);
+  const CopySet* set = project_named(view, fault.projects.front()).set;
+  return set != nullptr &&
+         moved_on_purpose(*set, view.last_move(set->slot()), copies_on(view, set->primary));
 }
 
 /// As the new primary of a protected host has recorded it. Empty if that is not known.
@@ -117,7 +128,9 @@ const CopiesDoc* overtaken_primary(const ClusterCopies& copies, const CopySet& s
 }  // namespace
 
 std::vector<Fault> faults_to_send(Cluster& cluster, std::vector<Fault> faults) {
-  std::erase_if(faults, [](const Fault& one) { return one.code == alerts::kRolledBack; });
+  std::erase_if(faults, [&](const Fault& one) {
+    return one.code == alerts::kRolledBack || is_away_on_purpose(cluster, one);
+  });
   std::optional<std::vector<std::string>> exposed;
   for (Fault& fault : faults) {
     shorten_title(fault);

@@ -254,6 +254,17 @@ def the_drill_and_the_moves_of_a_protected_host_are_silent(lab):
         phone.expect_silence()
 
 
+@case(hosts=3, agents=False, patient=True, needs=(outside.programs,), seconds=400)
+def the_move_of_a_converted_project_is_silent(lab):
+    home, _, witness = lab
+    book = Notebook(lab)
+    book.run(home, "kith protect --yes")
+    phone = Phone(witness, "10s")
+    book.run(home, "kith move --stack book h2")
+    wait_for(lambda: any(one["code"] == "project_away" for one in witness.kith.get("/kith/v1/faults")), 90, "book is away", every=1)
+    phone.expect_silence()
+
+
 @case(hosts=3, agents=False, long=True, needs=(outside.programs,), seconds=900)
 def with_the_defaults_a_drill_is_silent_and_a_failover_is_one_message(lab):
     home, standby, witness = lab
