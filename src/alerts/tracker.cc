@@ -17,6 +17,8 @@ constexpr size_t kMaxDetails = 1000;
 constexpr size_t kMaxHarms = 64;
 /// A witness that restarts begins its wait for a recovery anew.
 constexpr Duration kWitnessLag = std::chrono::minutes(5);
+/// How long a plan still holds once its work is over, as for the boot after a shutdown.
+constexpr Duration kAftermath = std::chrono::minutes(2);
 
 /// Only for what a wrong clock cannot harm.
 Duration wall_age(WallTime then, Now now) {
@@ -162,6 +164,8 @@ void Tracker::Watch::update(const Fault& latest, bool unbroken, Duration elapsed
   } else if (latest.code == kHostDown || latest.urgency == Urgency::kAtOnce ||
              (latest.outage && !fault.outage)) {
     planned_until.reset();
+  } else if (planned_until && fault.planned != Duration{}) {
+    planned_until = std::min(*planned_until, seen + kAftermath);
   }
   passing = latest.urgency == Urgency::kPassing || (planned_until && now.mono < *planned_until);
   present += elapsed;
@@ -378,7 +382,10 @@ void Tracker::follow(const Site& site, const IncidentId& id, Incident& incident,
     incident.changed = {now.wall.ms - absent / std::chrono::milliseconds(1)};
     return;
   }
-  const bool worse = timers.worse && now.mono - *timers.worse >= site.delay();
+  // An alert that was kept back because its fault had eased must not hide what has not passed.
+  const bool stuck = seen != nullptr && !incident.known() && seen->fault.code != incident.code &&
+                     seen->present >= kPassingDelay;
+  const bool worse = stuck || (timers.worse && now.mono - *timers.worse >= site.delay());
   if (seen == nullptr || (!worse && now.mono - timers.revised < kReminder)) return;
   if (has_restarted(id, *seen) || (seen->fault.code != incident.code && !seen->fault.host.empty()))
     incident.since = seen->began;

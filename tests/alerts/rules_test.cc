@@ -208,6 +208,33 @@ TEST_CASE_FIXTURE(Home, "alert rules: a reboot does not excuse the power cut aft
   CHECK(titles() == "h0 is down");
 }
 
+TEST_CASE_FIXTURE(Home, "alert rules: a reboot excuses only the first minutes after it") {
+  set(0, Power::kShutDown);
+  run(30s);
+  set(0, Power::kOn);
+  run(55s);
+  faults = {{"host/h0", "docker_down", "Docker is down on h0", {}, "h0"}};
+  run(4min);
+  CHECK(titles() == "Docker is down on h0");
+}
+
+TEST_CASE("alert rules: an alert that was kept back does not hide a state that does not pass") {
+  World world(3);
+  for (World::Machine& host : world.hosts) host.uplink = false;
+  world.cut_power(0);
+  world.run(5min);
+  world.start(0);
+  world.faults = {{.key = "host/h0",
+                   .code = "standby_incomplete",
+                   .title = "h0 has no copy",
+                   .host = "h0",
+                   .urgency = Urgency::kPassing}};
+  world.run(1min);
+  for (World::Machine& host : world.hosts) host.uplink = true;
+  world.run(6h);
+  CHECK(world.titles() == "h0 has no copy");
+}
+
 TEST_CASE("alert rules: reboots and moves send nothing, however many") {
   for (uint64_t seed = 0; seed < 10; ++seed) {
     CAPTURE(seed);

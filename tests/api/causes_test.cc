@@ -166,8 +166,22 @@ TEST_CASE("causes: services that wait for their move are planned work") {
   CHECK(t.found().at(0).planned == Duration{});
   t.plan.copy_sets[0].transfer.emplace(TransferDoc{});
   CHECK(t.found().at(0).planned > Duration{});
-  t.plan.copy_sets[0].transfer->mode = TransferDoc::Mode::kPromote;
+  SUBCASE("but not for a promotion") {
+    t.plan.copy_sets[0].transfer->mode = TransferDoc::Mode::kPromote;
+  }
+  SUBCASE("or while the move only copies") {
+    t.plan.copy_sets[0].phase = CopySet::Phase::kCopying;
+  }
   CHECK(t.found().at(0).planned == Duration{});
+}
+
+TEST_CASE("causes: a shutdown that leaves a floating address without a host is a fault") {
+  Trouble t;
+  t.nas().liveness = Liveness::kDead;
+  t.nodes[0].info.emplace().shuts_down = true;
+  t.others = {{.code = "address_not_held", .subject = "10.0.0.50", .text = "held by no host"}};
+  REQUIRE(t.keys() == Names{"host/nas"});
+  CHECK(t.found()[0].planned == Duration{});
 }
 
 TEST_CASE("causes: what a copier reports for several projects is one") {

@@ -160,6 +160,8 @@ TEST_CASE_FIXTURE(Home, "unit status: the lag of a host that has just returned i
         "is not protected yet: the copy of mail on nuc lags by 40 s. It has yet to catch up");
   nodes.back().since = {now.wall.ms - 180'000};
   CHECK(troubled().summary() == Contains("Check the link"));
+  nodes.back().since = {now.wall.ms + 180'000};  // the clock was set back
+  CHECK(troubled().summary() == Contains("Check the link"));
 }
 
 TEST_CASE_FIXTURE(Home, "unit status: a project that lags is at risk alone") {

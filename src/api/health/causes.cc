@@ -109,8 +109,11 @@ class CauseFinder {
           !one.services.empty() || std::ranges::any_of(one.symptoms, [](const Symptom& it) {
             return is_outage({it.code, {}});
           });
-      // A shutdown is meant to hand the host's work over.
-      if (one.outage && one.code == "host_down") one.planned = {};
+      // A shutdown is meant to hand the host's work over, and no move needs a crash loop.
+      const bool unserved =
+          std::ranges::count(one.symptoms, "address_not_held", &Symptom::code) != 0;
+      if (one.code == "host_down" ? one.outage || unserved : one.urgency == Urgency::kAtOnce)
+        one.planned = {};
     }
     // No other host may miss it.
     for (Fault& one : out_)
@@ -316,8 +319,9 @@ class CauseFinder {
     if (const Found host = failed(set->rival)) return host;
     if (const Found host = lost_host(); host && set->leased() && outvoted()) return host;
     const size_t own = fault_at("service/" + set->slot().service);
+    // A move stops nothing while it copies.
     if (set->transfer && set->transfer->mode == TransferDoc::Mode::kCarry &&
-        !set->transfer->for_link)
+        !set->transfer->for_link && set->phase != CopySet::Phase::kCopying)
       out_[own].planned = kMoveTime;
     return own;
   }

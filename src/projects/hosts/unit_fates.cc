@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include <array>
+#include <cstdlib>
 
 #include "base/size_text.h"
 #include "failover/copy_sets.h"
@@ -27,7 +28,7 @@ Objection copier_trouble(const std::string& host, const std::string& text) {
 bool has_just_returned(const ClusterView& view, const NodeId& host) {
   constexpr int64_t kCatchUpMs = 120'000;
   const NodeEntry* node = view.node(host);
-  return node != nullptr && view.now.wall.ms - node->since.ms < kCatchUpMs;
+  return node != nullptr && std::abs(view.now.wall.ms - node->since.ms) < kCatchUpMs;
 }
 
 /// For a host that has no copy. The answer's age counts as lag, so an old answer says nothing.
