@@ -67,6 +67,15 @@ TEST_CASE_FIXTURE(LeftAgent, "left project: a start on its copy says what is los
   CHECK(has(run({"start", "--on-copy", "mail"}).error, "Name it with `-p mail`"));
 }
 
+TEST_CASE_FIXTURE(LeftAgent, "start alone: a standby copy without a date is no primary copy") {
+  const Json copy = {{"slot", "host-nas_containers"}, {"role", "standby"}, {"age_ms", nullptr}};
+  answers["/services"] = Json::array();
+  answers["/kith/v1/projects/alone"] = {{"ready", true}, {"copies", Json::array({copy})}};
+  answers["/kith/v1/projects"] = Json::array({member("wiki", false)});
+  const Said said = run({"start", "--alone", "-p", "wiki", "--yes"});
+  CHECK_MESSAGE(has(said.out, "standby copy, whose age is not known"), (said.out + said.error));
+}
+
 TEST_CASE_FIXTURE(LeftAgent, "left project: protect warns of it, and fails only for that one") {
   const Json house = {{"name", "house"}, {"containers", {"house-app-1"}}, {"bytes", 4000}};
   answers["/kith/v1/hosts/protect"] = {{"name", "host-nas"},

@@ -10,6 +10,7 @@
 #include "base/listed.h"
 #include "cluster/cluster_copies.h"
 #include "cluster/cluster_storage.h"
+#include "failover/copy_age.h"
 #include "failover/copy_moves.h"
 #include "failover/input.h"
 #include "failover/part_fates.h"
@@ -80,21 +81,13 @@ bool belongs_on(const StoragePlan& plan, const SlotKey& slot, const NodeId& node
 }
 
 /// Of the target's oldest copy, and the items of which it has none.
-void add_age(const std::vector<StorageItem>& items, const NodeId& to,
+void add_age(const std::vector<StorageItem>& items, const NodeId& to, const ClusterCopies& copies,
              const std::vector<CopyLag>& lags, Json& data) {
-  std::optional<Duration> age;
-  std::vector<std::string> uncopied;
-  for (const StorageItem& item : items) {
-    const auto copy = std::ranges::find_if(
-        lags, [&](const CopyLag& one) { return one.node == to && one.item == item; });
-    if (copy == lags.end())
-      uncopied.push_back(item.name);
-    else
-      age = std::max(age.value_or(copy->lag), copy->lag);
-  }
-  if (!age) return;
-  data["age_ms"] = std::chrono::ceil<std::chrono::milliseconds>(*age).count();
-  if (!uncopied.empty()) data["uncopied"] = uncopied;
+  if (!copies.records().contains(to)) return;
+  const CopyAge age = copy_age(items, *copies.records().at(to), lags);
+  if (age.oldest)
+    data["age_ms"] = std::chrono::ceil<std::chrono::milliseconds>(*age.oldest).count();
+  if (!age.uncopied.empty()) data["uncopied"] = age.uncopied;
 }
 
 /// What is wrong with a host that the set's move still needs; empty if nothing is.
@@ -192,7 +185,8 @@ void CopiesApi::move(const ExchangePtr& exchange, const SlotKey& slot, const Nod
                   });
                   data["items"] = Json::array();
                   for (const StorageItem& item : items) data["items"].push_back(item.name);
-                  if (move->mode != TransferDoc::Mode::kCarry) add_age(items, move->to, lags, data);
+                  if (move->mode != TransferDoc::Mode::kCarry)
+                    add_age(items, move->to, cluster_.storage()->copies(), lags, data);
                 }
                 exchange->send_json(200, dump(answer));
               });
@@ -205,8 +199,8 @@ void CopiesApi::preview(const ExchangePtr& exchange, const SlotKey& slot, const 
     const FailoverInput input = storage->placement();
     if (const auto lost = discarded_writes(input.storage, input.plan, {slot, to, no_copy})) {
       answer = {{"discards", lost->text}, {"rollback", lost->rollback}};
-      add_age(lost->items, to, copy_lags(storage->copies().copier(), cluster_.self(), read_now()),
-              answer);
+      add_age(lost->items, to, storage->copies(),
+              copy_lags(storage->copies().copier(), cluster_.self(), read_now()), answer);
     }
     const MoveWish wish{slot, to, no_copy, {}, leaves_asked(exchange)};
     const MoveOutlook outlook = outlook_of(input, wish);

@@ -31,10 +31,12 @@ std::string own_copy_words(const Json& copy) {
   if (text(copy, "role") == "none") return "has no data";
   const std::string replaced = text(copy, "replaced");
   const std::string half = text(copy, "half_copied");
-  if (const Json& age = field(copy, {"age_ms"}); age.is_number())
-    return "would start on this host's standby copy, which was last updated " +
-           span_text(std::chrono::milliseconds(age.get<int64_t>())) +
-           " ago. It lacks any later writes" +
+  if (const Json& age = field(copy, {"age_ms"}); text(copy, "role") != "primary")
+    return "would start on this host's standby copy, " +
+           (age.is_number() ? "which was last updated " +
+                                  span_text(std::chrono::milliseconds(age.get<int64_t>())) + " ago"
+                            : "whose age is not known") +
+           ". It lacks any later writes" +
            (replaced.empty() ? "" : ", and is from before " + replaced + " was replaced") +
            (half.empty() ? "" : ". " + half);
   return "would start on this host's primary copy, which has every write up to its last stop here. "
