@@ -21,6 +21,7 @@
 #include "projects/device_check.h"
 #include "state/host_facts.h"
 #include "volumes/copier/places.h"
+#include "volumes/tree/files.h"
 
 namespace kith {
 namespace {
@@ -59,12 +60,29 @@ std::map<StorageItem, StorageItem> locate_standbys(std::vector<StorageItem>& ite
   for (const auto& [item, copy] : copies) {
     const auto asked = std::ranges::find(items, standby_alias(item));
     if (asked == items.end() || copy.role != CopyRole::kStandby || copy.at_own_path) continue;
-    const StorageItem path{
+    StorageItem path{
         StorageItem::Kind::kPath,
         volumes::usual_standby_path(volumes::copies_folder(docker_root), item, copy.path)};
+    if (copy.file) path.name += std::string("/") + volumes::kSingleName;
     aliases[path] = std::exchange(*asked, path);
   }
   return aliases;
+}
+
+/// A primary answers for the `standby_alias` too, unless another volume or folder has taken its
+/// place. The copier does not notice that once the copying has ended.
+void confirm_primaries(const Copies& copies, StorageAnswer& answer) {
+  for (const auto& [item, copy] : copies) {
+    const auto alias = answer.items.find(standby_alias(item));
+    const auto found = answer.items.find(item);
+    if (copy.role != CopyRole::kPrimary || alias == answer.items.end() ||
+        found == answer.items.end() || found->second.bytes < 0)
+      continue;
+    // It has just been measured, so this waits for no disk.
+    const std::string root = volumes::identity_of(volumes::is_volume(item) ? copy.path : item.name);
+    if (copy.file ? found->second.presence == Presence::kFile : !root.empty() && root == copy.root)
+      alias->second = found->second;
+  }
 }
 
 }  // namespace
@@ -114,6 +132,7 @@ void AgentStorage::probe(StorageQuestion question,
         [this, plans, aliases, done = std::move(done)](Result<StorageAnswer> answer) {
           for (const auto& [path, alias] : aliases)
             if (answer) answer->items[alias] = answer->items[path];
+          if (answer && plans) confirm_primaries(copies_.copier().copies, *answer);
           if (answer) answer->lags = copy_lags(copies_.copier(), node_.self(), read_now());
           if (answer && answer->host) add_kernel_facts(*answer->host);
           if (answer && answer->host && more_facts_) more_facts_(*answer->host, plans);

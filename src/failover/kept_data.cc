@@ -20,6 +20,15 @@ std::string may_be_last_copy(const PruneView& view) {
   return "it may be the last copy, since " + listed(view.unseen) + " did not answer";
 }
 
+/// Kept data that has only the files which differ takes the others from its host's copy.
+const VolumeCopy* dependent_on(const VolumeCopy& copy, const PruneView& view) {
+  const auto found = std::ranges::find_if(view.copies, [&](const VolumeCopy& one) {
+    return one.kept && one.kept->form == KeptCopy::Form::kDifferences && one.node == copy.node &&
+           one.origin() == copy.item && !view.named.contains(one.item.name);
+  });
+  return found == view.copies.end() ? nullptr : &*found;
+}
+
 /// Why the user has to name it. Empty if another host has confirmed that it has all of it.
 std::string why_data_stays(const VolumeCopy& copy, const PruneView& view) {
   if (copy.kept)
@@ -29,10 +38,16 @@ std::string why_data_stays(const VolumeCopy& copy, const PruneView& view) {
   if (!view.unseen.empty() && std::ranges::count(view.sources, copy.item, &CopySource::item) == 0)
     return may_be_last_copy(view);
   if (!copy.record || copy.facts.bytes < 0) return copy.host + " could not measure it";
+  if (copy.facts.partial) return copy.host + " could not measure all of it in time";
   // Any container can mount a closed copy.
-  if (is_closed_copy(copy) && (copy.facts.partial || copy.record->taken.ms == 0 ||
-                               copy.facts.modified.ms > copy.record->taken.ms))
+  if (is_closed_copy(copy) &&
+      (copy.record->taken.ms == 0 || copy.facts.modified.ms > copy.record->taken.ms))
     return "it may have been written to since it was copied";
+  for (const CopySource& source : view.sources)
+    if (source.item == copy.item && source.has_data && source.bytes < 0)
+      return source.host + " could not measure its own data in time";
+  if (const VolumeCopy* user = dependent_on(copy, view))
+    return "it holds the other files of " + user->item.name;
   return why_copy_is_needed(view.sources, copy.item, *copy.record, copy.facts.bytes,
                             copy.facts.modified);
 }

@@ -62,6 +62,12 @@ TEST_CASE_FIXTURE(Left, "prune: a former standby goes only if its primary has th
   SUBCASE("not measured") {
     copy().facts.bytes = -1, why = "nuc could not measure it";
   }
+  SUBCASE("measured in part") {
+    copy().facts.partial = true, why = "nuc could not measure all of it in time";
+  }
+  SUBCASE("its primary was measured in part") {
+    source().bytes = -1, why = "nas could not measure its own data in time";
+  }
   SUBCASE("its primary is down") {
     view.sources.clear(), view.unseen = {"nas"};
     why = "it may be the last copy, since nas did not answer";
@@ -106,6 +112,15 @@ TEST_CASE_FIXTURE(Left, "prune: data with an ID goes only under its whole name")
     view.named = {"db@" + id};
     CHECK(verdict() == "goes");
   }
+}
+
+TEST_CASE_FIXTURE(Left, "prune: a copy stays while kept data takes files from it") {
+  view.copies.push_back(kept_of(kDb, "1a"));
+  CHECK(verdict() == "goes");
+  view.copies.back().kept->form = KeptCopy::Form::kDifferences;
+  CHECK(verdict() == "it holds the other files of db@1a");
+  view.named = {"db@1a"};
+  CHECK(verdict() == "goes");
 }
 
 TEST_CASE_FIXTURE(Left, "prune: a removed stack's volume is kept data, and nothing in use is") {

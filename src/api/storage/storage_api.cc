@@ -72,6 +72,26 @@ std::string objection(const VolumeCopy& copy, bool only_copy, bool force) {
   return {};
 }
 
+/// Without data that merely has the name of a primary copy. Its host confirms the real one by
+/// answering for the `standby_alias`, which an agent before 0.6.0 never does.
+std::vector<CopySource> confirmed_sources(const ClusterCopies& copies, StorageSurvey answers) {
+  for (auto& [node, answer] : answers)
+    std::erase_if(answer.items, [all = answer.items](const auto& one) {
+      const auto alias = all.find(standby_alias(one.first));
+      return one.second.presence != Presence::kMissing && one.second.presence != Presence::kEmpty &&
+             (alias == all.end() || alias->second.bytes < 0);
+    });
+  return copy_sources(copies.records(), answers);
+}
+
+/// Since the copy was judged. The removals before it may have taken minutes.
+bool is_used_again(const VolumeCopy& copy, const ClusterCopies& copies) {
+  if (items_in_sets(copies.plan()).contains(copy.item)) return true;
+  const auto now = copies.copier().copies.find(copy.item);
+  return copy.record && now != copies.copier().copies.end() &&
+         (now->second.role != copy.record->role || now->second.rank != copy.record->rank);
+}
+
 }  // namespace
 
 bool StorageApi::admit(const ExchangePtr& exchange) {
@@ -235,7 +255,7 @@ StorageQuestion StorageApi::question_about(const std::string& name, bool sizes) 
     for (const auto& [item, record] : doc->copies) {
       if (!sizes || (!all && item.name != name)) continue;
       if (item.kind == StorageItem::Kind::kPath) items.insert(item);
-      if (record.copy.role == CopyRole::kStandby) items.insert(standby_alias(item));
+      if (record.copy.role != CopyRole::kPrimary) items.insert(standby_alias(item));
     }
     for (const KeptCopy& kept : doc->kept)
       if (sizes && kept.bytes < 0 && kept.path.starts_with('/') && (all || kept.name() == name))
@@ -339,7 +359,7 @@ void StorageApi::prune(const ExchangePtr& exchange) {
     survey(question_about({}, true), [this, exchange, request = prune_request_from(*posted)](
                                          const Survey::Outcome& outcome) {
       PruneView view{volume_copies(cluster_, outcome),
-                     copy_sources(cluster_.storage()->copies().records(), outcome.answers)};
+                     confirmed_sources(cluster_.storage()->copies(), outcome.answers)};
       for (const NodeEntry& node : cluster_.nodes())
         if (outcome.silent.contains(node.view.id)) view.unseen.push_back(node.view.name);
       view.named = {request.named.begin(), request.named.end()};
@@ -360,9 +380,7 @@ void StorageApi::prune_next(const std::shared_ptr<Pruning>& pruning) {
     PruneVerdict& one = pruning->verdicts[pruning->next++];
     if (one.stays.empty() && pruning->failed && is_definition(one.copy.origin()))
       one.stays = "it goes with data that could not be removed";
-    // A large copy before it may have taken minutes.
-    if (one.stays.empty() &&
-        items_in_sets(cluster_.storage()->copies().plan()).contains(one.copy.item))
+    if (one.stays.empty() && is_used_again(one.copy, cluster_.storage()->copies()))
       one.stays = "it is in use again";
     if (!one.stays.empty()) continue;
     return delete_copy(one.copy, [this, pruning, &one](const Answer<void>& deleted) {

@@ -27,8 +27,9 @@ def a_prune_removes_only_what_exists_elsewhere_or_is_named(lab):
     home.up("wiki", {"app": site(8001, env_file="../shared.env")})
     home.up("notes", {"app": site(8002, volumes=["./data:/data", "rows:/rows"])}, volumes={"rows": {}})
     nas.docker("exec", "notes-app-1", "sh", "-c", "echo years > /rows/all")
+    home.up("blog", {"app": site(8003)})
     home.protect()
-    home.wait_protected(nas, "wiki", "notes")
+    home.wait_protected(nas, "wiki", "notes", "blog")
     listed = home.run(nas, "kith volume ls")
     for host in ("h1", "h2"):
         assert re.search(rf"/stacks/wiki +{host} +[\d.]+ k?B ", listed), listed
@@ -47,6 +48,10 @@ def a_prune_removes_only_what_exists_elsewhere_or_is_named(lab):
     home.run(nas, "kith eject --all --yes")
     before = wait_for(lambda: wiki in (found := names(nuc)) and found, 60, "the protection has ended", every=1)
 
+    # Other data has taken the name, and it is newer and larger.
+    home.compose("blog", "down")
+    home.run(nas, "mv blog blog.old && mkdir blog && head -c 100000 /dev/urandom > blog/other")
+
     nas.stop_agent()
     said = home.run(nuc, "kith volume prune --yes")
     assert "warning: h1" in said and "may be the last copy" in said and "Removed" not in said, said
@@ -62,6 +67,7 @@ def a_prune_removes_only_what_exists_elsewhere_or_is_named(lab):
     said = home.run(nas, "kith volume prune --yes")
     assert f"Removed {wiki} on h2" in said and "Removed notes_rows" not in said and "Removed kith's" not in said, said
     assert not home.file(nuc, ".kith-standby-wiki/copy").exists()
+    assert home.file(nuc, ".kith-standby-blog/copy/data/index.html").read_text() == "blog ok"
     assert home.file(nas, "wiki/data/index.html").read_text() == "wiki ok"
     assert "years" in home.run(nuc, "kith volume export notes_rows | tar xO")
 
