@@ -302,6 +302,14 @@ class HelpFormat final : public CLI::Formatter {
  public:
   explicit HelpFormat(bool command_follows) : command_follows_(command_follows) {}
 
+  /// CLI11 puts two empty lines between groups of options, and one at the end.
+  std::string make_help(const CLI::App* app, std::string name,
+                        CLI::AppFormatMode mode) const override {
+    std::string out = Formatter::make_help(app, std::move(name), mode);
+    for (size_t at = 0; (at = out.find("\n\n\n", at)) != std::string::npos;) out.erase(at, 1);
+    if (out.ends_with("\n\n")) out.pop_back();
+    return out;
+  }
   /// CLI11 2.4 allows no space in an argument's name, so the usage line adds the command.
   std::string make_option_usage(const CLI::Option* option) const override {
     return Formatter::make_option_usage(option) + (command_follows_ ? kCommandFollows : "");
