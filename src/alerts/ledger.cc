@@ -58,7 +58,7 @@ void read_incident(const Value& json, Incidents& out) {
   json["details"].read(one.details);
   json["began"].read_number(one.began.ms, 0, kMaxTimeMs);
   json["changed"].read_number(one.changed.ms, 0, kMaxTimeMs);
-  one.since = one.began;
+  if (one.state != Incident::State::kDone) one.since = one.began;
   json["since"].read_number(one.since.ms, 0, kMaxTimeMs);
   json["harms"].for_each([&](const Value& harm) {
     if (uint32_t hash = 0; harm.read_number(hash, 0, kMaxCount)) one.harms.insert(hash);
