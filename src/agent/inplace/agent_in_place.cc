@@ -38,6 +38,28 @@ constexpr Duration kVerdictLasts = std::chrono::seconds(60);
 /// The engine may change between two, and a takeover cuts one short.
 constexpr int kRehearsalRounds = 3;
 
+/// Docker's `StartedAt` is the beginning of a start, which takes seconds when many run at once. Its
+/// event comes at the end.
+void note_container_start(const inplace::HostOrders& orders, const std::string& container,
+                          inplace::HostReport& report) {
+  for (auto& [unit, found] : report.units) {
+    const auto order = orders.units.find(unit);
+    if (!found || order == orders.units.end() || !order->second.unit) continue;
+    for (const auto& [name, project] : order->second.unit->projects)
+      if (project.containers.contains(container)) (*found)[name].started = read_now().wall;
+  }
+}
+
+void keep_container_starts(const inplace::HostReport& before, inplace::HostReport& report) {
+  for (auto& [unit, found] : report.units) {
+    const auto earlier = before.units.find(unit);
+    if (!found || earlier == before.units.end() || !earlier->second) continue;
+    for (auto& [name, project] : *found)
+      if (const auto was = earlier->second->find(name); was != earlier->second->end())
+        project.started = std::max(project.started, was->second.started);
+  }
+}
+
 }  // namespace
 
 AgentInPlace::AgentInPlace(Loop& loop, Cluster& cluster, const Node& node, GuardLink& guard,
@@ -262,6 +284,9 @@ void AgentInPlace::follow_events() {
       if (const std::string action = text_at(event, "Action");
           action == "stop" || action == "start")
         outdated_.stopped[text_of(&field(event, {"Actor", "ID"}))] = action == "stop";
+      if (type == "container" && text_at(event, "Action") == "start")
+        note_container_start(orders_, text_of(&field(event, {"Actor", "Attributes", "name"})),
+                             report_);
       outdated_.all = outdated_.all || type == "daemon";
       outdated_.images = outdated_.images || type == "image";
       outdated_.containers.insert(
@@ -312,6 +337,7 @@ void AgentInPlace::passed(const inplace::HostOrders& orders, inplace::HostReport
   passing_ = false;
   follow_entries();
   const inplace::HostReport before = std::exchange(report_, std::move(report));
+  keep_container_starts(before, report_);
   reported_at_ = read_now().mono;
   if (orders.docker_starts != orders_.docker_starts) {
     report_.gate_proven = false;

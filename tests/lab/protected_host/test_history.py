@@ -12,7 +12,8 @@ from host import Host
 from lab import Lab
 from polling import wait_for
 
-PORTS = {"wiki": 8001, "blog": 8002}
+# So many that their starts wait for each other.
+PORTS = {f"site{number}": 8001 + number for number in range(8)}
 
 
 class Client:
@@ -89,8 +90,7 @@ def the_history_has_the_outages_that_a_client_measures(lab: Lab) -> None:
     before = wait_for(settled, 30, "all hosts have the same history", every=1)
     assert [(one["host"], one["cause"], one["planned"]) for one in before] == [("h2", "move", True), ("h1", "host_down", False)], before
     assert all(one["lost_ms"] is None for one in before[0]["outages"]), before
-    assert "h1 went down; blog and wiki were down for up to" in pi.cli("history")
-    print(pi.cli("history"), nuc.cli("events"))
+    assert "h1 went down; site0 and 7 others were down for up to" in pi.cli("history")
 
     for host in lab:
         host.kill_agent()
