@@ -460,6 +460,10 @@ TEST_CASE_FIXTURE(Home, "unit status: a left project is down until it starts on 
   CHECK(on_copy_host("wiki", view()).error().code == ErrorCode::kConflict);
   CHECK(on_copy_host("blog", view()).error().code == ErrorCode::kNotFound);
 
+  const auto whole = plan_on_copy("mail", view());
+  REQUIRE(whole);
+  CHECK(Json::parse(whole->json).at("age_ms") == 12 * 60'000);
+
   docs[kNuc].copies.erase(data_of("mail"));
   const ClusterView seen = view();
   const auto start = plan_on_copy("mail", seen);
@@ -469,7 +473,7 @@ TEST_CASE_FIXTURE(Home, "unit status: a left project is down until it starts on 
                                                             {data_of("mail"), taking}});
   CHECK(start->next.projects.at("mail").starting);
   CHECK(Json::parse(start->json).at("empty") == Json::array({"/srv/mail"}));
-  CHECK(Json::parse(start->json).at("age_ms") == 12 * 60'000);
+  CHECK(Json::parse(start->json).at("age_ms").is_null());
 
   docs[kNuc].copies.erase(unit->definition("mail"));
   CHECK(plan_on_copy("mail", view()).error().message == Contains("no record of its containers"));
