@@ -1029,4 +1029,17 @@ TEST_CASE_FIXTURE(Owner, "protected host: a note says that copying fails only wi
   CHECK(told().projects.at(0).backlog == "");
 }
 
+TEST_CASE("unit: a version that differs only by the witness holds no choice of the owner") {
+  ServiceSpec before;
+  before.unit = std::make_shared<const HostUnit>(HostUnit{"host-nas"});
+  before.failover = Failover::kMajority;
+  ServiceSpec now = before;
+  now.failover = Failover::kManual;
+  CHECK(have_same_choices(before, now));
+  HostUnit skipping = *before.unit;
+  skipping.skipped = {"wiki"};
+  now.unit = std::make_shared<const HostUnit>(skipping);
+  CHECK_FALSE(have_same_choices(before, now));
+}
+
 }  // namespace kith::unit_status_test

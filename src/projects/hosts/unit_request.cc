@@ -602,9 +602,10 @@ std::vector<StorageItem> items_on_standbys(const Project& host, const ClusterVie
 }
 
 bool have_same_choices(const ServiceSpec& one, const ServiceSpec& other) {
+  // The failover policy follows the witness. What the owner wants is in the protection's config.
   const auto choices = [](const HostUnit& unit, const ServiceSpec& spec) {
     return std::tie(unit.all, unit.stay, unit.return_after, unit.chosen, unit.skipped,
-                    unit.excluded, spec.floating, spec.failover);
+                    unit.excluded, spec.floating);
   };
   return one.unit && other.unit && choices(*one.unit, one) == choices(*other.unit, other);
 }
