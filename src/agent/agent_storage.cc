@@ -20,6 +20,7 @@
 #include "overlay/netlink/host_listeners.h"
 #include "projects/device_check.h"
 #include "state/host_facts.h"
+#include "volumes/copier/ledger.h"
 #include "volumes/copier/places.h"
 #include "volumes/tree/files.h"
 
@@ -49,6 +50,13 @@ Status try_nftables() {
   NftBatch removal(NFPROTO_IPV4, kName);
   removal.delete_table();
   return send(removal);
+}
+
+/// An agent starts no copier while nothing is copied. None if the ledger cannot be read.
+Copies held_copies(const CopierFacts& copier, const std::string& docker_root) {
+  if (copier.up || docker_root.empty()) return copier.copies;
+  const auto ledger = volumes::Ledger::read(volumes::copies_folder(docker_root));
+  return ledger ? ledger->copies : Copies{};
 }
 
 /// Puts the paths of this host's standby copies in the place of their `standby_alias`. Gives those
@@ -123,21 +131,22 @@ void AgentStorage::probe(StorageQuestion question,
   };
   const bool devices =
       question.host && (plans || std::ranges::any_of(node_.catalog().services(), uses_devices));
-  const auto aliases = plans
-                           ? locate_standbys(question.items, copies_.copier().copies, docker_root_)
-                           : std::map<StorageItem, StorageItem>{};
+  Copies held = plans ? held_copies(copies_.copier(), docker_root_) : Copies{};
+  const auto aliases = locate_standbys(question.items, held, docker_root_);
   if (probe_)
-    return probe_->ask(
-        std::move(question), devices,
-        [this, plans, aliases, done = std::move(done)](Result<StorageAnswer> answer) {
-          for (const auto& [path, alias] : aliases)
-            if (answer) answer->items[alias] = answer->items[path];
-          if (answer && plans) confirm_primaries(copies_.copier().copies, *answer);
-          if (answer) answer->lags = copy_lags(copies_.copier(), node_.self(), read_now());
-          if (answer && answer->host) add_kernel_facts(*answer->host);
-          if (answer && answer->host && more_facts_) more_facts_(*answer->host, plans);
-          done(std::move(answer));
-        });
+    return probe_->ask(std::move(question), devices,
+                       [this, plans, aliases, held = std::move(held),
+                        done = std::move(done)](Result<StorageAnswer> answer) {
+                         for (const auto& [path, alias] : aliases)
+                           if (answer) answer->items[alias] = answer->items[path];
+                         if (answer) confirm_primaries(held, *answer);
+                         if (answer)
+                           answer->lags = copy_lags(copies_.copier(), node_.self(), read_now());
+                         if (answer && answer->host) add_kernel_facts(*answer->host);
+                         if (answer && answer->host && more_facts_)
+                           more_facts_(*answer->host, plans);
+                         done(std::move(answer));
+                       });
   loop_.post([done = std::move(done)] {
     done(fail(ErrorCode::kUnavailable, "this host runs no containers"));
   });

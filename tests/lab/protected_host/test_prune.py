@@ -56,7 +56,12 @@ def a_prune_removes_only_what_exists_elsewhere_or_is_named(lab):
     said = home.run(nuc, "kith volume prune --yes")
     assert "warning: h1" in said and "may be the last copy" in said and "Removed" not in said, said
     nas.start_agent(timeout=60)
-    wait_for(lambda: [one for one in plan(nuc) if not one["stays"]], 60, "h1 answers again", every=1)
+
+    def wiki_may_go():
+        reason, = [one["stays"] for one in plan(nuc) if one["name"] == wiki]
+        assert reason is None, reason
+        return True
+    wait_for(wiki_may_go, 30, "h1 answers again", every=1)
 
     # The holder decides for itself, and silence is no yes.
     refused, = plan(nuc, remove=["notes_rows"])
