@@ -41,7 +41,7 @@ struct UnitOrder {
   std::set<StorageItem> absent = {};     ///< the items of the parts that are left or held
   /// Set while this host waits to take over in a failover: the projects that would follow.
   std::optional<std::set<std::string>> coming = {};
-  bool new_home = false;                 ///< this host has replaced the first home
+  bool new_home = false;  ///< this host has replaced the first home
 
   bool operator==(const UnitOrder&) const = default;
   /// This host is to say which of the unit's projects it could run.
