@@ -2,7 +2,7 @@
 
     ./run bench host [protect] [gate] [idle] [cuts] [--cuts N] [--seconds N] [--projects N] [--alone | --release FILE]
 
-Without a word it runs all parts. `protect` and `cuts` are repeated with release 0.5.0.
+Without a word it runs all parts. `protect`, `idle` and `cuts` are repeated with release 0.5.0.
 That is compiled on first use, unless --release names its binary.
 docs/benchmarks.md has the method.
 """
@@ -169,6 +169,8 @@ def targets(parts: set[str], ours: Figures, old: Figures) -> Iterator[tuple[str,
     if "idle" in parts:
         for name, most in (("kB/s", 2), ("% of a core", 1.5)):
             yield f"idle {name}, to one project", ours[name] / ours[f"{name} for one project"], most
+        if old:
+            yield f"idle % of a core, to {RELEASE}", ours["% of a core"] / old["% of a core"], 1
         yield "containers, networks and volumes that an idle standby creates", ours["rehearsed"], 0
         yield "MB on a host", ours["MB"], 100
     if "cuts" in parts:
@@ -192,9 +194,9 @@ def main() -> int:
     if asked.release and not asked.release.is_file():
         parser.error(f"--release: {asked.release} is no file")
     parts = set(asked.parts or PARTS)
-    compared = None if asked.alone or not parts & {"protect", "cuts"} else asked.release or release.binary(RELEASE, optimised=True)
+    compared = None if asked.alone or parts == {"gate"} else asked.release or release.binary(RELEASE, optimised=True)
     ours = measure(parts, asked)
-    judged = list(targets(parts, ours, measure(parts & {"cuts"}, asked, compared) if compared else {}))
+    judged = list(targets(parts, ours, measure(parts - {"gate"}, asked, compared) if compared else {}))
     for name, value, most in judged:
         print(f"{'met   ' if value <= most else 'MISSED'} {name}: {value:.2f}, target {most}")
     return int(any(value > most for _, value, most in judged))
