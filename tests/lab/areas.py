@@ -24,8 +24,8 @@ TOUCHED_BY = {
     "storage": "src/engine/ src/engine/guard/ src/failover/ src/lease/ src/placement/ src/volumes/ src/node/copies/ src/node/leases/ "
                "src/node/storage/ src/api/storage/",
     "conversion": "src/compose/ src/projects/ src/volumes/project/ src/node/projects/ src/api/projects/ src/cli/projects/",
-    "protected_host": "src/engine/guard/ src/failover/ src/inplace/ src/projects/ src/volumes/ src/volumes/project/ src/agent/inplace/ src/history/ "
-                      "src/node/copies/ src/node/projects/ src/api/projects/ src/cli/projects/ docs/guides/failover.md "
+    "protected_host": "src/engine/guard/ src/failover/ src/inplace/ src/projects/ src/volumes/ src/volumes/project/ src/agent/inplace/ "
+                      "src/history/ src/node/copies/ src/node/projects/ src/api/projects/ src/cli/projects/ docs/guides/failover.md "
                       "docs/guides/without-kith.md tests/lab/random_runs/",
     "snapshots": "src/snapshots/ src/api/restores/ src/api/snapshots/ src/cli/snapshots/",
     "operating": "src/alerts/ src/dashboard/ src/report/ src/agent/setup/ src/api/alerts/ src/api/health/ src/api/native/ config/ "
