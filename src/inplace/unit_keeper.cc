@@ -576,7 +576,9 @@ void UnitKeeper::create(Turn& turn) {
     const Definition* definition = turn.definition(name);
     if (definition == nullptr || project.phase != ProjectPhase::kArriving) continue;
     lacking[name] = missing_source(turn.step, turn.order, name, *definition);
-    if (turn.order.at_home) continue;
+    // A first home that was replaced has its own files, like any standby.
+    const NodeId& home = turn.unit().home;
+    if (turn.order.at_home && (home.none() || home == turn.unit().origin)) continue;
     project.hosts_entries = hosts_entries(turn.step, turn.unit(), name, turn.memory.served.items);
     for (const auto& [link, text] : definition->entry_links) project.hosts_entries.erase(link);
   }

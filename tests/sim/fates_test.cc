@@ -341,6 +341,31 @@ TEST_CASE("fates: a move that waits for one project's last round keeps the other
   sound(world);
 }
 
+TEST_CASE("fates: a former home keeps its own files in a parent folder") {
+  use_fake_crypto();
+  World world{1, kHostsOfALife};
+  FakeCopiers& copiers = add_copiers(world);
+  FakeUnit& unit = FakeUnit::add_to(world, copiers);
+  world.host(2).witness = true;
+  world.start_all();
+  within(world, 30s, "the hosts meet", [&] { return world.converged(); });
+  unit.add({.name = "base"});
+  unit.add({.name = "manager", .writes_parent = true});
+  world.run_for(3s);
+  unit.protect({.stay = true});
+  world.run_for(60s);
+  unit.operations().change_home(1);
+  world.run_for(60s);
+  const StorageItem own{StorageItem::Kind::kPath, kApps.name + "/local"};
+  copiers.write(0, own);
+  for (const size_t host : {0, 1}) {
+    unit.move_to(host);
+    world.run_for(30s);
+    REQUIRE(unit.checker().runs(unit.wishes().at("manager"), host));
+  }
+  CHECK(copiers.disk(0).in_place(own) != nullptr);
+}
+
 TEST_CASE("fates: a removed project leaves the list, although a failover has undone that edit") {
   use_fake_crypto();
   World world{1, kHostsOfALife};

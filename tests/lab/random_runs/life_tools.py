@@ -36,6 +36,8 @@ def add_tool(world: World) -> bool:
         world.say(f"    {world.idle.name} has a file of its own in that folder")
         world.write(name := f"own{tool.number}/hosts", "its own", world.idle)
         world.own_files.add(name)
+    if tool.mounts_parent and world.serving is world.standby:
+        world.own_files.clear()  # the owner has given them to this tool
     with sparing_the_others(world, tool):
         world.type(f"mkdir -p {tool.name}/data" + f" {tool.shelf}; echo by hand > {tool.shelf}/index" * bool(tool.shelf))
         up(world, tool)
