@@ -549,7 +549,9 @@ class CommandLine {
           return start_project_on_copy(o.agent(), o.stack, o.yes);
         });
     start->add_flag("--alone", o.alone, "Run on this host's copy although most hosts are off");
-    start->add_flag("--on-copy", o.on_copy, "Run a project that was left behind on its older copy")
+    start
+        ->add_flag("--on-copy", o.on_copy,
+                   "Run a project that a failover has left, on its older copy")
         ->excludes("--alone");
     start->add_flag("-y,--yes", o.yes, "Do not ask");
     CLI::App* restart = add(app_, "restart", "Restart the project's services",

@@ -44,9 +44,9 @@ MoveOutlook move_outlook(const StorageView& view, const CopySet& set, const Node
     if (!left) out.staying.insert(out.staying.end(), part.items.begin(), part.items.end());
     const auto holder = hosts.find(left ? part.host : set.primary);
     for (const std::string& project : part.projects)
-      out.stays[project] = project + " stays " + (holder ? "on " + hosts.name(*holder) : "behind") +
-                           " and does not run, because " +
-                           why_it_stays(set, part, hosts.name(*target), theirs);
+      out.stays[project] =
+          project + " stays " + (holder ? "on " + hosts.name(*holder) : "on its host") +
+          " and does not run, because " + why_it_stays(set, part, hosts.name(*target), theirs);
     for (const std::string& reader : part.readers)
       out.stays.emplace(reader, reader + " does not run, because it mounts the data of " +
                                     part_name(part) + ", which stays");

@@ -63,7 +63,8 @@ class ProjectChecker {
       std::vector<std::string> left;
       for (const PartFate& part : unit.set->fates)
         if (runs_on_primary(part) && part.follows_to.empty()) left.push_back(part_name(part));
-      if (!left.empty()) checks.of_hosts.push_back({{}, listed(left) + " would be left behind"});
+      if (!left.empty())
+        checks.of_hosts.push_back({{}, "a failover would leave " + listed(left) + " down"});
       const auto objection = std::ranges::find(checks.of_hosts, false, &Objection::passing);
       if (objection == checks.of_hosts.end() || unit.standbys.empty()) continue;
       const std::string& primary = unit.primary->view.name;

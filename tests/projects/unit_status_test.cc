@@ -440,7 +440,8 @@ TEST_CASE_FIXTURE(Home, "unit status: a held project is down, with a command for
   CHECK(troubled().summary() == Contains("`kith protect --in-place -p wiki --skip mail`"));
   CHECK(plan_drill(project_named(view(), "host-nas"), view()).error().message ==
         Contains("mail cannot run on nas"));
-  CHECK(on_copy_host("mail", view()).error().message == Contains("it was not left behind"));
+  CHECK(on_copy_host("mail", view()).error().message ==
+        Contains("it was not left on another host"));
   CHECK(move_outlook(storage(), set, kNuc, Mode::kCarry).stays.at("mail") ==
         "mail stays on nas and does not run, because its data cannot be used: /srv/mail is gone");
 }
@@ -863,7 +864,7 @@ TEST_CASE_FIXTURE(Owner, "owner: a project has only its own findings, lag and co
   unit->projects["wiki"].not_up["wiki"] = Ailment::kUnhealthy;
   const ProtectedHost host = told();
   CHECK(host.risks.empty());
-  CHECK(host.outlook == "automatic, from nas to nuc. It would leave mail behind");
+  CHECK(host.outlook == "automatic, from nas to nuc. It would leave mail on nas");
   REQUIRE(host.projects.at(0).findings.size() == 1);
   CHECK(host.projects[0].findings[0].text == Contains("Its port is taken"));
   CHECK(host.projects[0].state == "up");

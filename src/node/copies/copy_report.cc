@@ -204,10 +204,10 @@ void report_projects(const Context& ctx, const CopySet& set, const CopierFacts& 
     // With fates, that is an objection of the project that it concerns.
     if (set.has_fates() || ctx.work.hidden(node)) continue;
     if (const CopyStanding whole = witness.standing(set.items); whole.room_warning() != nullptr)
-      report.warn(whole.room_warning(), set.name(),
-                  "the copy of " + set.subject().text() + " on " + there + " is behind. " +
-                      whole.backlog.text(),
-                  there);
+      report.warn(
+          whole.room_warning(), set.name(),
+          "the copy of " + set.subject().text() + " on " + there + " lags. " + whole.backlog.text(),
+          there);
   }
 }
 

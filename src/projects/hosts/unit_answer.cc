@@ -211,7 +211,7 @@ class HostDescription {
                 ? "manual. If " + out_.runs_on + " fails, run " +
                       move_command(out_.standbys.front())
                 : "automatic, from " + out_.runs_on + " to " + out_.standbys.front()) +
-           (staying.empty() ? "" : ". It would leave " + listed(staying) + " behind");
+           (staying.empty() ? "" : ". It would leave " + listed(staying) + " on " + out_.runs_on);
   }
 
   // --- The story ---------------------------------------------------------------------------------

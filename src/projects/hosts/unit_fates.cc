@@ -207,7 +207,7 @@ Objections PartVerdict::risks_on(const NodeId& standby) const {
   const CopyStanding whole = standing_on(standby, part_.items);
   if (const char* code = whole.room_warning())
     return {{code,
-             "the copy of " + name_ + " on " + there + " is behind" +
+             "the copy of " + name_ + " on " + there + " lags" +
                  (part_.state == FateState::kProtected ? "" : ", so " + leaves) + ". " +
                  whole.backlog.text(),
              false, there}};

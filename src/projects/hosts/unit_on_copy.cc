@@ -45,7 +45,7 @@ Result<LeftProject> find_left(const std::string& project, const ClusterView& vie
       return refuse("it waits for the data of " + part_name(*needed) +
                     ". `kith status` shows how to get that");
     if (!part)
-      return refuse("it was not left behind" +
+      return refuse("it was not left on another host" +
                     (primary.empty() ? "" : ", and has its newest data on " + primary) +
                     ". `kith status` shows its state");
     if (set.phase != CopySet::Phase::kServing)

@@ -136,7 +136,7 @@ Objections reader_risks(const Project& host, const std::string& name, const Clus
       risks.resize(part.state == PartFate::State::kProtected || risks.empty() ? 0 : 1);
       for (Objection& one : risks)
         one.text = name + " mounts the data of " + part_name(part) +
-                   ", and does not start where a failover has left that behind";
+                   ", and does not start while a failover has left that data on another host";
     }
     std::ranges::move(risks, std::back_inserter(out));
   }

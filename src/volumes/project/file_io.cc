@@ -176,7 +176,7 @@ Status keep_project_file(const std::string& root, const std::string& path,
   const auto parent = make_beneath(top->parent.get(), folder);
   if (!parent) return fail(parent.error());
   return place_file(parent->get(), name, file, Inode::kNew) ? Status{}
-                                                            : errno_fault("set aside", path);
+                                                            : errno_fault("keep a copy of", path);
 }
 
 void sync_project_file(const std::string& path, const ProjectFile& file) {

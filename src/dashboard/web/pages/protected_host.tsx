@@ -216,7 +216,7 @@ function Summary({ host, state, row, lags }: Props & { row?: Project; lags: numb
             <dt>Standby</dt>
             <HostsOfRole names={standbys} state={state} />
           </div>
-          <div title="Of the project that is furthest behind">
+          <div title="Of the project with the longest lag">
             <dt>Lag</dt>
             <dd>{lags.length > 0 ? span(Math.max(...lags)) : "–"}</dd>
           </div>
