@@ -204,7 +204,7 @@ int test_receivers(const AgentClient& agent, std::vector<std::string> names,
     for (const Json& one : *receivers) names.push_back(text(one, "name"));
   if (names.empty())
     return report_alerts_error(
-        {ErrorCode::kNotFound, "there is no receiver. Add one with `kith alerts add`"});
+        {ErrorCode::kNotFound, "there is no receiver. To add one, see `kith alerts add --help`"});
   int status = 0;
   for (const std::string& name : names) {
     // An agent before 0.4.0 lists no hosts.

@@ -194,7 +194,7 @@ void print_unattended(const Json& unattended, std::span<const ProtectedHost> hos
   print_schedule_rows(field(unattended, {"schedules"}), verbose);
   print_snapshots(unattended, hosts, verbose, format);
   const size_t receivers = unattended.value("alert_receivers", size_t{0});
-  print_field("Alerts", receivers == 0 ? "not set up. Run `kith alerts add` to hear of failures"
+  print_field("Alerts", receivers == 0 ? "not set up. Run `kith alerts add --help` to see how"
                                        : counted(receivers, "receiver"));
 }
 

@@ -132,7 +132,7 @@ std::vector<Symptom> alert_symptoms(const Cluster& cluster) {
                      .text = std::string(to.is_heartbeat() ? "Heartbeats" : "Alerts") +
                              " cannot be delivered to " + to.name + ": " + delivery.error +
                              ". Check it with `kith alerts test " + to.name +
-                             "`, or replace it with `kith alerts add`.",
+                             "`, or replace it as `kith alerts add --help` shows.",
                      .output = delivery.answer});
     else
       add_failing_hosts(to, site, records, out);

@@ -152,7 +152,7 @@ void print_protected(const Json& host, const Json& plan, size_t stranded) {
   if (address.empty())
     print("For an address that survives the host, repeat this command with --address IP.\n");
   if (field(host, {"alert_receivers"}) == 0)
-    print("To hear of a failover, run `kith alerts add`.\n");
+    print("To hear of a failover, see `kith alerts add --help`.\n");
 }
 
 /// The rows of the unit's projects in GET /kith/v1/projects.

@@ -282,7 +282,7 @@ int StackProtection::finish() const {
   if (text_at(*project, "address").empty() && !field(*project, {"ports"}).empty())
     print("For an address that survives the host, run `kith protect --address IP`.\n");
   if (field(*project, {"alert_receivers"}) == 0)
-    print("To hear of a failover, run `kith alerts add`.\n");
+    print("To hear of a failover, see `kith alerts add --help`.\n");
   if (text_at(*project, "snapshot_state") == "off")
     print("A standby is no backup: it copies deletions too. Run `kith snapshot setup`.\n");
   return 0;

@@ -65,7 +65,7 @@ def a_stack_restarts_once_and_later_deploys_keep_the_setting(lab):
     assert "Add --yes" in book.run(home, "kith protect", 1)
     said = book.run(home, "kith protect --yes --exclude ./thumbs")
     assert "runs on h1 under kith. Its standby will be h2, and h3 is the witness" in said and "book is protected" in said
-    assert "`kith alerts add`" in said and "`kith snapshot setup`" in said
+    assert "`kith alerts add --help`" in said and "`kith snapshot setup`" in said
     book.check_and_write(home, "protected")
     assert book.runs(home) == ["start", "stop", "start"]
     assert f"Not copied: {book.folder}/thumbs" in standby.cli("status")

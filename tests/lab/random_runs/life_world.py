@@ -269,8 +269,8 @@ class World(Homelab):
             self.wait_copied()
 
     def suggested(self, by: str = "kith status") -> list[str]:
-        """Without the hint to set up alerts, which needs the address of a receiver."""
-        found = [one for one in suggestions.commands(self.read(self.serving, by)) if one != "kith alerts add"]
+        """Without the hint to set up alerts, which only prints help."""
+        found = [one for one in suggestions.commands(self.read(self.serving, by)) if one != "kith alerts add --help"]
         for command in found:
             assert not suggestions.PLACEHOLDER.search(command), f"`{by}` suggests `{command}`, which cannot run as printed"
             self.advice.setdefault(command, False)

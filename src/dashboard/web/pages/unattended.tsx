@@ -78,7 +78,7 @@ function snapshotStatus({ snapshot_state, snapshots, problems }: Unattended): St
 
 export function Safeguards({ unattended }: { unattended: Unattended }) {
   const rows: [string, Status, string][] = [
-    ["Alerts", alertStatus(unattended), "Run `kith alerts add` to hear of failures."],
+    ["Alerts", alertStatus(unattended), "Run `kith alerts add --help` to see how."],
     ["Snapshots", snapshotStatus(unattended), SNAPSHOT_HINT],
   ];
   return (
