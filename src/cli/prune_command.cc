@@ -55,10 +55,17 @@ void print_kept_rows(const std::string& title, const std::vector<KeptRow>& rows)
   print(title + "\n" + table.indented());
 }
 
-void suggest_naming(const std::vector<KeptRow>& staying) {
+/// kith's own records go with their data, so one is named only if its host has no data left. None
+/// is named while a host is unchecked.
+void suggest_naming(const std::vector<KeptRow>& staying, bool all_checked) {
+  const auto stays_alone = [&](const KeptRow& record) {
+    return all_checked && std::ranges::none_of(staying, [&](const KeptRow& row) {
+             return !row.definition_of && row.node_id == record.node_id;
+           });
+  };
   std::set<std::string> names;
   for (const KeptRow& row : staying)
-    if (row.reachable && !row.definition_of) names.insert(row.name);
+    if (row.reachable && (!row.definition_of || stays_alone(row))) names.insert(row.name);
   std::string words;
   for (const std::string& name : names) words += " " + escape_controls(shell_word(name));
   if (!names.empty())
@@ -127,7 +134,7 @@ int prune_volumes(const AgentClient& agent, const std::vector<std::string>& name
       status = fail_with(row.name + " cannot be removed on " + row.node + ": " + *row.stays);
   }
   print_kept_rows("Kept data that stays:", staying);
-  suggest_naming(staying);
+  suggest_naming(staying, plan->unchecked.empty());
   print_kept_rows("Kept data to remove:", going);
   if (going.empty())
     print(staying.empty() && plan->unchecked.empty() ? "There is no kept data.\n"

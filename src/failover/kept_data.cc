@@ -53,19 +53,24 @@ std::string why_data_stays(const VolumeCopy& copy, const PruneView& view) {
 }
 
 /// Data is of little use without the containers that wrote it. Data whose project is not known any
-/// more may be that of any definition.
+/// more may be that of any definition. A definition that no data takes along may be all that is
+/// left of its project, so the user has to name it.
 std::string why_definition_stays(const VolumeCopy& copy, std::span<const PruneVerdict> data,
                                  const PruneView& view) {
   if (!view.unseen.empty()) return may_be_last_copy(view);
   const std::string project = project_defined_by(copy.origin());
-  const auto needs_it = [&](const PruneVerdict& one) {
+  const auto may_belong = [&](const PruneVerdict& one) {
     const VolumeCopy& other = one.copy;
-    return !one.stays.empty() && !is_definition(other.origin()) && other.node == copy.node &&
-           other.of_copier() && other.kept.has_value() == copy.kept.has_value() &&
+    return !is_definition(other.origin()) && other.node == copy.node && other.of_copier() &&
+           other.kept.has_value() == copy.kept.has_value() &&
            (other.projects.empty() || std::ranges::count(other.projects, project) != 0);
   };
-  const auto user = std::ranges::find_if(data, needs_it);
-  return user == data.end() ? "" : "it goes with " + user->copy.item.name;
+  const auto user = std::ranges::find_if(
+      data, [&](const PruneVerdict& one) { return !one.stays.empty() && may_belong(one); });
+  if (user != data.end()) return "it goes with " + user->copy.item.name;
+  if (std::ranges::any_of(data, may_belong)) return {};
+  return copy.kept ? "it may exist nowhere else, and it expires by itself"
+                   : "it may be the only record of the project";
 }
 
 }  // namespace
@@ -132,6 +137,8 @@ const char* kept_reason(const KeptCopy& kept) {
   if (kept.id.starts_with(kDeletedCopyPrefix)) return "deleted on another host";
   if (kept.id.starts_with(kReplacedFilesPrefix)) return "only the files that a restore replaced";
   if (kept.id.starts_with(kReplacedCopyPrefix)) return "replaced by a restore or by new data";
+  // It is no conflict, since the user has nothing to compare or to get back.
+  if (is_definition(kept.item)) return "replaced by the primary's record";
   return kept.diverged ? "written on both sides" : "in the way of a copy";
 }
 

@@ -195,8 +195,27 @@ TEST_CASE_FIXTURE(Left, "prune: a definition goes with its data, and needs no na
 
   view = {{kept_of(kDefinition, "2b"), kept_of(kDb, "1a")}};
   CHECK(verdict(1) == "it goes with db@1a");
-  view.copies[1].projects = {"blog"};
+  view.named = {"db@1a"};
   CHECK(verdict(1) == "goes");
+}
+
+TEST_CASE_FIXTURE(Left, "prune: a definition without data goes only if it is named") {
+  view.copies = {standby_of(kDefinition)};
+  CHECK(verdict() == "it may be the only record of the project");
+  view.named = {kDefinition.name};
+  CHECK(verdict() == "goes");
+
+  view = {{kept_of(kDefinition, "2b"), kept_of(kDb, "1a")}};
+  view.copies[1].projects = {"blog"};
+  view.named = {"db@1a"};
+  CHECK(verdict(1) == "it may exist nowhere else, and it expires by itself");
+  view.named = {kDefinition.name + "@2b"};
+  CHECK(verdict(1) == "goes");
+}
+
+TEST_CASE("kept data: kith's own record is not called a conflict") {
+  CHECK(std::string(kept_reason(kept_of(kDb, "1a"))) == "written on both sides");
+  CHECK(std::string(kept_reason(kept_of(kDefinition, "1a"))) == "replaced by the primary's record");
 }
 
 TEST_CASE("kept data: a deleted volume is not called replaced") {
