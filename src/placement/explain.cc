@@ -357,6 +357,8 @@ std::string Explainer::wait_for_home() const {
   const Bar bar = candidates_.bar[*home];
   const bool idle = bar == Bar::kDrained || bar == Bar::kPaused;
   // A host that has failed cannot send the data.
+  if (bar == Bar::kDead) return waits + ", which is down";
+  if (bar == Bar::kLeft) return waits + ", which has left the cluster";
   if (!idle && bar != Bar::kConstraint && bar != Bar::kNone) return waits + ": " + why;
   std::vector<std::string> fixes;
   if (!others.empty())

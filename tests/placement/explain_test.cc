@@ -185,7 +185,7 @@ TEST_CASE("explain: a pinned slot says what it waits for") {
   CHECK(explained(view, {"db", 1, {}}).verdict == "db.1 goes to n2, to which it is pinned");
   view.nodes[1].liveness = Liveness::kDead;
   SlotExplanation out = explained(view, {"db", 1, {}});
-  CHECK(out.error == "waits for its home n2: dead");
+  CHECK(out.error == "waits for its home n2, which is down");
   CHECK(reasons(out).at("n1") == "the task is pinned to another host");
   view.services[0].homes[1] = node_id(50);
   CHECK(explained(view, {"db", 1, {}}).error ==
@@ -210,7 +210,7 @@ TEST_CASE("explain: a slot whose home is up but cannot run it gets the commands 
         "db.1 waits for its home n2: constraint node.labels.db==true does not match; add the node "
         "label db=true with `docker node update --label-add db=true n2`");
   view.nodes[1].liveness = Liveness::kDead;
-  CHECK(explained(view, {"db", 1, {}}).verdict == "db.1 waits for its home n2: dead");
+  CHECK(explained(view, {"db", 1, {}}).verdict == "db.1 waits for its home n2, which is down");
 }
 
 TEST_CASE("explain: labels that no node has are named, with the commands that add them") {
