@@ -32,10 +32,9 @@ def title(text):
 class Events:
     """Prints what one host's `kith events -f` says, with the seconds since `mark()`."""
 
-    WORDS = {"running": "runs on", "shutdown": "ends on", "failed": "fails on"}
+    TASK_ACTIONS = ("running", "shutdown", "failed")
 
     def __init__(self, host):
-        self.host = host.name
         self.process = host.events()
         self.zero = 0.0
         self.since_ms = math.inf
@@ -51,11 +50,8 @@ class Events:
             seconds = time.monotonic() - self.zero
             if not line.strip() or (event := json.loads(line))["at_ms"] < self.since_ms:
                 continue
-            text = event["text"] if event["type"] == "node" else None
-            if event["type"] == "task" and event["action"] in self.WORDS:
-                text = f"{event['name']} {self.WORDS[event['action']]} {event['attributes'].get('node', self.host)}"
-            if text:
-                print(f"  {seconds:6.2f} s  {text}", flush=True)
+            if event["type"] == "node" or (event["type"] == "task" and event["action"] in self.TASK_ACTIONS):
+                print(f"  {seconds:6.2f} s  {event['summary']}", flush=True)
 
     def close(self):
         self.process.terminate()
