@@ -17,8 +17,8 @@ from owner import DISK_MB, wait_protected
 def the_commands_of_the_page_work(lab):
     nas, nuc, pi = lab
     page = protect_as_in_tutorial(lab)
-    rehearsal = page.run(page.take("Rehearse"))
-    assert re.search(r"^  site +up +protected ", rehearsal, re.M) and "automatic, from nas to nuc" in rehearsal, rehearsal
+    drilled = page.run(page.take("Run a drill"))
+    assert re.search(r"^  site +up +protected ", drilled, re.M) and "automatic, from nas to nuc" in drilled, drilled
 
     wait_protected(nuc, "site")
     nas.power_off()
