@@ -10,14 +10,26 @@
 namespace kith::sim {
 namespace {
 
+/// The third host is the witness.
+void start_with_witness(World& world) {
+  world.host(2).witness = true;
+  world.start_all();
+  within(world, 30s, "the hosts meet", [&] { return world.converged(); });
+}
+
+/// Protects the projects that were just added, with no automatic way home.
+void protect_and_settle(World& world, FakeUnit& unit) {
+  world.run_for(3s);
+  unit.protect({.stay = true});
+  world.run_for(60s);
+}
+
 /// Of its projects, `base` and `mate` are healthy. `slow` lags, `port` is unfit on the standby, and
 /// the standby lacks the disk of `films`.
 struct TroubledHost {
   TroubledHost() {
     use_fake_crypto();
-    world.host(2).witness = true;
-    world.start_all();
-    within(world, 30s, "the hosts meet", [&] { return world.converged(); });
+    start_with_witness(world);
     unit.add({.name = "base"});
     unit.add({.name = "mate", .systemd = true, .shares = "base"});
     unit.add({.name = "slow"});
@@ -79,9 +91,7 @@ TEST_CASE("fates: a start on a copy that fails does not block the way home") {
   World world{1, kHostsOfALife};
   FakeCopiers& copiers = add_copiers(world);
   FakeUnit& unit = FakeUnit::add_to(world, copiers);
-  world.host(2).witness = true;
-  world.start_all();
-  within(world, 30s, "the hosts meet", [&] { return world.converged(); });
+  start_with_witness(world);
   unit.add({.name = "base"});
   unit.add({.name = "films", .on_usb = true});
   world.run_for(3s);
@@ -111,9 +121,7 @@ TEST_CASE("fates: two hosts need no majority without their witness, until a new 
   for (const size_t host : {0, 1, 2}) world.start(host);
   within(world, 30s, "the hosts meet", [&] { return world.converged(); });
   unit.add({.name = "base"});
-  world.run_for(3s);
-  unit.protect({.stay = true});
-  world.run_for(60s);
+  protect_and_settle(world, unit);
   const auto stops = [&] { return !unit.checker().runs(unit.wishes().at("base"), 0); };
   const std::string task = unit.host(0).set()->policy.unit->task;
   const auto leased = [&] { return unit.host(0).set()->leased(); };
@@ -149,9 +157,7 @@ TEST_CASE(
   for (const size_t host : {0, 1, 2}) world.start(host);
   within(world, 30s, "the hosts meet", [&] { return world.converged(); });
   unit.add({.name = "base"});
-  world.run_for(3s);
-  unit.protect({.stay = true});
-  world.run_for(60s);
+  protect_and_settle(world, unit);
   const auto replace = [&](size_t witness) {
     unit.cut_power(witness);
     within(world, 30s, "it is removed",
@@ -200,9 +206,7 @@ TEST_CASE("fates: a failover to the target of an earlier move does not count as 
   use_fake_crypto();
   World world{1, kHostsOfALife};
   FakeUnit& unit = FakeUnit::add_to(world, add_copiers(world));
-  world.host(2).witness = true;
-  world.start_all();
-  within(world, 30s, "the hosts meet", [&] { return world.converged(); });
+  start_with_witness(world);
   unit.add({.name = "base"});
   world.run_for(3s);
   unit.protect({.return_after = "5s"});
@@ -228,9 +232,7 @@ TEST_CASE(
   use_fake_crypto();
   World world{1, kHostsOfALife};
   FakeUnit& unit = FakeUnit::add_to(world, add_copiers(world));
-  world.host(2).witness = true;
-  world.start_all();
-  within(world, 30s, "the hosts meet", [&] { return world.converged(); });
+  start_with_witness(world);
   unit.add({.name = "base"});
   world.run_for(3s);
   unit.protect({.stay = true});
@@ -261,14 +263,10 @@ TEST_CASE("fates: a part runs at home again after a power cut just behind the cl
   World world{2, kHostsOfALife};
   FakeCopiers& copiers = add_copiers(world);
   FakeUnit& unit = FakeUnit::add_to(world, copiers);
-  world.host(2).witness = true;
-  world.start_all();
-  within(world, 30s, "the hosts meet", [&] { return world.converged(); });
+  start_with_witness(world);
   unit.add({.name = "base"});
   unit.add({.name = "wiki"});
-  world.run_for(3s);
-  unit.protect({.stay = true});
-  world.run_for(60s);
+  protect_and_settle(world, unit);
   REQUIRE(unit.add({.name = "mate", .shares = "base"}));
   const auto claimed = [&] {
     return copiers.disk(0).ledger.contains(unit.names().definition("mate"));
@@ -292,15 +290,11 @@ TEST_CASE("fates: a shutdown is not held up by an entry that a parent gains mean
   use_fake_crypto();
   World world{1, kHostsOfALife};
   FakeUnit& unit = FakeUnit::add_to(world, add_copiers(world));
-  world.host(2).witness = true;
-  world.start_all();
-  within(world, 30s, "the hosts meet", [&] { return world.converged(); });
+  start_with_witness(world);
   unit.furnish();
   unit.add({.name = "base"});
   unit.add({.name = "backup", .writes_parent = false});
-  world.run_for(3s);
-  unit.protect({.stay = true});
-  world.run_for(60s);
+  protect_and_settle(world, unit);
   unit.operations().change_home(1);
   world.run_for(60s);
   unit.move_to(0);
@@ -323,14 +317,10 @@ TEST_CASE("fates: a move that waits for one project's last round keeps the other
   use_fake_crypto();
   World world{1, kHostsOfALife};
   FakeUnit& unit = FakeUnit::add_to(world, add_copiers(world), "20s");
-  world.host(2).witness = true;
-  world.start_all();
-  within(world, 30s, "the hosts meet", [&] { return world.converged(); });
+  start_with_witness(world);
   unit.add({.name = "base"});
   unit.add({.name = "wiki"});
-  world.run_for(3s);
-  unit.protect({.stay = true});
-  world.run_for(60s);
+  protect_and_settle(world, unit);
   unit.slow_down("base", 100s);
   unit.move_to(1);
   world.run_for(40s);
@@ -346,14 +336,10 @@ TEST_CASE("fates: a former home keeps its own files in a parent folder") {
   World world{1, kHostsOfALife};
   FakeCopiers& copiers = add_copiers(world);
   FakeUnit& unit = FakeUnit::add_to(world, copiers);
-  world.host(2).witness = true;
-  world.start_all();
-  within(world, 30s, "the hosts meet", [&] { return world.converged(); });
+  start_with_witness(world);
   unit.add({.name = "base"});
   unit.add({.name = "manager", .writes_parent = true});
-  world.run_for(3s);
-  unit.protect({.stay = true});
-  world.run_for(60s);
+  protect_and_settle(world, unit);
   unit.operations().change_home(1);
   world.run_for(60s);
   const StorageItem own{StorageItem::Kind::kPath, kApps.name + "/local"};
@@ -370,9 +356,7 @@ TEST_CASE("fates: a removed project leaves the list, although a failover has und
   use_fake_crypto();
   World world{1, kHostsOfALife};
   FakeUnit& unit = FakeUnit::add_to(world, add_copiers(world), "20s");
-  world.host(2).witness = true;
-  world.start_all();
-  within(world, 30s, "the hosts meet", [&] { return world.converged(); });
+  start_with_witness(world);
   unit.add({.name = "base"});
   unit.add({.name = "wiki"});
   world.run_for(3s);
@@ -400,9 +384,7 @@ struct ProtectedPair {
   explicit ProtectedPair(const std::string& max_lag = "20s")
       : unit(FakeUnit::add_to(world, add_copiers(world), max_lag)) {
     use_fake_crypto();
-    world.host(2).witness = true;
-    world.start_all();
-    within(world, 30s, "the hosts meet", [&] { return world.converged(); });
+    start_with_witness(world);
     unit.add({.name = "base"});
     world.run_for(3s);
     unit.protect({.stay = true});
@@ -539,9 +521,7 @@ TEST_CASE("fates: a move whose last round stalls starts the projects again, and 
   use_fake_crypto();
   World world{1, kHostsOfALife};
   FakeUnit& unit = FakeUnit::add_to(world, add_copiers(world));
-  world.host(2).witness = true;
-  world.start_all();
-  within(world, 30s, "the hosts meet", [&] { return world.converged(); });
+  start_with_witness(world);
   unit.add({.name = "base"});
   unit.add({.name = "slow"});
   world.run_for(3s);
@@ -563,9 +543,7 @@ TEST_CASE("fates: a primary begins a term only after its standby has been down f
   use_fake_crypto();
   World world{1, kHostsOfALife};
   FakeUnit& unit = FakeUnit::add_to(world, add_copiers(world));
-  world.host(2).witness = true;
-  world.start_all();
-  within(world, 30s, "the hosts meet", [&] { return world.converged(); });
+  start_with_witness(world);
   unit.add({.name = "base"});
   world.run_for(3s);
   unit.protect({.stay = true});
