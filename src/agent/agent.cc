@@ -31,6 +31,7 @@
 #include "gossip/announcement.h"
 #include "io/time_zones.h"
 #include "overlay/reset/reset_driver.h"
+#include "volumes/tree/files.h"
 
 namespace kith {
 namespace {
@@ -174,6 +175,16 @@ Result<NodeSetup> Agent::set_up() {
   StoreBatch batch;
   const std::string text = std::to_string(epoch);
   batch.meta["epoch"] = Bytes(text.begin(), text.end());
+  // With the epoch, because an older release may have run in between.
+  if (const auto boot = volumes::read_file("/proc/sys/kernel/random/boot_id")) {
+    const std::string now = text + " " + *boot;
+    const std::string before = std::to_string(epoch - 1) + " ";
+    if (const auto at = loaded->meta.find("boot");
+        at != loaded->meta.end() && as_text(at->second).starts_with(before))
+      start_ = as_text(at->second) == before + *boot ? history::Start::kSameBoot
+                                                     : history::Start::kNewBoot;
+    batch.meta["boot"] = Bytes(now.begin(), now.end());
+  }
   if (auto written = database_->write(batch); !written)
     return fail("data_dir: " + config_.data_dir + ": " + written.error().message);
 
@@ -459,7 +470,7 @@ std::string Agent::run() {
     });
     docker_->start();
   }
-  history_ = std::make_unique<AgentHistory>(loop_, *this, *node_, in_place_.get());
+  history_ = std::make_unique<AgentHistory>(loop_, *this, *node_, in_place_.get(), start_);
   if (address_watch_->gone())
     log_line(LogLevel::kWarn,
              "this host does not have its address " + address_ +

@@ -14,6 +14,7 @@
 #include "api/api_server.h"
 #include "cluster/cluster.h"
 #include "engine/docker/docker_host.h"
+#include "history/account.h"
 #include "io/loop.h"
 #include "io/resolver.h"
 #include "io/stream.h"
@@ -226,6 +227,7 @@ class Agent final : public Cluster, private ClusterAdmission {
   std::unique_ptr<DockerHost> docker_;
   std::unique_ptr<AgentInPlace> in_place_;  ///< null on a witness
   std::unique_ptr<AgentHistory> history_;
+  history::Start start_ = history::Start::kUnknown;
   std::unique_ptr<AgentCopies> copies_;
   std::unique_ptr<AgentStorage> storage_;
   std::unique_ptr<OverlayDriver> overlay_;

@@ -27,11 +27,11 @@ const CopySet* copy_set_of_service(const Work& work, const std::string& service)
 }  // namespace
 
 AgentHistory::AgentHistory(Loop& loop, Cluster& cluster, const Node& node,
-                           const AgentInPlace* in_place)
+                           const AgentInPlace* in_place, history::Start start)
     : cluster_(cluster),
       node_(node),
       in_place_(in_place),
-      recorder_(node.self()),
+      recorder_(node.self(), start),
       timer_(loop, [this] { look(); }) {}
 
 void AgentHistory::refresh() {
@@ -70,7 +70,8 @@ void AgentHistory::look() {
   if (std::exchange(pages_, pages) != pages)
     recorder_.read(action_records(node_.documents(), history::kRecordPrefix));
 
-  history::Sight sight{now.wall.ms};
+  history::Sight sight{.now = now.wall.ms,
+                       .age = (now.mono - started_) / std::chrono::milliseconds(1)};
   see_hosts(sight, now);
   for (const auto& [name, service] : node_.catalog().services()) see_service(sight, *service);
   std::erase_if(lost_, [&](const auto& one) { return !sight.workloads.contains(one.first); });

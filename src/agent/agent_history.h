@@ -7,6 +7,7 @@
 
 #include "cluster/cluster.h"
 #include "history/recorder.h"
+#include "io/loop.h"
 #include "io/timer.h"
 
 namespace kith {
@@ -18,7 +19,8 @@ class Node;
 class AgentHistory {
  public:
   /// `in_place`: null on a witness.
-  AgentHistory(Loop& loop, Cluster& cluster, const Node& node, const AgentInPlace* in_place);
+  AgentHistory(Loop& loop, Cluster& cluster, const Node& node, const AgentInPlace* in_place,
+               history::Start start);
 
   /// After each turn of the node.
   void refresh();
@@ -34,6 +36,7 @@ class AgentHistory {
   const Node& node_;
   const AgentInPlace* in_place_;
   history::Recorder recorder_;
+  Instant started_ = read_now().mono;
   std::array<uint64_t, 4> changes_{};    ///< of the node, at the last `refresh`
   std::vector<uint64_t> pages_;          ///< the versions that the recorder has read
   std::map<std::string, int64_t> lost_;  ///< milliseconds of writes, by workload

@@ -32,8 +32,11 @@ std::string outage_span(int64_t ms) {
 void print_incident(const Json& incident, Format format) {
   const int64_t began = ms_at(incident, "began_ms");
   const bool lasts = field(incident, {"ended_ms"}).is_null();
-  print(local_time_text(began) + ", " +
-        (lasts ? "not over yet" : "for " + outage_span(ms_at(incident, "ended_ms") - began)) +
+  const int64_t length = ms_at(incident, "ended_ms") - began;
+  print(local_time_text(began) +
+        (lasts         ? ", not over yet"
+         : length == 0 ? ""
+                       : ", for " + outage_span(length)) +
         (field(incident, {"planned"}) == true ? ", planned" : "") + "\n  " +
         one_line(text(incident, "summary"), kWarningWidth, format) + "\n");
   const Json& outages = field(incident, {"outages"});

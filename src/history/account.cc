@@ -52,7 +52,7 @@ std::optional<Account> read_account(const Json& json, const NodeId& witness) {
               .witness = witness,
               .reach = static_cast<uint32_t>(number("reach").value_or(0)),
               .side = NodeId::from_hex(text_of(member(json, "side"))).value_or(witness)};
-  if (const auto cause = number("cause"); cause && *cause <= static_cast<int64_t>(Cause::kReboot))
+  if (const auto cause = number("cause"); cause && *cause <= static_cast<int64_t>(Cause::kAllDown))
     out.cause = static_cast<Cause>(*cause);
   if (const Json* outages = member(json, "outages"); outages != nullptr && outages->is_array())
     for (const Json& one : *outages)
@@ -77,7 +77,13 @@ std::optional<int64_t> Account::ended() const {
 
 bool Account::same_incident(const Account& other) const {
   return episode == other.episode && host == other.host &&
+         (cause == Cause::kAllDown) == (other.cause == Cause::kAllDown) &&
          std::abs(began - other.began) <= kMaxClockErrorMs;
+}
+
+bool Account::explains_start(const NodeId& of, int64_t at) const {
+  return host == of && cause >= Cause::kHostDown && cause != Cause::kAllDown &&
+         began < at + kToSeeMs && back.value_or(at) > at - kToSeeMs;
 }
 
 std::string Account::page() const {
@@ -98,7 +104,8 @@ std::vector<Account> accounts_in(std::span<const ActionRecord> records) {
 std::string page_json(std::vector<Account> accounts, int64_t now) {
   std::ranges::sort(accounts, std::greater{}, [now](const Account& one) {
     const bool lasts = !one.ended();
-    return std::tuple(one.began > now - kKeptMs + kPageMs, lasts || !one.outages.empty(), one.began,
+    return std::tuple(one.began > now - kKeptMs + kPageMs,
+                      lasts || !one.outages.empty() || one.cause == Cause::kAllDown, one.began,
                       one.host, one.episode);
   });
   Json page = {{"incidents", Json::array()}};

@@ -19,6 +19,10 @@ constexpr const char* kRecordPrefix = "history/";
 constexpr int64_t kPages = 12;
 constexpr int64_t kPageMs = int64_t{31} * 24 * 3600 * 1000;
 constexpr int64_t kKeptMs = int64_t{366} * 24 * 3600 * 1000;
+/// A host sees within this time what another one has recorded.
+constexpr int64_t kToSeeMs = 10'000;
+/// Hosts that get power at once are up within this time.
+constexpr int64_t kBootMs = 180'000;
 constexpr size_t kMaxOutages = 200;  ///< of one incident
 
 /// If accounts differ, the later one in this list counts. The numbers are stored.
@@ -30,7 +34,11 @@ enum class Cause : uint8_t {
   kPartition,
   kAgentDown,
   kReboot,
+  kAllDown,  ///< the host has booted, and no other one had missed it. It begins with that start.
 };
+
+/// What a host knows of the time before its agent's start.
+enum class Start : uint8_t { kUnknown, kSameBoot, kNewBoot };
 
 /// Times are milliseconds since 1970, by the witness's clock.
 struct Outage {
@@ -61,6 +69,8 @@ struct Account {
   /// None until the host is back, and all outages are over.
   [[nodiscard]] std::optional<int64_t> ended() const;
   [[nodiscard]] bool same_incident(const Account& other) const;
+  /// Whether it says why that host's agent had been away when it started at that time.
+  [[nodiscard]] bool explains_start(const NodeId& of, int64_t at) const;
   [[nodiscard]] std::string page() const;
 };
 

@@ -17,7 +17,7 @@ struct CauseWords {
   const char* code;
   const char* story;
 };
-constexpr std::array<CauseWords, 7> kCauseWords = {{
+constexpr std::array<CauseWords, 8> kCauseWords = {{
     {"move", "Containers were moved away from "},
     {"host_unfit", " could no longer run its containers"},
     {"docker_down", "Docker stopped on "},
@@ -25,6 +25,7 @@ constexpr std::array<CauseWords, 7> kCauseWords = {{
     {"partition", " was cut off from the network, or hung"},
     {"agent_down", "kith's agent stopped on "},
     {"reboot", " was rebooted or shut down"},
+    {"all_down", " started again after no host had been up for an unknown time, as in a power cut"},
 }};
 
 void add_account(Account& incident, const Account& other) {
@@ -82,6 +83,9 @@ bool is_silence(const Account& one) {
 /// Whether it was the witness that was cut off.
 bool is_mistaken(const Account& one, const std::vector<Account>& accounts,
                  const std::vector<Account>& incidents) {
+  if (one.cause == Cause::kAllDown)
+    return std::ranges::any_of(
+        incidents, [&](const Account& other) { return other.explains_start(one.host, one.began); });
   if (!is_silence(one) || one.host == one.witness) return false;
   const auto outnumbers = [&](const Account& other) {
     return other.reach > one.reach && other.host == one.witness &&
@@ -94,6 +98,52 @@ bool is_mistaken(const Account& one, const std::vector<Account>& accounts,
            standing(other, accounts) > standing(one, accounts);
   };
   return std::ranges::any_of(incidents, outnumbers) || std::ranges::any_of(accounts, outranks);
+}
+
+/// Hosts that have started together are one incident, with all their names. The oldest is first.
+void join_starts(std::vector<Account>& incidents) {
+  std::vector<Account> out;
+  std::optional<size_t> first;
+  std::set<std::string> names;
+  for (Account& one : incidents) {
+    if (one.cause != Cause::kAllDown) {
+      out.push_back(std::move(one));
+      continue;
+    }
+    if (!first || one.began > out[*first].began + kBootMs || names.contains(one.name)) {
+      first = out.size();
+      names.clear();
+      out.push_back(one);
+    }
+    names.insert(one.name);
+    Account& all = out[*first];
+    all.name.clear();
+    for (const std::string& name : names)
+      all.name += (all.name.empty() ? "" : name == *names.rbegin() ? " and " : ", ") + name;
+  }
+  incidents = std::move(out);
+}
+
+/// A host hands its work over before it stops in order. That is one incident for a reader, but not
+/// for a recorder, which would adopt the outages a second time.
+std::vector<Account> with_handovers(std::vector<Account> incidents) {
+  std::vector<Account> out;
+  for (Account& one : incidents) {
+    const auto stop = std::ranges::find_if(out, [&](const Account& later) {
+      return one.cause <= Cause::kUnfit && later.host == one.host && at_once(one, later) &&
+             (later.cause == Cause::kAgentDown || later.cause == Cause::kReboot) &&
+             std::ranges::none_of(one.outages, [&](const auto& outage) {
+               return later.outages.contains(outage.first);
+             });
+    });
+    if (stop == out.end()) {
+      out.push_back(std::move(one));
+      continue;
+    }
+    one.back = stop->back;
+    add_account(*stop, one);
+  }
+  return out;
 }
 
 std::string outage_name(const std::string& key) {
@@ -139,14 +189,16 @@ std::vector<Account> incidents_of(const std::vector<Account>& accounts) {
   for (const Account& one : accounts)
     if (!is_mistaken(one, accounts, claimed)) credible.push_back(one);
   std::vector<Account> out = merged(std::move(credible));
-  std::ranges::sort(out, std::greater{},
+  std::ranges::sort(out, {},
                     [](const Account& one) { return std::tie(one.began, one.host, one.episode); });
+  join_starts(out);
+  std::ranges::reverse(out);
   return out;
 }
 
 std::string history_json(const std::vector<Account>& incidents, int64_t now) {
   JsonList out;
-  for (const Account& one : incidents) {
+  for (const Account& one : with_handovers(incidents)) {
     if (one.ended().value_or(now) < now - kKeptMs) continue;
     Json outages = Json::array();
     for (const auto& [key, outage] : one.outages)

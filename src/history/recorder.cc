@@ -12,8 +12,6 @@ namespace {
 /// What stopped this long before its host went down belongs to that incident. Docker stops its
 /// containers before it stops itself.
 constexpr int64_t kStopsFirstMs = 15'000;
-/// A host sees within this time what another one has recorded.
-constexpr int64_t kToSeeMs = 10'000;
 /// Moves from one host with a shorter pause are one incident.
 constexpr int64_t kOneMoveMs = 30'000;
 /// A move has its new task within this time. What stopped before was down for another reason.
@@ -49,7 +47,6 @@ void Recorder::read(std::vector<ActionRecord> records) {
 }
 
 void Recorder::look(const Sight& sight) {
-  if (!started_) started_ = sight.now;
   std::vector<NodeId> writers = rank_hosts(kRecordPrefix, answering(sight));
   writers.resize(std::min(writers.size(), kWriters));
   writes_ = std::ranges::count(writers, self_) != 0;
@@ -58,6 +55,7 @@ void Recorder::look(const Sight& sight) {
     return one.ended().value_or(sight.now) < sight.now - kToStoreMs;
   });
   adopt(sight);
+  if (start_ != Start::kUnknown && sight.age > kToSeeMs) explain_start(sight);
   for (const auto& [id, host] : sight.hosts) follow_host(id, host, sight);
   std::erase_if(runs_, [&](const auto& one) { return !sight.workloads.contains(one.first); });
   for (auto& [key, run] : runs_) note_stop(key, run, sight);
@@ -75,6 +73,17 @@ void Recorder::look(const Sight& sight) {
     if (!workload.runs.empty()) runs_[key] = {workload.runs};
 }
 
+Account* Recorder::account_of(const Account& incident, bool begin) {
+  const auto at =
+      std::ranges::find_if(own_, [&](auto& one) { return one.same_incident(incident); });
+  if (at != own_.end()) return &*at;
+  if (!begin) return nullptr;
+  Account& own = own_.emplace_back(incident);
+  own.outages.clear();
+  own.witness = self_;
+  return &own;
+}
+
 /// Its witnesses may be down or may have restarted, so every host goes on with an open incident.
 void Recorder::adopt(const Sight& sight) {
   const auto before = std::exchange(heard_, {});
@@ -86,13 +95,8 @@ void Recorder::adopt(const Sight& sight) {
     const bool seen_down = !incident.back && host != sight.hosts.end() && !host->second.up;
     // Its own view may be older than that record, and would end the incident at once.
     const bool caught_up = sight.now >= heard + kToSeeMs;
-    auto own = std::ranges::find_if(own_, [&](auto& one) { return one.same_incident(incident); });
-    if (own == own_.end()) {
-      if (!seen_down && !caught_up) continue;
-      own = own_.insert(own, incident);
-      own->outages.clear();
-      own->witness = self_;
-    }
+    Account* const own = account_of(incident, seen_down || caught_up);
+    if (own == nullptr) continue;
     for (const auto& [key, outage] : incident.outages) {
       const auto workload = sight.workloads.find(key);
       if (!outage.down_ms && own->outages.size() < kMaxOutages &&
@@ -100,6 +104,27 @@ void Recorder::adopt(const Sight& sight) {
         own->outages.try_emplace(key, Outage{std::max(outage.began, own->began)});
     }
   }
+}
+
+/// Only the host itself knows whether it has booted since its agent last ran.
+void Recorder::explain_start(const Sight& sight) {
+  const bool booted = std::exchange(start_, Start::kUnknown) == Start::kNewBoot;
+  const int64_t started = sight.now - sight.age;
+  const auto absence = std::ranges::find_if(
+      incidents_, [&](const Account& one) { return one.explains_start(self_, started); });
+  if (absence == incidents_.end()) {
+    if (!booted) return;
+    Account& account = open(self_, Cause::kAllDown, started, sight);
+    account.back = started;
+    account.reach = 0;
+    return;
+  }
+  if (booted || absence->cause != Cause::kHostDown) return;
+  const bool was_cut_off = std::ranges::any_of(stored_, [&](const Account& one) {
+    return one.host != self_ && one.cause == Cause::kHostDown &&
+           std::abs(one.began - absence->began) <= kToSeeMs;
+  });
+  account_of(*absence, true)->cause = was_cut_off ? Cause::kPartition : Cause::kAgentDown;
 }
 
 Account* Recorder::while_down(const NodeId& host) {
@@ -140,7 +165,7 @@ void Recorder::follow_host(const NodeId& id, const Sight::Host& host, const Sigh
   else
     silent_.erase(id);
   if (host.up) epochs_[id] = host.epoch;
-  if (!host.down || (!epochs_.contains(id) && sight.now < *started_ + kBootMs)) return;
+  if (!host.down || (!epochs_.contains(id) && sight.age < kBootMs)) return;
   if (Account* account = while_down(id); account == nullptr)
     open(id, *host.down, host.silent ? silent_.at(id) : sight.now, sight);
   else if (account->cause == Cause::kDockerDown && host.down == Cause::kHostDown)
@@ -218,7 +243,7 @@ std::vector<ActionRecord> Recorder::unwritten(int64_t now) const {
         std::ranges::find_if(accounts, [&](const auto& other) { return other.same_incident(one); });
     if (stored == accounts.end()) {
       const auto first_hand = [](const auto& outage) { return outage.second.first_hand; };
-      if (!writes_ && std::ranges::none_of(one.outages, first_hand)) continue;
+      if (!writes_ && one.host != self_ && std::ranges::none_of(one.outages, first_hand)) continue;
       changed[one.page()];
       accounts.push_back(std::move(one));
       continue;

@@ -33,6 +33,7 @@ struct Sight {
   std::map<NodeId, Host> hosts = {};               ///< all members
   std::map<std::string, Workload> workloads = {};  ///< keys as in Account::outages
   bool unplugged = false;
+  int64_t age = 0;  ///< of this host's agent, by a clock that is never set
 };
 
 /// Keeps one host's accounts.
@@ -40,10 +41,8 @@ class Recorder {
  public:
   /// This many hosts store an incident, and so does each on which an outage ends.
   static constexpr size_t kWriters = 3;
-  /// After its start, it waits this long for a host that it has not seen up.
-  static constexpr int64_t kBootMs = 180'000;
 
-  explicit Recorder(const NodeId& self) : self_(self) {}
+  Recorder(const NodeId& self, Start start) : self_(self), start_(start) {}
 
   /// The pages of all hosts, whenever one has changed.
   void read(std::vector<ActionRecord> records);
@@ -51,7 +50,9 @@ class Recorder {
   /// This host's pages that differ from those last read.
   [[nodiscard]] std::vector<ActionRecord> unwritten(int64_t now) const;
   /// It has no incident in hand.
-  [[nodiscard]] bool idle() const { return own_.empty() && heard_.empty(); }
+  [[nodiscard]] bool idle() const {
+    return own_.empty() && heard_.empty() && start_ == Start::kUnknown;
+  }
 
  private:
   /// A workload as it last ran.
@@ -61,7 +62,10 @@ class Recorder {
     bool noted = false;  ///< that stop is an outage in an account
   };
 
+  /// This host's. `begin`: also if it has none yet.
+  Account* account_of(const Account& incident, bool begin);
   void adopt(const Sight& sight);
+  void explain_start(const Sight& sight);
   void follow_host(const NodeId& id, const Sight::Host& host, const Sight& sight);
   void note_stop(const std::string& key, Run& run, const Sight& sight);
   void end_outages(Account& account, const Sight& sight) const;
@@ -70,6 +74,7 @@ class Recorder {
   [[nodiscard]] Account* while_down(const NodeId& host);
 
   NodeId self_;
+  Start start_;                                           ///< kUnknown once it is explained
   std::vector<ActionRecord> pages_;                       ///< this host's
   std::vector<Account> stored_;                           ///< in those
   std::vector<Account> incidents_;                        ///< of all hosts' pages
@@ -79,7 +84,6 @@ class Recorder {
   std::map<std::string, Run> runs_;
   std::map<NodeId, int64_t> silent_;
   std::map<NodeId, uint64_t> epochs_;  ///< of the hosts that it has seen up
-  std::optional<int64_t> started_;
   bool writes_ = false;
 };
 

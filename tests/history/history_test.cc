@@ -26,6 +26,7 @@ struct Hosts {
     bool on = true;
     std::optional<Cause> says = {};
     int64_t clock = 0;
+    int64_t started = kStart;
     std::map<std::string, std::pair<int, ActionRecord>> pages = {};
     std::map<size_t, int64_t> lost = {};  ///< since when it has not reached each
   };
@@ -35,7 +36,7 @@ struct Hosts {
   int writes = 0;
 
   explicit Hosts(size_t count) {
-    for (size_t i = 0; i < count; ++i) all.push_back({Recorder(id_of(i))});
+    for (size_t i = 0; i < count; ++i) all.push_back({Recorder(id_of(i), Start::kUnknown)});
     start("web", 0);
     run(5);
   }
@@ -43,8 +44,9 @@ struct Hosts {
   void start(const std::string& name, size_t host) {
     workloads[name].runs = {{id_of(host), std::to_string(now)}};
   }
-  void restart(size_t host) {
-    all[host].recorder = Recorder(id_of(host));
+  void restart(size_t host, Start start = Start::kUnknown) {
+    all[host].recorder = Recorder(id_of(host), start);
+    all[host].started = now;
     ++all[host].epoch;
     all[host].on = true;
     all[host].says.reset();
@@ -56,7 +58,7 @@ struct Hosts {
   }
 
   Sight sight_of(Host& self) {
-    Sight out{now + self.clock, {}, workloads};
+    Sight out{now + self.clock, {}, workloads, false, now - self.started};
     for (size_t i = 0; i < all.size(); ++i) {
       Sight::Host& seen = out.hosts[id_of(i)] = {"h" + std::to_string(i), all[i].epoch};
       if (all[i].on && all[i].side == self.side) {
@@ -202,7 +204,7 @@ TEST_CASE("history: a move and a reboot are planned") {
   hosts.start("web", 1);
   hosts.run(3);
   hosts.start("host-h0/blog", 1);
-  hosts.run(20);
+  hosts.run(60);
   CHECK(hosts.only()["planned"] == true);
   CHECK(hosts.only()["summary"] ==
         "Containers were moved away from h0; blog and web were down for up to 7 s and came back on "
@@ -226,6 +228,67 @@ TEST_CASE("history: containers that outlive their agent were not down") {
   hosts.run(30);
   CHECK(hosts.only()["cause"] == "agent_down");
   CHECK(hosts.only()["outages"].empty());
+}
+
+TEST_CASE("history: a host that is back says whether it had booted") {
+  for (const auto& [start, cut_off, cause] : {std::tuple(Start::kNewBoot, false, "host_down"),
+                                              {Start::kSameBoot, false, "agent_down"},
+                                              {Start::kSameBoot, true, "partition"}}) {
+    Hosts hosts(5);
+    hosts.all[4].side = 1;
+    hosts.run(cut_off ? 30 : 0);
+    hosts.power_off(4);
+    hosts.run(30);
+    hosts.all[4].side = 0;
+    hosts.restart(4, start);
+    hosts.run(30);
+    CHECK(hosts.only()["cause"] == cause);
+  }
+}
+
+TEST_CASE("history: the handover of an agent that stops is a part of that incident") {
+  Hosts hosts(3);
+  hosts.workloads["web"].runs.clear();
+  hosts.workloads["web"].moved = {MoveCause::kUnfit, "h0"};
+  hosts.run(2);
+  hosts.start("web", 1);
+  hosts.run(1);
+  hosts.all[0].on = false;
+  hosts.run(20);
+  hosts.restart(0, Start::kSameBoot);
+  hosts.run(30);
+  CHECK(hosts.only()["summary"] ==
+        "kith's agent stopped on h0; web was down for 2 s and came back on h1.");
+}
+
+TEST_CASE("history: each power cut of all hosts is one incident") {
+  Hosts hosts(3);
+  for (const size_t cuts : {1U, 2U}) {
+    for (size_t i = 0; i < 3; ++i) hosts.power_off(i);
+    hosts.run(60);
+    const int64_t back = hosts.now;
+    for (const size_t i : {2U, 0U, 1U}) {
+      hosts.restart(i, Start::kNewBoot);
+      hosts.run(15);
+    }
+    const Json found = hosts.history();
+    REQUIRE_MESSAGE(found.size() == cuts, found.dump());
+    CHECK(found[0]["began_ms"] == back);
+    CHECK(found[0]["cause"] == "all_down");
+    CHECK(found[0]["host"] == "h0, h1 and h2");
+  }
+}
+
+TEST_CASE("history: a host that boots before its network is no power cut of all hosts") {
+  Hosts hosts(3);
+  hosts.power_off(2);
+  hosts.run(60);
+  hosts.all[2].side = 1;
+  hosts.restart(2, Start::kNewBoot);
+  hosts.run(60);
+  hosts.all[2].side = 0;
+  hosts.run(30);
+  CHECK(hosts.only()["cause"] == "host_down");
 }
 
 TEST_CASE("history: a page keeps the newest outages within its limit, for a year") {

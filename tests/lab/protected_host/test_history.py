@@ -96,3 +96,31 @@ def the_history_has_the_outages_that_a_client_measures(lab: Lab) -> None:
         host.kill_agent()
     pi.start_agent(engine={"docker": "none"}, timeout=60)
     assert [one["cause"] for one in history(pi)] == ["move", "host_down"] and outages(history(pi)[1]).keys() == PORTS.keys()
+
+
+@case(systemd=True, agents=False, disk_mb=500, needs=(versions.compose,), seconds=600)
+def the_history_tells_a_stopped_agent_from_a_power_cut_of_all_hosts(lab: Lab) -> None:
+    home = Homelab(lab)
+    nas, nuc, pi = lab
+    home.up("blog", {"app": site(8001)})
+    home.protect()
+    home.wait_protected(nas)
+
+    def wait_causes(*expected: tuple[str, str]) -> None:
+        def agreed() -> bool:
+            for host in lab:
+                found = history(host)
+                assert [(one["host"], one["cause"]) for one in found if one["ended_ms"]] == list(expected), (host.name, found)
+            return True
+
+        wait_for(agreed, 90, f"the history has {expected}", every=1)
+
+    nas.systemctl("stop", "kith")
+    wait_for(lambda: any(one["ran_on"] == nuc.name for incident in history(pi) for one in incident["outages"]), 90, "nuc runs the blog")
+    nas.systemctl("start", "kith")
+    wait_causes((nas.name, "agent_down"))
+
+    lab.each(lambda host: host.drive.sync())
+    lab.each(lambda host: host.power_off())
+    lab.each(home.boot)
+    wait_causes(("h1, h2 and h3", "all_down"), (nas.name, "agent_down"))

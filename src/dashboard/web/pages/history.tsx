@@ -30,7 +30,7 @@ function Row({ incident }: { incident: Incident }) {
       <Badge status={incidentStatus(incident)} />
       <time>
         {clock(began_ms)}
-        {ended_ms !== null && <small>lasted {duration(ended_ms - began_ms)}</small>}
+        {ended_ms !== null && ended_ms > began_ms && <small>lasted {duration(ended_ms - began_ms)}</small>}
       </time>
       <div>
         <Sentence text={sentence(summary)} />
