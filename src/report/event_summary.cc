@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <array>
 #include <string_view>
+#include <utility>
 
 #include "state/subject.h"
 
@@ -27,13 +28,24 @@ constexpr auto kEventWords = std::to_array<EventWords>({
     {"node", "left", "% has left the cluster"},
     {"node", "update", "the labels or the availability of % have changed"},
     {"node", "remove", "% was removed from the cluster"},
+    {"cluster", "kept",
+     "kith has kept a copy that it no longer uses, which `kith volume prune` lists"},
     {"service", "create", "", "the protection of %'s projects was set up"},
-    {"service", "update", "", "kith has noted a change in %'s projects"},
+    {"service", "update", "", "%'s projects or their settings have changed"},
     {"service", "remove", "", "%'s projects are no longer protected"},
+    {"task", "move", "", "%'s projects move to @"},
     {"task", "starting", "% is starting on @", "@ prepares to run %'s projects"},
     {"task", "running", "% is running on @", "@ is in charge of %'s projects now"},
     {"task", "complete", "% has finished on @", "%'s projects have stopped on @"},
     {"task", "shutdown", "% has stopped on @", "%'s projects have stopped on @"},
+});
+
+/// The configs and secrets in which kith keeps its own records, by the start of their names.
+constexpr auto kOwnRecords = std::to_array<std::pair<std::string_view, std::string_view>>({
+    {"kith-project-", "a project's protection settings"},
+    {"kith-files-", "a project's files"},
+    {"kith-alert-", "an alert receiver's settings"},
+    {"kith-snapshots-", "the snapshot settings"},
 });
 
 }  // namespace
@@ -41,6 +53,11 @@ constexpr auto kEventWords = std::to_array<EventWords>({
 std::string event_summary(const ClusterEvent& event) {
   if (event.attributes.contains("shut_down"))
     return event.name + (event.action == "dead" ? " was shut down" : " is shutting down");
+  if (event.type == "config" || event.type == "secret")
+    for (const auto& [prefix, what] : kOwnRecords)
+      if (event.name.starts_with(prefix))
+        return std::string("kith has ") + (event.action == "remove" ? "removed" : "stored") +
+               " a version of " + std::string(what);
   const auto* const row = std::ranges::find_if(kEventWords, [&](const EventWords& one) {
     return one.type == event.type && one.action == event.action;
   });

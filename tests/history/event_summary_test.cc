@@ -19,7 +19,11 @@ TEST_CASE("events: the summary comes from the codes, and keeps an error") {
   CHECK(summary("task", "shutdown", "web.1", {{"node", "nuc"}, {"error", "100% @ once"}}) ==
         "web.1 has stopped on nuc: 100% @ once");
   CHECK(summary("service", "update", "host-nas_containers") ==
-        "kith has noted a change in nas's projects");
+        "nas's projects or their settings have changed");
+  CHECK(summary("task", "move", "host-nas_containers.1") == "nas's projects move to nuc");
+  CHECK(summary("config", "create", "kith-project-abc") ==
+        "kith has stored a version of a project's protection settings");
+  CHECK(summary("config", "create", "motd") == "the text");
   CHECK(summary("service", "update", "web") == "the text");
   CHECK(summary("task", "failed", "web.1") == "the text");
 }
