@@ -11,7 +11,7 @@ sys.path.insert(0, str(Path(__file__).parent / "lab"))
 
 import suggestions  # noqa: E402
 from polling import wait_for  # noqa: E402
-from random_runs import alert_checks  # noqa: E402
+from random_runs import alert_checks, outage_checks  # noqa: E402
 from random_runs import chaos_checks as checks  # noqa: E402
 from random_runs.alert_checks import Alert, Message, Record, Span  # noqa: E402
 from random_runs.chaos_events import KINDS, PARTITIONS, PLANNED, plan  # noqa: E402
@@ -435,6 +435,14 @@ class Plan(unittest.TestCase):
     def test_kinds_repeat_but_an_upgrade_does_not(self):
         self.assertEqual([step.kind for step in plan(1, 4, HOSTS, ["cable", "upgrade"])], ["upgrade", "cable", "cable", "cable"])
         self.assertEqual(len(plan(1, 4, HOSTS, ["upgrade"])), 1)
+
+
+class Outages(unittest.TestCase):
+    def test_an_outage_in_the_history_is_as_long_as_the_clients(self):
+        recorded = {"shop": [Span(10, 15), Span(12, 20)]}
+        for gaps, passes in (([Span(9.5, 21)], True), ([Span(1, 3), Span(10, 14), Span(15, 20)], True), ([Span(10, 23)], False),
+                             ([Span(10, 15)], False), ([], False)):
+            self.assertEqual(outage_checks.history_is_true(recorded, {"shop": gaps}).passed, passes, gaps)
 
 
 class BusyFile(unittest.TestCase):

@@ -31,11 +31,12 @@ from random_runs.alert_watch import AlertWatch
 from random_runs.chaos_checks import CHECKS
 from random_runs.chaos_client import Users
 from random_runs.chaos_events import KINDS, PARTITIONS, PLANNED, plan
-from random_runs.chaos_history import PROTECTED, History, Usage
+from random_runs.chaos_history import PROJECTS, PROTECTED, STACK, History, Usage
 from random_runs.chaos_scene import Scene, Step, recovers
 from random_runs.chaos_snapshots import Snapshots
 from random_runs.chaos_workload import DISK_MB, IMAGES, NO_ANSWER, Cluster
 from random_runs.life import STEPS
+from random_runs.outage_watch import OutageWatch, Site
 from runner import positive
 
 LOGS = Path(REPO, "build", "logs", "chaos")
@@ -79,6 +80,13 @@ def watch_alerts(cluster: Cluster) -> AlertWatch:
     return AlertWatch(cluster.lab, cluster.history.hosts, cluster.history.say,
                       troubled=lambda: any(one.kind not in PLANNED for one in events if not one.end or one is events[-1]),
                       partitioned=lambda: any(one.kind in PARTITIONS for one in events if not one.end))
+
+
+def watch_outages(lab: Lab) -> OutageWatch:
+    """No client reaches the cache."""
+    paths = {STACK: ("/health", "/shop/health", "/notes/health"), "wiki": ("/health",)}
+    sites = {name: Site(PROJECTS[name].address, PROJECTS[name].port, paths[name]) for name in paths}
+    return OutageWatch(lab, lambda: sites, lambda name: None if name.endswith("_cache") else name.split("_")[0])
 
 
 def record(cluster: Cluster, steps: list[Step], watch: AlertWatch | None) -> None:
@@ -138,8 +146,10 @@ def run(steps: list[Step], hosts: int, logs: Path, in_place: bool, busy_file: bo
         print(f"second 0 is {cluster.history.began}", flush=True)
         try:
             watch = watch_alerts(cluster) if alerts else None
-            record(cluster, steps, watch)
-            results = judge(cluster.history) + (watch.judge() if watch else [])
+            outages = watch_outages(lab)
+            with outages.measuring() if alerts else contextlib.nullcontext():
+                record(cluster, steps, watch)
+            results = judge(cluster.history) + ([*watch.judge(), outages.judge(cluster.hosts[0])] if watch else [])
         except (Exception, SystemExit):  # an interrupted run keeps its logs too
             print(f"FAILED  the run broke off\n{traceback.format_exc()}")
             results = [False]
@@ -186,7 +196,7 @@ def main() -> int:
     parser.add_argument("--seeds", type=positive, default=1, metavar="N", help="with --options: so many seeds from --seed on, side by side")
     parser.add_argument("--equal-hosts", action="store_true", help="by default, the seed picks how the hosts differ")
     parser.add_argument("--busy-file", action="store_true", help="the main project also keeps writing to a file of 24 MB")
-    parser.add_argument("--alerts", action="store_true", help="a real receiver gets the alerts, and they are checked too")
+    parser.add_argument("--alerts", action="store_true", help="a real receiver gets the alerts; they and the history are checked too")
     parser.add_argument("--only", type=kinds, default=[], metavar="KIND,...", help="draw only these kinds")
     parser.add_argument("--skip", type=kinds, default=[], metavar="KIND,...", help="do not draw these kinds")
     parser.add_argument("--plan", action="store_true", help="print the events and end")

@@ -18,6 +18,7 @@ from random_runs import life_cluster, life_steps, life_tools
 from random_runs.alert_watch import AlertWatch
 from random_runs.life_steps import FEWEST, add, give_up_the_standby, lose_host, pull_restic, settle_at_home
 from random_runs.life_world import World
+from random_runs.outage_watch import OutageWatch, Site
 
 LOG_LINES = 30
 ENGINES = [name for name in unlike.ENGINES if name != "20.10"]  # its prune also deletes named volumes, unlike the twin's
@@ -102,9 +103,13 @@ def run(seed: int, steps: int, kinds: list[str], logs: Path, equal_hosts: bool =
             set_up(world)
             watch = AlertWatch(lab, lab.names[:3], lambda text: print(text, flush=True),
                                lambda: world.troubled() or any(kind in UNPLANNED for kind in done[-1:])) if alerts else None
-            with watch.listening(world.primary) if watch else contextlib.nullcontext():
+            outages = OutageWatch(lab, lambda: {one.name: Site(world.floating, one.port) for one in list(world.owned.values())}, str)
+            with contextlib.ExitStack() as watching:
+                if watch:
+                    watching.enter_context(watch.listening(world.primary))
+                    watching.enter_context(outages.measuring())
                 live(world, steps, kinds, done)
-            assert not watch or all(watch.judge()), "the alerts fail their checks"
+            assert not watch or all([*watch.judge(), outages.judge(world.serving)]), "the alerts or the history fail their checks"
             end(world)
         except (Exception, SystemExit):  # an interrupted run keeps its logs too
             passed = False
