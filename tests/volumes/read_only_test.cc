@@ -425,6 +425,19 @@ TEST_CASE_FIXTURE(Project, "read-only: a missing folder that containers may writ
   CHECK(link.state().error.c_str() == Contains("was removed there"));
 }
 
+TEST_CASE_FIXTURE(Project, "read-only: a removed folder does not block new data of its name") {
+  if (!start()) return;
+  fail_over(home, other, [&] { fs::remove_all(keys); });
+  REQUIRE(other.copier->places.discard(keys_item));
+  fs::remove_all(other_keys);
+  put_file(other_keys + "/new", "new");
+  run(other, {.kind = Job::kClaim, .items = {}});
+  home.at_own_path = {cert_item};
+  const TestLink link(other, home);
+  check_follows(link);
+  CHECK(text_of(home.own_folder + "/.kith-standby-keys/copy/new") == "new");
+}
+
 TEST_CASE_FIXTURE(Project, "read-only: its removal leaves the project's other copies whole") {
   if (!start()) return;
   hand_over(home, other);

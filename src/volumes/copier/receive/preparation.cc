@@ -46,6 +46,7 @@ class Preparation {
   Status examine(int64_t size, std::optional<int64_t> names, std::map<dev_t, DiskNeed>& needed) {
     constexpr int64_t kBytesOfName = 4096;
     if (Status back = unshelter(parent_of(host_.places.folder()), item_); !back) return back;
+    if (Status forgotten = forget_namesake(); !forgotten) return forgotten;
     if ((in_place_ = record_if_missing(host_, item_))) return {};
     const auto real = host_.places.real_path(item_);
     if (!real) return fail(real.error());
@@ -165,6 +166,17 @@ class Preparation {
             std::ranges::any_of(order_.parts, [&](const LinkPart& part) {
               return part.joining && std::ranges::count(part.items, item_) != 0;
             }));
+  }
+
+  /// The owner has removed this host's folder from a disk that is there, and the primary has other
+  /// data of that name. Nothing can be put back.
+  Status forget_namesake() {
+    if (!own_ || is_volume(item_) || own_->lineage.seed == 0 ||
+        own_->lineage.seed == source_.lineage.seed || own_->disk.empty() ||
+        identity_of(own_->mount) != own_->disk || !host_.places.locate(item_, *own_).empty())
+      return {};
+    own_.reset();
+    return host_.places.discard(item_);
   }
 
   /// It has become read-only since it was withdrawn.
