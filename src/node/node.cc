@@ -349,6 +349,11 @@ bool reaches_others(const Swim& swim, const NodeId& self) {
   });
 }
 
+/// When the other hosts have heard that it hands its work over.
+Instant told_at(const Lifecycle& life) {
+  return life.handover->until - kMaxHandover + kFarewell;
+}
+
 }  // namespace
 
 std::string Node::only_here() const {
@@ -416,7 +421,9 @@ void Node::go_on_leaving(Now now) {
     // It may just have heard that its standby copy lacks the primary's last writes.
     const bool saving =
         core_.life.ends_by(Leave::kShutdown) && !core_.disk.flushed() && core_.disk.fault().empty();
-    if (now.mono < core_.life.handover->until && ((!alone && busy) || saving)) return;
+    // Else a host with nothing to hand over would seem to have failed.
+    const bool telling = core_.life.ends_by(Leave::kShutdown) && now.mono < told_at(core_.life);
+    if (now.mono < core_.life.handover->until && ((!alone && (busy || telling)) || saving)) return;
     if (agent_only || core_.life.ends_by(Leave::kShutdown)) {
       // No goodbye: it is expected back, and keeps its standby copies.
       if (!agent_only || leases_->ready_to_stop(now)) core_.out.stop = "";
@@ -503,7 +510,9 @@ Instant Node::next_deadline() const {
   if (!core_.life.others_known)
     next =
         std::min(next, std::max(core_.life.started + Lifecycle::kLonely, core_.pass.not_before()));
-  if (core_.life.handover) next = std::min(next, core_.life.handover->until);
+  if (core_.life.handover)
+    next = std::min(next, core_.now.mono < told_at(core_.life) ? told_at(core_.life)
+                                                               : core_.life.handover->until);
   if (!core_.life.synced) next = std::min(next, core_.now.mono + std::chrono::milliseconds(100));
   // What is long due is due now: the driver measures how late it woke against this.
   return std::max(next, core_.now.mono);
