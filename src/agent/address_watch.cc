@@ -216,7 +216,7 @@ void AddressWatch::move_for_good(const std::string& address) {
 }
 
 void AddressWatch::report(StatusReport& report) const {
-  if (gone_)
+  if (gone_ && interface_with(address_).empty())
     report.warn_here("address_changed", {},
                      "this host is not at " + address_ +
                          " any more, which is where the other hosts connect. Fix its network, "
