@@ -59,7 +59,8 @@ std::string paragraph(const Site& site, const Receiver& to, const Message::Item&
   if (event && host_well) out += one.host + " is up now. ";
   out += (event ? "At " : resolved ? "From " : "Since ") + utc_minute(item.began());
   if (resolved && one.changed > one.began)
-    out += ", for " + span_text(std::chrono::milliseconds(one.changed.ms - one.began.ms));
+    out += ", for " + span_text(std::chrono::milliseconds(one.changed.ms - one.began.ms)) +
+           (one.code == kHostDown ? ", until it was fully in service again" : "");
   return out + (one.flaps > 1 && !resolved ? ". This has happened repeatedly.\n\n" : ".\n\n");
 }
 

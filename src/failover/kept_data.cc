@@ -67,7 +67,7 @@ std::string why_definition_stays(const VolumeCopy& copy, std::span<const PruneVe
   };
   const auto user = std::ranges::find_if(
       data, [&](const PruneVerdict& one) { return !one.stays.empty() && may_belong(one); });
-  if (user != data.end()) return "it goes with " + user->copy.item.name;
+  if (user != data.end()) return "it may belong to " + user->copy.item.name + ", which stays";
   if (std::ranges::any_of(data, may_belong)) return {};
   return copy.kept ? "it may exist nowhere else, and it expires by itself"
                    : "it may be the only record of the project";

@@ -83,9 +83,6 @@ bool is_silence(const Account& one) {
 /// Whether it was the witness that was cut off.
 bool is_mistaken(const Account& one, const std::vector<Account>& accounts,
                  const std::vector<Account>& incidents) {
-  if (one.cause == Cause::kAllDown)
-    return std::ranges::any_of(
-        incidents, [&](const Account& other) { return other.explains_start(one.host, one.began); });
   if (!is_silence(one) || one.host == one.witness) return false;
   const auto outnumbers = [&](const Account& other) {
     return other.reach > one.reach && other.host == one.witness &&
@@ -105,11 +102,16 @@ void join_starts(std::vector<Account>& incidents) {
   std::vector<Account> out;
   std::optional<size_t> first;
   std::set<std::string> names;
-  for (Account& one : incidents) {
+  for (const Account& one : incidents) {
     if (one.cause != Cause::kAllDown) {
-      out.push_back(std::move(one));
+      out.push_back(one);
       continue;
     }
+    // That host may have started before its network.
+    if (std::ranges::any_of(incidents, [&](const Account& other) {
+          return other.explains_start(one.host, one.began);
+        }))
+      continue;
     if (!first || one.began > out[*first].began + kBootMs || names.contains(one.name)) {
       first = out.size();
       names.clear();
@@ -212,7 +214,7 @@ std::string history_json(const std::vector<Account>& incidents, int64_t now) {
                         std::to_string(one.began)},
              {"began_ms", one.began},
              {"ended_ms", json_fields::write(one.ended())},
-             {"host", one.name},
+             {"host", one.cause == Cause::kAllDown ? "" : one.name},
              {"cause", kCauseWords.at(static_cast<size_t>(one.cause)).code},
              {"planned", one.planned()},
              {"summary", summary_of(one)},

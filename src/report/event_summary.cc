@@ -10,7 +10,7 @@
 namespace kith {
 namespace {
 
-/// `%` stands for the name, and `@` for the host.
+/// `%` stands for the name, `@` for the host, and `#` for the data.
 struct EventWords {
   std::string_view type;
   std::string_view action;
@@ -28,12 +28,11 @@ constexpr auto kEventWords = std::to_array<EventWords>({
     {"node", "left", "% has left the cluster"},
     {"node", "update", "the labels or the availability of % have changed"},
     {"node", "remove", "% was removed from the cluster"},
-    {"cluster", "kept",
-     "kith has kept a copy that it no longer uses, which `kith volume prune` lists"},
+    {"cluster", "kept", "@ no longer uses its copy of #, and keeps it"},
     {"service", "create", "", "the protection of %'s projects was set up"},
     {"service", "update", "", "%'s projects or their settings have changed"},
     {"service", "remove", "", "%'s projects are no longer protected"},
-    {"task", "move", "", "%'s projects move to @"},
+    {"task", "move", "", "@ takes over %'s projects"},
     {"task", "starting", "% is starting on @", "@ prepares to run %'s projects"},
     {"task", "running", "% is running on @", "@ is in charge of %'s projects now"},
     {"task", "complete", "% has finished on @", "%'s projects have stopped on @"},
@@ -43,6 +42,7 @@ constexpr auto kEventWords = std::to_array<EventWords>({
 /// The configs and secrets in which kith keeps its own records, by the start of their names.
 constexpr auto kOwnRecords = std::to_array<std::pair<std::string_view, std::string_view>>({
     {"kith-project-", "a project's protection settings"},
+    {"kith-drill-", "a drill's record"},
     {"kith-files-", "a project's files"},
     {"kith-alert-", "an alert receiver's settings"},
     {"kith-snapshots-", "the snapshot settings"},
@@ -71,6 +71,7 @@ std::string event_summary(const ClusterEvent& event) {
   for (const char letter : subject.is_host() ? row->of_host : row->words)
     out += letter == '%'   ? subject.name
            : letter == '@' ? attribute("node")
+           : letter == '#' ? attribute("data")
                            : std::string(1, letter);
   if (out.empty()) return event.text;
   if (const std::string error = attribute("error"); !error.empty()) out += ": " + error;

@@ -187,14 +187,14 @@ TEST_CASE_FIXTURE(Left, "prune: a definition goes with its data, and needs no na
   view.copies = {standby_of(kDefinition), standby_of(kDb)};
   CHECK(verdict(1) == "goes");
   view.sources.clear();
-  CHECK(verdict(1) == "it goes with db");
+  CHECK(verdict(1) == "it may belong to db, which stays");
   view.named = {"db"};
   CHECK(verdict(1) == "goes");
   view.unseen = {"nas"};
   CHECK(verdict(1) == "it may be the last copy, since nas did not answer");
 
   view = {{kept_of(kDefinition, "2b"), kept_of(kDb, "1a")}};
-  CHECK(verdict(1) == "it goes with db@1a");
+  CHECK(verdict(1) == "it may belong to db@1a, which stays");
   view.named = {"db@1a"};
   CHECK(verdict(1) == "goes");
 }

@@ -20,7 +20,9 @@ TEST_CASE("events: the summary comes from the codes, and keeps an error") {
         "web.1 has stopped on nuc: 100% @ once");
   CHECK(summary("service", "update", "host-nas_containers") ==
         "nas's projects or their settings have changed");
-  CHECK(summary("task", "move", "host-nas_containers.1") == "nas's projects move to nuc");
+  CHECK(summary("task", "move", "host-nas_containers.1") == "nuc takes over nas's projects");
+  CHECK(summary("cluster", "kept", "db", {{"node", "nuc"}, {"data", "volume db"}}) ==
+        "nuc no longer uses its copy of volume db, and keeps it");
   CHECK(summary("config", "create", "kith-project-abc") ==
         "kith has stored a version of a project's protection settings");
   CHECK(summary("config", "create", "motd") == "the text");

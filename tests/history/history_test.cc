@@ -275,8 +275,21 @@ TEST_CASE("history: each power cut of all hosts is one incident") {
     REQUIRE_MESSAGE(found.size() == cuts, found.dump());
     CHECK(found[0]["began_ms"] == back);
     CHECK(found[0]["cause"] == "all_down");
-    CHECK(found[0]["host"] == "h0, h1 and h2");
+    CHECK(found[0]["summary"].get<std::string>().starts_with("h0, h1 and h2 started again"));
   }
+}
+
+TEST_CASE("history: what a host saw while it was cut off explains no later start") {
+  Hosts hosts(3);
+  hosts.all[0].side = 1;
+  hosts.run(20);
+  hosts.power_off(0);
+  hosts.all[0].side = 0;
+  hosts.restart(0, Start::kNewBoot);
+  hosts.run(60);
+  for (size_t i = 0; i < 3; ++i) hosts.restart(i, Start::kNewBoot);
+  hosts.run(30);
+  CHECK(hosts.history()[0]["summary"].get<std::string>().starts_with("h0, h1 and h2 started"));
 }
 
 TEST_CASE("history: a host that boots before its network is no power cut of all hosts") {

@@ -152,7 +152,7 @@ void CopyController::handle(const CopierFacts& facts) {
       ctx_.events.note("cluster", "kept", kept.id, kept.item.name,
                        ctx_.setup.name + " has set a copy of " + kept.item.text() + " aside" +
                            (is_definition(kept.item) ? "" : " as " + kept.name()),
-                       ctx_.now);
+                       ctx_.now, {{"node", ctx_.setup.name}, {"data", kept.item.text()}});
   Copies unplaced;
   for (const auto& [name, part] : parts_)
     for (const StorageItem& item : part.installing)

@@ -5,6 +5,7 @@ import threading
 import time
 from typing import Any
 
+import bare_host
 import versions
 from cases import case
 from homelab import Homelab, site
@@ -123,4 +124,9 @@ def the_history_tells_a_stopped_agent_from_a_power_cut_of_all_hosts(lab: Lab) ->
     lab.each(lambda host: host.drive.sync())
     lab.each(lambda host: host.power_off())
     lab.each(home.boot)
-    wait_causes(("h1, h2 and h3", "all_down"), (nas.name, "agent_down"))
+    wait_causes(("", "all_down"), (nas.name, "agent_down"))
+    wait_for(lambda: "h1, h2 and h3 started again" in pi.cli("history"), 30, "the history names all hosts")
+
+    bare_host.shut_down(pi)
+    wait_for(lambda: history(nas)[0]["host"] == pi.name, 30, "the history has the witness's shutdown")
+    assert history(nas)[0]["cause"] == "reboot", history(nas)
