@@ -616,7 +616,7 @@ Result<Config> parse_config(const std::string& text, const std::string& file) {
   for (const OddBlank& blank : find_odd_blanks(lines)) {
     std::string line = file + ":" + std::to_string(blank.line) + ": " + blank.advice;
     blanks += line + "\n";
-    if (config) config->warnings.push_back(std::move(line));
+    if (config) config->mistakes.push_back(std::move(line));
   }
   if (!config) return fail(config.error().code, blanks + config.error().message);
   return config;

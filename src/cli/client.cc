@@ -85,7 +85,8 @@ Error AgentClient::explain(const Error& error) const {
       return {error.code, "no agent runs, because " + why};
   return {error.code,
           "no agent answers at " + socket_ + " (" + cause +
-              "). Start it with `systemctl start kith`, or name another socket with --socket"};
+              "). Start it with `systemctl start kith`, or name another socket with --socket. If "
+              "it does not start, `kith agent --check` or its log says why"};
 }
 
 Result<std::string> AgentClient::ask(const std::string& method, const std::string& target,

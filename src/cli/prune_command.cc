@@ -70,7 +70,7 @@ void suggest_naming(const std::vector<KeptRow>& staying, bool all_checked) {
   for (const std::string& name : names) words += " " + escape_controls(shell_word(name));
   if (!names.empty())
     print(
-        "To remove some of that too, name each one. This would delete it for good:\n  "
+        "To remove some of what stays, name each one. This would delete it for good:\n  "
         "kith volume prune" +
         words + "\n\n");
 }

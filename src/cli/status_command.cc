@@ -126,6 +126,20 @@ void print_outlook(const ProtectedHost& host, const CauseView& view, bool named)
                 (named ? "for " + Subject::of_unit(host.name).text() + ", " : "") + out);
 }
 
+/// While the host is down. A protected host has that in its story.
+void print_lost_writes(const AgentClient& agent, const Json& services, Format format) {
+  const auto of_service = [&](const Json& outage) {
+    return !field(outage, {"lost_ms"}).is_null() &&
+           std::ranges::any_of(services, [&](const Json& service) {
+             return text_at(service, "name") == text_at(outage, "name");
+           });
+  };
+  for (const Json& incident : ask_list(agent, "/kith/v1/history").value_or(Json()))
+    if (field(incident, {"ended_ms"}).is_null() &&
+        std::ranges::any_of(field(incident, {"outages"}), of_service))
+      print_field("Incident", one_line(text_at(incident, "summary"), kWarningWidth, format));
+}
+
 void print_snapshots(const Json& unattended, std::span<const ProtectedHost> hosts, bool verbose,
                      Format format) {
   const std::string state = text_at(unattended, "snapshot_state");
@@ -336,6 +350,7 @@ int show_status(const AgentClient& agent, bool verbose, Format format) {
   for (const ProtectedHost& host : *hosts)
     print_outlook(host, view, !only_hosts || hosts->size() > 1);
   print_survival(*services, *nodes, view, verbose, format);
+  print_lost_writes(agent, *services, format);
   print_field("Hosts", hosts_summary(*nodes));
   print_floating(field(*status, {"floating"}), *projects, *hosts, verbose);
   print_unattended(*unattended, *hosts, verbose, format);

@@ -39,6 +39,16 @@ constexpr auto kEventWords = std::to_array<EventWords>({
     {"task", "shutdown", "% has stopped on @", "%'s projects have stopped on @"},
 });
 
+/// By Swarm's name for the state of an update.
+constexpr auto kUpdateWords = std::to_array<std::pair<std::string_view, std::string_view>>({
+    {"updating", " is being updated"},
+    {"paused", "'s update has failed, and is paused"},
+    {"completed", "'s update has finished"},
+    {"rollback_started", " is being rolled back"},
+    {"rollback_paused", "'s rollback has failed, and is paused"},
+    {"rollback_completed", " has been rolled back"},
+});
+
 /// The configs and secrets in which kith keeps its own records, by the start of their names.
 constexpr auto kOwnRecords = std::to_array<std::pair<std::string_view, std::string_view>>({
     {"kith-project-", "a project's protection settings"},
@@ -67,6 +77,9 @@ std::string event_summary(const ClusterEvent& event) {
   };
   const Subject subject =
       event.type == "node" ? Subject{Subject::Kind::kService, event.name} : Subject::of(event.name);
+  for (const auto& [state, words] : kUpdateWords)
+    if (!subject.is_host() && attribute("updatestate.new") == state)
+      return subject.name + std::string(words);
   std::string out;
   for (const char letter : subject.is_host() ? row->of_host : row->words)
     out += letter == '%'   ? subject.name
@@ -74,6 +87,8 @@ std::string event_summary(const ClusterEvent& event) {
            : letter == '#' ? attribute("data")
                            : std::string(1, letter);
   if (out.empty()) return event.text;
+  // A task that starts again still has the error of its last run.
+  if (event.action == "starting" || event.action == "running") return out;
   if (const std::string error = attribute("error"); !error.empty()) out += ": " + error;
   if (const std::string retry = attribute("retry"); !retry.empty()) out += ", " + retry;
   return out;

@@ -463,7 +463,8 @@ class RestorePlanner {
     for (const auto& [path, file] : old)
       if (file.digest() != file_at(present, path).digest()) out_.lines.push_back("~ file " + path);
     if (old.empty() && out_.record.project != kClusterProject)
-      fitted_.notes.insert("not in the snapshot: its Compose files, since it was not protected");
+      fitted_.notes.insert(
+          "not in the snapshot: its Compose files, which kith stores only for a converted project");
   }
 
   RestorePlan out_;

@@ -195,11 +195,11 @@ TEST_CASE("config: a tab or a no-break space is named as such") {
            {"data_dir:\xC2\xA0/srv\n", "kith.yaml:3: line 3 has a no-break space (U+00A0)"},
            {"log: {level: info\xC2\xA0}\n", "kith.yaml:3: line 3 has a no-break space (U+00A0)"}})
     CHECK_MESSAGE(fault_of(with(more)).starts_with(words), fault_of(with(more)));
-  // kith 0.1.0 started with this, so it is only a warning.
+  // kith 0.1.0 started with this, so only `--check` refuses it.
   const auto config = parse_config(with("data_dir: /srv\xC2\xA0\n# a\xC2\xA0note\n"), "kith.yaml");
   REQUIRE(config);
-  REQUIRE(config->warnings.size() == 1);
-  CHECK(config->warnings[0].starts_with("kith.yaml:3: line 3 has a no-break space"));
+  REQUIRE(config->mistakes.size() == 1);
+  CHECK(config->mistakes[0].starts_with("kith.yaml:3: line 3 has a no-break space"));
 }
 
 TEST_CASE("config: a CR by itself ends a line") {

@@ -27,6 +27,10 @@ TEST_CASE("events: the summary comes from the codes, and keeps an error") {
         "kith has stored a version of a project's protection settings");
   CHECK(summary("config", "create", "motd") == "the text");
   CHECK(summary("service", "update", "web") == "the text");
+  CHECK(summary("service", "update", "web", {{"updatestate.new", "rollback_completed"}}) ==
+        "web has been rolled back");
+  CHECK(summary("task", "running", "web.1", {{"node", "nuc"}, {"error", "exit 255"}}) ==
+        "web.1 is running on nuc");
   CHECK(summary("task", "failed", "web.1") == "the text");
 }
 

@@ -39,7 +39,7 @@ Plan restore_plan(const MoveOrder& promotion) {
   const std::string first =
       promotion.to.none() ? "preparing the restore" : "promoting the standby " + promotion.to_name;
   return {{{"promote", first, Move{}},
-           {"discard", "deleting an earlier download", DiscardEarlier{}},
+           {"discard", "deleting any earlier download", DiscardEarlier{}},
            {"download", "downloading", Download{}},
            // During a long download, a host removes the images again.
            {"hold", "checking its images", Download{}},
