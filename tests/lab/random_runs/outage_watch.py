@@ -37,7 +37,7 @@ class OutageWatch:
             peer.connect((site.address, site.port))
             peer.settimeout(ANSWER_S)
             peer.sendall(f"GET {path} HTTP/1.0\r\n\r\n".encode())
-            return peer.recv(4096)[9:10] in (b"2", b"3", b"4")
+            return peer.recv(4096)[9:12] not in (b"", b"502", b"504")  # a proxy gives these for an app that does not answer
         return False
 
     def _visit(self, project: str) -> None:
@@ -70,6 +70,9 @@ class OutageWatch:
     def judge(self, host: Host) -> bool:
         """Only a project that has answered before and after an outage shows how long that was."""
         print(host.cli("history"))
+        assert self.watched, "no project has ever answered"
+        for project in self.gaps.keys() - self.watched.keys():
+            print(f"        {project} has never answered")
         recorded: dict[str, list[Span]] = {}
         for incident in json.loads(host.cli("history", "--format", "json")):
             for one in incident["outages"]:
