@@ -15,8 +15,8 @@
 #include "failover/input.h"
 #include "failover/part_fates.h"
 #include "failover/unit_moves.h"
-#include "state/images_under_way.h"
 #include "state/ingress.h"
+#include "state/listed_images.h"
 
 namespace kith {
 namespace {

@@ -9,7 +9,7 @@
 
 #include "failover/copy_sets.h"
 #include "node/store/work.h"
-#include "state/images_under_way.h"
+#include "state/listed_images.h"
 
 namespace kith {
 namespace {

@@ -16,7 +16,6 @@
 #include "node/store/work.h"
 #include "placement/wishes.h"
 #include "snapshots/setting.h"
-#include "state/images_under_way.h"
 #include "state/in_place.h"
 #include "state/unit_service.h"
 
