@@ -38,6 +38,13 @@ def a_power_cut_of_the_primary_keeps_what_the_standby_had(lab):
     copied = (int(report["began_ms"]) - int(report["at_risk_ms"])) / 1000 - time.time() + time.monotonic()
     assert db.check() >= db.acknowledged(copied) > 0, "the event names all writes at risk"
 
+    def names_the_loss():
+        status = " ".join(lab["h3"].cli("status").split())
+        assert f"Incident: {primary.name} went down" in status and "of writes may be lost" in status, status
+        return True
+
+    wait_for(names_the_loss, 30, "status tells of the lost writes")
+
 
 @case(hosts=3, agents=False, seconds=300)
 def a_dead_agent_loses_no_write(lab):
