@@ -5,6 +5,7 @@
 
 #include "agent/inplace/agent_in_place.h"
 #include "engine/plan.h"
+#include "engine/reconcile.h"
 #include "node/node.h"
 #include "projects/hosts/unit_history.h"
 
@@ -22,6 +23,21 @@ const CopySet* copy_set_of_service(const Work& work, const std::string& service)
   for (const CopySet& set : work.storage().copy_sets)
     if (std::ranges::count(set.members, service, &SlotKey::service) != 0) return &set;
   return nullptr;
+}
+
+/// Another host takes it only once the silent one no longer answers for it.
+bool is_left_on_silent_host(Ipv4 address, const history::Sight& sight, const Catalog& catalog) {
+  bool left = false;
+  for (const auto& [id, host] : sight.hosts) {
+    const NodeInfo* info = catalog.info(id);
+    if (info == nullptr || std::ranges::none_of(info->floating, [&](const FloatingState& one) {
+          return one.address == address && one.term != 0;
+        }))
+      continue;
+    if (!host.silent) return false;
+    left = true;
+  }
+  return left;
 }
 
 }  // namespace
@@ -127,6 +143,9 @@ void AgentHistory::see_service(history::Sight& sight, const ServiceDoc& service)
   if (is_job(spec) || is_scheduled(spec) || (spec.replicas == 0 && !is_global(spec))) return;
   history::Sight::Workload whole{.leased = spec.failover == Failover::kMajority,
                                  .project = spec.unit != nullptr};
+  whole.unreachable = std::ranges::any_of(spec.floating, [&](Ipv4 address) {
+    return is_left_on_silent_host(address, sight, node_.catalog());
+  });
   std::vector<const TaskRecord*> running;
   WallTime newest;
   node_.catalog().tasks_by_slot()->each_of(service.name, [&](const TaskIndex::Entry& entry) {
@@ -137,6 +156,10 @@ void AgentHistory::see_service(history::Sight& sight, const ServiceDoc& service)
       return;
     if (present(task) && task.created >= newest) newest = task.created, whole.moved = task.moved;
     if (healthy(task)) running.push_back(&task);
+    // No load balancer stops sending clients to a project.
+    if (spec.unit && task.state == TaskState::kRunning && task.desired != TaskState::kRunning &&
+        !task.frozen)
+      whole.answers_for = ReconcileConfig{}.stop_lead / std::chrono::milliseconds(1);
   });
   const auto add = [&](const std::string& key) -> history::Sight::Workload& {
     history::Sight::Workload& out = sight.workloads[key] = whole;

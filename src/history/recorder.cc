@@ -69,8 +69,13 @@ void Recorder::look(const Sight& sight) {
     }
     end_outages(one, sight);
   }
-  for (const auto& [key, workload] : sight.workloads)
-    if (!workload.runs.empty()) runs_[key] = {workload.runs};
+  for (const auto& [key, workload] : sight.workloads) {
+    if (workload.runs.empty()) continue;
+    if (workload.unreachable && runs_.contains(key) && runs_.at(key).noted)
+      runs_.at(key).unreachable = true;
+    else
+      runs_[key] = {workload.runs};
+  }
 }
 
 Account* Recorder::account_of(const Account& incident, bool begin) {
@@ -178,7 +183,9 @@ void Recorder::note_stop(const std::string& key, Run& run, const Sight& sight) {
   if (!run.stopped) {
     run.stopped = 0;
     for (const auto& [host, name] : run.on)
-      run.stopped = std::max(*run.stopped, silent_.contains(host) ? silent_.at(host) : sight.now);
+      run.stopped =
+          std::max(*run.stopped,
+                   silent_.contains(host) ? silent_.at(host) : sight.now + workload.answers_for);
   }
   const int64_t stopped = *run.stopped;
   for (const auto& [host, name] : run.on) {
@@ -210,7 +217,8 @@ void Recorder::end_outages(Account& account, const Sight& sight) const {
   for (auto& [key, outage] : account.outages) {
     if (outage.down_ms) continue;
     const auto found = sight.workloads.find(key);
-    if (found != sight.workloads.end() && found->second.runs.empty()) continue;
+    if (found != sight.workloads.end() && (found->second.runs.empty() || found->second.unreachable))
+      continue;
     outage.down_ms = std::max<int64_t>(sight.now - outage.began, 1);
     if (found == sight.workloads.end()) continue;
     const Sight::Workload& workload = found->second;
@@ -218,12 +226,13 @@ void Recorder::end_outages(Account& account, const Sight& sight) const {
     const auto& [host, run] =
         *(outage.first_hand ? workload.runs.find(self_) : workload.runs.begin());
     outage.ran_on = sight.hosts.at(host).name;
-    if (outage.first_hand && workload.started > outage.began)
+    const auto before = runs_.find(key);
+    const bool waited_for_address = before != runs_.end() && before->second.unreachable;
+    if (outage.first_hand && workload.started > outage.began && !waited_for_address)
       outage.down_ms = std::min(*outage.down_ms, workload.started - outage.began);
     if (outage.first_hand && host != account.host) outage.lost_ms = workload.lost_ms;
 
     // Containers outlive their agent, and with live-restore their Docker.
-    const auto before = runs_.find(key);
     const bool restarted = sight.hosts.at(host).epoch != account.epoch;
     if (host != account.host || before == runs_.end() || !before->second.on.contains(host) ||
         before->second.on.at(host) != run ||

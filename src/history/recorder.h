@@ -24,7 +24,9 @@ struct Sight {
     std::map<NodeId, std::string> runs = {};  ///< on each host, a name for its present run there
     TaskMove moved = {};                      ///< of its newest task
     bool leased = false;
-    bool project = false;  ///< the name of its run outlasts a restart of its containers
+    bool project = false;      ///< the name of its run outlasts a restart of its containers
+    bool unreachable = false;  ///< its floating address is still that of a silent host
+    int64_t answers_for = 0;   ///< from the moment that it is told to stop
     // Known only to the host that runs it.
     int64_t started = 0;
     std::optional<int64_t> lost_ms = {};  ///< at its last promotion
@@ -59,7 +61,8 @@ class Recorder {
   struct Run {
     std::map<NodeId, std::string> on;
     std::optional<int64_t> stopped = {};
-    bool noted = false;  ///< that stop is an outage in an account
+    bool noted = false;        ///< that stop is an outage in an account
+    bool unreachable = false;  ///< its next run waits for its address
   };
 
   /// This host's. `begin`: also if it has none yet.

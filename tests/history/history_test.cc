@@ -193,6 +193,29 @@ TEST_CASE("history: the last host that is up records the others") {
   CHECK(hosts.history().size() == 2);
 }
 
+TEST_CASE("history: an outage lasts from the containers' signal until their address has moved") {
+  Hosts hosts(3);
+  hosts.workloads.clear();
+  hosts.start("host-h0/blog", 0);
+  hosts.run(5);
+  Sight::Workload& blog = hosts.workloads["host-h0/blog"];
+  const int64_t signalled = hosts.now + 1000;
+  blog = {.moved = {MoveCause::kUnfit, "h0"}, .answers_for = 1000};
+  hosts.run(3);
+  hosts.power_off(0);
+  hosts.start("host-h0/blog", 1);
+  blog.started = hosts.now;
+  blog.unreachable = true;
+  hosts.run(4);
+  const int64_t reachable = hosts.now;
+  blog.unreachable = false;
+  hosts.run(30);
+  const Json outages = hosts.history().back()["outages"];
+  REQUIRE(outages.size() == 1);
+  CHECK(outages[0]["began_ms"] == signalled);
+  CHECK(outages[0]["down_ms"] == reachable - signalled);
+}
+
 TEST_CASE("history: a move and a reboot are planned") {
   Hosts hosts(3);
   hosts.start("host-h0/blog", 0);
