@@ -105,6 +105,9 @@ int remove_kept_rows(const AgentClient& agent, PruneRequest request,
       }
     }
   }
+  std::set<std::pair<std::string, std::string>> copies;
+  for (const KeptRow& row : removed) copies.emplace(row.name, row.node);
+  await_unlisted(agent, copies);
   if (!removed.empty()) print("Removed " + total_size(removed) + " in all.\n");
   return status;
 }

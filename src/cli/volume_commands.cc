@@ -232,9 +232,25 @@ int inspect_volumes(const AgentClient& agent, const std::vector<std::string>& na
   return status;
 }
 
+void await_unlisted(const AgentClient& agent,
+                    const std::set<std::pair<std::string, std::string>>& removed) {
+  const auto is_stale = [&](const VolumeRow& row) {
+    return removed.contains({row.name, row.node}) && (row.kept_reason || row.role == "standby");
+  };
+  for (const Instant until = read_now().mono + std::chrono::seconds(3);
+       !removed.empty() && read_now().mono < until;
+       std::this_thread::sleep_for(std::chrono::milliseconds(100))) {
+    const auto answer = agent.ask("GET", "/kith/v1/volumes?sizes=0");
+    if (!answer || std::ranges::none_of(
+                       volume_list_from(Json::parse(*answer, nullptr, false)).volumes, is_stale))
+      return;
+  }
+}
+
 int remove_volumes(const AgentClient& agent, const std::vector<std::string>& names,
                    const std::string& node, bool force) {
   int status = 0;
+  std::set<std::pair<std::string, std::string>> removed;
   for (const std::string& name : names) {
     const auto answer =
         agent.ask("DELETE",
@@ -246,10 +262,12 @@ int remove_volumes(const AgentClient& agent, const std::vector<std::string>& nam
       continue;
     }
     const Json done = Json::parse(*answer, nullptr, false);
-    const Json* deleted = member(done, "deleted");
-    print_out("%s %s on %s\n", deleted != nullptr && *deleted == true ? "Removed" : "Forgot",
-              name.c_str(), text_of(member(done, "node")).c_str());
+    const bool deleted = field(done, {"deleted"}) == true;
+    const std::string host = text_of(member(done, "node"));
+    print_out("%s %s on %s\n", deleted ? "Removed" : "Forgot", name.c_str(), host.c_str());
+    if (deleted) removed.emplace(full_volume_name(name), host);
   }
+  await_unlisted(agent, removed);
   return status;
 }
 

@@ -1,6 +1,8 @@
 #pragma once
 
+#include <set>
 #include <string>
+#include <utility>
 #include <vector>
 
 #include "cli/commands.h"
@@ -9,6 +11,11 @@ namespace kith {
 
 /// A volume's name as it is, and a folder by its absolute path.
 [[nodiscard]] std::string full_volume_name(const std::string& given);
+
+/// Waits up to 3 s until the agent has heard that these copies are removed, so that the next
+/// command does not list them. Each is a name with its host's name.
+void await_unlisted(const AgentClient& agent,
+                    const std::set<std::pair<std::string, std::string>>& removed);
 
 // `kith volume`. Each returns the exit status.
 

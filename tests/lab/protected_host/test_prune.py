@@ -71,14 +71,15 @@ def a_prune_removes_only_what_exists_elsewhere_or_is_named(lab):
 
     said = home.run(nas, "kith volume prune --yes")
     assert f"Removed {wiki} on h2" in said and "Removed notes_rows" not in said and "Removed kith's" not in said, said
-    assert not home.file(nuc, ".kith-standby-wiki/copy").exists()
+    assert not home.file(nuc, ".kith-standby-wiki/copy").exists() and wiki not in names(nas)
     assert home.file(nuc, ".kith-standby-blog/copy/data/index.html").read_text() == "blog ok"
     assert home.file(nas, "wiki/data/index.html").read_text() == "wiki ok"
     assert "years" in home.run(nuc, "kith volume export notes_rows | tar xO")
 
     command = re.search(r"^  (kith volume prune .*)", said, re.M).group(1)
     assert "definitions" not in command, command
-    assert "Removed kith's record of project notes on h2" in suggestions.run(nas, command + " --yes")
+    said = suggestions.run(nas, command + " --yes")
+    assert "Removed kith's record of project notes on h2" in said, (command, said)
     wait_for(lambda: not names(nas), 30, "nothing is left", every=1)
 
     fill(nas, "db")
