@@ -21,7 +21,7 @@ from lab import Lab
 from outside import RestServer
 from polling import wait_for
 from random_runs.chaos_events import COPIER_PORT
-from random_runs.life_twin import Project, Role, State, containers_of, named_volumes, state_of
+from random_runs.life_twin import Project, State, containers_of, named_volumes, state_of
 
 PATIENCE_S = int(os.environ.get("KITH_LIFE_PATIENCE", 240))  # several runs may share two cores
 LEASE_S = 10  # longer than the default, because a busy machine must not cause a failover of its own
@@ -243,14 +243,16 @@ class World(Homelab):
         Unless `all_of_them`, that leaves out a project whose large first copy is under way, or that has an obstacle.
         A tool that mounts such a project's data may be at risk.
         """
+        def is_exposed(project: Project, one: dict[str, Any]) -> bool:
+            first_copy = one.get("fate") == "first_copy" or "first copy" in one["summary"]
+            return bool(project.media and first_copy or self.obstacle(project) and one.get("fate") == "unfit")
+
         def copied() -> list[dict[str, float]]:
             asked, listed, instants = time.monotonic(), self.listed(), {}
-            exposed: list[str] = []
-            for project in sorted(self.here(), key=lambda project: (project.mounts_parent, project.role == Role.BACKUP, project.is_tool)):
+            exposed = [project.name for project in self.here() if not all_of_them and is_exposed(project, listed[project.name])]
+            for project in self.here():
                 one = listed[project.name]
-                first_copy = one.get("fate") == "first_copy" or "first copy" in one["summary"]
-                if not all_of_them and (project.media and first_copy or self.obstacle(project) and one.get("fate") == "unfit"):
-                    exposed.append(project.name)
+                if project.name in exposed:
                     continue
                 assert one["protection"] in (self.safe, "stopped") or self.witness_has_changed or any(map(project.sees, exposed)), \
                     one["summary"]
