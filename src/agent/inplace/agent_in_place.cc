@@ -224,9 +224,11 @@ void AgentInPlace::publish_verdicts() {
 
 /// On a host without the gate, the markers and ComposeTwins are the only guards.
 void AgentInPlace::guard_converted(const inplace::ConvertedServices& services) {
+  // The worker may have yet to install the gate with the rules before these.
+  const bool had_rules = converted_ && !converted_->empty();
   converted_ = services;
   converted_recheck_.stop();
-  if (services.empty() && !inplace::is_there(inplace::kGatePath)) return;
+  if (services.empty() && !had_rules && !inplace::is_there(inplace::kGatePath)) return;
   converted_recheck_.start(kUnitRecheck);
   (void)worker().submit(
       [services, root = orders_.docker_root] { return inplace::gate_converted(services, root); },
