@@ -119,6 +119,19 @@ bool FloatingAddresses::would_refuse(const Users::value_type& floating) const {
   return std::ranges::none_of(floating.second, answers_here) && !stranded(floating).empty();
 }
 
+/// A task that is told to stop still has its connections.
+bool FloatingAddresses::may_have_connections(const Users::value_type& floating) const {
+  bool any = false;
+  for (const ServiceDoc* service : floating.second) {
+    any = any || uses_ingress(service->spec);
+    ctx_.catalog.tasks_by_slot()->each_of(service->name, [&](const TaskIndex::Entry& entry) {
+      any =
+          any || (entry.record->node == ctx_.self() && entry.record->state == TaskState::kRunning);
+    });
+  }
+  return any;
+}
+
 std::vector<FloatingCandidate> FloatingAddresses::candidates(
     const Users::value_type& floating) const {
   std::vector<FloatingCandidate> out;
@@ -211,6 +224,8 @@ std::optional<FloatingWish> FloatingAddresses::wish_for(const Users::value_type&
 
   if (state_of_floating(facts_.floating, address).term != 0) {
     if (holder == nullptr || holder->node == ctx_.self()) return wish;
+    // Until it lets go, it answers ARP too, and refuses the clients that believe it.
+    if (!may_have_connections(floating)) return std::nullopt;
     wish.round = 0;
     return has_waited(address, Wait::kToLeave, now) ? std::optional<FloatingWish>() : wish;
   }

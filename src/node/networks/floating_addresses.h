@@ -47,6 +47,7 @@ class FloatingAddresses {
   [[nodiscard]] bool frozen(const NodeId& node, const Users::value_type& floating) const;
   [[nodiscard]] std::string stranded(const Users::value_type& floating) const;
   [[nodiscard]] bool would_refuse(const Users::value_type& floating) const;
+  [[nodiscard]] bool may_have_connections(const Users::value_type& floating) const;
   [[nodiscard]] bool serves(const NodeId& node, const ServiceDoc& service) const;
   [[nodiscard]] std::vector<FloatingCandidate> candidates(const Users::value_type& floating) const;
   [[nodiscard]] std::optional<FloatingWish> wish_for(const Users::value_type& floating, Now now);

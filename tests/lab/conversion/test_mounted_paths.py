@@ -112,6 +112,7 @@ def a_renamed_folder_is_copied_on_and_handed_over(lab):
     home.wait_protected(nas, "blog", "wiki")
     write("last")
     home.run(nas, "kith move --all h2")
+    assert f"{home.floating}/" not in nas.run("ip", "address"), "it would refuse the clients that ask for the address now"
     assert home.get(8001) == home.get(8002) == nuc.docker("exec", "wiki-db-1", "cat", "/rows/log") == "last\n"
     home.wait_protected(nuc, "blog", "wiki")
     home.run(nuc, "kith move --all h1")
