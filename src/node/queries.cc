@@ -354,7 +354,12 @@ StatusReport status(const Context& ctx, const Peers& peers, Now now) {
   for (CopyEntry& copy : report.copies) copy.lag += now.mono - ctx.now.mono;
   for (ProjectCopyEntry& copy : report.project_copies)
     if (copy.lag) *copy.lag += now.mono - ctx.now.mono;
-  if (!ctx.disk.fault().empty())
+  // This host cannot store an alert either, so a warning that the others give too is the better
+  // one.
+  const bool others_warn = std::ranges::any_of(report.problems, [&](const Reason& one) {
+    return one.code == ReasonCode::kCannotStore && one.host == ctx.setup.name;
+  });
+  if (!ctx.disk.fault().empty() && !others_warn)
     report.warn_here("data_dir_unwritable", {},
                      "changes are refused because data_dir cannot be written: " + ctx.disk.fault());
   if (ctx.members.isolated())

@@ -132,7 +132,7 @@ TEST_CASE("sim: a voter that cannot write does not count in a failover") {
   SUBCASE("that is known") {
     at.world.run_for(15s);
     for (const size_t host : {at.first, at.second, at.witness})
-      CHECK(at.reports(host, "cannot_store"));
+      CHECK((at.reports(host, "cannot_store") && !at.reports(host, "data_dir_unwritable")));
     const FailoverInput input = at.world.host(at.second).node().failover_input();
     CHECK(forecast_services(input).at(at.name).reason.code == ReasonCode::kVotersDown);
   }
