@@ -89,7 +89,7 @@ def a_clone_yields_to_an_original_that_restarts_and_becomes_a_new_host(lab):
                  *(f"--label={key}={value}" for key, value in labels.items()), lab.image)
 
     clone.start_agent(timeout=60, node={"name": "h2", "address": clone.address})
-    assert "until you say which of the two counts" in warned(clone, "comes from another machine")
+    assert "comes from another machine" in warned(clone, "until you say which of the two counts")  # once Docker has listed its data
     original.start_agent(timeout=60)
     assert clone.agent.wait(60) == EX_CONFIG and original.agent.poll() is None
     assert names(clone) == {name: "exited"} and names(original).items() == before

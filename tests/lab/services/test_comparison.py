@@ -38,7 +38,9 @@ def reboot(side):
     if isinstance(side, Kith):
         first, second = side.hosts
         first.start_agent()
-        wait_for(lambda: first.engine.running("home_cache") == 2, 120, "the first host starts the other's replica", every=0.5)
+        wait_for(lambda: first.engine.running("home_cache") and "has its anonymous volumes" in first.cli("explain", "home_cache"),
+                 120, "the other's replica waits for its data", every=0.5)
+        assert first.engine.running("home_cache") == 1
         second.start_agent()
         wait_for(lambda: views_agree(side.hosts), 60, "the hosts meet", every=0.5)
 
