@@ -195,7 +195,9 @@ void Recorder::note_stop(const std::string& key, Run& run, const Sight& sight) {
     if (account == nullptr && cause && sight.hosts.contains(host) && !silent_.contains(host) &&
         sight.hosts.at(host).name == workload.moved.from && stopped > sight.now - kToMoveMs) {
       const auto goes_on = std::ranges::find_if(own_, [&, &from = host](const Account& one) {
-        return one.host == from && one.cause == cause && !one.outages.contains(key) &&
+        // It may have adopted this very outage.
+        const bool is_over = one.outages.contains(key) && one.outages.at(key).down_ms;
+        return one.host == from && one.cause == cause && !is_over &&
                one.began > stopped - kToMoveMs &&
                one.ended().value_or(stopped) > stopped - kOneMoveMs;
       });

@@ -29,6 +29,7 @@ struct Hosts {
     int64_t started = kStart;
     std::map<std::string, std::pair<int, ActionRecord>> pages = {};
     std::map<size_t, int64_t> lost = {};  ///< since when it has not reached each
+    bool knows_moves = true;
   };
   std::vector<Host> all;
   std::map<std::string, Sight::Workload> workloads;
@@ -59,6 +60,8 @@ struct Hosts {
 
   Sight sight_of(Host& self) {
     Sight out{now + self.clock, {}, workloads, false, now - self.started};
+    if (!self.knows_moves)
+      for (auto& [name, workload] : out.workloads) workload.moved = {};
     for (size_t i = 0; i < all.size(); ++i) {
       Sight::Host& seen = out.hosts[id_of(i)] = {"h" + std::to_string(i), all[i].epoch};
       if (all[i].on && all[i].side == self.side) {
@@ -214,6 +217,18 @@ TEST_CASE("history: an outage lasts from the containers' signal until their addr
   REQUIRE(outages.size() == 1);
   CHECK(outages[0]["began_ms"] == signalled);
   CHECK(outages[0]["down_ms"] == reachable - signalled);
+}
+
+TEST_CASE("history: a host that first reads of a move in another one's record lists it once") {
+  Hosts hosts(3);
+  hosts.all[2].knows_moves = false;
+  hosts.workloads["web"] = {.moved = {MoveCause::kRequested, "h0"}};
+  hosts.run(12);
+  hosts.all[2].knows_moves = true;
+  hosts.run(1);
+  hosts.start("web", 1);
+  hosts.run(60);
+  CHECK(hosts.only()["outages"].size() == 1);
 }
 
 TEST_CASE("history: a move and a reboot are planned") {
