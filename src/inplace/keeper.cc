@@ -1,6 +1,7 @@
 #include "inplace/keeper.h"
 
 #include <algorithm>
+#include <utility>
 
 #include "inplace/caveats.h"
 #include "inplace/parent_folders.h"
@@ -16,14 +17,31 @@ void Keeper::begin_pass(HostOrders orders) {
   orders_ = std::move(orders);
   ended_.clear();
   gated_.reset();
+  stops_.clear();
+  stopping_.clear();
   std::erase_if(units_, [&](const auto& one) { return !orders_.units.contains(one.first); });
   for (const auto& [unit, order] : orders_.units)
     units_.try_emplace(unit, site_, unit).first->second.begin_pass();
 }
 
+/// One after the other, each unit would stay down while the next one's containers stop.
+std::vector<Effect> Keeper::stop_together() {
+  Stop all;
+  for (auto& [unit, stop] : std::exchange(stops_, {})) {
+    stopping_.push_back(unit);
+    all.groups.resize(std::max(all.groups.size(), stop.groups.size()));
+    for (size_t i = 0; i < stop.groups.size(); ++i)
+      std::ranges::move(stop.groups[i], std::back_inserter(all.groups[i]));
+  }
+  return {std::move(all)};
+}
+
 std::vector<Effect> Keeper::step(Sight& sight, Now now) {
+  stopping_.clear();
   for (auto& [unit, keeper] : units_) {
     if (ended_.contains(unit)) continue;
+    const bool stops = orders_.units.at(unit).goal == UnitOrder::Goal::kStop;
+    if (!stops && !stops_.empty()) break;
     at_ = unit;
     Step step(sight, now);
     keeper.advance(step, orders_, [&](UnitMemory next) {
@@ -31,9 +49,15 @@ std::vector<Effect> Keeper::step(Sight& sight, Now now) {
       memory[at_] = std::move(next);
       commit(step, std::move(memory));
     });
-    if (std::vector<Effect> effects = std::move(step).finish(); !effects.empty()) return effects;
+    std::vector<Effect> effects = std::move(step).finish();
+    if (stops && !effects.empty() && std::holds_alternative<Stop>(effects.back())) {
+      stops_[unit] = std::get<Stop>(std::move(effects.back()));
+      effects.pop_back();
+    }
+    if (!effects.empty()) return effects;
     ended_.emplace(unit, Status{});
   }
+  if (!stops_.empty()) return stop_together();
   at_.clear();
   Step step(sight, now);
   if (!gated_) commit(step, sight.memory);
@@ -43,8 +67,11 @@ std::vector<Effect> Keeper::step(Sight& sight, Now now) {
 
 void Keeper::failed(const Error& error) {
   if (at_.empty()) return void(gated_ = Status(fail(error)));
-  units_.at(at_).pass_failed();
-  ended_.emplace(at_, fail(error));
+  for (const std::string& unit : stopping_.empty() ? std::vector{at_} : stopping_) {
+    stops_.erase(unit);
+    units_.at(unit).pass_failed();
+    ended_.insert_or_assign(unit, fail(error));
+  }
 }
 
 HostReport Keeper::report(const Sight& sight, Instant now) const {

@@ -32,6 +32,7 @@ class Keeper {
   [[nodiscard]] ProjectPhase phase_of(const std::string& unit, const std::string& project) const;
 
  private:
+  [[nodiscard]] std::vector<Effect> stop_together();
   void commit(Step& step, std::map<std::string, UnitMemory> memory) const;
   [[nodiscard]] GateRule rule_of(const DockerView& docker, GateRule served, const std::string& unit,
                                  const UnitOrder& order) const;
@@ -41,6 +42,8 @@ class Keeper {
   std::map<std::string, UnitKeeper> units_;
   std::map<std::string, Status> ended_;  ///< the units that this pass is done with
   std::string at_;                       ///< the unit of the last step; empty: the gate
+  std::map<std::string, Stop> stops_;    ///< by unit: those that wait for the other units' stops
+  std::vector<std::string> stopping_;    ///< the units of the last step, if that was their stop
   std::optional<Status> gated_;  ///< how the last step, which only keeps the gate, has ended
 };
 

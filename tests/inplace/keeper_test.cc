@@ -359,6 +359,31 @@ TEST_CASE_FIXTURE(Home, "keeper: a stop during a shutdown is not the owner's") {
   CHECK_FALSE(runs("wiki"));
 }
 
+TEST_CASE("keeper: the units of a host stop together") {
+  Sight sight;
+  HostOrders orders{"nas", "/data/docker", 1, {}};
+  for (const std::string unit : {"host-nas", "host-nuc"}) {
+    orders.units[unit].goal = Goal::kStop;
+    sight.marks[unit][UnitMarks::Kind::kLive] = {unit};
+    Inspected& container = sight.docker.containers[unit];
+    container.id = unit;
+    container.state = Inspected::State::kRunning;
+  }
+  Keeper keeper(Site{"home", "10.0.0.1", "/data/kith"});
+  keeper.begin_pass(orders);
+  std::vector<std::vector<std::string>> stopped;
+  int permits = 2;
+  for (int steps = 0; steps < 10; ++steps)
+    for (const Effect& effect : keeper.step(sight, Now{})) {
+      permits -= std::holds_alternative<RemovePermit>(effect) ? 1 : 0;
+      if (const auto* stop = std::get_if<Stop>(&effect)) {
+        CHECK(permits == 0);
+        stopped.insert(stopped.end(), stop->groups.begin(), stop->groups.end());
+      }
+    }
+  CHECK(stopped == std::vector<std::vector<std::string>>{{"host-nas", "host-nuc"}});
+}
+
 TEST_CASE_FIXTURE(Home, "keeper: a start that the gate has refused is owed") {
   docker.compose_down("blog");
   wait(kStopCountsAfter);
