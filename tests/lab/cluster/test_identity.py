@@ -40,6 +40,7 @@ def pin_db(host):
     in_volume(host, "echo kept > /data/f")
     create(host, "db", 1, options=DATA)
     wait_for(lambda: host.engine.running("db"), 60, "db runs")
+    wait_for(lambda: "storing storage/" in host.log().partition("db.1 starting")[2], 60, "the host records that db has used its volume")
 
 
 @case(hosts=2, agents=False, patient=True, seconds=200)
@@ -89,7 +90,7 @@ def a_clone_yields_to_an_original_that_restarts_and_becomes_a_new_host(lab):
                  *(f"--label={key}={value}" for key, value in labels.items()), lab.image)
 
     clone.start_agent(timeout=60, node={"name": "h2", "address": clone.address})
-    assert "comes from another machine" in warned(clone, "until you say which of the two counts")  # once Docker has listed its data
+    assert "until you say which of the two counts" in warned(clone, "comes from another machine")
     original.start_agent(timeout=60)
     assert clone.agent.wait(60) == EX_CONFIG and original.agent.poll() is None
     assert names(clone) == {name: "exited"} and names(original).items() == before
