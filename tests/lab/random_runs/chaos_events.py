@@ -66,7 +66,7 @@ def survive_alone(scene: Scene) -> None:
     way_out = "kith start.* --alone" if scene.history.majority else "kith (start|move)"
     for project in PROJECTS:
         name = scene.history.unit(project).removeprefix("host-")
-        scene.take_advice(scene.host, rf"(?=.*\b{scene.history.unit(project)}){way_out}", unless=functools.partial(served, project))
+        scene.take_advice(scene.host, rf"(?=.*\b{name}){way_out}", unless=functools.partial(served, project))
     scene.event.promised_from = scene.history.now()
     scene.last_until_served()
     scene.history.see(f"routes that fail on {scene.host.name} alone", [], list(filter(scene.users.fails, ROUTES)))

@@ -66,7 +66,8 @@ class Snapshots:
     def _read(self, snapshot: Snapshot) -> dict[str, Stored]:
         with tempfile.TemporaryDirectory(dir=self.cluster.lab.dir) as folder, contextlib.ExitStack() as started:
             for part in snapshot.parts.values():
-                self.server.restic("restore", "--no-lock", f"{part}:/kith/{self.history.unit(STACK)}", "--target", folder)
+                # With a lock, since kith's upkeep may be repacking the data.
+                self.server.restic("restore", "--retry-lock=1m", f"{part}:/kith/{self.history.unit(STACK)}", "--target", folder)
             mounts = [f"--mount=type=bind,source={_behind_link(Path(folder), source)},target={target}" for source, target in PLACES.items()]
             containers = {}
             for name in set(READERS.values()):

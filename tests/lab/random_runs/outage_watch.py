@@ -71,8 +71,8 @@ class OutageWatch:
         """Only a project that has answered before and after an outage shows how long that was."""
         print(host.cli("history"))
         assert self.watched, "no project has ever answered"
-        for project in self.gaps.keys() - self.watched.keys():
-            print(f"        {project} has never answered")
+        for silent in self.gaps.keys() - self.watched.keys():
+            print(f"        {silent} has never answered")
         recorded: dict[str, list[Span]] = {}
         for incident in json.loads(host.cli("history", "--format", "json")):
             for one in incident["outages"]:
