@@ -132,14 +132,13 @@ std::vector<HelpSection> help_sections() {
   return {{"A cluster of services",
            {"deploy", "stop", "logs", "exec"},
            {"start", "restart", "down", "run", "diff", "ps", "cp", "service"}},
-          {"A protected host", {"protect", "drill", "move", "eject"}, {"operation"}},
-          {"Your data, for both", {"snapshot"}, {"volume"}},
+          {"A protected host", {"protect", "drill", "move"}, {"eject", "operation"}},
           {"Set up hosts, for both",
            {"install", "invite", "init"},
            {"node", "rebalance", "images", "key", "leave", "uninstall", "agent"}},
-          {"Check, for both",
-           {"status", "doctor", "ui", "alerts"},
-           {"history", "explain", "events", "conflicts", "dns", "schedule"}}};
+          {"Check and back up, for both",
+           {"status", "doctor", "ui", "alerts", "snapshot"},
+           {"history", "explain", "events", "conflicts", "volume", "dns", "schedule"}}};
 }
 
 std::string words_of(const CommandHelp& command) {
