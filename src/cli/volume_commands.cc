@@ -303,8 +303,11 @@ int export_volume(const AgentClient& agent, const std::string& given) {
     present = present || (here && copy.state != "missing");
     current = current || (here && copy.role == "primary");
     if (here && copy.role == "standby" && copy.lag_ms) {
-      print_err("warning: this is a standby copy, %s behind its primary\n",
-                span_text(std::chrono::milliseconds(*copy.lag_ms)).c_str());
+      const std::string lag = span_text(std::chrono::milliseconds(*copy.lag_ms));
+      if (copy.kept_reason)
+        print_err("warning: this is a former standby copy, last updated %s ago\n", lag.c_str());
+      else
+        print_err("warning: this is a standby copy, %s behind its primary\n", lag.c_str());
       current = true;
     }
   }
