@@ -1,5 +1,6 @@
 #include "agent/agent_storage.h"
 
+#include <fcntl.h>
 #include <netinet/in.h>
 #include <sys/statvfs.h>
 
@@ -9,10 +10,10 @@
 #include <utility>
 
 #include "api/health/disk_use.h"
-#include "api/storage/storage_json.h"
 #include "base/json.h"
 #include "cluster/cluster_copies.h"
 #include "failover/input.h"
+#include "failover/kept_data.h"
 #include "node/store/listed_volumes.h"
 #include "node/store/storage_needs.h"
 #include "overlay/nat/nft_batch.h"
@@ -23,6 +24,7 @@
 #include "volumes/copier/ledger.h"
 #include "volumes/copier/places.h"
 #include "volumes/tree/files.h"
+#include "volumes/trusted_path.h"
 
 namespace kith {
 namespace {
@@ -77,7 +79,7 @@ std::map<StorageItem, StorageItem> locate_standbys(std::vector<StorageItem>& ite
   return aliases;
 }
 
-/// A primary answers for the `standby_alias` too, unless another volume or folder has taken its
+/// A primary answers for the `standby_alias` too, unless other data has taken its
 /// place. The copier does not notice that once the copying has ended.
 void confirm_primaries(const Copies& copies, StorageAnswer& answer) {
   for (const auto& [item, copy] : copies) {
@@ -87,8 +89,10 @@ void confirm_primaries(const Copies& copies, StorageAnswer& answer) {
         found == answer.items.end() || found->second.bytes < 0)
       continue;
     // It has just been measured, so this waits for no disk.
-    const std::string root = volumes::identity_of(volumes::is_volume(item) ? copy.path : item.name);
-    if (copy.file ? found->second.presence == Presence::kFile : !root.empty() && root == copy.root)
+    const std::string there =
+        copy.file ? volumes::inode_of(AT_FDCWD, volumes::resolved(item.name).value_or(item.name))
+                  : volumes::identity_of(volumes::is_volume(item) ? copy.path : item.name);
+    if (!there.empty() && there == (copy.file ? copy.inode : copy.root))
       alias->second = found->second;
   }
 }

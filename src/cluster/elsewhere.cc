@@ -8,7 +8,7 @@
 
 namespace kith {
 
-KITH_JSON(CopySource, item, host, seed, generation, has_data, bytes, modified)
+KITH_JSON(CopySource, item, host, seed, generation, has_data, bytes, modified, content)
 KITH_JSON(Elsewhere, sources, images)
 
 void Elsewhere::add_copies(const NodeId& self,

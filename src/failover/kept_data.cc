@@ -1,6 +1,7 @@
 #include "failover/kept_data.h"
 
 #include <algorithm>
+#include <utility>
 
 #include "base/listed.h"
 #include "state/damaged_copy.h"
@@ -20,13 +21,18 @@ std::string may_be_last_copy(const PruneView& view) {
   return "it may be the last copy, since " + listed(view.unseen) + " did not answer";
 }
 
-/// Kept data that has only the files which differ takes the others from its host's copy.
-const VolumeCopy* dependent_on(const VolumeCopy& copy, const PruneView& view) {
-  const auto found = std::ranges::find_if(view.copies, [&](const VolumeCopy& one) {
-    return one.kept && one.kept->form == KeptCopy::Form::kDifferences && one.node == copy.node &&
-           one.origin() == copy.item && !view.named.contains(one.item.name);
-  });
-  return found == view.copies.end() ? nullptr : &*found;
+/// The kept data on that copy's host, but for what the user gives up.
+std::vector<KeptCopy> kept_beside(const VolumeCopy& copy, const PruneView& view) {
+  std::vector<KeptCopy> out;
+  for (const VolumeCopy& one : view.copies)
+    if (one.kept && one.node == copy.node && !view.named.contains(one.item.name))
+      out.push_back(*one.kept);
+  return out;
+}
+
+bool lists_only_some(const NodeId& host, const PruneView& view) {
+  const auto is_listed = [&](const VolumeCopy& one) { return one.kept && one.node == host; };
+  return std::cmp_greater_equal(std::ranges::count_if(view.copies, is_listed), kMaxKeptListed);
 }
 
 /// Why the user has to name it. Empty if another host has confirmed that it has all of it.
@@ -43,11 +49,10 @@ std::string why_data_stays(const VolumeCopy& copy, const PruneView& view) {
   if (is_closed_copy(copy) &&
       (copy.record->taken.ms == 0 || copy.facts.modified.ms > copy.record->taken.ms))
     return "it may have been written to since it was copied";
-  for (const CopySource& source : view.sources)
-    if (source.item == copy.item && source.has_data && source.bytes < 0)
-      return source.host + " could not measure its own data in time";
-  if (const VolumeCopy* user = dependent_on(copy, view))
-    return "it holds the other files of " + user->item.name;
+  if (std::string why = why_kept_data_needs(copy.item, kept_beside(copy, view)); !why.empty())
+    return why;
+  if (lists_only_some(copy.node, view))
+    return "it may hold files of kept data that is not listed yet";
   return why_copy_is_needed(view.sources, copy.item, *copy.record, copy.facts.bytes,
                             copy.facts.modified);
 }
@@ -73,7 +78,18 @@ std::string why_definition_stays(const VolumeCopy& copy, std::span<const PruneVe
                    : "it may be the only record of the project";
 }
 
+bool is_confirmed(const StorageItem& item, const StorageAnswer& answer) {
+  const Presence presence = answer.items.at(item).presence;
+  const auto alias = answer.items.find(standby_alias(item));
+  return presence == Presence::kMissing || presence == Presence::kEmpty ||
+         (alias != answer.items.end() && alias->second.bytes >= 0);
+}
+
 }  // namespace
+
+StorageItem standby_alias(const StorageItem& item) {
+  return {StorageItem::Kind::kPath, "/run/kith/standby-of/" + item.name};
+}
 
 std::vector<CopySource> copy_sources(
     const std::map<NodeId, std::shared_ptr<const CopiesDoc>>& records,
@@ -83,10 +99,13 @@ std::vector<CopySource> copy_sources(
     if (node == except || !answers.contains(node)) continue;
     for (const auto& [item, facts] : answers.at(node).items) {
       const PublishedCopy* record = doc->find(item);
-      if (record == nullptr || record->copy.role != CopyRole::kPrimary) continue;
+      if (record == nullptr || record->copy.role != CopyRole::kPrimary ||
+          !is_confirmed(item, answers.at(node)))
+        continue;
       out.push_back({item, doc->name, record->copy.lineage.seed, record->copy.rank.generation,
                      facts.presence == Presence::kData || facts.presence == Presence::kFile,
-                     facts.partial ? -1 : facts.bytes, facts.modified, record->copy.lineage});
+                     facts.partial ? -1 : facts.bytes, facts.modified, record->copy.lineage,
+                     record->copy.content});
     }
   }
   return out;
@@ -97,7 +116,6 @@ std::string why_copy_is_needed(std::span<const CopySource> sources, const Storag
   std::string why = "no other host has confirmed that it has this data";
   for (const CopySource& source : sources) {
     if (source.item != item) continue;
-    const bool measured = source.bytes >= 0;
     const bool related =
         own.role == CopyRole::kClosed
             ? own.lineage.ancestor_of(source.lineage)
@@ -109,14 +127,25 @@ std::string why_copy_is_needed(std::span<const CopySource> sources, const Storag
       return {};
     else if (!source.has_data)
       why = source.host + " no longer has this data";
-    else if (measured && source.modified.ms / 1000 < written.ms / 1000)
+    else if (source.content != own.content)
+      why = "the data on " + source.host + " has been replaced since";
+    else if (source.bytes < 0)
+      why = source.host + " could not measure its own data in time";
+    else if (source.modified.ms / 1000 < written.ms / 1000)
       why = "it has newer files than " + source.host;
-    else if (measured && source.bytes < bytes / 2)
+    else if (source.bytes < bytes / 2)
       why = "it is much larger than the data on " + source.host;
     else
       return {};
   }
   return why;
+}
+
+std::string why_kept_data_needs(const StorageItem& item, std::span<const KeptCopy> kept) {
+  for (const KeptCopy& one : kept)
+    if (one.item == item && one.form == KeptCopy::Form::kDifferences)
+      return "it holds the other files of " + one.name();
+  return {};
 }
 
 std::set<StorageItem> items_in_sets(const StoragePlan& plan) {

@@ -52,9 +52,15 @@ struct CopySource {
   int64_t bytes = -1;  ///< -1: it was not measured in full
   WallTime modified = {};
   Lineage lineage = {};  ///< not sent to other processes
+  uint64_t content = 0;  ///< see Copy
 };
 
-/// Those of all hosts but `except`.
+/// Stands for the item's standby copy in a StorageQuestion, since only its host knows the path. An
+/// agent before 0.6.0 finds nothing there.
+[[nodiscard]] StorageItem standby_alias(const StorageItem& item);
+
+/// Those of all hosts but `except`. Other data may have taken the name of a primary copy, so its
+/// host has to confirm it by answering for the `standby_alias` too.
 [[nodiscard]] std::vector<CopySource> copy_sources(
     const std::map<NodeId, std::shared_ptr<const CopiesDoc>>& records,
     const std::map<NodeId, StorageAnswer>& answers, const NodeId& except = {});
@@ -63,6 +69,11 @@ struct CopySource {
 [[nodiscard]] std::string why_copy_is_needed(std::span<const CopySource> sources,
                                              const StorageItem& item, const Copy& own,
                                              int64_t bytes, WallTime written);
+
+/// Kept data that has only the files which differ takes the others from its host's copy of the
+/// item. Empty if none of `kept` does.
+[[nodiscard]] std::string why_kept_data_needs(const StorageItem& item,
+                                              std::span<const KeptCopy> kept);
 
 /// For VolumeCopy::in_set.
 [[nodiscard]] std::set<StorageItem> items_in_sets(const StoragePlan& plan);

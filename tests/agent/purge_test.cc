@@ -13,7 +13,7 @@ struct Standby {
     own.rank.generation = 2;
     Copy& theirs = nas.copies[item].copy = own;
     theirs.role = CopyRole::kPrimary;
-    answers[nas.node].items[item] = {
+    answers[nas.node].items[item] = answers[nas.node].items[standby_alias(item)] = {
         .presence = Presence::kData, .bytes = 1000, .modified = written};
   }
   [[nodiscard]] std::string why_needed() const {
@@ -37,8 +37,11 @@ TEST_CASE_FIXTURE(Standby, "purge: a standby copy goes only if its primary still
   SUBCASE("it is a standby too") nas.copies.at(item).copy.role = CopyRole::kStandby;
   SUBCASE("it has other data of that name") nas.copies.at(item).copy.lineage.seed = 8;
   SUBCASE("it took over without this copy's writes") nas.copies.at(item).copy.rank.generation = 3;
+  SUBCASE("other data has taken the name") answers.at(nas.node).items.erase(standby_alias(item));
+  SUBCASE("it was replaced after the last round") nas.copies.at(item).copy.content = 5;
   SUBCASE("its data was deleted") there().presence = Presence::kMissing;
   SUBCASE("its disk is not mounted") there().presence = Presence::kUnmounted;
+  SUBCASE("it could not measure its data in time") there().partial = true;
   SUBCASE("its data is older") there().modified.ms -= 2000;
   SUBCASE("its application has begun again") there().bytes = 100;
   CHECK_FALSE(why_needed().empty());

@@ -53,6 +53,9 @@ TEST_CASE_FIXTURE(Left, "prune: a former standby goes only if its primary has th
   SUBCASE("an outdated primary") {
     source().generation = 1, why = "the data on nas has another history";
   }
+  SUBCASE("replaced after the last round") {
+    source().content = 5, why = "the data on nas has been replaced since";
+  }
   SUBCASE("rolled back") {
     source().modified = {40'000}, why = "it has newer files than nas";
   }
@@ -77,10 +80,12 @@ TEST_CASE_FIXTURE(Left, "prune: a former standby goes only if its primary has th
   CHECK(verdict() == "goes");
 }
 
-TEST_CASE_FIXTURE(Left, "prune: only a primary that has answered is a source") {
+TEST_CASE_FIXTURE(Left, "prune: only a primary that has confirmed its data is a source") {
   auto doc = std::make_shared<CopiesDoc>(CopiesDoc{kNas, "nas"});
   doc->copies[kDb].copy.role = CopyRole::kPrimary;
-  const std::map<NodeId, StorageAnswer> answers = {{kNas, {{{kDb, kFiles}}}}};
+  std::map<NodeId, StorageAnswer> answers = {{kNas, {{{kDb, kFiles}}}}};
+  CHECK(copy_sources({{kNas, doc}}, answers).empty());
+  answers[kNas].items[standby_alias(kDb)] = kFiles;
   CHECK(copy_sources({{kNas, doc}}, answers).size() == 1);
   CHECK(copy_sources({{kNas, doc}}, {}).empty());
   doc->copies[kDb].copy.role = CopyRole::kClosed;
@@ -121,6 +126,14 @@ TEST_CASE_FIXTURE(Left, "prune: a copy stays while kept data takes files from it
   CHECK(verdict() == "it holds the other files of db@1a");
   view.named = {"db@1a"};
   CHECK(verdict() == "goes");
+}
+
+TEST_CASE_FIXTURE(Left, "prune: a copy stays while its host may have kept data beyond its list") {
+  for (size_t i = 1; i < kMaxKeptListed; ++i)
+    view.copies.push_back(kept_of({StorageItem::Kind::kVolume, "other"}, std::to_string(i)));
+  CHECK(verdict() == "goes");
+  view.copies.push_back(kept_of({StorageItem::Kind::kVolume, "other"}, "last"));
+  CHECK(verdict() == "it may hold files of kept data that is not listed yet");
 }
 
 TEST_CASE_FIXTURE(Left, "prune: a removed stack's volume is kept data, and nothing in use is") {

@@ -122,6 +122,7 @@ class LeftoverSearch {
           elsewhere_->why_needed(item, copy, std::min(size->bytes, size->allocated), size->written);
     else
       one.why = size.error().message;
+    if (size && one.why.empty()) one.why = why_kept_data_needs(item, state_.kept);
     if (size && one.why.empty()) one.remove = discarding({item});
     if (path == places.standby(item, copy)) one.paths = {hiding_place(path)};
     if (!one.paths.empty() && item.kind == StorageItem::Kind::kPath && is_standby_marker(marker))

@@ -187,6 +187,8 @@ Status remove_installation(const UninstallOptions& options) {
     if (!planned) return fail(planned.error());
     print(planned->text());
     if (!kith::confirm("Uninstall kith?", options.yes)) return fail("");
+    if (running && !options.yes)
+      if (Status asked = planned->ask_other_hosts(); !asked) return asked;
     purge = std::move(*planned);
   }
   if (running)

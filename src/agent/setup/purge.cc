@@ -45,15 +45,8 @@ std::vector<Leftover> own_folders(const Config& config) {
 Result<Purge> Purge::plan(const Config& config, bool runs) {
   Purge out;
   out.config_ = config;
-  if (runs && !config.engine.docker_socket.empty()) {
-    const auto body = AgentClient(config.api.socket)
-                          .ask("GET", "/kith/v1/storage/elsewhere", {}, std::chrono::minutes(2));
-    if (!body && unknown_route(body.error()))
-      return fail("the running agent is too old for --purge. Upgrade it with `kith install`");
-    auto found = body ? elsewhere_from_json(*body) : fail(body.error());
-    if (!found) return fail(found.error());
-    out.elsewhere_ = std::move(*found);
-  }
+  if (runs)
+    if (Status asked = out.ask_other_hosts(); !asked) return fail(asked.error());
   const auto all = find_leftovers(config, &out.elsewhere_);
   if (!all)
     return fail("--purge cannot tell what kith has on this host: " + all.error().message +
@@ -70,6 +63,18 @@ Result<Purge> Purge::plan(const Config& config, bool runs) {
   if (!runs && !stays.empty())
     out.text_ += "The agent is not running, so no other host was asked what it has.\n";
   return out;
+}
+
+Status Purge::ask_other_hosts() {
+  if (config_.engine.docker_socket.empty()) return {};
+  const auto body = AgentClient(config_.api.socket)
+                        .ask("GET", "/kith/v1/storage/elsewhere", {}, std::chrono::minutes(2));
+  if (!body && unknown_route(body.error()))
+    return fail("the running agent is too old for --purge. Upgrade it with `kith install`");
+  auto found = body ? elsewhere_from_json(*body) : fail(body.error());
+  if (!found) return fail(found.error());
+  elsewhere_ = std::move(*found);
+  return {};
 }
 
 Status Purge::carry_out() const {

@@ -16,6 +16,8 @@ class Purge {
 
   /// What it removes, and what it does not.
   [[nodiscard]] const std::string& text() const { return text_; }
+  /// Call it again once the user has agreed, which can take any time.
+  [[nodiscard]] Status ask_other_hosts();
   /// Once the agent has ended. It removes only what `text` has named and can still go, and goes on
   /// after a failure.
   [[nodiscard]] Status carry_out() const;

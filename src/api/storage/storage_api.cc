@@ -72,18 +72,6 @@ std::string objection(const VolumeCopy& copy, bool only_copy, bool force) {
   return {};
 }
 
-/// Without data that merely has the name of a primary copy. Its host confirms the real one by
-/// answering for the `standby_alias`, which an agent before 0.6.0 never does.
-std::vector<CopySource> confirmed_sources(const ClusterCopies& copies, StorageSurvey answers) {
-  for (auto& [node, answer] : answers)
-    std::erase_if(answer.items, [all = answer.items](const auto& one) {
-      const auto alias = all.find(standby_alias(one.first));
-      return one.second.presence != Presence::kMissing && one.second.presence != Presence::kEmpty &&
-             (alias == all.end() || alias->second.bytes < 0);
-    });
-  return copy_sources(copies.records(), answers);
-}
-
 /// Since the copy was judged. The removals before it may have taken minutes.
 bool is_used_again(const VolumeCopy& copy, const ClusterCopies& copies) {
   if (items_in_sets(copies.plan()).contains(copy.item)) return true;
@@ -240,7 +228,8 @@ void StorageApi::elsewhere(const ExchangePtr& exchange) {
   StorageQuestion question{.items = {}, .measure = true};
   if (const auto& all = cluster_.storage()->copies().records(); all.contains(cluster_.self()))
     for (const auto& [item, record] : all.at(cluster_.self())->copies)
-      if (record.copy.role == CopyRole::kStandby) question.items.push_back(item);
+      if (record.copy.role == CopyRole::kStandby)
+        question.items.insert(question.items.end(), {item, standby_alias(item)});
   survey(question, answer);
 }
 
@@ -359,7 +348,7 @@ void StorageApi::prune(const ExchangePtr& exchange) {
     survey(question_about({}, true), [this, exchange, request = prune_request_from(*posted)](
                                          const Survey::Outcome& outcome) {
       PruneView view{volume_copies(cluster_, outcome),
-                     confirmed_sources(cluster_.storage()->copies(), outcome.answers)};
+                     copy_sources(cluster_.storage()->copies().records(), outcome.answers)};
       for (const NodeEntry& node : cluster_.nodes())
         if (outcome.silent.contains(node.view.id)) view.unseen.push_back(node.view.name);
       view.named = {request.named.begin(), request.named.end()};

@@ -220,10 +220,6 @@ void mark_last_used(std::vector<VolumeCopy>& copies, ClusterStorage& storage,
 
 }  // namespace
 
-StorageItem standby_alias(const StorageItem& item) {
-  return {Kind::kPath, "/run/kith/standby-of/" + item.name};
-}
-
 std::vector<VolumeCopy> volume_copies(Cluster& cluster, const Survey::Outcome& survey) {
   ClusterStorage& storage = *cluster.storage();
   const Names names = node_names(cluster);

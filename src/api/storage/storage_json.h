@@ -10,10 +10,6 @@
 
 namespace kith {
 
-/// Stands for the item's standby copy in a StorageQuestion, since only its host knows the path. An
-/// agent before 0.6.0 finds nothing there.
-[[nodiscard]] StorageItem standby_alias(const StorageItem& item);
-
 /// Ordered by item, then host.
 [[nodiscard]] std::vector<VolumeCopy> volume_copies(Cluster& cluster,
                                                     const Survey::Outcome& survey);

@@ -24,7 +24,10 @@ def a_prune_removes_only_what_exists_elsewhere_or_is_named(lab):
     home = Homelab(lab)
     nas, nuc, _ = lab
     home.write("shared.env", "COLOUR=red\n")
-    home.up("wiki", {"app": site(8001, env_file="../shared.env")})
+    home.write("same.db", "rows")
+    home.write("anew.db", "years")
+    files = ["./data:/data", "../same.db:/same.db", "../anew.db:/anew.db"]
+    home.up("wiki", {"app": site(8001, env_file="../shared.env", volumes=files)})
     home.up("notes", {"app": site(8002, volumes=["./data:/data", "rows:/rows"])}, volumes={"rows": {}})
     nas.docker("exec", "notes-app-1", "sh", "-c", "echo years > /rows/all")
     home.up("blog", {"app": site(8003)})
@@ -51,6 +54,7 @@ def a_prune_removes_only_what_exists_elsewhere_or_is_named(lab):
     # Other data has taken the name, and it is newer and larger.
     home.compose("blog", "down")
     home.run(nas, "mv blog blog.old && mkdir blog && head -c 100000 /dev/urandom > blog/other")
+    home.run(nas, "rm anew.db && echo a new beginning > anew.db")
 
     nas.stop_agent()
     said = home.run(nuc, "kith volume prune --yes")
@@ -71,10 +75,12 @@ def a_prune_removes_only_what_exists_elsewhere_or_is_named(lab):
 
     said = home.run(nas, "kith volume prune --yes")
     assert f"Removed {wiki} on h2" in said and "Removed notes_rows" not in said and "Removed kith's" not in said, said
+    assert f"Removed {home.folder}/same.db" in said and f"Removed {home.folder}/anew.db" not in said, said
     assert not home.file(nuc, ".kith-standby-wiki/copy").exists() and wiki not in names(nas)
     assert home.file(nuc, ".kith-standby-blog/copy/data/index.html").read_text() == "blog ok"
     assert home.file(nas, "wiki/data/index.html").read_text() == "wiki ok"
     assert "years" in home.run(nuc, "kith volume export notes_rows | tar xO")
+    assert "a former standby copy" in home.run(nuc, "kith volume export notes_rows 2>&1 >/dev/null")
 
     command = re.search(r"^  (kith volume prune .*)", said, re.M).group(1)
     assert "definitions" not in command, command

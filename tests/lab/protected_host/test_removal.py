@@ -2,6 +2,7 @@
 
 import os
 import re
+from concurrent.futures import ThreadPoolExecutor
 
 import bare_host
 import outside
@@ -109,7 +110,7 @@ def a_purge_removes_only_what_another_host_has(lab):
     home = Homelab(lab)
     nas, nuc = home.primary, home.standby
     home.release("vault:latest", 1)
-    for name in ("vault", "diary"):
+    for name in ("vault", "diary", "notes", "todo"):
         home.write(f"{name}/.env", f"TOKEN=only-for-{name}\n")
         home.up(name, {"app": service(image="vault", environment=["TOKEN"], volumes=["./data:/data", "rows:/rows"])}, volumes={"rows": {}})
         nas.docker("exec", f"{name}-app-1", "sh", "-c", "echo $TOKEN > /rows/token")
@@ -118,6 +119,10 @@ def a_purge_removes_only_what_another_host_has(lab):
     assert "Protect it in place?" in said and starts(nas) == before, said
     assert home.projects(nas)["vault"]["unit"]
     home.run(nas, "kith protect --all --yes && kith move --all h2 && kith move --all h1")
+    home.wait_protected(nas)
+    home.compose("todo", "stop && cd .. && mv todo before && cp -a before todo && cd todo && echo new > data/index.html")
+    home.compose("todo", "start")
+    wait_for(lambda: "todo@earlier-" in home.run(nas, "kith volume ls"), 60, "the standby keeps the files that differ", every=1)
     home.wait_protected(nas)
     home.run(nas, "kith eject --all --yes")
     wait_for(lambda: not nuc.docker("ps", "-aq"), 60, "the standby has removed its containers")
@@ -129,16 +134,28 @@ def a_purge_removes_only_what_another_host_has(lab):
 
     assert "nothing was changed" in home.refused(nuc, "kith uninstall --purge </dev/null")
     assert holders("vault")
-    said = home.run(nuc, "kith uninstall --purge --yes").split("kith is uninstalled")[1]
+    screen = home.file(nuc, "screen")
+    with ThreadPoolExecutor() as pool:
+        purge = pool.submit(home.run, nuc, "(until [ -e go ]; do sleep 0.1; done; echo y) | script -fqec 'kith uninstall --purge' screen")
+        try:
+            wait_for(lambda: screen.exists() and "Uninstall kith?" in screen.read_text(), 60, "the purge asks")
+            # Other data takes the volume's name, and it is newer and larger.
+            home.compose("notes", "down -v && docker compose up -d")
+            nas.docker("exec", "notes-app-1", "sh", "-c", "head -c 100000 /dev/urandom > /rows/token")
+        finally:
+            home.write("go", "", nuc)
+    listed, said = purge.result().replace("\r", "").split("kith is uninstalled")
+    assert "copy-notes_rows" in listed.split("It keeps:")[0] and "it holds the other files of" in said, listed
     assert not [path for path in holders("vault") if "/definitions/" not in path and "/rounds-" not in path], said
     assert {os.path.basename(path) for path in holders("diary")} >= {".env", "token"}, said
+    assert [path for path in holders("notes") if "copy-notes_rows" in path], said
     assert ".kith-standby-diary" in said and "copy-diary_rows" in said and "/var/lib/kith" in said, said
     assert "-kith-" not in nuc.docker("images") and "vault_default" not in nuc.docker("network", "ls")
 
     assert ".kith-standby-diary" in home.run(nuc, f"{bare_host.HOME}/kith install && kith uninstall")
-    assert running(nas) == {"vault-app-1"}
+    assert running(nas) == {"vault-app-1", "notes-app-1", "todo-app-1"}
     home.run(nuc, re.search(r"^  (rm -rf .*)", said, re.M)[1])
-    assert holders("vault") + holders("diary") == []
+    assert holders("vault") + holders("diary") + holders("notes") + holders("todo") == []
     rest = re.findall(r"^  (rm -rf .*)", said, re.M)[1]
     assert rest.split()[2:4] == ["/etc/kith", "/var/lib/kith"], said
     root = nuc.engine.get("/info")["DockerRootDir"]
