@@ -34,13 +34,17 @@ Message::Status status_for(const std::string& receiver, const Incident& one) {
   return one.reminder && one.known_to(receiver) ? kReminder : kFiring;
 }
 
+bool is_member(const Site& site, const std::string& host) {
+  return std::ranges::count(site.hosts, host, &Host::name) != 0;
+}
+
 std::string headline(const Site& site, const Message::Item& item) {
   const std::string& host = item.incident.host;
   if (item.host_back) return host + " is back";
   // It can fail again before the message about its recovery is sent.
-  if (item.status == Message::Status::kResolved && item.incident.code == kHostDown &&
-      std::ranges::count(site.hosts, host, &Host::name) != 0)
-    return host + " was back, but is down again";
+  if (item.status == Message::Status::kResolved && item.incident.code == kHostDown)
+    return host + (is_member(site, host) ? " was back, but is down again"
+                                         : " is no longer in the cluster");
   if (item.again) return "Ended, and began again: " + item.incident.title;
   if (item.status == Message::Status::kReminder) return "Reminder: " + item.incident.title;
   if (item.status == Message::Status::kResolved) return "Resolved: " + item.incident.title;
@@ -60,7 +64,9 @@ std::string paragraph(const Site& site, const Receiver& to, const Message::Item&
   out += (event ? "At " : resolved ? "From " : "Since ") + utc_minute(item.began());
   if (resolved && one.changed > one.began)
     out += ", for " + span_text(std::chrono::milliseconds(one.changed.ms - one.began.ms)) +
-           (one.code == kHostDown ? ", until it was fully in service again" : "");
+           (one.code == kHostDown && is_member(site, one.host)
+                ? ", until it was fully in service again"
+                : "");
   return out + (one.flaps > 1 && !resolved ? ". This has happened repeatedly.\n\n" : ".\n\n");
 }
 

@@ -228,8 +228,9 @@ void Tracker::note(const Site& site, const Event& event, Incidents& incidents, N
   one.title = plain_line(event.title, kMaxTitle);
   one.details = plain_line(event.details, kMaxDetails);
   if (const auto known = incidents.find({event.key}); known != incidents.end()) {
-    if (known->second.state == State::kHeld && known->second.details.empty())
-      known->second.details = one.details;
+    // As in a merge of two hosts' records. A failover's details with a figure sort last.
+    if (known->second.state == State::kHeld)
+      known->second.details = std::max(known->second.details, one.details);
   } else if (unfinished(incidents) < kMaxUnfinished) {
     incidents[{event.key}] = std::move(one);
   } else {

@@ -83,6 +83,32 @@ TEST_CASE("alerts: a sender that dies during its request is replaced, and repeat
   CHECK(world.titles() == "web is broken");
 }
 
+TEST_CASE("alerts: a dead host that is removed is not said to be back") {
+  World world(3);
+  world.cut_power(2);
+  world.run(5min);
+  world.hosts[2].removed = true;
+  world.run(10min);
+  REQUIRE(world.titles() == "h2 is down|h2 is no longer in the cluster");
+  CHECK(world.got["phone"][1].status == Message::Status::kResolved);
+  CHECK(world.got["phone"][1].text.find("in service") == std::string::npos);
+}
+
+TEST_CASE("alerts: a failover has the figure of lost writes, which only its new primary knows") {
+  World world(3);
+  world.cut_power(0);
+  world.run(5s);
+  Event inferred = kBlogFailover;
+  inferred.details = "The last writes on h0 may be missing";
+  world.events = {inferred};
+  world.run(5s);
+  world.hosts[2].events = {kBlogFailover};
+  world.hosts[2].events[0].details = "Writes of the last 2 s on h0 may be missing";
+  world.run(10min);
+  REQUIRE(world.got["phone"].size() == 1);
+  CHECK(world.got["phone"][0].text.find("the last 2 s") != std::string::npos);
+}
+
 TEST_CASE("alerts: a short outage is silent, but its failover is sent even after restarts") {
   World world(3);
   world.cut_power(0);
