@@ -74,6 +74,11 @@ void AgentHistory::notice(const ClusterEvent& event) {
   }
 }
 
+/// A host without a clock of its own boots with the time at which it went down.
+int64_t AgentHistory::cluster_time(WallTime own) const {
+  return own.ms - node_.clock_skew().count();
+}
+
 void AgentHistory::look() {
   const Now now = read_now();
   look_due_ = false;
@@ -86,7 +91,7 @@ void AgentHistory::look() {
   if (std::exchange(pages_, pages) != pages)
     recorder_.read(action_records(node_.documents(), history::kRecordPrefix));
 
-  history::Sight sight{.now = now.wall.ms,
+  history::Sight sight{.now = cluster_time(now.wall),
                        .age = (now.mono - started_) / std::chrono::milliseconds(1)};
   see_hosts(sight, now);
   for (const auto& [name, service] : node_.catalog().services()) see_service(sight, *service);
@@ -99,7 +104,7 @@ void AgentHistory::look() {
 /// After a failure, a later look tries again.
 void AgentHistory::store(Now now) {
   if (now.mono < store_at_) return;
-  for (ActionRecord& page : recorder_.unwritten(now.wall.ms)) {
+  for (ActionRecord& page : recorder_.unwritten(cluster_time(now.wall))) {
     store_at_ = kNever;
     cluster_.write_action(std::move(page.name), std::move(page.body),
                           [this](const Status&) { store_at_ = read_now().mono + kBetweenPages; });
@@ -121,7 +126,7 @@ void AgentHistory::see_hosts(history::Sight& sight, Now now) const {
     history::Sight::Host& host = sight.hosts[id] = {node_.catalog().name_of(id), member->epoch};
     if (!answers)
       host.silent =
-          now.wall.ms - (now.mono - member->since + unnoticed) / std::chrono::milliseconds(1);
+          sight.now - (now.mono - member->since + unnoticed) / std::chrono::milliseconds(1);
     if (left)
       host.up = true;  // nobody waits for it
     else if (current && info->shuts_down)
@@ -143,6 +148,11 @@ void AgentHistory::see_service(history::Sight& sight, const ServiceDoc& service)
   if (is_job(spec) || is_scheduled(spec) || (spec.replicas == 0 && !is_global(spec))) return;
   history::Sight::Workload whole{.leased = spec.failover == Failover::kMajority,
                                  .project = spec.unit != nullptr};
+  const CopySet* set = copy_set_of_service(node_.work(), service.name);
+  if (set != nullptr)
+    whole.home = set->primary;
+  else if (spec.replicas == 1 && service.homes.contains(1))
+    whole.home = service.homes.at(1);
   whole.unreachable = std::ranges::any_of(spec.floating, [&](Ipv4 address) {
     return is_left_on_silent_host(address, sight, node_.catalog());
   });
@@ -172,7 +182,6 @@ void AgentHistory::see_service(history::Sight& sight, const ServiceDoc& service)
       workload.runs[task->node] = task->id + "." + std::to_string(task->pid);
     return;
   }
-  const CopySet* set = copy_set_of_service(node_.work(), service.name);
   for (const auto& [name, project] : spec.unit->projects) {
     if (!project.runs) continue;
     const std::string key = spec.unit->name + "/" + name;
@@ -184,7 +193,9 @@ void AgentHistory::see_service(history::Sight& sight, const ServiceDoc& service)
     }
     for (const TaskRecord* task : running)
       if (project_runs(*spec.unit, name, task->id)) workload.runs[task->node] = task->id;
-    if (in_place_ != nullptr) workload.started = in_place_->started(spec.unit->name, name).ms;
+    if (const WallTime at = in_place_ ? in_place_->started(spec.unit->name, name) : WallTime{};
+        at != WallTime{})
+      workload.started = cluster_time(at);
   }
 }
 

@@ -27,6 +27,7 @@ class AgentHistory {
   void notice(const ClusterEvent& event);
 
  private:
+  [[nodiscard]] int64_t cluster_time(WallTime own) const;
   void look();
   void store(Now now);
   void see_hosts(history::Sight& sight, Now now) const;

@@ -44,7 +44,10 @@ void print_incident(const Json& incident, Format format) {
   for (const Json& one : outages)
     table.add(
         {text(one, "name"),
-         field(one, {"down_ms"}).is_null() ? "still down" : outage_span(ms_at(one, "down_ms")),
+         field(one, {"down_ms"}).is_null()
+             ? "still down"
+             : outage_span(ms_at(one, "down_ms")) +
+                   (field(one, {"at_least"}) == true ? " or longer" : ""),
          text(one, "ran_on").empty() ? "-" : text(one, "ran_on"),
          field(one, {"lost_ms"}).is_null() ? "-" : "up to " + outage_span(ms_at(one, "lost_ms"))});
   print(outages.empty() ? "\n" : table.indented());

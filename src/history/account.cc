@@ -22,9 +22,9 @@ std::optional<int64_t> stored_number(const Json* json) {
 Json account_json(const Account& one) {
   Json outages = Json::array();
   for (const auto& [name, outage] : one.outages)
-    outages.push_back(
-        Json::array({name, outage.began - one.began, json_fields::write(outage.down_ms),
-                     outage.ran_on, json_fields::write(outage.lost_ms), outage.first_hand}));
+    outages.push_back(Json::array(
+        {name, outage.began - one.began, json_fields::write(outage.down_ms), outage.ran_on,
+         json_fields::write(outage.lost_ms), outage.first_hand, outage.at_least}));
   return {{"host", one.host.hex()},
           {"episode", one.episode},
           {"name", one.name},
@@ -58,8 +58,11 @@ std::optional<Account> read_account(const Json& json, const NodeId& witness) {
     for (const Json& one : *outages)
       if (one.is_array() && one.size() >= 6 && out.outages.size() < kMaxOutages)
         out.outages[text_of(&one[0])] = {out.began + stored_number(&one[1]).value_or(0),
-                                         stored_number(&one[2]), text_of(&one[3]),
-                                         stored_number(&one[4]), one[5] == true};
+                                         stored_number(&one[2]),
+                                         text_of(&one[3]),
+                                         stored_number(&one[4]),
+                                         one[5] == true,
+                                         one.size() > 6 && one[6] == true};
   return out;
 }
 
@@ -82,7 +85,7 @@ bool Account::same_incident(const Account& other) const {
 }
 
 bool Account::explains_start(const NodeId& of, int64_t at) const {
-  return host == of && cause >= Cause::kHostDown && cause != Cause::kAllDown &&
+  return host == of && cause >= Cause::kDockerDown && cause != Cause::kAllDown &&
          began < at + kToSeeMs && back.value_or(at) > at - kToSeeMs;
 }
 
@@ -101,10 +104,11 @@ std::vector<Account> accounts_in(std::span<const ActionRecord> records) {
   return out;
 }
 
-std::string page_json(std::vector<Account> accounts, int64_t now) {
-  std::ranges::sort(accounts, std::greater{}, [now](const Account& one) {
+std::string page_json(std::vector<Account> accounts, int64_t now, std::span<const Account> open) {
+  std::ranges::sort(accounts, std::greater{}, [&](const Account& one) {
     const bool lasts = !one.ended();
-    return std::tuple(one.began > now - kKeptMs + kPageMs,
+    const auto same = [&](const Account& other) { return other.same_incident(one); };
+    return std::tuple(std::ranges::any_of(open, same), one.began > now - kKeptMs + kPageMs,
                       lasts || !one.outages.empty() || one.cause == Cause::kAllDown, one.began,
                       one.host, one.episode);
   });

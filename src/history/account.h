@@ -47,6 +47,7 @@ struct Outage {
   std::string ran_on = {};              ///< empty at its end: the owner has stopped or removed it
   std::optional<int64_t> lost_ms = {};
   bool first_hand = false;  ///< it ended on the witness
+  bool at_least = false;    ///< no witness saw it begin
   bool operator==(const Outage&) const = default;
 };
 
@@ -77,7 +78,8 @@ struct Account {
 /// Skips what it cannot read.
 [[nodiscard]] std::vector<Account> accounts_in(std::span<const ActionRecord> records);
 /// Beyond the limit, it leaves out those of earlier years, then those without an outage, and then
-/// the oldest.
-[[nodiscard]] std::string page_json(std::vector<Account> accounts, int64_t now);
+/// the oldest. `open`: in any host's page. Their ends go last, or they would seem to go on.
+[[nodiscard]] std::string page_json(std::vector<Account> accounts, int64_t now,
+                                    std::span<const Account> open = {});
 
 }  // namespace kith::history

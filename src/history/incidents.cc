@@ -160,12 +160,16 @@ std::string summary_of(const Account& incident) {
   std::vector<std::string> lasting;
   std::set<std::string> hosts;
   int64_t longest = 0;
+  int64_t shortest = INT64_MAX;
   int64_t lost = 0;
+  bool at_least = false;
   for (const auto& [key, outage] : incident.outages) {
     if (outage.down_ms == 0) continue;
     (outage.down_ms ? over : lasting).push_back(outage_name(key));
     if (outage.down_ms) hosts.insert(outage.ran_on);
     longest = std::max(longest, outage.down_ms.value_or(0));
+    shortest = std::min(shortest, outage.down_ms.value_or(INT64_MAX));
+    at_least = at_least || (outage.down_ms && outage.at_least);
     lost = std::max(lost, outage.lost_ms.value_or(0));
   }
   const auto subject = [](const std::vector<std::string>& names, const char* one,
@@ -175,7 +179,9 @@ std::string summary_of(const Account& incident) {
            (names.size() == 2 ? names[1] : std::to_string(names.size() - 1) + " others") + more;
   };
   if (!over.empty()) {
-    out += "; " + subject(over, " was down for ", " were down for up to ") + span(longest);
+    out += "; " + subject(over, " was down for ", " were down for ");
+    out += at_least ? span(shortest) + " or longer"
+                    : (over.size() > 1 ? "up to " : "") + span(longest);
     if (hosts.size() == 1 && !hosts.begin()->empty()) out += " and came back on " + *hosts.begin();
     if (lost != 0) out += ", and up to " + span(lost) + " of writes may be lost";
   }
@@ -208,6 +214,7 @@ std::string history_json(const std::vector<Account>& incidents, int64_t now) {
         outages.push_back({{"name", outage_name(key)},
                            {"began_ms", outage.began},
                            {"down_ms", json_fields::write(outage.down_ms)},
+                           {"at_least", outage.at_least},
                            {"ran_on", outage.ran_on},
                            {"lost_ms", json_fields::write(outage.lost_ms)}});
     out.add({{"id", one.host.docker_id() + "-" + std::to_string(one.episode) + "-" +

@@ -28,6 +28,10 @@ std::vector<NodeId> answering(const Sight& sight) {
   return out;
 }
 
+bool has_majority(const Sight& sight) {
+  return 2 * answering(sight).size() > sight.hosts.size();
+}
+
 /// The failure of a host is no move: it has its own incident.
 std::optional<Cause> cause_of(MoveCause moved) {
   if (moved == MoveCause::kNone || moved == MoveCause::kHostDown) return std::nullopt;
@@ -41,6 +45,8 @@ void Recorder::read(std::vector<ActionRecord> records) {
   for (const Account& one : accounts)
     episodes_[one.host] = std::max(episodes_[one.host], one.episode);
   incidents_ = incidents_of(accounts);
+  open_ = accounts;
+  std::erase_if(open_, [](const Account& one) { return one.ended().has_value(); });
   std::erase_if(records, [&](const ActionRecord& one) { return one.host != self_; });
   pages_ = std::move(records);
   stored_ = accounts_in(pages_);
@@ -59,6 +65,7 @@ void Recorder::look(const Sight& sight) {
   for (const auto& [id, host] : sight.hosts) follow_host(id, host, sight);
   std::erase_if(runs_, [&](const auto& one) { return !sight.workloads.contains(one.first); });
   for (auto& [key, run] : runs_) note_stop(key, run, sight);
+  note_waiting(sight);
   for (Account& one : own_) {
     const auto host = sight.hosts.find(one.host);
     if (!one.back && (host == sight.hosts.end() || host->second.up)) {
@@ -106,7 +113,8 @@ void Recorder::adopt(const Sight& sight) {
       const auto workload = sight.workloads.find(key);
       if (!outage.down_ms && own->outages.size() < kMaxOutages &&
           (caught_up || (workload != sight.workloads.end() && workload->second.runs.empty())))
-        own->outages.try_emplace(key, Outage{std::max(outage.began, own->began)});
+        own->outages.try_emplace(
+            key, Outage{.began = std::max(outage.began, own->began), .at_least = outage.at_least});
     }
   }
 }
@@ -115,8 +123,13 @@ void Recorder::adopt(const Sight& sight) {
 void Recorder::explain_start(const Sight& sight) {
   const bool booted = std::exchange(start_, Start::kUnknown) == Start::kNewBoot;
   const int64_t started = sight.now - sight.age;
-  const auto absence = std::ranges::find_if(
-      incidents_, [&](const Account& one) { return one.explains_start(self_, started); });
+  const auto absence = std::ranges::find_if(incidents_, [&](const Account& one) {
+    // This host's clock may still show the time at which it went down.
+    const bool ended_last_run = one.host == self_ &&
+                                (one.cause == Cause::kHostDown || one.cause == Cause::kReboot) &&
+                                one.epoch != 0 && one.epoch + 1 == sight.hosts.at(self_).epoch;
+    return ended_last_run || one.explains_start(self_, started);
+  });
   if (absence == incidents_.end()) {
     if (!booted) return;
     Account& account = open(self_, Cause::kAllDown, started, sight);
@@ -177,6 +190,34 @@ void Recorder::follow_host(const NodeId& id, const Sight::Host& host, const Sigh
     account->cause = Cause::kHostDown;
 }
 
+/// The incident because of which the workload has stopped on that host. Null: none, so far.
+Account* Recorder::cause_of_stop(const NodeId& host, const std::string& key, int64_t stopped,
+                                 const Sight& sight) {
+  if (Account* account = while_down(host))
+    return stopped < account->began - kStopsFirstMs ? nullptr : account;
+  if (!sight.hosts.contains(host) || silent_.contains(host)) return nullptr;
+  const Sight::Workload& workload = sight.workloads.at(key);
+  if (workload.leased && !has_majority(sight) && !silent_.empty()) {
+    const auto& [last, since] =
+        *std::ranges::max_element(silent_, {}, [](const auto& one) { return one.second; });
+    if (stopped >= since - kStopsFirstMs && stopped <= since + kLongestLeaseMs + kToSeeMs)
+      return while_down(last);
+  }
+  const std::optional<Cause> cause = cause_of(workload.moved.cause);
+  if (!cause || sight.hosts.at(host).name != workload.moved.from ||
+      stopped <= sight.now - kToMoveMs)
+    return nullptr;
+  const auto goes_on = std::ranges::find_if(own_, [&](const Account& one) {
+    // It may have adopted this very outage.
+    const bool is_over = one.outages.contains(key) && one.outages.at(key).down_ms;
+    return one.host == host && one.cause == cause && !is_over && one.began > stopped - kToMoveMs &&
+           one.ended().value_or(stopped) > stopped - kOneMoveMs;
+  });
+  Account& account = goes_on != own_.end() ? *goes_on : open(host, *cause, stopped, sight);
+  account.back = account.back.value_or(stopped);
+  return &account;
+}
+
 void Recorder::note_stop(const std::string& key, Run& run, const Sight& sight) {
   const Sight::Workload& workload = sight.workloads.at(key);
   if (run.noted || (!run.stopped && !workload.runs.empty())) return;
@@ -189,21 +230,7 @@ void Recorder::note_stop(const std::string& key, Run& run, const Sight& sight) {
   }
   const int64_t stopped = *run.stopped;
   for (const auto& [host, name] : run.on) {
-    Account* account = while_down(host);
-    if (account != nullptr && stopped < account->began - kStopsFirstMs) continue;
-    const std::optional<Cause> cause = cause_of(workload.moved.cause);
-    if (account == nullptr && cause && sight.hosts.contains(host) && !silent_.contains(host) &&
-        sight.hosts.at(host).name == workload.moved.from && stopped > sight.now - kToMoveMs) {
-      const auto goes_on = std::ranges::find_if(own_, [&, &from = host](const Account& one) {
-        // It may have adopted this very outage.
-        const bool is_over = one.outages.contains(key) && one.outages.at(key).down_ms;
-        return one.host == from && one.cause == cause && !is_over &&
-               one.began > stopped - kToMoveMs &&
-               one.ended().value_or(stopped) > stopped - kOneMoveMs;
-      });
-      account = goes_on != own_.end() ? &*goes_on : &open(host, *cause, stopped, sight);
-      account->back = account->back.value_or(stopped);
-    }
+    Account* const account = cause_of_stop(host, key, stopped, sight);
     if (account == nullptr) continue;
     // The page of an account follows from its beginning, and must not change.
     Account earlier{.began = std::min(account->began, stopped)};
@@ -212,6 +239,30 @@ void Recorder::note_stop(const std::string& key, Run& run, const Sight& sight) {
       account->outages[key] = {std::max(stopped, account->began)};
     run.noted = true;
     return;
+  }
+}
+
+/// After a power cut of all hosts, nobody has seen the work of a host stop that does not come back.
+void Recorder::note_waiting(const Sight& sight) {
+  for (const auto& [key, workload] : sight.workloads)
+    if (workload.runs.empty() && !runs_.contains(key) && silent_.contains(workload.home))
+      waiting_.try_emplace(key, workload.home, sight.now);
+  std::erase_if(waiting_, [&](const auto& one) {
+    const NodeId& home = one.second.first;
+    return !sight.workloads.contains(one.first) || runs_.contains(one.first) ||
+           !silent_.contains(home) || !sight.hosts.contains(home) || epochs_.contains(home);
+  });
+  for (const auto& [key, wait] : waiting_) {
+    const auto& [home, since] = wait;
+    const bool taken_over = !sight.workloads.at(key).runs.empty();
+    // Else it may be this host that is cut off.
+    if (!taken_over && !has_majority(sight)) continue;
+    Account* account = while_down(home);
+    if (account == nullptr && taken_over)
+      account = &open(home, Cause::kHostDown, silent_.at(home), sight);
+    if (account != nullptr && account->outages.size() < kMaxOutages)
+      account->outages.try_emplace(
+          key, Outage{.began = std::max(since, account->began), .at_least = true});
   }
 }
 
@@ -232,7 +283,10 @@ void Recorder::end_outages(Account& account, const Sight& sight) const {
     const bool waited_for_address = before != runs_.end() && before->second.unreachable;
     if (outage.first_hand && workload.started > outage.began && !waited_for_address)
       outage.down_ms = std::min(*outage.down_ms, workload.started - outage.began);
-    if (outage.first_hand && host != account.host) outage.lost_ms = workload.lost_ms;
+    const bool moved = before != runs_.end() && before->second.noted
+                           ? !before->second.on.contains(host)
+                           : host != account.host;
+    if (outage.first_hand && moved) outage.lost_ms = workload.lost_ms;
 
     // Containers outlive their agent, and with live-restore their Docker.
     const bool restarted = sight.hosts.at(host).epoch != account.epoch;
@@ -275,7 +329,7 @@ std::vector<ActionRecord> Recorder::unwritten(int64_t now) const {
       page->second.push_back(std::move(one));
   std::vector<ActionRecord> out;
   for (auto& [name, list] : changed)
-    if (ActionRecord page{name, self_, page_json(std::move(list), now)};
+    if (ActionRecord page{name, self_, page_json(std::move(list), now, open_)};
         std::ranges::count(pages_, page) == 0)
       out.push_back(std::move(page));
   return out;

@@ -23,6 +23,7 @@ struct Sight {
   struct Workload {
     std::map<NodeId, std::string> runs = {};  ///< on each host, a name for its present run there
     TaskMove moved = {};                      ///< of its newest task
+    NodeId home = {};                         ///< the host with its data, if there is one
     bool leased = false;
     bool project = false;      ///< the name of its run outlasts a restart of its containers
     bool unreachable = false;  ///< its floating address is still that of a silent host
@@ -71,6 +72,9 @@ class Recorder {
   void explain_start(const Sight& sight);
   void follow_host(const NodeId& id, const Sight::Host& host, const Sight& sight);
   void note_stop(const std::string& key, Run& run, const Sight& sight);
+  [[nodiscard]] Account* cause_of_stop(const NodeId& host, const std::string& key, int64_t stopped,
+                                       const Sight& sight);
+  void note_waiting(const Sight& sight);
   void end_outages(Account& account, const Sight& sight) const;
   [[nodiscard]] uint32_t episode_for(const NodeId& host, int64_t began) const;
   Account& open(const NodeId& host, Cause cause, int64_t began, const Sight& sight);
@@ -80,11 +84,14 @@ class Recorder {
   Start start_;                                           ///< kUnknown once it is explained
   std::vector<ActionRecord> pages_;                       ///< this host's
   std::vector<Account> stored_;                           ///< in those
+  std::vector<Account> open_;                             ///< in any host's pages
   std::vector<Account> incidents_;                        ///< of all hosts' pages
   std::map<NodeId, uint32_t> episodes_;                   ///< the highest in those
   std::map<std::pair<NodeId, uint32_t>, int64_t> heard_;  ///< since when it has known an open one
   std::vector<Account> own_;                              ///< that last, or have just ended
   std::map<std::string, Run> runs_;
+  /// Workloads that it has never seen run: for which host they wait, and since when.
+  std::map<std::string, std::pair<NodeId, int64_t>> waiting_;
   std::map<NodeId, int64_t> silent_;
   std::map<NodeId, uint64_t> epochs_;  ///< of the hosts that it has seen up
   bool writes_ = false;

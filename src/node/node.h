@@ -116,6 +116,8 @@ class Node final : private Peers::Listener {
   // --- Questions -------------------------------------------------------------------------------
   [[nodiscard]] const NodeId& self() const { return core_.setup.identity.id(); }
   [[nodiscard]] StatusReport status(Now now) const;
+  /// See PeerClocks::skew.
+  [[nodiscard]] std::chrono::milliseconds clock_skew() const { return peers_.clock_skew(); }
   [[nodiscard]] std::vector<NodeEntry> nodes(Now now) const;
   [[nodiscard]] std::vector<ServiceEntry> services() const;
   [[nodiscard]] std::vector<ServiceEntry> services_matching(std::string_view key) const;

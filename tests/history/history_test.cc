@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include <set>
+#include <utility>
 
 #include "base/json.h"
 #include "history/incidents.h"
@@ -315,6 +316,102 @@ TEST_CASE("history: each power cut of all hosts is one incident") {
     CHECK(found[0]["cause"] == "all_down");
     CHECK(found[0]["summary"].get<std::string>().starts_with("h0, h1 and h2 started again"));
   }
+}
+
+TEST_CASE(
+    "history: what a host takes over after a power cut of all hosts has its outage and loss") {
+  for (const int waits : {30, 400}) {
+    CAPTURE(waits);
+    Hosts hosts(3);
+    hosts.workloads["web"].home = id_of(0);
+    for (size_t i = 0; i < 3; ++i) hosts.power_off(i);
+    hosts.run(60);
+    for (const size_t i : {1U, 2U}) hosts.restart(i, Start::kNewBoot);
+    hosts.run(waits);
+    const auto of_h0 = [&] {
+      const Json found = hosts.history();
+      REQUIRE_MESSAGE(found.size() == 2, found.dump());
+      return found[found[0]["host"] == "h0" ? 0 : 1];
+    };
+    if (waits == 400) CHECK(of_h0()["summary"] == "h0 went down; web is still down.");
+    hosts.start("web", 1);
+    hosts.workloads["web"].home = id_of(1);
+    hosts.workloads["web"].lost_ms = 800;
+    hosts.run(300);
+    const Json incident = of_h0();
+    CHECK(incident["outages"][0]["at_least"] == true);
+    CHECK(incident["summary"] ==
+          std::string("h0 went down; web was down for ") + (waits == 30 ? "30 s" : "7 min") +
+              " or longer and came back on h1, and up to 1 s of writes may be lost.");
+  }
+}
+
+TEST_CASE("history: a host that only boots later than the others has no incident of its own") {
+  Hosts hosts(3);
+  hosts.workloads["web"].home = id_of(0);
+  for (size_t i = 0; i < 3; ++i) hosts.power_off(i);
+  for (const size_t i : {1U, 2U}) hosts.restart(i, Start::kNewBoot);
+  hosts.run(25);
+  hosts.restart(0, Start::kNewBoot);
+  hosts.run(5);
+  hosts.start("web", 0);
+  hosts.run(300);
+  CHECK(hosts.only()["cause"] == "all_down");
+}
+
+TEST_CASE("history: what stops for lack of a majority belongs to the host that went down last") {
+  Hosts hosts(3);
+  Sight::Workload& web = hosts.workloads["web"];
+  web.leased = true;
+  web.lost_ms = 800;  // of an earlier failover
+  hosts.power_off(2);
+  hosts.run(100);
+  hosts.power_off(1);
+  hosts.run(3);
+  const auto runs = std::exchange(web.runs, {});
+  hosts.run(100);
+  hosts.restart(1);
+  hosts.run(2);
+  web.runs = runs;
+  hosts.run(30);
+  const Json found = hosts.history();
+  REQUIRE_MESSAGE(found.size() == 2, found.dump());
+  CHECK(found[0]["summary"] == "h1 went down; web was down for 102 s and came back on h0.");
+  CHECK(found[1]["summary"] == "h2 went down.");
+}
+
+TEST_CASE("history: the reboot of a host whose Docker is down is no power cut of all hosts") {
+  Hosts hosts(3);
+  hosts.all[2].says = Cause::kDockerDown;
+  hosts.run(30);
+  hosts.all[2].says = Cause::kReboot;
+  hosts.run(2);
+  hosts.power_off(2);
+  hosts.run(30);
+  hosts.restart(2, Start::kNewBoot);
+  hosts.run(30);
+  CHECK(hosts.only()["cause"] == "docker_down");
+}
+
+TEST_CASE("history: a host that boots with an old time is no power cut of all hosts") {
+  Hosts hosts(2);
+  hosts.power_off(1);
+  hosts.run(100);
+  hosts.all[1].clock = -200'000;
+  hosts.restart(1, Start::kNewBoot);
+  hosts.run(30);
+  CHECK(hosts.only()["cause"] == "host_down");
+}
+
+TEST_CASE("history: a full page keeps the end of an incident that another page has open") {
+  const Account open{id_of(0), 1, "h0", 1, Cause::kHostDown, kStart};
+  std::vector<Account> accounts;
+  for (uint32_t i = 1; i <= 2000; ++i)
+    accounts.push_back({id_of(0), i, "h0", 1, Cause::kHostDown, kStart + i, kStart + i + 1});
+  const std::vector<ActionRecord> pages = {
+      {"history/0", id_of(1), page_json({open}, kStart)},
+      {"history/0", id_of(2), page_json(accounts, kStart, {&open, 1})}};
+  CHECK(incidents_of(accounts_in(pages)).back().ended() == kStart + 2);
 }
 
 TEST_CASE("history: what a host saw while it was cut off explains no later start") {

@@ -130,3 +130,35 @@ def the_history_tells_a_stopped_agent_from_a_power_cut_of_all_hosts(lab: Lab) ->
     bare_host.shut_down(pi)
     wait_for(lambda: history(nas)[0]["host"] == pi.name, 30, "the history has the witness's shutdown")
     assert history(nas)[0]["cause"] == "reboot", history(nas)
+
+
+@case(systemd=True, agents=False, disk_mb=500, needs=(versions.compose,), seconds=600)
+def the_history_has_a_lost_majority_and_a_host_that_stays_off_after_a_power_cut_of_all(lab: Lab) -> None:
+    home = Homelab(lab)
+    nas, nuc, pi = lab
+    home.up("blog", {"app": site(8001)})
+    home.protect()
+    home.wait_protected(nas)
+
+    def outage_of(*hosts: Host) -> dict[str, Any] | None:
+        found = [outages(one) for one in history(pi) if one["host"] in [host.name for host in hosts]]
+        return next((one["blog"] for one in found if "blog" in one), None)
+
+    for host in (nuc, pi):
+        host.drive.sync()
+        host.power_off()
+    wait_for(lambda: "blog is still down" in nas.cli("history"), 60, "the blog stops without a majority", every=1)
+    for host in (nuc, pi):
+        home.boot(host)
+    stopped = wait_for(lambda: outage_of(nuc, pi), 90, "the blog runs again", every=1)
+    assert (stopped["ran_on"], stopped["at_least"], stopped["lost_ms"]) == (nas.name, False, None), stopped
+    home.wait_protected(nas)
+
+    lab.each(lambda host: host.drive.sync())
+    lab.each(lambda host: host.power_off())
+    cut = time.time()
+    for host in (nuc, pi):
+        home.boot(host)
+    taken = wait_for(lambda: outage_of(nas), 180, "nuc takes the blog over", every=1)
+    assert taken["ran_on"] == nuc.name and taken["at_least"] and 10 < taken["down_ms"] / 1000 < time.time() - cut, taken
+    assert " or longer and came back on h2" in pi.cli("history")

@@ -77,7 +77,8 @@ class OutageWatch:
         for incident in json.loads(host.cli("history", "--format", "json")):
             for one in incident["outages"]:
                 project, began = self.project_of(one["name"]), one["began_ms"] / 1000
-                if project in self.watched and one["ran_on"] and self.watched[project].start < began < self.watched[project].end:
+                whole = one["ran_on"] and not one["at_least"]
+                if project in self.watched and whole and self.watched[project].start < began < self.watched[project].end:
                     recorded.setdefault(project, []).append(Span(began, began + one["down_ms"] / 1000))
         for project, outage, gap in compared(recorded, self.gaps):
             print(f"        {time.strftime('%T', time.gmtime(outage.start))} {describe(project, outage, gap)}")

@@ -12,10 +12,10 @@ function incidentStatus({ planned, ended_ms }: Incident): Status {
   return ended_ms === null ? { tone: "bad", word: "ongoing" } : { tone: "idle", word: "ended" };
 }
 
-function outageText({ down_ms, ran_on, lost_ms }: Outage): string {
+function outageText({ down_ms, at_least, ran_on, lost_ms }: Outage): string {
   if (down_ms === null) return "is still down.";
   const loss = lost_ms ? ` It lost up to ${duration(lost_ms)} of writes.` : "";
-  return `was down for ${duration(down_ms)}${ran_on && `, and then ran on ${ran_on}`}.${loss}`;
+  return `was down for ${duration(down_ms)}${at_least ? " or longer" : ""}${ran_on && `, and then ran on ${ran_on}`}.${loss}`;
 }
 
 function Row({ incident }: { incident: Incident }) {
