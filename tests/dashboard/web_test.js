@@ -100,7 +100,7 @@ test("nothing that rests on a silent host is green", () => {
   const service = { state: "up", hosts: ["nas"] };
   for (const state of ["ready", "suspect", "dead", "engine down"]) {
     const hosts = hostsWith({ nas: state });
-    const causes = ["dead", "engine down"].includes(state) ? [{ host: "nas" }] : [];
+    const causes = ["dead", "engine down"].includes(state) ? [{ host: "nas", symptoms: [] }] : [];
     const shown = [
       verdict({ services: [service], hosts, causes, unattended }),
       serviceStatus(service, hosts),
@@ -185,7 +185,7 @@ test("the headline counts the projects of a protected host, and is green only wh
     return `${tone}: ${word}`;
   };
   const away = { runs_on: "nuc", standbys: ["nas"] };
-  const lost = { hosts: hostsWith({ nas: "dead" }), causes: [{ host: "nas" }] };
+  const lost = { hosts: hostsWith({ nas: "dead" }), causes: [{ host: "nas", symptoms: [] }] };
   const behind = { state: "", protection: "off", behind: "It mounts /", host: "nas", containers: [{ state: "running" }] };
   const drill = (result) => [
     { name: NAS.name, unit: NAS.name, services: [NAS.service], drill: { result } },
@@ -200,6 +200,17 @@ test("the headline counts the projects of a protected host, and is green only wh
   assert.equal(of(behind, away, { hosts: hostsWith({ nas: "suspect" }) }), "warn: nas is not answering");
   assert.equal(of(behind, away), "busy: 2 projects are up, away from nas");
   assert.equal(of({ ...behind, findings: [{}] }), "warn: 2 projects are up, but photos is at risk");
+  const beside = (status) => ({ containers: [{ state: "running" }, { state: "exited", status }] });
+  for (const kind of [{}, behind]) {
+    assert.equal(of({ ...kind, ...beside("Exited (1) 2 hours ago") }), "warn: 1 of 3 projects is degraded");
+    assert.equal(of({ ...kind, ...beside("Exited (143) 2 hours ago") }), "good: 2 projects are up");
+  }
+  assert.equal(of({ ...behind, containers: [{ state: "running", health: "starting" }] }), "busy: 1 of 3 projects is starting");
+  assert.equal(of({ ...behind, containers: [] }), "warn: 1 project is up, but photos is in an unknown state");
+  const failed = { unattended: { ...unattended, problems: [{ code: "operation_failed" }] } };
+  assert.equal(of({}, {}, failed), "warn: 2 projects are up, but an operation failed");
+  const cutOff = { ...lost, self: "pi", causes: [{ host: "nas", symptoms: [{ code: "cut_off" }] }] };
+  assert.equal(of({ state: "down" }, {}, cutOff), "bad: Most hosts are down, or pi is cut off from them");
   assert.equal(of({}, {}, lost), "bad: nas is down");
   assert.equal(of({}, away, lost), "warn: 2 projects are up on nuc, but nas is down");
   assert.equal(of({ state: "down", fate: "left" }, away, lost), "bad: 1 of 3 projects is down");

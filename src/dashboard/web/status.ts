@@ -152,13 +152,14 @@ export function isAway(host: ProtectedHost): boolean {
 export function memberStatus({ state, host, containers }: ProtectedProject, hosts: Host[]): Status {
   if (state === "moving") return { tone: "busy", word: state };
   if (state === "up" && !isWell(host, hosts)) return UNSURE;
-  if (state) return { tone: SERVICE_TONES[state], word: state };
-  if (!isWell(host, hosts)) return UNSURE;
+  const degraded: Status = { tone: "warn", word: "degraded" };
   const tones = containers.map((container) => containerStatus(container).tone);
-  if (tones.includes("bad")) return { tone: "warn", word: "degraded" };
-  return tones.includes("good")
-    ? { tone: "good", word: "up" }
-    : { tone: "idle", word: tones.length ? "stopped" : "unknown" };
+  const fails = containers.some(errorExit);
+  if (state) return state === "up" && fails ? degraded : { tone: SERVICE_TONES[state], word: state };
+  if (!isWell(host, hosts) || tones.length === 0) return UNSURE;
+  if (tones.includes("bad") || (fails && tones.includes("good"))) return degraded;
+  if (tones.includes("busy")) return { tone: "busy", word: "starting" };
+  return tones.includes("good") ? { tone: "good", word: "up" } : { tone: "idle", word: "stopped" };
 }
 
 /** What a failover would do with it, or has done. */
@@ -169,14 +170,27 @@ export function memberProtection(project: ProtectedProject, host: ProtectedHost,
   return protectionStatus({ protection: project.protection, primary: host.runs_on, standbys: host.standbys }, hosts);
 }
 
+/** Of a clean exit, and of the signals with which `docker stop` ends a container. */
+const ORDERLY_EXITS = [0, 130, 137, 143];
+
+/** The code with which it has exited, if that is an error. Docker's list has it only in a sentence. */
+function errorExit({ state, status }: ProtectedContainer): number | undefined {
+  const code = Number(/^Exited \((\d+)\)/.exec(status)?.[1] ?? 0);
+  return state === "exited" && !ORDERLY_EXITS.includes(code) ? code : undefined;
+}
+
 /** Its state is empty if Docker has not answered, or no longer has it. */
-export function containerStatus({ state, health }: ProtectedContainer): Status {
+export function containerStatus(container: ProtectedContainer): Status {
+  const { state, health } = container;
+  if (errorExit(container)) return { tone: "warn", word: `exited (${errorExit(container)})` };
   if (state === "restarting" || state === "dead") return { tone: "bad", word: state };
   if (state !== "running")
     return { tone: "idle", word: state === "exited" || state === "created" ? "stopped" : state || "unknown" };
   if (health === "unhealthy") return { tone: "bad", word: health };
   return { tone: health === "starting" ? "busy" : "good", word: health || state };
 }
+
+export const isCutOff = ({ code }: Symptom) => code === "cut_off";
 
 /** Whether the host's card says the same, in its story or as a finding. */
 export function isTold({ code, service, project }: Symptom, host: ProtectedHost): boolean {

@@ -54,7 +54,13 @@ export type Task = {
 export type ClusterEvent = { at: number; type: string; action: string; text: string; summary: string };
 
 /** `down_ms` is null while it is down. */
-export type Outage = { name: string; down_ms: number | null; at_least: boolean; ran_on: string; lost_ms: number | null };
+export type Outage = {
+  name: string;
+  down_ms: number | null;
+  at_least: boolean;
+  ran_on: string;
+  lost_ms: number | null;
+};
 
 /** A row of `GET /kith/v1/history`. */
 export type Incident = {

@@ -2,6 +2,7 @@
 
 import {
   isAway,
+  isCutOff,
   isDrilled,
   isSilent,
   isWell,
@@ -25,6 +26,9 @@ const LAPSES: Record<string, string> = {
   restore_unfinished: "a restore is unfinished",
   alert_undelivered: "alerts are not delivered",
   host_cannot_alert: "a host cannot send alerts",
+  operation_failed: "an operation failed",
+  operation_stalled: "an operation is stuck",
+  operation_unreadable: "an operation is stuck",
   no_curl: "a host cannot send alerts",
 };
 
@@ -115,7 +119,11 @@ export function verdict(
   }
   const but = (flaw: string): Status => ({ tone: "warn", word: `${status.word}, but ${flaw}` });
   const problem = unattended.problems[0];
-  const lapse = problem && but(LAPSES[problem.code] ?? "snapshots need attention");
+  const vague = problem?.code.startsWith("snapshot") ? "snapshots need attention" : "something needs attention";
+  const lapse = problem && but(LAPSES[problem.code] ?? vague);
+  // What does not run in its sight may run on the other hosts.
+  if (status.tone !== "good" && causes.some(({ symptoms }) => symptoms.some(isCutOff)))
+    return { tone: "bad", word: `Most hosts are down, or ${state.self} is cut off from them` };
   if (status.tone !== "good" && status !== UNKNOWN) return (status.tone === "idle" && lapse) || status;
   const suspect = hosts.filter((host) => host.state === "suspect");
   if (suspect.length) return { tone: "warn", word: `${subject(suspect, "host")} not answering` };
@@ -131,6 +139,8 @@ export function verdict(
     status.word += ` on ${away.runs_on}`;
   const failed = hosts.filter((host) => causes.some((cause) => cause.host === host.id));
   if (failed.length) return but(`${subject(failed, "host")} down`);
+  const unlisted = members.filter((one) => memberStatus(one, hosts) === UNSURE);
+  if (unlisted.length) return but(`${subject(unlisted, "project")} in an unknown state`);
   const exposed = [
     ...projects.filter((project) => protectionStatus(project, hosts).tone === "warn"),
     ...members.filter((one) => memberProtection(one, one.of, hosts).tone === "warn"),

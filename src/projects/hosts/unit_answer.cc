@@ -176,7 +176,7 @@ class HostDescription {
     });
     out.state =
         fails                                        ? "down"
-        : out_.state != "up"                         ? out_.state
+        : out_.state != "up"                         ? (summary.runs ? out_.state : "stopped")
         : starts                                     ? "starting"
         : out.stopped.size() != member.not_up.size() ? "degraded"
         : out.stopped.size() == out.containers.size() || member.state == ProjectState::kStopped

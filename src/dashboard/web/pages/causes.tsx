@@ -1,6 +1,6 @@
 import { Fragment, type VNode } from "preact";
 import { hostLink, serviceLink } from "../route";
-import { isBehind, isDrilled, isTold, worstFirst } from "../status";
+import { isBehind, isCutOff, isDrilled, isTold, worstFirst } from "../status";
 import { listed, sentence } from "../text";
 import type { Cause, Host, Project, ProtectedHost, Service, State, Symptom } from "../types";
 import { Folded, Note, Sentence, useFirst } from "../widgets";
@@ -59,7 +59,7 @@ function Message({ cause, state, projects }: Props & { cause: Cause }) {
       <Sentence text={first} />
       <Folded
         label="Details"
-        open={cause.symptoms.some(({ code }) => WITH_WAY_OUT.includes(code))}
+        open={cause.symptoms.some((one) => WITH_WAY_OUT.includes(one.code) || isCutOff(one))}
         sentences={details}
       />
     </Note>
@@ -79,7 +79,7 @@ function Story({ host, cause, state }: { host: ProtectedHost; cause?: Cause; sta
       </b>
       <Sentence text={text.slice(lead)} /> <Harmed services={services} state="down" />
       <Harmed services={services} state="degraded" />
-      <Folded label="Details" open={false} sentences={sentencesOf(cause?.symptoms ?? [])} />
+      <Folded label="Details" open={!!cause?.symptoms.some(isCutOff)} sentences={sentencesOf(cause?.symptoms ?? [])} />
     </Note>
   );
 }
