@@ -12,6 +12,7 @@
 #include "../skip.h"
 #include "counter.h"
 #include "volumes/copier/jobs.h"
+#include "volumes/copier/restore/linked_trees.h"
 
 namespace kith::volumes::reuse_test {
 namespace {
@@ -398,6 +399,27 @@ TEST_CASE_FIXTURE(Library, "replacement: what snapshots leave out stays in place
   (void)download("undo", "first");
   (void)replace();
   CHECK(text("album/cache/thumb") + text("album/cache/later") == "smallnew");
+}
+
+TEST_CASE_FIXTURE(Library, "replacement: what is written to an excluded folder meanwhile is kept") {
+  Swap swap;
+  swap.place = live;
+  swap.aside = trees.outside + "/aside";
+  swap.stage = trees.outside + "/stage";
+  swap.excluded = {"**/cache"};
+  const std::string list = trees.outside + "/excluded";
+  for (const char* name : {"old", "saved"}) put_file(live + "/cache/" + name, "before");
+  fs::create_directories(swap.tree());
+  REQUIRE(link_excluded(swap, list));
+  put_file(live + "/cache/new/photo", "late");
+  fs::remove(live + "/cache/saved");
+  put_file(live + "/cache/saved", "again");
+  fs::rename(live, swap.aside);
+  fs::rename(swap.tree(), live);
+  REQUIRE(unlink_excluded(swap, list));
+  CHECK(text("cache/old") + text("cache/new/photo") == "beforelate");
+  CHECK(read_file(swap.aside + "/cache/saved").value_or("missing") == "again");
+  CHECK_FALSE(name_exists(swap.aside + "/cache/old"));
 }
 
 TEST_CASE_FIXTURE(Library, "replacement: a database is not swapped beside a present journal") {

@@ -106,6 +106,23 @@ bool are_equal(int one, int other) {
   return true;
 }
 
+/// Takes out of `from` what `to` has too, and moves over what it lacks. Other versions stay.
+Status merge_into(int from, int to, const std::string& name) {
+  if (is_work_folder(name)) return remove_tree(from, name);
+  if (renameat2(from, name.c_str(), to, name.c_str(), RENAME_NOREPLACE) == 0) return {};
+  if (const Fd old = open_folder(from, name), fresh = open_folder(to, name); old && fresh) {
+    const Status merged = each_name(
+        old.get(), [&](const char* inner) { return merge_into(old.get(), fresh.get(), inner); });
+    unlinkat(from, name.c_str(), AT_REMOVEDIR);
+    return merged;
+  }
+  struct stat info {};
+  const bool same = stat_beneath(from, name, info) &&
+                    (has_inode(to, name, info) || are_equal(open_file_beneath(from, name).get(),
+                                                            open_file_beneath(to, name).get()));
+  return same ? remove_tree(from, name) : Status{};
+}
+
 /// Finds a file again under whichever name it still has: open_by_handle_at(2).
 class FileHandle {
  public:
@@ -244,6 +261,19 @@ Status link_excluded(const Swap& swap, const std::string& list) {
   };
   const Status done = search(swap.at);
   return done ? linked.commit() : done;
+}
+
+Status unlink_excluded(const Swap& swap, const std::string& list) {
+  const Fd kept = open_folder(AT_FDCWD, swap.aside);
+  const Fd present = open_folder(AT_FDCWD, swap.place);
+  if (!kept) return {};
+  return each_text(list, [&](const std::string& path) -> Status {
+    if (struct stat info{}; !stat_beneath(kept.get(), path, info) && vanished()) return {};
+    const Fd to = open_beneath(present.get(), split_path(path).first);
+    return change_name(kept.get(), path, [&](int from, const std::string& name) {
+      return merge_into(from, to.get(), name);
+    });
+  });
 }
 
 Status separate_kept(const Swap& swap, const std::set<std::string>& lost, const std::string& shared,

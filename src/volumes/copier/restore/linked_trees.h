@@ -40,6 +40,9 @@ class TextList {
 [[nodiscard]] Status link_present(const Swap& swap, const std::set<std::string>& lost);
 /// The same for what snapshots leave out, if the stage has the folder above. Lists that in `list`.
 [[nodiscard]] Status link_excluded(const Swap& swap, const std::string& list);
+/// After the swap: takes those out of the kept copy. A program that the restore does not stop may
+/// have added files since they were linked, and these move to the item.
+[[nodiscard]] Status unlink_excluded(const Swap& swap, const std::string& list);
 /// After the swap: takes the files that are in use out of the kept copy, where the services' writes
 /// would change them, and lists them in `shared`. Those in `lost` stay. Before that, it lists the
 /// files that had several names in `links`.

@@ -385,12 +385,8 @@ Status link_stages(const RestoreNotes& notes, const Replacement& one, const Rest
 Status separate_all_kept(const RestoreNotes& notes, const Replacement& one) {
   for (const Swap& swap : one.swaps) {
     if (swap.kept.empty()) continue;
-    if (const Fd kept = open_folder(AT_FDCWD, swap.aside); kept && !swap.excluded.empty())
-      if (Status removed =
-              each_text(notes.excluded(swap),
-                        [&](const std::string& path) { return remove_beneath(kept.get(), path); });
-          !removed)
-        return removed;
+    if (!swap.excluded.empty())
+      if (Status removed = unlink_excluded(swap, notes.excluded(swap)); !removed) return removed;
     const auto lost = lost_paths(notes, swap);
     Status done = lost ? Status{} : fail(lost.error());
     if (done) done = separate_kept(swap, *lost, notes.shared(swap), notes.links(swap));
