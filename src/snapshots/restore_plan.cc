@@ -48,7 +48,8 @@ StorageAnswer answer_about(size_t part, const RestoreRecord& record, const Resto
   const std::string& from = record.parts[part].from;
   const NodeView* old = site.node(record.renames.contains(from) ? record.renames.at(from) : from);
   NodeId host = old != nullptr && takes_data(*old) ? old->id : site.self;
-  for (const CopySet* set : sets_of_part(source.parts[part], site)) host = set->owner();
+  for (const CopySet* set : sets_of_part(source.parts[part], site))
+    host = set->how == CopySet::Succession::kFailover ? set->heir : set->owner();
   return site.survey.contains(host) ? site.survey.at(host) : StorageAnswer{};
 }
 
@@ -368,6 +369,9 @@ class RestorePlanner {
                            " is not restored, since no host is left for it. Get it with --into");
       return {};
     }
+    if (const auto silent = site_.silent.find((*host)->id); silent != site_.silent.end())
+      return fail(ErrorCode::kUnavailable, "kith cannot tell what else uses that data, because " +
+                                               (*host)->name + " " + silent->second);
     part.host = (*host)->id.docker_id();
     if (const NodeView* old = site_.node(part.from);
         old != nullptr && !takes_data(*old) && !contents.trees.empty())

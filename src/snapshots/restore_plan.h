@@ -56,9 +56,10 @@ struct RestoreSite {
   std::vector<CopySet> sets = {};
   std::map<NodeId, std::shared_ptr<const StorageDoc>> storage = {};
   std::map<NodeId, std::shared_ptr<const CopiesDoc>> copies = {};
-  bool witnessed = false;                ///< see StackSettings
-  StorageSurvey survey = {};             ///< for a plan: the answers to `restore_question`
-  std::vector<Ipv4Prefix> subnets = {};  ///< of the hosts' own addresses
+  bool witnessed = false;                     ///< see StackSettings
+  StorageSurvey survey = {};                  ///< for a plan: the answers to `restore_question`
+  std::map<NodeId, std::string> silent = {};  ///< why the other hosts have given none
+  std::vector<Ipv4Prefix> subnets = {};       ///< of the hosts' own addresses
 
   /// By name or ID, one that is up before one that is not. Null if there is none.
   [[nodiscard]] const NodeView* node(const std::string& name) const;

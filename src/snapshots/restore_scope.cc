@@ -24,13 +24,23 @@ bool is_shared_entry(const UnitProject& project, const StorageItem& item) {
   });
 }
 
-/// The mounts that Docker shows, of the unit's projects and of all other Compose projects.
+const std::string& project_name(const StorageUser& user) {
+  return user.project.empty() ? user.name : user.project;
+}
+
+/// A container of `docker run` that the unit does not know may have done some job once.
+bool is_project(const StorageUser& user, const HostUnit& unit) {
+  return user.service.empty() &&
+         (!user.project.empty() || unit.projects.contains(user.name) ||
+          unit.skipped.contains(user.name) || unit.behind.contains(user.name));
+}
+
+/// The mounts that Docker shows, of the unit's projects and of all others.
 ProjectsByName mounts_on(const StorageAnswer& host, const HostUnit& unit) {
   ProjectsByName out;
   for (const StorageUser& user : host.users) {
-    if (!user.service.empty() || (user.project.empty() && !unit.projects.contains(user.name)))
-      continue;
-    UnitProject& project = out[user.project.empty() ? user.name : user.project];
+    if (!is_project(user, unit)) continue;
+    UnitProject& project = out[project_name(user)];
     project.containers.insert(user.name);
     for (const StorageItem& item : user.reads)
       if (project.items.insert(item).second) project.read_only.insert(item);
@@ -87,7 +97,7 @@ class RestoreScope {
         if (!is_restored(name) && still_uses(name, path) && !owns(then_, name, path))
           if (Status free = check_newer(name, path, replaced); !free) return free;
     find_stops(replaced);
-    return {};
+    return check_unprotected(replaced);
   }
 
  private:
@@ -211,7 +221,7 @@ class RestoreScope {
   /// An undo replaces what its restore has, but for the data of projects that have come since.
   void spare_newer_projects() {
     const Selection replaced = source_.without_spared(record_).selection();
-    for (const auto& [name, project] : unit_.projects)
+    for (const auto& [name, project] : now_)
       for (const std::string& path : own_data(now_, name))
         if (!is_restored(name) && !owns(then_, name, path) && !replaced.contains(path) &&
             replaces(replaced, path))
@@ -240,6 +250,25 @@ class RestoreScope {
         return fail(ErrorCode::kConflict, lacks + "Leave it as it is with `--keep " +
                                               shell_word(path) + "`, or replace it with " +
                                               only_data);
+    }
+    return {};
+  }
+
+  /// The copier would refuse the swap, but only once the restored projects have stopped.
+  [[nodiscard]] Status check_unprotected(const Selection& replaced) const {
+    for (const StorageUser& user : host_.users) {
+      const std::string& name = project_name(user);
+      if (user.state != "running" || !is_project(user, unit_) || unit_.projects.contains(name) ||
+          is_restored(name))
+        continue;
+      for (const auto* mounts : {&user.writes, &user.reads})
+        for (const StorageItem& item : *mounts)
+          if (disturbs(replaced, item.name, false))
+            return fail(
+                ErrorCode::kConflict,
+                "this would replace " + item.name + ", which " + user.name +
+                    " uses. It is not protected, so kith does not stop it. Run `docker stop " +
+                    user.name + "` first, or add --into FOLDER to get the files");
     }
     return {};
   }

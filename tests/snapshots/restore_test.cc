@@ -294,6 +294,16 @@ TEST_CASE_FIXTURE(NestedScene,
           "+/stacks -/stacks/backup -/stacks/shop -/stacks/vault -/stacks/wiki -/stacks/x/db, "
           "stops manager");
   }
+  SUBCASE("it writes, and a container of `docker run` has its data in there") {
+    run("", "/stacks/x/db");
+    CHECK(outcome("manager").find("/stacks/x/db") == std::string::npos);
+    now.skipped = {"app"};
+    CHECK(outcome("manager").find("-/stacks/x/db") != std::string::npos);
+  }
+  SUBCASE("its host has not said what else it runs") {
+    site.silent[host('2')] = "did not answer";
+    CHECK(outcome("manager").ends_with("because nuc did not answer"));
+  }
   SUBCASE("the whole host") {
     CHECK(outcome("") == "+/app/vault +/app/wiki +/stacks -/stacks/shop, stops");
   }
@@ -313,6 +323,15 @@ TEST_CASE_FIXTURE(NestedScene, "restore: an undo spares a project that has come 
   record.undoes = "r1";
   CHECK(outcome("manager") ==
         "+/stacks -/stacks/backup -/stacks/shop -/stacks/vault -/stacks/wiki, stops manager");
+  run("skipped", "/stacks/x/db").state = "exited";
+  CHECK(outcome("manager").find("-/stacks/x/db") != std::string::npos);
+}
+
+TEST_CASE_FIXTURE(NestedScene, "restore: a running project that is not protected is named first") {
+  StorageUser& news = run("news", "/app/wiki");
+  CHECK(outcome("wiki").starts_with("this would replace /app/wiki, which app uses"));
+  news.state = "exited";
+  CHECK(outcome("wiki") == "+/app/wiki +/stacks/wiki, stops manager wiki");
 }
 
 TEST_CASE_FIXTURE(NestedScene, "restore: what is only read returns only where it is missing") {

@@ -267,16 +267,16 @@ class RestoreSteps::Impl {
         loop_, cluster_, question,
         [this, reply = call.reply, record = call.record,
          source = call.source](const Survey::Outcome& found) {
-          if (const Status planned = plan({reply, record, source}, found.answers); !planned)
+          if (const Status planned = plan({reply, record, source}, found); !planned)
             answer_done(reply, planned);
           surveys_.erase(std::string(record.id));
         });
     return {};
   }
 
-  Status plan(const Call& call, const StorageSurvey& found) {
+  Status plan(const Call& call, const Survey::Outcome& found) {
     auto site = restore_site(cluster_, call.record.project);
-    if (site) site->survey = found;
+    if (site) site->survey = found.answers, site->silent = found.silent;
     const auto planned =
         site ? plan_project_restore(call.record, *call.source, *site) : fail(site.error());
     auto fitted =
