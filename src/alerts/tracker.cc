@@ -135,9 +135,14 @@ bool can_hide(const Fault& other, const Incident& incident,
               const std::optional<std::set<std::string>>& harmed) {
   if (is_host_failure(other.code))
     return other.outage || !other.projects.empty() || other.host == incident.host;
-  const auto is_harmed = [&](const std::string& name) { return !harmed || harmed->contains(name); };
-  return other.outage && (std::ranges::any_of(other.projects, is_harmed) ||
-                          std::ranges::any_of(other.services, is_harmed));
+  // A restart is the fix of many a host's own faults, and loses the knowledge of their harm.
+  const auto is_harmed = [&](const std::string& name) {
+    return harmed ? harmed->contains(name) : incident.kind != Kind::kLocalFault;
+  };
+  // Nothing else is known of a project while one of its paths hangs.
+  return (other.outage || other.code == "path_silent") &&
+         (std::ranges::any_of(other.projects, is_harmed) ||
+          std::ranges::any_of(other.services, is_harmed));
 }
 
 /// An incident about a host's failure has nothing to say once the host is up.

@@ -10,7 +10,21 @@ void Ailments::update(const std::map<std::string, Inspected>& containers, Instan
       recovers_at_[id] = kNever;
     else if (const auto at = recovers_at_.find(id); at != recovers_at_.end())
       at->second = std::min(at->second, now + kRecoveredAfter);
+    if (one.active() && one.health == Health::kUnhealthy) unhealthy_[one.name] = kNever;
   }
+  for (auto& [name, until] : unhealthy_) {
+    const auto runs = std::ranges::find_if(containers, [&, &wanted = name](const auto& one) {
+      return one.second.name == wanted && one.second.active();
+    });
+    if (runs == containers.end())
+      until = std::min(until, now + kRecoveredAfter);
+    else if (runs->second.health == Health::kUnhealthy ||
+             (runs->second.health == Health::kStarting && until > now))
+      until = kNever;
+    else
+      until = now;
+  }
+  std::erase_if(unhealthy_, [&](const auto& one) { return one.second <= now; });
   std::erase_if(recovers_at_, [&](const auto& one) {
     const auto at = containers.find(one.first);
     return at == containers.end() || !at->second.active() || one.second <= now;
@@ -20,7 +34,8 @@ void Ailments::update(const std::map<std::string, Inspected>& containers, Instan
 std::optional<Ailment> Ailments::of(const Inspected& container) const {
   if (!container.active()) return Ailment::kStopped;
   if (recovers_at_.contains(container.id)) return Ailment::kRestarting;
-  if (container.health == Health::kUnhealthy) return Ailment::kUnhealthy;
+  if (container.health == Health::kUnhealthy || unhealthy_.contains(container.name))
+    return Ailment::kUnhealthy;
   return std::nullopt;
 }
 

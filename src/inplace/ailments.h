@@ -9,7 +9,8 @@
 namespace kith::inplace {
 
 /// Which of the owner's containers are not up. One in a crash loop counts as restarting also while
-/// it runs, so that the unit's document does not change with each try.
+/// it runs, so that the unit's document does not change with each try. An unhealthy one that is
+/// restarted or recreated counts as unhealthy until it passes its check.
 class Ailments {
  public:
   /// Docker takes a run of this length for a success too.
@@ -23,6 +24,7 @@ class Ailments {
 
  private:
   std::map<std::string, Instant> recovers_at_;  ///< of those that have crashed, by ID
+  std::map<std::string, Instant> unhealthy_;    ///< by name: until when one that has stopped counts
 };
 
 }  // namespace kith::inplace

@@ -1,6 +1,8 @@
 // The four rules of src/alerts/README.md, under incidents that overlap.
 
 #include "base/rng.h"
+#include "projects/starts.h"
+#include "state/in_place.h"
 #include "world.h"
 
 namespace kith::alerts::rules {
@@ -155,6 +157,55 @@ TEST_CASE_FIXTURE(Home, "alert rules: a fault that is repaired while a host is d
   faults.clear();
   run(2min);
   CHECK(titles() == "h0 is down|Resolved: web is broken");
+}
+
+TEST_CASE("alert rules: a fault is not resolved while what it harms is only starting, or hangs") {
+  World world(3);
+  Fault fault = fault_named("blog");
+  std::vector<ServiceEntry> services(1);
+  std::vector<TaskRecord> tasks;
+  std::vector<Fault> meanwhile;
+  SUBCASE("a service") {
+    fault.services = {services[0].doc.name = "blog"};
+    tasks.emplace_back().desired = TaskState::kRunning;
+    tasks[0].state = TaskState::kRunning;
+    add_starts(services, tasks, meanwhile);
+    CHECK(meanwhile.empty());
+    tasks[0].health = Health::kStarting;
+  }
+  SUBCASE("a project") {
+    fault.projects = {"blog"};
+    services[0].doc.spec.unit = std::make_shared<HostUnit>(
+        HostUnit{.name = "host-h0", .projects = {{"blog", {.starting = true}}}});
+  }
+  SUBCASE("a path hangs") {
+    fault.projects = {"blog"};
+    meanwhile = {fault};
+    meanwhile[0].key = meanwhile[0].code = meanwhile[0].title = "path_silent";
+  }
+  add_starts(services, tasks, meanwhile);
+  world.faults = {fault};
+  world.run(5min);
+  world.faults = meanwhile;
+  world.run(5min);
+  CHECK(world.keys()["blog"] == 1);
+  CHECK(world.titles().find("starting") == std::string::npos);
+  world.faults.clear();
+  world.run(5min);
+  CHECK(world.keys()["blog"] == 2);
+}
+
+TEST_CASE("alert rules: a host's own fault that a restart repairs waits for no other outage") {
+  World world(3);
+  world.hosts[2].faults = {fault_named("config")};
+  world.faults = {fault_named("web")};
+  world.faults[0].services = {"web"};
+  world.faults[0].outage = true;
+  world.run(5min);
+  world.hosts[2].faults.clear();
+  world.start(2);
+  world.run(10min);
+  CHECK(world.titles().ends_with("|Resolved: config is broken"));
 }
 
 TEST_CASE("alert rules: a host that is back before its alert is sent is not called down") {

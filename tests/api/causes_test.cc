@@ -175,6 +175,15 @@ TEST_CASE("causes: services that wait for their move are planned work") {
   CHECK(t.found().at(0).planned == Duration{});
 }
 
+TEST_CASE("causes: the failing containers of a project are one fault") {
+  Trouble t;
+  for (const char* subject : {"blog", "blog/2"})
+    t.others.push_back(
+        {.code = "container_failing", .subject = subject, .text = "fails", .project = "blog"});
+  REQUIRE(t.keys() == Names{"container_failing/blog"});
+  CHECK(t.found()[0].symptoms.size() == 2);
+}
+
 TEST_CASE("causes: a shutdown that leaves a floating address without a host is a fault") {
   Trouble t;
   t.nas().liveness = Liveness::kDead;

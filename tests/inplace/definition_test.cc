@@ -85,6 +85,26 @@ TEST_CASE("in place: a crash loop is one ailment until a run has lasted") {
   CHECK_FALSE(step(State::kRunning, 0, 1));
 }
 
+TEST_CASE("in place: an unhealthy container that is restarted has yet to pass its check") {
+  Ailments ailments;
+  Instant now;
+  const auto step = [&](State state, Health health, int seconds) {
+    Inspected one = seen("a", state);
+    one.health = health;
+    ailments.update({{one.id, one}}, now += std::chrono::seconds(seconds));
+    return ailments.of(one);
+  };
+  CHECK_FALSE(step(State::kRunning, Health::kStarting, 1));
+  CHECK(step(State::kRunning, Health::kUnhealthy, 1) == Ailment::kUnhealthy);
+  CHECK(step(State::kExited, Health::kUnhealthy, 1) == Ailment::kStopped);
+  CHECK(step(State::kRunning, Health::kStarting, 1) == Ailment::kUnhealthy);
+  CHECK(step(State::kRunning, Health::kStarting, 60) == Ailment::kUnhealthy);
+  CHECK_FALSE(step(State::kRunning, Health::kHealthy, 1));
+  CHECK(step(State::kRunning, Health::kUnhealthy, 1) == Ailment::kUnhealthy);
+  CHECK(step(State::kExited, Health::kUnhealthy, 1) == Ailment::kStopped);
+  CHECK_FALSE(step(State::kRunning, Health::kStarting, 600));
+}
+
 constexpr const char* kInspection = R"({
   "Id": "0123456789abcdef", "Name": "/fedcba987654_shop-app-1", "Image": "sha256:aa",
   "Created": "2026-01-02T03:04:05.123456789Z", "State": {"Status": "running"},

@@ -873,6 +873,26 @@ TEST_CASE_FIXTURE(Owner, "owner: a project has only its own findings, lag and co
   CHECK(host.projects[1].containers.at(0).name == "wiki");
 }
 
+TEST_CASE_FIXTURE(Owner, "owner: a project that was stopped is not down with its host") {
+  for (auto& [name, project] : unit->projects) project.runs = name == "mail";
+  nodes.front().view.liveness = Liveness::kDead;
+  ClusterView seen = view();
+  seen.tasks.clear();
+  const ProtectedHost host = told(seen);
+  CHECK(host.projects.at(0).state == "down");
+  CHECK(host.projects.at(1).state == "stopped");
+}
+
+TEST_CASE_FIXTURE(Owner, "owner: each failing container of a project is a symptom") {
+  unit->projects["wiki"].not_up = {{"cron", Ailment::kUnhealthy}, {"db", Ailment::kRestarting}};
+  const ClusterView seen = view();
+  const std::vector<Symptom> found = unit_symptoms(project_named(seen, unit->name), seen);
+  REQUIRE(found.size() == 2);
+  CHECK(found[0].subject == "wiki");
+  CHECK(found[1].subject != "wiki");
+  CHECK(found[1].text == Contains("container db keeps restarting"));
+}
+
 TEST_CASE_FIXTURE(Owner, "owner: a host that has announced its shutdown did not go down") {
   fail_over();
   nodes.front().info->shuts_down = true;

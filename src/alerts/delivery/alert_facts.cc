@@ -15,6 +15,7 @@
 #include "projects/hosts/unit_fates.h"
 #include "projects/hosts/unit_history.h"
 #include "projects/project.h"
+#include "projects/starts.h"
 #include "state/protection.h"
 #include "state/unit_service.h"
 
@@ -143,6 +144,7 @@ std::vector<Fault> faults_to_send(Cluster& cluster, std::vector<Fault> faults) {
                                                    "Until it is back, " + listed(*exposed) +
                                                        " would not survive the next failure."});
   }
+  add_starts(cluster.services(), cluster.tasks(), faults);
   return faults;
 }
 

@@ -182,6 +182,7 @@ class CauseFinder {
     // One full disk stops the copies of all projects of a protected host, one after the other.
     if (symptom.code == "copier_trouble" && !symptom.project.empty())
       return fault_at(symptom.code + "/" + symptom.host);
+    if (symptom.code == kContainerFailing) return fault_at(symptom.code + "/" + symptom.project);
     return fault_at(own_key, symptom.local ? in_.status.node_name : "", symptom.local);
   }
 

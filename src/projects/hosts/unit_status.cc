@@ -362,11 +362,13 @@ std::vector<Symptom> unit_symptoms(const Project& host, const ClusterView& view)
       symptom.output = one.text;
     }
     const PartFate* part = part_of(host, name);
-    if (const auto failing = failing_containers(project);
-        !failing.empty() && is_reported(host, view) && (part == nullptr || runs_on_primary(*part)))
+    if (!is_reported(host, view) || (part != nullptr && !runs_on_primary(*part))) continue;
+    // Each further one is a new consequence, and so needs a subject of its own.
+    const std::vector<std::string> failing = failing_containers(project);
+    for (size_t i = 0; i < failing.size(); ++i)
       out.push_back({.code = kContainerFailing,
-                     .subject = name,
-                     .text = name + " is degraded, because " + failing.front(),
+                     .subject = i == 0 ? name : name + "/" + std::to_string(i + 1),
+                     .text = name + " is degraded, because " + failing[i],
                      .project = name});
   }
   for (const auto& [name, why] : unit.behind)

@@ -1,0 +1,16 @@
+#pragma once
+
+#include <span>
+#include <vector>
+
+#include "report/entries.h"
+#include "report/fault.h"
+
+namespace kith {
+
+/// Adds a passing outage for each service or protected project that has yet to come up. Alerts need
+/// it: a fault that ends with a restart has not been repaired before then.
+void add_starts(std::span<const ServiceEntry> services, std::span<const TaskRecord> tasks,
+                std::vector<Fault>& faults);
+
+}  // namespace kith
