@@ -148,8 +148,11 @@ void TaskController::carry_out(ReconcileEffects& effects, Now now) {
     constexpr std::array<std::string_view, 7> kSteps = {"frozen", "thawed",  "ask",    "claim",
                                                         "stop",   "refused", "adopted"};
     if (std::find(kSteps.begin(), kSteps.end(), event.action) == kSteps.end()) continue;
+    const Subject subject = Subject::of(event.slot);
+    // An eject only releases the projects.
+    if (subject.is_host() && !ctx_.catalog.services().contains(event.slot.service)) continue;
     const std::string& host = ctx_.setup.name;
-    std::string text = Subject::of(event.slot).text();
+    std::string text = subject.text();
     if (event.action == "stop")
       text += " is stopping on " + host + ": " + event.text;
     else if (event.action == "refused")

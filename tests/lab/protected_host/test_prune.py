@@ -50,6 +50,8 @@ def a_prune_removes_only_what_exists_elsewhere_or_is_named(lab):
     assert wiki not in names(nas)
     home.run(nas, "kith eject --all --yes")
     before = wait_for(lambda: wiki in (found := names(nuc)) and found, 60, "the protection has ended", every=1)
+    events = home.run(nas, "timeout 2 kith events --since 10m || true")
+    assert "are no longer protected" in events and "is stopping" not in events, events
 
     # Other data has taken the name, and it is newer and larger.
     home.compose("blog", "down")
