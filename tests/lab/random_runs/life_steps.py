@@ -342,12 +342,12 @@ def toggle_link(world: World) -> bool:
 
 
 def occupy_port(world: World) -> bool:
-    """A program on the standby listens on the port of a project."""
+    """A program on the standby listens on the port of a project. It answers nothing, or a client would take it for the project."""
     project = pick(world, lambda one: one.runs and another_app_runs(world, one))
     if not project or world.occupied or world.serving is not world.primary or not world.standby.init or not world.has_fates():
         return False
     world.say(f"    that of {project.name}")
-    world.occupied[project.name] = world.standby.spawn("busybox", "httpd", "-f", "-p", str(project.port), "-h", "/tmp",
+    world.occupied[project.name] = world.standby.spawn("busybox", "nc", "-ll", "-p", str(project.port), "-e", "true",
                                                        stderr=subprocess.DEVNULL)
     name = project.name
     world.until(lambda: world.listed()[name]["fate"] in ("unfit", "first_copy"), f"{name} cannot follow")
