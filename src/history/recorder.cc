@@ -254,7 +254,9 @@ void Recorder::note_waiting(const Sight& sight) {
   });
   for (const auto& [key, wait] : waiting_) {
     const auto& [home, since] = wait;
-    const bool taken_over = !sight.workloads.at(key).runs.empty();
+    const Sight::Workload& workload = sight.workloads.at(key);
+    const bool taken_over =
+        !workload.runs.empty() || (!workload.home.none() && workload.home != home);
     // Else it may be this host that is cut off.
     if (!taken_over && !has_majority(sight)) continue;
     Account* account = while_down(home);

@@ -346,6 +346,22 @@ TEST_CASE(
   }
 }
 
+TEST_CASE("history: such a takeover counts also if the host is back before the work is up") {
+  Hosts hosts(3);
+  hosts.workloads["web"].home = id_of(0);
+  for (size_t i = 0; i < 3; ++i) hosts.power_off(i);
+  for (const size_t i : {1U, 2U}) hosts.restart(i, Start::kNewBoot);
+  hosts.run(30);
+  hosts.workloads["web"].home = id_of(1);
+  hosts.run(5);
+  hosts.restart(0, Start::kNewBoot);
+  hosts.run(25);
+  hosts.start("web", 1);
+  hosts.run(60);
+  CHECK(hosts.history().dump().find("h0 went down; web was down for 60 s or longer") !=
+        std::string::npos);
+}
+
 TEST_CASE("history: a host that only boots later than the others has no incident of its own") {
   Hosts hosts(3);
   hosts.workloads["web"].home = id_of(0);
