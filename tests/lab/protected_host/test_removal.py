@@ -105,6 +105,23 @@ def a_project_is_restored_by_its_name_while_the_others_run(lab):
     home.wait_page(8001, "newer")
 
 
+@case(hosts=2, **HOME, images=("restic",), needs=(outside.programs, versions.compose))
+def a_restore_names_a_running_container_that_is_not_protected(lab):
+    home, server = Homelab(lab), outside.RestServer(lab)
+    nas = home.primary
+    home.up("wiki", {"app": site(8001)})
+    home.up("viewer", {"app": service(volumes=["../wiki/data:/wiki:ro"])})
+    home.protect("--skip viewer")
+    home.run(nas, f"kith snapshot setup --env-file {server.env_file()} --at @yearly && kith snapshot create")
+    home.write("wiki/data/index.html", "newer")
+    before = starts(nas)
+    said = home.refused(nas, "kith snapshot restore wiki --yes")
+    assert all(starts(nas)[name] == before[name] for name in ("wiki-app-1", "viewer-app-1")), said
+    home.run(nas, re.search(r"`(docker stop viewer-app-1)`", said)[1])
+    home.run(nas, "kith snapshot restore wiki --yes")
+    assert home.file(nas, "wiki/data/index.html").read_text() == "wiki ok"
+
+
 @case(hosts=3, **HOME, systemd=True, disk_mb=4000, needs=(versions.compose,))
 def a_purge_removes_only_what_another_host_has(lab):
     home = Homelab(lab)
