@@ -135,7 +135,7 @@ bool can_hide(const Fault& other, const Incident& incident,
               const std::optional<std::set<std::string>>& harmed) {
   if (is_host_failure(other.code))
     return other.outage || !other.projects.empty() || other.host == incident.host;
-  // A restart is the fix of many a host's own faults, and loses the knowledge of their harm.
+  // After a restart, `harmed` is unknown. That restart is often the fix for a local fault.
   const auto is_harmed = [&](const std::string& name) {
     return harmed ? harmed->contains(name) : incident.kind != Kind::kLocalFault;
   };

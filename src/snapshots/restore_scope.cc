@@ -254,7 +254,7 @@ class RestoreScope {
     return {};
   }
 
-  /// The copier would refuse the swap, but only once the restored projects have stopped.
+  /// Such a container cannot run on during the swap, and kith would not start it again.
   [[nodiscard]] Status check_unprotected(const Selection& replaced) const {
     for (const StorageUser& user : host_.users) {
       const std::string& name = project_name(user);
