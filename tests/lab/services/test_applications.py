@@ -27,7 +27,9 @@ def a_web_stack_serves_through_a_rolling_update_and_a_power_failure(lab):
     database = hosts[0]
     shop.deploy(hosts[1], database)
     shop.wait_ready(lab, hosts)
-    # Rebalancing may be moving a replica, which starts the new one first.
+    # Hosts that hear of a stack's services at different times can place them unevenly. Rebalancing then moves a replica, and
+    # starts the new one first. It does nothing during an update.
+    wait_for(lambda: [host.engine.running("shop_app") for host in hosts] == [1, 1, 1], 60, "each host has one replica of the app")
     wait_for(lambda: any(host.engine.running("shop_proxy") == 0 for host in hosts), 30, "one host answers without a replica of its own")
     postgres = containers(lab, "shop_db")
     proxies = containers(lab, "shop_proxy")
