@@ -283,6 +283,7 @@ struct EngineUp {
 struct EngineDown {
   std::string reason;
   std::vector<std::string> running;
+  Duration unnoticed{};  ///< about how long it had hung before that was noticed
 };
 
 /// Every container of ours on this host; what is not in it does not exist, or is being removed and

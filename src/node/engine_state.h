@@ -20,6 +20,8 @@ class EngineState {
   [[nodiscard]] bool up() const { return engine_up_; }
   [[nodiscard]] const EngineUp& facts() const { return engine_; }
   [[nodiscard]] const std::string& fault() const { return engine_fault_; }
+  /// As in EngineDown.
+  [[nodiscard]] Duration unnoticed() const { return unnoticed_; }
   /// Until then a silent engine may still be starting.
   [[nodiscard]] Instant grace_until() const { return engine_grace_; }
 
@@ -28,6 +30,7 @@ class EngineState {
   EngineUp engine_;
   bool engine_up_ = false;
   std::string engine_fault_;
+  Duration unnoticed_{};
   Instant engine_grace_;
 };
 

@@ -47,6 +47,8 @@ void SelfRecord::publish(Now now) {
   info.engine.present = ctx_.setup.has_engine;
   info.engine.up = ctx_.engine.up();
   info.engine.error = ctx_.engine.fault();
+  info.engine.unnoticed_ms =
+      static_cast<uint32_t>(ctx_.engine.unnoticed() / std::chrono::milliseconds(1));
   info.nano_cpus = ctx_.engine.facts().nano_cpus;
   info.memory_bytes = ctx_.engine.facts().memory_bytes;
   info.generic = ctx_.engine.facts().generic;

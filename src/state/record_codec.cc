@@ -169,6 +169,7 @@ constexpr auto kEngineFields = [](auto& field, auto& engine) {
   field("architecture", engine.architecture);
   field("labels", engine.labels);
   field("selinux", engine.selinux);
+  field("unnoticed_ms", engine.unnoticed_ms);
 };
 
 constexpr auto kRouteFields = [](auto& field, auto& route) {
@@ -199,6 +200,8 @@ constexpr auto kUnfitFields = [](auto& field, auto& unfit) {
   field("set", unfit.set);
   field("cause", unfit.cause);
   field.choice("stage", unfit.stage, Unfit::Stage::kFenced);
+  field("failed", unfit.failed);
+  field("unnoticed_ms", unfit.unnoticed_ms);
 };
 
 constexpr auto kCapabilityFields = [](auto& field, auto& capabilities) {

@@ -129,6 +129,7 @@ struct EngineInfo {
   std::string architecture;                   ///< x86_64
   std::map<std::string, std::string> labels;  ///< the engine's own: engine.labels.*
   bool selinux = false;
+  uint32_t unnoticed_ms = 0;  ///< about how long it had hung when `error` was first published
   bool operator==(const EngineInfo&) const = default;
 };
 
@@ -196,12 +197,16 @@ struct Unfit {
   std::string set;  ///< CopySet::name; empty: any task may fail to start here
   std::string cause;
   Stage stage = Stage::kWatching;
+  // For the history.
+  std::vector<std::string> failed = {};  ///< the services or projects whose data cannot be used
+  uint32_t unnoticed_ms = 0;  ///< about how long that had lasted when it was first published
   bool operator==(const Unfit&) const = default;
 };
 constexpr size_t kMaxPolicyChanges = 256;  ///< that one node confirms at a time
 constexpr size_t kMaxInvites = 4'096;
 constexpr size_t kMaxUnfit = 64;
 constexpr size_t kMaxUnfitCause = 200;
+constexpr size_t kMaxUnfitFailed = 100;
 
 /// `node/<node>/info`
 struct NodeInfo {

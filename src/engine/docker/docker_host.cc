@@ -249,7 +249,7 @@ void DockerHost::follow_events(EngineUp up) {
 void DockerHost::come_up(const EngineUp& up) {
   up_ = true;
   watch_.stop();
-  pulse_.start_repeating(patience_.pulse_interval);
+  pulse_.start(patience_.pulse_interval);
   tell(up);
   resume_stops();
 }
@@ -261,10 +261,13 @@ void DockerHost::stop_pulse() {
 
 // A frozen engine closes nothing: its event stream is just silent.
 void DockerHost::check_pulse() {
-  pulse_call_ =
-      ask("GET", "/_ping", "", patience_.pulse, [this](const Result<HttpResponse>& answer) {
-        if (!answer) lost(answer.error().message);
-      });
+  const Instant failed_at = read_now().mono - patience_.pulse_interval / 2;
+  pulse_call_ = ask("GET", "/_ping", "", patience_.pulse,
+                    [this, failed_at](const Result<HttpResponse>& answer) {
+                      if (answer) return pulse_.start(patience_.pulse_interval);
+                      unnoticed_ = read_now().mono - failed_at;
+                      lost(answer.error().message);
+                    });
 }
 
 void DockerHost::lost(const std::string& reason) {
@@ -289,7 +292,7 @@ void DockerHost::watch_processes() {
       alive.push_back(id);
   if (alive == alive_) return;
   alive_ = alive;
-  tell(EngineDown{down_reason_, std::move(alive)});
+  tell(EngineDown{down_reason_, std::move(alive), std::exchange(unnoticed_, {})});
 }
 
 // --- Events ------------------------------------------------------------------------------------

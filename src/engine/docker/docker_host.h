@@ -44,9 +44,9 @@ struct DockerPatience {
   Duration stop_slack = std::chrono::seconds(20);  ///< beyond the grace of a stop
   /// For generic resources whose holder may be ending: a stop's lead and usual grace.
   Duration supply = std::chrono::seconds(16);
-  Duration volume_retry = std::chrono::seconds(1);  ///< to store a link, or to start a removal
-  Duration pulse_interval = std::chrono::seconds(10);
-  Duration pulse = std::chrono::seconds(8);  ///< a busy engine may be slow
+  Duration volume_retry = std::chrono::seconds(1);    ///< to store a link, or to start a removal
+  Duration pulse_interval = std::chrono::seconds(3);  ///< from an answer to the next question
+  Duration pulse = std::chrono::seconds(8);           ///< a busy engine may be slow
   /// Between looks at a container that could not be inspected; doubles up to the longest.
   Duration first_second_look = std::chrono::seconds(5);
   Duration longest_second_look = std::chrono::minutes(5);
@@ -212,6 +212,7 @@ class DockerHost {
   HttpCall events_;
   std::string event_buffer_;
   std::string down_reason_;
+  Duration unnoticed_{};            ///< until the next EngineDown has told it
   std::vector<std::string> alive_;  ///< as the last EngineDown said
   Timer retry_;
   Timer watch_;

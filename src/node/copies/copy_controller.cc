@@ -337,8 +337,11 @@ void CopyController::reconcile(Now now) {
   if (facts_.up && ctx_.engine.up() && record_.settled() && !ctx_.life.handover &&
       !alone_.active() && std::ranges::all_of(ctx_.work.nodes(), is_reachable) &&
       std::ranges::all_of(mine,
-                          [&](const CopySet* set) { return steady(*set, parts_[set->name()]); }))
-    steady_until_ = Fitness::next_probe(now.mono);
+                          [&](const CopySet* set) { return steady(*set, parts_[set->name()]); })) {
+    steady_until_ = now.mono + Fitness::kProbeEvery;
+    for (const auto& [name, part] : parts_)
+      steady_until_ = std::min(steady_until_, part.fitness.next_probe(now.mono));
+  }
 }
 
 /// Nothing about the set waits for a time, or for a standby to catch up.
@@ -386,7 +389,11 @@ void CopyController::watch_fitness(const CopySet& set, Part& part) {
   part.fitness.set_held(tasks_of(set).writes && std::ranges::any_of(facts_.links, holds_writes),
                         ctx_.now.mono);
   if (facts_.up && part.fitness.probe_due(ctx_.now.mono)) {
-    part.fitness.probe_sent(ctx_.now.mono);
+    int64_t copied = 0;
+    for (const auto& [node, state] : set.record.standbys)
+      if (const CopyLink* link = link_to(facts_, set, node); link != nullptr && link->sends)
+        copied += link->sent_bytes;
+    part.fitness.probe_sent(ctx_.now.mono, copied);
     if (const auto held = part.checks.held(); !held.empty() && part.role && !part.busy)
       send(job_for(set, {.kind = CopyJob::Kind::kResume, .items = held}),
            [this, held, name = set.name()](const CopyJobEnd& end) {

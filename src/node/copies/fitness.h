@@ -2,6 +2,7 @@
 
 #include <optional>
 #include <string>
+#include <vector>
 
 #include "failover/storage.h"
 #include "state/copier_io.h"
@@ -16,6 +17,8 @@ class Fitness {
   /// While each write of the services adds to what a takeover loses.
   static constexpr Duration kPatienceWhileHeld = std::chrono::seconds(2);
   static constexpr Duration kProbeEvery = std::chrono::seconds(5);
+  /// While the services write, since their clients notice a failed disk at once.
+  static constexpr Duration kProbeBusyEvery = std::chrono::seconds(2);
 
   static constexpr const char* kSilence = "its disk or its copier does not answer";
 
@@ -29,9 +32,10 @@ class Fitness {
     std::string lost = {};      ///< why it cannot use one part of a unit, which a standby could run
   };
 
-  /// The same for all sets, so that one pass sends all probes.
-  [[nodiscard]] static Instant next_probe(Instant now) {
-    return now + kProbeEvery - now.time_since_epoch() % kProbeEvery;
+  /// The same for all idle sets, and for all busy ones, so that one pass sends all their probes.
+  [[nodiscard]] Instant next_probe(Instant now) const {
+    const Duration every = busy_ ? kProbeBusyEvery : kProbeEvery;
+    return now + every - now.time_since_epoch() % every;
   }
 
   /// Also beside one that hangs: the copier then says whether a disk is the cause.
@@ -40,7 +44,8 @@ class Fitness {
   }
   /// Whether the copier holds back the writes of running containers: CopyLink::held.
   void set_held(bool held, Instant now);
-  void probe_sent(Instant now);
+  /// `copied`: the bytes that this host has sent of the set so far.
+  void probe_sent(Instant now, int64_t copied);
   /// `end`: null if the copier has stopped, which says nothing about the disk.
   void probe_ended(const CopyJobEnd* end, Instant now);
 
@@ -59,8 +64,17 @@ class Fitness {
  private:
   static constexpr int kMostProbes = 4;
 
+  /// As in Unfit::failed.
+  [[nodiscard]] std::vector<std::string> failed_users(const CopySet& set) const;
+
   int unanswered_ = 0;
   Instant asked_at_ = kNever;  ///< for the first time since the last answer
+  Instant answered_at_ = Instant::min();
+  Instant found_at_ = Instant::min();  ///< when a probe last found a new failure
+  Instant sought_at_ = kNever;         ///< when that probe was first sent
+  Instant failed_at_ = kNever;         ///< about when that failure began
+  int64_t copied_ = 0;
+  bool busy_ = false;
   bool disk_failed_ = false;
   bool writes_held_ = false;
   Instant next_probe_ = Instant::min();
