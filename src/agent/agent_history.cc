@@ -15,6 +15,8 @@ namespace {
 /// Changes within this time are looked at together.
 constexpr Duration kHistoryPause = std::chrono::milliseconds(100);
 constexpr Duration kHistoryTick = std::chrono::seconds(2);
+/// No event says that a container has ended.
+constexpr Duration kHistoryTickWithoutDocker = std::chrono::milliseconds(500);
 constexpr Duration kHistoryIdleTick = std::chrono::minutes(1);
 /// Every host syncs each write to its disk, which a failover needs too.
 constexpr Duration kBetweenPages = std::chrono::seconds(3);
@@ -38,6 +40,16 @@ bool is_left_on_silent_host(Ipv4 address, const history::Sight& sight, const Cat
     left = true;
   }
   return left;
+}
+
+/// Containers find each other through Docker's DNS server, so only the others serve without Docker.
+bool has_neighbours(const ServiceDoc& service, const Catalog& catalog) {
+  return std::ranges::any_of(catalog.services(), [&](const auto& other) {
+    const auto& theirs = other.second->spec.networks;
+    return other.first != service.name &&
+           std::ranges::find_first_of(theirs, service.spec.networks, {}, &NetworkRef::target,
+                                      &NetworkRef::target) != theirs.end();
+  });
 }
 
 }  // namespace
@@ -94,11 +106,14 @@ void AgentHistory::look() {
   history::Sight sight{.now = cluster_time(now.wall),
                        .age = (now.mono - started_) / std::chrono::milliseconds(1)};
   see_hosts(sight, now);
+  see_failures(sight);
   for (const auto& [name, service] : node_.catalog().services()) see_service(sight, *service);
   std::erase_if(lost_, [&](const auto& one) { return !sight.workloads.contains(one.first); });
   recorder_.look(sight);
   store(now);
   if (recorder_.idle()) timer_.start(kHistoryIdleTick);
+  if (in_place_ != nullptr && failed_.contains({node_.self(), ""}))
+    timer_.start(kHistoryTickWithoutDocker);
 }
 
 /// After a failure, a later look tries again.
@@ -143,6 +158,25 @@ void AgentHistory::see_hosts(history::Sight& sight, Now now) const {
   }
 }
 
+/// A record says for how long a failure went unnoticed, so no other host's clock is needed.
+void AgentHistory::see_failures(const history::Sight& sight) {
+  const auto before = std::exchange(failed_, {});
+  for (const auto& [id, host] : sight.hosts) {
+    const NodeInfo* info = node_.catalog().info(id);
+    if (info == nullptr) continue;
+    const auto note = [&, &node = id](std::string workload, uint32_t unnoticed_ms) {
+      const std::pair key(node, std::move(workload));
+      failed_[key] = before.contains(key) ? before.at(key) : sight.now - unnoticed_ms;
+    };
+    if (host.down == history::Cause::kDockerDown) note("", info->engine.unnoticed_ms);
+    for (const CopySet& set : node_.work().storage().copy_sets)
+      for (const Unfit& unfit : info->unfit)
+        if (unfit.set == set.name())
+          for (const std::string& name : unfit.failed)
+            note(set.policy.unit ? set.policy.unit->name + "/" + name : name, unfit.unnoticed_ms);
+  }
+}
+
 void AgentHistory::see_service(history::Sight& sight, const ServiceDoc& service) {
   const ServiceSpec& spec = service.spec;
   if (is_job(spec) || is_scheduled(spec) || (spec.replicas == 0 && !is_global(spec))) return;
@@ -157,13 +191,20 @@ void AgentHistory::see_service(history::Sight& sight, const ServiceDoc& service)
     return is_left_on_silent_host(address, sight, node_.catalog());
   });
   std::vector<const TaskRecord*> running;
+  std::vector<const TaskRecord*> without_docker;
   WallTime newest;
   node_.catalog().tasks_by_slot()->each_of(service.name, [&](const TaskIndex::Entry& entry) {
     const TaskRecord& task = *entry.record;
     const auto host = sight.hosts.find(task.node);
-    if (host == sight.hosts.end() || host->second.silent || entry.epoch != host->second.epoch ||
-        host->second.down == history::Cause::kDockerDown)
+    if (host == sight.hosts.end() || host->second.silent || entry.epoch != host->second.epoch)
       return;
+    if (host->second.down == history::Cause::kDockerDown) {
+      // An order to stop has no effect there until the watchdog kills them.
+      if (task.state == TaskState::kRunning && !task.frozen &&
+          (task.health == Health::kNone || task.health == Health::kHealthy))
+        without_docker.push_back(&task);
+      return;
+    }
     if (present(task) && task.created >= newest) newest = task.created, whole.moved = task.moved;
     if (healthy(task)) running.push_back(&task);
     // No load balancer stops sending clients to a project.
@@ -171,13 +212,19 @@ void AgentHistory::see_service(history::Sight& sight, const ServiceDoc& service)
         !task.frozen)
       whole.answers_for = ReconcileConfig{}.stop_lead / std::chrono::milliseconds(1);
   });
-  const auto add = [&](const std::string& key) -> history::Sight::Workload& {
+  const auto add = [&](const std::string& key, bool needs_docker) -> history::Sight::Workload& {
     history::Sight::Workload& out = sight.workloads[key] = whole;
     if (lost_.contains(key) && lost_.at(key) > 0) out.lost_ms = lost_.at(key);
+    out.outlived_agent = lost_.contains(key) && lost_.at(key) < 0;
+    for (const auto& [what, since] : failed_)
+      if (what.second == key || (what.second.empty() && needs_docker))
+        out.failed[what.first] = since;
     return out;
   };
   if (!spec.unit) {
-    history::Sight::Workload& workload = add(service.name);
+    const bool needs_docker = !failed_.empty() && has_neighbours(service, node_.catalog());
+    history::Sight::Workload& workload = add(service.name, needs_docker);
+    if (!needs_docker) running.insert(running.end(), without_docker.begin(), without_docker.end());
     for (const TaskRecord* task : running)
       workload.runs[task->node] = task->id + "." + std::to_string(task->pid);
     return;
@@ -185,7 +232,8 @@ void AgentHistory::see_service(history::Sight& sight, const ServiceDoc& service)
   for (const auto& [name, project] : spec.unit->projects) {
     if (!project.runs) continue;
     const std::string key = spec.unit->name + "/" + name;
-    history::Sight::Workload& workload = add(key);
+    const bool needs_docker = project.containers.size() > 1 || project.ports.empty();
+    history::Sight::Workload& workload = add(key, needs_docker);
     if (set != nullptr && is_stranded(*set, name)) {
       // It did not come with that promotion.
       if (spec.unit->task == (running.empty() ? "" : running.front()->id)) lost_.erase(key);
@@ -193,6 +241,10 @@ void AgentHistory::see_service(history::Sight& sight, const ServiceDoc& service)
     }
     for (const TaskRecord* task : running)
       if (project_runs(*spec.unit, name, task->id)) workload.runs[task->node] = task->id;
+    for (const TaskRecord* task : without_docker)
+      if (!needs_docker && project_runs(*spec.unit, name, task->id) &&
+          !(task->node == node_.self() && in_place_ && in_place_->has_ended(spec.unit->name, name)))
+        workload.runs[task->node] = task->id;
     if (const WallTime at = in_place_ ? in_place_->started(spec.unit->name, name) : WallTime{};
         at != WallTime{})
       workload.started = cluster_time(at);

@@ -31,6 +31,7 @@ class AgentHistory {
   void look();
   void store(Now now);
   void see_hosts(history::Sight& sight, Now now) const;
+  void see_failures(const history::Sight& sight);
   void see_service(history::Sight& sight, const ServiceDoc& service);
 
   Cluster& cluster_;
@@ -41,6 +42,8 @@ class AgentHistory {
   std::array<uint64_t, 4> changes_{};    ///< of the node, at the last `refresh`
   std::vector<uint64_t> pages_;          ///< the versions that the recorder has read
   std::map<std::string, int64_t> lost_;  ///< milliseconds of writes, by workload
+  /// By host and workload: since when its data has failed. Without a workload: its Docker.
+  std::map<std::pair<NodeId, std::string>, int64_t> failed_;
   bool look_due_ = false;
   Instant store_at_ = Instant::min();
   Timer timer_;

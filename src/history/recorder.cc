@@ -20,6 +20,8 @@ constexpr int64_t kToMoveMs = 600'000;
 constexpr int64_t kToStoreMs = 120'000;
 /// Containers under a lease are frozen if their agent is away for longer.
 constexpr int64_t kLongestLeaseMs = 20'000;
+/// Without an agent, containers serve until they are frozen or their floating address expires.
+constexpr int64_t kWithoutAgentMs = 3'000;
 
 std::vector<NodeId> answering(const Sight& sight) {
   std::vector<NodeId> out;
@@ -30,6 +32,17 @@ std::vector<NodeId> answering(const Sight& sight) {
 
 bool has_majority(const Sight& sight) {
   return 2 * answering(sight).size() > sight.hosts.size();
+}
+
+/// Nothing has started on a host whose Docker is down.
+bool is_back(const Sight::Workload& workload, const Sight& sight) {
+  return !workload.unreachable && std::ranges::any_of(workload.runs, [&](const auto& run) {
+    return sight.hosts.at(run.first).down != Cause::kDockerDown;
+  });
+}
+
+bool was_silent(Cause cause) {
+  return cause == Cause::kHostDown || cause == Cause::kPartition || cause == Cause::kAgentDown;
 }
 
 /// The failure of a host is no move: it has its own incident.
@@ -156,8 +169,12 @@ uint32_t Recorder::episode_for(const NodeId& host, int64_t began) const {
   uint32_t last = episodes_.contains(host) ? episodes_.at(host) : 0;
   for (const Account& one : own_)
     if (one.host == host) last = std::max(last, one.episode);
+  // One of a host that is up is `back` from its first stop on, and may have begun before that.
+  const auto opened = [](const Account& one) {
+    return one.cause <= Cause::kUnfit ? one.back.value_or(one.began) : one.began;
+  };
   for (const Account& one : incidents_)
-    if (one.host == host && std::abs(one.began - began) <= kToSeeMs &&
+    if (one.host == host && std::abs(opened(one) - began) <= kToSeeMs &&
         std::ranges::none_of(own_, [&](const Account& own) { return own.same_incident(one); }))
       return one.episode;
   return last + 1;
@@ -221,6 +238,8 @@ Account* Recorder::cause_of_stop(const NodeId& host, const std::string& key, int
 void Recorder::note_stop(const std::string& key, Run& run, const Sight& sight) {
   const Sight::Workload& workload = sight.workloads.at(key);
   if (run.noted || (!run.stopped && !workload.runs.empty())) return;
+  for (const auto& [host, since] : workload.failed)
+    if (run.on.size() == 1 && run.on.contains(host)) run.failed = since;
   if (!run.stopped) {
     run.stopped = 0;
     for (const auto& [host, name] : run.on)
@@ -232,11 +251,19 @@ void Recorder::note_stop(const std::string& key, Run& run, const Sight& sight) {
   for (const auto& [host, name] : run.on) {
     Account* const account = cause_of_stop(host, key, stopped, sight);
     if (account == nullptr) continue;
+    // Else that failure has not led to this stop.
+    const bool had_failed = run.failed > stopped - kToMoveMs && !account->planned();
+    int64_t began = had_failed ? std::min(*run.failed, stopped) : stopped;
+    // A host without Docker sees first that a container has ended.
+    if (const auto adopted = account->outages.find(key); account->cause == Cause::kDockerDown &&
+                                                         adopted != account->outages.end() &&
+                                                         !adopted->second.down_ms)
+      began = std::min(began, adopted->second.began);
     // The page of an account follows from its beginning, and must not change.
-    Account earlier{.began = std::min(account->began, stopped)};
+    Account earlier{.began = std::min(account->began, began)};
     if (earlier.page() == account->page()) account->began = earlier.began;
     if (account->outages.size() < kMaxOutages)
-      account->outages[key] = {std::max(stopped, account->began)};
+      account->outages[key] = {std::max(began, account->began)};
     run.noted = true;
     return;
   }
@@ -272,8 +299,7 @@ void Recorder::end_outages(Account& account, const Sight& sight) const {
   for (auto& [key, outage] : account.outages) {
     if (outage.down_ms) continue;
     const auto found = sight.workloads.find(key);
-    if (found != sight.workloads.end() && (found->second.runs.empty() || found->second.unreachable))
-      continue;
+    if (found != sight.workloads.end() && !is_back(found->second, sight)) continue;
     outage.down_ms = std::max<int64_t>(sight.now - outage.began, 1);
     if (found == sight.workloads.end()) continue;
     const Sight::Workload& workload = found->second;
@@ -289,6 +315,11 @@ void Recorder::end_outages(Account& account, const Sight& sight) const {
                            ? !before->second.on.contains(host)
                            : host != account.host;
     if (outage.first_hand && moved) outage.lost_ms = workload.lost_ms;
+    if (outage.first_hand && moved && workload.outlived_agent && was_silent(account.cause)) {
+      const int64_t served = std::min(kWithoutAgentMs, *outage.down_ms - 1);
+      outage.began += served;
+      *outage.down_ms -= served;
+    }
 
     // Containers outlive their agent, and with live-restore their Docker.
     const bool restarted = sight.hosts.at(host).epoch != account.epoch;

@@ -28,9 +28,12 @@ struct Sight {
     bool project = false;      ///< the name of its run outlasts a restart of its containers
     bool unreachable = false;  ///< its floating address is still that of a silent host
     int64_t answers_for = 0;   ///< from the moment that it is told to stop
+    /// By host: its data or its Docker has been out of order there since then.
+    std::map<NodeId, int64_t> failed = {};
     // Known only to the host that runs it.
     int64_t started = 0;
     std::optional<int64_t> lost_ms = {};  ///< at its last promotion
+    bool outlived_agent = false;  ///< the old primary still sent its writes after it fell silent
   };
   int64_t now = 0;
   std::map<NodeId, Host> hosts = {};               ///< all members
@@ -62,8 +65,9 @@ class Recorder {
   struct Run {
     std::map<NodeId, std::string> on;
     std::optional<int64_t> stopped = {};
-    bool noted = false;        ///< that stop is an outage in an account
-    bool unreachable = false;  ///< its next run waits for its address
+    std::optional<int64_t> failed = {};  ///< it could not serve from then on, though it ran
+    bool noted = false;                  ///< that stop is an outage in an account
+    bool unreachable = false;            ///< its next run waits for its address
   };
 
   /// This host's. `begin`: also if it has none yet.

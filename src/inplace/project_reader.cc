@@ -178,6 +178,7 @@ class ProjectReader {
     if (container.wanted) out_.partners.insert(seen.partners.begin(), seen.partners.end());
     out_.created = out_.created == WallTime{} ? seen.created : std::min(out_.created, seen.created);
     if (container.wanted) out_.started = std::max(out_.started, seen.started);
+    if (seen.pid > 0) out_.processes[seen.id] = static_cast<uint32_t>(seen.pid);
     out_.lasts = out_.lasts || lasts(seen, step_.now.wall);
     if (seen.folder.starts_with('/') && seen.created >= newest_) {
       newest_ = seen.created;

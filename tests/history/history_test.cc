@@ -31,6 +31,7 @@ struct Hosts {
     std::map<std::string, std::pair<int, ActionRecord>> pages = {};
     std::map<size_t, int64_t> lost = {};  ///< since when it has not reached each
     bool knows_moves = true;
+    std::string misses = {};  ///< a workload that only the others still see running
   };
   std::vector<Host> all;
   std::map<std::string, Sight::Workload> workloads;
@@ -61,6 +62,7 @@ struct Hosts {
 
   Sight sight_of(Host& self) {
     Sight out{now + self.clock, {}, workloads, false, now - self.started};
+    if (!self.misses.empty()) out.workloads.at(self.misses).runs.clear();
     if (!self.knows_moves)
       for (auto& [name, workload] : out.workloads) workload.moved = {};
     for (size_t i = 0; i < all.size(); ++i) {
@@ -220,16 +222,69 @@ TEST_CASE("history: an outage lasts from the containers' signal until their addr
   CHECK(outages[0]["down_ms"] == reachable - signalled);
 }
 
-TEST_CASE("history: a host that first reads of a move in another one's record lists it once") {
+TEST_CASE("history: an outage begins when the data has failed, if that leads to a stop") {
+  for (const auto& [failed_for, counted] : {std::pair(30, 30'000), {700, 0}}) {
+    Hosts hosts(3);
+    Sight::Workload& web = hosts.workloads["web"];
+    web.failed = {{id_of(0), hosts.now}, {id_of(2), hosts.now - 5000}};
+    hosts.run(failed_for);
+    CHECK(hosts.history().empty());
+    const int64_t stopped = hosts.now;
+    web.runs.clear();
+    web.moved = {MoveCause::kUnfit, "h0"};
+    hosts.run(4);
+    hosts.start("web", 1);
+    hosts.run(30);
+    CHECK(hosts.only()["began_ms"] == stopped - counted);
+    CHECK(hosts.only()["outages"][0]["down_ms"] == counted + 4000);
+  }
+}
+
+TEST_CASE("history: containers that have lost only their agent serve until they are frozen") {
   Hosts hosts(3);
-  hosts.all[2].knows_moves = false;
-  hosts.workloads["web"] = {.moved = {MoveCause::kRequested, "h0"}};
-  hosts.run(12);
-  hosts.all[2].knows_moves = true;
-  hosts.run(1);
+  const int64_t hung = hosts.now;
+  hosts.power_off(0);
+  hosts.run(8);
   hosts.start("web", 1);
-  hosts.run(60);
-  CHECK(hosts.only()["outages"].size() == 1);
+  hosts.workloads["web"].outlived_agent = true;
+  hosts.run(30);
+  CHECK(hosts.only()["began_ms"] == hung);
+  CHECK(hosts.only()["outages"][0]["began_ms"] == hung + 3000);
+  CHECK(hosts.only()["outages"][0]["down_ms"] == 5000);
+}
+
+TEST_CASE("history: a host that first reads of a move in another one's record lists it once") {
+  for (const auto& [cause, failed_for] :
+       {std::pair(MoveCause::kRequested, 0), {MoveCause::kUnfit, 30'000}}) {
+    Hosts hosts(3);
+    hosts.all[2].knows_moves = false;
+    const int64_t stopped = hosts.now;
+    hosts.workloads["web"] = {.moved = {cause, "h0"}, .failed = {{id_of(0), stopped - 30'000}}};
+    hosts.run(12);
+    hosts.all[2].knows_moves = true;
+    hosts.run(1);
+    hosts.start("web", 1);
+    hosts.run(60);
+    REQUIRE(hosts.only()["outages"].size() == 1);
+    CHECK(hosts.only()["outages"][0]["began_ms"] == stopped - failed_for);
+  }
+}
+
+TEST_CASE("history: a host without Docker is the first to see that a container has ended") {
+  Hosts hosts(3);
+  hosts.all[0].says = Cause::kDockerDown;
+  hosts.run(5);
+  const int64_t ended = hosts.now;
+  hosts.all[0].misses = "web";
+  hosts.run(30);
+  CHECK(hosts.only()["summary"] == "Docker stopped on h0; web is still down.");
+  hosts.workloads["web"].runs.clear();
+  hosts.run(2);
+  hosts.all[0].misses.clear();
+  hosts.start("web", 1);
+  hosts.run(30);
+  CHECK(hosts.only()["outages"][0]["began_ms"] == ended);
+  CHECK(hosts.only()["outages"][0]["down_ms"] == 32'000);
 }
 
 TEST_CASE("history: a move and a reboot are planned") {

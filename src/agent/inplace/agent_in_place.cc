@@ -154,6 +154,12 @@ WallTime AgentInPlace::started(const std::string& unit, const std::string& proje
   return known ? found->second->at(project).started : WallTime{};
 }
 
+bool AgentInPlace::has_ended(const std::string& unit, const std::string& project) const {
+  if (!processes_.contains(unit) || !processes_.at(unit).contains(project)) return false;
+  return std::ranges::any_of(processes_.at(unit).at(project),
+                             [](const auto& one) { return !runs_in(one.second, one.first); });
+}
+
 // --- Rehearsals ----------------------------------------------------------------------------------
 
 void AgentInPlace::rehearse(const std::string& body, const Cluster::Created& done) {
@@ -340,6 +346,12 @@ void AgentInPlace::passed(const inplace::HostOrders& orders, inplace::HostReport
   follow_entries();
   const inplace::HostReport before = std::exchange(report_, std::move(report));
   keep_container_starts(before, report_);
+  std::erase_if(processes_, [&](const auto& one) { return !orders.units.contains(one.first); });
+  for (const auto& [unit, found] : report_.units) {
+    if (!found) continue;
+    processes_[unit].clear();
+    for (const auto& [name, project] : *found) processes_[unit][name] = project.processes;
+  }
   reported_at_ = read_now().mono;
   if (orders.docker_starts != orders_.docker_starts) {
     report_.gate_proven = false;

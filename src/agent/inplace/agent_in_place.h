@@ -39,6 +39,8 @@ class AgentInPlace {
   void describe(HostFacts& facts, bool plans) const;
   /// When the project's last container started here; zero if that is not known.
   [[nodiscard]] WallTime started(const std::string& unit, const std::string& project) const;
+  /// Whether a container that Docker last showed running here has ended. It does not ask Docker.
+  [[nodiscard]] bool has_ended(const std::string& unit, const std::string& project) const;
 
  private:
   void guard_converted(const inplace::ConvertedServices& services);
@@ -70,6 +72,8 @@ class AgentInPlace {
   std::string converted_fault_;                          ///< as last logged
   inplace::HostOrders orders_;
   inplace::HostReport report_;
+  /// UnitCandidate::processes by unit and project, of the last reports that had them.
+  std::map<std::string, std::map<std::string, std::map<std::string, uint32_t>>> processes_;
   std::optional<UnfitProjects> unfit_;  ///< as the node knows them
   Rehearsals rehearsals_;
   std::shared_ptr<const CopiesDoc> copies_;  ///< this host's, at the last `refresh`

@@ -37,6 +37,8 @@ struct UnitCandidate {
   bool unseen = false;
   bool removed = false;                ///< its owner has removed its containers and its data
   std::set<StorageItem> deleted = {};  ///< items that it had, and that its owner has deleted
+  /// The first process of each running container, by the container's ID.
+  std::map<std::string, uint32_t> processes = {};
 };
 using UnitCandidates = std::map<std::string, UnitCandidate>;
 /// In a plan's UnitCandidates: it has only the caveats of the containers that are not recorded.

@@ -83,9 +83,9 @@ def watch_alerts(cluster: Cluster) -> AlertWatch:
 
 
 def watch_outages(lab: Lab) -> OutageWatch:
-    """No client reaches the cache."""
-    paths = {STACK: ("/health", "/shop/health", "/notes/health"), "wiki": ("/health",)}
-    sites = {name: Site(PROJECTS[name].address, PROJECTS[name].port, paths[name]) for name in paths}
+    """The client writes, so that it notices a failed disk. None reaches the cache."""
+    requests = {STACK: ("POST /shop/file/key-0", "POST /notes/file/key-0"), "wiki": ("POST /notes/file/key-0",)}
+    sites = {name: Site(PROJECTS[name].address, PROJECTS[name].port, requests[name]) for name in requests}
     return OutageWatch(lab, lambda: sites, lambda name: None if name.endswith("_cache") else name.split("_")[0])
 
 

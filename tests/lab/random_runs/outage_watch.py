@@ -19,7 +19,7 @@ PAUSE_S, CONNECT_S, ANSWER_S = 0.2, 0.3, 1.5
 class Site(NamedTuple):
     address: str
     port: int
-    paths: tuple[str, ...] = ("/",)
+    requests: tuple[str, ...] = ("GET /",)
 
 
 class OutageWatch:
@@ -31,20 +31,21 @@ class OutageWatch:
         self.watched: dict[str, Span] = {}  # from a project's first answer to its last
         self.done = threading.Event()
 
-    def _answers(self, site: Site, path: str) -> bool:
+    def _answers(self, site: Site, request: str) -> bool:
         with contextlib.suppress(OSError), socket_in(self.lab.switch.pid) as peer:
             peer.settimeout(CONNECT_S)
             peer.connect((site.address, site.port))
             peer.settimeout(ANSWER_S)
-            peer.sendall(f"GET {path} HTTP/1.0\r\n\r\n".encode())
-            return peer.recv(4096)[9:12] not in (b"", b"502", b"504")  # a proxy gives these for an app that does not answer
+            peer.sendall(f"{request} HTTP/1.0\r\n\r\n".encode())
+            # A proxy gives 502 or 504 for an app that does not answer, and an app 503 for a write that it cannot store.
+            return peer.recv(4096)[9:12] not in (b"", b"502", b"503", b"504")
         return False
 
     def _visit(self, project: str) -> None:
         gaps, failed = self.gaps[project], False
         while not self.done.wait(PAUSE_S):
             site = self.sites().get(project)
-            if not site or not all(self._answers(site, path) for path in site.paths):
+            if not site or not all(self._answers(site, one) for one in site.requests):
                 failed = True
                 continue
             now = time.time()
