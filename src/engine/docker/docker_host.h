@@ -45,7 +45,7 @@ struct DockerPatience {
   /// For generic resources whose holder may be ending: a stop's lead and usual grace.
   Duration supply = std::chrono::seconds(16);
   Duration volume_retry = std::chrono::seconds(1);    ///< to store a link, or to start a removal
-  Duration pulse_interval = std::chrono::seconds(3);  ///< from an answer to the next question
+  Duration pulse_interval = std::chrono::seconds(2);  ///< from an answer to the next question
   Duration pulse = std::chrono::seconds(8);           ///< a busy engine may be slow
   /// Between looks at a container that could not be inspected; doubles up to the longest.
   Duration first_second_look = std::chrono::seconds(5);
