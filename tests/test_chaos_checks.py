@@ -441,7 +441,7 @@ class Outages(unittest.TestCase):
     def test_an_outage_in_the_history_is_as_long_as_the_clients(self):
         recorded = {"shop": [Span(10, 15), Span(12, 20)]}
         for gaps, passes in (([Span(9.5, 21)], True), ([Span(1, 3), Span(10, 14), Span(15, 20)], True), ([Span(10, 23)], False),
-                             ([Span(10, 15)], False), ([], False)):
+                             ([Span(10, 15)], False), ([Span(10, 12), Span(18, 20)], False), ([], False)):
             self.assertEqual(outage_checks.history_is_true(recorded, {"shop": gaps}).passed, passes, gaps)
 
 

@@ -239,8 +239,13 @@ void AgentHistory::see_service(history::Sight& sight, const ServiceDoc& service)
       if (spec.unit->task == (running.empty() ? "" : running.front()->id)) lost_.erase(key);
       continue;
     }
-    for (const TaskRecord* task : running)
-      if (project_runs(*spec.unit, name, task->id)) workload.runs[task->node] = task->id;
+    for (const TaskRecord* task : running) {
+      if (spec.unit->task != task->id) continue;
+      workload.troubled = !project.trouble.empty();
+      workload.on_trial = project.starting && project.awaits_health && !workload.troubled;
+      if (workload.on_trial || project_runs(*spec.unit, name, task->id))
+        workload.runs[task->node] = task->id;
+    }
     for (const TaskRecord* task : without_docker)
       if (!needs_docker && project_runs(*spec.unit, name, task->id) &&
           !(task->node == node_.self() && in_place_ && in_place_->has_ended(spec.unit->name, name)))

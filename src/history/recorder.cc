@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include <cstdlib>
+#include <set>
 #include <utility>
 
 #include "history/incidents.h"
@@ -71,15 +72,25 @@ void Recorder::look(const Sight& sight) {
   writes_ = std::ranges::count(writers, self_) != 0;
 
   std::erase_if(own_, [&](const Account& one) {
-    return one.ended().value_or(sight.now) < sight.now - kToStoreMs;
+    const auto on_trial = [&](const auto& outage) {
+      return runs_.contains(outage.first) && runs_.at(outage.first).on_trial;
+    };
+    return one.ended().value_or(sight.now) < sight.now - kToStoreMs &&
+           std::ranges::none_of(one.outages, on_trial);
   });
   adopt(sight);
   if (start_ != Start::kUnknown && sight.age > kToSeeMs) explain_start(sight);
   for (const auto& [id, host] : sight.hosts) follow_host(id, host, sight);
   std::erase_if(runs_, [&](const auto& one) { return !sight.workloads.contains(one.first); });
-  for (auto& [key, run] : runs_) note_stop(key, run, sight);
+  for (auto& [key, run] : runs_) {
+    reopen(key, run, sight);
+    note_stop(key, run, sight);
+  }
   note_waiting(sight);
+  std::set<std::string> were_down;
   for (Account& one : own_) {
+    for (const auto& [key, outage] : one.outages)
+      if (!outage.down_ms) were_down.insert(key);
     const auto host = sight.hosts.find(one.host);
     if (!one.back && (host == sight.hosts.end() || host->second.up)) {
       one.back = sight.now;
@@ -91,10 +102,12 @@ void Recorder::look(const Sight& sight) {
   }
   for (const auto& [key, workload] : sight.workloads) {
     if (workload.runs.empty()) continue;
-    if (workload.unreachable && runs_.contains(key) && runs_.at(key).noted)
-      runs_.at(key).unreachable = true;
+    Run& run = runs_[key];
+    if (workload.unreachable && run.noted)
+      run.delayed = true;
     else
-      runs_[key] = {workload.runs};
+      run = {.on = workload.runs,
+             .on_trial = workload.on_trial && (run.on_trial || were_down.contains(key))};
   }
 }
 
@@ -235,6 +248,18 @@ Account* Recorder::cause_of_stop(const NodeId& host, const std::string& key, int
   return &account;
 }
 
+/// A start that fails its first health check has ended no outage.
+void Recorder::reopen(const std::string& key, Run& run, const Sight& sight) {
+  const Sight::Workload& workload = sight.workloads.at(key);
+  if (!workload.runs.empty() || !std::exchange(run.on_trial, false) || !workload.troubled) return;
+  const auto last = std::find_if(own_.rbegin(), own_.rend(),
+                                 [&](const Account& one) { return one.outages.contains(key); });
+  if (last == own_.rend()) return;
+  Outage& outage = last->outages.at(key);
+  outage = {.began = outage.began, .lost_ms = outage.lost_ms, .at_least = outage.at_least};
+  run.noted = run.delayed = true;
+}
+
 void Recorder::note_stop(const std::string& key, Run& run, const Sight& sight) {
   const Sight::Workload& workload = sight.workloads.at(key);
   if (run.noted || (!run.stopped && !workload.runs.empty())) return;
@@ -308,8 +333,8 @@ void Recorder::end_outages(Account& account, const Sight& sight) const {
         *(outage.first_hand ? workload.runs.find(self_) : workload.runs.begin());
     outage.ran_on = sight.hosts.at(host).name;
     const auto before = runs_.find(key);
-    const bool waited_for_address = before != runs_.end() && before->second.unreachable;
-    if (outage.first_hand && workload.started > outage.began && !waited_for_address)
+    const bool delayed = before != runs_.end() && before->second.delayed;
+    if (outage.first_hand && workload.started > outage.began && !delayed)
       outage.down_ms = std::min(*outage.down_ms, workload.started - outage.began);
     const bool moved = before != runs_.end() && before->second.noted
                            ? !before->second.on.contains(host)

@@ -28,6 +28,8 @@ struct Sight {
     bool project = false;      ///< the name of its run outlasts a restart of its containers
     bool unreachable = false;  ///< its floating address is still that of a silent host
     int64_t answers_for = 0;   ///< from the moment that it is told to stop
+    bool on_trial = false;     ///< all its containers run, but one has yet to pass a health check
+    bool troubled = false;     ///< its host cannot bring it up
     /// By host: its data or its Docker has been out of order there since then.
     std::map<NodeId, int64_t> failed = {};
     // Known only to the host that runs it.
@@ -67,7 +69,8 @@ class Recorder {
     std::optional<int64_t> stopped = {};
     std::optional<int64_t> failed = {};  ///< it could not serve from then on, though it ran
     bool noted = false;                  ///< that stop is an outage in an account
-    bool unreachable = false;            ///< its next run waits for its address
+    bool delayed = false;                ///< its next run serves later than it starts
+    bool on_trial = false;  ///< it has ended an outage, and has yet to pass a health check
   };
 
   /// This host's. `begin`: also if it has none yet.
@@ -75,6 +78,7 @@ class Recorder {
   void adopt(const Sight& sight);
   void explain_start(const Sight& sight);
   void follow_host(const NodeId& id, const Sight::Host& host, const Sight& sight);
+  void reopen(const std::string& key, Run& run, const Sight& sight);
   void note_stop(const std::string& key, Run& run, const Sight& sight);
   [[nodiscard]] Account* cause_of_stop(const NodeId& host, const std::string& key, int64_t stopped,
                                        const Sight& sight);

@@ -439,6 +439,7 @@ void UnitKeeper::keep(Turn& turn, const std::string& name, Reading reading, Stop
                         stops_one(known->containers, next.containers);
   project.stopping_since = stopping ? std::min(project.stopping_since, turn.step.now.mono) : kNever;
   UnitCandidate& found = found_[name] = {.summary = turn.unit().projects.at(name), .unseen = true};
+  found.summary.awaits_health = false;
   if (reading.candidate.unseen) found.summary.trouble = reading.candidate.summary.trouble;
   // Meanwhile the standby keeps the project as it was while it ran.
   if (reading.candidate.unseen ||
@@ -448,6 +449,7 @@ void UnitKeeper::keep(Turn& turn, const std::string& name, Reading reading, Stop
   }
   project.stopping_since = kNever;
   UnitProject& summary = reading.candidate.summary;
+  bool all_run = true;
   for (const Container& one : next.containers) {
     const Inspected* seen = turn.docker.find(one.id);
     // The agent may have ended after it created this one in the place of a pruned one.
@@ -460,10 +462,12 @@ void UnitKeeper::keep(Turn& turn, const std::string& name, Reading reading, Stop
       turn.mark(Mark::kOwed, one.id, true);
     summary.starting = summary.starting || (project.phase >= ProjectPhase::kReady && one.wanted &&
                                             turn.marks[Mark::kOwed].contains(one.id));
+    all_run = all_run && (!one.wanted || (seen && seen->state == Inspected::State::kRunning));
     if (seen == nullptr) continue;
     starter_.describe(*seen, summary);
     if (const auto ailment = ailments_.of(*seen)) summary.not_up[one.name] = *ailment;
   }
+  summary.awaits_health = summary.starting && all_run;
   if (!project.trouble.empty()) summary.trouble = project.trouble;
   summary.trouble.resize(std::min(summary.trouble.size(), kMaxProjectTrouble));
   if (!reading.by_owner) reading.candidate.deleted.clear();
@@ -521,6 +525,7 @@ void UnitKeeper::record(Turn& turn, Stops stops) {
     };
     found.summary.starting = found.summary.starting && (std::ranges::any_of(unit.taking, is_its) ||
                                                         project.phase == ProjectPhase::kArriving);
+    found.summary.awaits_health = false;
     found.summary.trouble = project.trouble.substr(0, kMaxProjectTrouble);
     // The restore also waits for the word of a reader that is left.
     if (turn.restoring.contains(name) && turn.running_on(name).empty())

@@ -78,6 +78,7 @@ struct UnitProject {
   /// Its folders that hold other projects' items, and whether it can write there. Their other
   /// entries are among its `items`.
   std::map<std::string, bool> parents = {};
+  bool awaits_health = false;  ///< it is `starting` only because a health check has yet to pass
   bool operator==(const UnitProject&) const = default;
 
   /// Whether its definition and the data that it writes must be copied at one instant with that one

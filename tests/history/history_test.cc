@@ -270,6 +270,31 @@ TEST_CASE("history: a host that first reads of a move in another one's record li
   }
 }
 
+TEST_CASE("history: a start ends an outage unless it fails its first health check") {
+  for (const bool fails : {false, true}) {
+    CAPTURE(fails);
+    Hosts hosts(5);
+    Sight::Workload& web = hosts.workloads["web"];
+    web = {.moved = {MoveCause::kRequested, "h0"}};
+    hosts.run(5);
+    hosts.start("web", 1);
+    web.on_trial = true;
+    web.moved = {};
+    hosts.run(200);
+    CHECK(hosts.only()["outages"][0]["down_ms"] == 5000);
+    web = {.troubled = fails};
+    if (!fails) hosts.power_off(1);
+    hosts.run(20);
+    CHECK(hosts.history()[0]["outages"][0]["down_ms"].is_null());
+    web.troubled = false;
+    hosts.start("web", fails ? 1 : 2);
+    hosts.run(30);
+    const Json found = hosts.history();
+    REQUIRE(found.size() == (fails ? 1 : 2));
+    CHECK(found[0]["outages"][0]["down_ms"] == (fails ? 225'000 : 20'000));
+  }
+}
+
 TEST_CASE("history: a host without Docker is the first to see that a container has ended") {
   Hosts hosts(3);
   hosts.all[0].says = Cause::kDockerDown;

@@ -10,7 +10,8 @@ from lab import Lab
 from polling import wait_for
 from random_runs.outage_watch import OutageWatch, Site
 
-LAB = {"systemd": True, "agents": False, "disk_mb": 600, "data_disk_mb": 100, "images": ("notes",), "needs": (versions.compose,), "seconds": 600}
+LAB = {"systemd": True, "agents": False, "disk_mb": 600, "data_disk_mb": 100, "images": ("notes",),
+       "needs": (versions.compose,), "seconds": 600}
 PORTS = {"single": 8001, "pair": 8002}
 
 
@@ -20,11 +21,12 @@ def notes(**keys: object) -> dict[str, object]:
 
 
 def compare(lab: Lab, fault: Callable[[], object]) -> None:
-    """One project is a single container. In the other, a proxy looks its app up for each request."""
+    """One project is a single container. In the other, a proxy looks its app up for each request, and a health check has no result yet."""
     home = Homelab(lab)
     nas, _, pi = lab
     home.up("single", {"app": notes(ports=["8001:8000"])})
-    home.up("pair", {"app": notes(), "proxy": notes(ports=["8002:8000"], volumes=[], command="nc -ll -p 8000 -e nc app 8000")})
+    home.up("pair", {"app": notes(healthcheck={"test": "true", "interval": "1h"}),
+                     "proxy": notes(ports=["8002:8000"], volumes=[], command="nc -ll -p 8000 -e nc app 8000")})
     home.protect()
     home.wait_protected(nas)
     sites = {name: Site(home.floating, port, ("POST /notes/file/visit",)) for name, port in PORTS.items()}
@@ -81,3 +83,20 @@ def a_hung_disk_counts_from_when_it_hung(lab: Lab) -> None:
 @case(**LAB)
 def a_read_only_disk_counts_from_when_it_failed(lab: Lab) -> None:
     compare(lab, lambda: [drive.turn_read_only() for drive in lab[0].drives])
+
+
+@case(**LAB)
+def a_project_that_fails_its_first_health_check_is_down_until_it_passes_one(lab: Lab) -> None:
+    home = Homelab(lab)
+    nas, nuc, pi = lab
+    home.up("wiki", {"app": notes(healthcheck={"test": "test -e /tmp/well", "interval": "10s", "retries": 1})})
+    nas.docker("exec", "wiki-app-1", "touch", "/tmp/well")
+    home.protect()
+    home.wait_protected(nas)
+    home.cut_power(nas)
+    wait_for(lambda: "came back on h2" in pi.cli("history"), 60, "the containers have started", every=0.5)
+    wait_for(lambda: "wiki is still down" in pi.cli("history"), 60, "the health check has failed", every=0.5)
+    nuc.docker("exec", "wiki-app-1", "touch", "/tmp/well")
+    wait_for(lambda: "came back on h2" in pi.cli("history"), 60, "the health check has passed", every=0.5)
+    incident, = json.loads(pi.cli("history", "--format", "json"))
+    assert incident["outages"][0]["down_ms"] > 20_000, incident

@@ -19,20 +19,24 @@ def joined(spans: list[Span]) -> list[Span]:
     return out
 
 
-def compared(recorded: dict[str, list[Span]], measured: dict[str, list[Span]]) -> Iterator[tuple[str, Span, Span]]:
-    """Each outage of a project in the history, with the time from the client's last answer before it to the first one after."""
+def compared(recorded: dict[str, list[Span]], measured: dict[str, list[Span]]) -> Iterator[tuple[str, Span, list[Span]]]:
+    """Each outage of a project in the history, with the gaps between the client's answers that overlap it."""
     for project, spans in sorted(recorded.items()):
         for outage in joined(spans):
             gaps = [gap for gap in measured.get(project, []) if gap.start < outage.end and outage.start < gap.end]
-            yield project, outage, Span(min(gaps).start, max(gaps).end) if gaps else Span(outage.start, outage.start)
+            yield project, outage, sorted(gaps) or [Span(outage.start, outage.start)]
 
 
-def describe(project: str, outage: Span, gap: Span) -> str:
-    return (f"{project} was down for {outage.end - outage.start:.1f} s by the history, and for {gap.end - gap.start:.1f} s by the client "
-            f"(start {gap.start - outage.start:+.1f} s, end {gap.end - outage.end:+.1f} s)")
+def length(*spans: Span) -> float:
+    return sum(span.end - span.start for span in spans)
+
+
+def describe(project: str, outage: Span, gaps: list[Span]) -> str:
+    return (f"{project} was down for {length(outage):.1f} s by the history, and for {length(*gaps):.1f} s by the client "
+            f"(start {gaps[0].start - outage.start:+.1f} s, end {gaps[-1].end - outage.end:+.1f} s)")
 
 
 def history_is_true(recorded: dict[str, list[Span]], measured: dict[str, list[Span]]) -> Verdict:
     pairs = list(compared(recorded, measured))
-    return Verdict(f"{len(pairs)} outages", [Finding(describe(project, outage, gap)) for project, outage, gap in pairs
-                                             if abs((outage.end - outage.start) - (gap.end - gap.start)) > TOLERANCE_S])
+    return Verdict(f"{len(pairs)} outages", [Finding(describe(project, outage, gaps)) for project, outage, gaps in pairs
+                                             if abs(length(outage) - length(*gaps)) > TOLERANCE_S])

@@ -81,8 +81,8 @@ class OutageWatch:
                 whole = one["ran_on"] and not one["at_least"]
                 if project in self.watched and whole and self.watched[project].start < began < self.watched[project].end:
                     recorded.setdefault(project, []).append(Span(began, began + one["down_ms"] / 1000))
-        for project, outage, gap in compared(recorded, self.gaps):
-            print(f"        {time.strftime('%T', time.gmtime(outage.start))} {describe(project, outage, gap)}")
+        for project, outage, gaps in compared(recorded, self.gaps):
+            print(f"        {time.strftime('%T', time.gmtime(outage.start))} {describe(project, outage, gaps)}")
         verdict = history_is_true(recorded, self.gaps)
         print(f"{'ok' if verdict.passed else 'FAILED':7} the history is true ({verdict.judged})")
         for finding in verdict.findings:
