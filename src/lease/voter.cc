@@ -113,7 +113,8 @@ void LeaseVoter::propose(Grant& grant, const Sender& from, Instant now, LeaseWor
   grant.give(ballot, from.epoch, length == Duration{} ? kLeaseTime : length, now);
   if (word.continues) return;
   grant.term_began = now;
-  grant.freezes = false;
+  // A proposal does not say so, but only a holder that freezes asks for a short lease.
+  grant.freezes = length != Duration{} && length < kLeaseTime;
 }
 
 std::optional<Renewal> LeaseVoter::renew(const Sender& from, const Renewal& asked, Instant now) {

@@ -224,6 +224,24 @@ TEST_CASE("lease: who was paused, and its clock with it, hears that another has 
   CHECK(hosts[kPaused].until(kKey) == Instant::min());
 }
 
+TEST_CASE("lease: a voter that was cut off keeps a short lease that was never renewed") {
+  using std::chrono::seconds;
+  NodeId holder;
+  NodeId rival;
+  holder.key[0] = 1;
+  rival.key[0] = 2;
+  const Instant granted = Instant{} + std::chrono::hours(1);
+  LeaseVoter voter(7, Instant{});
+  REQUIRE(voter.hear({holder}, {LeaseSay::kPrepare, 1, 1}, granted)->say == LeaseSay::kPromise);
+  REQUIRE(voter.hear({holder}, {LeaseSay::kPropose, 1, 1, 0, 7, 0, seconds(4)}, granted)->say ==
+          LeaseSay::kAccepted);
+  const Instant back = granted + seconds(5);
+  voter.cut_off(back);
+  const LeaseWord asks{LeaseSay::kPrepare, 1, 2};
+  CHECK(voter.hear({rival}, asks, back + seconds(5))->say == LeaseSay::kTaken);
+  CHECK(voter.hear({rival}, asks, back + LeaseVoter::kFavour)->say == LeaseSay::kPromise);
+}
+
 TEST_CASE("lease: each seeded defect is found") {
   for (const auto& [defect, name] : kDefects)
     find("lease", name, 1000, [&, which = defect](uint64_t seed) {
