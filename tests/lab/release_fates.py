@@ -43,9 +43,9 @@ def lasting(settings: dict[str, Any], same_store: bool = True) -> dict[str, Any]
     """Without the ID of the unit's task, which is new after each boot. Another image store gives an image only the same key."""
     (service, spec), = settings["services"].items()
     unit = json.loads(spec["Labels"][UNIT_LABEL]) | {"task": ""}
-    for key in ("by_writers", "home"):  # these and `parents` are of 0.6.0
+    for key in ("by_writers", "home"):  # these, `parents` and `awaits_health` are of 0.6.0
         unit.pop(key, None)
-    assert not any([project.pop("parents", None) for project in unit["projects"].values()])
+    assert not any([project.pop(key, None) for project in unit["projects"].values() for key in ("parents", "awaits_health")])
     for project in () if same_store else unit["projects"].values():
         project["images"] = [image | {"id": "", "size": 0} for image in project["images"]]
     return settings | {"services": {service: spec | {"Labels": spec["Labels"] | {UNIT_LABEL: unit}}}}
