@@ -247,7 +247,7 @@ def library_of(files: int, rounds: int) -> float:
             primary.power_off()
         before = disk_used(primary)
         wait_for(lambda: standby.nodes()[primary.name] == "down", 120, "the primary is seen to be down")
-        standby.cli("move", "db.1", standby.name, timeout=120)
+        standby.cli("move", "--yes", "db.1", standby.name, timeout=120)
         primary.power_on()
         primary.start_agent()
         wait_standby(standby, timeout=900)

@@ -124,7 +124,7 @@ class Workload(databases.Client):
 
     def fail_over(self, primary: Host, standby: Host) -> None:
         wait_for(lambda: down(standby, primary.name) and standby.name in standby.workers(), 90, "the primary is seen to be down", every=0.3)
-        standby.cli("move", f"{self.name}.1", standby.name, timeout=SLOW_S)
+        standby.cli("move", "--yes", f"{self.name}.1", standby.name, timeout=SLOW_S)
         self.wait_ready()
 
 

@@ -102,7 +102,7 @@ def an_unprotected_stack_moves_goes_down_and_is_ejected(lab):
     first.power_off()
     said = book.run(second, "kith move --stack book h2", 1)  # before h1 counts as down
     assert "is out of reach" in said and not second.engine.running(), said
-    assert "Later changes on h1 are not in it" in book.run(second, "kith move --stack book h2")
+    assert "Later changes on h1 are not in it" in book.run(second, "kith move --yes --stack book h2")
     book.run(second, "kith eject --yes")
     book.boot(first)
     check_under_compose(book, second, "adopted")

@@ -125,7 +125,7 @@ def compose_cannot_start_on_a_standby_and_kith_can(lab):
     wait_for(lambda: app.run(second, "cat web.conf") == "two", 30)
     first.power_off()
     wait_for(lambda: second.nodes()["h1"] == "down", 60)
-    app.run(second, "kith move --stack app h2")
+    app.run(second, "kith move --yes --stack app h2")
     assert app.inside(second, "cat /new/f /app.db /store/f /web.conf").split() == ["years"] * 3 + ["two"]
     app.run(second, "echo three > web.conf; kith deploy")
 
@@ -150,7 +150,7 @@ def a_host_that_returns_before_its_docker_protects_nothing_until_its_files_are_c
     app.run(first, "kith protect --yes")
     first.power_off()
     wait_for(lambda: second.nodes()["h1"] == "down", 60)
-    app.run(second, "kith move --stack app h2; echo two > web.conf; kith deploy")
+    app.run(second, "kith move --yes --stack app h2; echo two > web.conf; kith deploy")
 
     first.power_on(mount_own_folder)
     first.stop_docker()

@@ -223,7 +223,7 @@ def with_two_hosts_a_failover_takes_one_command(lab):
     wait_for(lambda: running(nas) == {"wiki-app-1", "wiki-once-1"}, 90, "the containers are back after Docker's restart")
     home.wait_protected(nas)
     home.cut_power(nas)
-    suggestions.follow(nuc, said, "kith move", limit=200)
+    suggestions.follow(nuc, said, "kith move", limit=200, answer="y")
     home.wait_page(8001, "wiki ok")
     home.boot(nas)
     home.wait_protected(nuc)
@@ -354,7 +354,7 @@ def what_only_compose_run_uses_fails_over_too(lab):
     home.wait_protected(nas)
     home.cut_power(nas)
     wait_for(lambda: down(nuc, "h1"), 60, "h1 counts as down")
-    home.run(nuc, "kith move --all h2")
+    home.run(nuc, "kith move --yes --all h2")
     assert [home.compose("shop", f"run --rm -T {name} ls /out", nuc).strip() for name in tools] == ["one", "two"]
 
 

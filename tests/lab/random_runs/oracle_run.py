@@ -316,7 +316,7 @@ class Oracle:
         """As the owner does after the primary has failed."""
         host = self.standby
         wait_for(lambda: down(host, self.primary.name) and host.name in host.workers(), PATIENCE_S, "the primary is seen down", every=0.3)
-        done: "subprocess.CompletedProcess[str]" = host.cli("move", "--all", host.name, check=False, timeout=PATIENCE_S)
+        done: "subprocess.CompletedProcess[str]" = host.cli("move", "--yes", "--all", host.name, check=False, timeout=PATIENCE_S)
         return done
 
     def promote(self) -> None:

@@ -149,10 +149,10 @@ def anonymous_volumes_stay_behind_only_for_a_move_without_copy(lab):
     wait_known(lab, "db", 30)
     home, other = sorted(lab, key=lambda host: not host.engine.running("db"))
     home.cli("exec", "db.1", "sh", "-c", "echo rows > /data/f")
-    said = home.cli("move", "--no-copy", "db.1", other.name, timeout=60, check=False)
+    said = home.cli("move", "--yes", "--no-copy", "db.1", other.name, timeout=60, check=False)
     assert said.returncode == 0 and f"its anonymous volumes stay on {home.name}" in said.stderr, said
     wait_known(lab, "db", 30)
-    home.cli("move", "--no-copy", "db.1", home.name, timeout=60)
+    home.cli("move", "--yes", "--no-copy", "db.1", home.name, timeout=60)
     assert home.cli("exec", "db.1", "cat", "/data/f").strip() == "rows"
 
     wait_for(lambda: not other.engine.containers("db", running=False), 60, "the other task is gone")

@@ -27,7 +27,7 @@ def survives_power_cuts(lab, db, cuts):
             primary.power_off()
         wait_for(lambda: down(standby, primary.name), 30, "the primary is seen to be down")
         asked = time.monotonic()
-        said = standby.cli("move", "db.1", standby.name, timeout=90)
+        said = standby.cli("move", "--yes", "db.1", standby.name, timeout=90)
         last = db.check()
         assert last >= db.acknowledged(safe) > 0
         assert last >= db.acknowledged(asked - int(re.search(r"is (\d+) s old", said)[1])), said
@@ -60,7 +60,7 @@ def a_standby_keeps_what_it_acknowledged_when_both_hosts_lose_power(lab):
     standby.power_on()
     standby.start_agent()
     wait_for(lambda: down(standby, primary.name) and standby.workers() == [standby.name], 60, "the standby is ready, and alone")
-    standby.cli("move", "db.1", standby.name, timeout=90)
+    standby.cli("move", "--yes", "db.1", standby.name, timeout=90)
     assert db.check() >= db.acknowledged(safe) > 0
 
 

@@ -138,7 +138,7 @@ def boot(*hosts):
 
 def fail_over(db, primary, standby):
     wait_for(lambda: down(standby, primary.name) and standby.name in standby.workers(), 60, "the primary is seen to be down")
-    standby.cli("move", "db.1", standby.name, timeout=90)
+    standby.cli("move", "--yes", "db.1", standby.name, timeout=90)
     return db.check()
 
 

@@ -97,7 +97,7 @@ def a_standby_stays_whole_and_nothing_stays_frozen_after_a_fault_at_each_step(la
         kill_copier(standby)
         primary.power_off()
     wait_for(lambda: down(standby, primary.name), 30, "the primary is seen to be down")
-    standby.cli("move", "db.1", standby.name, timeout=60)
+    standby.cli("move", "--yes", "db.1", standby.name, timeout=60)
     assert db.check() >= db.acknowledged(begun) > 0 and kept(standby) == []
 
 
@@ -177,7 +177,7 @@ def a_damaged_standby_is_repaired_or_refused(lab):
     os.truncate(copies_folder(first) / "copy-db" / "rows", 2)
     second.power_off()
     wait_for(lambda: down(first, "h2"), 30, "the primary is seen to be down")
-    done = first.cli("move", "db.1", "h1", check=False, timeout=60)
+    done = first.cli("move", "--yes", "db.1", "h1", check=False, timeout=60)
     assert done.returncode == 1 and "were changed or removed" in done.stderr, done
     waits(first, "db", "No host that is up has a whole copy")
     assert not first.engine.containers("db")
@@ -192,11 +192,11 @@ def no_copy_does_not_start_empty_in_place_of_a_removed_standby(lab):
     first.power_off()
     wait_for(lambda: down(second, "h1"), 30, "the primary is seen to be down")
     shutil.rmtree(copies_folder(second) / "copy-db")
-    done = second.cli("move", "--no-copy", "db.1", "h2", check=False, timeout=60)
+    done = second.cli("move", "--yes", "--no-copy", "db.1", "h2", check=False, timeout=60)
     assert done.returncode == 1, done
     assert not second.engine.containers("db")
     suggestions.follow(second, done.stderr, "kith volume rm")
-    assert "starts empty" in second.cli("move", "--no-copy", "db.1", "h2", timeout=60)
+    assert "starts empty" in second.cli("move", "--yes", "--no-copy", "db.1", "h2", timeout=60)
     assert second.engine.running("db") == 1
 
 
@@ -229,6 +229,10 @@ def a_move_that_would_discard_writes_says_which_and_asks(lab):
     first.power_off()
     why = waits(standby, "db", "To keep those writes, bring h1 back instead")
     words = suggestions.find(why, "kith move").split()[1:]
+    unasked = standby.cli(*words, check=False)
+    assert unasked.returncode == 1 and "discards every write" in unasked.stdout and "--yes" in unasked.stderr, unasked
+    status, refusal = standby.kith.raw("POST", f"/kith/v1/move?slot=db.1&to={standby.name}&keep_writes=1")
+    assert status == 409 and b"discards every write" in refusal, refusal
     status, said = at_terminal(standby, "n", *words)
     assert status == 1 and "h1 (down) has the newest data of volume db" in said and "last updated" in said, said
     assert standby.kith.get("/kith/v1/move/progress", slot="db.1") == {"move": 0}
@@ -255,7 +259,7 @@ def a_standby_stays_promotable_during_the_first_copy_of_an_added_volume(lab):
     kill_agent(second)  # the next copier has to read the copy before it promotes it
     why = waits(second, "db", "`kith move --no-copy db.1 h2` starts it on the standby copy of volume db, with volume media empty")
     wait_for(lambda: metric(second, "kith_volume_copy_lag_seconds"), 30, "the new copier reports its copy")
-    said = suggestions.follow(second, why, "kith move")
+    said = suggestions.follow(second, why, "kith move", answer="y")
     assert "The copy of db on h2 is" in said and "no whole standby copy of media" in said, said
     assert reads(lab, "db", hosts=[second]) == ("h2", "years")
     assert not list(volume_path(second, "media").iterdir()) and [name.split("@")[0] for name, _ in kept(second)] == ["media"]

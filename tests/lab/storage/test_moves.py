@@ -62,7 +62,7 @@ def a_move_takes_volumes_and_named_folders_and_overwrites_nothing(lab):
     wait_for(lambda: kept(source) == [], 10, "it is gone")
 
     (volume_path(target, "site") / "rows").write_text("later")
-    source.cli("move", "--no-copy", "app.1", "h1", timeout=60)
+    source.cli("move", "--yes", "--no-copy", "app.1", "h1", timeout=60)
     assert reads(lab, "app") == ("h1", "years")
 
 
@@ -136,7 +136,7 @@ def a_backup_from_before_a_move_restores_the_service_on_its_latest_data(lab):
     source.cli("backup", backup)
     # By hand, because the record of a copy outlasts its service by a minute, and would lead the way.
     fill(target, "site", "later")
-    source.cli("move", "--no-copy", "app.1", "h2", timeout=60)
+    source.cli("move", "--yes", "--no-copy", "app.1", "h2", timeout=60)
     wait_for(lambda: {one["node"]: one["last_used"] for one in rows(source, "site")} == {"h1": False, "h2": True}, 30, "h2 used it last")
     remove(lab, "app")
     source.cli("restore", backup)
@@ -169,13 +169,13 @@ def restoring_a_conflict_does_not_drop_an_overwritten_move(lab):
     wait_known(lab, "app")
     lab.cut("h2")
     wait_for(lambda: second.nodes()["h1"] == "down", 30)
-    second.cli("move", "--no-copy", "app.1", "h2", timeout=60)
+    second.cli("move", "--yes", "--no-copy", "app.1", "h2", timeout=60)
     first.kith_docker("service", "update", "-d", "--no-resolve-image", "--label-add", "side=h1", "app")
     lab.heal("h2")
     found = wait_for(lambda: conflicts(second).get("service/app"), 30, "the move is overwritten", every=0.3)
     done = second.cli("conflicts", "restore", found, check=False)
     assert done.returncode == 1 and conflicts(second), done
-    suggestions.follow(second, done.stderr, "kith move --no-copy app.1 h2")
+    suggestions.follow(second, done.stderr, "kith move --no-copy app.1 h2", answer="y")
     second.cli("conflicts", "restore", found)
 
 
