@@ -52,9 +52,11 @@ void warn_of_anonymous_volumes(const Json& tasks, const std::string& slot, const
 }
 
 Status move(const AgentClient& agent, const std::string& slot, const std::string& node,
-            bool no_copy = false, const std::vector<std::string>& binds = {}) {
+            MoveConsent consent = MoveConsent::kKeepingWrites, bool no_copy = false,
+            const std::vector<std::string>& binds = {}) {
   std::string target = "/kith/v1/move?slot=" + percent_encode(slot) +
                        "&to=" + percent_encode(node) + (no_copy ? "&no_copy=1" : "");
+  if (consent != MoveConsent::kDiscardingWrites) target += "&keep_writes=1";
   for (const std::string& bind : binds) target += "&bind=" + percent_encode(bind);
   const auto before = ask_list(agent, "/kith/v1/tasks");
   if (!before) return fail(before.error());
@@ -117,8 +119,9 @@ int move_slot(const AgentClient& agent, const std::string& slot, const std::stri
               bool no_copy, const std::vector<std::string>& binds, bool yes) {
   const auto to = node.empty() ? chosen(agent, slot) : Result<std::string>(node);
   if (!to) return fail_with(to.error().message);
-  if (!consent_to_move(agent, {slot}, *to, no_copy, yes)) return 1;
-  const Status moved = move(agent, slot, *to, no_copy, binds);
+  const MoveConsent consent = consent_to_move(agent, {slot}, *to, no_copy, yes);
+  if (consent == MoveConsent::kNone) return 1;
+  const Status moved = move(agent, slot, *to, consent, no_copy, binds);
   if (!moved) return fail_with(moved.error().message);
   print(Subject::of(slot).text() + " runs on " + *to + "\n");
   return 0;

@@ -14,21 +14,19 @@
 
 namespace kith {
 
-bool consent_to_move(const AgentClient& agent, const std::vector<std::string>& slots,
-                     const std::string& node, bool no_copy, bool yes,
-                     const std::set<std::string>& leaves) {
+MoveConsent consent_to_move(const AgentClient& agent, const std::vector<std::string>& slots,
+                            const std::string& node, bool no_copy, bool yes,
+                            const std::set<std::string>& leaves) {
   std::set<std::string> said;  // services that share storage have one answer
-  bool rollback = false;
-  std::string others;  // of a protected host: what stays behind, or gives way
+  std::string others;          // of a protected host: what stays behind, or gives way
   std::string query = "&to=" + percent_encode(node) + (no_copy ? "&no_copy=1" : "");
   for (const std::string& project : leaves) query += "&leave=" + percent_encode(project);
   for (const std::string& slot : slots) {
     const auto preview =
         ask_json(agent, "/kith/v1/move/preview?slot=" + percent_encode(slot) + query);
-    if (!preview && unknown_route(preview.error())) return true;  // an agent before 0.5.0
     if (!preview) {
       fail_with(preview.error());
-      return false;
+      return MoveConsent::kNone;
     }
     for (const Json& sentence : field(*preview, {"stays"})) others += text_of(&sentence) + ".\n";
     if (const auto paths = strings_in(field(*preview, {"displaces"})); !paths.empty())
@@ -43,15 +41,16 @@ bool consent_to_move(const AgentClient& agent, const std::vector<std::string>& s
       discards += " The copy on " + node + " was last updated " +
                   span_text(std::chrono::milliseconds(age.get<int64_t>())) + " ago.";
     print(discards + "\n");
-    rollback = rollback || field(*preview, {"rollback"}) == true;
   }
   const bool at_terminal = isatty(STDIN_FILENO) != 0 && isatty(STDOUT_FILENO) != 0;
   print(others);
-  return (said.empty() && others.empty()) || (!at_terminal && !rollback && leaves.empty()) ||
-         confirm(!said.empty()    ? "Discard those writes?"
-                 : leaves.empty() ? "Move all the same?"
-                                  : "Move the other projects?",
-                 yes);
+  if (!said.empty())
+    return confirm("Discard those writes?", yes) ? MoveConsent::kDiscardingWrites
+                                                 : MoveConsent::kNone;
+  if (!others.empty() && (at_terminal || !leaves.empty()) &&
+      !confirm(leaves.empty() ? "Move all the same?" : "Move the other projects?", yes))
+    return MoveConsent::kNone;
+  return yes ? MoveConsent::kDiscardingWrites : MoveConsent::kKeepingWrites;
 }
 
 }  // namespace kith

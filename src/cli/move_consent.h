@@ -1,5 +1,6 @@
 #pragma once
 
+#include <cstdint>
 #include <set>
 #include <string>
 #include <vector>
@@ -8,11 +9,17 @@
 
 namespace kith {
 
-/// Prints what a move of these slots would discard, leave behind or displace, and asks at a
-/// terminal. A script goes on unasked, unless the move is a rollback, as in DiscardedWrites, or
-/// `leaves` projects that run. False: it has printed why not.
-[[nodiscard]] bool consent_to_move(const AgentClient& agent, const std::vector<std::string>& slots,
-                                   const std::string& node, bool no_copy, bool yes,
-                                   const std::set<std::string>& leaves = {});
+enum class MoveConsent : uint8_t {
+  kNone,           ///< the command has printed why not
+  kKeepingWrites,  ///< nobody has agreed to a loss, should one arise before the move begins
+  kDiscardingWrites,
+};
+
+/// Prints what a move of these slots would discard, leave behind or displace, and asks. A script
+/// goes on unasked only if the move discards no write and `leaves` no project that runs.
+[[nodiscard]] MoveConsent consent_to_move(const AgentClient& agent,
+                                          const std::vector<std::string>& slots,
+                                          const std::string& node, bool no_copy, bool yes,
+                                          const std::set<std::string>& leaves = {});
 
 }  // namespace kith

@@ -18,6 +18,7 @@ from typing import Any
 
 import release_fates
 import release_project
+import release_swarm
 from cases import create, views_agree, wait_each_once
 from copies import copies_folder, volume_path, wait_standby
 from downloads import cached, output_of
@@ -26,8 +27,8 @@ from lab import Lab, image_tar, wait_for
 from lan import deploy, on
 from specs import as_stored
 
-COMMITS = {"0.1.0": "5d57d9a", "0.2.0": "e449aaf", "0.3.0": "c4a09e0b", "0.4.0": "81b93323", "0.5.0": "c34e7ce1"}
-FIRST, SECOND, THIRD, FOURTH, *_, LAST = COMMITS
+COMMITS = {"0.1.0": "5d57d9a", "0.2.0": "e449aaf", "0.3.0": "c4a09e0b", "0.4.0": "81b93323", "0.5.0": "c34e7ce1", "0.6.0": "2b228d04"}
+FIRST, SECOND, THIRD, FOURTH, FIFTH, *_, LAST = COMMITS
 SAMPLES = Path(REPO) / "tests" / "formats"
 SECRET = "sample secret"
 PORT, PROJECT_PORT, LOOPBACK_PORT = 8080, 8081, 8082
@@ -78,13 +79,17 @@ def fourth_binary() -> Path:
     return binary(FOURTH)
 
 
+def fifth_binary() -> Path:
+    return binary(FIFTH)
+
+
 def last_binary() -> Path:
     return binary(LAST)
 
 
 # A test lists one of these in `needs` for each release that it runs.
 BUILDERS: dict[Callable[[], Path], str] = {binary: FIRST, second_binary: SECOND, third_binary: THIRD, fourth_binary: FOURTH,
-                                           last_binary: LAST}
+                                           fifth_binary: FIFTH, last_binary: LAST}
 
 
 def start_cluster(lab: Lab, version: str) -> None:
@@ -198,6 +203,7 @@ def write_samples(folder: Path) -> None:
     release_project.write_samples(folder / "protected", last_binary(), release_project.Diary())
     release_project.write_samples(folder / "in-place", last_binary(), release_project.DiaryInPlace())
     release_fates.write_samples(folder / "fates", last_binary())
+    release_swarm.write_samples(folder / "swarm", last_binary())
     print(f"wrote {os.path.relpath(folder)}")
 
 

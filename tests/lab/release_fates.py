@@ -1,7 +1,8 @@
 """A protected host after a failover, with a left project and a mount of a parent folder, as releases since 0.5.0 store it.
 
 h2 runs diary and wiki, whose folders lie in PARENT, and backup, which reads PARENT. h1 is their home and their standby.
-mail is left on h1, and h2 has an older copy of it.
+mail is left on h1, and h2 has an older copy of it. h3 is the witness. Since 0.6.0 the history has that failover, and 0.6.0 lists
+PARENT by its entries.
 
     Note   Where it is
     old    the snapshot
@@ -11,6 +12,7 @@ mail is left on h1, and h2 has an older copy of it.
 """
 
 import json
+import time
 from pathlib import Path
 from typing import Any
 
@@ -31,6 +33,7 @@ MOVED = (*INNER, READER)
 PORTS = {project: port for port, project in enumerate((*MOVED, LEFT), 8080)}
 LOOSE_FILE, LOOSE_TEXT = "readme", "of no project"
 UNIT_LABEL = "io.kith.in-place"
+HISTORY_KEPT_S = 330 * 86400
 
 
 def fates(host: SystemdHost) -> dict[str, Any]:
@@ -45,10 +48,30 @@ def lasting(settings: dict[str, Any], same_store: bool = True) -> dict[str, Any]
     unit = json.loads(spec["Labels"][UNIT_LABEL]) | {"task": ""}
     for key in ("by_writers", "home"):  # these, `parents` and `awaits_health` are of 0.6.0
         unit.pop(key, None)
-    assert not any([project.pop(key, None) for project in unit["projects"].values() for key in ("parents", "awaits_health")])
+    assert not any([project.pop("awaits_health", None) for project in unit["projects"].values()])
+    for project in unit["projects"].values():
+        project["parents"] = project.get("parents") or []
     for project in () if same_store else unit["projects"].values():
         project["images"] = [image | {"id": "", "size": 0} for image in project["images"]]
     return settings | {"services": {service: spec | {"Labels": spec["Labels"] | {UNIT_LABEL: unit}}}}
+
+
+def history(host: SystemdHost) -> list[dict[str, Any]]:
+    return list(host.kith.get("/kith/v1/history"))
+
+
+def check_history(host: SystemdHost, stored: list[dict[str, Any]]) -> bool:
+    """Each stored incident is there, with the figures of each outage that had ended. The history keeps them for a year."""
+    now = {one["began_ms"]: one for one in history(host)}
+    for incident in (one for one in stored if time.time() - one["began_ms"] / 1000 < HISTORY_KEPT_S):
+        found = now[incident["began_ms"]]
+        assert (found["host"], found["cause"]) == (incident["host"], incident["cause"]), (found, incident)
+        outages = {one["name"]: one for one in found["outages"]}
+        for outage in incident["outages"]:
+            assert outage["name"] in outages, (outage, outages)
+            for key in ("down_ms", "lost_ms", "ran_on") if outage["ran_on"] else ():
+                assert outages[outage["name"]][key] == outage[key], (key, outage, outages)
+    return True
 
 
 def check_parent(host: SystemdHost, note: str) -> None:
@@ -107,5 +130,6 @@ def write_samples(folder: Path, binary: Path) -> None:
         check_parent(standby, "away")
         wait_for(lambda: all(fates(host) == fates(standby) for host in lab), 60, "the hosts show the same fates", every=1)
         assert project_state(standby, LEFT.name)["fate"] == "left"
-        facts = {"snapshot": snapshot, "settings": release_project.settings(standby), "fates": fates(standby)}
+        wait_for(lambda: history(standby) and all(history(host) == history(standby) for host in lab), 60, "one history", every=1)
+        facts = {"snapshot": snapshot, "settings": release_project.settings(standby), "fates": fates(standby), "history": history(standby)}
         release_project.save_samples(folder, lab, server, facts)

@@ -25,7 +25,7 @@ from systemd_host import DATA_FOLDER, SystemdHost
 LAB: dict[str, Any] = {"hosts": 3, "systemd": True, "disk_mb": 3000}
 NAME, ADDRESS, IMAGE = "diary", "10.77.0.81", "diary:1"
 COPIES = "/var/lib/docker/kith-copies"
-STORED = ("/var/lib/kith", COPIES, "/var/lib/docker/volumes", DATA_FOLDER)
+STORED = ("/var/lib/kith", COPIES, "/var/lib/docker/kith-left", "/var/lib/docker/volumes", DATA_FOLDER)
 # A snapshot holds the image. That is empty, and borrows the host's busybox, so that the samples hold no program.
 BUSYBOX = "/usr/bin/busybox"
 COMPOSE = f"""\
@@ -129,20 +129,21 @@ def _identities(host: SystemdHost) -> dict[str, str]:
     return {path: ".".join(str(int(part)) for part in numbers.split(".")) for numbers, path in (line.split(" ", 1) for line in lines)}
 
 
-def save_samples(folder: Path, lab: Lab, server: RestServer, facts: dict[str, Any]) -> None:
-    """Leaves the agents frozen. `facts` go to expected.json."""
+def save_samples(folder: Path, lab: Lab, server: RestServer | None, facts: dict[str, Any], more: tuple[str, ...] = ()) -> None:
+    """Leaves the agents frozen. `facts` go to expected.json. `more`: other paths of the hosts."""
     facts = facts | {"key": lab.key, "identities": {}}
     (folder / "image.tar.gz").write_bytes(gzip.compress(lab["h1"].engine.raw("GET", f"/images/{IMAGE}/get")[1]))
     lab.each(lambda host: host.systemctl("kill", "--signal=STOP", "kith", "kith-copier"))  # an orderly stop would move the project
     for host in lab:
         archive = f"{lab.dir}/{host.name}.tar.gz"
         host.run("tar", "--format=posix", "--xattrs", "--ignore-failed-read", "--exclude=backingFsBlockDev", "--exclude=*-shm",
-                 "-czf", archive, *STORED, GATE)
+                 "-czf", archive, *STORED, *more, GATE)
         shutil.copy(archive, folder)
     for host in lab.others("h3"):
-        ledger = host.path(f"{COPIES}/ledger.json").read_text()
+        ledger = host.run("cat", f"{COPIES}/ledger.json", check=False)
         facts["identities"][host.name] = {path: identity for path, identity in _identities(host).items() if identity in ledger}
-    shutil.make_archive(str(folder / "repository"), "gztar", server.folder())
+    if server:
+        shutil.make_archive(str(folder / "repository"), "gztar", server.folder())
     (folder / "expected.json").write_text(json.dumps(facts, indent=1, sort_keys=True) + "\n")
 
 
@@ -161,7 +162,7 @@ def write_samples(folder: Path, binary: Path, diary: Diary) -> None:
         save_samples(folder, lab, server, {"snapshot": snapshot, "settings": settings(home)})
 
 
-def install_samples(folder: Path, lab: Lab, server: RestServer) -> dict[str, Any]:
+def install_samples(folder: Path, lab: Lab, server: RestServer | None = None) -> dict[str, Any]:
     """Starts no agent. Returns expected.json."""
     expected: dict[str, Any] = json.loads((folder / "expected.json").read_text())
     lab.key = expected["key"]
@@ -177,5 +178,6 @@ def install_samples(folder: Path, lab: Lab, server: RestServer) -> dict[str, Any
 
     lab.each(install)
     prepare_hosts(lab)
-    shutil.unpack_archive(folder / "repository.tar.gz", server.folder())
+    if server:
+        shutil.unpack_archive(folder / "repository.tar.gz", server.folder())
     return expected

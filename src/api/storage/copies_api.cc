@@ -6,6 +6,7 @@
 
 #include "api/error.h"
 #include "api/exchange.h"
+#include "api/filters.h"
 #include "base/json.h"
 #include "base/listed.h"
 #include "cluster/cluster_copies.h"
@@ -168,8 +169,13 @@ void CopiesApi::move(const ExchangePtr& exchange, const SlotKey& slot, const Nod
       answer["home"] = name_of(home->second);
   const std::vector<CopyLag> lags = copy_lags(copies.copier(), cluster_.self(), read_now());
   const MoveWish wish{slot, to.view.id, no_copy, {}, leaves_asked(exchange)};
-  const std::vector<StorageItem> staying =
-      outlook_of(cluster_.storage()->placement(), wish).staying;
+  const FailoverInput input = cluster_.storage()->placement();
+  // This host may know of a failure that the one which has shown the preview did not.
+  if (docker_bool(query_of(exchange, "keep_writes")))
+    if (const auto lost = discarded_writes(input.storage, input.plan, wish))
+      return refuse_with(exchange, Error{ErrorCode::kConflict, "nothing was moved. " + lost->text +
+                                                                   " To accept that, add --yes"});
+  const std::vector<StorageItem> staying = outlook_of(input, wish).staying;
   copies.move(slot, to.view.id, no_copy, std::move(binds), wish.leaves,
               [this, exchange, answer, lags,
                staying](const Result<std::optional<TransferDoc>>& begun) mutable {

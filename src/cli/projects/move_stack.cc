@@ -79,7 +79,7 @@ int move_stack(const AgentClient& agent, const std::string& name, const std::str
   for (const Json& place : field(*places, {"services"}))
     if (place["has_data"] == true && place["movable"] == true && place["spread"] != true)
       slots.push_back(text_at(place, "slot"));
-  if (!consent_to_move(agent, slots, node, false, yes, leaves)) return 1;
+  if (consent_to_move(agent, slots, node, false, yes, leaves) == MoveConsent::kNone) return 1;
   Operation move{
       .project = name,
       .kind = Operation::Kind::kMove,

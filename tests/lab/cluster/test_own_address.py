@@ -206,7 +206,7 @@ def an_address_that_two_hosts_are_given_is_named(lab):
     assert not any("the same address" in host.cli("status", check=False).stdout for host in lab)
 
 
-@case(hosts=3, agents=False, patient=True, needs=(release.last_binary,), seconds=300)
+@case(hosts=3, agents=False, patient=True, needs=(release.fifth_binary,), seconds=300)
 def an_upgrade_changes_no_address_and_a_new_virtual_machine_meets_a_host_of_0_5_0(lab):
     old, machine, with_vpn = lab
     add_nat_card(machine)

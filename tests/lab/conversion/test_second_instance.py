@@ -84,11 +84,11 @@ def compose_up_without_the_agent_starts_no_second_writer(lab):
     wait_gates([standby], False)
 
 
-@case(hosts=2, agents=False, patient=True, needs=(release.last_binary, versions.compose), seconds=600)
+@case(hosts=2, agents=False, patient=True, needs=(release.fifth_binary, versions.compose), seconds=600)
 def an_upgrade_brings_the_gate_and_a_host_that_is_reset_or_removed_loses_it(lab):
     home, standby = lab
     for host in lab:
-        host.binary = release.last_binary()
+        host.binary = release.fifth_binary()
     lab.start_agents(list(lab), timeout=60)
     here, _ = convert(lab)
     for host in (standby, home):

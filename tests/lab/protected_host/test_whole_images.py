@@ -236,7 +236,7 @@ def the_way_home_waits_for_an_image_and_names_its_fix(lab):
     home.wait_page(PORTS["films"], "after the update")
 
 
-@case(**engines("28-containerd", "28-containerd", release.last_binary) | TWO)
+@case(**engines("28-containerd", "28-containerd", release.fifth_binary) | TWO)
 def a_partial_image_in_a_snapshot_keeps_only_its_project_down(lab):
     for host in lab:
         host.binary = release.binary("0.5.0")
@@ -271,10 +271,10 @@ def a_partial_image_in_a_snapshot_keeps_only_its_project_down(lab):
     home.wait_page(PORTS["films"], "in the snapshot")
 
 
-@case(**engines("28-containerd", "28-containerd", release.last_binary))
-def the_index_that_the_last_release_took_for_an_image_stops_only_its_project(lab):
+@case(**engines("28-containerd", "28-containerd", release.fifth_binary))
+def the_index_that_the_fifth_release_took_for_an_image_stops_only_its_project(lab):
     for host in lab:
-        host.binary = release.last_binary()
+        host.binary = release.fifth_binary()
     home, registry = wiki_and_films(lab, public=False)
     nas, nuc = home.primary, home.standby
     assert "2 projects are protected" in home.protect()

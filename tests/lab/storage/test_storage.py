@@ -122,10 +122,10 @@ def the_user_chooses_between_copies_by_their_ages_also_on_the_deploying_host(lab
     assert reads(lab, "db") == ("h2", "fresh")
 
 
-@case(hosts=2, agents=False, needs=(release.last_binary,), seconds=240, patient=True)
+@case(hosts=2, agents=False, needs=(release.fifth_binary,), seconds=240, patient=True)
 def agents_that_differ_about_two_copies_start_one_task_which_an_upgrade_keeps(lab):
     old, new = lab
-    old.binary = release.last_binary()
+    old.binary = release.fifth_binary()
     for name in ("kept", "asked"):
         leave_two_copies(old, new, name)
     lab.start_agents()
@@ -160,7 +160,7 @@ def status_has_the_commands_for_a_missing_label_and_a_drained_home(lab):
     status = status_with(first, "shop_db.1 waits for its home h2, which is drained")
     explained = first.cli("explain", "shop_db", check=False).stdout
     assert "shop_db.1 waits for its home" in explained and "waits: waits" not in explained, explained
-    suggestions.follow(first, status, "kith move")
+    suggestions.follow(first, status, "kith move", answer="y")
     assert reads(lab, "shop_db") == ("h1", "years")
 
 

@@ -19,7 +19,7 @@ def oversize(host):
     return [one for one in host.kith.get("/kith/v1/status")["warnings"] if "has an MTU of" in one]
 
 
-@case(hosts=2, agents=False, patient=True, needs=(release.last_binary,), seconds=400)
+@case(hosts=2, agents=False, patient=True, needs=(release.fifth_binary,), seconds=400)
 def an_upgrade_keeps_them_and_a_smaller_link_gets_a_fix_that_works(lab):
     first, second = lab
     upgraded = first.binary
@@ -44,7 +44,7 @@ def an_upgrade_keeps_them_and_a_smaller_link_gets_a_fix_that_works(lab):
 
     for host in lab:
         set_link(host, "9000")
-        host.binary = release.last_binary()
+        host.binary = release.fifth_binary()
     lab.start_agents()
     lab.on_switch("ip", "address", "add", f"{lab.subnet}.250/24", "dev", "br0")
     add_network("app")

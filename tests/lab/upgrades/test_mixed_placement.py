@@ -11,11 +11,11 @@ REPLICAS = {"a": 2, "b": 2, "c": 4, "d": 3}
 QUIET_S = 12  # six times the calm that a move waits for
 
 
-@case(hosts=3, agents=False, needs=(release.last_binary,), seconds=400)
+@case(hosts=3, agents=False, needs=(release.fifth_binary,), seconds=400)
 def no_task_runs_twice_for_good_or_moves_back_and_forth(lab):
     new, old, other = lab
     upgraded = new.binary
-    old.binary = release.last_binary()
+    old.binary = release.fifth_binary()
     lab.start_agents()
     started = set()
 

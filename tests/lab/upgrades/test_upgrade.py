@@ -13,6 +13,7 @@ import outside
 import release
 import release_fates
 import release_project
+import release_swarm
 import suggestions
 import versions
 from agents import switch
@@ -258,9 +259,9 @@ def a_busy_protected_host_of_the_last_release_is_upgraded_then_fails_over_goes_h
     upgrade_a_busy_host(lab, release.LAST)
 
 
-@case(agents=False, patient=True, needs=(release.last_binary, versions.compose, *RESTIC), seconds=1800, **release_project.LAB)
+@case(agents=False, patient=True, needs=(release.fifth_binary, versions.compose, *RESTIC), seconds=1800, **release_project.LAB)
 def a_busy_host_with_a_parent_mount_and_a_reader_fails_over_during_and_after_its_upgrade_and_restores_one_project(lab):
-    release_project.start_cluster(lab, release.last_binary())
+    release_project.start_cluster(lab, release.fifth_binary())
     home, standby, witness = lab
     (diary, wiki), reader, projects = release_fates.INNER, release_fates.LEFT, release_fates.PORTS
     put(home, f"{reader.folder}/compose.override.yaml", json.dumps({"services": {"app": {"volumes": [f"{wiki.folder}/folder:/wiki:ro"]}}}))
@@ -288,7 +289,7 @@ def a_busy_host_with_a_parent_mount_and_a_reader_fails_over_during_and_after_its
         host.binary = None
         host.start_agent()  # installs the binary
         host.systemctl("restart", "kith", timeout=120)
-        wait_for(lambda: host.kith.get("/kith/v1/status")["version"] != release.LAST, 60, "the new agent answers")
+        wait_for(lambda: host.kith.get("/kith/v1/status")["version"] != release.FIFTH, 60, "the new agent answers")
         wait_for(lambda: all(project_state(viewer, diary.name)["voters_ready"] for viewer in lab), 90, "all can vote", every=1)
         wait_for(lambda: ('"by_writers":true' in unit_label()) == (host is home), 60, "the last upgrade divides the parts", every=1)
         for project in projects:
@@ -374,10 +375,10 @@ def hosts_of_two_versions_protect_each_other_and_get_fates_with_the_last_upgrade
     wait_fates(home, new, mail="left")
 
 
-@case(hosts=2, agents=False, patient=True, needs=(release.last_binary,), seconds=400)
-def copies_go_both_ways_with_the_last_release_and_a_short_interval_waits_for_its_upgrade(lab):
+@case(hosts=2, agents=False, patient=True, needs=(release.fifth_binary,), seconds=400)
+def copies_go_both_ways_with_the_fifth_release_and_a_short_interval_waits_for_its_upgrade(lab):
     new, old = lab
-    old.binary = release.last_binary()
+    old.binary = release.fifth_binary()
     lab.start_agents()
     db = Sqlite(lab, *COPIES, megabytes=2)
 
@@ -479,7 +480,7 @@ def open_with_a_standby(lab, version):
     assert (copies_folder(host) / "copy-rows" / "table").read_bytes() == release.ROWS
     objects = start_on_samples(lab, samples, pinned=("web", "db"))
     wait_for(lambda: down(host, "h2"), 30, "the primary is seen to be down")
-    host.cli("move", "db.1", "h1", timeout=90)
+    host.cli("move", "--yes", "db.1", "h1", timeout=90)
     wait_for(lambda: host.engine.running("db"), 60, "db runs on the standby copy")
     patched = release.ROWS[:release.PATCH_AT] + release.PATCH + release.ROWS[release.PATCH_AT + len(release.PATCH):]
     assert (volume_path(host, "rows") / "table").read_bytes() == patched and kept(host) == []
@@ -506,6 +507,11 @@ def the_sample_files_of_the_fifth_release_open_with_a_standby_and_its_log_of_rou
     open_with_a_standby(lab, "0.5.0")
 
 
+@case(hosts=3, agents=False, seconds=240)
+def the_sample_files_of_the_sixth_release_open_with_a_standby_and_its_log_of_rounds(lab):
+    open_with_a_standby(lab, "0.6.0")
+
+
 def check_all_was_read(lab):
     for host in lab:
         for fault in ("cannot read", "cannot be read", "damaged"):
@@ -522,7 +528,7 @@ def open_with_a_protected_project(lab, version):
         assert release_project.settings(host) == expected["settings"]
         assert project_state(host, diary.name)["drill"] and "phone" in host.cli("alerts", "ls")
         assert "not set up" not in suggestions.attempt(host, "kith status").output
-    diary.run(standby, f"kith move --stack {diary.name} h2")
+    diary.run(standby, f"kith move --yes --stack {diary.name} h2")
     diary.check(standby, "new")
 
     home.start_agent(timeout=60)
@@ -555,6 +561,11 @@ def the_sample_files_of_the_fifth_release_open_with_a_protected_project_and_its_
     open_with_a_protected_project(lab, "0.5.0")
 
 
+@case(agents=False, patient=True, needs=RESTIC, seconds=900, **release_project.LAB)
+def the_sample_files_of_the_sixth_release_open_with_a_protected_project_and_its_snapshot(lab):
+    open_with_a_protected_project(lab, "0.6.0")
+
+
 def open_with_a_protected_host(lab, version):
     home, standby, witness = lab
     samples, diary, server = release.SAMPLES / version / "in-place", DiaryInPlace(), RestServer(lab)
@@ -569,7 +580,7 @@ def open_with_a_protected_host(lab, version):
     wait_for(lambda: down(standby, "h1") and project_state(standby, diary.name)["voters_ready"], 90, "the two can vote", every=1)
     for host in (standby, witness):
         assert release_project.settings(host) == expected["settings"]
-    suggestions.run(standby, "kith move --all h2", limit=400)
+    suggestions.run(standby, "kith move --yes --all h2", limit=400)
     diary.check(standby, "new")
 
     home.start_agent(timeout=60)
@@ -598,11 +609,15 @@ def the_sample_files_of_the_fifth_release_open_with_a_protected_host_its_gate_an
     open_with_a_protected_host(lab, "0.5.0")
 
 
-@case(agents=False, patient=True, needs=RESTIC, seconds=900, **release_project.LAB)
-def the_sample_files_of_the_fifth_release_open_with_a_left_project_and_a_mount_of_a_parent_folder(lab):
+@case(agents=False, patient=True, needs=(versions.compose, *RESTIC), seconds=900, **release_project.LAB)
+def the_sample_files_of_the_sixth_release_open_with_a_protected_host_its_gate_and_its_snapshot(lab):
+    open_with_a_protected_host(lab, "0.6.0")
+
+
+def open_with_a_left_project_and_a_parent_folder(lab, version):
     home, standby, _ = lab
     server, moved, left = RestServer(lab), release_fates.MOVED, release_fates.LEFT
-    expected = release_project.install_samples(release.SAMPLES / "0.5.0" / "fates", lab, server)
+    expected = release_project.install_samples(release.SAMPLES / version / "fates", lab, server)
 
     def inodes():
         """Of the notes in the projects' folders and their copies. A new first copy would change them."""
@@ -624,6 +639,9 @@ def the_sample_files_of_the_fifth_release_open_with_a_left_project_and_a_mount_o
         both = release_project.settings(host), expected["settings"]
         now, stored = (release_fates.lasting(one, not lab.daemon.containerd_store) for one in both)
         assert now == stored, (now, stored)
+    if "history" in expected:
+        for host in lab:
+            wait_for(lambda: release_fates.check_history(host, expected["history"]), 60, f"{host.name} has the stored history", every=1)
     assert left.containers(home) == left.containers(standby) == []
     assert inodes() == before and kept(standby) == []
 
@@ -646,10 +664,38 @@ def the_sample_files_of_the_fifth_release_open_with_a_left_project_and_a_mount_o
     check_all_was_read(lab)
 
 
-@case(hosts=2, agents=False, seconds=300, patient=True, needs=(release.last_binary,))
-def a_move_just_after_a_failure_gives_up_no_write_with_a_command_or_an_agent_of_the_last_release(lab):
+@case(agents=False, patient=True, needs=RESTIC, seconds=900, **release_project.LAB)
+def the_sample_files_of_the_fifth_release_open_with_a_left_project_and_a_mount_of_a_parent_folder(lab):
+    open_with_a_left_project_and_a_parent_folder(lab, "0.5.0")
+
+
+@case(agents=False, patient=True, needs=RESTIC, seconds=900, **release_project.LAB)
+def the_sample_files_of_the_sixth_release_open_with_a_parent_folder_listed_by_entries_and_a_history(lab):
+    open_with_a_left_project_and_a_parent_folder(lab, "0.6.0")
+
+
+@case(agents=False, patient=True, seconds=600, **release_swarm.LAB)
+def the_sample_files_of_the_sixth_release_open_with_an_imported_swarm_which_can_be_undone(lab):
+    manager, worker, witness = lab
+    expected = release_project.install_samples(release.SAMPLES / "0.6.0" / "swarm", lab)
+    lab.start_agents(ready=False)
+    assert release_swarm.inside(worker, "cat /run/secrets/word /data/rows; echo upgraded >> /data/rows") == ["word", "swarm", "kith"]
+    for host in lab:
+        assert release_swarm.services(host) == expected["services"]
+    wait_for(lambda: len(witness.ready_nodes()) == 3 and len(witness.workers()) == 2, 60, "the witness is one still", every=1)
+    check_all_was_read(lab)
+
+    wait_for(lambda: [node["Status"]["State"] for node in manager.engine.get("/nodes")] == ["ready"] * 2, 120, "Swarm is back", every=1)
+    assert release_swarm.job_runs(worker) == 1
+    suggestions.run(manager, "kith import swarm --undo --yes", limit=400)
+    assert manager.services() == []
+    assert release_swarm.inside(worker, "cat /data/rows") == ["swarm", "kith", "upgraded"]
+
+
+@case(hosts=2, agents=False, seconds=300, patient=True, needs=(release.fifth_binary,))
+def a_move_just_after_a_failure_gives_up_no_write_with_a_command_or_an_agent_of_the_fifth_release(lab):
     primary, standby = lab
-    new, old = primary.binary, release.last_binary()
+    new, old = primary.binary, release.fifth_binary()
     standby.binary = old
     lab.start_agents()
     primary.docker("run", "--rm", "--network", "none", "-v", "db:/data", lab.image, "touch", "/data/old")  # data places the service
@@ -671,14 +717,14 @@ def a_move_just_after_a_failure_gives_up_no_write_with_a_command_or_an_agent_of_
     standby.start_agent(timeout=60)
     wait_known(lab, "shop_db", 90)
     assert "is out of reach" in refused_move(old)
-    assert "discards every write" in standby.cli("move", "--stack", "shop", standby.name, timeout=90)
+    assert "discards every write" in standby.cli("move", "--yes", "--stack", "shop", standby.name, timeout=90)
     wait_for(lambda: standby.engine.running("shop_db"), 30, "it runs on the copy, now that the loss was shown")
 
 
-@case(hosts=2, agents=False, seconds=300, patient=True, needs=(release.last_binary,))
-def a_standby_of_the_last_release_that_lacks_an_anonymous_volume_stays_updatable_and_status_names_it(lab):
+@case(hosts=2, agents=False, seconds=300, patient=True, needs=(release.fifth_binary,))
+def a_standby_of_the_fifth_release_that_lacks_an_anonymous_volume_stays_updatable_and_status_names_it(lab):
     new, old = lab
-    old.binary = release.last_binary()
+    old.binary = release.fifth_binary()
     lab.start_agents()
     options = ("--label", "io.kith.volume-copies=2", *(f"--mount=dst=/{letter}" for letter in "abcdefghijklmnopq"))
     create(old, "db", 1, options=options)
