@@ -11,7 +11,7 @@ sys.path.insert(0, str(Path(__file__).parent / "lab"))
 
 import suggestions  # noqa: E402
 from polling import wait_for  # noqa: E402
-from random_runs import alert_checks, outage_checks  # noqa: E402
+from random_runs import alert_checks, loss_checks, outage_checks  # noqa: E402
 from random_runs import chaos_checks as checks  # noqa: E402
 from random_runs.alert_checks import Alert, Message, Record, Span  # noqa: E402
 from random_runs.chaos_events import KINDS, PARTITIONS, PLANNED, plan  # noqa: E402
@@ -443,6 +443,14 @@ class Outages(unittest.TestCase):
         for gaps, passes in (([Span(9.5, 21)], True), ([Span(1, 3), Span(10, 14), Span(15, 20)], True), ([Span(10, 23)], False),
                              ([Span(10, 15)], False), ([Span(10, 12), Span(18, 20)], False), ([], False)):
             self.assertEqual(outage_checks.history_is_true(recorded, {"shop": gaps}).passed, passes, gaps)
+
+    def test_the_history_admits_each_lost_write(self):
+        lost = [loss_checks.Loss("shop", first=80, last=99, found=130)]
+        true = {"name": "shop", "began_ms": 100_000, "down_ms": 8000, "loss": "at_most", "lost_ms": 21_000}
+        for change, passes in (({}, True), ({"loss": "unknown", "lost_ms": None}, True), ({"loss": "none", "lost_ms": None}, False),
+                               ({"lost_ms": 5000}, False), ({"name": "blog"}, False), ({"began_ms": 50_000}, False),
+                               ({"began_ms": 140_000, "loss": "unknown", "lost_ms": None}, False)):
+            self.assertEqual(loss_checks.losses_are_told(lost, [{"outages": [true | change]}]).passed, passes, change)
 
 
 class BusyFile(unittest.TestCase):

@@ -577,7 +577,6 @@ void Agent::carry_out() {
   resets_->reset(effects.lost);
   for (const ClusterEvent& event : effects.events) {
     if (event.type == "node") address_watch_->members_changed();
-    if (history_) history_->notice(event);
     publish(event);
   }
   for (EditDone& done : effects.edits) {

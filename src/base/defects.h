@@ -67,6 +67,9 @@ enum class Defect : uint8_t {
   kNewHomeTakesAll,        ///< a new home's own projects join without a question
   kRemovedWitnessCounts,   ///< two hosts keep the lease after their witness was removed
   kPreparationUnrecorded,  ///< a standby creates networks ahead, and stores no note of that
+  kLossEndsAtSuspicion,    ///< the history forgets what a primary writes while it is cut off
+  kLossOfAnchor,           ///< ... gives each project the lag of the anchor
+  kTakeoverLosesNothing,   ///< ... takes a copy that is recent for one with the last write
 
   // Of leases: tests/models finds these.
   kLeaseTimedFromReply,        ///< it begins when the majority has answered

@@ -3,6 +3,7 @@
 
 #include "base/json_path.h"
 #include "base/size_text.h"
+#include "base/write_loss.h"
 #include "cli/report.h"
 #include "cli/table.h"
 #include "cli/terminal.h"
@@ -29,6 +30,19 @@ std::string outage_span(int64_t ms) {
                       : span_text(std::chrono::milliseconds(ms));
 }
 
+std::string downtime_text(const Json& outage) {
+  if (field(outage, {"down_ms"}).is_null()) return "still down";
+  if (ms_at(outage, "down_ms") == 0) return "-";
+  return outage_span(ms_at(outage, "down_ms")) +
+         (field(outage, {"at_least"}) == true ? " or longer" : "");
+}
+
+/// An agent of 0.6.0 has no `loss`.
+WriteLoss loss_in(const Json& outage) {
+  if (field(outage, {"lost_ms"}).is_number()) return WriteLoss::at_most(ms_at(outage, "lost_ms"));
+  return WriteLoss::of({}, text(outage, "loss") == WriteLoss::none().code());
+}
+
 void print_incident(const Json& incident, Format format) {
   const int64_t began = ms_at(incident, "began_ms");
   const bool lasts = field(incident, {"ended_ms"}).is_null();
@@ -42,14 +56,8 @@ void print_incident(const Json& incident, Format format) {
   const Json& outages = field(incident, {"outages"});
   Table table({"NAME", "DOWN FOR", "CAME BACK ON", "WRITES LOST"});
   for (const Json& one : outages)
-    table.add(
-        {text(one, "name"),
-         field(one, {"down_ms"}).is_null()
-             ? "still down"
-             : outage_span(ms_at(one, "down_ms")) +
-                   (field(one, {"at_least"}) == true ? " or longer" : ""),
-         text(one, "ran_on").empty() ? "-" : text(one, "ran_on"),
-         field(one, {"lost_ms"}).is_null() ? "-" : "up to " + outage_span(ms_at(one, "lost_ms"))});
+    table.add({text(one, "name"), downtime_text(one),
+               text(one, "ran_on").empty() ? "-" : text(one, "ran_on"), loss_in(one).text()});
   print(outages.empty() ? "\n" : table.indented());
 }
 

@@ -129,8 +129,10 @@ void print_outlook(const ProtectedHost& host, const CauseView& view, bool named)
 /// While the host is down. A protected host has that in its story.
 void print_lost_writes(const AgentClient& agent, const Json& services, Format format) {
   const auto of_service = [&](const Json& outage) {
-    return !field(outage, {"lost_ms"}).is_null() &&
-           std::ranges::any_of(services, [&](const Json& service) {
+    const bool may_have_lost =
+        !field(outage, {"lost_ms"}).is_null() ||
+        (text_at(outage, "loss") == "unknown" && !text_at(outage, "ran_on").empty());
+    return may_have_lost && std::ranges::any_of(services, [&](const Json& service) {
              return text_at(service, "name") == text_at(outage, "name");
            });
   };

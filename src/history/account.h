@@ -10,6 +10,7 @@
 #include <string>
 #include <vector>
 
+#include "base/write_loss.h"
 #include "state/action_record.h"
 
 namespace kith::history {
@@ -37,18 +38,34 @@ enum class Cause : uint8_t {
   kAllDown,  ///< the host has booted, and no other one had missed it. It begins with that start.
 };
 
+/// What a kMove was for. If accounts differ, the later one counts. The numbers are stored.
+enum class Action : uint8_t { kNone, kWayHome, kDrain, kMove, kDrill, kRestore };
+
+/// The command by which a user has started a workload on other data. The numbers are stored.
+enum class StartedBy : uint8_t { kNone, kOnCopy, kAlone, kRestore };
+
 /// What a host knows of the time before its agent's start.
 enum class Start : uint8_t { kUnknown, kSameBoot, kNewBoot };
 
 /// Times are milliseconds since 1970, by the witness's clock.
 struct Outage {
   int64_t began = 0;
-  std::optional<int64_t> down_ms = {};  ///< none: it lasts. 0: the containers had run on.
-  std::string ran_on = {};              ///< empty at its end: the owner has stopped or removed it
-  std::optional<int64_t> lost_ms = {};
-  bool first_hand = false;  ///< it ended on the witness
-  bool at_least = false;    ///< no witness saw it begin
+  /// None: it lasts. 0: the containers had run on, or without `ran_on`, it only has a loss.
+  std::optional<int64_t> down_ms = {};
+  std::string ran_on = {};             ///< empty at its end: the owner has stopped or removed it
+  std::optional<WriteLoss> loss = {};  ///< none: this witness cannot tell
+  bool first_hand = false;             ///< it ended on the witness
+  bool at_least = false;               ///< no witness saw it begin
+  bool timed = false;                  ///< the witness saw it begin, and its agent has run since
+  bool presumed = false;  ///< the loss is greater if the host ran on after it fell silent
+  StartedBy started_by = StartedBy::kNone;
+  /// While it lasts: the Sight::Workload::data that has all of its writes. None: not known.
+  std::optional<uint64_t> data = {};
   bool operator==(const Outage&) const = default;
+
+  [[nodiscard]] bool has_loss() const { return loss && !loss->is_none(); }
+  /// Takes on what the other says of the loss, unless its own is worse.
+  void add_loss(const Outage& other);
 };
 
 struct Account {
@@ -64,11 +81,22 @@ struct Account {
   NodeId witness = {};
   uint32_t reach = 0;  ///< hosts that the witness reached, with itself; 0: it had no link
   NodeId side = {};    ///< the lowest of them
+  Action action = Action::kNone;
+  uint32_t operation = 0;  ///< equal in the accounts of one command; 0: there is none
+  bool timed = false;      ///< as in Outage
+  /// The witness's clock has been set forward by this since it began. Its times include that.
+  int64_t clock_set = 0;
   bool operator==(const Account&) const = default;
 
   [[nodiscard]] bool planned() const { return cause == Cause::kMove || cause == Cause::kReboot; }
   /// None until the host is back, and all outages are over.
   [[nodiscard]] std::optional<int64_t> ended() const;
+  [[nodiscard]] bool has_loss() const;
+  /// `began` by the clock of that time, which no later jump changes.
+  [[nodiscard]] int64_t first_date() const { return began - clock_set; }
+  void set_clock(int64_t forward_ms);
+  /// Gives it the clock of another account of its incident.
+  void align_with(const Account& other);
   [[nodiscard]] bool same_incident(const Account& other) const;
   /// Whether it says why that host's agent had been away when it started at that time.
   [[nodiscard]] bool explains_start(const NodeId& of, int64_t at) const;

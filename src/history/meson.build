@@ -1,1 +1,1 @@
-history_sources = files('account.cc', 'incidents.cc', 'recorder.cc')
+history_sources = files('account.cc', 'entries.cc', 'incidents.cc', 'recorder.cc')

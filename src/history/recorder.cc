@@ -23,6 +23,10 @@ constexpr int64_t kToStoreMs = 120'000;
 constexpr int64_t kLongestLeaseMs = 20'000;
 /// Without an agent, containers serve until they are frozen or their floating address expires.
 constexpr int64_t kWithoutAgentMs = 3'000;
+/// Between two sights, a clock that runs differs from one that is never set by far less.
+constexpr int64_t kJumpMs = 1'000;
+/// An agent may have ended before it stored a loss of this age, so the next one records it again.
+constexpr int64_t kRetoldMs = 600'000;
 
 std::vector<NodeId> answering(const Sight& sight) {
   std::vector<NodeId> out;
@@ -52,6 +56,21 @@ std::optional<Cause> cause_of(MoveCause moved) {
   return moved == MoveCause::kUnfit || moved == MoveCause::kFailed ? Cause::kUnfit : Cause::kMove;
 }
 
+bool has_ended_before(const Outage& outage, int64_t time) {
+  return outage.down_ms && outage.began + *outage.down_ms < time;
+}
+
+/// At the end of an outage. Each loss comes from the host that has caused it, so this only looks
+/// for the proof that there was none. `moved`: it runs on another host.
+std::optional<WriteLoss> loss_at_end(const Outage& outage, const Sight::Workload& workload,
+                                     bool moved) {
+  if (!workload.data && !outage.data) return WriteLoss::none();
+  if (outage.data == workload.data &&
+      (workload.data == 0U ? !moved : workload.runs.contains(workload.home)))
+    return WriteLoss::none();
+  return std::nullopt;
+}
+
 }  // namespace
 
 void Recorder::read(std::vector<ActionRecord> records) {
@@ -67,6 +86,8 @@ void Recorder::read(std::vector<ActionRecord> records) {
 }
 
 void Recorder::look(const Sight& sight) {
+  if (!clock_) begin(sight);
+  follow_clock(sight);
   std::vector<NodeId> writers = rank_hosts(kRecordPrefix, answering(sight));
   writers.resize(std::min(writers.size(), kWriters));
   writes_ = std::ranges::count(writers, self_) != 0;
@@ -87,6 +108,8 @@ void Recorder::look(const Sight& sight) {
     note_stop(key, run, sight);
   }
   note_waiting(sight);
+  note_boot(sight);
+  note_losses(sight);
   std::set<std::string> were_down;
   for (Account& one : own_) {
     for (const auto& [key, outage] : one.outages)
@@ -103,12 +126,43 @@ void Recorder::look(const Sight& sight) {
   for (const auto& [key, workload] : sight.workloads) {
     if (workload.runs.empty()) continue;
     Run& run = runs_[key];
+    // The next host can have promoted its copy while the last one still runs it.
+    const bool on_its_data = workload.home.none() || workload.runs.contains(workload.home);
     if (workload.unreachable && run.noted)
       run.delayed = true;
     else
       run = {.on = workload.runs,
-             .on_trial = workload.on_trial && (run.on_trial || were_down.contains(key))};
+             .on_trial = workload.on_trial && (run.on_trial || were_down.contains(key)),
+             .data = on_its_data ? workload.data : run.data};
   }
+}
+
+void Recorder::begin(const Sight& sight) {
+  boot_.host = self_;
+  for (const auto& [key, workload] : sight.workloads)
+    if (start_ == Start::kNewBoot && workload.runs.size() == workload.runs.count(self_))
+      boot_.outages[key] = {
+          .began = sight.now - sight.age, .at_least = true, .timed = true, .data = workload.data};
+  for (const Sight::Loss& loss : sight.losses) {
+    losses_.emplace(loss.workload, loss.id);
+    if (loss.at > sight.now - kRetoldMs) untold_.push_back({loss, sight.age});
+  }
+}
+
+/// After a jump, all that it remembers gets the new clock's dates, and so keeps its length.
+void Recorder::follow_clock(const Sight& sight) {
+  const int64_t clock = sight.now - sight.age;
+  const int64_t jump = clock - std::exchange(clock_, clock).value_or(clock);
+  if (std::abs(jump) < kJumpMs) return;
+  boot_.set_clock(jump);
+  for (Account& one : own_) one.set_clock(jump);
+  for (auto& [id, since] : heard_) since += jump;
+  for (auto& [id, since] : silent_) since += jump;
+  for (auto& [key, wait] : waiting_) wait.outage.began += jump;
+  for (UntoldLoss& one : untold_) one.loss.at += jump;
+  for (auto& [key, run] : runs_)
+    for (std::optional<int64_t>* time : {&run.stopped, &run.failed})
+      if (*time) **time += jump;
 }
 
 Account* Recorder::account_of(const Account& incident, bool begin) {
@@ -119,6 +173,7 @@ Account* Recorder::account_of(const Account& incident, bool begin) {
   Account& own = own_.emplace_back(incident);
   own.outages.clear();
   own.witness = self_;
+  own.timed = false;
   return &own;
 }
 
@@ -135,12 +190,15 @@ void Recorder::adopt(const Sight& sight) {
     const bool caught_up = sight.now >= heard + kToSeeMs;
     Account* const own = account_of(incident, seen_down || caught_up);
     if (own == nullptr) continue;
-    for (const auto& [key, outage] : incident.outages) {
+    Account theirs = incident;
+    theirs.align_with(*own);
+    for (const auto& [key, outage] : theirs.outages) {
       const auto workload = sight.workloads.find(key);
       if (!outage.down_ms && own->outages.size() < kMaxOutages &&
           (caught_up || (workload != sight.workloads.end() && workload->second.runs.empty())))
-        own->outages.try_emplace(
-            key, Outage{.began = std::max(outage.began, own->began), .at_least = outage.at_least});
+        own->outages.try_emplace(key, Outage{.began = std::max(outage.began, own->began),
+                                             .at_least = outage.at_least,
+                                             .data = outage.data});
     }
   }
 }
@@ -172,9 +230,9 @@ void Recorder::explain_start(const Sight& sight) {
 }
 
 Account* Recorder::while_down(const NodeId& host) {
-  const auto at =
-      std::ranges::find_if(own_, [&](const Account& one) { return one.host == host && !one.back; });
-  return at == own_.end() ? nullptr : &*at;
+  const auto at = std::find_if(own_.rbegin(), own_.rend(),
+                               [&](const Account& one) { return one.host == host && !one.back; });
+  return at == own_.rend() ? nullptr : &*at;
 }
 
 /// Hosts that open an incident at once give it the same number.
@@ -203,7 +261,8 @@ Account& Recorder::open(const NodeId& host, Cause cause, int64_t began, const Si
                   .began = began,
                   .witness = self_,
                   .reach = sight.unplugged ? 0 : static_cast<uint32_t>(side.size()),
-                  .side = side.empty() ? self_ : side.front()});
+                  .side = side.empty() ? self_ : side.front(),
+                  .timed = true});
   return own_.back();
 }
 
@@ -233,18 +292,29 @@ Account* Recorder::cause_of_stop(const NodeId& host, const std::string& key, int
     if (stopped >= since - kStopsFirstMs && stopped <= since + kLongestLeaseMs + kToSeeMs)
       return while_down(last);
   }
-  const std::optional<Cause> cause = cause_of(workload.moved.cause);
-  if (!cause || sight.hosts.at(host).name != workload.moved.from ||
-      stopped <= sight.now - kToMoveMs)
-    return nullptr;
+  // A move that is undone, or a drain that finds no other host, never has a task that names it.
+  const bool drained = sight.hosts.at(host).drained;
+  std::optional<Cause> cause = workload.stopping;
+  if (!cause && sight.hosts.at(host).name == workload.moved.from)
+    cause = cause_of(workload.moved.cause);
+  Action action = cause == Cause::kMove ? workload.action : Action::kNone;
+  const uint32_t operation = action == Action::kNone ? 0 : workload.operation;
+  if (drained && cause != Cause::kUnfit)
+    cause = Cause::kMove, action = std::max(action, Action::kDrain);
+  if (!cause || stopped <= sight.now - kToMoveMs) return nullptr;
   const auto goes_on = std::ranges::find_if(own_, [&](const Account& one) {
     // It may have adopted this very outage.
-    const bool is_over = one.outages.contains(key) && one.outages.at(key).down_ms;
-    return one.host == host && one.cause == cause && !is_over && one.began > stopped - kToMoveMs &&
+    const auto known = one.outages.find(key);
+    const bool fits = known != one.outages.end()
+                          ? !has_ended_before(known->second, stopped)
+                          : one.operation == operation && one.action == action;
+    return one.host == host && one.cause == cause && fits && one.began > stopped - kToMoveMs &&
            one.ended().value_or(stopped) > stopped - kOneMoveMs;
   });
   Account& account = goes_on != own_.end() ? *goes_on : open(host, *cause, stopped, sight);
   account.back = account.back.value_or(stopped);
+  account.action = std::max(account.action, action);
+  account.operation = std::max(account.operation, operation);
   return &account;
 }
 
@@ -256,7 +326,10 @@ void Recorder::reopen(const std::string& key, Run& run, const Sight& sight) {
                                  [&](const Account& one) { return one.outages.contains(key); });
   if (last == own_.rend()) return;
   Outage& outage = last->outages.at(key);
-  outage = {.began = outage.began, .lost_ms = outage.lost_ms, .at_least = outage.at_least};
+  outage.down_ms.reset();
+  outage.ran_on.clear();
+  outage.first_hand = false;
+  outage.data = outage.loss ? run.data : std::nullopt;
   run.noted = run.delayed = true;
 }
 
@@ -274,8 +347,15 @@ void Recorder::note_stop(const std::string& key, Run& run, const Sight& sight) {
   }
   const int64_t stopped = *run.stopped;
   for (const auto& [host, name] : run.on) {
-    Account* const account = cause_of_stop(host, key, stopped, sight);
+    Account* account = cause_of_stop(host, key, stopped, sight);
     if (account == nullptr) continue;
+    run.noted = true;
+    if (const auto known = account->outages.find(key);
+        known != account->outages.end() && known->second.down_ms) {
+      if (!has_ended_before(known->second, stopped)) return;
+      // A second outage must not replace the first.
+      account = &open(NodeId(account->host), account->cause, stopped, sight);
+    }
     // Else that failure has not led to this stop.
     const bool had_failed = run.failed > stopped - kToMoveMs && !account->planned();
     int64_t began = had_failed ? std::min(*run.failed, stopped) : stopped;
@@ -285,11 +365,15 @@ void Recorder::note_stop(const std::string& key, Run& run, const Sight& sight) {
                                                          !adopted->second.down_ms)
       began = std::min(began, adopted->second.began);
     // The page of an account follows from its beginning, and must not change.
-    Account earlier{.began = std::min(account->began, began)};
+    const Account earlier{.began = std::min(account->began, began),
+                          .clock_set = account->clock_set};
     if (earlier.page() == account->page()) account->began = earlier.began;
-    if (account->outages.size() < kMaxOutages)
-      account->outages[key] = {std::max(began, account->began)};
-    run.noted = true;
+    if (account->outages.size() >= kMaxOutages) return;
+    Outage& outage = account->outages[key];
+    outage.began = std::max(began, account->began);
+    outage.at_least = false;
+    outage.timed = true;
+    outage.data = outage.has_loss() ? std::nullopt : run.data;
     return;
   }
 }
@@ -298,14 +382,16 @@ void Recorder::note_stop(const std::string& key, Run& run, const Sight& sight) {
 void Recorder::note_waiting(const Sight& sight) {
   for (const auto& [key, workload] : sight.workloads)
     if (workload.runs.empty() && !runs_.contains(key) && silent_.contains(workload.home))
-      waiting_.try_emplace(key, workload.home, sight.now);
+      waiting_.try_emplace(
+          key, Wait{workload.home,
+                    {.began = sight.now, .at_least = true, .timed = true, .data = workload.data}});
   std::erase_if(waiting_, [&](const auto& one) {
-    const NodeId& home = one.second.first;
+    const NodeId& home = one.second.home;
     return !sight.workloads.contains(one.first) || runs_.contains(one.first) ||
            !silent_.contains(home) || !sight.hosts.contains(home) || epochs_.contains(home);
   });
-  for (const auto& [key, wait] : waiting_) {
-    const auto& [home, since] = wait;
+  for (auto& [key, wait] : waiting_) {
+    const NodeId& home = wait.home;
     const Sight::Workload& workload = sight.workloads.at(key);
     const bool taken_over =
         !workload.runs.empty() || (!workload.home.none() && workload.home != home);
@@ -314,19 +400,121 @@ void Recorder::note_waiting(const Sight& sight) {
     Account* account = while_down(home);
     if (account == nullptr && taken_over)
       account = &open(home, Cause::kHostDown, silent_.at(home), sight);
-    if (account != nullptr && account->outages.size() < kMaxOutages)
-      account->outages.try_emplace(
-          key, Outage{.began = std::max(since, account->began), .at_least = true});
+    if (account == nullptr || account->outages.size() >= kMaxOutages) continue;
+    wait.outage.began = std::max(wait.outage.began, account->began);
+    account->outages.try_emplace(key, wait.outage);
   }
+}
+
+/// Each host lists what it has started, or has the data for, and readers join the lists.
+void Recorder::note_boot(const Sight& sight) {
+  end_outages(boot_, sight);
+  if (start_ != Start::kUnknown) return;
+  const auto all_down = std::ranges::find_if(
+      own_, [&](const Account& one) { return one.cause == Cause::kAllDown && one.timed; });
+  std::erase_if(boot_.outages, [&](const auto& one) {
+    const auto& [key, outage] = one;
+    const auto lists_it = [&](const Account& account) {
+      return account.outages.contains(one.first);
+    };
+    if (all_down == own_.end() || std::ranges::any_of(own_, lists_it)) return true;
+    const bool is_own = outage.down_ms ? outage.first_hand : sight.workloads.at(key).home == self_;
+    if (is_own && all_down->outages.size() < kMaxOutages) all_down->outages.insert(one);
+    return is_own || outage.down_ms.has_value();
+  });
+}
+
+void Recorder::note_losses(const Sight& sight) {
+  const auto before = std::exchange(losses_, {});
+  for (const Sight::Loss& loss : sight.losses)
+    if (const auto id = losses_.emplace(loss.workload, loss.id).first; !before.contains(*id)) {
+      untold_.push_back({loss, sight.age});
+      untold_.back().loss.at = sight.now;
+    }
+  for (UntoldLoss& one : std::exchange(untold_, {})) {
+    const Sight::Loss& loss = one.loss;
+    // A workload that is meant to run gets its outage within a moment.
+    const bool waited = sight.age > one.seen_at_age + kToSeeMs;
+    Outage* const outage = outage_of(loss, loss.own && waited, sight);
+    if (outage == nullptr) {
+      if (!waited) untold_.push_back(std::move(one));
+      continue;
+    }
+    outage->data.reset();
+    if (loss.own)
+      outage->add_loss(
+          {.loss = loss.amount, .presumed = loss.presumed, .started_by = loss.started_by});
+  }
+}
+
+Outage* Recorder::outage_of(const Sight::Loss& loss, bool force, const Sight& sight) {
+  const std::string& key = loss.workload;
+  const bool restores = loss.started_by == StartedBy::kRestore;
+  const auto spans_it = [&](const Account& one) {
+    const auto outage = one.outages.find(key);
+    return outage != one.outages.end() && outage->second.began <= loss.at + kToSeeMs &&
+           !has_ended_before(outage->second, loss.at);
+  };
+  if (const auto own = std::find_if(own_.rbegin(), own_.rend(), spans_it); own != own_.rend())
+    return &own->outages.at(key);
+  const auto has_led_to_it = [&](const Account& one) {
+    return one.host == loss.from && one.began <= loss.at + kToSeeMs &&
+           (restores ? one.operation == loss.operation
+                     : !one.planned() || one.ended().value_or(loss.at) >= loss.at) &&
+           one.ended().value_or(loss.at) > loss.at - kOneMoveMs;
+  };
+  const auto find = [&](const auto& fits) -> const Account* {
+    if (const auto own = std::find_if(own_.rbegin(), own_.rend(), fits); own != own_.rend())
+      return &*own;
+    const auto known = std::ranges::find_if(incidents_, fits);
+    return known == incidents_.end() ? nullptr : &*known;
+  };
+  const auto workload = sight.workloads.find(key);
+  const bool is_wanted = workload != sight.workloads.end();
+  if (!loss.own || (is_wanted && !force)) return nullptr;
+  const Account* incident = find(spans_it);
+  if (incident == nullptr) incident = find(has_led_to_it);
+  if (incident == nullptr && !force) return nullptr;
+  Outage outage{.began = loss.at, .timed = true};
+  if (incident != nullptr && incident->outages.contains(key))
+    outage = incident->outages.at(key), outage.first_hand = outage.timed = false;
+  else if (is_wanted && workload->second.runs.empty())
+    outage.at_least = true;
+  else
+    outage.down_ms = 0;
+  const NodeId& from = sight.hosts.contains(loss.from) ? loss.from : self_;
+  Account* account = incident == nullptr ? nullptr : account_of(*incident, true);
+  if (account == nullptr && silent_.contains(from) && !restores) {
+    account = &open(from, Cause::kHostDown, std::min(silent_.at(from), loss.at), sight);
+  } else if (account == nullptr) {
+    // Only a host that has been apart from the others gives up writes of its own unasked.
+    const bool unasked = from == self_ && loss.started_by == StartedBy::kNone;
+    account = &open(from, unasked ? Cause::kPartition : Cause::kMove, loss.at, sight);
+    account->back = loss.at;
+    account->operation = loss.operation;
+    if (!unasked) account->action = restores ? Action::kRestore : Action::kMove;
+  }
+  if (account->outages.size() >= kMaxOutages) return nullptr;
+  outage.began = std::max(outage.began, account->began);
+  return &account->outages.try_emplace(key, outage).first->second;
 }
 
 void Recorder::end_outages(Account& account, const Sight& sight) const {
   for (auto& [key, outage] : account.outages) {
     if (outage.down_ms) continue;
     const auto found = sight.workloads.find(key);
-    if (found != sight.workloads.end() && !is_back(found->second, sight)) continue;
+    if (found != sight.workloads.end()) {
+      if (found->second.continues != 0 && outage.data == found->second.continues)
+        outage.data = found->second.data;
+      if (!is_back(found->second, sight)) continue;
+    }
     outage.down_ms = std::max<int64_t>(sight.now - outage.began, 1);
-    if (found == sight.workloads.end()) continue;
+    // It has adopted the outage with a clock that is behind.
+    outage.at_least = outage.at_least || (!outage.timed && sight.now < outage.began - kToSeeMs);
+    if (found == sight.workloads.end()) {
+      outage.data.reset();
+      continue;
+    }
     const Sight::Workload& workload = found->second;
     outage.first_hand = workload.runs.contains(self_);
     const auto& [host, run] =
@@ -339,7 +527,8 @@ void Recorder::end_outages(Account& account, const Sight& sight) const {
     const bool moved = before != runs_.end() && before->second.noted
                            ? !before->second.on.contains(host)
                            : host != account.host;
-    if (outage.first_hand && moved) outage.lost_ms = workload.lost_ms;
+    outage.add_loss({.loss = loss_at_end(outage, workload, moved)});
+    outage.data.reset();
     if (outage.first_hand && moved && workload.outlived_agent && was_silent(account.cause)) {
       const int64_t served = std::min(kWithoutAgentMs, *outage.down_ms - 1);
       outage.began += served;
@@ -348,8 +537,8 @@ void Recorder::end_outages(Account& account, const Sight& sight) const {
 
     // Containers outlive their agent, and with live-restore their Docker.
     const bool restarted = sight.hosts.at(host).epoch != account.epoch;
-    if (host != account.host || before == runs_.end() || !before->second.on.contains(host) ||
-        before->second.on.at(host) != run ||
+    if (host != account.host || before == runs_.end() || !before->second.noted ||
+        !before->second.on.contains(host) || before->second.on.at(host) != run ||
         (!restarted && (account.cause != Cause::kDockerDown || workload.project)))
       continue;
     if (account.cause == Cause::kHostDown) account.cause = Cause::kAgentDown;
@@ -366,20 +555,32 @@ std::vector<ActionRecord> Recorder::unwritten(int64_t now) const {
         std::ranges::find_if(accounts, [&](const auto& other) { return other.same_incident(one); });
     if (stored == accounts.end()) {
       const auto first_hand = [](const auto& outage) { return outage.second.first_hand; };
-      if (!writes_ && one.host != self_ && std::ranges::none_of(one.outages, first_hand)) continue;
+      if (!writes_ && one.host != self_ && !one.has_loss() &&
+          std::ranges::none_of(one.outages, first_hand))
+        continue;
       changed[one.page()];
       accounts.push_back(std::move(one));
       continue;
     }
+    const Account was = *stored;
+    stored->align_with(one);
     // After a restart it has adopted only the open outages, and others' times.
     one.began = std::min(one.began, stored->began);
     if (one.page() != stored->page()) one.began = stored->began;
     one.reach = stored->reach;
     one.side = stored->side;
+    one.cause = std::max(one.cause, stored->cause);
+    if (!one.timed && stored->back) one.back = stored->back, one.timed = stored->timed;
     for (const auto& [key, outage] : stored->outages)
-      if (one.outages.size() < kMaxOutages) one.outages.try_emplace(key, outage);
+      if (const auto own = one.outages.find(key); own == one.outages.end()) {
+        if (one.outages.size() < kMaxOutages) one.outages[key] = outage;
+      } else if (!own->second.timed && outage.down_ms && !own->second.first_hand) {
+        own->second.add_loss(std::exchange(own->second, outage));
+      } else {
+        own->second.add_loss(outage);
+      }
     for (auto& [key, outage] : one.outages) outage.began = std::max(outage.began, one.began);
-    if (*stored != one) changed[one.page()];
+    if (was != one) changed[one.page()], changed[was.page()];
     *stored = std::move(one);
   }
   for (Account& one : accounts)

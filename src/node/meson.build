@@ -9,7 +9,7 @@ node_sources = files('core.cc', 'engine_state.cc', 'event_log.cc', 'node.cc', 'q
   'namespaces/namespace_controller.cc',
   'networks/address_allocator.cc', 'networks/name_service.cc', 'networks/network_controller.cc', 'networks/overlay_feed.cc',
   'networks/address_rights.cc', 'networks/floating_addresses.cc', 'networks/traffic_planner.cc',
-  'peers/cluster_history.cc', 'peers/identity_check.cc', 'converted_rules.cc', 'unit_orders.cc', 'withdrawal.cc',
+  'peers/cluster_history.cc', 'peers/identity_check.cc', 'converted_rules.cc', 'history_sight.cc', 'unit_orders.cc', 'withdrawal.cc',
   'peers/anti_entropy.cc', 'peers/inventories.cc', 'peers/key_manager.cc', 'peers/links.cc', 'peers/member_events.cc',
   'peers/mesh.cc', 'peers/mesh_report.cc', 'peers/peers.cc', 'peers/sites.cc', 'peers/streams.cc', 'peers/transport.cc', 'peers/tunnels.cc',
   'peers/lan_discovery.cc',
@@ -25,5 +25,5 @@ node_sources = files('core.cc', 'engine_state.cc', 'event_log.cc', 'node.cc', 'q
   'edits/edit_files.cc', 'edits/edit_import.cc', 'projects/files_controller.cc',
   'schedules/run_turns.cc', 'schedules/schedule_controller.cc', 'schedules/service_runner.cc',
   'copies/alone_runs.cc', 'copies/durability_controller.cc', 'store/alone_advice.cc',
-  'copies/ignored_data.cc', 'copies/room_permits.cc', 'edits/edit_operations.cc', 'projects/operation_controller.cc',
+  'copies/ignored_data.cc', 'copies/promotion_log.cc', 'copies/room_permits.cc', 'edits/edit_operations.cc', 'projects/operation_controller.cc',
   'peers/invitations.cc')

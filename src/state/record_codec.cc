@@ -202,6 +202,7 @@ constexpr auto kUnfitFields = [](auto& field, auto& unfit) {
   field.choice("stage", unfit.stage, Unfit::Stage::kFenced);
   field("failed", unfit.failed);
   field("unnoticed_ms", unfit.unnoticed_ms);
+  field("complete", unfit.complete);
 };
 
 constexpr auto kCapabilityFields = [](auto& field, auto& capabilities) {

@@ -200,6 +200,8 @@ struct Unfit {
   // For the history.
   std::vector<std::string> failed = {};  ///< the services or projects whose data cannot be used
   uint32_t unnoticed_ms = 0;  ///< about how long that had lasted when it was first published
+  /// kFenced: the services, or `UNIT/PROJECT`, whose last writes each standby has acknowledged.
+  std::vector<std::string> complete = {};
   bool operator==(const Unfit&) const = default;
 };
 constexpr size_t kMaxPolicyChanges = 256;  ///< that one node confirms at a time

@@ -20,7 +20,7 @@ WRITERS = {
     "Project": ["projects/protection.cc", "api/projects/project_json.cc"],
     "Drill": ["projects/operations/drill_record.cc"],
     "Operation": ["projects/operations/operation_report.cc"],
-    "Incident Outage": ["history/incidents.cc"],
+    "Incident Outage": ["history/entries.cc"],
     "Writer": ["api/storage/storage_json.cc"],
     "MoveBegun MoveProgress": ["api/storage/copies_api.cc"],
 }

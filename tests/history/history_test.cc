@@ -5,6 +5,7 @@
 #include <utility>
 
 #include "base/json.h"
+#include "history/entries.h"
 #include "history/incidents.h"
 #include "history/recorder.h"
 
@@ -32,6 +33,8 @@ struct Hosts {
     std::map<size_t, int64_t> lost = {};  ///< since when it has not reached each
     bool knows_moves = true;
     std::string misses = {};  ///< a workload that only the others still see running
+    std::vector<Sight::Loss> losses = {};
+    bool drained = false;
   };
   std::vector<Host> all;
   std::map<std::string, Sight::Workload> workloads;
@@ -47,6 +50,24 @@ struct Hosts {
   void start(const std::string& name, size_t host) {
     workloads[name].runs = {{id_of(host), std::to_string(now)}};
   }
+  /// That host promotes its copy of the workload.
+  Sight::Loss& promote(const std::string& name, size_t host, size_t from, WriteLoss loss) {
+    Sight::Workload& workload = workloads[name];
+    workload.home = id_of(host);
+    workload.data = static_cast<uint64_t>(now);
+    return all[host].losses.emplace_back(
+        Sight::Loss{.workload = name, .id = *workload.data, .from = id_of(from), .amount = loss});
+  }
+  /// The data of `web` has a history of its own.
+  Sight::Workload& give_data() {
+    workloads["web"].home = id_of(0);
+    workloads["web"].data = 7;
+    run(1);
+    return workloads["web"];
+  }
+  void set_clocks(int64_t forward_ms) {
+    for (Host& host : all) host.clock += forward_ms;
+  }
   void restart(size_t host, Start start = Start::kUnknown) {
     all[host].recorder = Recorder(id_of(host), start);
     all[host].started = now;
@@ -61,12 +82,13 @@ struct Hosts {
   }
 
   Sight sight_of(Host& self) {
-    Sight out{now + self.clock, {}, workloads, false, now - self.started};
+    Sight out{now + self.clock, {}, workloads, false, now - self.started, self.losses};
     if (!self.misses.empty()) out.workloads.at(self.misses).runs.clear();
     if (!self.knows_moves)
       for (auto& [name, workload] : out.workloads) workload.moved = {};
     for (size_t i = 0; i < all.size(); ++i) {
       Sight::Host& seen = out.hosts[id_of(i)] = {"h" + std::to_string(i), all[i].epoch};
+      seen.drained = all[i].drained;
       if (all[i].on && all[i].side == self.side) {
         self.lost.erase(i);
         seen.down = all[i].says;
@@ -126,7 +148,7 @@ TEST_CASE("history: a failover is one incident, and then nothing is written") {
   hosts.run(14);
   CHECK(hosts.only()["summary"] == "h0 went down; web is still down.");
   hosts.start("web", 1);
-  hosts.workloads["web"].lost_ms = 800;
+  hosts.promote("web", 1, 0, WriteLoss::at_most(800));
   hosts.workloads["web"].started = hosts.now - 1500;
   hosts.run(60);
   CHECK(hosts.only()["ended_ms"].is_null());
@@ -327,7 +349,7 @@ TEST_CASE("history: a move and a reboot are planned") {
   CHECK(hosts.only()["planned"] == true);
   CHECK(hosts.only()["summary"] ==
         "Containers were moved away from h0; blog and web were down for up to 7 s and came back on "
-        "h1.");
+        "h1, and no writes were lost.");
   hosts.all[0].says = Cause::kReboot;
   hosts.run(2);
   hosts.power_off(0);
@@ -377,7 +399,8 @@ TEST_CASE("history: the handover of an agent that stops is a part of that incide
   hosts.restart(0, Start::kSameBoot);
   hosts.run(30);
   CHECK(hosts.only()["summary"] ==
-        "kith's agent stopped on h0; web was down for 2 s and came back on h1.");
+        "kith's agent stopped on h0; web was down for 2 s and came back on h1, and no writes were "
+        "lost.");
 }
 
 TEST_CASE("history: each power cut of all hosts is one incident") {
@@ -415,8 +438,7 @@ TEST_CASE(
     };
     if (waits == 400) CHECK(of_h0()["summary"] == "h0 went down; web is still down.");
     hosts.start("web", 1);
-    hosts.workloads["web"].home = id_of(1);
-    hosts.workloads["web"].lost_ms = 800;
+    hosts.promote("web", 1, 0, WriteLoss::at_most(800));
     hosts.run(300);
     const Json incident = of_h0();
     CHECK(incident["outages"][0]["at_least"] == true);
@@ -459,7 +481,7 @@ TEST_CASE("history: what stops for lack of a majority belongs to the host that w
   Hosts hosts(3);
   Sight::Workload& web = hosts.workloads["web"];
   web.leased = true;
-  web.lost_ms = 800;  // of an earlier failover
+  hosts.give_data();
   hosts.power_off(2);
   hosts.run(100);
   hosts.power_off(1);
@@ -472,7 +494,8 @@ TEST_CASE("history: what stops for lack of a majority belongs to the host that w
   hosts.run(30);
   const Json found = hosts.history();
   REQUIRE_MESSAGE(found.size() == 2, found.dump());
-  CHECK(found[0]["summary"] == "h1 went down; web was down for 102 s and came back on h0.");
+  CHECK(found[0]["summary"] ==
+        "h1 went down; web was down for 102 s and came back on h0, and no writes were lost.");
   CHECK(found[1]["summary"] == "h2 went down.");
 }
 
@@ -533,6 +556,213 @@ TEST_CASE("history: a host that boots before its network is no power cut of all 
   hosts.all[2].side = 0;
   hosts.run(30);
   CHECK(hosts.only()["cause"] == "host_down");
+}
+
+TEST_CASE("history: only data that has all earlier writes proves that nothing was lost") {
+  Hosts hosts(3);
+  Sight::Workload& web = hosts.give_data();
+  hosts.power_off(0);
+  hosts.run(10);
+  CHECK(hosts.only()["outages"][0]["loss"] == "unknown");
+  std::string loss = "none";
+  SUBCASE("it is back on its own data") hosts.restart(0);
+  SUBCASE("a promotion has kept all writes") web.home = id_of(1), web.data = 8, web.continues = 7;
+  SUBCASE("it has kept those of other data") {
+    web.home = id_of(1), web.data = 9, web.continues = 8;
+    loss = "unknown";
+  }
+  SUBCASE("no host says what a promotion has cost")
+  web.home = id_of(1), web.data = 8, loss = "unknown";
+  hosts.run(2);
+  hosts.start("web", web.home == id_of(0) ? 0 : 1);
+  hosts.run(30);
+  const Json outage = hosts.only()["outages"][0];
+  CHECK(outage["loss"] == loss);
+  CHECK(outage["loss_text"] == loss);
+  CHECK(outage["lost_ms"].is_null());
+}
+
+TEST_CASE("history: a loss outlasts restarts, and a handover before the outage ends") {
+  Hosts hosts(5);
+  Sight::Workload& web = hosts.give_data();
+  hosts.power_off(0);
+  hosts.run(10);
+  hosts.promote("web", 4, 0, WriteLoss::at_most(4000));
+  hosts.run(2);
+  for (size_t i = 0; i < 5; ++i) hosts.restart(i);
+  hosts.run(20);
+  web.home = id_of(0);
+  web.continues = std::exchange(web.data, 8).value();
+  hosts.start("web", 0);
+  hosts.run(300);
+  CHECK(hosts.only()["outages"][0]["lost_ms"] == 4000);
+}
+
+TEST_CASE("history: a workload that is stopped has its loss in the entry of that failover") {
+  Hosts hosts(3);
+  hosts.power_off(0);
+  hosts.run(10);
+  hosts.all[1].losses.push_back({"host-h0/old", 1, id_of(0), WriteLoss::at_most(4000)});
+  hosts.start("web", 1);
+  hosts.run(30);
+  CHECK(hosts.only()["outages"][0]["name"] == "old");
+  CHECK(hosts.only()["outages"][0]["down_ms"] == 0);
+  CHECK(hosts.only()["summary"] ==
+        "h0 went down; web was down for 10 s and came back on h1, and up to 4 s of writes may be "
+        "lost.");
+}
+
+TEST_CASE("history: a bound without a lease holds only if the silent host was down") {
+  for (const bool cut_off : {false, true}) {
+    Hosts hosts(3);
+    hosts.give_data();
+    hosts.all[0].side = 1;
+    hosts.run(cut_off ? 20 : 0);
+    hosts.power_off(0);
+    hosts.run(10);
+    hosts.promote("web", 1, 0, WriteLoss::at_most(800)).presumed = true;
+    hosts.start("web", 1);
+    hosts.run(20);
+    CHECK(hosts.only()["outages"][0]["lost_ms"] == 800);
+    hosts.all[0].side = 0;
+    hosts.restart(0, Start::kNewBoot);
+    hosts.run(30);
+    CHECK(hosts.only()["outages"][0]["loss"] == (cut_off ? "unknown" : "at_most"));
+  }
+}
+
+TEST_CASE("history: a start without a majority stays in the history when the others are back") {
+  Hosts hosts(3);
+  hosts.give_data();
+  hosts.all[1].side = 1;
+  hosts.run(20);
+  hosts.promote("web", 1, 0, {}).started_by = StartedBy::kAlone;
+  hosts.workloads["web"].runs[id_of(1)] = "alone";
+  hosts.run(20);
+  hosts.all[1].side = 0;
+  hosts.run(30);
+  CHECK(hosts.history().dump().find("it is unknown whether writes were lost; a user started web "
+                                    "without a majority") != std::string::npos);
+}
+
+TEST_CASE("history: a second outage in one incident leaves the first as it was") {
+  Hosts hosts(3);
+  hosts.workloads["web"].leased = true;
+  hosts.all[0].says = Cause::kDockerDown;
+  for (const int down : {5, 9}) {
+    hosts.workloads["web"].runs.clear();
+    hosts.run(down);
+    hosts.workloads["web"].runs = {{id_of(0), "again"}, {id_of(1), "again"}};
+    hosts.run(1);
+    hosts.workloads["web"].runs.erase(id_of(1));
+    hosts.run(40);
+  }
+  const Json found = hosts.history();
+  REQUIRE_MESSAGE(found.size() == 2, found.dump());
+  CHECK(found[0]["outages"][0]["down_ms"] == 9000);
+  CHECK(found[1]["outages"][0]["down_ms"] == 5000);
+}
+
+TEST_CASE("history: a drill is one entry with both of its outages") {
+  Hosts hosts(3);
+  Sight::Workload& web = hosts.workloads["web"];
+  for (const size_t to : {1U, 0U}) {
+    web = {.stopping = Cause::kMove, .action = Action::kDrill, .operation = 5};
+    hosts.run(to == 1 ? 3 : 4);
+    web = {};
+    hosts.start("web", to);
+    hosts.run(45);
+  }
+  CHECK(hosts.only()["cause"] == "move");
+  CHECK(hosts.only()["action"] == "drill");
+  CHECK(hosts.only()["outages"].size() == 2);
+  CHECK(hosts.only()["summary"] ==
+        "A drill took containers away from h0 and back; web was down for up to 4 s, and no writes "
+        "were lost.");
+}
+
+TEST_CASE("history: a move that is undone and a drain without another host are outages") {
+  for (const bool drain : {false, true}) {
+    Hosts hosts(3);
+    Sight::Workload& web = hosts.workloads["web"] = {};
+    hosts.all[0].drained = drain;
+    if (!drain) web = {.stopping = Cause::kMove, .action = Action::kMove};
+    hosts.run(45);
+    web = {};
+    hosts.start("web", 0);
+    hosts.run(30);
+    CHECK(hosts.only()["undone"] == !drain);
+    CHECK(hosts.only()["summary"] ==
+          std::string(drain ? "A drain stopped containers on h0"
+                            : "A user's move stopped containers on h0 and was undone") +
+              "; web was down for 45 s and came back on h0, and no writes were lost.");
+  }
+}
+
+TEST_CASE("history: a host that fails in the middle of its handover is one entry") {
+  Hosts hosts(3);
+  Sight::Workload& web = hosts.give_data();
+  web.runs.clear();
+  web.stopping = Cause::kMove;
+  hosts.run(2);
+  hosts.power_off(0);
+  hosts.run(8);
+  hosts.promote("web", 1, 0, WriteLoss::at_most(9000));
+  hosts.start("web", 1);
+  hosts.run(30);
+  CHECK(hosts.only()["planned"] == false);
+  CHECK(hosts.only()["outages"][0]["down_ms"] == 10'000);
+  CHECK(hosts.only()["outages"][0]["lost_ms"] == 9000);
+}
+
+TEST_CASE("history: a jump of the clocks changes dates, and no length") {
+  constexpr int64_t kDays = int64_t{40} * 24 * 3600 * 1000;
+  for (const int64_t jump : {kDays, -kDays})
+    for (const bool restarts : {false, true}) {
+      CAPTURE(jump);
+      Hosts hosts(3);
+      const int64_t cut = hosts.now;
+      hosts.power_off(0);
+      hosts.run(20);
+      hosts.set_clocks(jump);
+      hosts.run(20);
+      if (restarts) hosts.restart(1), hosts.restart(2);
+      hosts.run(20);
+      hosts.restart(0, Start::kNewBoot);
+      hosts.run(15);
+      hosts.start("web", 0);
+      hosts.run(30);
+      CHECK(hosts.only()["began_ms"] == cut + jump);
+      CHECK(hosts.only()["ended_ms"] == cut + jump + 75'000);
+      CHECK(hosts.only()["outages"][0]["down_ms"] == 75'000);
+    }
+}
+
+TEST_CASE("history: a host that boots with the time at which it went down shortens no outage") {
+  Hosts hosts(2);
+  hosts.power_off(0);
+  hosts.run(600);
+  hosts.all[0].clock = -595'000;
+  hosts.restart(0, Start::kNewBoot);
+  hosts.run(15);
+  hosts.start("web", 0);
+  hosts.run(30);
+  CHECK(hosts.only()["outages"][0]["down_ms"] == 615'000);
+}
+
+TEST_CASE("history: a page of 0.6.0 keeps its bound, and has no proof that nothing was lost") {
+  const std::vector<ActionRecord> pages = {
+      {"history/0", id_of(1),
+       R"({"incidents":[{"host":")" + id_of(0).hex() +
+           R"(","episode":1,"name":"h0","cause":3,"began":5000,"back":9000,"outages":[)"
+           R"(["a",0,7000,"h1",800,true,false],["b",0,7000,"h1",null,true,false]]}]})"}};
+  const Json entry = Json::parse(history_json(incidents_of(accounts_in(pages)), 10'000))[0];
+  CHECK(entry["outages"][0]["lost_ms"] == 800);
+  CHECK(entry["outages"][0]["loss"] == "at_most");
+  CHECK(entry["outages"][1]["loss"] == "unknown");
+  CHECK(entry["summary"] ==
+        "h0 went down; a and b were down for up to 7 s and came back on h1, and up to 1 s of "
+        "writes may be lost; it is unknown whether writes of b were lost.");
 }
 
 TEST_CASE("history: a page keeps the newest outages within its limit, for a year") {

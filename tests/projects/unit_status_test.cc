@@ -903,8 +903,8 @@ TEST_CASE_FIXTURE(Owner, "owner: a failover is told with its time, its loss and 
   fail_over();
   CHECK(told().lost_host == "nas");
   CHECK(told().story ==
-        "nas went down at T-60. Its 2 projects run on nuc, with data from 1 s before. They return "
-        "5 min after nas is back");
+        "nas went down at T-60. Its 2 projects run on nuc, with data from at most 1 s before. "
+        "They return 5 min after nas is back");
   records.push_back({ReturnRecord::name(unit->name), kNuc,
                      to_json(ReturnRecord{service.doc.id, 600'000, now.wall.ms + 240'000})});
   CHECK(told().story.ends_with("They return 10 min after nas is back"));
@@ -924,6 +924,16 @@ TEST_CASE_FIXTURE(Owner, "owner: a failover is told with its time, its loss and 
     records.front().body =
         to_json(FailoverRecord{service.doc.id, 5, "nas", now.wall.ms - 60'000, 40'000});
     CHECK(told().story == Contains("with data from at most 40 s before"));
+  }
+  SUBCASE("only a proof says that nothing was lost") {
+    FailoverRecord record{service.doc.id, 5, "nas", now.wall.ms - 60'000};
+    records.front().body = to_json(record);
+    CHECK(told().story == Contains("run on nuc, and it is unknown whether writes were lost. "));
+    CHECK(told().last_failover.value().loss == "unknown");
+    record.lossless = true;
+    records.front().body = to_json(record);
+    CHECK(told().story == Contains("run on nuc, and no writes were lost. "));
+    CHECK(told().last_failover.value().loss == "none");
   }
   SUBCASE("a project has stayed behind") {
     unit->behind["house"] = "It uses a device";

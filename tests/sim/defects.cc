@@ -114,6 +114,9 @@ std::vector<DefectCase> all() {
       {Defect::kNewHomeTakesAll, "new-home-takes-all", "choices", life()},
       {Defect::kRemovedWitnessCounts, "removed-witness-counts", "choices", life()},
       {Defect::kPreparationUnrecorded, "preparation-unrecorded", "unit", life()},
+      {Defect::kLossEndsAtSuspicion, "loss-ends-at-suspicion", "history", life()},
+      {Defect::kLossOfAnchor, "loss-of-anchor", "history", life()},
+      {Defect::kTakeoverLosesNothing, "takeover-loses-nothing", "history", life()},
   };
 }
 

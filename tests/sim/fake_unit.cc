@@ -3,6 +3,7 @@
 #include <algorithm>
 
 #include "check_choices.h"
+#include "check_history.h"
 #include "failover/copy_moves.h"
 #include "projects/hosts/unit_on_copy.h"
 
@@ -35,6 +36,7 @@ FakeUnit& FakeUnit::add_to(World& world, FakeCopiers& copiers, const std::string
   world.watch(std::move(calls));
   world.watch(std::move(made));
   world.watch(check_choices(copiers, unit.fleet_, unit.wishes_, *checker));
+  world.watch(check_history(world, copiers, unit.wishes_, *checker));
   world.watch(std::move(checker));
   return unit;
 }

@@ -7,7 +7,7 @@ sim_lib = static_library('sim',
   dependencies: [node, sodium, unfuzzed])
 # A host that is protected in place, and the runs that can have one.
 sim_unit = static_library('sim_unit',
-  files('chaos.cc', 'check_choices.cc', 'check_unit.cc', 'fake_calls.cc', 'fake_docker.cc', 'fake_restores.cc', 'fake_unit.cc', 'keeper_driver.cc',
+  files('chaos.cc', 'check_choices.cc', 'check_history.cc', 'check_unit.cc', 'fake_calls.cc', 'fake_docker.cc', 'fake_restores.cc', 'fake_unit.cc', 'keeper_driver.cc',
         'life.cc', 'owner_operations.cc', 'unit_host.cc', 'wishes.cc'),
   dependencies: [node, unfuzzed], override_options: get_option('defects') ? [] : computing)
 sim = declare_dependency(link_with: [sim_unit, sim_lib], dependencies: [node])
@@ -47,6 +47,6 @@ test('sim_operations', executable('test_operations', files('fake_crypto.cc', 'op
   dependencies: [sim, sodium, test_deps], link_args: exe_link_args + wrapped, override_options: computing),
   suite: 'sim', timeout: 600, priority: 1)
 
-test('sim_fates', executable('test_fates', files('fake_crypto.cc', 'fates_test.cc'),
+test('sim_fates', executable('test_fates', files('fake_crypto.cc', 'fates_test.cc', 'history_test.cc'),
   dependencies: [sim, sodium, test_deps], link_args: exe_link_args + wrapped, override_options: computing),
   suite: 'sim', timeout: 600, priority: 1)

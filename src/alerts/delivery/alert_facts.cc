@@ -1,9 +1,9 @@
 #include "alerts/delivery/alert_facts.h"
 
 #include <algorithm>
+#include <cstdlib>
 
 #include "base/listed.h"
-#include "base/size_text.h"
 #include "cluster/cluster_copies.h"
 #include "cluster/cluster_storage.h"
 #include "cluster/cluster_view.h"
@@ -13,8 +13,8 @@
 #include "failover/terms.h"
 #include "failover/unit_moves.h"
 #include "projects/hosts/unit_fates.h"
-#include "projects/hosts/unit_history.h"
 #include "projects/project.h"
+#include "projects/promotions.h"
 #include "projects/starts.h"
 #include "state/protection.h"
 #include "state/unit_service.h"
@@ -74,27 +74,38 @@ bool is_away_on_purpose(Cluster& cluster, const Fault& fault) {
          moved_on_purpose(*set, view.last_move(set->slot()), copies_on(view, set->primary));
 }
 
-/// As the new primary of a protected host has recorded it. Empty if that is not known.
-std::string recorded_loss(Cluster& cluster, const CopySet& set) {
-  for (const ActionRecord& record : cluster.actions(kUnitActions))
-    if (record.name == FailoverRecord::name(unit_or_empty(set.policy).name) &&
-        record.host == set.primary)
-      if (const FailoverRecord one = failover_record_in(record);
-          one.branch == set.record.copy.lineage.branch() && one.lost_ms)
-        return span_text(std::chrono::milliseconds(std::max<int64_t>(*one.lost_ms, 1)));
-  return {};
+/// As the new primary has recorded it.
+WriteLoss recorded_loss(Cluster& cluster, const CopySet& set) {
+  const auto copies = cluster.storage()->copies().records();
+  const auto primary = copies.find(set.primary);
+  Promotions current;
+  for (const ActionRecord& record : cluster.actions(kPromotionsAction)) {
+    if (record.host != set.primary || primary == copies.end()) continue;
+    const Promotions all = promotions_in(record.body);
+    for (const auto& [key, data] : workloads_of(set))
+      if (const PublishedCopy* own = primary->second->find(data.lead);
+          own != nullptr && all.contains(key) && !all.at(key).on_copy &&
+          all.at(key).branch == own->copy.lineage.branch())
+        current[key] = all.at(key);
+  }
+  return worst_loss(current);
 }
 
-/// `loss`: the time whose writes may be missing, if it is known.
+/// Of two hosts' texts for one alert, the later in the alphabet counts. So "unknown" comes first.
+std::string loss_details(WriteLoss loss, const std::string& from) {
+  if (loss.is_none()) return "Writes on " + from + " were all copied, so none was lost.";
+  return loss.bound() ? "Writes of the last " + loss.span() + " on " + from + " may be missing."
+                      : "The last writes on " + from + " may be missing. How many is unknown.";
+}
+
 alerts::Event failover_event(const Cluster& cluster, const CopySet& set,
                              const std::string& generation, const std::string& from,
-                             const std::string& to, const std::string& loss) {
+                             const std::string& to, WriteLoss loss) {
   std::set<std::string> names;
   for (const ServiceEntry& service : cluster.services())
     if (std::ranges::count(set.members, service.doc.name, &SlotKey::service) != 0)
       names.insert(project_or_service(service.doc));
-  std::string details = (loss.empty() ? "The last writes" : "Writes of the last " + loss) + " on " +
-                        from + " may be missing.";
+  std::string details = loss_details(loss, from);
   if (const std::string back = return_text(set, from); !back.empty()) details += " " + back;
   if (const std::string left = left_projects_text(set); !left.empty())
     details += " " + left + ". `kith status` shows the choices.";
@@ -180,8 +191,13 @@ std::optional<alerts::Event> failover_in(const ClusterEvent& event, Cluster& clu
   const auto set = std::ranges::find(sets, event.name, &CopySet::name);
   if (set == sets.end()) return std::nullopt;
   const auto& about = event.attributes;
+  WriteLoss loss;
+  if (about.contains("lost_ms"))
+    loss = WriteLoss::at_most(std::strtoll(about.at("lost_ms").c_str(), nullptr, 10));
+  else if (about.contains("loss") && about.at("loss") == WriteLoss::none().code())
+    loss = WriteLoss::none();
   return failover_event(cluster, *set, about.at("generation"), about.at("from"), about.at("node"),
-                        about.contains("at_risk") ? about.at("at_risk") : "");
+                        loss);
 }
 
 }  // namespace kith

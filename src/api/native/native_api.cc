@@ -23,6 +23,7 @@
 #include "base/time_text.h"
 #include "cluster/cluster_storage.h"
 #include "cluster/cluster_view.h"
+#include "history/entries.h"
 #include "history/incidents.h"
 #include "projects/protection_checks.h"
 #include "report/answers.h"

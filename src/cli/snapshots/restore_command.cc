@@ -374,6 +374,7 @@ class RestoreCommand {
   Status add_restore(const RestoreRecord& wanted, const std::string& taken) {
     auto planned = plan_restore_of(client_, latest_record(wanted.project), wanted, taken);
     if (!planned) return fail(planned.error());
+    if (wanted.undoes.empty()) planned->restore.taken = parse_time(taken, {}).value_or(WallTime{});
     restores_.push_back(std::move(*planned));
     return {};
   }

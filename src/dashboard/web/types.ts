@@ -53,13 +53,15 @@ export type Task = {
 /** `summary`: the `text` in the words of a Docker user. */
 export type ClusterEvent = { at: number; type: string; action: string; text: string; summary: string };
 
-/** `down_ms` is null while it is down. */
+/** `down_ms` is null while it is down, and 0 if it has only lost writes. */
 export type Outage = {
   name: string;
   down_ms: number | null;
   at_least: boolean;
   ran_on: string;
-  lost_ms: number | null;
+  began_ms: number;
+  loss: "none" | "at_most" | "unknown";
+  loss_text: string;
 };
 
 /** A row of `GET /kith/v1/history`. */

@@ -14,7 +14,6 @@
 #include "node/engine_state.h"
 #include "node/self_record.h"
 #include "projects/hosts/unit_history.h"
-#include "state/copy_standing.h"
 
 namespace kith {
 namespace {
@@ -79,9 +78,9 @@ bool has_copier(const Context& ctx, const NodeId& node) {
   return !ctx.work.hidden(node) && (!at || ctx.work.nodes()[*at].engine.up);
 }
 
-/// Without its branch. Nothing unless this host takes a unit over without a handover.
-std::optional<FailoverRecord> failover_record(const Context& ctx, const CopySet& set, WallTime lost,
-                                              std::optional<Duration> lag) {
+/// Without its branch and its loss. Nothing unless this host takes a unit over without a handover.
+std::optional<FailoverRecord> failover_record(const Context& ctx, const CopySet& set,
+                                              WallTime lost) {
   using enum CopySet::Succession;
   const auto service = ctx.catalog.services().find(set.slot().service);
   if (!set.policy.unit || service == ctx.catalog.services().end() || set.owner().none() ||
@@ -89,8 +88,6 @@ std::optional<FailoverRecord> failover_record(const Context& ctx, const CopySet&
     return std::nullopt;
   FailoverRecord out{service->second->id, 0, ctx.catalog.name_of(set.owner()), lost.ms};
   out.outdated = outdated_projects(set, ctx.catalog.info(ctx.self()));
-  if (dated_lag(lag, lost))
-    out.lost_ms = std::chrono::ceil<std::chrono::milliseconds>(*lag).count();
   return out;
 }
 
@@ -364,6 +361,7 @@ void CopyController::advance(Now now) {
       ctx_.pass.request();
   }
   record_.advance(now);
+  promotions_.advance();
   if (std::vector<Unfit> current = unfit(); current != unfit_) {
     unfit_ = std::move(current);
     ctx_.self_record.publish(now);
@@ -423,6 +421,7 @@ void CopyController::watch_fitness(const CopySet& set, Part& part) {
   // A unit's containers find each other through Docker's own DNS server.
   if (!ctx_.engine.up() && set.policy.unit) facts.runs = false;
   facts.lost = lost_part(set, ctx_.self());
+  if (facts.stopped && part.role) facts.complete = part.role->complete(set);
   part.fitness.update(set, facts, ctx_.now.mono);
 }
 
@@ -714,7 +713,8 @@ void CopyController::promote(const CopySet& set, Part& part, CopyJob job) {
   std::optional<Duration> oldest = own_lag(set, lost);
   for (const StorageItem& item : set.has_fates() ? job.items : std::vector<StorageItem>{})
     oldest = std::max(oldest, own_copy_lag(facts_, item, lost));
-  const std::optional<FailoverRecord> history = failover_record(ctx_, set, lost.wall, oldest);
+  const std::optional<FailoverRecord> history = failover_record(ctx_, set, lost.wall);
+  const Promotions judged = promotions_.judge(set, job, facts_, {lost.mono, part.leased_since});
   if (set.how != CopySet::Succession::kFailover) part.failover.reset();
   const bool reported = part.failover.has_value();
   const auto at_risk = reported ? oldest : std::nullopt;
@@ -726,21 +726,18 @@ void CopyController::promote(const CopySet& set, Part& part, CopyJob job) {
     about = {{"from", ctx_.catalog.name_of(set.owner())},
              {"node", ctx_.setup.name},
              {"generation", std::to_string(job.rank.generation)}};
-  if (oldest &&
-      (set.how == CopySet::Succession::kFailover || set.how == CopySet::Succession::kChoice))
-    about["lost_ms"] =
-        std::to_string(std::chrono::ceil<std::chrono::milliseconds>(*oldest).count());
   if (at_risk > Duration{}) about["at_risk"] = span_text(*at_risk);
-  const auto lag = source.none() && !reported ? facts_of(set, part).lag : std::nullopt;
+  const WriteLoss loss = worst_loss(judged);
+  if (!judged.empty()) about.merge(loss_attributes(loss));
   const std::string text =
       ctx_.setup.name + " has the primary copy of " + set.subject().text() + " now" +
-      (lag ? "; changes of the last " + span_text(*lag) + " on the old primary may be missing"
-           : "");
+      (source.none() && !reported && !judged.empty() ? "; " + loss.clause() : "");
   run(set, part, std::move(job),
       [this, text, about, source, reported, name = set.name(), items = set.items, since = set.since,
-       history, unit = set.policy.unit, lead = set.lead()](Part& done) {
+       history, judged, loss, unit = set.policy.unit, lead = set.lead()](Part& done) {
         done.promoted_at = ctx_.now.mono;
-        if (reported && done.failover) done.failover->promoted(ctx_.now.mono);
+        if (reported && done.failover) done.failover->promoted(ctx_.now.mono, loss);
+        promotions_.promoted(judged, facts_);
         done.source = source;
         done.absent = false;
         (void)done.checks.probed({});  // those were of its standby copies
@@ -750,6 +747,8 @@ void CopyController::promote(const CopySet& set, Part& part, CopyJob job) {
         if (!history || lead.empty() || own(lead.front()) == nullptr) return;
         FailoverRecord record = *history;
         record.branch = own(lead.front())->lineage.branch();
+        record.lost_ms = loss.bound();
+        record.lossless = loss.is_none();
         (void)ctx_.edits.submit(
             WriteAction{{FailoverRecord::name(unit->name), ctx_.self(), to_json(record)}},
             [](bool) {});
@@ -762,8 +761,10 @@ void CopyController::claim(const CopySet& set, Part& part, CopyJob job) {
     if (std::exchange(part.claimed_for, decisions) != decisions) ctx_.pass.request();
     return;
   }
+  const Promotions judged = promotions_.judge_parts(set, job, facts_);
   run(set, part, std::move(job),
-      [this, decisions, items = set.items, since = set.since](Part& done) {
+      [this, decisions, judged, items = set.items, since = set.since](Part& done) {
+        promotions_.promoted(judged, facts_);
         done.claimed_for = decisions;
         for (const StorageItem& item : items) record_.mark(item, since);
       });

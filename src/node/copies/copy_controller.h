@@ -15,6 +15,7 @@
 #include "node/copies/fitness.h"
 #include "node/copies/part_checks.h"
 #include "node/copies/primary_role.h"
+#include "node/copies/promotion_log.h"
 #include "node/copies/room_permits.h"
 #include "node/copies/two_hosts.h"
 #include "node/edits/edit.h"
@@ -117,6 +118,7 @@ class CopyController final : public Controller {
   const LocalTasks& tasks_;
   CopiesRecord record_;
   AloneRuns alone_;
+  PromotionLog promotions_{ctx_};
   CopierFacts facts_;
   UnfitProjects unfit_projects_;
   Attendance attendance_;

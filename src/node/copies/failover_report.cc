@@ -32,6 +32,12 @@ bool projects_run(const Context& ctx, const CopySet& set, const TaskRecord& task
 
 }  // namespace
 
+std::map<std::string, std::string> loss_attributes(WriteLoss loss) {
+  std::map<std::string, std::string> out = {{"loss", loss.code()}};
+  if (loss.bound()) out["lost_ms"] = std::to_string(loss.ms);
+  return out;
+}
+
 void FailoverReport::promoting(Instant dead_at, Duration lag, Instant now) {
   dead_at_ = dead_at;
   at_risk_ = std::max(lag, Duration{});
@@ -57,23 +63,23 @@ bool FailoverReport::finish(Context& ctx, const CopySet& set, const LocalTasks& 
 
   const auto after = [&](Instant at) { return std::to_string(whole_ms(at - began_.mono)); };
   const std::string left = left_projects_text(set);
-  const std::string text =
-      set.subject().text() + (set.members.size() > 1 ? " and its group" : "") +
-      " failed over from " + from_ + " to " + ctx.setup.name +
-      (well ? " in " : ", but did not become healthy in ") + tenths_text(now - began_.mono) +
-      ". The data is from " + tenths_text(at_risk_) + " before " + from_ +
-      " was lost, and later writes may be missing" + (left.empty() ? "" : ". " + left);
-  ctx.events.note("cluster", "failover", {}, set.name(), text, ctx.now,
-                  {{"from", from_},
-                   {"node", ctx.setup.name},
-                   {"healthy", well ? "true" : "false"},
-                   {"at_risk_ms", std::to_string(whole_ms(at_risk_))},
-                   {"began_ms", std::to_string(began_.wall.ms)},
-                   {"dead_ms", after(dead_at_)},
-                   {"lease_ms", after(allowed_at_)},
-                   {"promoted_ms", after(promoted_at_.value_or(now))},
-                   {"started_ms", after(started_at_.value_or(now))},
-                   {"duration_ms", after(now)}});
+  const std::string text = set.subject().text() + (set.members.size() > 1 ? " and its group" : "") +
+                           " failed over from " + from_ + " to " + ctx.setup.name +
+                           (well ? " in " : ", but did not become healthy in ") +
+                           tenths_text(now - began_.mono) + ", and " + loss_.clause() +
+                           (left.empty() ? "" : ". " + left);
+  std::map<std::string, std::string> about = loss_attributes(loss_);
+  about.insert({{"from", from_},
+                {"node", ctx.setup.name},
+                {"healthy", well ? "true" : "false"},
+                {"at_risk_ms", std::to_string(whole_ms(at_risk_))},
+                {"began_ms", std::to_string(began_.wall.ms)},
+                {"dead_ms", after(dead_at_)},
+                {"lease_ms", after(allowed_at_)},
+                {"promoted_ms", after(promoted_at_.value_or(now))},
+                {"started_ms", after(started_at_.value_or(now))},
+                {"duration_ms", after(now)}});
+  ctx.events.note("cluster", "failover", {}, set.name(), text, ctx.now, std::move(about));
   return true;
 }
 

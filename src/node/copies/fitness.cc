@@ -87,6 +87,9 @@ void Fitness::update(const CopySet& set, const Facts& facts, Instant now) {
                        : static_cast<uint32_t>(std::min<int64_t>(
                              (now - failed_at_) / std::chrono::milliseconds(1), UINT32_MAX));
   unfit_ = {set.name(), std::move(cause), stage, std::move(failed), unnoticed_ms};
+  if (stage != Unfit::Stage::kFenced) return;
+  unfit_->complete = facts.complete;
+  unfit_->complete.resize(std::min(facts.complete.size(), kMaxUnfitFailed));
 }
 
 }  // namespace kith

@@ -30,6 +30,7 @@ class Fitness {
     bool heir_at_work = false;  ///< a standby is taking over, and reports no trouble
     bool cannot_store = false;  ///< the disk of its data_dir
     std::string lost = {};      ///< why it cannot use one part of a unit, which a standby could run
+    std::vector<std::string> complete = {};  ///< as in Unfit
   };
 
   /// The same for all idle sets, and for all busy ones, so that one pass sends all their probes.

@@ -9,6 +9,7 @@
 
 #include "failover/copy_sets.h"
 #include "node/store/work.h"
+#include "projects/promotions.h"
 #include "state/listed_images.h"
 
 namespace kith {
@@ -368,6 +369,20 @@ bool PrimaryRole::sent_all() const {
     return ctx_.work.hidden(node) ||
            (over(standby.lead) && std::ranges::all_of(standby.items, item_over));
   });
+}
+
+std::vector<std::string> PrimaryRole::complete(const CopySet& set) const {
+  const auto is_sent = [&](const StorageItem& item) {
+    return std::ranges::all_of(standbys_, [&](const auto& one) {
+      const Standby& standby = one.second;
+      if (set.fate_of(item) == nullptr) return standby.lead.has_all;
+      return standby.items.contains(item) && standby.items.at(item).has_all;
+    });
+  };
+  std::vector<std::string> out;
+  for (const auto& [key, data] : workloads_of(set))
+    if (!standbys_.empty() && std::ranges::all_of(data.items, is_sent)) out.push_back(key);
+  return out;
 }
 
 bool PrimaryRole::takeover_loses_writes(const CopySet& set) const {

@@ -42,6 +42,8 @@ class PrimaryRole {
   [[nodiscard]] bool hands_over(const CopySet& set) const;
   /// No task runs, and each standby has the last writes or cannot get them.
   [[nodiscard]] bool sent_all() const;
+  /// The workloads whose last writes each standby has acknowledged.
+  [[nodiscard]] std::vector<std::string> complete(const CopySet& set) const;
   /// The published record lets a standby take over that lacks the last writes.
   [[nodiscard]] bool takeover_loses_writes(const CopySet& set) const;
   /// A standby has missed rounds, and may soon count as lagging.

@@ -72,6 +72,7 @@ struct LastFailover {
   int64_t at_ms = 0;                    ///< when `from` was lost, since 1970
   std::optional<int64_t> lost_ms = {};  ///< the writes of this long before that may be missing
   bool current = false;                 ///< it is why the projects are where they are
+  std::string loss = "unknown";         ///< WriteLoss::code
 };
 
 struct ProtectedHost {

@@ -6,6 +6,7 @@
 #include "base/json_path.h"
 #include "base/listed.h"
 #include "base/size_text.h"
+#include "base/write_loss.h"
 #include "failover/homecoming.h"
 #include "failover/part_fates.h"
 #include "failover/unit_moves.h"
@@ -20,8 +21,6 @@ namespace {
 /// After the old host has stopped the projects. From then on, a move that has not ended is an
 /// outage like any other.
 constexpr int64_t kLongestSwitchMs = 120'000;
-/// A longer loss is that of the project with the oldest copy.
-constexpr int64_t kOneRoundMs = 2000;
 
 std::string span_of_ms(int64_t ms) {
   return span_text(std::chrono::milliseconds(ms));
@@ -99,7 +98,9 @@ class HostDescription {
     if (current) outdated_ = one.outdated;
     std::optional<LastFailover>& last = out_.last_failover;
     if (!last || std::pair(current, one.at_ms) > std::pair(last->current, last->at_ms))
-      last = LastFailover{one.from, view_.name_of(record.host), one.at_ms, one.lost_ms, current};
+      last = LastFailover{one.from,  view_.name_of(record.host),
+                          one.at_ms, one.lost_ms,
+                          current,   WriteLoss::of(one.lost_ms, one.lossless).code()};
   }
 
   // --- The state ---------------------------------------------------------------------------------
@@ -306,10 +307,12 @@ class HostDescription {
     if (!left.empty()) out += left_projects_text(set_) + ". ";
     if (left.size() < unit_.projects.size()) {
       out += those + " run on " + out_.runs_on;
-      if (const LastFailover* last = failover(); last != nullptr && last->lost_ms)
-        out += std::string(", with data from ") + (*last->lost_ms > kOneRoundMs ? "at most " : "") +
-               span_of_ms(std::max<int64_t>(*last->lost_ms, 1)) + " before" +
-               (last->from == out_.home ? "" : " " + last->from + " failed");
+      if (const LastFailover* last = failover()) {
+        const WriteLoss loss = WriteLoss::of(last->lost_ms, last->loss == WriteLoss::none().code());
+        out += !loss.bound() ? ", and " + loss.clause()
+                             : ", with data from at most " + loss.span() + " before" +
+                                   (last->from == out_.home ? "" : " " + last->from + " failed");
+      }
       out += ". ";
       if (!outdated_.empty())
         out += "The newest images of " + listed(outdated_) + " had not reached " + out_.runs_on +

@@ -25,6 +25,7 @@ struct FailoverRecord {
   int64_t at_ms = 0;
   std::optional<int64_t> lost_ms = {};
   std::vector<std::string> outdated = {};  ///< projects that it took without their newest images
+  bool lossless = false;  ///< it has proof. Without that and `lost_ms`, the loss is unknown.
 
   [[nodiscard]] static std::string name(const std::string& unit);
 };

@@ -21,7 +21,7 @@ KITH_JSON_ENUM(Operation::State, kFailed)
 KITH_JSON_ENUM(MoveOrder::Loss, kAccepted)
 KITH_JSON(MoveOrder, to, to_name, data_only, sets_home, leaves, loss, slot, transfer, brought)
 KITH_JSON(RestoreOrder, record, begun, earlier, spare_id, reader, running, batch, providers,
-          abandons, defined, intact, adds, incomplete)
+          abandons, defined, intact, adds, incomplete, taken)
 KITH_JSON(OldContainer, id, name, service, restart_policy, ran, endpoints)
 KITH_JSON(ClusterObject, kind, name)
 KITH_JSON(WayBack, pid, checked, takes_over, new_setting, containers, networks, created, stopped)

@@ -57,6 +57,7 @@ struct RestoreOrder {
   bool intact = true;       ///< after an undo: the data is as it was
   bool adds = false;        ///< its path is missing, so the services keep running
   bool incomplete = false;  ///< for `record`, which must not change while the hosts take a step
+  WallTime taken = {};      ///< of the snapshot, for the history; zero: not known
   bool operator==(const RestoreOrder&) const = default;
 };
 

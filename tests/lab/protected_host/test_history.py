@@ -90,7 +90,10 @@ def the_history_has_the_outages_that_a_client_measures(lab: Lab) -> None:
 
     before = wait_for(settled, 30, "all hosts have the same history", every=1)
     assert [(one["host"], one["cause"], one["planned"]) for one in before] == [("h2", "move", True), ("h1", "host_down", False)], before
-    assert all(one["lost_ms"] is None for one in before[0]["outages"]), before
+    assert before[0]["action"] == "way_home" and before[0]["summary"].startswith("The way home took"), before
+    assert all((one["loss"], one["lost_ms"]) == ("none", None) for one in before[0]["outages"]), before
+    assert all(one["loss"] == "at_most" for one in before[1]["outages"]), before
+    assert max(one["lost_ms"] for one in before[1]["outages"]) == pi.kith.get("/kith/v1/hosts/projects")[0]["last_failover"]["lost_ms"]
     assert "h1 went down; site0 and 7 others were down for up to" in pi.cli("history")
 
     for host in lab:
@@ -126,6 +129,7 @@ def the_history_tells_a_stopped_agent_from_a_power_cut_of_all_hosts(lab: Lab) ->
     lab.each(home.boot)
     wait_causes(("", "all_down"), (nas.name, "agent_down"))
     wait_for(lambda: "h1, h2 and h3 started again" in pi.cli("history"), 30, "the history names all hosts")
+    assert wait_for(lambda: outages(history(pi)[0]).get("blog"), 60, "the power cut has the blog's outage")["at_least"]
 
     bare_host.shut_down(pi)
     wait_for(lambda: history(nas)[0]["host"] == pi.name, 30, "the history has the witness's shutdown")
@@ -151,7 +155,7 @@ def the_history_has_a_lost_majority_and_a_host_that_stays_off_after_a_power_cut_
     for host in (nuc, pi):
         home.boot(host)
     stopped = wait_for(lambda: outage_of(nuc, pi), 90, "the blog runs again", every=1)
-    assert (stopped["ran_on"], stopped["at_least"], stopped["lost_ms"]) == (nas.name, False, None), stopped
+    assert (stopped["ran_on"], stopped["at_least"], stopped["loss"]) == (nas.name, False, "none"), stopped
     home.wait_protected(nas)
 
     lab.each(lambda host: host.drive.sync())
@@ -161,4 +165,32 @@ def the_history_has_a_lost_majority_and_a_host_that_stays_off_after_a_power_cut_
         home.boot(host)
     taken = wait_for(lambda: outage_of(nas), 180, "nuc takes the blog over", every=1)
     assert taken["ran_on"] == nuc.name and taken["at_least"] and 10 < taken["down_ms"] / 1000 < time.time() - cut, taken
-    assert " or longer and came back on h2" in pi.cli("history")
+    assert " or longer and came back on h2, and it is unknown whether writes were lost" in pi.cli("history")
+
+
+@case(agents=False, needs=(versions.compose,), seconds=600)
+def the_history_names_a_drill_a_move_and_a_drain(lab: Lab) -> None:
+    home = Homelab(lab)
+    nas, nuc, pi = lab
+    home.up("blog", {"app": site(8001)})
+    home.protect("--stay")
+    home.wait_protected(nas)
+
+    def wait_actions(*expected: tuple[str, list[str]]) -> None:
+        def named() -> bool:
+            found = history(pi)[::-1]
+            assert [(one["action"], [outage["ran_on"] for outage in one["outages"]]) for one in found] == list(expected), found
+            assert all(one["cause"] == "move" and outage["loss"] == "none" for one in found for outage in one["outages"]), found
+            return True
+
+        wait_for(named, 90, f"the history has {expected}", every=1)
+
+    drill, move = ("drill", [nuc.name, nas.name]), ("move", [nuc.name])
+    home.run(nas, "kith drill")
+    wait_actions(drill)
+    home.run(nas, f"kith move --all {nuc.name}")
+    wait_actions(drill, move)
+    home.wait_protected(nuc)
+    nuc.kith_docker("node", "update", "--availability", "drain", nuc.name)
+    wait_actions(drill, move, ("drain", [nas.name]))
+    assert [line.split()[-1] for line in pi.cli("history").splitlines() if line.split()[:1] == ["blog"]] == ["none"] * 4

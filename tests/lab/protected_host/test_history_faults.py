@@ -58,6 +58,7 @@ def a_hung_agent_counts_from_when_its_containers_are_frozen(lab: Lab) -> None:
 @case(**LAB)
 def a_killed_docker_counts_from_when_each_project_fails(lab: Lab) -> None:
     compare(lab, lambda: send(lab, "docker", "KILL"))
+    assert "and no writes were lost" in lab[2].cli("history")
 
 
 @case(**LAB)

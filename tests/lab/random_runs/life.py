@@ -16,6 +16,7 @@ from lab import Lab
 from owner import DISK_MB
 from random_runs import life_cluster, life_steps, life_tools
 from random_runs.alert_watch import AlertWatch
+from random_runs.life_losses import LossWatch
 from random_runs.life_steps import FEWEST, add, give_up_the_standby, lose_host, pull_restic, settle_at_home
 from random_runs.life_world import World
 from random_runs.outage_watch import OutageWatch, Site
@@ -49,6 +50,7 @@ def set_up(world: World) -> None:
 
 def live(world: World, steps: int, kinds: list[str], done: list[str]) -> None:
     seconds: dict[str, list[float]] = {}
+    losses = LossWatch(world)
     while len(done) < steps:
         began = time.monotonic()
         for kind in sorted(kinds, key=lambda kind: world.dice.expovariate(STEPS[kind][1])):
@@ -61,12 +63,15 @@ def live(world: World, steps: int, kinds: list[str], done: list[str]) -> None:
             raise AssertionError(f"none of these steps is possible: {', '.join(kinds)}")
         world.say("")
         world.check()
+        losses.check()
         seconds.setdefault(kind, []).append(time.monotonic() - began)
     world.say(f"A step takes {sum(sum(times) for times in seconds.values()) / steps:.0f} s on average: "
               + ", ".join(f"{kind} {statistics.mean(times):.0f}" for kind, times in sorted(seconds.items())))
     world.heading = "At the end, the projects go home"
     settle_at_home(world)
     world.check()
+    losses.check()
+    world.say(f"The history has told {len(losses.losses)} losses of {len(losses.gone)} acknowledged writes")
 
 
 def end(world: World) -> None:

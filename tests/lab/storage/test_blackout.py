@@ -35,6 +35,8 @@ def either_host_starts_alone_and_two_histories_are_a_fault(lab):
     boot(standby, witness)
     book.wait_protected(home)
     assert book.runs(home) == runs and not warnings(witness), warnings(witness)
+    started = [one for incident in witness.kith.get("/kith/v1/history") for one in incident["outages"] if one["started_by"] == "alone"]
+    assert started and all(one["loss"] == "unknown" for one in started), witness.cli("history")
 
     lab.cut_power(standby)
     home.run("sh", "-ec", f"echo unsent > {book.folder}/folder/late")

@@ -12,10 +12,17 @@ function incidentStatus({ planned, ended_ms }: Incident): Status {
   return ended_ms === null ? { tone: "bad", word: "ongoing" } : { tone: "idle", word: "ended" };
 }
 
-function outageText({ down_ms, at_least, ran_on, lost_ms }: Outage): string {
-  if (down_ms === null) return "is still down.";
-  const loss = lost_ms ? ` It lost up to ${duration(lost_ms)} of writes.` : "";
-  return `was down for ${duration(down_ms)}${at_least ? " or longer" : ""}${ran_on && `, and then ran on ${ran_on}`}.${loss}`;
+function lossText({ loss, loss_text }: Outage): string {
+  if (loss === "at_most") return `It may have lost ${loss_text} of writes.`;
+  return loss === "none" ? "It lost no writes." : "It is unknown whether it lost writes.";
+}
+
+function outageText(outage: Outage): string {
+  const { down_ms, at_least, ran_on, loss } = outage;
+  if (down_ms === null) return loss === "at_most" ? `is still down. ${lossText(outage)}` : "is still down.";
+  if (down_ms === 0) return `had no outage. ${lossText(outage)}`;
+  const then = ran_on && `, and then ran on ${ran_on}`;
+  return `was down for ${duration(down_ms)}${at_least ? " or longer" : ""}${then}. ${lossText(outage)}`;
 }
 
 function Row({ incident }: { incident: Incident }) {
@@ -36,7 +43,7 @@ function Row({ incident }: { incident: Incident }) {
         <Sentence text={sentence(summary)} />
         <ul>
           {outages.map((outage) => (
-            <li key={outage.name} class={lasting(outage) ? "bad" : undefined}>
+            <li key={`${outage.name} ${outage.began_ms}`} class={lasting(outage) ? "bad" : undefined}>
               <b>{outage.name}</b> {outageText(outage)}
             </li>
           ))}
