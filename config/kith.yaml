@@ -109,7 +109,7 @@ volumes:
   # on: read only the changed ranges of large files, where the kernel reports them. off: read them whole.
   ranges: on
   # The longest that a copy reads while its service is frozen, from 200 to 60000.
-  # A busy file that needs more is copied once it rests.
+  # A copy that lags by a minute may take 15 times as long, up to 30 s.
   max_freeze_ms: 2000
 
 api:

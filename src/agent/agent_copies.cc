@@ -81,11 +81,10 @@ void AgentCopies::start_alone(const SlotKey& slot, std::function<void(Status)> d
   submit_(StartAlone{slot}, without_result(std::move(done)));
 }
 
-void AgentCopies::discard(const StorageItem& item, const std::string& kept,
+void AgentCopies::discard(std::vector<StorageItem> items, const std::string& kept,
                           std::function<void(Status)> done) {
-  CopyJob job{.kind = CopyJob::Kind::kDiscard, .items = {}, .kept = kept};
-  if (kept.empty()) job.items.push_back(item);
-  link_.run_job(std::move(job), std::move(done));
+  link_.run_job({.kind = CopyJob::Kind::kDiscard, .items = std::move(items), .kept = kept},
+                std::move(done));
 }
 
 Result<FileBundle> AgentCopies::project_files(const std::string& project) const {

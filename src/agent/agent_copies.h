@@ -33,7 +33,7 @@ class AgentCopies final : public ClusterCopies {
             std::set<std::string> leaves,
             std::function<void(Result<std::optional<TransferDoc>>)> done) override;
   void start_alone(const SlotKey& slot, std::function<void(Status)> done) override;
-  void discard(const StorageItem& item, const std::string& kept,
+  void discard(std::vector<StorageItem> items, const std::string& kept,
                std::function<void(Status)> done) override;
   [[nodiscard]] uint64_t verify(const StorageItem& item) override { return link_.verify(item); }
   [[nodiscard]] bool verifies(const StorageItem& item, uint64_t number) const override {

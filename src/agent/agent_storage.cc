@@ -24,7 +24,6 @@
 #include "volumes/copier/ledger.h"
 #include "volumes/copier/places.h"
 #include "volumes/tree/files.h"
-#include "volumes/trusted_path.h"
 
 namespace kith {
 namespace {
@@ -79,24 +78,6 @@ std::map<StorageItem, StorageItem> locate_standbys(std::vector<StorageItem>& ite
   return aliases;
 }
 
-/// A primary answers for the `standby_alias` too, unless other data has taken its
-/// place. The copier does not notice that once the copying has ended.
-void confirm_primaries(const Copies& copies, StorageAnswer& answer) {
-  for (const auto& [item, copy] : copies) {
-    const auto alias = answer.items.find(standby_alias(item));
-    const auto found = answer.items.find(item);
-    if (copy.role != CopyRole::kPrimary || alias == answer.items.end() ||
-        found == answer.items.end() || found->second.bytes < 0)
-      continue;
-    // It has just been measured, so this waits for no disk.
-    const std::string there =
-        copy.file ? volumes::inode_of(AT_FDCWD, volumes::resolved(item.name).value_or(item.name))
-                  : volumes::identity_of(volumes::is_volume(item) ? copy.path : item.name);
-    if (!there.empty() && there == (copy.file ? copy.inode : copy.root))
-      alias->second = found->second;
-  }
-}
-
 }  // namespace
 
 AgentStorage::AgentStorage(Loop& loop, Cluster& cluster, Node& node, ClusterCopies& copies,
@@ -110,7 +91,8 @@ AgentStorage::AgentStorage(Loop& loop, Cluster& cluster, Node& node, ClusterCopi
       submit_(std::move(submit)),
       dismiss_(std::move(dismiss)),
       data_dir_(std::move(data_dir)),
-      evidence_(loop, cluster) {
+      evidence_(loop, cluster),
+      comparisons_(loop, cluster) {
   if (!engine_socket.empty())
     probe_ =
         std::make_unique<StorageProbe>(loop, engine_socket, [this] { tell_(StorageChanged{}); });
@@ -135,25 +117,28 @@ void AgentStorage::probe(StorageQuestion question,
   };
   const bool devices =
       question.host && (plans || std::ranges::any_of(node_.catalog().services(), uses_devices));
-  Copies held = plans ? held_copies(copies_.copier(), docker_root_) : Copies{};
+  const Copies held = plans ? held_copies(copies_.copier(), docker_root_) : Copies{};
   const auto aliases = locate_standbys(question.items, held, docker_root_);
   if (probe_)
-    return probe_->ask(std::move(question), devices,
-                       [this, plans, aliases, held = std::move(held),
-                        done = std::move(done)](Result<StorageAnswer> answer) {
-                         for (const auto& [path, alias] : aliases)
-                           if (answer) answer->items[alias] = answer->items[path];
-                         if (answer) confirm_primaries(held, *answer);
-                         if (answer)
-                           answer->lags = copy_lags(copies_.copier(), node_.self(), read_now());
-                         if (answer && answer->host) add_kernel_facts(*answer->host);
-                         if (answer && answer->host && more_facts_)
-                           more_facts_(*answer->host, plans);
-                         done(std::move(answer));
-                       });
+    return probe_->ask(
+        std::move(question), devices,
+        [this, plans, aliases, done = std::move(done)](Result<StorageAnswer> answer) {
+          for (const auto& [path, alias] : aliases)
+            if (answer) answer->items[alias] = answer->items[path];
+          if (answer) answer->lags = copy_lags(copies_.copier(), node_.self(), read_now());
+          if (answer && answer->host) add_kernel_facts(*answer->host);
+          if (answer && answer->host && more_facts_) more_facts_(*answer->host, plans);
+          done(std::move(answer));
+        });
   loop_.post([done = std::move(done)] {
     done(fail(ErrorCode::kUnavailable, "this host runs no containers"));
   });
+}
+
+void AgentStorage::compare_copies(std::vector<CopyComparison> wanted,
+                                  std::function<void(Differences)> done) {
+  comparisons_.compare(std::move(wanted), held_copies(copies_.copier(), docker_root_), docker_root_,
+                       std::move(done));
 }
 
 void AgentStorage::add_kernel_facts(HostFacts& facts) {

@@ -4,6 +4,7 @@
 #include <memory>
 #include <string>
 
+#include "agent/copy_comparisons.h"
 #include "cluster/cluster_copies.h"
 #include "cluster/cluster_storage.h"
 #include "cluster/host_evidence.h"
@@ -32,6 +33,12 @@ class AgentStorage final : public ClusterStorage {
   [[nodiscard]] ClusterCopies& copies() override { return copies_; }
   [[nodiscard]] HostEvidence& evidence() override { return evidence_; }
   void probe(StorageQuestion question, std::function<void(Result<StorageAnswer>)> done) override;
+  void compare_copies(std::vector<CopyComparison> wanted,
+                      std::function<void(Differences)> done) override;
+  void match_files(const StorageItem& item, Bytes piece,
+                   std::function<void(Result<std::string>)> done) override {
+    comparisons_.match(item, std::move(piece), docker_root_, std::move(done));
+  }
   [[nodiscard]] std::vector<StorageItem> items_of(
       std::span<const std::string> specs) const override;
   [[nodiscard]] Result<std::vector<ServicePreview>> preview(std::span<const std::string> specs,
@@ -65,6 +72,7 @@ class AgentStorage final : public ClusterStorage {
   std::string docker_root_;              ///< empty until Docker has answered
   std::unique_ptr<StorageProbe> probe_;  ///< null for a witness
   HostEvidence evidence_;
+  CopyComparisons comparisons_;
   MoreFacts more_facts_;
   bool nftables_tried_ = false;  ///< with success
 };

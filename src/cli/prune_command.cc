@@ -22,9 +22,9 @@ namespace {
 
 Result<PruneList> ask_prune(const AgentClient& agent, const PruneRequest& request,
                             const std::string& node = {}) {
-  const auto answer = agent.ask(
-      "POST", "/kith/v1/volumes/prune" + (node.empty() ? "" : "?node=" + node),
-      dump(to_json(request)), node.empty() ? AgentClient::kPatience : AgentClient::kForEver);
+  const auto answer =
+      agent.ask("POST", "/kith/v1/volumes/prune" + (node.empty() ? "" : "?node=" + node),
+                dump(to_json(request)), AgentClient::kForEver);
   if (!answer && unknown_route(answer.error()))
     return fail(answer.error().message + ". A prune needs kith 0.6.0; `kith volume rm` does not");
   if (!answer) return fail(answer.error());
@@ -90,12 +90,12 @@ int remove_kept_rows(const AgentClient& agent, PruneRequest request,
       status = fail_with("cannot prune on " + own[0].node + ": " + done.error().message);
       continue;
     }
+    std::map<std::pair<std::string, std::string>, const KeptRow*> results;
+    for (const KeptRow& row : done->kept) results.try_emplace({row.name, row.reason}, &row);
     for (const KeptRow& row : own) {
-      const auto result = std::ranges::find_if(done->kept, [&](const KeptRow& one) {
-        return one.name == row.name && one.reason == row.reason;
-      });
+      const KeptRow* result = results[{row.name, row.reason}];
       const std::string what = escape_controls(kept_name(row) + " on " + row.node);
-      if (result == done->kept.end()) {
+      if (result == nullptr) {
         status = fail_with(what + " was not removed: it is in use again, or gone already");
       } else if (result->stays) {
         status = fail_with(what + " was not removed: " + *result->stays);

@@ -34,8 +34,8 @@ class ClusterCopies {
                     std::function<void(Result<std::optional<TransferDoc>>)> done) = 0;
   /// See StartAlone.
   virtual void start_alone(const SlotKey& slot, std::function<void(Status)> done) = 0;
-  /// Deletes this host's standby copy of the item, or its kept copy with that id.
-  virtual void discard(const StorageItem& item, const std::string& kept,
+  /// Deletes this host's standby copies of the items, or else its kept copy with that id.
+  virtual void discard(std::vector<StorageItem> items, const std::string& kept,
                        std::function<void(Status)> done) = 0;
   /// See CopierLink::verify.
   [[nodiscard]] virtual uint64_t verify(const StorageItem& item) = 0;

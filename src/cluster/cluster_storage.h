@@ -14,6 +14,7 @@ namespace kith {
 
 class ClusterCopies;
 class HostEvidence;
+struct CopyComparison;
 struct DiskUse;
 struct FailoverInput;
 
@@ -27,6 +28,12 @@ class ClusterStorage {
   [[nodiscard]] virtual HostEvidence& evidence() = 0;
   /// Looks at this host. kUnavailable: it has no engine, or that does not answer.
   virtual void probe(StorageQuestion question, std::function<void(Result<StorageAnswer>)> done) = 0;
+  /// Compares copies of this host with their primaries, file by file. Gives their `Differences`.
+  virtual void compare_copies(std::vector<CopyComparison> wanted,
+                              std::function<void(std::map<StorageItem, std::string>)> done) = 0;
+  /// The primary's part of that, for one piece of the other host's list. Gives JSON for that host.
+  virtual void match_files(const StorageItem& item, Bytes piece,
+                           std::function<void(Result<std::string>)> done) = 0;
   /// What services with these specs name.
   [[nodiscard]] virtual std::vector<StorageItem> items_of(
       std::span<const std::string> specs) const = 0;

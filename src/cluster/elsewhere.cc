@@ -8,14 +8,8 @@
 
 namespace kith {
 
-KITH_JSON(CopySource, item, host, seed, generation, has_data, bytes, modified, content)
-KITH_JSON(Elsewhere, sources, images)
-
-void Elsewhere::add_copies(const NodeId& self,
-                           const std::map<NodeId, std::shared_ptr<const CopiesDoc>>& records,
-                           const StorageSurvey& answers) {
-  sources = copy_sources(records, answers, self);
-}
+KITH_JSON(CopySource, item, host, seed, generation)
+KITH_JSON(Elsewhere, sources, differences, images)
 
 void Elsewhere::add_images(const std::string& list) {
   const Json all = Json::parse(list, nullptr, false);
@@ -29,9 +23,11 @@ void Elsewhere::add_images(const std::string& list) {
       images.insert(text_at(image, "Id"));
 }
 
-std::string Elsewhere::why_needed(const StorageItem& item, const Copy& own, int64_t bytes,
-                                  WallTime written) const {
-  return why_copy_is_needed(sources, item, own, bytes, written);
+std::string Elsewhere::why_needed(const StorageItem& item, const Copy& own) const {
+  CopySources of_item;
+  for (const CopySource& source : sources)
+    if (source.item == item) of_item.emplace(item, source);
+  return why_copy_is_needed(of_item, differences, item, own);
 }
 
 std::string to_json(const Elsewhere& found) {

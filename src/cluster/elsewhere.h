@@ -2,14 +2,11 @@
 
 // What other hosts have of this one's standby copies and images, and so whether those can go.
 
-#include <map>
-#include <memory>
 #include <set>
 #include <string>
 #include <vector>
 
 #include "failover/kept_data.h"
-#include "report/entries.h"
 
 namespace kith {
 
@@ -17,18 +14,15 @@ namespace kith {
 struct Elsewhere {
   /// The primary copies from which this host's standby copies were last updated.
   std::vector<CopySource> sources = {};
+  Differences differences = {};  ///< of those standby copies
   /// The IDs of images that another host has under a name that kith never removes.
   std::set<std::string> images = {};
 
-  void add_copies(const NodeId& self,
-                  const std::map<NodeId, std::shared_ptr<const CopiesDoc>>& records,
-                  const StorageSurvey& answers);
   /// `list`: another host's answer to GET /images/json.
   void add_images(const std::string& list);
 
   /// See `why_copy_is_needed`.
-  [[nodiscard]] std::string why_needed(const StorageItem& item, const Copy& own, int64_t bytes,
-                                       WallTime written) const;
+  [[nodiscard]] std::string why_needed(const StorageItem& item, const Copy& own) const;
 };
 
 [[nodiscard]] std::string to_json(const Elsewhere& found);

@@ -3,6 +3,7 @@
 #include <algorithm>
 
 #include "failover/copy_sets.h"
+#include "failover/kept_data.h"
 #include "failover/part_fates.h"
 #include "failover/terms.h"
 #include "failover/unit_moves.h"
@@ -23,7 +24,9 @@ std::string obstacle_of(const CopySet& set, const PartFate& part, const NodeView
                ? home.name + " has yet to test " + name + " with its Docker"
                : "";
   return "the copy of " + name + " on " + home.name +
-         (part.state == PartFate::State::kTooOld ? " is too old" : " is not complete");
+         (part.flawed                              ? " has a flaw"
+          : part.state == PartFate::State::kTooOld ? " is too old"
+                                                   : " is not complete");
 }
 
 std::string refuge_obstacle(const CopySet& set, const StorageView::Host& standby) {
@@ -129,7 +132,8 @@ std::string way_home_obstacle(const CopySet& set, const NodeView& home, const Co
   for (const PartFate& part : set.fates)
     if (runs_on_primary(part) && !is_among(part, leaves))
       if (std::string why = obstacle_of(set, part, home, theirs); !why.empty()) return why;
-  return {};
+  // Without its link, the primary serves nobody.
+  return set.unlinked.contains(set.primary) ? "" : why_move_waits(theirs, set.items);
 }
 
 Refuge find_refuge(const CopySet& set, const StorageView& view) {

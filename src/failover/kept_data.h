@@ -42,38 +42,57 @@ struct VolumeCopy {
   [[nodiscard]] const StorageItem& origin() const { return kept ? kept->item : item; }
 };
 
-/// A primary copy, as its host has found it just now.
+/// A primary copy on a host that has answered just now.
 struct CopySource {
   StorageItem item;
   std::string host = {};  ///< its name
   uint64_t seed = 0;
   uint64_t generation = 0;
-  bool has_data = false;
-  int64_t bytes = -1;  ///< -1: it was not measured in full
-  WallTime modified = {};
   Lineage lineage = {};  ///< not sent to other processes
-  uint64_t content = 0;  ///< see Copy
+  NodeId node = {};
 };
+using CopySources = std::multimap<StorageItem, CopySource>;
 
-/// Stands for the item's standby copy in a StorageQuestion, since only its host knows the path. An
-/// agent before 0.6.0 finds nothing there.
+/// Asks whether a primary has each file of one host's copy.
+struct CopyComparison {
+  StorageItem item;
+  NodeId source = {};
+  std::string source_name = {};
+};
+/// For each copy of one host that was compared: what its primary lacks, or why that is not known.
+/// Empty: the primary has every file, in the same version.
+using Differences = std::map<StorageItem, std::string>;
+/// Such a text, for a host that has failed to do its part. kNotFound: it lacks the route.
+/// kConflict: it lacks the data.
+[[nodiscard]] std::string not_compared(const std::string& host, const Error& error);
+
+/// Stands for the item's standby copy in a StorageQuestion, since only its host knows the path.
 [[nodiscard]] StorageItem standby_alias(const StorageItem& item);
 
-/// Those of all hosts but `except`. Other data may have taken the name of a primary copy, so its
-/// host has to confirm it by answering for the `standby_alias` too.
-[[nodiscard]] std::vector<CopySource> copy_sources(
+/// Those of all hosts but `except`.
+[[nodiscard]] CopySources copy_sources(
     const std::map<NodeId, std::shared_ptr<const CopiesDoc>>& records,
     const std::map<NodeId, StorageAnswer>& answers, const NodeId& except = {});
-/// Why a standby or closed copy may be the only or the newest one. Empty if it is neither.
-/// `bytes` and `written`: of its files.
-[[nodiscard]] std::string why_copy_is_needed(std::span<const CopySource> sources,
-                                             const StorageItem& item, const Copy& own,
-                                             int64_t bytes, WallTime written);
+/// With the primary that a standby or closed copy was last updated from. The error says why there
+/// is none.
+[[nodiscard]] Result<CopyComparison> comparison_for(const CopySources& sources,
+                                                    const StorageItem& item, const Copy& own);
+/// Why a standby or closed copy may have files that exist nowhere else. Empty if it has none.
+[[nodiscard]] std::string why_copy_is_needed(const CopySources& sources, const Differences& found,
+                                             const StorageItem& item, const Copy& own);
 
 /// Kept data that has only the files which differ takes the others from its host's copy of the
 /// item. Empty if none of `kept` does.
 [[nodiscard]] std::string why_kept_data_needs(const StorageItem& item,
                                               std::span<const KeptCopy> kept);
+
+/// Kept data on the host of `theirs` that a start there would damage, because it still shares files
+/// with the copy of one of these ordered items. One that lacks room comes first. Null if none does.
+[[nodiscard]] const KeptCopy* kept_before_move(const CopiesDoc& theirs,
+                                               std::span<const StorageItem> items);
+/// The same as a clause, with the fix; empty if there is none.
+[[nodiscard]] std::string why_move_waits(const CopiesDoc& theirs,
+                                         std::span<const StorageItem> items);
 
 /// For VolumeCopy::in_set.
 [[nodiscard]] std::set<StorageItem> items_in_sets(const StoragePlan& plan);
@@ -84,7 +103,8 @@ struct CopySource {
 
 struct PruneView {
   std::vector<VolumeCopy> copies;  ///< of all hosts, with sizes
-  std::vector<CopySource> sources = {};
+  CopySources sources = {};
+  std::map<NodeId, Differences> compared = {};
   std::vector<std::string> unseen = {};  ///< the names of the hosts that have not answered
   std::set<std::string> named = {};      ///< the user gives these up, whatever they hold
   /// The names that the user has seen listed for removal. None: nobody was asked yet.
@@ -96,6 +116,8 @@ struct PruneVerdict {
   std::string stays;  ///< why; empty: it is to be removed
 };
 
+/// By their hosts, the copies whose verdicts depend on PruneView::compared.
+[[nodiscard]] std::map<NodeId, std::vector<CopyComparison>> comparisons_for(const PruneView& view);
 /// One verdict for each piece of kept data. The definitions of projects come last.
 [[nodiscard]] std::vector<PruneVerdict> plan_prune(const PruneView& view);
 

@@ -198,6 +198,10 @@ class FateFinder {
         fate = PartState::kFirstCopy;
       if (part.state != PartState::kProtected) part.state = fate, part.host = node;
     }
+    part.flawed = part.state == PartState::kTooOld &&
+                  std::ranges::any_of(part.items, [&](const StorageItem& item) {
+                    return record_in(hosts_[primary_].copies, item)->flawed.contains(part.host);
+                  });
     if (part.state == PartState::kUnfit)
       part.why = refusal_on(*set_.policy.unit, part, hosts_[*hosts_.find(part.host)].copies, false);
     else

@@ -4,6 +4,7 @@
 
 #include "failover/copy_moves.h"
 #include "failover/homecoming.h"
+#include "failover/kept_data.h"
 #include "placement/eligibility.h"
 #include "placement/explain.h"
 #include "placement/wishes.h"
@@ -69,6 +70,11 @@ class PreferredMovePlanner {
     if (set_.unlinked.contains(node.id))
       return node.name + " has no working link in the subnet of " +
              set_.unlinked.at(node.id).text();
+    if (set_.record.flawed.contains(node.id))
+      return "the copy on " + node.name + " has a flaw" + command;
+    if (const auto host = std::ranges::find(storage_.hosts, node.id, &StorageView::Host::id);
+        host != storage_.hosts.end() && host->copies != nullptr)
+      if (std::string why = why_move_waits(*host->copies, set_.items); !why.empty()) return why;
     NodeUse use = assignment_.use[index];
     uint32_t setbacks = 0;
     for (const ServiceDoc* doc : members_) {

@@ -97,6 +97,7 @@ struct PartFate {
   std::string why = {};  ///< of kUnfit and kHeld; else the error of its connection, if any
   std::set<NodeId> follows_to = {};    ///< the standbys that would take it over, also if it is held
   std::set<std::string> readers = {};  ///< as in UnitPart
+  bool flawed = false;                 ///< of kTooOld: the cause is a flaw of that copy
 
   /// The projects that answer for it. None: only Compose reads it.
   [[nodiscard]] const std::set<std::string>& users() const {

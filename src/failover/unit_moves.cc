@@ -15,6 +15,7 @@ std::string why_it_stays(const CopySet& set, const PartFate& part, const std::st
   if (part.state == PartFate::State::kHeld) return "its data cannot be used: " + part.why;
   if (const std::string why = unfit_on(*set.policy.unit, part, theirs); !why.empty())
     return target + " could not run it. " + why;
+  if (part.flawed) return "its copy on " + target + " has a flaw";
   return part.state == PartFate::State::kTooOld ? "its copy on " + target + " is too old"
                                                 : target + " has no complete copy of it";
 }

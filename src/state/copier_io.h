@@ -134,6 +134,8 @@ struct CopyLink {
   Backlog backlog = {};  ///< of the end that sends
   /// Of the end that receives: the next round fits only if the whole copy is given up.
   bool wants_room = false;
+  /// Of the end that sends: `flaw` is the standby's copy's, and not only the primary's disk's.
+  bool flawed = false;
   bool operator==(const CopyLink&) const = default;
 };
 

@@ -31,7 +31,7 @@ enum class StandbyState : uint8_t {
   kCopying,  ///< it has no whole copy from this primary yet
   kCurrent,
   kLagging,  ///< users are warned
-  kStale,    ///< too old to be promoted automatically
+  kStale,    ///< too old, or too flawed, to be promoted automatically
 };
 
 /// What one of two primaries has written since their histories parted.
@@ -57,6 +57,8 @@ struct PublishedCopy {
   /// Of a primary: its content was replaced while no task ran, and some standby has had no round
   /// since the next start. That one may have half of an archive.
   bool edited = false;
+  /// Of a primary: the standbys whose copies have a known flaw. `standbys` calls them stale.
+  std::set<NodeId> flawed = {};
   bool operator==(const PublishedCopy&) const = default;
 };
 

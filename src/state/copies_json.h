@@ -119,11 +119,11 @@ KITH_JSON_WITH_KEY(Copy, at_own_path, "in_place", role, lineage, rank, digest, r
                    successor, verified, file, root, path, labels, above, boot, crash, restored,
                    content, mount, disk, inode, needed_room)
 KITH_JSON(KeptCopy, item, id, path, since, diverged, form, bytes, files, names, partial, seed,
-          branch, refused)
+          branch, refused, completing, needs_room)
 KITH_JSON(IgnoredData::Extent, bytes, written, partial)
 KITH_JSON(IgnoredData, item, path, aside, found, copy)
 KITH_JSON(PublishedCopy, copy, since, standbys, stopping, unheard, stale, sent_all, absent, writes,
-          trouble, wants_room, edited)
+          trouble, wants_room, edited, flawed)
 KITH_JSON(Backlog, cause, bytes_left, bytes_per_second)
 KITH_JSON(PublishedBacklog, item, standby, backlog, current_at)
 KITH_JSON(AloneStart, decisions, ended)
@@ -141,7 +141,7 @@ KITH_JSON_WITH_KEY(CopyJob, at_own_path, "in_place", id, kind, items, rank, roun
                    host, parts, elsewhere)
 KITH_JSON(CopyLink, items, peer, sends, greeted, current_at, caught_up, total_bytes, read_bytes,
           sent_bytes, pauses, last_pause, error, lasting, verified, difference, flaw, slowed,
-          longest_pause, part, ranges, whole_reads, held, backlog, wants_room)
+          longest_pause, part, ranges, whole_reads, held, backlog, wants_room, flawed)
 KITH_JSON(CopyJobEnd, id, error, lasting, differs, failed)
 KITH_JSON(CopierFacts, up, fault, port, copies, kept, links, done, files, checked, replaced,
           ignored)

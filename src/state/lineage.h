@@ -120,16 +120,21 @@ struct KeptCopy {
   uint64_t files = 0;                   ///< that differed, unless it is whole
   std::vector<std::string> names = {};  ///< of the first of them, for people
   bool partial = false;                 ///< there was no room for all of the old files
-  // Of the copy that it was. Zero: it is never rewound.
+  // Of the copy that it was. Zero: it is never rewound, and takes no more files from rounds.
   uint64_t seed = 0;
   uint64_t branch = 0;
   uint64_t refused = 0;  ///< the decisions of the move that failed because it was damaged
+  /// It shares files, and is getting copies of its own. No planned move to its host comes first.
+  bool completing = false;
+  int64_t needs_room = 0;  ///< the bytes of those copies, while its disk cannot spare them
   bool operator==(const KeptCopy&) const = default;
 
   /// `shop_db@1a2b3c4d`
   [[nodiscard]] std::string name() const { return item.name + "@" + id; }
   /// What a standby had before the owner replaced or removed it. It expires, and is no fault.
   [[nodiscard]] bool earlier() const { return id.starts_with(kEarlierPrefix); }
+  /// Some of its files are only in its host's copy of the item.
+  [[nodiscard]] bool shares_files() const { return form == Form::kDifferences && seed != 0; }
 };
 
 /// Files that someone has put where containers would find an item, on a host that is its standby.

@@ -15,6 +15,7 @@
 #include "base/size_text.h"
 #include "volumes/copier/checkpoint/local_image.h"
 #include "volumes/copier/kept.h"
+#include "volumes/copier/kept_tree.h"
 #include "volumes/copier/places.h"
 #include "volumes/copier/receive/round_log.h"
 #include "volumes/copier/receive/standby.h"
@@ -235,14 +236,7 @@ Result<KeptCopy> stage_kept(const Site& site, const Freezer& freezer, const std:
     if (Status staged = stage(site, freezer, path, into); !staged) return fail(staged.error());
     return KeptCopy{};
   }
-  // In the order in which a round moves files, so that none is missed.
-  std::vector<std::string> sources = {kept->path};
-  if (const auto own = state->copies.find(kept->item); own != state->copies.end()) {
-    sources.push_back(site.places.locate(kept->item, own->second));
-    sources.push_back(site.places.stage(kept->item, own->second));
-  }
-  for (const KeptCopy& other : state->kept)
-    if (other.item == kept->item) sources.push_back(other.path);
+  std::vector<std::string> sources = sources_of(site.places, *state, *kept);
   // If the owner has renamed the folder since, the files that it shared have another item's name.
   for (const auto& [item, copy] : state->copies)
     if (item != kept->item) sources.push_back(site.places.locate(item, copy));

@@ -13,21 +13,20 @@ struct Standby {
     own.rank.generation = 2;
     Copy& theirs = nas.copies[item].copy = own;
     theirs.role = CopyRole::kPrimary;
-    answers[nas.node].items[item] = answers[nas.node].items[standby_alias(item)] = {
-        .presence = Presence::kData, .bytes = 1000, .modified = written};
   }
   [[nodiscard]] std::string why_needed() const {
-    Elsewhere found;
-    found.add_copies(NodeId{}, {{nas.node, std::make_shared<const CopiesDoc>(nas)}}, answers);
-    return elsewhere_from_json(to_json(found))->why_needed(item, own, 1000, written);
+    Elsewhere found{.differences = differences};
+    for (const auto& [key, source] :
+         copy_sources({{nas.node, std::make_shared<const CopiesDoc>(nas)}}, answers))
+      found.sources.push_back(source);
+    return elsewhere_from_json(to_json(found))->why_needed(item, own);
   }
-  [[nodiscard]] StorageFacts& there() { return answers.at(nas.node).items.at(item); }
 
   StorageItem item{StorageItem::Kind::kVolume, "photos"};
-  WallTime written{1'800'000'000'000};
+  Differences differences = {{item, ""}};
   Copy own;
   CopiesDoc nas{*NodeId::from_hex(std::string(64, '1')), "nas"};
-  StorageSurvey answers;
+  std::map<NodeId, StorageAnswer> answers = {{nas.node, {}}};
 };
 
 TEST_CASE_FIXTURE(Standby, "purge: a standby copy goes only if its primary still has the data") {
@@ -37,13 +36,8 @@ TEST_CASE_FIXTURE(Standby, "purge: a standby copy goes only if its primary still
   SUBCASE("it is a standby too") nas.copies.at(item).copy.role = CopyRole::kStandby;
   SUBCASE("it has other data of that name") nas.copies.at(item).copy.lineage.seed = 8;
   SUBCASE("it took over without this copy's writes") nas.copies.at(item).copy.rank.generation = 3;
-  SUBCASE("other data has taken the name") answers.at(nas.node).items.erase(standby_alias(item));
-  SUBCASE("it was replaced after the last round") nas.copies.at(item).copy.content = 5;
-  SUBCASE("its data was deleted") there().presence = Presence::kMissing;
-  SUBCASE("its disk is not mounted") there().presence = Presence::kUnmounted;
-  SUBCASE("it could not measure its data in time") there().partial = true;
-  SUBCASE("its data is older") there().modified.ms -= 2000;
-  SUBCASE("its application has begun again") there().bytes = 100;
+  SUBCASE("it lacks one file") differences[item] = "nas lacks its file 2024/album";
+  SUBCASE("the files were not compared") differences.clear();
   CHECK_FALSE(why_needed().empty());
 }
 

@@ -28,10 +28,12 @@ VolumeCopy kept_of(const StorageItem& item, const std::string& id) {
 
 /// nas has the volume db, which no set has any more. nuc was its standby.
 struct Left {
-  PruneView view{{standby_of(kDb)}, {{kDb, "nas", 7, 2, true, 1000, {50'000}, {7, {{2, 9}, {1}}}}}};
+  PruneView view{{standby_of(kDb)},
+                 {{kDb, {kDb, "nas", 7, 2, {7, {{2, 9}, {1}}}, kNas}}},
+                 {{kNuc, {{kDb, ""}}}}};
 
   VolumeCopy& copy() { return view.copies.front(); }
-  CopySource& source() { return view.sources.front(); }
+  CopySource& source() { return view.sources.begin()->second; }
   [[nodiscard]] std::string verdict(size_t index = 0) const {
     const std::vector<PruneVerdict> all = plan_prune(view);
     return index >= all.size() ? "not kept" : all[index].stays.empty() ? "goes" : all[index].stays;
@@ -44,8 +46,14 @@ TEST_CASE_FIXTURE(Left, "prune: a former standby goes only if its primary has th
   SUBCASE("deleted") {
     view.sources.clear(), why = "no other host has confirmed that it has this data";
   }
-  SUBCASE("emptied") {
-    source().has_data = false, why = "nas no longer has this data";
+  SUBCASE("one file is missing") {
+    why = view.compared[kNuc][kDb] = "nas lacks its file 2024/album";
+  }
+  SUBCASE("not compared") {
+    view.compared.clear(), why = "its files were not compared with those on nas";
+  }
+  SUBCASE("only another host's copy was compared") {
+    view.compared = {{kNas, {{kDb, ""}}}}, why = "its files were not compared with those on nas";
   }
   SUBCASE("made anew") {
     source().seed = 8, why = "the data on nas has another history";
@@ -53,23 +61,8 @@ TEST_CASE_FIXTURE(Left, "prune: a former standby goes only if its primary has th
   SUBCASE("an outdated primary") {
     source().generation = 1, why = "the data on nas has another history";
   }
-  SUBCASE("replaced after the last round") {
-    source().content = 5, why = "the data on nas has been replaced since";
-  }
-  SUBCASE("rolled back") {
-    source().modified = {40'000}, why = "it has newer files than nas";
-  }
-  SUBCASE("mostly removed") {
-    source().bytes = 10, why = "it is much larger than the data on nas";
-  }
   SUBCASE("not measured") {
     copy().facts.bytes = -1, why = "nuc could not measure it";
-  }
-  SUBCASE("measured in part") {
-    copy().facts.partial = true, why = "nuc could not measure all of it in time";
-  }
-  SUBCASE("its primary was measured in part") {
-    source().bytes = -1, why = "nas could not measure its own data in time";
   }
   SUBCASE("its primary is down") {
     view.sources.clear(), view.unseen = {"nas"};
@@ -80,16 +73,25 @@ TEST_CASE_FIXTURE(Left, "prune: a former standby goes only if its primary has th
   CHECK(verdict() == "goes");
 }
 
-TEST_CASE_FIXTURE(Left, "prune: only a primary that has confirmed its data is a source") {
+TEST_CASE_FIXTURE(Left, "prune: only a primary whose host has answered is a source") {
   auto doc = std::make_shared<CopiesDoc>(CopiesDoc{kNas, "nas"});
   doc->copies[kDb].copy.role = CopyRole::kPrimary;
-  std::map<NodeId, StorageAnswer> answers = {{kNas, {{{kDb, kFiles}}}}};
-  CHECK(copy_sources({{kNas, doc}}, answers).empty());
-  answers[kNas].items[standby_alias(kDb)] = kFiles;
+  const std::map<NodeId, StorageAnswer> answers = {{kNas, {}}};
   CHECK(copy_sources({{kNas, doc}}, answers).size() == 1);
   CHECK(copy_sources({{kNas, doc}}, {}).empty());
   doc->copies[kDb].copy.role = CopyRole::kClosed;
   CHECK(copy_sources({{kNas, doc}}, answers).empty());
+}
+
+TEST_CASE_FIXTURE(Left, "prune: a copy of any size is compared, unless its verdict is clear") {
+  copy().facts.partial = true;
+  REQUIRE(comparisons_for(view).at(kNuc).at(0).source == kNas);
+  CHECK(verdict() == "goes");
+  SUBCASE("named") view.named = {"db"};
+  SUBCASE("in use") copy().in_set = true;
+  SUBCASE("of another history") source().seed = 8;
+  SUBCASE("on a disk that hangs") copy().facts.bytes = -1;
+  CHECK(comparisons_for(view).empty());
 }
 
 TEST_CASE_FIXTURE(Left, "prune: a host that is down holds up only its own data") {
@@ -123,6 +125,8 @@ TEST_CASE_FIXTURE(Left, "prune: a copy stays while kept data takes files from it
   view.copies.push_back(kept_of(kDb, "1a"));
   CHECK(verdict() == "goes");
   view.copies.back().kept->form = KeptCopy::Form::kDifferences;
+  CHECK(verdict() == "goes");
+  view.copies.back().kept->seed = 7;
   CHECK(verdict() == "it holds the other files of db@1a");
   view.named = {"db@1a"};
   CHECK(verdict() == "goes");
@@ -176,16 +180,9 @@ TEST_CASE_FIXTURE(Left, "prune: the copy from before a move goes if it is an unc
   copy().role = {};
   copy().services = {"db"};
   copy().record = Copy{.role = CopyRole::kClosed, .lineage = {7, {{1}}, 9}, .taken = {60'000}};
-  source().modified = {90'000};
   REQUIRE(verdict() == "goes");
   SUBCASE("written to since") {
-    copy().facts.modified = {70'000};
-  }
-  SUBCASE("not seen whole") {
-    copy().facts.partial = true;
-  }
-  SUBCASE("without a date") {
-    copy().record->taken = {};
+    view.compared[kNuc][kDb] = "nas has another version of its file rows";
   }
   SUBCASE("with later rounds") {
     copy().record->lineage.sequence = 10;
@@ -224,6 +221,20 @@ TEST_CASE_FIXTURE(Left, "prune: a definition without data goes only if it is nam
   CHECK(verdict(1) == "it may exist nowhere else, and it expires by itself");
   view.named = {kDefinition.name + "@2b"};
   CHECK(verdict(1) == "goes");
+}
+
+TEST_CASE("kept data: a move waits until it is complete, and names the room that it lacks") {
+  CopiesDoc nas{kNas, "nas"};
+  const std::vector<StorageItem> items = {kDb};
+  KeptCopy& kept = nas.kept.emplace_back(*kept_of(kDb, "1a").kept);
+  kept.form = KeptCopy::Form::kDifferences, kept.seed = 7;
+  CHECK(why_move_waits(nas, items) == "");  // a host of 0.6.0 would never complete it
+  kept.completing = true;
+  CHECK(why_move_waits(nas, items) == "nas is completing its kept data db@1a");
+  CHECK(why_move_waits(nas, {}) == "");
+  kept.needs_room = 2'000'000;
+  CHECK(why_move_waits(nas, items).starts_with("nas lacks room for 2"));
+  CHECK(why_move_waits(nas, items).ends_with("`kith volume rm db@1a`"));
 }
 
 TEST_CASE("kept data: kith's own record is not called a conflict") {

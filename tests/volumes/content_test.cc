@@ -14,6 +14,7 @@
 #include "io/loop.h"
 #include "volumes/copier/jobs.h"
 #include "volumes/copier/kept.h"
+#include "volumes/copier/kept_tree.h"
 #include "volumes/copier/receive/earlier.h"
 #include "volumes/copier/send/item_watch.h"
 #include "volumes/copier/send/pacing.h"
@@ -113,6 +114,7 @@ TEST_CASE_FIXTURE(TwoVolumes,
     state.kept.insert(
         state.kept.begin(),
         {site, "1a2b", trees.top + "/diverged", {}, true, KeptCopy::Form::kDifferences});
+    state.kept.front().seed = 1;
     return Status{};
   }));
   expire_earlier(*b.copier, {read_now().wall.ms + (kEarlierStays + 1s) / 1ms});

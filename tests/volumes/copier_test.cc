@@ -12,6 +12,7 @@
 #include "io/loop.h"
 #include "volumes/copier/jobs.h"
 #include "volumes/copier/kept.h"
+#include "volumes/copier/kept_tree.h"
 #include "volumes/copier/send/round_budget.h"
 #include "volumes/tree/repair.h"
 
@@ -254,9 +255,22 @@ TEST_CASE_FIXTURE(
     CHECK(rebuild(*a).empty());
     CHECK(difference(old, describe(trees.copy)) == "");
   }
-  SUBCASE("or it says what is missing") {
+  SUBCASE("also once it is the primary again") {
     fail_over(*b, *a);
     put_file(a->volume + "/holiday/3", "edited");
+    fs::remove(a->volume + "/holiday/4");
+    CHECK_FALSE(a->kept()[0].completing);
+    CHECK(rebuild(*a).empty());
+    CHECK(difference(old, describe(trees.copy)) == "");
+  }
+  SUBCASE("also without the standby copy") {
+    a->run({.kind = Job::kDiscard, .items = {}});
+    CHECK(rebuild(*a).empty());
+    CHECK(difference(old, describe(trees.copy)) == "");
+  }
+  SUBCASE("or it says what is missing") {
+    put_file(a->path() + "/holiday/3", "edited");
+    complete_all_kept(*a->copier);
     CHECK(listed(rebuild(*a)) == "album/3");
   }
   SUBCASE("or deleted") {
@@ -293,26 +307,80 @@ TEST_CASE_FIXTURE(Pair, "copier: a rewind of random histories keeps all of the o
   }
 }
 
-TEST_CASE_FIXTURE(
-    Pair, "copier: without room for a whole file, only the writes of a moment are kept as blocks") {
+TEST_CASE_FIXTURE(Pair, "copier: kept data is completed while rounds change and move its files") {
+  if (!start()) return;
+  Rng rng(2);
+  trees.source = a->volume, change_randomly(trees, 60, rng);
+  copy();
+  put_file(a->volume + "/rows", "unsent");
+  const Description old = describe(a->volume);
+  fail_over(*a, *b);
+  const TestLink link(*b, *a);
+  link.wait_equal();
+  REQUIRE(a->kept().at(0).completing);
+  auto completion = std::async(std::launch::async, [&] { complete_all_kept(*a->copier); });
+  trees.source = b->volume;
+  while (completion.wait_for(20ms) != std::future_status::ready) change_randomly(trees, 2, rng);
+  link.wait_equal();
+  const KeptCopy kept = a->kept().at(0);
+  CHECK_FALSE(kept.shares_files());
+  CHECK(rebuild_kept(a->copier->places, kept, {kept.path}, trees.copy_fd.get())->files == 0);
+  CHECK(difference(old, describe(trees.copy)) == "");
+}
+
+TEST_CASE_FIXTURE(Pair, "copier: without room, kept data loses no file, and says what it needs") {
   if (!start(48)) return;
   put_file(a->volume + "/db", random_text(20 << 20, 99));
   copy();
-  put_file(a->volume + "/db", "unsent", kChunk);
-  SUBCASE("a moment") {
-    fail_over(*a, *b);
-    TestLink(*b, *a).wait_equal();
-    CHECK(a->kept().at(0).partial);
-    CHECK(read_file(a->kept()[0].path + "/.kith-blocks/db")->substr(kChunk, 6) == "unsent");
-  }
-  SUBCASE("an hour") {
-    fs::last_write_time(a->volume + "/db", fs::last_write_time(a->volume + "/db") + 1h);
-    const Description old = describe(a->volume);
-    fail_over(*a, *b);
+  const bool shares_db = [&] {
+    SUBCASE("the file differs") return false;
+    SUBCASE("it changes later") return true;
+    return false;
+  }();
+  put_file(a->volume + (shares_db ? "/rows" : "/db"), "unsent", shares_db ? 0 : kChunk);
+  const Description old = describe(a->volume);
+  fail_over(*a, *b);
+  a->expendable = a->items;
+  {
     const TestLink link(*b, *a);
+    if (shares_db) {
+      link.wait_equal();
+      CHECK(complete_kept(*a->copier, a->kept().at(0)).error().code == ErrorCode::kTooLarge);
+      CHECK(a->kept()[0].needs_room >= (20 << 20) + kAlbum);
+      put_file(b->volume + "/db", "later", kChunk);
+    }
     link.wait_until([&] { return has(link.state().error, "/db: its old version needs"); });
-    CHECK(difference(old, describe(a->kept().at(0).path)) == "");
   }
+  CHECK_FALSE(a->kept().at(0).partial);
+  CHECK((!shares_db || rebuild(*a).empty()));
+  CHECK(difference(old, describe(shares_db ? trees.copy : a->kept()[0].path)) == "");
+  a->run({.kind = Job::kDiscard, .items = {}, .kept = a->kept()[0].id});
+  TestLink(*b, *a).wait_equal();
+}
+
+TEST_CASE_FIXTURE(Pair, "copier: kept data keeps its files when a newer one is deleted") {
+  if (!start(48)) return;
+  put_file(a->volume + "/db", random_text(20 << 20, 99));
+  copy();
+  put_file(a->volume + "/rows", "first");
+  const Description old = describe(a->volume);
+  fail_over(*a, *b);
+  TestLink(*b, *a).wait_equal();
+  fs::rename(b->volume + "/album", b->volume + "/holiday");
+  TestLink(*b, *a).wait_equal();
+  fail_over(*b, *a);
+  copy();
+  put_file(a->volume + "/rows", "second");
+  fail_over(*a, *b);
+  TestLink(*b, *a).wait_equal();
+  fs::remove(b->volume + "/holiday/1");
+  TestLink(*b, *a).wait_equal();
+  REQUIRE(a->kept().size() == 2);
+  a->run({.kind = Job::kDiscard, .items = {}, .kept = a->kept()[1].id});
+  put_file(b->volume + "/holiday/2", "edited");
+  TestLink(*b, *a).wait_equal();
+  CHECK(rebuild(*a).empty());
+  CHECK(difference(old, describe(trees.copy)) == "");
 }
 
 TEST_CASE_FIXTURE(Pair, "copier: what a full standby cannot take is not sent again") {

@@ -7,7 +7,6 @@
 #include <unistd.h>
 
 #include <csignal>
-#include <cstring>
 #include <filesystem>
 #include <fstream>
 
@@ -48,8 +47,8 @@ class CountingChild {
 
   static uint64_t in(const std::string& file) {
     uint64_t number = 0;
-    std::memcpy(&number, read_file(file)->data(), sizeof number);
-    return number;
+    return pread(Fd(open(file.c_str(), O_RDONLY)).get(), &number, sizeof number, 0) < 0 ? 0
+                                                                                        : number;
   }
 
   const std::string id = "kith-test-" + random_id();

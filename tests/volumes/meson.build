@@ -1,7 +1,7 @@
 # `./run kernels` runs its suite `kernel` on other kernels and file systems.
 test_volumes = executable('test_volumes', files('changes_test.cc', 'copier_test.cc', 'copiers.cc', 'image_property_test.cc',
                                                 'journal_test.cc', 'ordering_test.cc', 'tar_end_test.cc',
-                                                'tree_test.cc', 'trees.cc', 'reading_test.cc',
+                                                'file_list_test.cc', 'tree_test.cc', 'trees.cc', 'reading_test.cc',
         'project_files_test.cc', 'data_jobs_test.cc', 'reuse_test.cc', 'standby_place_test.cc', 'content_test.cc',
         'backlog_meter_test.cc', 'checkpoint_tally_test.cc', 'zfs_test.cc', 'ranges_test.cc', 'round_log_test.cc', 'transfers_test.cc',
         'checkpoint_view_test.cc', 'read_only_test.cc', 'own_folders_test.cc', 'mounts_test.cc', 'unit_parts_test.cc'),

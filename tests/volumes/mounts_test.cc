@@ -197,6 +197,7 @@ TEST_CASE_FIXTURE(Accounts,
   container->sql("PRAGMA journal_mode = WAL; INSERT INTO accounts VALUES (0, 0, '')");
   link->wait_until([&] { return !link->state().flaw.empty(); });
   CHECK(link->state().flaw.starts_with("db/sub/app.db is an SQLite database in WAL mode"));
+  CHECK(link->state().flawed);
 }
 
 TEST_CASE_FIXTURE(Accounts, "mounts: a database that keeps its lock is sent between commits") {

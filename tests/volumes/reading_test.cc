@@ -12,6 +12,7 @@
 #include "counter.h"
 #include "io/loop.h"
 #include "trees.h"
+#include "volumes/copier/send/pacing.h"
 #include "volumes/tree/instant_image.h"
 
 namespace kith::volumes::reading_test {
@@ -354,6 +355,33 @@ TEST_CASE_FIXTURE(Trees, "freeze: what was sent before one is refused is not sen
   CHECK(link.state().sent_bytes < kFilm * 3 / 2);
   CHECK(link.state().slowed == "");
   CHECK((*read_file(b.path() + "/film") == random_text(kFilm, 1)));
+}
+
+TEST_CASE_FIXTURE(Trees, "freeze: a standby that lags gets a longer one") {
+  if (file_system_of(source_fd.get()) != FileSystem::kTested)
+    return test::skipped("set TMPDIR to a folder on ext4, XFS or Btrfs");
+  CHECK(lag_for_long_freeze(
+            {.items = {}, .to = {}, .address = {}, .services = {}, .max_lag = 10min}) == 1min);
+  const Freezer freezer(top);
+  TestHost a(top + "/a", freezer);
+  TestHost b(top + "/b", freezer);
+  a.setup.ranges = false, a.setup.max_freeze = 200ms;
+  a.restart();
+  put_file(a.volume + "/rows", "");
+  a.run({.kind = CopyJob::Kind::kClaim, .items = {}});
+  TestLink(a, b).wait_equal();
+  const CountingChild writer({a.volume + "/rows"});
+  if (!writer.runs()) return;
+  a.run_container(writer.id, writer.pid, a.volume);
+  REQUIRE(fallocate(Fd(open((a.volume + "/rows").c_str(), O_WRONLY)).get(), 0, 0, 400 << 20) == 0);
+  TestLink link(a, b);
+  link.change_order([](SendOrder& order) { order.services = {""}; });
+  link.wait_until([&] { return link.state().slowed.ends_with("max_freeze_ms on the primary"); });
+  CHECK(link.state().slowed.find("is allowed once it lags by") != std::string::npos);
+  const uint64_t before = CountingChild::in(a.volume + "/rows");
+  link.change_order([](SendOrder& order) { order.max_lag = 2s; });
+  link.wait_current();
+  CHECK(CountingChild::in(b.path() + "/rows") >= before);
 }
 
 TEST_CASE("watches: the tree with the most folders loses its own, until they fit") {

@@ -2,8 +2,11 @@
 
 #include <doctest/doctest.h>
 
+#include "base/size_text.h"
 #include "counter.h"
+#include "io/command.h"
 #include "volumes/copier/receive/standby.h"
+#include "volumes/copier/send/zfs_snapshots.h"
 
 namespace kith::volumes::zfs_test {
 namespace {
@@ -15,6 +18,13 @@ struct Hosts {
     put_file(a.volume + "/ballast", random_text(1 << 20, 1));
     a.run({.kind = CopyJob::Kind::kClaim, .items = {}});
     return true;
+  }
+
+  [[nodiscard]] bool on_zfs() const {
+    return file_system_of(trees.source_fd.get()) == FileSystem::kZfs;
+  }
+  static std::string snapshots() {
+    return run_command({"zfs", "list", "-H", "-o", "name", "-t", "snapshot"}).value().output;
   }
 
   Trees trees;
@@ -65,6 +75,64 @@ TEST_SUITE("zfs") {
       CHECK(CountingChild::in(b.path() + "/z") >= before);
       CHECK(CountingChild::in(b.path() + "/a") - CountingChild::in(b.path() + "/z") <= 1);
     }
+  }
+
+  TEST_CASE_FIXTURE(Hosts, "zfs: a busy file that no freeze could read is read from a snapshot") {
+    if (!start() || !on_zfs()) return;
+    a.setup.max_freeze = std::chrono::milliseconds(200);
+    a.restart();
+    const CountingChild counter({a.volume + "/a", a.volume + "/z"});
+    if (!counter.runs()) return;
+    std::filesystem::resize_file(a.volume + "/a", 160 << 20);
+    a.run_container(counter.id, counter.pid, a.volume);
+    {
+      TestLink link(a, b);
+      link.change_order([](SendOrder& order) { order.services = {""}; });
+      for (int image = 0; image < 3; ++image) {
+        const std::string added = "/new-" + std::to_string(image) + "/file";
+        put_file(a.volume + added, "added");
+        const uint64_t before = CountingChild::in(a.volume + "/z");
+        link.wait_current();
+        const auto copy = open_root(b.path());
+        must(lock_standby(copy->get()));
+        CHECK(CountingChild::in(b.path() + "/z") >= before);
+        CHECK(CountingChild::in(b.path() + "/a") - CountingChild::in(b.path() + "/z") <= 1);
+        CHECK(read_file(b.path() + added).value_or("") == "added");
+      }
+      MESSAGE("longest pause: ", span_text(link.state().longest_pause));
+    }
+    CHECK(run_command({"zpool", "history"})->output.find("zfs snapshot") != std::string::npos);
+    CHECK(snapshots() == "");
+  }
+
+  TEST_CASE_FIXTURE(Hosts, "zfs: a snapshot is as of its freeze, and outlives no crash") {
+    if (!start() || !on_zfs()) return;
+    Manifest manifest(1);
+    Changes changes(manifest);
+    std::vector<Source> sources;
+    sources.push_back({changes, *open_tree(a.volume)});
+    REQUIRE(changes.look(sources[0].root));
+    const std::string notes = a.copier->places.folder();
+    {
+      const auto taken = prepare_zfs_snapshots(notes, sources).value();
+      must(taken->take());
+      put_file(a.volume + "/later", "");
+      must(destroy_left_snapshots(notes));
+      const Root then = taken->open(sources[0]).value();
+      CHECK(open_file(then.fd.get(), "ballast"));
+      CHECK_FALSE(open_file(then.fd.get(), "later"));
+    }
+    CHECK(snapshots() == "");
+    const pid_t copier = fork();
+    if (copier == 0) {
+      const auto taken = prepare_zfs_snapshots(notes, sources).value();
+      _exit(taken->take() && taken->open(sources[0]) ? 0 : 1);
+    }
+    int status = -1;
+    REQUIRE((waitpid(copier, &status, 0) == copier && status == 0));
+    CHECK(snapshots().find("@kith-round-") != std::string::npos);
+    must(destroy_left_snapshots(notes));
+    CHECK(snapshots() == "");
   }
 }
 

@@ -5,6 +5,7 @@
 
 #include "base/json_path.h"
 #include "base/listed.h"
+#include "base/shell_word.h"
 #include "base/size_text.h"
 #include "cluster/host_calls.h"
 #include "engine/docker/log_rotation.h"
@@ -17,6 +18,7 @@
 #include "state/in_place.h"
 #include "volumes/copier/checkpoint/checkpoint_store.h"
 #include "volumes/copier/places.h"
+#include "volumes/copier/send/zfs_snapshots.h"
 
 namespace kith::setup {
 namespace {
@@ -112,18 +114,14 @@ class LeftoverSearch {
         out_.emplace_back(Leftover{"the standby copy of " + item.text() + " in " +
                                    (path.empty() ? places.standby(item, copy) : path) +
                                    (is_standby_marker(marker) ? ", and the link " + marker : "")});
-    const auto size = elsewhere_ == nullptr ? fail("") : volumes::measure(path);
     if (path.empty())
       one.why = "it cannot be found. Its disk may not be mounted";
     else if (path != places.standby(item, copy))
       one.why = "this host's own programs may use it there";
-    else if (size)
-      one.why =
-          elsewhere_->why_needed(item, copy, std::min(size->bytes, size->allocated), size->written);
-    else
-      one.why = size.error().message;
-    if (size && one.why.empty()) one.why = why_kept_data_needs(item, state_.kept);
-    if (size && one.why.empty()) one.remove = discarding({item});
+    else if (elsewhere_ != nullptr)
+      one.why = why_kept_data_needs(item, state_.kept);
+    if (elsewhere_ != nullptr && one.why.empty()) one.why = elsewhere_->why_needed(item, copy);
+    if (elsewhere_ != nullptr && one.why.empty()) one.remove = discarding({item});
     if (path == places.standby(item, copy)) one.paths = {hiding_place(path)};
     if (!one.paths.empty() && item.kind == StorageItem::Kind::kPath && is_standby_marker(marker))
       one.paths.push_back(marker);
@@ -136,7 +134,7 @@ class LeftoverSearch {
     if (items.empty()) return;
     for (const StorageItem& item : project_definitions(items))
       if (elsewhere_ != nullptr && why.empty())
-        why = elsewhere_->why_needed(item, state_.copies.at(item), 0, {});
+        why = elsewhere_->why_needed(item, state_.copies.at(item));
     const std::vector<std::string> projects = projects_defined_in(items);
     Leftover& one = out_.emplace_back(
         Leftover{"the settings and environment variables of the containers of " +
@@ -182,6 +180,9 @@ class LeftoverSearch {
       const auto is = [&](std::string_view prefix) { return name.starts_with(prefix); };
       if (is(volumes::kCheckpointPrefix))
         add_checkpoint(path);
+      else if (const std::string snapshot = volumes::noted_snapshot(path); !snapshot.empty())
+        out_.push_back({"the ZFS snapshot " + snapshot,
+                        "`zfs destroy " + shell_word(snapshot) + "` removes it"});
       else if (is("files-") && name.ends_with(".json"))
         add_project_files(path);
       else if (is("manifest-") || is("rounds-") || is("journal-") || is("restore-"))
@@ -316,6 +317,8 @@ void remove_probes(const Config& config) {
   const Json of_restic = {{"label", Json::array({kResticLabel})}};
   (void)engine.ask("POST", "/containers/prune?filters=" + percent_encode(dump(of_restic)));
   (void)engine.ask("DELETE", std::string("/containers/") + kLogProbe);
+  if (const auto root = engine.root_dir())
+    (void)volumes::destroy_left_snapshots(volumes::copies_folder(*root));
 }
 
 }  // namespace kith::setup

@@ -20,12 +20,12 @@ struct Leftover {
 };
 
 /// It reads this host's Docker and the copier's ledger, and changes nothing. Without `elsewhere`,
-/// it measures no standby copy, and judges neither those nor images.
+/// it judges neither standby copies nor images.
 [[nodiscard]] Result<std::vector<Leftover>> find_leftovers(const Config& config,
                                                            const Elsewhere* elsewhere);
 
-/// Removes the containers, images and networks that an agent makes only for a moment, and leaves
-/// if it stops just then. Call it while no agent runs.
+/// Removes the containers, images, networks and snapshots that kith makes only for a moment, and
+/// leaves if it stops just then. Call it while no agent runs.
 void remove_probes(const Config& config);
 
 }  // namespace kith::setup

@@ -99,6 +99,8 @@ class NativeApi {
   void fetch_image(const Call& call);
   void resolve_image(const Call& call);
   void probe_storage(const Call& call) { storage_.probe(call.exchange); }
+  void compare_storage(const Call& call) { storage_.compare(call.exchange); }
+  void match_storage(const Call& call) { storage_.match(call.exchange); }
   void storage_elsewhere(const Call& call) { storage_.elsewhere(call.exchange); }
   void list_writers(const Call& call) { storage_.writers(call.exchange); }
   void plan_storage(const Call& call) { storage_.plan(call.exchange); }

@@ -73,6 +73,8 @@ std::span<const NativeApi::Row> NativeApi::table() {
       {{"POST", "/kith/v1/volumes/verify", kAdmin}, &NativeApi::verify_volume},
       {{"GET", "/kith/v1/volumes/verify", kAdmin}, &NativeApi::verify_volume},
       {{"POST", "/kith/v1/storage/probe", kAdmin}, &NativeApi::probe_storage},
+      {{"POST", "/kith/v1/storage/compare", kAdmin}, &NativeApi::compare_storage},
+      {{"POST", "/kith/v1/storage/match", kAdmin}, &NativeApi::match_storage},
       {{"GET", "/kith/v1/storage/elsewhere", kAdmin}, &NativeApi::storage_elsewhere},
       {{"POST", "/kith/v1/storage/plan", kAdmin}, &NativeApi::plan_storage},
       {{"GET", "/kith/v1/projects", kAdmin}, &NativeApi::projects},

@@ -73,11 +73,16 @@ std::string objection(const VolumeCopy& copy, bool only_copy, bool force) {
 }
 
 /// Since the copy was judged. The removals before it may have taken minutes.
-bool is_used_again(const VolumeCopy& copy, const ClusterCopies& copies) {
-  if (items_in_sets(copies.plan()).contains(copy.item)) return true;
+bool is_used_again(const VolumeCopy& copy, const std::set<StorageItem>& in_sets,
+                   const ClusterCopies& copies) {
+  if (in_sets.contains(copy.item)) return true;
   const auto now = copies.copier().copies.find(copy.item);
   return copy.record && now != copies.copier().copies.end() &&
          (now->second.role != copy.record->role || now->second.rank != copy.record->rank);
+}
+
+bool is_standby_copy(const PruneVerdict& one) {
+  return one.copy.of_copier() && !one.copy.kept;
 }
 
 }  // namespace
@@ -85,7 +90,7 @@ bool is_used_again(const VolumeCopy& copy, const ClusterCopies& copies) {
 bool StorageApi::admit(const ExchangePtr& exchange) {
   if (cluster_.storage() == nullptr)
     exchange->send_error(404, "page not found");
-  else if (surveys_.size() + removals_.size() >= kMaxUnderWay)
+  else if (surveys_.size() + comparisons_.size() + removals_.size() >= kMaxUnderWay)
     exchange->send_error(503, "too many requests about storage are under way; try again");
   else
     return true;
@@ -103,6 +108,18 @@ void StorageApi::survey(const StorageQuestion& question,
         then(outcome);
       },
       patience);
+}
+
+void StorageApi::compare_all(const Comparisons::Wanted& wanted,
+                             std::function<void(Comparisons::Found)> then) {
+  if (wanted.empty()) return then({});
+  const auto at = comparisons_.emplace(comparisons_.end());
+  *at = std::make_unique<Comparisons>(loop_, cluster_, wanted,
+                                      [this, at, then = std::move(then)](Comparisons::Found found) {
+                                        const std::unique_ptr<Comparisons> over = std::move(*at);
+                                        comparisons_.erase(at);
+                                        then(std::move(found));
+                                      });
 }
 
 bool StorageApi::pass_on(const ExchangePtr& exchange) {
@@ -126,6 +143,32 @@ void StorageApi::probe(const ExchangePtr& exchange) {
                                 if (!answer) return refuse_with(exchange, answer.error());
                                 exchange->send_json(200, answer_json(*answer));
                               });
+  });
+}
+
+void StorageApi::compare(const ExchangePtr& exchange) {
+  exchange->collect(kMaxBody, [this, exchange](const Bytes& body) {
+    auto wanted = comparisons_from_json(as_text(body));
+    if (!wanted) return refuse_with(exchange, wanted.error());
+    if (!admit(exchange)) return;
+    compare_all({{cluster_.self(), std::move(*wanted)}}, [exchange](Comparisons::Found found) {
+      exchange->send_json(200, differences_json(found.begin()->second));
+    });
+  });
+}
+
+void StorageApi::match(const ExchangePtr& exchange) {
+  const std::string* given = exchange->request().query_value("name");
+  const std::string name = given == nullptr ? "" : *given;
+  if (name.empty() || (!name.starts_with('/') && name.find('/') != std::string::npos))
+    return exchange->send_error(400, "name: '" + name + "' must be a volume or an absolute path");
+  exchange->collect(kMaxBody, [this, exchange, name](const Bytes& body) {
+    if (!admit(exchange)) return;
+    cluster_.storage()->match_files(item_named(name), body,
+                                    [exchange](const Result<std::string>& answer) {
+                                      if (!answer) return refuse_with(exchange, answer.error());
+                                      exchange->send_json(200, *answer);
+                                    });
   });
 }
 
@@ -204,9 +247,8 @@ void StorageApi::writers(const ExchangePtr& exchange) {
 
 void StorageApi::elsewhere(const ExchangePtr& exchange) {
   if (!admit(exchange)) return;
-  const auto answer = [this, exchange](const Survey::Outcome& outcome) {
-    const auto found = std::make_shared<Elsewhere>();
-    found->add_copies(cluster_.self(), cluster_.storage()->copies().records(), outcome.answers);
+  const auto answer = [this, exchange](const Survey::Outcome& outcome,
+                                       const std::shared_ptr<Elsewhere>& found) {
     std::vector<NodeEntry> hosts = docker_hosts(cluster_);
     std::erase_if(hosts, [&](const NodeEntry& one) {
       return one.self || !outcome.answers.contains(one.view.id);
@@ -225,12 +267,24 @@ void StorageApi::elsewhere(const ExchangePtr& exchange) {
                          });
     }
   };
-  StorageQuestion question{.items = {}, .measure = true};
-  if (const auto& all = cluster_.storage()->copies().records(); all.contains(cluster_.self()))
-    for (const auto& [item, record] : all.at(cluster_.self())->copies)
-      if (record.copy.role == CopyRole::kStandby)
-        question.items.insert(question.items.end(), {item, standby_alias(item)});
-  survey(question, answer);
+  survey({.items = {}}, [this, answer](const Survey::Outcome& outcome) {
+    const NodeId self = cluster_.self();
+    const auto& records = cluster_.storage()->copies().records();
+    const CopySources sources = copy_sources(records, outcome.answers, self);
+    const auto found = std::make_shared<Elsewhere>();
+    for (const auto& [item, source] : sources) found->sources.push_back(source);
+    Comparisons::Wanted wanted;
+    if (const auto own = records.find(self); own != records.end())
+      for (const auto& [item, record] : own->second->copies)
+        if (auto one = comparison_for(sources, item, record.copy);
+            one && record.copy.role == CopyRole::kStandby && !record.copy.at_own_path &&
+            !is_definition(item))
+          wanted[self].push_back(std::move(*one));
+    compare_all(wanted, [answer, outcome, found, self](Comparisons::Found compared) {
+      found->differences = std::move(compared[self]);
+      answer(outcome, found);
+    });
+  });
 }
 
 StorageQuestion StorageApi::question_about(const std::string& name, bool sizes) const {
@@ -244,7 +298,7 @@ StorageQuestion StorageApi::question_about(const std::string& name, bool sizes) 
     for (const auto& [item, record] : doc->copies) {
       if (!sizes || (!all && item.name != name)) continue;
       if (item.kind == StorageItem::Kind::kPath) items.insert(item);
-      if (record.copy.role != CopyRole::kPrimary) items.insert(standby_alias(item));
+      if (record.copy.role == CopyRole::kStandby) items.insert(standby_alias(item));
     }
     for (const KeptCopy& kept : doc->kept)
       if (sizes && kept.bytes < 0 && kept.path.starts_with('/') && (all || kept.name() == name))
@@ -308,7 +362,8 @@ void StorageApi::remove_copy(const ExchangePtr& exchange, const VolumeCopy& copy
 void StorageApi::delete_copy(const VolumeCopy& copy, std::function<void(Answer<void>)> done) {
   if (copy.of_copier())
     return cluster_.storage()->copies().discard(
-        copy.item, copy.kept ? copy.kept->id : "", [done = std::move(done)](const Status& status) {
+        copy.kept ? std::vector<StorageItem>{} : std::vector{copy.item},
+        copy.kept ? copy.kept->id : "", [done = std::move(done)](const Status& status) {
           if (!status) return done(tl::unexpected(to_api_error(status.error())));
           done({});
         });
@@ -336,6 +391,16 @@ struct StorageApi::Pruning {
   std::vector<PruneVerdict> verdicts;
   size_t next = 0;
   bool failed = false;
+
+  /// Whether the verdict still holds. If not, it says why.
+  bool confirm(PruneVerdict& one, const std::set<StorageItem>& in_sets,
+               const ClusterCopies& copies) const {
+    if (one.stays.empty() && failed && is_definition(one.copy.origin()))
+      one.stays = "it goes with data that could not be removed";
+    if (one.stays.empty() && is_used_again(one.copy, in_sets, copies))
+      one.stays = "it is in use again";
+    return one.stays.empty();
+  }
 };
 
 void StorageApi::prune(const ExchangePtr& exchange) {
@@ -352,32 +417,67 @@ void StorageApi::prune(const ExchangePtr& exchange) {
       for (const NodeEntry& node : cluster_.nodes())
         if (outcome.silent.contains(node.view.id)) view.unseen.push_back(node.view.name);
       view.named = {request.named.begin(), request.named.end()};
-      if (request.remove.empty())
-        return exchange->send_json(200, prune_json(plan_prune(view), cluster_, outcome));
-      view.agreed.emplace(request.remove.begin(), request.remove.end());
-      std::vector<PruneVerdict> own = plan_prune(view);
-      std::erase_if(own, [&](const PruneVerdict& one) {
-        return one.copy.node != cluster_.self() || !view.agreed->contains(one.copy.item.name);
+      if (!request.remove.empty()) {
+        view.agreed.emplace(request.remove.begin(), request.remove.end());
+        std::erase_if(view.copies,
+                      [&](const VolumeCopy& one) { return one.node != cluster_.self(); });
+      }
+      const Comparisons::Wanted wanted = comparisons_for(view);
+      compare_all(wanted, [this, exchange, outcome,
+                           view = std::move(view)](Comparisons::Found found) mutable {
+        view.compared = std::move(found);
+        std::vector<PruneVerdict> verdicts = plan_prune(view);
+        if (!view.agreed) return exchange->send_json(200, prune_json(verdicts, cluster_, outcome));
+        std::erase_if(verdicts, [&](const PruneVerdict& one) {
+          return !view.agreed->contains(one.copy.item.name);
+        });
+        // Kept data with an ID goes first, so that no standby copy has to leave it files.
+        std::ranges::sort(verdicts, {}, [](const PruneVerdict& one) {
+          return std::tuple(is_definition(one.copy.origin()), is_standby_copy(one), one.copy.item);
+        });
+        prune_next(std::make_shared<Pruning>(Pruning{exchange, std::move(verdicts)}));
       });
-      prune_next(std::make_shared<Pruning>(Pruning{exchange, std::move(own)}));
     });
   });
 }
 
 void StorageApi::prune_next(const std::shared_ptr<Pruning>& pruning) {
-  while (pruning->next < pruning->verdicts.size()) {
-    PruneVerdict& one = pruning->verdicts[pruning->next++];
-    if (one.stays.empty() && pruning->failed && is_definition(one.copy.origin()))
-      one.stays = "it goes with data that could not be removed";
-    if (one.stays.empty() && is_used_again(one.copy, cluster_.storage()->copies()))
-      one.stays = "it is in use again";
-    if (!one.stays.empty()) continue;
-    return delete_copy(one.copy, [this, pruning, &one](const Answer<void>& deleted) {
-      if (!deleted) one.stays = deleted.error().message, pruning->failed = true;
-      prune_next(pruning);
-    });
+  const ClusterCopies& copies = cluster_.storage()->copies();
+  const std::set<StorageItem> in_sets = items_in_sets(copies.plan());
+  std::vector<PruneVerdict>& all = pruning->verdicts;
+  while (pruning->next < all.size()) {
+    PruneVerdict& one = all[pruning->next++];
+    if (!pruning->confirm(one, in_sets, copies)) continue;
+    if (!is_standby_copy(one))
+      return delete_copy(one.copy, [this, pruning, &one](const Answer<void>& deleted) {
+        if (!deleted) one.stays = deleted.error().message, pruning->failed = true;
+        prune_next(pruning);
+      });
+    std::vector<PruneVerdict*> going = {&one};
+    for (; pruning->next < all.size() && is_standby_copy(all[pruning->next]) &&
+           is_definition(all[pruning->next].copy.item) == is_definition(one.copy.item);
+         ++pruning->next)
+      if (pruning->confirm(all[pruning->next], in_sets, copies))
+        going.push_back(&all[pruning->next]);
+    return prune_standbys(pruning, std::move(going));
   }
-  pruning->exchange->send_json(200, prune_json(pruning->verdicts, cluster_, {}));
+  pruning->exchange->send_json(200, prune_json(all, cluster_, {}));
+}
+
+/// In one job, since each job stores and publishes the record of all copies.
+void StorageApi::prune_standbys(const std::shared_ptr<Pruning>& pruning,
+                                std::vector<PruneVerdict*> going) {
+  std::vector<StorageItem> items;
+  for (const PruneVerdict* one : going) items.push_back(one->copy.item);
+  ClusterCopies& copies = cluster_.storage()->copies();
+  copies.discard(std::move(items), {},
+                 [this, pruning, &copies, going = std::move(going)](const Status& deleted) {
+                   const CopierFacts& left = copies.copier();
+                   for (PruneVerdict* one : going)
+                     if (!deleted && (!left.up || left.copies.contains(one->copy.item)))
+                       one->stays = deleted.error().message, pruning->failed = true;
+                   prune_next(pruning);
+                 });
 }
 
 }  // namespace kith

@@ -8,6 +8,7 @@
 #include "api/error.h"
 #include "api/storage/storage_json.h"
 #include "cluster/cluster.h"
+#include "cluster/comparisons.h"
 #include "cluster/survey.h"
 #include "io/http_server.h"
 
@@ -26,6 +27,8 @@ class StorageApi {
       : loop_(loop), cluster_(cluster), forward_(std::move(forward)) {}
 
   void probe(const ExchangePtr& exchange);
+  void compare(const ExchangePtr& exchange);
+  void match(const ExchangePtr& exchange);
   void plan(const ExchangePtr& exchange);
   void plan_protection(const ExchangePtr& exchange);
   void writers(const ExchangePtr& exchange);
@@ -48,16 +51,19 @@ class StorageApi {
   bool admit(const ExchangePtr& exchange);
   void survey(const StorageQuestion& question, std::function<void(const Survey::Outcome&)> then,
               Duration patience = Survey::kPatience);
+  void compare_all(const Comparisons::Wanted& wanted, std::function<void(Comparisons::Found)> then);
   [[nodiscard]] StorageQuestion question_about(const std::string& name, bool sizes) const;
   void remove_copy(const ExchangePtr& exchange, const VolumeCopy& copy);
   /// A Docker volume of any host, or what this host's copier holds.
   void delete_copy(const VolumeCopy& copy, std::function<void(Answer<void>)> done);
+  void prune_standbys(const std::shared_ptr<Pruning>& pruning, std::vector<PruneVerdict*> going);
   void prune_next(const std::shared_ptr<Pruning>& pruning);
 
   Loop& loop_;
   Cluster& cluster_;
   Forward forward_;
   std::list<std::unique_ptr<Survey>> surveys_;
+  std::list<std::unique_ptr<Comparisons>> comparisons_;
   std::list<HttpCall> removals_;
   std::list<HttpCall> listings_;  ///< of other hosts' images
 };

@@ -120,6 +120,8 @@ std::vector<UncheckedHost> unchecked_hosts(const Cluster& cluster, const Survey:
 /// Adds what copiers have outside Docker's volumes, and the roles of the rest.
 void add_copies(ClusterCopies& copies, const Names& names, const Survey::Outcome& survey,
                 std::vector<VolumeCopy>& out) {
+  std::map<std::pair<NodeId, StorageItem>, size_t> found;
+  for (size_t i = 0; i < out.size(); ++i) found.try_emplace({out[i].node, out[i].item}, i);
   for (const auto& [node, doc] : copies.records()) {
     if (!names.contains(node)) continue;
     const auto silent = survey.silent.find(node);
@@ -127,13 +129,10 @@ void add_copies(ClusterCopies& copies, const Names& names, const Survey::Outcome
                            doc->name, silent == survey.silent.end() ? "" : silent->second,
                            false,     {Presence::kData}};
     for (const auto& [item, record] : doc->copies) {
-      const auto same = [&, &name = item](const VolumeCopy& copy) {
-        return copy.item == name && copy.node == there.node;
-      };
+      const auto same = found.find({node, item});
       if (record.copy.role == CopyRole::kStandby) {
-        std::erase_if(out, [&](const VolumeCopy& copy) {
-          return same(copy) && copy.facts.presence <= Presence::kEmpty;
-        });
+        if (same != found.end() && out[same->second].facts.presence <= Presence::kEmpty)
+          out[same->second].node = {};  // it is only the standby's place
         VolumeCopy& copy = out.emplace_back(there);
         copy.item = item;
         copy.verified = record.copy.verified;
@@ -141,7 +140,8 @@ void add_copies(ClusterCopies& copies, const Names& names, const Survey::Outcome
         copy.record = record.copy;
         take_size(copy, record.copy.at_own_path ? item : standby_alias(item), survey);
         if (record.copy.whole()) copy.lag = lag_of(copy, survey);
-      } else if (const auto copy = std::ranges::find_if(out, same); copy != out.end()) {
+      } else if (same != found.end()) {
+        VolumeCopy* const copy = &out[same->second];
         copy->verified = record.copy.verified;
         copy->record = record.copy;
         for (const CopySet& set : copies.plan().copy_sets)
@@ -167,6 +167,7 @@ void add_copies(ClusterCopies& copies, const Names& names, const Survey::Outcome
       copy.facts.modified = kept.since;
     }
   }
+  std::erase_if(out, [](const VolumeCopy& copy) { return copy.node.none(); });
 }
 
 /// The projects of protected hosts that have data in the item.

@@ -72,14 +72,18 @@ CopiesDoc CopiesRecord::draft(const CopierFacts& facts) const {
   if (facts.up) {
     doc.port = facts.port;
     doc.ignored = facts.ignored;
+    // Moves wait for the first kind. Good versions of damaged files must not hide behind old
+    // failovers.
+    const auto rank_of = [](const KeptCopy& kept) {
+      return kept.completing                           ? 0
+             : kept.earlier()                          ? 3
+             : kept.form == KeptCopy::Form::kGoodFiles ? 1
+                                                       : 2;
+    };
     doc.kept.clear();
-    // Good versions of damaged files must not hide behind old failovers.
-    for (const bool good : {true, false})
+    for (const int rank : {0, 1, 2, 3})
       for (const KeptCopy& kept : facts.kept)
-        if ((kept.form == KeptCopy::Form::kGoodFiles) == good && !kept.earlier())
-          doc.kept.push_back(kept);
-    for (const KeptCopy& kept : facts.kept)
-      if (kept.earlier()) doc.kept.push_back(kept);
+        if (rank_of(kept) == rank) doc.kept.push_back(kept);
     if (doc.kept.size() > kMaxKeptListed) doc.kept.resize(kMaxKeptListed);
     std::erase_if(doc.copies, [&](const auto& one) { return !facts.copies.contains(one.first); });
     std::vector<uint64_t> rounds;
@@ -88,7 +92,7 @@ CopiesDoc CopiesRecord::draft(const CopierFacts& facts) const {
       const Copy now = steady(copy, rounds);
       const bool led =
           now.role != CopyRole::kStandby && now.lineage.branch() == record.copy.lineage.branch();
-      if (!led) record.standbys.clear();
+      if (!led) record.standbys.clear(), record.flawed.clear();
       record.copy = now;
       record.stale = false;
     }

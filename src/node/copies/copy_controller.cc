@@ -6,6 +6,7 @@
 #include "base/defects.h"
 #include "base/size_text.h"
 #include "failover/copy_sets.h"
+#include "failover/kept_data.h"
 #include "failover/part_fates.h"
 #include "failover/terms.h"
 #include "failover/unit_moves.h"
@@ -276,8 +277,12 @@ LocalFacts CopyController::facts_of(const CopySet& set, const Part& part) const 
     if (const Unfit* doubt = start_doubt(ctx_.catalog.info(set.transfer->to)))
       out.target_doubt = doubt->cause;
     if (const auto doc = ctx_.catalog.copies().find(set.transfer->to);
-        out.target_doubt.empty() && doc != ctx_.catalog.copies().end())
-      out.target_doubt = unfit_part(set, doc->second.get(), set.transfer->leaves);
+        out.target_doubt.empty() && doc != ctx_.catalog.copies().end()) {
+      const KeptCopy* kept = kept_before_move(*doc->second, set.items);
+      out.target_doubt = kept != nullptr && kept->needs_room != 0 && !set.transfer->for_link
+                             ? why_move_waits(*doc->second, set.items)
+                             : unfit_part(set, doc->second.get(), set.transfer->leaves);
+    }
   }
   return out;
 }

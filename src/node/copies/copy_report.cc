@@ -41,6 +41,16 @@ Reason standby_fault(const Context& ctx, const CopySet& set, const NodeId& node,
             name,
             {item == nullptr ? "" : ": it is from before " + item->text() + " was replaced"}};
   }
+  if (set.record.flawed.contains(node)) {
+    // While the primary is up, another warning names it.
+    const CopiesDoc* primary = with_copies(ctx, set.primary).copies;
+    const bool untold = ctx.work.hidden(set.primary) && primary != nullptr &&
+                        primary->troubles.contains(set.name());
+    return {ReasonCode::kStandbyUnfit,
+            set.slot(),
+            name,
+            {"its copy has a flaw" + (untold ? ", from " + primary->troubles.at(set.name()) : "")}};
+  }
   const PublishedCopy* record = standby.copies->find(set.lead().front());
   if (state == StandbyState::kCurrent && !record->stale) return {};
   const auto lag = std::ranges::find_if(

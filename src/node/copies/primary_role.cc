@@ -8,6 +8,7 @@
 #include "failover/part_fates.h"
 
 #include "failover/copy_sets.h"
+#include "failover/kept_data.h"
 #include "node/store/work.h"
 #include "projects/promotions.h"
 #include "state/listed_images.h"
@@ -65,6 +66,20 @@ const PublishedCopy* published_by(const Context& ctx, const NodeId& node, const 
   return doc == ctx.catalog.copies().end() ? nullptr : doc->second->find(item);
 }
 
+/// A start on that standby would change files which its kept data needs. Its link can be ahead of
+/// its record, in which a rewind and the whole copy appear together.
+bool completes_kept_data(const CopySet& set, const CopiesDoc& theirs) {
+  const auto may_be_rewound = [&](const KeptCopy& kept) {
+    const PublishedCopy* record = theirs.find(kept.item);
+    return kept.form == KeptCopy::Form::kWhole && kept.seed != 0 &&
+           std::ranges::binary_search(set.items, kept.item) &&
+           (record == nullptr || !record->copy.whole());
+  };
+  return kept_before_move(theirs, set.items) != nullptr ||
+         (set.record.standbys.contains(theirs.node) &&
+          std::ranges::any_of(theirs.kept, may_be_rewound));
+}
+
 }  // namespace
 
 PrimaryRole::PrimaryRole(const Context& ctx, const CopySet& set, bool promoted,
@@ -79,13 +94,15 @@ PrimaryRole::PrimaryRole(const Context& ctx, const CopySet& set, bool promoted,
     Standby& standby = standbys_[node] = new_standby(set, node, state);
     standby.lead.as_at_boot = state == StandbyState::kCurrent;
     standby.lead.lagged_before = !promoted && state == StandbyState::kLagging;
+    standby.lead.flawed = set.record.flawed.contains(node);
     for (const StorageItem& item : set.items)
       if (const PublishedCopy* own = published_by(ctx, ctx.self(), item);
           !promoted && set.fate_of(item) && own != nullptr && own->standbys.contains(node))
         standby.items[item] = {.state = own->standbys.at(node),
                                .current_at = since_,
                                .as_at_boot = own->standbys.at(node) == StandbyState::kCurrent,
-                               .lagged_before = own->standbys.at(node) == StandbyState::kLagging};
+                               .lagged_before = own->standbys.at(node) == StandbyState::kLagging,
+                               .flawed = own->flawed.contains(node)};
   }
   for (const StorageItem& item : set.items) {
     const PublishedCopy* record = published_by(ctx, ctx.self(), item);
@@ -228,7 +245,10 @@ void PrimaryRole::follow_link(const CopySet& set, const NodeId& node, const Copi
                          has_content(item == nullptr ? set.lead() : std::vector{*item}, node));
   if (measured) standby.current_at = link->current_at;
   standby.lagged_before = standby.lagged_before && !measured;
-  standby.ready = measured && link->caught_up && link->error.empty();
+  if (link != nullptr) standby.flawed = link->flawed || (standby.flawed && !measured);
+  // A drain is a user's decision, and the end of an agent is none.
+  standby.ready =
+      measured && link->caught_up && link->error.empty() && !(standby.flawed && ctx_.life.handover);
   // The owner may change the data of a stopped service, until the host begins to shut down.
   const Instant edits_end =
       ctx_.life.handover ? ctx_.life.handover->until - kMaxHandover : ctx_.now.mono;
@@ -433,7 +453,7 @@ bool PrimaryRole::choose_staying(const CopySet& set) {
       const bool recent = progress.current_at > idle_since_ - set.policy.interval - kFewRounds;
       goes = goes && progress.ready && (recent || progress.has_all);
       sent = sent && progress.has_all;
-      hopeless = hopeless || progress.state == StandbyState::kCopying ||
+      hopeless = hopeless || progress.flawed || progress.state == StandbyState::kCopying ||
                  progress.state == StandbyState::kStale;
     }
     if (goes) continue;
@@ -486,7 +506,9 @@ void PrimaryRole::plan_handover(const CopySet& set, const CopierFacts& facts, co
         all_sent = all_sent && standbys_.at(to).items.at(item).has_all;
     }
   if (const auto doc = ctx_.catalog.copies().find(to);
-      carries(set) && doc != ctx_.catalog.copies().end() && awaits_verdict(set, doc->second.get()))
+      carries(set) && doc != ctx_.catalog.copies().end() &&
+      (awaits_verdict(set, doc->second.get()) ||
+       (!set.transfer->for_link && !ctx_.life.handover && completes_kept_data(set, *doc->second))))
     all_ready = false;
   // A host that leaves would stop anyway, so for it a doubtful standby is worth a try.
   const bool fit =
@@ -550,6 +572,7 @@ void PrimaryRole::describe(const CopySet& set, const StorageItem& item, Publishe
                            bool gave_up) const {
   record.sent_all = ctx_.life.handover && sent_all();
   record.standbys.clear();
+  record.flawed.clear();
   const bool own_fate = set.fate_of(item) != nullptr;
   const bool ended =
       (record.sent_all && has_run_) || (gave_up && sent_all() && !is_excused(set, item));
@@ -561,7 +584,9 @@ void PrimaryRole::describe(const CopySet& set, const StorageItem& item, Publishe
     // The host is expected back, with writes that this standby lacks.
     const bool missed = copy.state != StandbyState::kCopying && copy.lacks_writes() && ended &&
                         !(own_fate && defective(Defect::kLastRoundAssumed));
-    record.standbys[node] = missed ? StandbyState::kStale : copy.state;
+    const bool flawed = copy.flawed && copy.state != StandbyState::kCopying;
+    if (flawed) record.flawed.insert(node);
+    record.standbys[node] = missed || flawed ? StandbyState::kStale : copy.state;
   }
   record.edited = std::ranges::any_of(
       replacements_, [&](const auto& one) { return one.second.edited.contains(item); });

@@ -62,6 +62,7 @@ class PrimaryRole {
     bool as_at_boot = false;
     /// It lagged before this agent started, by an unknown time, and has had no round since.
     bool lagged_before = false;
+    bool flawed = false;  ///< as in CopyLink, at its last round
 
     [[nodiscard]] bool lacks_writes() const { return !has_all && !as_at_boot; }
   };

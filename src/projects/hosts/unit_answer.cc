@@ -8,6 +8,7 @@
 #include "base/size_text.h"
 #include "base/write_loss.h"
 #include "failover/homecoming.h"
+#include "failover/kept_data.h"
 #include "failover/part_fates.h"
 #include "failover/unit_moves.h"
 #include "projects/hosts/unit_fates.h"
@@ -355,7 +356,8 @@ class HostDescription {
       return "They stay there until you move them, so scripts on " + node.name +
              " do not find their data" + now;
     if (const std::string why = way_home_obstacle(set_, node, theirs); !why.empty())
-      return "Their return waits, because " + why + now;
+      return "Their return waits, because " + why +
+             (kept_before_move(theirs, set_.items) == nullptr ? now : "");
     if (!plan_.due_ms || *plan_.due_ms <= view_.now.wall.ms)
       return "They return once " + node.name + " has been ready for " + wait + now;
     out_.returns_at_ms = plan_.due_ms;

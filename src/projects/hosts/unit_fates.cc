@@ -94,6 +94,11 @@ Objection PartVerdict::left() const {
   std::string text = name_ + (exists ? " was left on " + holder + ", which has its newest data"
                                      : " has its newest data on no host of the cluster");
   if (part_.users().empty()) return {kProjectLeft, text + ". Only Compose reads that"};
+  if (std::ranges::any_of(part_.items, [&](const StorageItem& item) {
+        const PublishedCopy* record = copies_on(view_, part_.host).find(item);
+        return record != nullptr && record->flawed.contains(set_.primary);
+      }))
+    text += ". Its copy on " + primary_ + " has a flaw";
   if (exists) text += ". It starts when the projects move there";
   if (view_.reaches(part_.host) && !set_.obstacles.contains(part_.host))
     text += ", as by `" + move_command(part_.host) + "`";
@@ -204,6 +209,9 @@ Objections PartVerdict::risks_on(const NodeId& standby) const {
     return {{unfit_code(*host_.unit, part_.projects, copies_on(view_, part_.host)),
              name_ + " cannot follow, so " + leaves + ". " + part_.why, false,
              view_.name_of(part_.host)}};
+  if (part_.flawed)
+    return {{code_name(ReasonCode::kStandbyUnfit),
+             "the copy of " + name_ + " on " + there + " has a flaw, so " + leaves, false, there}};
   const CopyStanding whole = standing_on(standby, part_.items);
   if (const char* code = whole.room_warning())
     return {{code,

@@ -3,6 +3,7 @@
 #include <algorithm>
 
 #include "failover/homecoming.h"
+#include "failover/kept_data.h"
 #include "failover/part_fates.h"
 #include "failover/unit_moves.h"
 #include "projects/hosts/unit_fates.h"
@@ -345,6 +346,7 @@ std::string unit_away(const Project& host, const NodeView& home, const ClusterVi
       !why.empty() && !host.unit->stay &&
       !moved_on_purpose(set, view.last_move(set.slot()), copies_on(view, set.primary)))
     out += ". Their return waits, because " + why;
+  if (kept_before_move(theirs, set.items) != nullptr) return out;
   return out + ". To bring them back now, run " + host.subject().move_command(home.name);
 }
 

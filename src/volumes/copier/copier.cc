@@ -22,11 +22,13 @@
 #include "volumes/copier/checkpoint/checkpoint_store.h"
 #include "volumes/copier/control.h"
 #include "volumes/copier/jobs.h"
+#include "volumes/copier/kept_tree.h"
 #include "volumes/copier/left_volumes.h"
 #include "volumes/copier/receive/earlier.h"
 #include "volumes/copier/receive/receiver.h"
 #include "volumes/copier/restore/replacements.h"
 #include "volumes/copier/send/sender.h"
+#include "volumes/copier/send/zfs_snapshots.h"
 #include "volumes/copier/startup.h"
 #include "volumes/copier/unattended.h"
 #include "volumes/project/file_watch.h"
@@ -195,6 +197,8 @@ class Copier {
       for (measure_kept(host_->ledger);;) {
         host_->trackers.close_unused(read_now().mono - kTrackersStay);
         remove_useless_stages(*host_);
+        if (const Status gone = destroy_left_snapshots(host_->places.folder()); !gone)
+          (void)std::fprintf(stderr, "kith: %s\n", gone.error().message.c_str());
         expire_earlier(*host_, read_now().wall);
         std::this_thread::sleep_for(kTrackersStay);
         // Not at the start, when no order has come yet.
@@ -248,6 +252,18 @@ class Copier {
         sheltering_ = false;
         if (std::exchange(shelter_again_, false)) shelter_volumes();
       });
+    }).detach();
+  }
+
+  void complete_kept_copies() {
+    const auto has_work = [](const LedgerState& state) {
+      return std::ranges::any_of(state.kept, is_incomplete);
+    };
+    if (completing_ || !host_->ledger.ask(has_work)) return;
+    completing_ = true;
+    std::thread([this] {
+      complete_all_kept(*host_);
+      loop_.post([this] { completing_ = false, complete_kept_copies(); });
     }).detach();
   }
 
@@ -329,6 +345,7 @@ class Copier {
     const uint64_t serial =
         host_->ledger.serial();  // before the state, so that no change is missed
     if (!in_full && serial == reported_serial_ && report_routine(host_->links.all())) return;
+    complete_kept_copies();
     const LedgerState state = host_->ledger.state();
     std::vector<CopyLink> links = host_->links.all();
     report_.stop();
@@ -383,6 +400,7 @@ class Copier {
   std::optional<Readable> alarmed_;
   LeaseAlarm alarm_ = LeaseAlarm::kNone;  ///< the gravest since the agent's last line
   std::optional<Items> left_;             ///< of the orders that were followed last
+  bool completing_ = false;
   bool sheltering_ = false;
   bool shelter_again_ = false;
   std::string shelter_fault_;

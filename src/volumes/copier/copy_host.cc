@@ -34,6 +34,7 @@ void Links::Link::add_up() {
     whole.pauses += part.pauses;
     whole.ranges = whole.ranges || part.ranges;
     whole.held = whole.held || part.held;
+    whole.flawed = whole.flawed || part.flawed;
     whole.wants_room = whole.wants_room || part.wants_room;
     whole.backlog += part.backlog;
     whole.last_pause = std::max(whole.last_pause, part.last_pause);

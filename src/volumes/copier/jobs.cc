@@ -20,6 +20,7 @@
 #include "volumes/copier/folder_probe.h"
 #include "volumes/copier/installation.h"
 #include "volumes/copier/kept.h"
+#include "volumes/copier/kept_tree.h"
 #include "volumes/copier/left_volumes.h"
 #include "volumes/copier/receive/read_only.h"
 #include "volumes/copier/receive/standby.h"
@@ -339,13 +340,27 @@ Status set_deleted_aside(CopyHost& host, const StorageItem& item) {
 Status discard(CopyHost& host, const CopyJob& job) {
   if (const auto kept = find_kept(host.ledger, job.kept)) return discard_kept(host, *kept);
   for (const StorageItem& item : job.items) {
-    if (host.ledger.find(item).value_or(Copy{}).role == CopyRole::kPrimary)
+    const Copy copy = host.ledger.find(item).value_or(Copy{});
+    if (copy.role == CopyRole::kPrimary)
       return fail(ErrorCode::kConflict, item.text() + " has become the primary copy there");
-    if (Status removed = host.places.discard(item); !removed) return removed;
-    host.places.remove_marker(item);
-    if (Status removed = Journal::remove(journal_path(host, {item})); !removed) return removed;
+    if (Status left = leave_files_to_kept(host, item, host.places.standby(item, copy)); !left)
+      return left;
   }
-  return {};
+  Status done = host.places.discard_all(job.items);
+  for (const StorageItem& item : job.items) {
+    if (host.ledger.find(item)) continue;
+    host.places.remove_marker(item);
+    if (Status removed = Journal::remove(journal_path(host, {item})); !removed) done = removed;
+  }
+  return done;
+}
+
+/// A planned move has waited for that. After any other promotion, a large one goes on beside the
+/// containers.
+void complete_small_kept(CopyHost& host, const StorageItem& item) {
+  if (const auto kept = kept_in_completion(host.ledger, item);
+      kept && completes_quickly(host.places, *kept))
+    (void)complete_kept(host, *kept);
 }
 
 /// The error is lasting if it concerns the data itself, which a running container cannot bear.
@@ -478,6 +493,8 @@ Status run_job(CopyHost& host, const CopyJob& job, Failed& failed) {
   const ItemLocks::Hold hold = host.locks.hold(job.items, nullptr);
   if (Status ready = each_part(job, failed, std::bind_front(prepare_job, std::ref(host))); !ready)
     return ready;
+  if (job.kind == CopyJob::Kind::kPromote || job.kind == CopyJob::Kind::kTake)
+    for (const StorageItem& item : job.items) complete_small_kept(host, item);
   if (job.kind == CopyJob::Kind::kResume || job.kind == CopyJob::Kind::kPromote)
     return promote(host, job, failed);
   return each_part(job, failed, std::bind_front(run_step, std::ref(host)));

@@ -7,9 +7,9 @@
 
 #include "io/loop.h"
 #include "state/damaged_copy.h"
+#include "volumes/copier/kept_tree.h"
 #include "volumes/copier/receive/standby.h"
 #include "volumes/tree/file_moves.h"
-#include "volumes/tree/file_reader.h"
 #include "volumes/tree/journal.h"
 #include "volumes/tree/keeper.h"
 
@@ -20,85 +20,6 @@ void put_kept(LedgerState& state, const KeptCopy& kept) {
   const auto at = std::ranges::find(state.kept, kept.id, &KeptCopy::id);
   (at == state.kept.end() ? state.kept.emplace_back() : *at) = kept;
 }
-
-/// Finds the files of a list by their content.
-class Rebuilder {
- public:
-  Rebuilder(uint64_t seed, int into)
-      : into_(into), hashes_(seed), wanted_(seed), applier_({into}) {}
-
-  Status note(const Op& op) {
-    const bool last =
-        op.entry.kind == Entry::Kind::kFolder || op.entry.kind == Entry::Kind::kHardLink;
-    if (!last && (op.entry.kind != Entry::Kind::kFile || op.entry.size == 0))
-      return applier_.put(op);
-    wanted_.put(op.path,
-                {op.entry,
-                 {last ? 0 : key_of(op.entry.content)},
-                 last ? Trust::kConfirmed : Trust::kUnread,
-                 last},
-                std::nullopt);
-    sizes_.insert(op.entry.size);
-    return wanted_.health();
-  }
-
-  Status search(const Root& root) {
-    return Finder(root).walk([&](const std::string&, const Name& name) -> Status {
-      if (!S_ISREG(name.info.st_mode) || !sizes_.contains(static_cast<uint64_t>(name.info.st_size)))
-        return {};
-      const Fd file = open_file(name.parent, name.name);
-      for (const auto& [path, known] : wanted_.with_inode(key_of(content_of(file)))) {
-        if (usable_bytes(into_) < data_bytes(name.info))
-          return fail(
-              "an export needs room for a temporary copy in Docker's data folder. Free some space");
-        if (Status copied = copy_file(file.get(), into_, path); !copied) return copied;
-        // The source may be in use.
-        const bool right = content_of(open_file_beneath(into_, path)) == known.entry.content;
-        if (Status set =
-                applier_.put({right ? Op::Kind::kPut : Op::Kind::kRemove, 0, path, known.entry});
-            !set)
-          return set;
-        if (right) wanted_.erase_one(path, known);
-      }
-      return wanted_.health();
-    });
-  }
-
-  [[nodiscard]] bool complete() { return !wanted_.next_with(Trust::kUnread, {}); }
-
-  Result<KeptCopy> finish() {
-    KeptCopy missing;
-    while (const auto row = wanted_.next_with(Trust::kUnread, {})) {
-      count_file(missing, row->path);
-      wanted_.erase_one(row->path, row->known);
-      for (const std::string& link : wanted_.links_to(row->path))
-        wanted_.set_trust(link, Trust::kUnread);
-    }
-    if (Status sent = wanted_.send_pending(0, applier_); !sent) return fail(sent.error());
-    if (Status synced = applier_.sync(); !synced) return fail(synced.error());
-    return missing;
-  }
-
- private:
-  /// The manifest's index of inodes finds the files with that content.
-  static uint64_t key_of(const Hash128& content) { return content.low; }
-
-  Hash128 content_of(const Fd& file) {
-    struct stat info {};
-    if (fstat(file.get(), &info) != 0) return {};
-    FileToSend read{file.get(),
-                    may_skip_holes(file.get(), info),
-                    {.entry = {.size = static_cast<uint64_t>(info.st_size)}}};
-    OpCallback unheard;
-    return send_file(read, hashes_, unheard).value_or(Hash128{});
-  }
-
-  int into_;
-  Manifest hashes_;
-  Manifest wanted_;
-  Applier applier_;
-  std::set<uint64_t> sizes_;
-};
 
 /// A file is saved only in the newest kept copy that has it. Before that one goes, the one before
 /// it takes the files that are on its own list too.
@@ -138,9 +59,19 @@ Status pass_files_back(CopyHost& host, const KeptCopy& from) {
 }  // namespace
 
 std::optional<KeptCopy> find_kept(const Ledger& ledger, const std::string& id) {
-  for (const KeptCopy& kept : ledger.state().kept)
-    if (kept.id == id) return kept;
-  return std::nullopt;
+  return ledger.ask([&](const LedgerState& state) {
+    const auto at = std::ranges::find(state.kept, id, &KeptCopy::id);
+    return at == state.kept.end() ? std::nullopt : std::optional(*at);
+  });
+}
+
+std::optional<KeptCopy> kept_in_completion(const Ledger& ledger, const StorageItem& item) {
+  return ledger.ask([&](const LedgerState& state) {
+    std::optional<KeptCopy> newest;
+    for (const KeptCopy& kept : state.kept)
+      if (kept.item == item && is_incomplete(kept)) newest = kept;
+    return newest;
+  });
 }
 
 bool is_damaged(const KeptCopy& kept) {
@@ -166,7 +97,13 @@ Status land_kept(CopyHost& host, const KeptCopy& kept) {
     return fail(ErrorCode::kNotFound, kept.path + " was removed there");
   if (Status noted = host.ledger.change([&](LedgerState& state) {
         if (rewinds) state.copies.at(kept.item).root = identity;
-        return put_kept(state, kept), Status{};
+        const auto now = std::ranges::find(state.kept, kept.id, &KeptCopy::id);
+        KeptCopy next = kept;
+        // Its completion has gone on since the round began.
+        if (!rewinds && now != state.kept.end())
+          std::tie(next.seed, next.completing, next.needs_room, next.bytes) = std::tuple(
+              now->seed, now->completing, now->needs_room, std::max(now->bytes, kept.bytes));
+        return put_kept(state, next), Status{};
       });
       !noted)
     return noted;
@@ -199,6 +136,7 @@ Status land_kept(CopyHost& host, const KeptCopy& kept) {
 Status remove_kept(CopyHost& host, const KeptCopy& kept) {
   if (Status passed = kept.earlier() ? pass_files_back(host, kept) : Status{}; !passed)
     return passed;
+  if (Status left = leave_files_to_kept(host, kept.item, kept.path); !left) return left;
   if (Status removed = remove_set_aside(kept.path); !removed) return removed;
   if (Status removed = Journal::remove(list_path(host.places, kept)); !removed) return removed;
   return host.ledger.change([&](LedgerState& state) {
@@ -208,9 +146,11 @@ Status remove_kept(CopyHost& host, const KeptCopy& kept) {
 }
 
 void drop_manifests(CopyHost& host, const StorageItem& item) {
-  if (!host.ledger.find(item) &&
-      std::ranges::count(host.ledger.state().kept, item, &KeptCopy::item) == 0)
-    host.trackers.remove(item);
+  const auto is_known = [&](const LedgerState& state) {
+    return state.copies.contains(item) ||
+           std::ranges::count(state.kept, item, &KeptCopy::item) != 0;
+  };
+  if (!host.ledger.ask(is_known)) host.trackers.remove(item);
 }
 
 Status discard_kept(CopyHost& host, const KeptCopy& kept) {
@@ -223,11 +163,12 @@ Status discard_kept(CopyHost& host, const KeptCopy& kept) {
       return finished;
     const auto disown = [&](LedgerState& state) {
       for (KeptCopy& one : state.kept)
-        if (one.id == kept.id) one.seed = 0;
+        if (one.id == kept.id) one.seed = 0, one.completing = false;
       return Status{};
     };
     (void)host.ledger.change(disown, Ledger::Write::kIfPossible);
   }
+  await_completion_end(kept);
   if (Status removed = remove_kept(host, kept); !removed) return removed;
   drop_manifests(host, kept.item);
   if (!host.ledger.find(kept.item)) host.places.remove_marker(kept.item);
@@ -272,21 +213,6 @@ Status keep_good_file(CopyHost& host, const StorageItem& item, const Op& order, 
     return saved;
   return (removed ? fsync(file) : syncfs(folder->get())) == 0 ? Status{}
                                                               : errno_fault("sync", kept.path);
-}
-
-Result<KeptCopy> rebuild_kept(const Places& places, const KeptCopy& kept,
-                              const std::vector<std::string>& sources, int into) {
-  const auto list = Journal::open(list_path(places, kept));
-  if (!list)
-    return fail(list.error().message + ". `kith volume export " + kept.path +
-                "` exports the files that differed");
-  Rebuilder rebuilder(std::strtoull(list->record().c_str(), nullptr, 10), into);
-  OpCallback entries([&](const Op& op) { return rebuilder.note(op); });
-  if (Status read = list->read(entries); !read) return fail(read.error());
-  for (const std::string& source : sources)
-    if (const auto root = rebuilder.complete() ? fail("it is not needed") : open_tree(source))
-      if (Status searched = rebuilder.search(*root); !searched) return fail(searched.error());
-  return rebuilder.finish();
 }
 
 }  // namespace kith::volumes

@@ -10,6 +10,9 @@
 namespace kith::volumes {
 
 [[nodiscard]] std::optional<KeptCopy> find_kept(const Ledger& ledger, const std::string& id);
+/// The item's newest that has yet to be completed. No file that it shares may be lost.
+[[nodiscard]] std::optional<KeptCopy> kept_in_completion(const Ledger& ledger,
+                                                         const StorageItem& item);
 [[nodiscard]] bool is_damaged(const KeptCopy& kept);
 
 /// Of the file that lists every entry of a rewound copy.
@@ -31,10 +34,5 @@ void drop_manifests(CopyHost& host, const StorageItem& item);
 /// when it returns.
 [[nodiscard]] Status keep_good_file(CopyHost& host, const StorageItem& item, const Op& order,
                                     int file);
-
-/// Makes a rewound copy's old tree again in the empty folder `into`, from whatever has its files:
-/// the trees at `sources`. Gives the files that are in none of them, as a count and names.
-[[nodiscard]] Result<KeptCopy> rebuild_kept(const Places& places, const KeptCopy& kept,
-                                            const std::vector<std::string>& sources, int into);
 
 }  // namespace kith::volumes

@@ -21,6 +21,8 @@ struct MountLine {
   std::string options;
   std::string type = {};
   std::string settings = {};  ///< the options of its file system
+  uint64_t id = 0;
+  std::string name = {};  ///< of its file system
 };
 
 constexpr std::string_view kDeletedSource = "//deleted";
@@ -38,11 +40,11 @@ std::vector<MountLine> mount_lines(const std::string& process) {
   for (std::string line, skipped; std::getline(lines, line);) {
     std::istringstream fields(line);
     MountLine one;
-    if (!(fields >> skipped >> skipped >> one.device >> one.source >> one.point >> one.options))
+    if (!(fields >> one.id >> skipped >> one.device >> one.source >> one.point >> one.options))
       continue;
     while (fields >> skipped && skipped != "-") {
     }
-    fields >> one.type >> skipped >> one.settings;
+    fields >> one.type >> one.name >> one.settings;
     one.source = mount_path(one.source);
     one.point = mount_path(one.point);
     out.push_back(std::move(one));
@@ -73,6 +75,21 @@ bool may_hang(const MountLine& mount) {
 }
 
 }  // namespace
+
+std::optional<MountPlace> place_in_file_system(int folder) {
+  struct statx info {};
+  std::error_code failed;
+  std::string path =
+      std::filesystem::read_symlink("/proc/self/fd/" + std::to_string(folder), failed).string();
+  if (failed || statx(folder, "", AT_EMPTY_PATH, STATX_MNT_ID, &info) != 0) return std::nullopt;
+  if (path == "/") path.clear();
+  for (const MountLine& mount : mount_lines("/proc/thread-self"))
+    if (mount.id == info.stx_mnt_id && path.starts_with(mount.point)) {
+      path = mount.source + path.substr(mount.point.size());
+      return MountPlace{mount_path(mount.name), path.empty() ? "" : path.substr(1)};
+    }
+  return std::nullopt;
+}
 
 std::vector<std::string> mounts_inside(const std::string& folder) {
   std::error_code missing;

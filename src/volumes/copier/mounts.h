@@ -41,6 +41,13 @@ struct MountedFiles {
 /// changed. Empty if it was moved to another folder, or deleted.
 [[nodiscard]] std::string find_renamed(const std::string& path, const std::string& inode);
 
+struct MountPlace {
+  std::string file_system;  ///< as it was named to `mount`: a device, or a dataset
+  std::string path;         ///< relative to the top of that
+};
+/// Of an open folder. None unless it was opened through a mount of this process.
+[[nodiscard]] std::optional<MountPlace> place_in_file_system(int folder);
+
 /// The mount points of this process that lie in the folder, relative to it.
 [[nodiscard]] std::vector<std::string> mounts_inside(const std::string& folder);
 

@@ -134,16 +134,32 @@ Status Places::set_aside(const StorageItem& item, Why why, uint64_t refused) {
   return ledger_.forget(item);
 }
 
-Status Places::discard(const StorageItem& item) {
-  std::optional<Copy> copy = ledger_.find(item);
-  if (copy && copy->at_own_path) (void)remove_tree(stage(item, *copy));
-  if (copy && copy->role == CopyRole::kStandby && locate(item, *copy) == standby(item, *copy)) {
-    copy->round = 0;
-    if (Status noted = ledger_.put(item, *copy); !noted) return noted;
-    if (Status removed = remove_tree(stage(item, *copy)); !removed) return removed;
-    if (Status removed = remove_tree(standby(item, *copy)); !removed) return removed;
+Status Places::discard_all(const std::vector<StorageItem>& items) {
+  Copies standbys;
+  for (const StorageItem& item : items) {
+    const std::optional<Copy> copy = ledger_.find(item);
+    if (copy && copy->at_own_path) (void)remove_tree(stage(item, *copy));
+    if (copy && copy->role == CopyRole::kStandby && locate(item, *copy) == standby(item, *copy))
+      standbys.emplace(item, *copy);
   }
-  return ledger_.forget(item);
+  Status done = ledger_.change([&](LedgerState& state) {
+    for (auto& [item, copy] : state.copies)
+      if (standbys.contains(item)) copy.round = 0;
+    return Status{};
+  });
+  if (!done) return done;
+  std::erase_if(standbys, [&](const auto& one) {
+    Status removed = remove_tree(stage(one.first, one.second));
+    if (removed) removed = remove_tree(standby(one.first, one.second));
+    if (!removed) done = removed;
+    return removed.has_value();
+  });
+  const Status forgotten = ledger_.change([&](LedgerState& state) {
+    for (const StorageItem& item : items)
+      if (!standbys.contains(item)) state.copies.erase(item);
+    return Status{};
+  });
+  return done ? forgotten : done;
 }
 
 }  // namespace kith::volumes

@@ -90,7 +90,9 @@ class Places {
   [[nodiscard]] Status set_aside(const StorageItem& item, Why why = Why::kDiverged,
                                  uint64_t refused = 0);
   /// Deletes a standby's files, and forgets a copy of any role.
-  [[nodiscard]] Status discard(const StorageItem& item);
+  [[nodiscard]] Status discard(const StorageItem& item) { return discard_all({item}); }
+  /// With two writes of the ledger. It goes on after a failure, and then keeps that copy's record.
+  [[nodiscard]] Status discard_all(const std::vector<StorageItem>& items);
   /// Makes an empty, unfinished standby copy.
   [[nodiscard]] Status begin_standby(const StorageItem& item, Copy copy);
   /// Leaves a marker where containers would find nothing, so that none starts on an empty folder.

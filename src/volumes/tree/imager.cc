@@ -61,7 +61,7 @@ class Imager {
     }
     if (Status healthy = manifest_.health(); !healthy) return healthy;
     if (!how_.frozen && !raced_) changes_.caught_up();
-    if (how_.frozen && (raced_ || !changes_.quiet()))
+    if (how_.frozen && (raced_ || (!how_.of_snapshot && !changes_.quiet())))
       return fail(ErrorCode::kUnavailable, "something that is not frozen writes to it");
     return {};
   }
@@ -173,7 +173,8 @@ class Imager {
     const auto name = finder.find(path);
     if (!name) return fail(name.error());
     // The next look finds its new name, and needs the old entry.
-    if (!*name && !changes_.at_rest() && changes_.renamed_since_look(path)) return retry(path);
+    if (!*name && !changes_.at_rest() && !how_.of_snapshot && changes_.renamed_since_look(path))
+      return retry(path);
     if (!*name) return manifest_.find(path) ? remove(path) : Status{};
     return in_known_folder(path) ? visit(finder, path, **name, below)
                                  : retry(split_path(path).first);
@@ -198,7 +199,7 @@ class Imager {
     std::optional<Known> known = manifest_.find(path);
     if (Status made = make_way(path, kFolder, known); !made) return made;
     below = below || !known;
-    if (below) changes_.watch(fd.get(), path);
+    if (below && !how_.of_snapshot) changes_.watch(fd.get(), path);
     // Its own events were missed until now.
     if (below) changes_.suspect(path);
     if (!known || !known->matches(name.info)) {
@@ -314,7 +315,7 @@ class Imager {
                     may_skip_holes(fd.get(), info),
                     {known ? Op::Kind::kPut : Op::Kind::kReplace, how_.item, path, *entry},
                     known ? &known->entry : nullptr};
-    sent.frozen = how_.frozen;
+    sent.frozen = how_.frozen && !how_.of_snapshot;
     if (traced != nullptr) sent.blocks = traced->plan(fd.get(), known, info);
     // Space that was only reserved counts as allocated, and is reported as a hole.
     if (const uint64_t read_whole =

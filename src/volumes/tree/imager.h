@@ -26,6 +26,9 @@ struct Pass {
   std::string* unreadable = nullptr;
   /// Chooses the settled files whose content stays in place.
   Leaves leaves = {};
+  /// Of a frozen pass: the root is a snapshot from the freeze in which the last look was made, and
+  /// the writers run again. Events since then are for the next look.
+  bool of_snapshot = false;
 };
 
 /// Sends what the last look has found, but for the manifest's pending entries. After any other

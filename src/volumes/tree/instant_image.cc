@@ -21,6 +21,8 @@ namespace {
 /// A process freezes when its system call returns, and that may be an fsync on a slow disk.
 constexpr Duration kSlowestFreeze = std::chrono::seconds(2);
 constexpr Duration kWaryFor = std::chrono::minutes(10);
+/// A snapshot waits for the disks of its pool, so it spares no shorter pause.
+constexpr Duration kWorthSnapshots = std::chrono::milliseconds(500);
 constexpr size_t kHeldInMemory = 8 << 20;
 constexpr int64_t kEnoughToMeasure = 8 << 20;
 /// Testing the locks of more files costs more than asking Docker for its containers.
@@ -67,8 +69,10 @@ std::string first_torn(InstantImager::Owner& owner, Sources sources) {
   return {};
 }
 
-Status send_all(InstantImager::Owner& owner, Sources sources, OpSink& sink, bool frozen) {
+Status send_all(InstantImager::Owner& owner, Sources sources, OpSink& sink, bool frozen,
+                bool skips_zfs = false) {
   for (const Source& source : sources) {
+    if (skips_zfs && is_on_zfs(source)) continue;
     Pass how = source.how;
     how.frozen = frozen;
     Status sent = send_changes(source.changes, source.root, sink, how);
@@ -103,6 +107,7 @@ class InstantImager::HeldOps final : public OpSink {
     return {};
   }
 
+  [[nodiscard]] OpSink& sink() { return sink_; }
   [[nodiscard]] uint64_t size() const { return spilled_ + buffer_.size(); }
   /// Drops the ops since it had that size.
   void cut(uint64_t kept) {
@@ -180,6 +185,7 @@ void InstantImager::confirm(Sources sources, Changes::Rereading when) {
 Result<Changes::Moved> InstantImager::look_at_all(Sources sources, bool brief, Instant until) {
   Changes::Moved sum;
   Duration walks{};
+  on_zfs_ = 0;
   for (const Source& source : sources) {
     const Duration before = thread_time();
     const auto moved = source.changes.look(source.root, brief, until);
@@ -188,6 +194,7 @@ Result<Changes::Moved> InstantImager::look_at_all(Sources sources, bool brief, I
     if (source.changes.blind()) walks += thread_time() - before;
     sum.any = sum.any || moved->any;
     sum.bytes += moved->bytes;
+    if (is_on_zfs(source)) on_zfs_ += moved->bytes;
   }
   experience.walk_time = walks;
   return sum;
@@ -238,25 +245,74 @@ Status InstantImager::pass(Sources sources, OpSink& sink) {
   return done;
 }
 
-Status InstantImager::read_frozen(Sources sources, HeldOps& held, Duration budget, Instant at) {
+bool InstantImager::snapshots_are_shorter(bool needs_pause) const {
+  return (needs_pause || experience.took_snapshots) && owner_.has_snapshots() &&
+         read_now().mono >= experience.snapshots_again_at &&
+         on_zfs_ > readable_in(std::min(kWorthSnapshots, owner_.longest_pause() / 2));
+}
+
+tl::unexpected<Error> InstantImager::snapshots_failed(const Error& why) {
+  experience.snapshot_fault = why.message;
+  experience.snapshots_again_at = read_now().mono + kWaryFor;
+  return fail(ErrorCode::kUnavailable, why.message);
+}
+
+Status InstantImager::take_snapshots(Sources sources, Snapshots& snapshots) {
+  if (const Status taken = snapshots.take(); !taken) return snapshots_failed(taken.error());
+  // The look before it must have found all that differs in it.
+  for (const Source& source : sources)
+    if (is_on_zfs(source) && !source.changes.quiet() && !owner_.accepts_race(source.how.item))
+      return fail(ErrorCode::kUnavailable, "something that is not frozen writes to it");
+  return {};
+}
+
+Result<bool> InstantImager::read_snapshots(Sources sources, Snapshots& snapshots, HeldOps& held) {
+  std::vector<Source> as_then;
+  for (const Source& source : sources) {
+    if (!is_on_zfs(source)) continue;
+    auto root = snapshots.open(source);
+    if (!root) return (void)snapshots_failed(root.error()), false;
+    as_then.push_back({source.changes, std::move(*root), source.how});
+    as_then.back().how.of_snapshot = true;
+  }
+  experience.snapshot_fault.clear();
+  if (Status sent = held.send(); !sent) return fail(sent.error());
+  bool at_sink = false;
+  OpCallback sink(
+      [&](const Op& op) {
+        Status put = held.sink().put(op);
+        return at_sink = !put, put;
+      },
+      &held.sink());
+  const Status sent = send_all(owner_, as_then, sink, true);
+  if (sent) return true;
+  // The round is undone, and the next one reads the trees themselves.
+  if (!at_sink) (void)snapshots_failed(sent.error());
+  return fail(sent.error());
+}
+
+Status InstantImager::read_frozen(Sources sources, HeldOps& held, Duration budget, Instant at,
+                                  Snapshots* snapshots) {
   const Instant until = at + std::max(budget, kPauseBudget);
   const auto moved = look_at_all(sources, budget <= kPauseBudget, until);
   if (!moved && moved.error().code != ErrorCode::kUnavailable) return fail(moved.error());
-  if (!moved || moved->bytes > readable_in(std::min(budget, until - read_now().mono)))
+  const int64_t bytes = !moved ? 0 : moved->bytes - (snapshots != nullptr ? on_zfs_ : 0);
+  if (!moved || bytes > readable_in(std::min(budget, until - read_now().mono)))
     return budget == owner_.longest_pause() ? pause_too_long(owner_)
                                             : fail(ErrorCode::kUnavailable, "too much has changed");
   // A pass that is ended within a file leaves nothing behind, so that the round can go on.
   const uint64_t before = held.size();
   for (const Source& source : sources) source.changes.begin_try();
-  PauseLimit limited(held, owner_, at, moved->bytes, readable_in(kPauseBudget));
-  const Status sent = send_all(owner_, sources, limited, true);
+  PauseLimit limited(held, owner_, at, bytes, readable_in(kPauseBudget));
+  const Status sent = send_all(owner_, sources, limited, true, snapshots != nullptr);
   const bool ended = !sent && sent.error().code == ErrorCode::kRefused;
   for (const Source& source : sources) source.changes.end_try(ended);
   if (ended) held.cut(before);
-  return sent;
+  return sent && snapshots != nullptr ? take_snapshots(sources, *snapshots) : sent;
 }
 
-Result<bool> InstantImager::frozen_pass(Sources sources, HeldOps& held, Duration budget) {
+Result<bool> InstantImager::frozen_pass(Sources sources, HeldOps& held, Duration budget,
+                                        bool by_snapshots) {
   const auto writers = owner_.writers();
   if (!writers)
     return writers.error().code == ErrorCode::kUnavailable ? Result<bool>(false)
@@ -266,6 +322,8 @@ Result<bool> InstantImager::frozen_pass(Sources sources, HeldOps& held, Duration
   };
   if (writers->empty() && (owner_.needs_freeze() || !std::ranges::all_of(sources, settled)))
     return false;
+  const auto snapshots = by_snapshots ? owner_.snapshots(sources) : std::unique_ptr<Snapshots>();
+  if (!snapshots) return (void)snapshots_failed(snapshots.error()), false;
   list_open_files(sources, false);
   Instant at;
   Duration pause{};
@@ -276,15 +334,17 @@ Result<bool> InstantImager::frozen_pass(Sources sources, HeldOps& held, Duration
         if (!first_torn(owner_, sources).empty())
           return fail(ErrorCode::kUnavailable, "a commit is under way");
         owner_.frozen(*writers);
-        return read_frozen(sources, held, budget, at);
+        return read_frozen(sources, held, budget, at, snapshots->get());
       },
-      pause, lane_);
+      pause, budget > kSlowestFreeze ? Freezer::Lane::kLocal : lane_);
   owner_.paused(pause);
   if (!read && read.error().code == ErrorCode::kRefused) experience.wary_until = at + kWaryFor;
   if (!read && read.error().code != ErrorCode::kUnavailable) return fail(read.error());
   // A container that started meanwhile was not frozen.
   const auto after = owner_.writers();
-  return read && after && *after == *writers ? owner_.taken(at) : false;
+  if (!read || !after || *after != *writers) return false;
+  auto whole = by_snapshots ? read_snapshots(sources, **snapshots, held) : true;
+  return whole && *whole ? owner_.taken(at) : whole;
 }
 
 Status InstantImager::take(Sources sources, OpSink& sink, Instant overdue) {
@@ -312,22 +372,27 @@ Status InstantImager::take(Sources sources, OpSink& sink, Instant overdue) {
     const Duration walk = moved->any ? experience.walk_time : Duration{};
     const auto for_walk =
         static_cast<int64_t>(experience.bytes_per_second * walk / std::chrono::seconds(1));
-    const auto pause =
+    const auto planned =
         plan.after({moved->bytes + for_walk, readable_in(kShortPause), readable_in(kPauseBudget),
                     at >= overdue, experience.sink_is_slow});
+    const bool by_snapshots = passes > 0 && snapshots_are_shorter(planned == kLongest);
+    const auto pause = by_snapshots ? kLongest : planned;
     const Duration budget = pause == kLongest ? owner_.longest_pause()
                             : pause == kUsual ? kPauseBudget
                                               : kShortPause;
-    const bool fits = walk < budget && moved->bytes <= readable_in(budget - walk);
+    const bool fits =
+        walk < budget && moved->bytes - (by_snapshots ? on_zfs_ : 0) <= readable_in(budget - walk);
     const Result<bool> taken = budget == owner_.longest_pause() && !fits ? pause_too_long(owner_)
                                : committing && !moved->any               ? Result<bool>(false)
                                : !moved->any && !owner_.needs_freeze()   ? owner_.taken(at)
-                               : pause != kNone && fits ? frozen_pass(sources, held, budget)
-                                                        : false;
+                               : pause != kNone && fits
+                                   ? frozen_pass(sources, held, budget, by_snapshots)
+                                   : false;
     if (!taken) {
       const Status sent = taken.error().code == ErrorCode::kRefused ? held.send() : Status{};
       return sent ? fail(taken.error()) : sent;
     }
+    if (*taken) experience.took_snapshots = by_snapshots;
     if (Status sent = *taken || !plan.holds_ops() ? held.send() : Status{}; !sent || *taken)
       return sent;
     if (pause <= kShort) continue;

@@ -1,5 +1,6 @@
 #pragma once
 
+#include <memory>
 #include <string>
 #include <vector>
 
@@ -19,6 +20,20 @@ struct Source {
 };
 using Sources = std::span<const Source>;
 
+[[nodiscard]] inline bool is_on_zfs(const Source& source) {
+  return source.changes.file_system() == FileSystem::kZfs;
+}
+
+/// Of the trees of a set that are on ZFS. They end with this.
+class Snapshots {
+ public:
+  virtual ~Snapshots() = default;
+  /// Once, while the writers are frozen.
+  [[nodiscard]] virtual Status take() = 0;
+  /// That tree as it was then. It must be closed before this ends.
+  [[nodiscard]] virtual Result<Root> open(const Source& source) = 0;
+};
+
 /// For Owner::torn.
 [[nodiscard]] std::string stays_locked(const std::string& database);
 
@@ -37,6 +52,9 @@ class InstantImager {
     bool met_lock = false;  ///< the last pass may have read a database during a commit
     Instant wary_until = Instant::min();  ///< after an overrun, estimates count one thread
     double bytes_per_second = 200e6;  ///< of reading and hashing; a small computer's until measured
+    bool took_snapshots = false;      ///< for the last image
+    std::string snapshot_fault = {};  ///< why the last try has failed
+    Instant snapshots_again_at = Instant::min();
   };
 
   /// What the owner of a round does for it.
@@ -58,6 +76,12 @@ class InstantImager {
     [[nodiscard]] virtual Duration longest_pause() const { return Freezer::kLongest * 9 / 10; }
     /// That pause is not enough, so there is no image. Gives the reason, with the fix.
     [[nodiscard]] virtual std::string refuse_pause();
+    /// Whether `snapshots` may spare a long pause.
+    [[nodiscard]] virtual bool has_snapshots() const { return false; }
+    /// Before the freeze.
+    [[nodiscard]] virtual Result<std::unique_ptr<Snapshots>> snapshots(Sources /*sources*/) {
+      return fail("it takes no snapshots");
+    }
     /// A look that finds nothing does not show that nothing was written.
     [[nodiscard]] virtual bool needs_freeze() { return false; }
     /// Before the look of a frozen pass.
@@ -98,9 +122,17 @@ class InstantImager {
 
   void list_open_files(Sources sources, bool anyway);
   [[nodiscard]] Result<Changes::Moved> look_at_all(Sources sources, bool brief, Instant until);
-  /// `at`: when the writers were frozen.
-  [[nodiscard]] Status read_frozen(Sources sources, HeldOps& held, Duration budget, Instant at);
-  [[nodiscard]] Result<bool> frozen_pass(Sources sources, HeldOps& held, Duration budget);
+  /// `at`: when the writers were frozen. With `snapshots`, it reads no tree on ZFS.
+  [[nodiscard]] Status read_frozen(Sources sources, HeldOps& held, Duration budget, Instant at,
+                                   Snapshots* snapshots);
+  [[nodiscard]] Status take_snapshots(Sources sources, Snapshots& snapshots);
+  [[nodiscard]] Result<bool> read_snapshots(Sources sources, Snapshots& snapshots, HeldOps& held);
+  [[nodiscard]] Result<bool> frozen_pass(Sources sources, HeldOps& held, Duration budget,
+                                         bool by_snapshots);
+  /// After a look. `needs_pause`: more passes would not shorten it.
+  [[nodiscard]] bool snapshots_are_shorter(bool needs_pause) const;
+  /// For a while, pauses do without snapshots. Gives kUnavailable.
+  [[nodiscard]] tl::unexpected<Error> snapshots_failed(const Error& why);
   /// `budget`: of a pause.
   [[nodiscard]] int64_t readable_in(Duration budget) const;
 
@@ -108,6 +140,7 @@ class InstantImager {
   const Freezer& freezer_;
   std::string spill_folder_;
   Freezer::Lane lane_;
+  int64_t on_zfs_ = 0;  ///< of the bytes that the last look has found
 };
 
 }  // namespace kith::volumes

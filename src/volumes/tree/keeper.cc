@@ -6,6 +6,7 @@
 #include <algorithm>
 
 #include "base/escape.h"
+#include "base/shell_word.h"
 #include "base/size_text.h"
 #include "volumes/tree/file_moves.h"
 #include "volumes/tree/root.h"
@@ -20,8 +21,13 @@ void count_file(KeptCopy& kept, const std::string& path) {
         path.size() > kLongestName ? "..." + path.substr(path.size() - kLongestName) : path));
 }
 
-Keeper::Keeper(KeptCopy kept, int root, std::string stage, WithoutRoom rule)
-    : kept_(std::move(kept)), stage_(std::move(stage)), rule_(rule), room_(usable_bytes(root)) {
+Keeper::Keeper(KeptCopy kept, int root, std::string stage, WithoutRoom rule, bool counts)
+    : before_(kept),
+      kept_(std::move(kept)),
+      stage_(std::move(stage)),
+      rule_(rule),
+      counts_(counts),
+      room_(usable_bytes(root)) {
   // A fifth of the disk stays free. Beyond that each kept copy gets so little that many fit.
   if (rule != WithoutRoom::kRefuse)
     room_ = std::max(room_ - disk_bytes(root) / 5, room_ / 16 - kept_.bytes);
@@ -43,14 +49,14 @@ Status Keeper::save(const std::string& path, const Manifest::Known& known, int b
     if (!into) return fail(into.error());
     into_ = std::move(*into);
   }
-  if (rule_ != WithoutRoom::kSkip || kept_.earlier()) count_file(kept_, origin);
+  if (counts_) count_file(kept_, origin);
   if (!removed && bytes > room_) {
     if (rule_ == WithoutRoom::kRefuse)
       return at_path(origin,
                      fail(ErrorCode::kTooLarge,
                           "its old version needs " + size_text(bytes) +
                               " there. Free some space, or delete that copy with `kith volume rm " +
-                              kept_.name() + "`"));
+                              shell_word(kept_.name()) + "`"));
     kept_.partial = true;
     by_blocks_[known.stamp.inode] = origin;
     return {};

@@ -20,13 +20,14 @@ class Keeper {
 
   /// What happens to a file whose copy would leave the disk too full.
   enum class WithoutRoom : uint8_t {
-    kSkip,        ///< the other hosts have had this content too
-    kKeepBlocks,  ///< it has the writes of a moment, which a failover may lose
+    kSkip,        ///< the kept copy expires anyway
+    kKeepBlocks,  ///< of a repair: the primary has all the other blocks
     kRefuse,
   };
 
-  /// The files go to `kStagedKept` in the staging folder `stage`.
-  Keeper(KeptCopy kept, int root, std::string stage, WithoutRoom rule);
+  /// The files go to `kStagedKept` in the staging folder `stage`. `counts`: they are those that the
+  /// kept copy names as differing.
+  Keeper(KeptCopy kept, int root, std::string stage, WithoutRoom rule, bool counts);
 
   [[nodiscard]] bool wants(const Manifest::Known& known) const {
     return !known.origin.empty() || by_blocks_.contains(known.stamp.inode);
@@ -38,15 +39,18 @@ class Keeper {
                                     uint64_t offset, uint64_t length);
   /// With what was saved so far.
   [[nodiscard]] const KeptCopy& kept() const { return kept_; }
+  [[nodiscard]] bool has_changed() const { return kept_ != before_; }
   [[nodiscard]] Status sync() const;
 
  private:
   [[nodiscard]] Status save(const std::string& path, const Manifest::Known& known, int base,
                             bool removed);
 
+  KeptCopy before_;
   KeptCopy kept_;
   std::string stage_;
   WithoutRoom rule_;
+  bool counts_;
   int64_t room_;
   Fd into_;
   std::map<uint64_t, std::string> by_blocks_;  ///< origins, by inode

@@ -166,6 +166,26 @@ def an_outside_writer_is_named_and_stops_no_round(lab):
     book.wait_protected(home)
 
 
+@case(hosts=3, agents=False, seconds=400)
+def a_copy_with_a_flaw_takes_over_only_on_request(lab):
+    home, standby, _ = lab
+    book = Project(lab, "echo rows > app.db", volumes=["./app.db:/app.db"])
+
+    def turn_wal_on():
+        book.inside(home, r"printf 'SQLite format 3\0\020\0\2\2' > /app.db")
+        wait_for(lambda: "in WAL mode" in (said := warnings(standby)) and "its copy has a flaw" in said, 60, "status warns", every=0.5)
+
+    turn_wal_on()
+    book.inside(home, "echo rows > /app.db")
+    book.wait_protected(home)
+    turn_wal_on()
+    home.power_off()
+    said = wait_for(lambda: "`kith move" in (text := warnings(standby)) and text, 60, "the project waits for its primary", every=0.5)
+    assert not standby.engine.running("book_db") and "has a flaw" in said and "in WAL mode" in said, said
+    suggestions.run(standby, suggestions.find(said, "kith move") + " --yes")
+    assert book.inside(standby, "head -c 6 /app.db") == "SQLite"
+
+
 @case(hosts=3, agents=False, patient=True, seconds=300)
 def slow_failure_detection_does_not_make_the_standby_too_old(lab):
     home, standby, _ = lab

@@ -6,7 +6,7 @@ import suggestions
 import versions
 from cases import case
 from copies import kept
-from homelab import Homelab, site
+from homelab import Homelab, service, site
 from polling import wait_for
 from service_data import fill, reads, with_mount
 
@@ -31,8 +31,11 @@ def a_prune_removes_only_what_exists_elsewhere_or_is_named(lab):
     home.up("notes", {"app": site(8002, volumes=["./data:/data", "rows:/rows"])}, volumes={"rows": {}})
     nas.docker("exec", "notes-app-1", "sh", "-c", "echo years > /rows/all")
     home.up("blog", {"app": site(8003)})
+    for name in ("photos", "diary"):
+        home.write(f"{name}/data/2024/album", "once")
+        home.up(name, {"app": service(volumes=["./data:/data"])})
     home.protect()
-    home.wait_protected(nas, "wiki", "notes", "blog")
+    home.wait_protected(nas, "wiki", "notes", "blog", "photos", "diary")
     listed = home.run(nas, "kith volume ls")
     for host in ("h1", "h2"):
         assert re.search(rf"/stacks/wiki +{host} +[\d.]+ k?B ", listed), listed
@@ -57,6 +60,7 @@ def a_prune_removes_only_what_exists_elsewhere_or_is_named(lab):
     home.compose("blog", "down")
     home.run(nas, "mv blog blog.old && mkdir blog && head -c 100000 /dev/urandom > blog/other")
     home.run(nas, "rm anew.db && echo a new beginning > anew.db")
+    home.run(nas, "rm -r photos/data/2024; echo lost > diary/data/2024/album; for p in photos diary wiki; do seq 999 > $p/data/log; done")
 
     nas.stop_agent()
     said = home.run(nuc, "kith volume prune --yes")
@@ -78,6 +82,8 @@ def a_prune_removes_only_what_exists_elsewhere_or_is_named(lab):
     said = home.run(nas, "kith volume prune --yes")
     assert f"Removed {wiki} on h2" in said and "Removed notes_rows" not in said and "Removed kith's" not in said, said
     assert f"Removed {home.folder}/same.db" in said and f"Removed {home.folder}/anew.db" not in said, said
+    assert "h1 lacks its file data/2024/album" in said and "h1 has another version of its file data/2024/album" in said, said
+    assert home.run(nuc, "cat .kith-standby-photos/copy/data/2024/album .kith-standby-diary/copy/data/2024/album") == "onceonce"
     assert not home.file(nuc, ".kith-standby-wiki/copy").exists() and wiki not in names(nas)
     assert home.file(nuc, ".kith-standby-blog/copy/data/index.html").read_text() == "blog ok"
     assert home.file(nas, "wiki/data/index.html").read_text() == "wiki ok"

@@ -127,7 +127,7 @@ def a_purge_removes_only_what_another_host_has(lab):
     home = Homelab(lab)
     nas, nuc = home.primary, home.standby
     home.release("vault:latest", 1)
-    for name in ("vault", "diary", "notes", "todo"):
+    for name in ("vault", "diary", "notes", "todo", "photos"):
         home.write(f"{name}/.env", f"TOKEN=only-for-{name}\n")
         home.up(name, {"app": service(image="vault", environment=["TOKEN"], volumes=["./data:/data", "rows:/rows"])}, volumes={"rows": {}})
         nas.docker("exec", f"{name}-app-1", "sh", "-c", "echo $TOKEN > /rows/token")
@@ -144,6 +144,7 @@ def a_purge_removes_only_what_another_host_has(lab):
     home.run(nas, "kith eject --all --yes")
     wait_for(lambda: not nuc.docker("ps", "-aq"), 60, "the standby has removed its containers")
     home.compose("diary", "down -v && cd .. && mv diary gone")
+    nas.docker("exec", "photos-app-1", "sh", "-c", "mv /rows/token /rows/newer; seq 999 > /rows/newer")
 
     def holders(name):
         places = f"{home.folder} {nuc.engine.get('/info')['DockerRootDir']}/kith-copies /var/lib/kith/definitions"
@@ -166,11 +167,12 @@ def a_purge_removes_only_what_another_host_has(lab):
     assert not [path for path in holders("vault") if "/definitions/" not in path and "/rounds-" not in path], said
     assert {os.path.basename(path) for path in holders("diary")} >= {".env", "token"}, said
     assert [path for path in holders("notes") if "copy-notes_rows" in path], said
+    assert [path for path in holders("photos") if "copy-photos_rows" in path] and "h1 lacks its file token" in said, said
     assert ".kith-standby-diary" in said and "copy-diary_rows" in said and "/var/lib/kith" in said, said
     assert "-kith-" not in nuc.docker("images") and "vault_default" not in nuc.docker("network", "ls")
 
     assert ".kith-standby-diary" in home.run(nuc, f"{bare_host.HOME}/kith install && kith uninstall")
-    assert running(nas) == {"vault-app-1", "notes-app-1", "todo-app-1"}
+    assert running(nas) == {"vault-app-1", "notes-app-1", "todo-app-1", "photos-app-1"}
     home.run(nuc, re.search(r"^  (rm -rf .*)", said, re.M)[1])
     assert holders("vault") + holders("diary") + holders("notes") + holders("todo") == []
     rest = re.findall(r"^  (rm -rf .*)", said, re.M)[1]

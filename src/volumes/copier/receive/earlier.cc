@@ -43,9 +43,8 @@ Status thin_out_earlier(CopyHost& host, const StorageItem& item) {
 /// Rounds save old files only into the newest copy, which older ones then depend on.
 bool completes_diverged_copy(const CopyHost& host, const KeptCopy& kept) {
   std::vector<KeptCopy> chain = host.ledger.state().kept;
-  std::erase_if(chain, [&](const KeptCopy& one) {
-    return one.item != kept.item || one.form != KeptCopy::Form::kDifferences;
-  });
+  std::erase_if(chain,
+                [&](const KeptCopy& one) { return one.item != kept.item || !one.shares_files(); });
   return !std::ranges::all_of(chain, &KeptCopy::earlier) && chain.back().id == kept.id;
 }
 

@@ -14,9 +14,6 @@
 namespace kith::volumes {
 namespace {
 
-/// A primary that fails or is fenced writes no longer than this after its standby's last round.
-constexpr int64_t kLastWritesMs = 120'000;
-
 /// What the copies will add to one file system.
 struct DiskNeed {
   Fd folder = Fd();
@@ -82,7 +79,6 @@ class Preparation {
     struct stat info {};
     if (!has || fstat(folder->get(), &info) != 0)
       return has ? errno_fault("examine", above) : fail(has.error());
-    written_ = has->written;
     // What leaves any other tree is kept.
     growth = reused_ ? size - has->allocated : std::max<int64_t>(0, size - has->allocated);
     DiskNeed& need = needed[info.st_dev];
@@ -213,8 +209,10 @@ class Preparation {
     return found;
   }
 
+  /// None for a move, whose only round is its last: a service would start on the shared files.
   [[nodiscard]] std::optional<KeptCopy> related_kept() const {
     std::optional<KeptCopy> latest;
+    if (!exact_) return latest;
     for (const KeptCopy& kept : host_.ledger.state().kept)
       if (kept.item == item_ && kept.form == KeptCopy::Form::kWhole &&
           kept.seed == source_.lineage.seed && kept.seed != 0 && !identity_of(kept.path).empty() &&
@@ -270,13 +268,9 @@ class Preparation {
     if (const auto& last = tracker->shortage;
         last && root && usable_bytes(root->get()) <= last->room && read_now().mono < last->until)
       return fail(last->error);
-    const std::vector<Branch>& branches = source_.lineage.branches;
-    const bool brief = branches.size() > 1 && branches[1].id == kept.branch &&
-                       written_.ms <= source_.taken.ms + kLastWritesMs;
     // The primary has all that such a copy had, and `rescan` has marked its damaged files.
     const bool repair = is_damaged(kept) && (damaged_ || kept.branch == source_.lineage.branch());
-    rewind = {kept,
-              brief || repair ? Keeper::WithoutRoom::kKeepBlocks : Keeper::WithoutRoom::kRefuse};
+    rewind = {kept, repair};
     if (repair) return {};
     Manifest& manifest = tracker->manifest;
     manifest.set_all_origins();
@@ -297,7 +291,6 @@ class Preparation {
   std::optional<Copy> own_;
   std::optional<Copy> in_place_;
   std::string path_;
-  WallTime written_;
   bool reused_ = false;
   bool damaged_ = false;  ///< a standby whose files are not those that it received
 };

@@ -15,7 +15,7 @@ constexpr const char* kOwedNote = "owed";
 /// A whole kept copy that the first round changes into the standby, keeping what differs.
 struct Rewind {
   KeptCopy kept;
-  Keeper::WithoutRoom rule;
+  bool repairs = false;  ///< it is a damaged standby, and its old tree is not wanted
 };
 
 /// The trees that the rounds of one connection change, by item.

@@ -23,6 +23,23 @@ dev_t device_of(int fd) {
   return fstat(fd, &info) == 0 ? info.st_dev : 0;
 }
 
+/// None unless a kept copy shares files with that tree.
+std::optional<Keeper> keeper_for(const CopyHost& host, const StorageItem& item, Manifest& manifest,
+                                 const std::optional<Rewind>& rewind, const Root& root,
+                                 const std::string& stage) {
+  using enum Keeper::WithoutRoom;
+  if (rewind) {
+    KeptCopy kept = rewind->kept;
+    kept.form = KeptCopy::Form::kDifferences, kept.bytes = 0, kept.completing = !rewind->repairs;
+    return Keeper(kept, root.fd.get(), stage, rewind->repairs ? kKeepBlocks : kRefuse, true);
+  }
+  const auto needy = kept_in_completion(host.ledger, item);
+  auto kept = find_kept(host.ledger, manifest.note(kOwedNote));
+  if (!kept || !kept->shares_files()) kept = needy;
+  if (!kept) return std::nullopt;
+  return Keeper(*kept, root.fd.get(), stage, needy ? kRefuse : kSkip, kept->earlier());
+}
+
 }  // namespace
 
 Round::Round(CopyHost& host, const Items& items, Bases& bases, uint64_t before)
@@ -51,11 +68,8 @@ Status Round::open() {
     if (copy.at_own_path) part.own_changes.emplace(manifest, part.root);
     part.room = usable_bytes(part.root.fd.get());
     const std::string stage = host_.places.stage(items_[i], copy);
-    auto kept = rewind ? rewind->kept : find_kept(host_.ledger, manifest.note(kOwedNote));
-    if (rewind) kept->form = KeptCopy::Form::kDifferences, kept->bytes = 0;
-    if (part.journaled && kept && kept->form == KeptCopy::Form::kDifferences && kept->seed != 0)
-      part.keeper.emplace(*kept, part.root.fd.get(), stage,
-                          rewind ? rewind->rule : Keeper::WithoutRoom::kSkip);
+    if (part.journaled)
+      part.keeper = keeper_for(host_, items_[i], manifest, rewind, part.root, stage);
     part.intake.emplace(static_cast<uint8_t>(i), manifest, part.root, stage,
                         part.journaled ? &journal_ : nullptr, part.keeper ? &*part.keeper : nullptr,
                         copy.at_own_path);
@@ -217,8 +231,7 @@ Status Round::seal(size_t index, Message& commit) {
   }
   assert(bases_.apart[index] || tracker.manifest.digest() == commit.copies[index].digest);
   commit.bases.push_back(part.base);
-  if (!part.keeper || part.keeper->kept() == find_kept(host_.ledger, part.keeper->kept().id))
-    return {};
+  if (!part.keeper || (!bases_.rewinds[index] && !part.keeper->has_changed())) return {};
   commit.kept.push_back(part.keeper->kept());
   return part.keeper->sync();
 }

@@ -3,6 +3,7 @@
 #include <cassert>
 
 #include "state/in_place.h"
+#include "volumes/copier/kept.h"
 
 namespace kith::volumes {
 
@@ -16,7 +17,7 @@ std::optional<size_t> copy_in_the_way(const CopyHost& host, const Items& items, 
   int64_t most = 1 << 20;  // a smaller round would have fitted
   int64_t needed = 0;
   for (size_t i = 0; i < items.size(); ++i) {
-    if (bases.rewinds[i]) return std::nullopt;
+    if (bases.rewinds[i] || kept_in_completion(host.ledger, items[i])) return std::nullopt;
     needed += 2 * changed[i];  // in the journal, and in their files
     const int64_t weight = changed[i] + std::max<int64_t>(0, -bases.net_growth[i]);
     if (host.ledger.find(items[i]).value_or(Copy{}).whole() && !bases.apart[i] && weight > most)

@@ -196,7 +196,9 @@ Status apply_journals(CopyHost& host, const Items& items) {
   for (const StorageItem& item : items)
     if (Status settled = settle_log(host, item); !settled) return settled;
   for (const auto& one : host.ledger.state().copies) {
-    if (std::ranges::none_of(
+    struct stat info {};
+    if ((lstat(journal_path(host, {one.first}).c_str(), &info) != 0 && errno == ENOENT) ||
+        std::ranges::none_of(
             items, [&](const StorageItem& item) { return concerns(host, one.first, item); }))
       continue;
     if (const auto applied = apply_journal(host, one.first, ignore_refusal); !applied)

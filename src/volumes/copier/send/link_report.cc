@@ -113,37 +113,47 @@ std::string LinkReport::database_without_log(const Source& source) const {
              : "";
 }
 
-/// The gravest one; empty if it has none.
+/// Empty if the standby's copy of that tree is as good as the primary's disk after a power cut.
 std::string LinkReport::flaw_of(const Source& source, Instant marked) const {
-  const StorageItem& item = job_.items[source.how.item];
-  if (const std::string miss = source.changes.ranges().miss(); !miss.empty())
-    return item.text() + ": " + miss + ", then run `kith volume verify " + shell_word(item.name) +
-           "`";
   if (const std::string name = database_without_log(source); !name.empty())
     return name +
            " is an SQLite database in WAL mode, so its latest commits are not copied. Mount a "
            "folder that holds it";
-  if (const std::string own = source.changes.manifest().flaw(); !own.empty())
-    return item.text() + ": " + own;
   if (const std::string racer = items_.watches[source.how.item].racer(marked); !racer.empty())
-    return item.text() + " is not copied at one instant, because " + racer + " keeps writing to it";
+    return job_.items[source.how.item].text() + " is not copied at one instant, because " + racer +
+           " keeps writing to it";
   return {};
+}
+
+/// The standby has all that was written, so these must not keep it from taking over.
+std::string LinkReport::disk_fault_of(const Source& source) const {
+  const StorageItem& item = job_.items[source.how.item];
+  if (const std::string miss = source.changes.ranges().miss(); !miss.empty())
+    return item.text() + ": " + miss + ", then run `kith volume verify " + shell_word(item.name) +
+           "`";
+  const std::string unreadable = source.changes.manifest().flaw();
+  return unreadable.empty() ? "" : item.text() + ": " + unreadable;
 }
 
 void LinkReport::imaged(Sources sources, Instant marked) {
   std::string flaw = items_.content_flaw().empty() ? standby_flaw : items_.content_flaw();
+  std::string disk_fault;
+  current_at_ = marked;
   std::string walks;
   std::string whole_reads;
   bool ranges = false;
   for (const Source& source : sources) {
     if (std::string own = flaw_of(source, marked); !own.empty()) flaw = std::move(own);
+    if (disk_fault.empty()) disk_fault = disk_fault_of(source);
     if (walks.empty()) walks = source.changes.slowed();
     if (whole_reads.empty()) whole_reads = source.changes.ranges().obstacle();
     ranges = ranges || source.changes.ranges().in_use();
   }
   update([&](CopyLink& link) {
     if (job_.share.has_all() && !items_.behind()) link.current_at = marked;
-    link.flaw = flaw, link.slowed = walks;
+    link.flaw = flaw + (flaw.empty() || disk_fault.empty() ? "" : ". ") + disk_fault;
+    link.flawed = !flaw.empty();
+    link.slowed = walks;
     link.ranges = ranges, link.whole_reads = whole_reads;
     if (items_.complete()) return clear_own_error(link);
     const Error& why = items_.left_out().begin()->second;
@@ -154,6 +164,7 @@ void LinkReport::imaged(Sources sources, Instant marked) {
 }
 
 void LinkReport::still_current(Instant at) {
+  current_at_ = at;
   if (job_.share.has_all()) update([&](CopyLink& link) { link.current_at = at; });
 }
 

@@ -3,6 +3,7 @@
 #include <functional>
 #include <string>
 
+#include "io/loop.h"
 #include "volumes/copier/send/backlog_meter.h"
 #include "volumes/copier/send/sent_items.h"
 
@@ -40,6 +41,8 @@ class LinkReport {
   void imaged(Sources sources, Instant marked);
   /// Nothing had changed by then.
   void still_current(Instant at);
+  /// The standby has all that was written before this. At first, when the sender began.
+  [[nodiscard]] Instant current_at() const { return current_at_; }
   void caught_up(bool in_time);
   /// A pass of a move has ended.
   void passed(bool caught_up);
@@ -60,12 +63,14 @@ class LinkReport {
   void clear_own_error(CopyLink& link) const;
   void show_backlog(CopyLink& link) const;
   [[nodiscard]] std::string flaw_of(const Source& source, Instant marked) const;
+  [[nodiscard]] std::string disk_fault_of(const Source& source) const;
   [[nodiscard]] std::string database_without_log(const Source& source) const;
 
   const Assignment& job_;
   const SentItems& items_;
   BacklogMeter meter_;
   std::string shown_;  ///< the last error that it gave the link
+  Instant current_at_ = read_now().mono;
   int64_t error_ends_at_ = 0;
   uint64_t verified_ = 0;
   bool damage_ = false;  ///< since the last verify

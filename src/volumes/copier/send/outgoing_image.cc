@@ -14,6 +14,12 @@ constexpr int64_t kLargeRound = 8 << 20;
 /// While a round waits for a freeze, its passes may send this much, or as much as it had before.
 constexpr int64_t kSentWhileRefused = 64 << 20;
 
+/// For a standby that lags. Docker waits 30 s for a health check to start, and only then fails it.
+Duration long_freeze(const CopyHost& host) {
+  constexpr Duration kMost = std::chrono::seconds(30);
+  return std::max(host.max_freeze, std::min(15 * host.max_freeze, kMost));
+}
+
 }  // namespace
 
 OutgoingImage::OutgoingImage(SendState& state, SendConnection& connection, bool first)
@@ -95,6 +101,9 @@ Status OutgoingImage::take(Sources sources, Instant overdue) {
   for (Duration retry = kFirstRetry;; retry = std::min(2 * retry, kLastRetry)) {
     const Duration before = thread_time() + pause_;
     setback.refused_pause.reset();
+    const Instant long_freeze_at = state_.report.current_at() + lag_for_long_freeze(job_.order);
+    const bool lags = read_now().mono >= long_freeze_at;
+    max_freeze_ = lags ? long_freeze(job_.host) : job_.host.max_freeze;
     Status imaged = imager_.take(sources, *this, overdue);
     const int64_t bytes = connection_.round_bytes();
     if (!most_bytes) most_bytes = bytes + std::max(bytes, kSentWhileRefused);
@@ -104,11 +113,13 @@ Status OutgoingImage::take(Sources sources, Instant overdue) {
                     !items_.replaced() && !job_.share.over;
     if (!awaits_pause_) return imaged;
     job_.order.verify = latest->verify;
+    job_.order.max_lag = latest->max_lag;
     state_.report_failure(imaged.error(), setback);
     const Duration work = thread_time() + pause_ - before;
     setback.refused_pause.reset();
+    const Duration longest = lags ? std::chrono::minutes(1) : long_freeze_at - read_now().mono;
     if (Status slept = job_.session.sleep(
-            std::clamp<Duration>(kRetryPerWork * work, retry, std::chrono::minutes(1)));
+            std::clamp<Duration>(kRetryPerWork * work, retry, std::max(retry, longest)));
         !slept)
       return slept;
     state_.report.begin_round(read_now().mono);
@@ -229,7 +240,12 @@ bool OutgoingImage::accepts_race(uint8_t item) {
 }
 
 std::string OutgoingImage::refuse_pause() {
-  const std::string limit = span_text(job_.host.max_freeze);
+  const std::string limit = span_text(max_freeze_);
+  const std::string until = max_freeze_ < long_freeze(job_.host)
+                                ? ". A freeze of " + span_text(long_freeze(job_.host)) +
+                                      " is allowed once it lags by " +
+                                      span_text(lag_for_long_freeze(job_.order))
+                                : "";
   connection_.setback.refused_pause = Backlog::Cause::kFewWatches;
   for (const TrackerHold& tracker : items_.trackers)
     if (const std::string& why = tracker->changes.slowed();
@@ -237,8 +253,9 @@ std::string OutgoingImage::refuse_pause() {
       return why +
              ". The copy waits while its service writes, because the search for changes would "
              "freeze it for over " +
-             limit + " (volumes.max_freeze_ms)";
+             limit + " (volumes.max_freeze_ms)" + until;
   connection_.setback.refused_pause = Backlog::Cause::kLongFreeze;
+  const std::string& fault = imager_.experience.snapshot_fault;
   LagCause last;
   for (size_t i = 0; i < job_.items.size(); ++i)
     if (!items_.left_out().contains(i))
@@ -246,8 +263,9 @@ std::string OutgoingImage::refuse_pause() {
                 false);
   return (last.file().empty() ? "its data" : last.file()) +
          " is in use, and reading all that may have changed would freeze its service for over " +
-         limit +
-         ". The copy waits until it rests or the service stops. To allow a longer freeze, raise "
+         limit + (fault.empty() ? "" : ". No ZFS snapshot can be used: " + fault) +
+         ". The copy waits until it rests or the service stops" + until +
+         ". To allow longer freezes, raise "
          "volumes.max_freeze_ms on the primary";
 }
 

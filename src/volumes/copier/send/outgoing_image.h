@@ -2,6 +2,7 @@
 
 #include "volumes/copier/send/lag_cause.h"
 #include "volumes/copier/send/send_connection.h"
+#include "volumes/copier/send/zfs_snapshots.h"
 
 namespace kith::volumes {
 
@@ -35,8 +36,12 @@ class OutgoingImage final : public OpSink, public InstantImager::Owner {
   Result<bool> taken(Instant at) override;
   Status sleep(Duration time) override;
   bool accepts_race(uint8_t item) override;
-  [[nodiscard]] Duration longest_pause() const override { return job_.host.max_freeze * 9 / 10; }
+  [[nodiscard]] Duration longest_pause() const override { return max_freeze_ * 9 / 10; }
   std::string refuse_pause() override;
+  [[nodiscard]] bool has_snapshots() const override { return true; }
+  Result<std::unique_ptr<Snapshots>> snapshots(Sources sources) override {
+    return prepare_zfs_snapshots(job_.host.places.folder(), sources);
+  }
   std::string torn(const Source& source) override;
   void failed_at(uint8_t item) override { connection_.setback.item = item; }
   void frozen(const std::vector<std::string>& /*writers*/) override { frozen_ = true; }
@@ -56,7 +61,8 @@ class OutgoingImage final : public OpSink, public InstantImager::Owner {
   const Instant begun_ = read_now().mono;
   InstantImager imager_;
   LagCause lag_cause_;
-  Sources unswept_;  ///< until the first pass of a connection
+  Sources unswept_;                             ///< until the first pass of a connection
+  Duration max_freeze_ = job_.host.max_freeze;  ///< of the present try
   Duration pause_{};
   bool frozen_ = false;        ///< nothing may wait for the network meanwhile
   bool awaits_pause_ = false;  ///< it was refused one, and goes on

@@ -8,6 +8,12 @@
 
 namespace kith::volumes {
 
+/// The lag from which a longer freeze is the lesser harm. It comes before the standby is too old.
+[[nodiscard]] inline Duration lag_for_long_freeze(const SendOrder& order) {
+  constexpr Duration kUsual = std::chrono::minutes(1);
+  return order.max_lag == Duration{} ? kUsual : std::min(kUsual, order.max_lag / 2);
+}
+
 /// How long a sender rests after a round. On average, pauses and reading take a small share of the
 /// time, but the standby's lag takes precedence: docs/design/volumes.md.
 class Pacing {
