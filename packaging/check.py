@@ -35,7 +35,7 @@ def files_in(root: Path) -> set[str]:
 
 def check_meson_install(target: Target, package: Path) -> None:
     folder = build(target, ["src/kith", "packaging/kith", "packaging/_kith", "packaging/kith.fish", "packaging/kith.service",
-                            "packaging/kith-copier.service", "packaging/kith-handover.service"])
+                            "packaging/kith-copier.service", "packaging/kith-handover.service", "packaging/kith-last-round.service"])
     with tempfile.TemporaryDirectory() as root:
         output("meson", "install", "-C", folder, "--no-rebuild", "--destdir", root)
         assert files_in(Path(root)) == files_in(package) - {"usr/share/doc/kith/copyright"}, files_in(Path(root))

@@ -9,10 +9,10 @@ from pathlib import Path
 
 from builds import ROOT, Target, cross_sources
 
-UNITS = ("kith.service", "kith-copier.service", "kith-handover.service")
+UNITS = ("kith.service", "kith-copier.service", "kith-handover.service", "kith-last-round.service")
 DROP_IN = "kith-handover.conf"
 DROP_IN_FOLDERS = ("mount.d", "wg-quick@.service.d", "openvpn@.service.d", "openvpn-client@.service.d")
-OPENRC_SCRIPT = "kith.openrc"
+OPENRC_SCRIPTS = ("kith.openrc", "kith-copier.openrc")
 EXAMPLES = ("kith.yaml", "kith-wireguard.service")
 COMPLETIONS = {"bash": "bash-completion/completions/kith", "zsh": "zsh/vendor-completions/_kith",
                "fish": "fish/vendor_completions.d/kith.fish"}
@@ -101,7 +101,7 @@ def tarball(program: Program, into: Path) -> Path:
         put(root / "NOTICES", notices(program))
         for shell in COMPLETIONS:
             put(root / "completions" / f"kith.{shell}", program.says("completions", shell))
-        for example in (*UNITS, DROP_IN, OPENRC_SCRIPT, *EXAMPLES):
+        for example in (*UNITS, DROP_IN, *OPENRC_SCRIPTS, *EXAMPLES):
             put(root / "config" / example, (ROOT / "config" / example).read_text())
         open_folders(root)
         output("tar", "-C", scratch, "--sort=name", "--owner=0", "--group=0", "--numeric-owner", f"--mtime=@{commit_time()}",

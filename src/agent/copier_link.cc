@@ -25,8 +25,21 @@ bool under_systemd() {
   return std::getenv("INVOCATION_ID") != nullptr;
 }
 
+bool under_openrc() {
+  return std::getenv("RC_SVCNAME") != nullptr;
+}
+
 bool has_unit() {
-  return under_systemd() && access(volumes::kCopierUnitSocket, F_OK) == 0;
+  return (under_systemd() || under_openrc()) && access(volumes::kCopierUnitSocket, F_OK) == 0;
+}
+
+/// It takes the connection for that of the next agent.
+void dismiss_copier(const std::string& socket) {
+  Loop loop;
+  bool ended = false;
+  const Connecting connecting = connect(loop, StreamAddress::local(socket), 5s,
+                                        [&](const Result<ByteStream>&) { ended = true; });
+  (void)loop.run_until([&] { return ended; }, 10s);
 }
 
 }  // namespace
@@ -35,13 +48,8 @@ std::string own_copier_socket(const std::string& api_socket) {
   return api_socket + ".cp";
 }
 
-/// It takes the connection for that of the next agent.
 void dismiss_own_copier(const std::string& api_socket) {
-  Loop loop;
-  bool ended = false;
-  const Connecting connecting = connect(loop, StreamAddress::local(own_copier_socket(api_socket)),
-                                        5s, [&](const Result<ByteStream>&) { ended = true; });
-  (void)loop.run_until([&] { return ended; }, 10s);
+  dismiss_copier(own_copier_socket(api_socket));
 }
 
 CopierLink::CopierLink(Loop& loop, std::string own_socket,
@@ -107,12 +115,16 @@ void CopierLink::reach() {
   if (child_ != 0 && waitpid(child_, nullptr, WNOHANG) != 0) child_ = 0;
   if (setup_().docker_root.empty()) return lost("Docker has not answered yet");
   const bool unit = has_unit();
+  // One that an earlier agent has started would keep the ledger locked, as after an upgrade.
+  if (unit && under_openrc()) dismiss_copier(own_socket_);
   connecting_ =
       connect(loop_, StreamAddress::local(unit ? volumes::kCopierUnitSocket : own_socket_), 5s,
               [this, unit](Result<ByteStream> stream) {
                 if (stream) return connected(std::move(*stream));
                 if (!unit && child_ == 0) start_copier();
-                lost(unit ? "the copier does not run. Run `systemctl start kith-copier`"
+                const std::string start = under_openrc() ? "`rc-service kith-copier restart`"
+                                                         : "`systemctl start kith-copier`";
+                lost(unit ? "the copier does not run. Run " + start
                           : "the copier does not start: " + stream.error().message);
               });
 }

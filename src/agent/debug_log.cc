@@ -57,6 +57,9 @@ std::string debug_text(const TaskHealth& health) {
   return "the health of " + task_text(health.task_id) + " is " +
          std::string(health_word(health.health));
 }
+std::string debug_text(const TaskKilled& killed) {
+  return task_text(killed.task_id) + " has had its time to stop";
+}
 std::string debug_text(const TaskGone& gone) {
   return task_text(gone.task_id) + " has no process left";
 }

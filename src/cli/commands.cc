@@ -260,8 +260,8 @@ int leave_cluster(const AgentClient& agent, const LeaveOptions& options) {
   if (options.clean) target += std::string("?clean=1") + (options.force ? "&force=1" : "");
   if (!options.keep_running && isatty(STDOUT_FILENO) != 0)
     print(
-        "Moving this host's tasks to other hosts, for at most a minute. Follow that with `kith "
-        "ps`.\n");
+        "Moving this host's tasks to other hosts, for at most a minute after their stop. Follow "
+        "that with `kith ps`.\n");
   const Json nodes = ask_list(agent, "/kith/v1/nodes").value_or(Json::array());
   // Containers have their grace periods.
   const auto answer = agent.ask("POST", target, {}, AgentClient::kForEver);

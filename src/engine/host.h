@@ -270,6 +270,12 @@ struct TaskGone {
   int32_t exit_code = 0;
 };
 
+/// The containers of a unit have had their grace periods, which only its driver knows. TaskGone
+/// follows, unless a killed process waits for a hung disk.
+struct TaskKilled {
+  std::string task_id;
+};
+
 struct EngineUp {
   EngineInfo info;
   int64_t nano_cpus = 0;
@@ -316,7 +322,8 @@ struct ExecNews {
   std::string output = {};  ///< the end of it, or the engine's words
 };
 
-using HostEvent = std::variant<TaskProgress, TaskFailed, TaskExited, TaskHealth, TaskGone, EngineUp,
-                               EngineDown, Inventory, StorageFound, StorageChanged, ExecNews>;
+using HostEvent =
+    std::variant<TaskProgress, TaskFailed, TaskExited, TaskHealth, TaskGone, EngineUp, EngineDown,
+                 Inventory, StorageFound, StorageChanged, ExecNews, TaskKilled>;
 
 }  // namespace kith

@@ -141,7 +141,9 @@ class Reconciler {
   [[nodiscard]] std::vector<TaskRecord> tasks() const;
   /// Its StartTask is still wanted, and nothing came of it yet.
   [[nodiscard]] bool starting(std::string_view task_id) const;
-  /// The same without copies.
+  /// Whether a task was told to stop, other than for a restart, and still has time for that.
+  [[nodiscard]] bool in_grace_period(Instant now) const;
+  /// As `tasks`, without copies.
   template <class Visit>
   void each_task(Visit visit) const {
     for (const auto& [slot, local] : slots_)
@@ -302,6 +304,7 @@ class Reconciler {
   void on(const TaskExited& event, Now now, ReconcileEffects& out);
   void on(const TaskHealth& event, Now now, ReconcileEffects& out);
   void on(const TaskGone& event, Now now, ReconcileEffects& out);
+  void on(const TaskKilled& event, Now now, ReconcileEffects& out);
   void on(const EngineUp& event, Now now, ReconcileEffects& out);
   void on(const EngineDown& event, Now now, ReconcileEffects& out);
   void on(const Inventory& event, Now now, ReconcileEffects& out);

@@ -8,6 +8,7 @@
 #include "base/defects.h"
 #include "engine/reconcile.h"
 #include "state/job.h"
+#include "state/unit_service.h"
 
 namespace kith {
 namespace {
@@ -183,6 +184,10 @@ void Reconciler::stop(LocalSlot& local, const std::string& task_id, bool lead, s
   if (task.guarded || service_of(record.slot) == nullptr ||
       service_of(record.slot)->policy_change == 0)
     task.grace = grace_left(local, task.grace, now.mono);
+  const ServiceDoc* doc = service_of(record.slot);
+  task.grace_ends = doc != nullptr && is_unit(doc->spec)
+                        ? kNever
+                        : now.mono + lead_of(record, local) + task.grace;
   say(record, "stop", std::string(why), out);
   if (task.phase == TaskPhase::kRunning && lead && config_.stop_lead > Duration{}) {
     task.phase = TaskPhase::kLeading;
@@ -190,6 +195,15 @@ void Reconciler::stop(LocalSlot& local, const std::string& task_id, bool lead, s
     return;
   }
   send_stop(task, out);
+}
+
+bool Reconciler::in_grace_period(Instant now) const {
+  const auto has_time = [&](const Task& task) {
+    return now < task.grace_ends && !task.fenced && !task.keeps_container;
+  };
+  return engine_up_ && std::ranges::any_of(slots_, [&](const auto& slot) {
+           return std::ranges::any_of(slot.second.tasks, has_time);
+         });
 }
 
 void Reconciler::send_stop(Task& task, ReconcileEffects& out) {
@@ -446,6 +460,11 @@ void Reconciler::on(const TaskHealth& event, Now now, ReconcileEffects& out) {
   found.task->dirty = true;
   runs(*found.local, *found.task, now, out);
   look(slot, now, out);
+}
+
+void Reconciler::on(const TaskKilled& event, Now, ReconcileEffects&) {
+  if (const Found found = find(event.task_id); found.task != nullptr)
+    found.task->grace_ends = Instant::min();
 }
 
 void Reconciler::on(const TaskGone& event, Now now, ReconcileEffects& out) {

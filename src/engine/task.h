@@ -31,6 +31,7 @@ struct Task {
   Instant ready_since = kNever;    ///< first moment that its image was there
   std::string spec_json;           ///< what StartTask gets
   Duration grace = std::chrono::seconds(10);
+  Instant grace_ends = Instant::min();  ///< of its stop; kNever: with TaskKilled
   Duration monitor = std::chrono::seconds(5);
   std::vector<std::string> asked;  ///< whom the current ask went to
   NodeId stands_in_for;            ///< the unreachable node that `record.side` is about

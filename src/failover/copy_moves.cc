@@ -4,6 +4,7 @@
 
 #include "base/listed.h"
 #include "failover/copy_sets.h"
+#include "failover/homecoming.h"
 #include "failover/part_fates.h"
 #include "failover/policy.h"
 #include "failover/storage_rules.h"
@@ -298,8 +299,21 @@ class MovePlanner {
             return unit.doc().name == earlier->slot.service;
           }))
         decisions = std::max(decisions, earlier->decisions);
-    return TransferDoc{wish_.slot, unit_.doc().id, hosts_[from_.value_or(to_)].id, wish_.to, mode,
-                       items_,     decisions + 1,  move_counts(group_, wish_.slot)};
+    TransferDoc out{wish_.slot, unit_.doc().id, hosts_[from_.value_or(to_)].id, wish_.to, mode,
+                    items_,     decisions + 1,  move_counts(group_, wish_.slot)};
+    keep_choice(out);
+    return out;
+  }
+
+  /// The move replaces the record of the one that has brought the set to its primary.
+  void keep_choice(TransferDoc& move) const {
+    if (!replicated()) return;
+    const CopiesDoc& primary = *hosts_[*hosts_.find(set_->primary)].copies;
+    for (const TransferDoc* earlier : view_.transfers) {
+      if (set_->has(earlier->slot) && moved_on_purpose(*set_, earlier, primary))
+        move.chosen = {set_->primary, set_->record.copy.rank.decisions,
+                       chose_unlinked_host(*set_, *earlier, primary)};
+    }
   }
 
   /// It ends a move that is under way, or tells a primary to start although it has not heard its

@@ -63,6 +63,7 @@ class CopyPlanner {
     find_transfer();
     if (set_.since.empty() && !set_.transfer && !set_.overtaken) return std::nullopt;
     for (const StorageUnit& unit : group_) set_.members.push_back({unit.doc().name, unit.slot, {}});
+    find_home();
     find_unfit();
     find_unlinked();
     find_primary();
@@ -178,6 +179,14 @@ class CopyPlanner {
   void overtake(const char* why) {
     set_.overtaken = std::exchange(set_.transfer, std::nullopt);
     set_.overtaken->refused = why;
+  }
+
+  /// A new unit gets its setting a moment after its service.
+  void find_home() {
+    if (!set_.policy.unit) return;
+    set_.home = group_.front().service->home;
+    if (const auto origin = hosts_.find(set_.policy.unit->origin); origin && set_.home.empty())
+      set_.home = hosts_.name(*origin);
   }
 
   void find_unfit() {
@@ -514,9 +523,10 @@ class CopyPlanner {
     return quorum_of(nodes) == Quorum::kMinority;
   }
 
-  /// A primary stops only for a standby that will take over.
+  /// A primary stops only for a standby that will take over, and will then run something.
   bool could_relieve(uint32_t standby) const {
-    return knows_fencing(standby) && start_doubt(hosts_[standby].info) == nullptr && !in_minority();
+    return knows_fencing(standby) && start_doubt(hosts_[standby].info) == nullptr &&
+           !in_minority() && (!set_.has_fates() || would_run_a_project(set_, hosts_[standby].id));
   }
 
   void find_heir() {

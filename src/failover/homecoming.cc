@@ -111,10 +111,26 @@ bool moved_on_purpose(const CopySet& set, const TransferDoc* last_move, const Co
             (set.policy.unit && one.first.name.starts_with(set.policy.unit->anchor().name));
         return own && is_last_command(one.second.copy);
       });
-  return last_move != nullptr && last_move->to == set.primary &&
-         last_move->mode == TransferDoc::Mode::kCarry && last_move->refused.empty() &&
-         !last_move->for_link && !last_move->for_wish &&
-         (restored || commands_in(last_move->decisions) == commands_in(copy.rank.decisions));
+  const auto is_latest = [&](uint64_t decisions) {
+    return restored || commands_in(decisions) == commands_in(copy.rank.decisions);
+  };
+  if (last_move == nullptr) return false;
+  const TransferDoc& move = *last_move;
+  if (move.to == set.primary && move.mode == TransferDoc::Mode::kCarry)
+    return move.refused.empty() && !move.for_link && !move.for_wish && is_latest(move.decisions);
+  if (move.chosen.node != set.primary || set.primary.none()) return false;
+  // A move to the primary cancels another one. That raises its rank, as a handover does.
+  if ((move.to == set.primary || copy.role == CopyRole::kClosed) && is_latest(move.decisions))
+    return true;
+  const bool arrived = move.refused.empty() && !set.transfer && !set.overtaken;
+  return !arrived && is_latest(move.chosen.decisions);
+}
+
+bool chose_unlinked_host(const CopySet& set, const TransferDoc& last_move,
+                         const CopiesDoc& primary) {
+  const ChosenHost& before = last_move.chosen;
+  return (before.node == set.primary ? before.unlinked : last_move.to_unlinked) &&
+         moved_on_purpose(set, &last_move, primary);
 }
 
 std::string way_home_obstacle(const CopySet& set, const NodeView& home, const CopiesDoc& theirs,
@@ -146,14 +162,14 @@ Refuge find_refuge(const CopySet& set, const StorageView& view) {
     }
     std::set<std::string> leaves = projects_to_leave(set, *host.copies);
     if (out.host.none() ||
-        leaves.size() < out.leaves.size() + (is_home_of(set, host.id, host.node->name) ? 1 : 0))
+        leaves.size() < out.leaves.size() + (is_home_of(set, host.node->name) ? 1 : 0))
       out = {host.id, {}, std::move(leaves)};
   }
   return out;
 }
 
 std::string return_text(const CopySet& set, const std::string& from) {
-  if (!set.policy.unit || set.policy.unit->stay || !is_home_of(set, {}, from)) return {};
+  if (!set.policy.unit || set.policy.unit->stay || !is_home_of(set, from)) return {};
   return "The projects return automatically after " + from + " is back. `kith status` says when.";
 }
 

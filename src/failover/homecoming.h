@@ -37,10 +37,14 @@ class Homecoming {
   bool tried_ = false;  ///< since `primary_` has been the primary
 };
 
-/// The owner has moved the set to its primary, so it does not go home by itself. `last_move`: null
-/// if there was none. `primary`: that host's copies.
+/// The owner has moved the set to its primary, so it does not go home by itself. A later move that
+/// has failed does not change that. `last_move`: null if there was none. `primary`: that host's
+/// copies.
 [[nodiscard]] bool moved_on_purpose(const CopySet& set, const TransferDoc* last_move,
                                     const CopiesDoc& primary);
+/// The same, and that host was in CopySet::unlinked at the time.
+[[nodiscard]] bool chose_unlinked_host(const CopySet& set, const TransferDoc& last_move,
+                                       const CopiesDoc& primary);
 
 /// Why the set does not go to its home, or to another standby, by itself now, as a clause; empty if
 /// it may. `theirs`: that host's. `leaves`: as in TransferDoc.

@@ -330,14 +330,29 @@ std::vector<StorageItem> inherited_items(const StorageHosts& hosts, uint32_t hei
   return out;
 }
 
-bool is_home_of(const CopySet& set, const NodeId& node, const std::string& name) {
-  return set.has_fates() &&
-         (set.policy.unit->origin == node || set.policy.unit->name == unit_name_of(name));
+bool would_run_a_project(const CopySet& set, const NodeId& standby) {
+  std::set<std::string> stranded;
+  for (const PartFate& part : set.fates) {
+    if (part.state == PartState::kLeft ? part.host == standby : part.follows_to.contains(standby))
+      continue;
+    stranded.insert(part.projects.begin(), part.projects.end());
+    stranded.insert(part.readers.begin(), part.readers.end());
+  }
+  return std::ranges::any_of(set.policy.unit->projects, [&](const auto& project) {
+    return project.second.runs && !stranded.contains(project.first);
+  });
+}
+
+bool is_home_of(const CopySet& set, const std::string& name) {
+  return set.has_fates() && set.home == name;
 }
 
 std::vector<StorageItem> at_own_path(const CopySet& set, const NodeId& node,
                                      const std::string& name) {
-  return is_home_of(set, node, name) ? set.policy.unit->read_only() : std::vector<StorageItem>{};
+  if (!set.has_fates()) return {};
+  const HostUnit& unit = *set.policy.unit;
+  const bool began_here = unit.origin == node || unit.name == unit_name_of(name);
+  return began_here || is_home_of(set, name) ? unit.read_only() : std::vector<StorageItem>{};
 }
 
 const PartFate* awaited_by(const CopySet& set, const std::string& reader) {

@@ -63,11 +63,14 @@ constexpr const char* kImageRefusal = "image_unavailable";
 /// A part that is left or held, and that the project does not start without. Null if there is none.
 [[nodiscard]] const PartFate* awaited_by(const CopySet& set, const std::string& reader);
 
-/// Whether the set has fates, and they are the projects of that host. A reinstall changes its ID.
-[[nodiscard]] bool is_home_of(const CopySet& set, const NodeId& node, const std::string& name);
+/// Whether any project that is meant to run would do so on that standby after a failover.
+[[nodiscard]] bool would_run_a_project(const CopySet& set, const NodeId& standby);
 
-/// The items whose copies stay at their own paths on that host: the home's own programs go on using
-/// what containers only read.
+/// Whether the set has fates, and its home has that name. A reinstall changes a host's ID.
+[[nodiscard]] bool is_home_of(const CopySet& set, const std::string& name);
+
+/// The items whose copies stay at their own paths on that host. The programs of the home, and of
+/// the host that the files came from, go on using what containers only read.
 [[nodiscard]] std::vector<StorageItem> at_own_path(const CopySet& set, const NodeId& node,
                                                    const std::string& name);
 

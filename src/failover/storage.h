@@ -42,6 +42,7 @@ struct StorageView {
     std::map<NodeId, const StorageReport*> reports = {};
     std::vector<Task> tasks = {};
     std::vector<std::pair<uint32_t, NodeId>> refusals = {};  ///< slots, and who cannot run them
+    std::string home = {};  ///< of a unit: Protection::home, if it has a setting
   };
   std::vector<Host> hosts;        ///< ordered by id
   std::vector<Service> services;  ///< ordered by (created, id)
@@ -165,6 +166,9 @@ struct CopySet {
   Reason fault = {};                             ///< why it is not protected as its labels ask
   /// The hosts without a working link for one of the members' floating addresses, with that one.
   std::map<NodeId, Ipv4> unlinked = {};
+
+  /// Of a unit: the name of the host that its projects return to, which `kith move --home` changes.
+  std::string home = {};
 
   // Only of a unit with HostUnit::has_fates. Its `items` lack those that are left on another host.
   std::vector<PartFate> fates = {};

@@ -7,6 +7,7 @@
 #include "base/json_path.h"
 #include "base/time_text.h"
 #include "state/host_paths.h"
+#include "state/leave.h"
 
 namespace kith::inplace {
 namespace {
@@ -16,6 +17,7 @@ using Names = std::map<std::string, std::string>;
 constexpr std::array kSharedNamespaces = {"NetworkMode", "PidMode", "IpcMode"};
 constexpr std::string_view kOfContainer = "container:";
 constexpr size_t kShortId = 12;
+constexpr int64_t kMaxGraceSeconds = 86'400;
 /// What Docker fills into an endpoint. Any other field is a setting.
 constexpr std::array kEndpointState = {"NetworkID",
                                        "EndpointID",
@@ -109,6 +111,12 @@ class InspectionReader {
     out_.resumes = out_.state == kExited &&
                    (policy == "unless-stopped" ? field(stored_, {"HasBeenManuallyStopped"}) != true
                                                : policy == "on-failure" && out_.exit_code != 0);
+    // Docker takes a negative one for no limit.
+    if (const Json& grace = field(json_, {"Config", "StopTimeout"}); grace.is_number_integer())
+      out_.stop_grace =
+          grace.get<int64_t>() < 0
+              ? Duration(kLongestStop)
+              : Duration(std::chrono::seconds(std::min(grace.get<int64_t>(), kMaxGraceSeconds)));
     out_.runtime = text_at(host_, "Runtime");
     host_.erase("ContainerIDFile");
     host_.erase("ConsoleSize");

@@ -49,6 +49,8 @@ struct Container {
   bool operator==(const Container&) const = default;
 };
 
+constexpr Duration kDefaultStopGrace = std::chrono::seconds(10);
+
 struct Inspected : Container {
   enum class State : uint8_t { kCreated, kRunning, kRestarting, kExited };
   enum class Kind : uint8_t {
@@ -76,6 +78,7 @@ struct Inspected : Container {
   std::string manifest = {};  ///< of its image in the containerd store. A rebuild can keep it.
   bool resumes = false;  ///< Docker takes it for interrupted, and starts it when Docker next starts
   bool named_by_id = false;  ///< it has Docker's socket, and its ID is its host name on each host
+  Duration stop_grace = kDefaultStopGrace;
 
   [[nodiscard]] bool recordable() const { return kind <= Kind::kLoose; }
   [[nodiscard]] bool active() const {

@@ -81,9 +81,20 @@ struct Start {
   std::vector<std::string> containers;
 };
 
-/// One group after the other, each container with its own signal and grace period.
+/// Side by side, each container with its own signal and grace period.
 struct Stop {
-  std::vector<std::vector<std::string>> groups;
+  struct One {
+    std::string id;
+    Duration grace{};
+    std::set<std::string> after = {};  ///< the containers that need it
+    Duration wave = Duration::max();   ///< it serves on while one of a higher wave runs
+
+    /// It gets its signal only once that one has ended. These waits form no cycle.
+    [[nodiscard]] bool waits_for(const One& other) const {
+      return other.wave > wave || after.contains(other.id);
+    }
+  };
+  std::vector<One> containers;
 };
 
 using Effect = std::variant<Look, SetMark, StoreDefinition, SetClearance, Commit, RemovePermit,

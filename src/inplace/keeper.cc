@@ -29,9 +29,7 @@ std::vector<Effect> Keeper::stop_together() {
   Stop all;
   for (auto& [unit, stop] : std::exchange(stops_, {})) {
     stopping_.push_back(unit);
-    all.groups.resize(std::max(all.groups.size(), stop.groups.size()));
-    for (size_t i = 0; i < stop.groups.size(); ++i)
-      std::ranges::move(stop.groups[i], std::back_inserter(all.groups[i]));
+    std::ranges::move(stop.containers, std::back_inserter(all.containers));
   }
   return {std::move(all)};
 }

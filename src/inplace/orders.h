@@ -33,7 +33,7 @@ struct UnitOrder {
   std::map<std::string, bool> left = {};
   std::set<std::string> held = {};       ///< projects whose data here cannot be used
   std::set<std::string> outdated = {};   ///< of those that it has served: another host has since
-  bool at_home = false;                  ///< the protection began on this host
+  bool at_home = false;                  ///< the protection began here, and this is still the home
   std::vector<Ipv4> floating = {};       ///< the addresses that go with the unit
   std::set<std::string> restoring = {};  ///< projects that a restore keeps stopped
   std::string restore = {};              ///< its ID
@@ -42,6 +42,8 @@ struct UnitOrder {
   /// Set while this host waits to take over in a failover: the projects that would follow.
   std::optional<std::set<std::string>> coming = {};
   bool new_home = false;  ///< this host has replaced the first home
+  /// Its stop is for a standby, and no fence cuts it short.
+  bool hands_over = false;
 
   bool operator==(const UnitOrder&) const = default;
   /// This host is to say which of the unit's projects it could run.

@@ -1,6 +1,7 @@
 #include "inplace/starter.h"
 
 #include <algorithm>
+#include <utility>
 
 #include "inplace/start_order.h"
 
@@ -17,6 +18,21 @@ bool has_ended_well(const Inspected& one) {
   constexpr int kKilled = 137, kTerminated = 143;
   return one.state == Inspected::State::kExited && one.error.empty() &&
          (one.exit_code == 0 || one.exit_code == kKilled || one.exit_code == kTerminated);
+}
+
+/// By project: the longest grace period in it, and in the projects that it needs.
+std::map<std::string, Duration> stop_waves(const std::vector<const Inspected*>& containers) {
+  std::map<std::string, Duration> out;
+  for (const Inspected* one : containers)
+    out[one->project] = std::max({out[one->project], one->stop_grace, kDefaultStopGrace});
+  for (bool raised = true; std::exchange(raised, false);)
+    for (const Inspected* one : containers)
+      for (const Inspected* other : containers)
+        if (needs(*one, *other) && out[one->project] < out[other->project]) {
+          out[one->project] = out[other->project];
+          raised = true;
+        }
+  return out;
 }
 
 }  // namespace
@@ -92,19 +108,23 @@ Instant Starter::next_deadline(const DockerView& docker, Instant now) const {
   return next;
 }
 
-Stop stop_order(std::vector<const Inspected*> containers) {
+Stop stop_order(std::vector<const Inspected*> containers, bool in_waves) {
+  std::map<std::string, Duration> waves = stop_waves(containers);
   Stop out;
-  while (!containers.empty()) {
+  for (std::vector<const Inspected*> earlier; !containers.empty();) {
     std::vector<const Inspected*> free;
     for (const Inspected* one : containers)
       if (std::ranges::none_of(containers, [&](auto* other) { return needs(*other, *one); }))
         free.push_back(one);
     if (free.empty()) free = containers;
-    std::vector<std::string>& group = out.groups.emplace_back();
     for (const Inspected* one : free) {
-      group.push_back(one->id);
+      Stop::One& next = out.containers.emplace_back(Stop::One{one->id, one->stop_grace});
+      for (const Inspected* other : earlier)
+        if (needs(*other, *one)) next.after.insert(other->id);
+      if (in_waves) next.wave = waves.at(one->project);
       std::erase(containers, one);
     }
+    earlier.insert(earlier.end(), free.begin(), free.end());
   }
   return out;
 }

@@ -38,7 +38,8 @@ class Starter {
   std::map<std::string, Watch> watched_;  ///< by ID
 };
 
-/// Each before those that it needs.
-[[nodiscard]] Stop stop_order(std::vector<const Inspected*> containers);
+/// Each before those that it needs. `in_waves`: a project serves on until those with a longer grace
+/// period have ended, because none starts on the next host before all have.
+[[nodiscard]] Stop stop_order(std::vector<const Inspected*> containers, bool in_waves = false);
 
 }  // namespace kith::inplace

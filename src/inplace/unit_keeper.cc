@@ -860,7 +860,7 @@ void UnitKeeper::stop(Turn& turn) {
         turn.memory.held.insert(id);
     }
   turn.commit(turn.memory);
-  if (!running.empty()) turn.step.add(stop_order(running));
+  if (!running.empty()) turn.step.add(stop_order(running, turn.order.hands_over));
 }
 
 /// Without the gate, a container from an earlier turn could start on outdated data.

@@ -143,4 +143,8 @@ void forget_socket(const std::string& name) {
   notify("FDSTOREREMOVE=1\nFDNAME=" + name, -1);
 }
 
+void extend_timeout(Duration time) {
+  notify("EXTEND_TIMEOUT_USEC=" + std::to_string(time / std::chrono::microseconds(1)), -1);
+}
+
 }  // namespace kith

@@ -4,6 +4,7 @@
 #include <vector>
 
 #include "base/ids.h"
+#include "base/instant.h"
 #include "base/result.h"
 
 namespace kith {
@@ -44,5 +45,7 @@ class BoundSocket {
 /// Asks for a descriptor to be kept under `name`, or no longer. Best effort.
 void keep_socket(const std::string& name, int fd);
 void forget_socket(const std::string& name);
+/// Asks the service manager to wait that long from now for the start or stop that is under way.
+void extend_timeout(Duration time);
 
 }  // namespace kith

@@ -33,7 +33,8 @@ struct Lifecycle {
 
   struct Handover {
     Leave then;
-    Instant until;
+    Instant began;
+    Instant until;  ///< it moves on while containers use their grace periods
   };
   std::optional<Handover> handover = {};  ///< meanwhile it is a member as any other
   std::optional<Leave> leaving = {};

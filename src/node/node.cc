@@ -351,7 +351,26 @@ bool reaches_others(const Swim& swim, const NodeId& self) {
 
 /// When the other hosts have heard that it hands its work over.
 Instant told_at(const Lifecycle& life) {
-  return life.handover->until - kMaxHandover + kFarewell;
+  return life.handover->began + kFarewell;
+}
+
+/// Another host that shuts down is stopping a task. It needs this host's vote for the lease, or its
+/// standby copy for the last writes.
+bool another_host_stops(const Context& ctx) {
+  return std::ranges::any_of(ctx.catalog.tasks(), [&](const auto& host) {
+    const NodeInfo* info = ctx.catalog.info(host.first);
+    if (host.first == ctx.self() || ctx.work.hidden(host.first) || info == nullptr ||
+        !info->shuts_down)
+      return false;
+    return std::ranges::any_of(host.second, [&](const auto& one) {
+      const TaskRecord& task = *one.second.record;
+      const auto service = ctx.catalog.services().find(task.slot.service);
+      return task.state == TaskState::kRunning && task.desired != TaskState::kRunning &&
+             service != ctx.catalog.services().end() &&
+             (needs_lease(*service->second) ||
+              ctx.work.storage().copy_set_of(task.slot) != nullptr);
+    });
+  });
 }
 
 }  // namespace
@@ -372,7 +391,7 @@ void Node::leave(Leave how, Now now, NodeEffects& out) {
   if (how == Leave::kKeepRunning)
     core_.life.leaving = how;
   else
-    core_.life.handover = {how, now.mono + kMaxHandover};
+    core_.life.handover = {how, now.mono, now.mono + kMaxHandover};
   core_.pass.request();
   core_.self_record.publish(now);
   go_on_leaving(now);
@@ -413,10 +432,14 @@ void Node::go_on_leaving(Now now) {
       return present(task) || task.state == TaskState::kRunning;  // what stops still answers
     };
     const bool agent_only = core_.life.ends_by(Leave::kAgentStop);
-    const bool busy = agent_only
-                          ? copies_->hands_over()
-                          : unlisted || std::ranges::any_of(reconciler().tasks(), stays) ||
-                                std::ranges::any_of(core_.controllers, &Controller::hands_over);
+    const bool needed = core_.life.ends_by(Leave::kShutdown) && another_host_stops(core_.context);
+    if (needed || reconciler().in_grace_period(now.mono))
+      core_.life.handover->until =
+          std::min(now.mono, core_.life.handover->began + kLongestStop) + kMaxHandover;
+    const bool busy =
+        agent_only ? copies_->hands_over()
+                   : needed || unlisted || std::ranges::any_of(reconciler().tasks(), stays) ||
+                         std::ranges::any_of(core_.controllers, &Controller::hands_over);
     const bool alone = core_.life.booted && core_.swim.peers().empty();
     // It may just have heard that its standby copy lacks the primary's last writes.
     const bool saving =

@@ -163,13 +163,27 @@ std::set<std::string> inherited_projects(const CopySet& set) {
   return out;
 }
 
+/// A host that is drained or shuts down stops before it has chosen a successor.
+bool stops_for_standby(const UnitOrderInput& in, const CopySet& set) {
+  if (set.host != in.self || set.unfit.contains(in.self)) return false;
+  const NodeInfo* info = in.catalog.info(in.self);
+  const auto entry = in.catalog.roster().find(in.self);
+  const bool drained =
+      (info != nullptr && info->hands_over) ||
+      (entry != in.catalog.roster().end() && entry->second.availability == Availability::kDrain);
+  const auto follows = [](const PartFate& part) { return !part.follows_to.empty(); };
+  return set.phase == CopySet::Phase::kHandingOver ||
+         (drained && std::ranges::any_of(set.fates, follows));
+}
+
 UnitOrder order_for(const UnitOrderInput& in, const CopySet& set) {
   const Catalog& catalog = in.catalog;
   const NodeId& self = in.self;
   UnitOrder order{.unit = set.policy.unit};
   order.first = set.phase == CopySet::Phase::kUnclaimed && order.unit->origin == self &&
                 order.unit->task.empty();
-  order.at_home = order.unit->origin == self;
+  order.at_home =
+      order.unit->origin == self && (order.unit->home.none() || order.unit->home == self);
   order.new_home = !order.at_home && order.unit->home == self;
   order.floating = catalog.services().at(order.unit->service())->spec.floating;
   std::set<NodeId> peers;
@@ -187,6 +201,7 @@ UnitOrder order_for(const UnitOrderInput& in, const CopySet& set) {
   if (!set.primary.none() && set.owner() != self) order.runs_on = catalog.name_of(set.owner());
   order.outdated = outdated_here(in, order.unit->name, order.unit->removed);
   follow_task(in, order.unit->name, order);
+  order.hands_over = order.goal == UnitGoal::kStop && stops_for_standby(in, set);
   if (order.goal == UnitGoal::kStandBy && set.heir == self &&
       set.how == CopySet::Succession::kFailover)
     order.coming = inherited_projects(set);

@@ -281,7 +281,7 @@ class SnapshotPlanner {
           wish(host, item, {SnapshotMode::kInstant, true, true});
     }
     if (!has_project && !lacks.empty()) object(lacks);
-    add_behind(unit, set != nullptr && is_home_of(*set, host, name(host)));
+    add_behind(unit, set != nullptr && is_home_of(*set, name(host)));
     name_unprotected(unit);
   }
 

@@ -106,6 +106,14 @@ constexpr std::string_view kCopiesPrefix = "copies/";
 [[nodiscard]] std::string to_json(const CopiesDoc& doc);
 [[nodiscard]] Result<CopiesDoc> copies_from_json(std::string_view json);
 
+/// The primary, if a user has moved its set there.
+struct ChosenHost {
+  NodeId node = {};        ///< none: no user has
+  uint64_t decisions = 0;  ///< of its rank
+  bool unlinked = false;   ///< as TransferDoc::to_unlinked
+  bool operator==(const ChosenHost&) const = default;
+};
+
 /// `transfer/<slot>`: the last `kith move` that concerned data. It stays until its service is
 /// removed, so that a concurrent edit of the service cannot undo the move.
 struct TransferDoc {
@@ -130,6 +138,7 @@ struct TransferDoc {
   bool to_unlinked = false;           ///< a user has chosen a target that is in CopySet::unlinked
   std::set<std::string> leaves = {};  ///< projects of a unit that its user lets stay behind
   bool for_wish = false;              ///< kith makes it, because the target is a preferred host
+  ChosenHost chosen = {};             ///< before this move. It stands if the set does not leave it.
   bool operator==(const TransferDoc&) const = default;
 };
 constexpr std::string_view kTransferPrefix = "transfer/";

@@ -129,8 +129,9 @@ KITH_JSON(PublishedBacklog, item, standby, backlog, current_at)
 KITH_JSON(AloneStart, decisions, ended)
 KITH_JSON(CopiesDoc, node, name, port, copies, kept, troubles, files, ignored, alone, lost_branches,
           unfit, backlogs)
+KITH_JSON(ChosenHost, node, decisions, unlinked)
 KITH_JSON(TransferDoc, slot, service_id, from, to, mode, items, decisions, moves, refused, for_link,
-          to_unlinked, leaves, for_wish)
+          to_unlinked, leaves, for_wish, chosen)
 KITH_JSON(LinkPart, items, joining, stays)
 KITH_JSON(SendOrder, items, to, address, services, interval, hand_over, verify, idle, frozen,
           max_lag, parts)

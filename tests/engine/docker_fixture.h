@@ -57,6 +57,7 @@ inline std::string text_of(const HostEvent& event) {
       return e.task_id + " health " + std::to_string(static_cast<int>(e.health));
     }
     std::string operator()(const TaskGone& e) const { return e.task_id + " gone"; }
+    std::string operator()(const TaskKilled& e) const { return e.task_id + " killed"; }
     std::string operator()(const EngineUp&) const { return "engine up"; }
     std::string operator()(const EngineDown& e) const {
       return "engine down (" + e.reason + "), alive: " + std::to_string(e.running.size());

@@ -378,10 +378,45 @@ TEST_CASE("keeper: the units of a host stop together") {
       permits -= std::holds_alternative<RemovePermit>(effect) ? 1 : 0;
       if (const auto* stop = std::get_if<Stop>(&effect)) {
         CHECK(permits == 0);
-        stopped.insert(stopped.end(), stop->groups.begin(), stop->groups.end());
+        stopped.emplace_back();
+        for (const Stop::One& one : stop->containers) stopped.back().push_back(one.id);
       }
     }
   CHECK(stopped == std::vector<std::vector<std::string>>{{"host-nas", "host-nuc"}});
+}
+
+TEST_CASE("keeper: a container's stop waits only for its users, and for slower projects") {
+  std::map<std::string, Inspected> all;
+  const auto add = [&](const std::string& project, const std::string& service) -> Inspected& {
+    Inspected& one = all[project + "-" + service];
+    one.id = one.name = project + "-" + service;
+    one.project = project;
+    one.service = service;
+    return one;
+  };
+  add("wiki", "db").stop_grace = 1s;
+  add("wiki", "web").depends_on = {{"db", "service_started"}};
+  add("blog", "web");
+  add("vpn", "app").stop_grace = 5min;
+  add("torrent", "app").partners = {"vpn-app"};
+  std::vector<const Inspected*> running;
+  for (const auto& [name, one] : all) running.push_back(&one);
+  const auto waits = [&](bool in_waves) {
+    std::map<std::string, std::set<std::string>> out;
+    const Stop stop = stop_order(running, in_waves);
+    for (const Stop::One& one : stop.containers) {
+      CHECK(one.grace == all.at(one.id).stop_grace);
+      for (const Stop::One& other : stop.containers)
+        if (one.waits_for(other)) out[one.id].insert(other.id);
+    }
+    return out;
+  };
+  using Waits = decltype(waits(false));
+  CHECK(waits(false) == Waits{{"wiki-db", {"wiki-web"}}, {"vpn-app", {"torrent-app"}}});
+  CHECK(waits(true) == Waits{{"wiki-db", {"wiki-web", "vpn-app", "torrent-app"}},
+                             {"wiki-web", {"vpn-app", "torrent-app"}},
+                             {"blog-web", {"vpn-app", "torrent-app"}},
+                             {"vpn-app", {"torrent-app"}}});
 }
 
 TEST_CASE_FIXTURE(Home, "keeper: a start that the gate has refused is owed") {

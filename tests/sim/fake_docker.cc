@@ -106,6 +106,8 @@ Result<std::string> FakeDocker::create(Inspected container) {
     if (item.kind == StorageItem::Kind::kVolume) (void)places.provide(item);
   const std::string id = container.id = host_ + "c" + std::to_string(1000 + ++last_id_);
   container.created = clock();
+  if (slow_stops.contains(container.project))
+    container.stop_grace = slow_stops.at(container.project);
   view_.containers[id] = std::move(container);
   events.changed();
   return id;

@@ -111,6 +111,8 @@ class FakeDocker {
   std::set<std::string> images;  ///< keys
   std::map<std::string, UnitImage> tags;
   std::set<uint16_t> taken_ports;  ///< by other programs
+  /// By project: the grace period of its containers, which use all of it.
+  std::map<std::string, Duration> slow_stops;
   bool shutting_down = false;
   /// For the checker: the IDs of the networks that were created ahead, and have not been needed.
   std::set<std::string> ahead;

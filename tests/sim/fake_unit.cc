@@ -15,7 +15,7 @@ using WishState = Wish::State;
 
 constexpr size_t kMostProjects = 6;
 /// As in kith.service.
-constexpr Duration kStopTimeout = 75s;
+constexpr Duration kStopTimeout = kLongestHandover + 10s;
 constexpr const char* kFirstProject = "base";  ///< it is never removed
 
 StorageItem volume_of(const std::string& project, const std::string& key) {

@@ -1,6 +1,7 @@
 #include "keeper_driver.h"
 
 #include <algorithm>
+#include <utility>
 
 #include "base/json_path.h"
 
@@ -280,9 +281,19 @@ void KeeperDriver::queue(const inplace::Start& effect) {
 }
 
 void KeeperDriver::queue(const inplace::Stop& effect) {
-  for (const std::vector<std::string>& ids : effect.groups)
-    for (const std::string& id : ids)
-      add(kContainerTakes, [this, id] { return docker_.stop(id), Status{}; });
+  std::multimap<Duration, inplace::Stop::One, std::greater<>> waves;
+  for (const inplace::Stop::One& one : effect.containers) waves.emplace(one.wave, one);
+  std::multimap<Duration, const inplace::Stop::One*> ends;
+  for (const auto& [wave, one] : waves) {
+    Duration begins{};
+    for (const auto& [end, other] : ends)
+      if (one.waits_for(*other)) begins = end;
+    ends.emplace(begins + (one.grace > inplace::kDefaultStopGrace ? one.grace : Duration{}), &one);
+  }
+  Duration passed{};
+  for (const auto& [end, one] : ends)
+    add(end - std::exchange(passed, end) + kContainerTakes,
+        [this, id = one->id] { return docker_.stop(id), Status{}; });
   add_read();
 }
 

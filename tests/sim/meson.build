@@ -43,6 +43,10 @@ test_sim = executable('test_sim',
 test('sim', test_sim, args: '--source-file-exclude=*/chaos_test.cc', suite: 'sim', timeout: 600, priority: 1)
 test('sim_chaos', test_sim, args: '--source-file=*/chaos_test.cc', suite: 'sim', timeout: 600, priority: 1)
 
+test('sim_handover', executable('test_handover', files('fake_crypto.cc', 'handover_test.cc'),
+  dependencies: [sim, sodium, test_deps], link_args: exe_link_args + wrapped, override_options: computing),
+  suite: 'sim', timeout: 600)
+
 test('sim_operations', executable('test_operations', files('fake_crypto.cc', 'operations_test.cc'), link_with: sim_projects,
   dependencies: [sim, sodium, test_deps], link_args: exe_link_args + wrapped, override_options: computing),
   suite: 'sim', timeout: 600, priority: 1)

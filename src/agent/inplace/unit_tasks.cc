@@ -139,6 +139,7 @@ void UnitTasks::carried_out(const std::string& unit, const inplace::UnitOrder& o
   } else if (order.goal == kServe && task.phase == UnitPhase::kServing && done) {
     announce(task);
   } else if (order.goal == kStop) {
+    tell(TaskKilled{order.task});
     task.phase = UnitPhase::kEnding;
     watch_.start({});
   }

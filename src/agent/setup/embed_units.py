@@ -1,19 +1,22 @@
 #!/usr/bin/env python3
-"""Writes the systemd units and the OpenRC script into a C++ file.
+"""Writes the systemd units and the OpenRC scripts into a C++ file.
 
-    embed_units.py AGENT_UNIT COPIER_UNIT HANDOVER_UNIT HANDOVER_DROP_IN OPENRC_SCRIPT OUTPUT
+    embed_units.py FILE... OUTPUT
+
+The files come in the order of CONSTANTS.
 """
 
 import sys
 from pathlib import Path
 
+CONSTANTS = ("kAgentUnit", "kCopierUnit", "kHandoverUnit", "kLastRoundUnit", "kHandoverDropIn", "kOpenRcScript", "kOpenRcCopierScript")
 
-def main(agent: str, copier: str, handover: str, drop_in: str, openrc: str, output: str) -> None:
+
+def main(files: list[str], output: str) -> None:
     constants = "".join(f'extern const char* const {name} = R"unit({Path(path).read_text()})unit";\n'
-                        for name, path in (("kAgentUnit", agent), ("kCopierUnit", copier),
-                                           ("kHandoverUnit", handover), ("kHandoverDropIn", drop_in), ("kOpenRcScript", openrc)))
+                        for name, path in zip(CONSTANTS, files, strict=True))
     Path(output).write_text(f"namespace kith::setup {{\n{constants}}}\n")
 
 
 if __name__ == "__main__":
-    main(*sys.argv[1:])
+    main(sys.argv[1:-1], sys.argv[-1])

@@ -16,8 +16,10 @@ namespace kith::setup {
 extern const char* const kAgentUnit;
 extern const char* const kCopierUnit;
 extern const char* const kHandoverUnit;
+extern const char* const kLastRoundUnit;
 extern const char* const kHandoverDropIn;
 extern const char* const kOpenRcScript;
+extern const char* const kOpenRcCopierScript;
 
 namespace {
 
@@ -64,11 +66,13 @@ std::vector<Unit> Layout::units(const std::string& packaged) const {
     return text + std::string(kPrefixLine) + prefix + "\n";
   };
   if (init == Init::kOpenRc)
-    return {{"/etc/init.d/kith", sealed(adapted(kOpenRcScript), kOpenRcSeal), 0755}};
+    return {{"/etc/init.d/kith", sealed(adapted(kOpenRcScript), kOpenRcSeal), 0755},
+            {"/etc/init.d/kith-copier", sealed(adapted(kOpenRcCopierScript), kOpenRcSeal), 0755}};
   std::vector<Unit> all = {
       {"/etc/systemd/system/kith.service", sealed(adapted(kAgentUnit))},
       {"/etc/systemd/system/kith-copier.service", sealed(adapted(kCopierUnit))},
-      {"/etc/systemd/system/kith-handover.service", sealed(adapted(kHandoverUnit))}};
+      {"/etc/systemd/system/kith-handover.service", sealed(adapted(kHandoverUnit))},
+      {"/etc/systemd/system/kith-last-round.service", sealed(kLastRoundUnit)}};
   for (const char* folder : kDropInFolders)
     all.push_back({std::string(folder) + "/kith-handover.conf", sealed(kHandoverDropIn)});
   return all;
@@ -76,8 +80,8 @@ std::vector<Unit> Layout::units(const std::string& packaged) const {
 
 bool is_unedited_unit(std::string_view text) {
   return text == kAgentUnit || text == kCopierUnit || text == kHandoverUnit ||
-         text == kHandoverDropIn || text == kOpenRcScript ||
-         stable_hash(text) == kUnitOfFirstRelease ||
+         text == kLastRoundUnit || text == kHandoverDropIn || text == kOpenRcScript ||
+         text == kOpenRcCopierScript || stable_hash(text) == kUnitOfFirstRelease ||
          text == sealed(text.substr(0, text.rfind(kSeal))) ||
          text == sealed(text.substr(0, text.rfind(kOpenRcSeal)), kOpenRcSeal);
 }

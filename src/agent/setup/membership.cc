@@ -4,6 +4,7 @@
 
 #include <algorithm>
 #include <cerrno>
+#include <future>
 #include <thread>
 
 #include "agent/address_watch.h"
@@ -26,6 +27,8 @@
 #include "cli/projects/project.h"
 #include "cli/seconds_text.h"
 #include "cli/terminal.h"
+#include "io/handover.h"
+#include "state/leave.h"
 
 namespace kith::setup {
 namespace {
@@ -236,6 +239,18 @@ bool has_copy_sets(const AgentClient& agent) {
   return status && status->value("copy_sets", 0) != 0;
 }
 
+/// A handover lasts as long as the containers take to stop. systemd waits while the agent answers,
+/// and so still ends one that hangs in its usual time.
+Result<std::string> await_handover(const AgentClient& agent, const std::string& target) {
+  constexpr Duration kAskEvery = std::chrono::seconds(10);
+  auto answer = std::async(std::launch::async, [&] {
+    return agent.ask("POST", target, {}, kLongestHandover + kAskEvery);
+  });
+  while (answer.wait_for(kAskEvery) == std::future_status::timeout)
+    if (agent.ask("GET", "/kith/v1/nodes", {}, kAskEvery)) extend_timeout(kMaxHandover + kAskEvery);
+  return answer.get();
+}
+
 Status hand_over_at_shutdown(const std::string& socket) {
   using enum InitSystem::Stop;
   const auto init = running_init_system();
@@ -247,8 +262,7 @@ Status hand_over_at_shutdown(const std::string& socket) {
   if (reason != kShutdown) {
     if (reason == kServiceOnly && has_copy_sets(agent)) {
       print("Services that fail over to a standby are handed over. The other tasks stay.\n");
-      const auto answer =
-          agent.ask("POST", "/kith/v1/leave?shutdown=1&agent_only=1", {}, AgentClient::kForEver);
+      const auto answer = await_handover(agent, "/kith/v1/leave?shutdown=1&agent_only=1");
       return answer ? Status{} : fail(answer.error());
     }
     print("This host is not shutting down, so its tasks stay.\n");
@@ -260,7 +274,7 @@ Status hand_over_at_shutdown(const std::string& socket) {
     print("No other host can take tasks, so they stay.\n");
     return {};
   }
-  const auto answer = agent.ask("POST", "/kith/v1/leave?shutdown=1", {}, AgentClient::kForEver);
+  const auto answer = await_handover(agent, "/kith/v1/leave?shutdown=1");
   if (!answer) return fail(answer.error());
   print_warning(parse_json(*answer));
   // Else kith.service's own ExecStop would wait for an agent that has exited.

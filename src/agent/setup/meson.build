@@ -1,6 +1,8 @@
-unit_files = files('../../../config/kith.service', '../../../config/kith-copier.service', '../../../config/kith-handover.service')
+unit_files = files('../../../config/kith.service', '../../../config/kith-copier.service', '../../../config/kith-handover.service',
+  '../../../config/kith-last-round.service')
 handover_drop_in = files('../../../config/kith-handover.conf')
-embedded_units = custom_target('embedded_units', input: unit_files + handover_drop_in + files('../../../config/kith.openrc'), output: 'units.cc',
+embedded_units = custom_target('embedded_units', input: unit_files + handover_drop_in + files('../../../config/kith.openrc', '../../../config/kith-copier.openrc'),
+  output: 'units.cc',
   command: [import('python').find_installation(), files('embed_units.py'), '@INPUT@', '@OUTPUT@'])
 
 setup_sources = files('docker_context.cc', 'file_changes.cc', 'install.cc', 'layout.cc', 'membership.cc', 'preflight.cc', 'systemd.cc',

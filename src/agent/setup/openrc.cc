@@ -71,14 +71,15 @@ class OpenRc final : public InitSystem {
     const Status asked = run_to_end({"rc-service", "--ifstarted", "kith", "stop"});
     if (!comes_true([] { return !service_is("started") && !service_is("stopping"); }))
       return asked ? fail("the service kith does not stop; see " + log()) : asked;
+    (void)run_to_end({"rc-service", "--ifstarted", "kith-copier", "stop"});
     return state().enabled ? run_to_end({"rc-update", "del", "kith", "default"}) : Status{};
   }
 
   [[nodiscard]] std::string command(const std::string& verb) const override {
     return "`rc-service kith " + verb + "`";
   }
-  [[nodiscard]] std::string place_for_changes(const Unit&) const override {
-    return "/etc/conf.d/kith";
+  [[nodiscard]] std::string place_for_changes(const Unit& unit) const override {
+    return "/etc/conf.d/" + volumes::split_path(unit.path).second;
   }
   [[nodiscard]] std::string last_log_line() const override {
     const auto tail = output_of({"tail", "-n", "50", kOpenRcLog});

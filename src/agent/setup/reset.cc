@@ -115,7 +115,8 @@ class LocalAgent {
       if (Status stopped = host_->init->stop_and_disable(); !stopped) return stopped;
     if (agent_has(config.data_dir))
       (void)AgentClient(config.api.socket)
-          .ask("POST", "/kith/v1/leave?shutdown=1&agent_only=1", {}, 2 * kMaxHandover);
+          .ask("POST", "/kith/v1/leave?shutdown=1&agent_only=1", {},
+               kLongestHandover + kMaxHandover);
     for (int polls = 0; polls < 100 && agent_has(config.data_dir); ++polls)
       std::this_thread::sleep_for(std::chrono::milliseconds(100));
     if (!agent_has(config.data_dir)) return {};

@@ -57,7 +57,8 @@ class Systemd final : public InitSystem {
 
   [[nodiscard]] Status stop_and_disable() const override {
     const Status stopped = systemctl("stop");
-    for (const char* unit : {"kith-copier.service", "kith-handover.service"})
+    for (const char* unit :
+         {"kith-copier.service", "kith-handover.service", "kith-last-round.service"})
       (void)systemctl("stop", unit);
     const Status disabled = systemctl("disable");
     (void)systemctl("reset-failed");

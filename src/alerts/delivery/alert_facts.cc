@@ -112,7 +112,7 @@ alerts::Event failover_event(const Cluster& cluster, const CopySet& set,
   const HostUnit& unit = unit_or_empty(set.policy);
   std::vector<std::string> unprotected;
   for (const auto& [name, why] : unit.behind)
-    if (!unit.behind_on.contains(name) && is_home_of(set, {}, from)) unprotected.push_back(name);
+    if (!unit.behind_on.contains(name) && is_home_of(set, from)) unprotected.push_back(name);
   if (!unprotected.empty()) details += " " + unprotected_text(unprotected) + ".";
   // The seed outlasts a change of the set's members, and differs for new data under an old name.
   return {.key = "failover/" + std::to_string(set.record.copy.lineage.seed) + "." + generation,

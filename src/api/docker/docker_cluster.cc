@@ -17,7 +17,8 @@
 namespace kith {
 namespace {
 
-constexpr Duration kMaxLeave = kMaxHandover + std::chrono::minutes(2);  ///< its tasks have to stop
+constexpr Duration kMaxLeave =
+    kLongestHandover + std::chrono::minutes(2);  ///< its tasks have to stop
 
 struct NodeUpdate {
   Availability availability = Availability::kActive;

@@ -24,6 +24,7 @@
 #include "io/handover.h"
 #include "overlay/nat/nft_batch.h"
 #include "overlay/nat/nft_socket.h"
+#include "state/leave.h"
 
 namespace kith {
 namespace {
@@ -35,7 +36,7 @@ constexpr const char* kFenceGroup = "/kith-fence";
 constexpr const char* kPausedMark = "/kith-fence/paused";
 /// The start of another one's name. The rest is the second of CLOCK_BOOTTIME when the stop ends.
 constexpr const char* kStopMark = "/kith-fence/stop-";
-constexpr int64_t kLongestStopSeconds = 120;
+constexpr int64_t kLongestStopSeconds = std::chrono::seconds(kLongestStop).count();
 constexpr const char* kOwnNetwork = "/proc/thread-self/ns/net";
 
 bool path_exists(const std::string& path) {

@@ -7,6 +7,7 @@
 
 #include <algorithm>
 #include <filesystem>
+#include <future>
 
 #include "base/json_path.h"
 #include "inplace/docker/gate.h"
@@ -27,7 +28,8 @@ namespace {
 constexpr int kMostSteps = 1000;
 constexpr Duration kDockerRetry = std::chrono::seconds(2);
 constexpr Duration kLongestStart = std::chrono::minutes(2);
-constexpr Duration kLongestStop = std::chrono::minutes(10);
+/// For Docker's answer, beyond a container's grace period.
+constexpr Duration kStopAnswer = std::chrono::minutes(1);
 constexpr Duration kProveAgain = std::chrono::seconds(30);
 /// Less than this outside a container's mounts is mostly PID files and generated settings.
 constexpr int64_t kNotableLayer = 100'000;
@@ -252,10 +254,19 @@ Status HostKeeper::perform(const Start& effect) {
 }
 
 Status HostKeeper::perform(const Stop& effect) {
-  const volumes::Engine patient = docker_.engine.with_timeout(kLongestStop);
-  for (const std::vector<std::string>& ids : effect.groups)
-    in_parallel(ids.size(),
-                [&](size_t i) { (void)patient.ask("POST", "/containers/" + ids[i] + "/stop"); });
+  const std::vector<Stop::One>& all = effect.containers;
+  std::vector<std::promise<void>> ends(all.size());
+  std::vector<std::shared_future<void>> ended;
+  ended.reserve(all.size());
+  for (std::promise<void>& end : ends) ended.push_back(end.get_future().share());
+  const auto stop = [&](size_t i) {
+    for (size_t other = 0; other < all.size(); ++other)
+      if (all[i].waits_for(all[other])) ended[other].wait();
+    (void)docker_.engine.with_timeout(all[i].grace + kStopAnswer)
+        .ask("POST", "/containers/" + all[i].id + "/stop");
+    ends[i].set_value();
+  };
+  in_parallel(all.size(), stop, all.size());
   return read();
 }
 

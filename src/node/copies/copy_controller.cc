@@ -53,7 +53,7 @@ bool would_be_taken_over(const Context& ctx, const CopySet& set) {
 
 /// A stopping agent still waits for a standby to catch up.
 bool is_patient(const Context& ctx) {
-  return ctx.now.mono < ctx.life.handover->until - kMaxHandover + kToCatchUp;
+  return ctx.now.mono < ctx.life.handover->began + kToCatchUp;
 }
 
 /// The agent stops without a handover, and the containers write on until their lease ends. A
@@ -943,7 +943,7 @@ bool CopyController::hands_over() const {
 
 bool CopyController::holds_leave(const CopySet& set, const Part& part) const {
   const NodeId& self = ctx_.self();
-  const Instant began = ctx_.life.handover->until - kMaxHandover;
+  const Instant began = ctx_.life.handover->began;
   const bool agent_only = ctx_.life.ends_by(Leave::kAgentStop);
   if (set.host == self) {
     if (part.role && part.role->hands_over(set)) return true;

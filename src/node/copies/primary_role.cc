@@ -250,8 +250,7 @@ void PrimaryRole::follow_link(const CopySet& set, const NodeId& node, const Copi
   standby.ready =
       measured && link->caught_up && link->error.empty() && !(standby.flawed && ctx_.life.handover);
   // The owner may change the data of a stopped service, until the host begins to shut down.
-  const Instant edits_end =
-      ctx_.life.handover ? ctx_.life.handover->until - kMaxHandover : ctx_.now.mono;
+  const Instant edits_end = ctx_.life.handover ? ctx_.life.handover->began : ctx_.now.mono;
   const Instant recent = edits_end - std::max(3 * set.policy.interval, kFewRounds);
   standby.has_all = measured && link->current_at >= std::max(idle_since_, recent);
   standby.failing = link == nullptr || !link->error.empty();
@@ -330,7 +329,7 @@ void PrimaryRole::choose_standbys(const CopySet& set, const CopierFacts& facts) 
   }
   if (!lost.none() && !other.none()) {
     standbys_.erase(lost);
-    if (runs_tasks(lost, false) || !is_home_of(set, lost, ctx_.catalog.name_of(lost)))
+    if (runs_tasks(lost, false) || !is_home_of(set, ctx_.catalog.name_of(lost)))
       replaced_[lost] = now;
   }
   const size_t wanted = set.items.empty() ? 0 : set.policy.count - 1;
@@ -339,7 +338,7 @@ void PrimaryRole::choose_standbys(const CopySet& set, const CopierFacts& facts) 
   source_ = {};
   // Only a standby says whether it could run each project, so the way home begins with that.
   const auto home = std::ranges::find_if(set.candidates, [&](const NodeId& node) {
-    return is_home_of(set, node, ctx_.catalog.name_of(node)) && could_run(node);
+    return is_home_of(set, ctx_.catalog.name_of(node)) && could_run(node);
   });
   const NodeId favourite = home == set.candidates.end() ? NodeId{} : *home;
   if (!favourite.none() && !standbys_.contains(favourite) && !replaced_.contains(favourite))
@@ -444,20 +443,22 @@ bool PrimaryRole::choose_staying(const CopySet& set) {
   for (const PartFate& part : set.fates) {
     bool hopeless =
         part.state == PartFate::State::kHeld || !unfit_on(*set.policy.unit, part, doc).empty();
-    bool goes = !hopeless;
+    bool works = !hopeless;
     bool sent = true;
     for (const StorageItem& item : part.items) {
       const auto at = items.find(item);
       const Progress progress = at == items.end() ? Progress{} : at->second;
       // What was current a moment ago has little left to send.
       const bool recent = progress.current_at > idle_since_ - set.policy.interval - kFewRounds;
-      goes = goes && progress.ready && (recent || progress.has_all);
+      works = works && progress.ready && (recent || progress.has_all);
       sent = sent && progress.has_all;
       hopeless = hopeless || progress.flawed || progress.state == StandbyState::kCopying ||
                  progress.state == StandbyState::kStale;
     }
-    if (goes) continue;
+    // The handover has one connection, on which a slow last round would hold up all projects.
+    if (works && sent) continue;
     staying_.insert(part.items.begin(), part.items.end());
+    if (works) wait = std::max(wait, kLastWritesLimit);
     // One that has sent everything may only be reconnecting at the end of the wait.
     if (!hopeless) wait = std::max(wait, kLastWritesRetried + (sent ? kFewRounds : Duration{}));
   }

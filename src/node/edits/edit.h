@@ -158,6 +158,7 @@ struct EndTransfer {
   SlotKey slot;
   uint64_t decisions = 0;
   std::string refused = {};
+  bool came_home = false;  ///< the set has, so TransferDoc::chosen ends too
 };
 /// A group of voters: the first list of a new one, or what its voters chose.
 struct WriteVoters {

@@ -92,6 +92,7 @@ Result<Drafted> draft_end(const EndTransfer& edit, const Catalog& catalog) {
                 "another move of " + Subject::of(edit.slot).text() + " has replaced this one");
   TransferDoc doc = *at->second;
   doc.refused = edit.refused;
+  if (edit.came_home) doc.chosen = {};
   return Drafted{
       at->first, edit.refused.empty(), edit.refused.empty() ? "" : to_json(doc), {}, true};
 }

@@ -7,6 +7,7 @@
 #include "failover/policy.h"
 #include "node/store/work.h"
 #include "state/ingress.h"
+#include "state/unit_service.h"
 
 namespace kith {
 namespace {
@@ -78,9 +79,15 @@ const NodeInfo* FloatingAddresses::live_info(const NodeId& node) const {
 
 bool FloatingAddresses::serves(const NodeId& node, const ServiceDoc& service) const {
   const auto tasks = ctx_.catalog.tasks().find(node);
+  // The other projects of a unit serve on while a slow one stops.
+  const CopySet* set =
+      is_unit(service.spec) ? ctx_.work.storage().copy_set_of({service.name, 1, {}}) : nullptr;
+  const bool lingers = set != nullptr && set->host == node && !set->unfit.contains(node);
   return tasks != ctx_.catalog.tasks().end() &&
          std::ranges::any_of(tasks->second, [&](const auto& one) {
-           return one.second.record->service_id == service.id && healthy(*one.second.record);
+           const TaskRecord& task = *one.second.record;
+           return task.service_id == service.id &&
+                  (healthy(task) || (lingers && task.state == TaskState::kRunning && !task.frozen));
          });
 }
 

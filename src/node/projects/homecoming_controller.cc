@@ -9,18 +9,22 @@
 #include "node/store/work.h"
 #include "projects/hosts/unit_history.h"
 #include "state/in_place.h"
-#include "state/protection.h"
 
 namespace kith {
+namespace {
+
+/// Whether the projects would stay on another host than the home, if they came there.
+bool favours_another(const TransferDoc& move, const NodeId& home) {
+  return move.refused.empty() ? move.to != home
+                              : !move.chosen.node.none() && move.chosen.node != home;
+}
+
+}  // namespace
 
 NodeId HomecomingController::home_of(const CopySet& set) const {
-  const auto config = ctx_.catalog.data().find(
-      data_key(DataKind::kConfig, protection_config_name(set.policy.project)));
-  if (set.primary != ctx_.self() || set.policy.unit->stay || config == ctx_.catalog.data().end())
-    return {};
-  const std::string home = protection_in(config->second->labels).value_or(Protection{}).home;
+  if (set.primary != ctx_.self() || set.policy.unit->stay) return {};
   for (const NodeView& node : ctx_.work.nodes())
-    if (node.name == home && node.liveness == Liveness::kAlive && node.runs_tasks &&
+    if (node.name == set.home && node.liveness == Liveness::kAlive && node.runs_tasks &&
         node.availability == Availability::kActive)
       return way_home_obstacle(set, node, copies_of(node.id)).empty() ? node.id : NodeId{};
   return {};
@@ -42,13 +46,13 @@ void HomecomingController::reconcile(Now now) {
     guest.unit = set.policy.unit->name;
     const auto move = ctx_.catalog.transfers().find(transfer_key(set.slot()));
     // Otherwise the next failover to that host would count as the owner's move.
-    if (move != ctx_.catalog.transfers().end() && move->second->refused.empty() &&
-        move->second->to != ctx_.self() && set.primary == ctx_.self() && ctx_.life.synced &&
-        set.phase == CopySet::Phase::kServing && now.mono >= guest.ends_move_at &&
-        is_home_of(set, ctx_.self(), ctx_.setup.name)) {
+    if (move != ctx_.catalog.transfers().end() && favours_another(*move->second, ctx_.self()) &&
+        set.primary == ctx_.self() && ctx_.life.synced && set.phase == CopySet::Phase::kServing &&
+        now.mono >= guest.ends_move_at && is_home_of(set, ctx_.setup.name)) {
       guest.ends_move_at = now.mono + std::chrono::seconds(3);
       (void)ctx_.edits.submit(EndTransfer{move->second->slot, move->second->decisions,
-                                          "the projects have failed over to their home since"});
+                                          "the projects have failed over to their home since",
+                                          true});
     }
     const auto copies = ctx_.catalog.copies().find(set.primary);
     const bool on_purpose =
@@ -62,7 +66,7 @@ void HomecomingController::reconcile(Now now) {
 
 void HomecomingController::publish(const CopySet& set, Guest& guest, Now now) {
   const auto service = ctx_.catalog.services().find(set.slot().service);
-  if (set.primary != ctx_.self() || is_home_of(set, ctx_.self(), ctx_.setup.name))
+  if (set.primary != ctx_.self() || is_home_of(set, ctx_.setup.name))
     guest.published.reset();
   else if (const std::pair plan(guest.timing.due(), guest.timing.wait());
            ctx_.life.synced && set.phase == CopySet::Phase::kServing &&

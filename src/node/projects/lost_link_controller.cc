@@ -33,9 +33,8 @@ bool LostLinkController::has_to_leave(const CopySet& set, bool had_link) const {
   }
   const auto copies = ctx_.catalog.copies().find(ctx_.self());
   const auto chose_this_host = [&](const auto& move) {
-    return set.has(move.second->slot) && move.second->to_unlinked &&
-           copies != ctx_.catalog.copies().end() &&
-           moved_on_purpose(set, move.second.get(), *copies->second);
+    return set.has(move.second->slot) && copies != ctx_.catalog.copies().end() &&
+           chose_unlinked_host(set, *move.second, *copies->second);
   };
   return runs && (had_link ||
                   (needs_link && std::ranges::none_of(ctx_.catalog.transfers(), chose_this_host)));

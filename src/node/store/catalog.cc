@@ -140,6 +140,7 @@ bool Catalog::decode_changed(const std::string& key, const Document* document) {
     return rollouts_.contains(service);
   }
   if (const auto named = data_of_key(key)) {
+    if (named->first == DataKind::kConfig) news_.storage = true;  // it may name a unit's home
     data_.erase(key);
     if (document == nullptr) return false;
     if (auto doc = data_from_json(named->first, document->body); doc && doc->name == named->second)

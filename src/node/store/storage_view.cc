@@ -4,6 +4,7 @@
 #include <tuple>
 
 #include "engine/plan.h"
+#include "state/protection.h"
 
 namespace kith {
 namespace {
@@ -46,6 +47,13 @@ void add_records(const Catalog& catalog, StorageView::Service& service) {
         service.refusals.emplace_back(at->first.index, node);
 }
 
+std::string home_of(const Catalog& catalog, const HostUnit& unit) {
+  const auto config =
+      catalog.data().find(data_key(DataKind::kConfig, protection_config_name(unit.name)));
+  if (config == catalog.data().end()) return {};
+  return protection_in(config->second->labels).value_or(Protection{}).home;
+}
+
 }  // namespace
 
 bool reports_storage(const Catalog& catalog, const NodeId& node) {
@@ -72,6 +80,7 @@ StorageView storage_view(const Catalog& catalog, std::span<const NodeView> nodes
   for (auto& [name, service] : services) {
     if (service.needs->empty() && !partners.contains(service.doc->name)) continue;
     add_records(catalog, service);
+    if (const auto& unit = service.needs->copies.unit) service.home = home_of(catalog, *unit);
     view.services.push_back(std::move(service));
   }
   std::ranges::sort(view.services, {}, [](const StorageView::Service& service) {

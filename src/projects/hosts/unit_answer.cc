@@ -43,10 +43,9 @@ class HostDescription {
   ProtectedHost run(std::span<const ActionRecord> records) {
     for (const ServiceHealth& one : host_.health(view_))
       if (one.name == unit_.service()) health_ = one;
-    const Protection setting = host_.setting.value_or(Protection{});
     out_ = {.name = unit_.name,
             .service = unit_.service(),
-            .home = setting.home.empty() ? view_.name_of(unit_.origin) : setting.home,
+            .home = set_.home,
             .runs_on = set_.owner().none() ? status_.primary : view_.name_of(set_.owner()),
             .standbys = status_.standbys,
             .address = status_.address,
@@ -268,7 +267,7 @@ class HostDescription {
     if (refuge.host.none())
       return start + "Check its cable and the switch. They cannot move, because " + refuge.obstacle;
     if (const TransferDoc* move = view_.last_move(set_.slot());
-        move != nullptr && move->to_unlinked && move->to == set_.primary)
+        move != nullptr && chose_unlinked_host(set_, *move, copies_on(view_, set_.primary)))
       return start + "Check its cable, or run " + move_command(view_.name_of(refuge.host));
     return start + "Check its cable. Unless they move by themselves within a minute, run " +
            move_command(view_.name_of(refuge.host));

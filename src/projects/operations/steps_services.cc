@@ -9,6 +9,8 @@
 #include "projects/operations/steps.h"
 #include "projects/protection.h"
 #include "snapshots/definitions.h"
+#include "state/leave.h"
+#include "state/unit_service.h"
 
 namespace kith::op {
 namespace {
@@ -34,12 +36,17 @@ bool is_needed(const ServiceEntry& service, const std::vector<const ServiceEntry
   });
 }
 
+/// Only its host knows the grace periods of a unit's containers.
+Duration longest_stop(const ServiceSpec& spec) {
+  return is_unit(spec) ? kLongestStop : spec.stop_grace;
+}
+
 Next await_stop(const std::vector<const ServiceEntry*>& left, const Turn& turn) {
   const Duration waited = turn.since(turn.memory.asked.value_or(turn.memory.entered));
   for (const ServiceEntry* service : left)
     if (const TaskRecord* task = unended_task(turn.view, service->doc.name);
         task != nullptr && is_stopped(service->doc.spec) &&
-        waited > service->doc.spec.stop_grace + kStopSlack)
+        waited > longest_stop(service->doc.spec) + kStopSlack)
       return Fail{Subject::of(task->slot).text() + " has not stopped on " +
                   turn.view.name_of(task->node) + ". Run `kith doctor` there"};
   return Wait{};

@@ -12,7 +12,7 @@
 
 namespace kith::volumes {
 
-/// Where config/kith-copier.service listens.
+/// Where config/kith-copier.service and config/kith-copier.openrc listen.
 constexpr const char* kCopierUnitSocket = "/run/kith/copier.sock";
 constexpr const char* kCopierCommand = "copier";
 

@@ -12,6 +12,7 @@
 #include <algorithm>
 #include <atomic>
 #include <cerrno>
+#include <csignal>
 #include <cstdio>
 #include <thread>
 
@@ -47,6 +48,8 @@ constexpr Duration kListenRetry = std::chrono::seconds(2);
 constexpr Duration kTrackersStay = std::chrono::minutes(10);
 /// Each item of a unit may have a connection of its own.
 constexpr size_t kMaxReceivers = kMaxInPlaceItems + 64;
+/// config/kith-last-round.service waits for it.
+constexpr const char* kSendingLock = "/run/kith/sending.lock";
 
 void lower_priority() {
   constexpr int kBestEffortLowest = 2 << 13 | 7;
@@ -89,9 +92,10 @@ Result<Credentials> credentials_of(const CopierSetup& setup) {
 /// reports.
 class Copier {
  public:
-  Copier(Loop& loop, const Freezer& freezer, ByteStream agent)
+  Copier(Loop& loop, const Freezer& freezer, bool is_unit, ByteStream agent)
       : loop_(loop),
         freezer_(freezer),
+        is_unit_(is_unit),
         agent_(std::move(agent)),
         report_(loop, [this] { report(true); }),
         gather_(loop, [this] { report(false); }),
@@ -103,6 +107,8 @@ class Copier {
   }
 
   [[nodiscard]] bool has_agent() const { return has_agent_; }
+  /// Without an agent: it exits after a last round.
+  void finish() { unattended_.stop(); }
 
  private:
   /// Containers write on, and a standby that takes over needs those writes. Nothing else goes on
@@ -112,21 +118,33 @@ class Copier {
     if (files_) files_->follow({});
     if (host_) unmount_checkpoints(*host_);  // a view keeps its disk busy
     orders_.receives.clear();
-    std::erase_if(orders_.sends, [](const SendOrder& order) {
-      return order.idle || order.hand_over != 0 || order.interval == Duration{};
+    std::erase_if(orders_.sends, [this](const SendOrder& order) {
+      return (order.idle && !sends_last_round(order)) || order.hand_over != 0 ||
+             order.interval == Duration{};
     });
     if (orders_.sends.empty()) _exit(0);
     alarm_ = std::max(alarm_, LeaseAlarm::kEndsSoon);
     follow_orders(host_->links.credentials());
     std::thread([this, sends = orders_.sends] {
-      Session endless;
-      follow_containers(*host_, endless, sends, [this](std::vector<SendOrder> left) {
+      follow_containers(*host_, unattended_, sends, [this](std::vector<SendOrder> left) {
         loop_.post([this, left = std::move(left)] {
           orders_.sends = left;
           follow_orders(host_->links.credentials());
         });
       });
+      _exit(0);
     }).detach();
+  }
+
+  /// Of an idle order.
+  [[nodiscard]] bool sends_last_round(const SendOrder& order) const {
+    const auto sending = senders_.find({identity_of_set(order.items), order.to});
+    return sending != senders_.end() &&
+           std::ranges::any_of(host_->links.all(), [&](const CopyLink& link) {
+             return !link.part && link.peer == order.to && link.items == order.items &&
+                    link.error.empty() && link.current_at != Instant::min() &&
+                    link.current_at < sending->second.idle_since;
+           });
   }
 
   void listen_to_watchdog(const std::string& data_dir) {
@@ -276,6 +294,7 @@ class Copier {
     for (const SendOrder& order : orders.sends) {
       if (auto known = before.extract({identity_of_set(order.items), order.to})) {
         if (known.mapped().order != order) known.mapped().session->wake();
+        if (!known.mapped().order.idle) known.mapped().idle_since = read_now().mono;
         known.mapped().order = order;
         senders_.insert(std::move(known));
         continue;
@@ -287,6 +306,9 @@ class Copier {
       }).detach();
     }
     for (const auto& [key, sending] : before) sending.session->stop();
+    if (senders_.empty()) sending_lock_ = Fd();
+    if (senders_.empty() || !is_unit_ || sending_lock_) return;
+    if (auto lock = lock_file(kSendingLock)) sending_lock_ = std::move(*lock);
   }
 
   void start(const CopyJob& job) {
@@ -381,6 +403,7 @@ class Copier {
   struct Sending {
     SendOrder order;
     std::shared_ptr<Session> session;
+    Instant idle_since = Instant::min();  ///< if the order is idle, and was not always
   };
   struct Receiving {
     Session session;
@@ -389,8 +412,11 @@ class Copier {
 
   Loop& loop_;
   const Freezer& freezer_;
+  const bool is_unit_;  ///< an init system runs it
   ByteStream agent_;
   bool has_agent_ = true;
+  Session unattended_;
+  Fd sending_lock_;
   std::string input_;
   Fd alone_;
   std::string folder_identity_;
@@ -433,9 +459,13 @@ int run_copier(const std::string& socket) {
   lower_priority();
   Loop loop;
   std::optional<Copier> copier;
+  const Signals signals(loop, {SIGTERM}, [&](int) {
+    if (!copier || copier->has_agent()) _exit(0);
+    copier->finish();
+  });
   const auto listener =
       Listener::open(loop, StreamAddress::local(socket), {.mode = 0600}, [&](ByteStream agent) {
-        if (!copier) copier.emplace(loop, freezer, std::move(agent));
+        if (!copier) copier.emplace(loop, freezer, socket == kCopierUnitSocket, std::move(agent));
         if (!copier->has_agent()) start_over(socket);
       });
   if (!listener) {

@@ -5,7 +5,8 @@
 namespace kith::volumes {
 
 /// `kith copier SOCKET`: serves the first agent that connects, and exits soon after that has gone.
-/// It is only ever stopped as by a crash, which everything it does is safe against.
+/// Without an agent, SIGTERM makes it send a last round first. It then stops as by a crash, which
+/// everything it does is safe against.
 [[nodiscard]] int run_copier(const std::string& socket);
 
 }  // namespace kith::volumes

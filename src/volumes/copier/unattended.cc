@@ -1,6 +1,7 @@
 #include "volumes/copier/unattended.h"
 
 #include <algorithm>
+#include <thread>
 #include <utility>
 
 #include "io/loop.h"
@@ -11,6 +12,9 @@ namespace {
 constexpr Duration kUnattendedInterval = std::chrono::seconds(1);
 /// For the last round over a link that reports an error.
 constexpr Duration kLastRoundPatience = std::chrono::seconds(45);
+/// The same while a shutdown waits for it.
+constexpr Duration kStopPatience = std::chrono::seconds(10);
+constexpr Duration kStopPoll = std::chrono::milliseconds(200);
 /// How often Docker is asked for new containers of a dormant order.
 constexpr Duration kDormantInterval = std::chrono::seconds(10);
 
@@ -30,11 +34,24 @@ class UnattendedOrder {
     dormant_ = order_.idle && (dormant_ || has_sent_all(host.links.all()));
   }
 
+  /// Whether the copier may exit, which it was asked to do at that time.
+  [[nodiscard]] bool may_end(const std::vector<CopyLink>& links, Instant asked) const {
+    return dormant_ || std::ranges::any_of(links, [&](const CopyLink& link) {
+             return is_own(link) &&
+                    ((!order_.idle && link.current_at > asked) ||
+                     (!link.error.empty() && read_now().mono > asked + kStopPatience));
+           });
+  }
+
  private:
+  [[nodiscard]] bool is_own(const CopyLink& link) const {
+    return !link.part && link.peer == order_.to && link.items == order_.items;
+  }
+
   [[nodiscard]] bool has_sent_all(const std::vector<CopyLink>& links) const {
     const auto has_ended = [this](const CopyLink& link) {
       // A round that began earlier may not be one of the idle order.
-      return !link.part && link.peer == order_.to && link.items == order_.items &&
+      return is_own(link) &&
              (link.current_at > idle_since_ + kUnattendedInterval ||
               (!link.error.empty() && read_now().mono > idle_since_ + kLastRoundPatience));
     };
@@ -86,7 +103,7 @@ void follow_containers(const CopyHost& host, Session& session, const std::vector
   std::vector<UnattendedOrder> all(orders.begin(), orders.end());
   std::vector<SendOrder> told = orders;
   Instant asked = read_now().mono;
-  do {
+  const auto follow = [&] {
     const bool asks_docker = read_now().mono >= asked + kDormantInterval;
     if (asks_docker) asked = read_now().mono;
     std::vector<SendOrder> current;
@@ -95,7 +112,18 @@ void follow_containers(const CopyHost& host, Session& session, const std::vector
       if (!one.dormant()) current.push_back(one.order());
     }
     if (current != told) changed(told = std::move(current));
-  } while (session.sleep(kUnattendedInterval));
+  };
+  do follow();
+  while (session.sleep(kUnattendedInterval));
+
+  const Instant stopped = read_now().mono;
+  const auto may_end = [&](const UnattendedOrder& one) {
+    return one.may_end(host.links.all(), stopped);
+  };
+  for (follow();
+       !std::ranges::all_of(all, may_end) && read_now().mono < stopped + kLastRoundPatience;
+       follow())
+    std::this_thread::sleep_for(kStopPoll);
 }
 
 }  // namespace kith::volumes

@@ -16,8 +16,8 @@ namespace kith::volumes {
 
 /// Does the agent's part for orders that it has left behind. An order turns idle when its
 /// containers have stopped. After its last round it is dormant until one runs again, since the
-/// owner may be at work on the data. `changed` gets the orders that are not dormant. Returns when
-/// `session` is stopped.
+/// owner may be at work on the data. `changed` gets the orders that are not dormant. Once
+/// `session` is stopped, it returns when those have had one more round, or cannot have it.
 void follow_containers(const CopyHost& host, Session& session, const std::vector<SendOrder>& orders,
                        const std::function<void(std::vector<SendOrder>)>& changed);
 
