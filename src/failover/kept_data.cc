@@ -11,6 +11,7 @@
 #include "state/data_jobs.h"
 #include "state/deleted_copy.h"
 #include "state/in_place.h"
+#include "state/parent_rest.h"
 #include "state/unit_service.h"
 
 namespace kith {
@@ -200,6 +201,7 @@ const char* kept_reason(const KeptCopy& kept) {
     return kept.diverged ? "files changed in a power cut of the primary"
                          : "files seem damaged on the primary";
   if (kept.earlier()) return "replaced or removed on the primary";
+  if (kept.id.starts_with(kMovedFilesPrefix)) return "moved or removed just before a failover";
   if (kept.id.starts_with(kDamagedCopyPrefix)) return "damaged standby copy";
   if (kept.id.starts_with(kDeletedCopyPrefix)) return "deleted on another host";
   if (kept.id.starts_with(kReplacedFilesPrefix)) return "only the files that a restore replaced";

@@ -7,6 +7,7 @@
 #include "failover/part_fates.h"
 #include "failover/terms.h"
 #include "state/host_paths.h"
+#include "state/parent_rest.h"
 #include "state/unit_service.h"
 
 namespace kith {
@@ -169,12 +170,10 @@ Step compare_writes(const CopySet& set, const LocalFacts& facts) {
 /// For an item that the owner has deleted on another host. A standby copy outlives its item, unless
 /// that was an entry of a parent folder.
 bool gives_up(const HostUnit& unit, const StorageItem& item, const Copy* copy) {
-  const auto holds = [&](const auto& project) { return project.second.uses(item); };
-  return copy != nullptr &&
-         (copy->role != CopyRole::kStandby || std::ranges::any_of(unit.projects, holds));
+  return copy != nullptr && (copy->role != CopyRole::kStandby || may_be_entry(unit, item));
 }
 
-/// Whether the folder was copied whole, and what lies in it is now copied as a parent's entries.
+/// Whether the folder was copied whole, and what lies in it is now copied as a parent folder.
 bool is_divided(const CopySet& set, const StorageItem& folder) {
   const auto is_in_parent = [&](const auto& project) {
     return std::ranges::any_of(project.second.parents, [&](const auto& parent) {

@@ -5,6 +5,8 @@
 
 #include "base/defects.h"
 #include "base/listed.h"
+#include "failover/parent_rests.h"
+#include "state/parent_rest.h"
 
 namespace kith {
 namespace {
@@ -66,8 +68,10 @@ bool has_one_round(const HostUnit& unit, const PartFate& part, const CopiesDoc& 
 }
 
 /// What the standby's copy of the part is good for. `any_age`: the primary's word does not count.
-PartState judge_copy(const CopySet& set, const PartFate& part, const CopiesDoc* primary,
+PartState judge_copy(const CopySet& set, const PartFate& listed, const CopiesDoc* primary,
                      const StorageView::Host& standby, bool any_age) {
+  const PartFate part{needed_items(*set.policy.unit, listed, primary, standby.copies),
+                      listed.projects};
   if (!refusal_on(*set.policy.unit, part, standby.copies, false).empty()) return PartState::kUnfit;
   PartState out = PartState::kProtected;
   for (const StorageItem& item : part.items) {
@@ -98,7 +102,8 @@ class FateFinder {
       const std::optional<NodeId> other = holder_elsewhere(item, pending);
       // The definitions say what the part needs. The list has such an item from an edit that has
       // won over its removal, and loses it again unless the primary has it.
-      if (other && other->none() && !is_definition(item) && !part.users().empty()) {
+      if (other && (other->none() || supersedes_entries(*set_.policy.unit, item)) &&
+          !is_definition(item) && !part.users().empty()) {
         pending[item] = CopyJob::Kind::kClaim;
       } else if (other) {
         part.state = PartState::kLeft;
@@ -184,7 +189,9 @@ class FateFinder {
       return is_recent(state_in(record_in(standby.copies, item), standby.id));
     };
     // The verdict on the whole set covers an anchor that lags.
-    return std::ranges::all_of(part.items, heard) &&
+    return std::ranges::all_of(
+               needed_items(*set_.policy.unit, part, hosts_[primary_].copies, standby.copies),
+               heard) &&
            (heard(set_.lead().front()) || !is_recent(state_in(&set_.record, standby.id)));
   }
 
@@ -325,7 +332,9 @@ std::vector<StorageItem> inherited_items(const StorageHosts& hosts, uint32_t hei
   for (const PartFate& part : set.fates)
     if (part.state != PartState::kLeft && judge_copy(set, part, hosts[*primary].copies, hosts[heir],
                                                      any_age) == PartState::kProtected)
-      out.insert(out.end(), part.items.begin(), part.items.end());
+      std::ranges::copy(
+          needed_items(*set.policy.unit, part, hosts[*primary].copies, hosts[heir].copies),
+          std::back_inserter(out));
   std::ranges::sort(out);
   return out;
 }

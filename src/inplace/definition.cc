@@ -46,7 +46,8 @@ KITH_JSON(Container, id, name, service, replica, body, of_host, image, tag, moun
           networks, ports, sites, partners, depends_on, restarts, wanted, sound, twins, injected)
 KITH_JSON(NetworkOrigin, address, lan, vlan, trunk, trunk_lan, stand_in)
 KITH_JSON(Definition, format, author, address, folder, containers, networks, volumes, tags, items,
-          files, writes_share, links, hosts_own, origins, hosts_tags, entry_links, hosts_entries)
+          files, writes_share, links, hosts_own, origins, hosts_tags, entry_links, hosts_entries,
+          disks)
 
 UnitProject Definition::summary() const {
   UnitProject out{.folder = folder,

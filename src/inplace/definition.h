@@ -46,10 +46,13 @@ struct Definition {
   std::map<std::string, NetworkOrigin> origins = {};  ///< by network
   /// Of `tags`: the author's own projects use them too, so they have kept their meaning there.
   std::set<std::string> hosts_tags = {};
+  // Only while a parent folder is listed by its entries: inplace/parent_entries.h.
   /// The links in UnitProject::parents, by path: their texts, and whether it can write there.
   std::map<std::string, std::pair<std::string, bool>> entry_links = {};
   /// What the author had in those folders when the project arrived, unless it is the first home.
   std::set<std::string> hosts_entries = {};
+  /// PathFacts::mount of each path among `items`, when the author last saw it.
+  std::map<std::string, std::string> disks = {};
   bool operator==(const Definition&) const = default;
 
   [[nodiscard]] UnitProject summary() const;

@@ -2,11 +2,13 @@
 
 #include <cassert>
 
+#include "state/parent_rest.h"
+
 namespace kith::inplace {
 
 const PathFacts& Step::path(const std::string& path, PathQuestion::Detail detail) {
   static const PathFacts kBlank;
-  PathQuestion question{path, detail};
+  PathQuestion question{on_disk(path), detail};
   if (const auto at = sight.paths.find(question); at != sight.paths.end()) return at->second;
   look_.paths.insert(std::move(question));
   return kBlank;

@@ -44,6 +44,8 @@ struct UnitOrder {
   bool new_home = false;  ///< this host has replaced the first home
   /// Its stop is for a standby, and no fence cuts it short.
   bool hands_over = false;
+  /// The rests that supersede entries, and that each standby would now take over.
+  std::set<StorageItem> arrived = {};
 
   bool operator==(const UnitOrder&) const = default;
   /// This host is to say which of the unit's projects it could run.

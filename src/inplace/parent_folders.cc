@@ -2,17 +2,15 @@
 
 #include <algorithm>
 
-#include "base/defects.h"
 #include "failover/storage_groups.h"
 #include "state/host_paths.h"
+#include "state/parent_rest.h"
 
 namespace kith::inplace {
 namespace {
 
-using Paths = std::set<std::string>;
-
-/// Whether the project writes that item for itself, and not as an entry, which all writers of the
-/// parent share.
+/// Whether the project writes that item for itself, and not as a part of a parent folder, which all
+/// writers of that share.
 bool is_claimed_by(const UnitProject& project, const StorageItem& item) {
   const auto has_entry = [&](const auto& parent) {
     return parent.second && path_within(item.name, parent.first);
@@ -31,141 +29,12 @@ bool writes_below(const Inspected& container, const std::string& folder) {
          });
 }
 
-bool holds_one_of(const std::string& folder, const Paths& paths) {
-  return std::ranges::any_of(
-      paths, [&](const std::string& path) { return path != folder && path_within(path, folder); });
-}
-
-class ParentLister {
- public:
-  ParentLister(Step& step, const Surroundings& around, const std::string& project,
-               const std::string& top, Paths hosts_entries)
-      : step_(step),
-        around_(around),
-        unit_(around.unit),
-        project_(project),
-        top_(top),
-        spared_(std::move(hosts_entries)) {}
-
-  std::optional<ParentEntries> list(bool writes) {
-    for (const auto& [name, other] : unit_.projects) note_listed(name, other);
-    for (const auto& [id, seen] : step_.sight.docker.containers)
-      if (seen.recordable()) note_container(seen);
-    // Projects that write to the same new data are copied at one instant, with their hard links.
-    if (writes ? !holds_others_ && !holds_project_ : listed_.empty() && written_.empty())
-      return std::nullopt;
-    add_entries(top_);
-    if (out_.own.size() > kMaxParentEntries && !holds_copy_) return std::nullopt;
-    return std::move(out_);
-  }
-
- private:
-  /// Adds the name that the item has below the top folder, if it lies there.
-  bool note(const StorageItem& item, Paths& into) {
-    if (item.kind != StorageItem::Kind::kPath || item.name.empty() || is_left_out(unit_, item))
-      return false;
-    std::string name = item.name;
-    if (!path_within(name, top_) && Coverage{}.role_of(name, true) == MountRole::kData)
-      if (const std::string& real = step_.path(name).real, &top = step_.path(top_).real;
-          !real.empty() && path_within(real, top))
-        name = top_ + real.substr(top.size());
-    if (name == top_ || !path_within(name, top_)) return false;
-    into.insert(std::move(name));
-    return true;
-  }
-
-  void note_listed(const std::string& name, const UnitProject& other) {
-    for (const StorageItem& item : other.items) {
-      if (!note(item, listed_) || name == project_) continue;
-      holds_others_ = true;
-      if (is_claimed_by(other, item)) note(item, claimed_);
-      // Another mount of this folder lists the same entries, and gives them up too.
-      if (covers(around_.checked, item) &&
-          (!other.parents.contains(top_) || item.name == other.folder))
-        holds_copy_ = true;
-    }
-    for (const StorageItem& file : other.files)
-      if (name != project_) note(file, claimed_);
-  }
-
-  /// Any other container's folders are entries like the rest, since nothing else would copy them.
-  [[nodiscard]] bool is_spared(const Inspected& seen) const {
-    const Paths& earlier = step_.sight.marks[unit_.name][UnitMarks::Kind::kEarlier];
-    const bool is_hosts = !around_.at_home && earlier.contains(seen.project);
-    const bool joins = unit_.all && seen.kind == Inspected::Kind::kCompose &&
-                       !unit_.skipped.contains(seen.project);
-    return !unit_.behind.contains(seen.project) && (is_hosts || joins);
-  }
-
-  void note_container(const Inspected& seen) {
-    const StorageItem folder{StorageItem::Kind::kPath,
-                             seen.folder.starts_with('/') ? clean_path(seen.folder) : ""};
-    // As an entry, it would move away from under a project that keeps running.
-    if (unit_.skipped.contains(seen.project)) note(folder, spared_);
-    for (Paths* into : {&written_, &spared_}) {
-      if (into == &spared_ ? !is_spared(seen) : unit_.skipped.contains(seen.project)) continue;
-      if (note(folder, *into) && seen.project != project_) holds_project_ = true;
-      for (const auto& [item, writes] : seen.mounts)
-        if (writes) note(item, *into);
-    }
-  }
-
-  [[nodiscard]] bool is_free(const std::string& path) const {
-    const auto holds_it = [&](const std::string& spared) { return path_within(path, spared); };
-    return !claimed_.contains(path) && !is_left_out(unit_, {StorageItem::Kind::kPath, path}) &&
-           (listed_.contains(path) || defective(Defect::kOwnFilesIgnored) ||
-            std::ranges::none_of(spared_, holds_it));
-  }
-
-  [[nodiscard]] bool must_divide(const StorageItem& entry) const {
-    if (covers(around_.checked, entry) || claimed_.contains(entry.name) ||
-        is_left_out(unit_, entry))
-      return false;
-    // What a container mounts stays whole, unless it would become an item around another.
-    if (written_.contains(entry.name))
-      return is_free(entry.name) && holds_one_of(entry.name, listed_);
-    return holds_one_of(entry.name, listed_) || holds_one_of(entry.name, claimed_) ||
-           holds_one_of(entry.name, written_) || holds_one_of(entry.name, spared_);
-  }
-
-  void add_entries(const std::string& folder) {
-    const PathFacts& found = step_.path(folder, PathQuestion::Detail::kEntries);
-    for (const std::string& path : found.entries) {
-      const StorageItem entry{StorageItem::Kind::kPath, path};
-      const bool divide = must_divide(entry);
-      if (divide) add_entries(path);
-      if (divide || claimed_.contains(path))
-        out_.passed.insert(entry);
-      else if (is_free(path))
-        out_.own.push_back(entry);
-    }
-    for (const auto& [link, text] : found.link_texts)
-      if (is_free(link) && !listed_.contains(link)) out_.links[link] = text;
-  }
-
-  Step& step_;
-  const Surroundings& around_;
-  const HostUnit& unit_;
-  const std::string& project_;
-  const std::string& top_;
-  // Below the top folder.
-  Paths listed_;                ///< any project's items
-  Paths claimed_;               ///< what other projects have listed for themselves
-  Paths written_;               ///< by any container
-  Paths spared_;                ///< the host's own, or about to be listed by another project
-  bool holds_others_ = false;   ///< another project's item
-  bool holds_project_ = false;  ///< another project's folder
-  bool holds_copy_ = false;     ///< another project's item that would lose its standby copy
-  ParentEntries out_;
-};
-
 }  // namespace
 
 void release_read_folders(Step& step, Surroundings& around) {
   const HostUnit& unit = around.unit;
   // The home would have to make room for the writer in a folder that it keeps in place.
-  if (!unit.by_writers || around.stands_in) return;
-  const size_t room = kMaxInPlaceItems - std::min(kMaxInPlaceItems, unit.items().size());
+  if (!unit.has_rests || around.stands_in) return;
   for (const StorageItem& folder : unit.read_only()) {
     const auto will_write = [&](const auto& one) {
       const Inspected& seen = one.second;
@@ -175,42 +44,80 @@ void release_read_folders(Step& step, Surroundings& around) {
     };
     const auto has_written = [&](const auto& one) { return one.second.writes_in(folder); };
     if (std::ranges::any_of(step.sight.docker.containers, will_write) &&
-        std::ranges::none_of(unit.projects, has_written) && !covers(around.absent, folder) &&
-        step.path(folder.name, PathQuestion::Detail::kLinks).entries.size() <=
-            std::min(kMaxParentEntries, room))
+        std::ranges::none_of(unit.projects, has_written) && !covers(around.absent, folder))
       std::erase(around.checked, folder);
   }
 }
 
-std::optional<ParentEntries> parent_entries(Step& step, const Surroundings& around,
-                                            const std::string& project, const StorageItem& folder,
-                                            bool writes,
-                                            const std::set<std::string>& hosts_entries) {
-  if (!around.unit.by_writers || defective(Defect::kParentTakesItems) ||
-      folder.kind != StorageItem::Kind::kPath || covers(around.checked, folder) ||
-      step.path(folder.name).kind != PathFacts::Kind::kFolder)
-    return std::nullopt;
-  return ParentLister(step, around, project, folder.name, hosts_entries).list(writes);
+ParentContents::ParentContents(Step& step, const Surroundings& around, const std::string& project,
+                               const std::string& folder) {
+  const HostUnit& unit = around.unit;
+  // Adds the name that the item has below the folder, if it lies there.
+  const auto note = [&](const StorageItem& item, Paths& into) {
+    if (item.kind != StorageItem::Kind::kPath || item.name.empty() || is_left_out(unit, item))
+      return false;
+    std::string name = on_disk(item.name);
+    if (!path_within(name, folder) && Coverage{}.role_of(name, true) == MountRole::kData)
+      if (const std::string& real = step.path(name).real, &top = step.path(folder).real;
+          !real.empty() && !top.empty() && real != top && path_within(real, top))
+        name = folder + real.substr(top.size());
+    if (name == folder || !path_within(name, folder)) return false;
+    if (&into == &listed && name != on_disk(item.name)) aliased.insert(name);
+    into.insert(std::move(name));
+    return true;
+  };
+  for (const auto& [name, other] : unit.projects) {
+    for (const StorageItem& item : other.items) {
+      if (rest_around(item) == rest_of(unit, folder)) continue;
+      if (!note(item, listed) || name == project) continue;
+      holds_others = true;
+      if (is_claimed_by(other, item)) note(item, claimed);
+    }
+    for (const StorageItem& file : other.files)
+      if (name != project && !rest_around(file)) note(file, claimed);
+  }
+  const Paths& earlier = step.sight.marks[unit.name][UnitMarks::Kind::kEarlier];
+  for (const auto& [id, seen] : step.sight.docker.containers) {
+    if (!seen.recordable()) continue;
+    const StorageItem own{StorageItem::Kind::kPath,
+                          seen.folder.starts_with('/') ? clean_path(seen.folder) : ""};
+    const auto note_written = [&, &container = seen](Paths& into) {
+      if (note(own, into) && container.project != project) holds_others = true;
+      for (const auto& [item, writes] : container.mounts)
+        if (writes) note(item, into);
+    };
+    note(own, mounted);
+    for (const auto& [item, writes] : seen.mounts) note(item, mounted);
+    // It would move away from under a project that keeps running.
+    if (unit.skipped.contains(seen.project))
+      note(own, skipped);
+    else
+      note_written(written);
+    // Any other container's folders are copied with the parent, since nothing else would copy them.
+    if (unit.behind.contains(seen.project)) continue;
+    if (!around.at_home && earlier.contains(seen.project))
+      note_written(hosts);
+    else if (unit.all && seen.kind == Inspected::Kind::kCompose &&
+             !unit.skipped.contains(seen.project))
+      note_written(coming);
+  }
 }
 
-std::set<std::string> hosts_entries(Step& step, const HostUnit& unit, const std::string& project,
-                                    const std::set<StorageItem>& served) {
-  std::vector<std::string> folders;
-  for (const auto& [parent, writes] : unit.projects.at(project).parents) folders.push_back(parent);
-  if (folders.empty()) return {};
-  Paths copied;
-  for (const StorageItem& item : unit.items()) copied.insert(item.name);
-  Paths out;
-  for (size_t i = 0; i < folders.size(); ++i) {
-    const PathFacts& found = step.path(folders[i], PathQuestion::Detail::kLinks);
-    for (const auto& [link, text] : found.link_texts) out.insert(link);
-    for (const std::string& path : found.entries)
-      if (holds_one_of(path, copied))
-        folders.push_back(path);
-      else if (!copied.contains(path) && !served.contains({StorageItem::Kind::kPath, path}))
-        out.insert(path);
-  }
-  return out;
+std::optional<StorageItem> rest_holding(const Surroundings& around, const StorageItem& item) {
+  std::optional<StorageItem> out;
+  if (item.kind != StorageItem::Kind::kPath || rest_around(item)) return out;
+  for (const StorageItem& one : around.checked)
+    if (is_rest(one) && path_within(item.name, on_disk(one.name)) &&
+        !supersedes_entries(around.unit, one) && (!out || out->name.size() < one.name.size()))
+      out = one;
+  const auto spares_it = [&](const auto& project) {
+    return std::ranges::any_of(project.second.spared,
+                               [&](const auto& path) { return path_within(item.name, path); });
+  };
+  return out && item.name != on_disk(out->name) && !covers(around.unit.items(), item) &&
+                 std::ranges::none_of(around.unit.projects, spares_it)
+             ? out
+             : std::nullopt;
 }
 
 }  // namespace kith::inplace

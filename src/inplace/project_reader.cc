@@ -2,10 +2,12 @@
 
 #include <algorithm>
 
+#include "base/defects.h"
 #include "base/shell_word.h"
 #include "failover/storage_groups.h"
-#include "inplace/parent_folders.h"
+#include "inplace/parent_entries.h"
 #include "state/host_paths.h"
+#include "state/parent_rest.h"
 
 namespace kith::inplace {
 namespace {
@@ -18,7 +20,8 @@ StorageItem path_item(const std::string& path) {
 }
 
 bool within_any(const std::set<std::string>& names, const StorageItem& item) {
-  return std::ranges::any_of(names, [&](const auto& one) { return path_within(item.name, one); });
+  return std::ranges::any_of(
+      names, [path = on_disk(item.name)](auto& one) { return path_within(path, one); });
 }
 
 /// Docker's and kith's own folders are each host's own, wherever they are.
@@ -57,7 +60,7 @@ class ProjectReader {
     absent_ = std::ranges::any_of(
         now_.containers, [&](const Container& one) { return docker_.find(one.id) == nullptr; });
     if (!absent_) now_.links.clear();
-    if (!absent_) now_.entry_links.clear();
+    now_.entry_links.clear();
     if (!absent_) now_.hosts_own.clear();
     for (Container& container : now_.containers)
       if (const Inspected* seen = docker_.find(container.id))
@@ -76,7 +79,13 @@ class ProjectReader {
     out_.summary = now_.summary();
     if (absent_ || now_.containers.empty())
       parents_.insert(listed_.parents.begin(), listed_.parents.end());
+    if (absent_) now_.entry_links = before_.entry_links;
+    for (const StorageItem& item : now_.items)
+      if (is_rest(item) && !divided_.contains(on_disk(item.name))) keep_holes(on_disk(item.name));
     out_.summary.parents = parents_;
+    out_.summary.spared = spared_;
+    out_.summary.superseded = superseded_;
+    note_disks();
     out_.summary.items = {outer.begin(), outer.end()};
     for (const StorageItem& item : outer)
       if (only_read(item)) out_.summary.read_only.insert(item);
@@ -105,14 +114,31 @@ class ProjectReader {
   }
 
   [[nodiscard]] bool is_entry_at_home(const StorageItem& item) const {
-    return !around_.stands_in && std::ranges::any_of(parents_, [&](const auto& parent) {
-      return path_within(item.name, parent.first);
-    });
+    return !around_.stands_in && may_be_entry(unit_, item);
+  }
+
+  /// Whether the path is missing from the disk that it was on.
+  bool is_gone(const std::string& path) {
+    const PathFacts& found = look(path);
+    const auto known = before_.disks.find(path);
+    return found.kind == PathKind::kMissing && !found.unmounted &&
+           (known == before_.disks.end() || known->second == found.mount);
   }
 
   /// A path that is missing with its disk may come back.
-  bool is_deleted(const std::string& path) {
-    return look(path).kind == PathKind::kMissing && !look(path).unmounted && !held_;
+  bool is_deleted(const std::string& path) { return is_gone(path) && !held_; }
+
+  /// While the project is held, a path may lead to a folder below a bare mount point.
+  void note_disks() {
+    now_.disks.clear();
+    for (const StorageItem& item : now_.items) {
+      if (item.kind != StorageItem::Kind::kPath) continue;
+      const PathFacts& found = look(item.name);
+      if (before_.disks.contains(item.name) && (held_ || found.kind == PathKind::kMissing))
+        now_.disks[item.name] = before_.disks.at(item.name);
+      else if (found.kind != PathKind::kMissing)
+        now_.disks[item.name] = found.mount;
+    }
   }
 
   [[nodiscard]] MountRole role_of(const StorageItem& item, bool writes) const {
@@ -125,6 +151,40 @@ class ProjectReader {
     if (alias == around_.aliases.end()) return item;
     now_.links.insert_or_assign(item.name, alias->second);
     return path_item(alias->second);
+  }
+
+  /// Its name in a rest, if the project has used it there before.
+  [[nodiscard]] StorageItem as_before(const StorageItem& item) const {
+    for (const StorageItem& old : before_.items)
+      if (const auto rest = rest_around(old);
+          rest && path_within(item.name, on_disk(old.name)) && rest_holding(around_, item) == rest)
+        return path_item(name_in(*rest, item.name));
+    return item;
+  }
+
+  /// A path in a rest stays there, as one in any other item does. But a new writer gets an item and
+  /// a fate of its own if that costs only a brief first copy, and if no home keeps the rest in
+  /// place.
+  StorageItem placed_in(const StorageItem& item, bool writes) {
+    const auto rest = rest_holding(around_, item);
+    if (!rest) return item;
+    const auto is_inside = [&](const StorageItem& one) {
+      return path_within(on_disk(one.name), item.name);
+    };
+    const auto has_name = [&](const auto& other) {
+      const StorageItem inner = path_item(name_in(*rest, item.name));
+      return other.second.items.contains(inner) && other.second.waits_for(inner);
+    };
+    const auto writes_parent = [&](const auto& other) {
+      const auto parent = other.second.parents.find(on_disk(rest->name));
+      return parent != other.second.parents.end() && parent->second;
+    };
+    const bool stays = !writes || listed_.writes(*rest) ||
+                       std::ranges::any_of(unit_.projects, has_name) ||
+                       std::ranges::any_of(unit_.items(), is_inside) ||
+                       (around_.stands_in && std::ranges::none_of(unit_.projects, writes_parent)) ||
+                       look(item.name, Detail::kSize).large;
+    return stays ? path_item(name_in(*rest, item.name)) : item;
   }
 
   /// It stays so while the project has no container that mounts it.
@@ -141,7 +201,7 @@ class ProjectReader {
   }
 
   void note(const StorageItem& item, MountRole role, const std::string& user = {}) {
-    out_.mounts.push_back({item, item.name, user, role});
+    out_.mounts.push_back({item, on_disk(item.name), user, role});
   }
 
   void copy(const StorageItem& item) {
@@ -238,15 +298,22 @@ class ProjectReader {
     if (role != MountRole::kData) return note(item, role, seen.name);
     const PathKind kind = look(item.name).kind;
     // The copier reports the loss of a running container's folder.
-    const StorageItem known =
+    const StorageItem place =
         before_.links.contains(item.name) ? path_item(before_.links.at(item.name)) : item;
-    const bool lost = kind == PathKind::kMissing && (container.wanted || !is_deleted(item.name)) &&
-                      (covers(placed_, known) || (!writes && covers(around_.absent, known)));
+    const StorageItem known = as_before(place);
+    const StorageItem rest = rest_of(unit_, place.name);
+    const auto has_it = [&](const auto& items) {
+      return covers(items, known) || covers(items, rest);
+    };
+    const bool lost =
+        kind == PathKind::kMissing &&
+        (container.wanted || !is_deleted(before_.items.contains(rest) ? rest.name : known.name)) &&
+        (has_it(placed_) || (!writes && has_it(around_.absent)));
     for (const StorageItem& outer : before_.items)
       if (lost && lies_in(known, outer)) copy(outer);  // the owner may have renamed that
-    if (lost && known != item) now_.links[item.name] = known.name;
+    if (lost && place != item) now_.links[item.name] = place.name;
     if (kind == PathKind::kFolder || kind == PathKind::kFile || lost) {
-      const StorageItem copied = lost ? known : named(item);
+      const StorageItem copied = lost ? known : placed_in(named(item), writes);
       (writes ? written_ : read_).insert(copied);
       copy(*container.copied.insert(copied).first);
     } else if (kind != PathKind::kMissing) {
@@ -276,9 +343,10 @@ class ProjectReader {
   void add_file(const std::string& path) {
     if (!path.starts_with('/') || is_left_out(unit_, path_item(path))) return;
     const PathFacts& found = look(path);
-    const StorageItem file = path_item(found.real);
+    const StorageItem file = placed_in(path_item(found.real), false);
     const auto holds_it = [&](const StorageItem& item) {
-      return item.kind == file.kind && lies_in(file, path_item(look(item.name).real));
+      return item.kind == file.kind && path_within(found.real, look(item.name).real) &&
+             !look(item.name).real.empty();
     };
     if (found.kind == PathKind::kFile && may_copy(file) &&
         std::ranges::none_of(now_.items, holds_it) && now_.files.insert(file).second)
@@ -292,9 +360,10 @@ class ProjectReader {
     const auto inside = [&](const std::string& name) { return path_within(name, now_.folder); };
     if (may_copy(folder) && std::ranges::none_of(unit_.excluded, inside) &&
         look(now_.folder, Detail::kLinks).kind == PathKind::kFolder) {
-      if (const StorageItem item = *written_.insert(named(folder)).first;
+      if (const StorageItem item = *written_.insert(placed_in(named(folder), true)).first;
           now_.items.insert(item).second)
-        out_.mounts.push_back({.item = item, .shown = item.name, .service = {}, .mounted = false});
+        out_.mounts.push_back(
+            {.item = item, .shown = on_disk(item.name), .service = {}, .mounted = false});
       for (const std::string& link : look(now_.folder, Detail::kLinks).links) add_file(link);
     }
     add_file(now_.folder + "/.env");
@@ -323,7 +392,7 @@ class ProjectReader {
     });
   }
 
-  /// It only reads the item, or has it as an entry of a parent folder. Away from home, an item that
+  /// It only reads the item, or has it with a parent folder. Away from home, an item that
   /// no other project lists has yet to be taken back there.
   [[nodiscard]] bool is_borrowed(const StorageItem& item) const {
     const auto holds_it = [&](const auto& parent) { return path_within(item.name, parent.first); };
@@ -376,37 +445,144 @@ class ProjectReader {
     std::erase_if(out_.mounts, [&](const ProjectMount& mount) { return mount.item == item; });
   }
 
+  [[nodiscard]] bool is_mounted(const StorageItem& item) const {
+    return written_.contains(item) || read_.contains(item);
+  }
+
+  /// The project has it only because it lies in a parent folder.
+  void borrow(const StorageItem& item, bool writes) {
+    if (!is_mounted(item)) borrowed_.insert(item);
+    copy(*(writes ? written_ : read_).insert(item).first);
+  }
+
   void divide_if_parent(const StorageItem& folder) {
-    if (covers(around_.checked, folder) || entries_.contains(folder) ||
+    if (!unit_.by_writers || defective(Defect::kParentTakesItems) ||
+        folder.kind != StorageItem::Kind::kPath || is_rest(folder) || borrowed_.contains(folder) ||
         !std::ranges::binary_search(outermost(now_.items), folder))
       return;
     const bool writes = written_.contains(folder) ||
                         !(read_.contains(folder) || listed_.read_only.contains(folder));
-    const auto entries =
-        parent_entries(step_, around_, project_, folder, writes, now_.hosts_entries);
-    if (!entries) return;
-    (void)look(folder.name, Detail::kEntries);
-    parents_[folder.name] = writes;
+    const std::string path = on_disk(folder.name);
+    const bool in_rest = path != folder.name;
+    const bool has_rest = std::ranges::binary_search(unit_.items(), rest_of(unit_, path));
+    if (!has_rest &&
+        ((!in_rest && covers(around_.checked, folder)) || look(path).kind != PathKind::kFolder))
+      return;
+    const ParentContents contents(step_, around_, project_, path);
+    if (!has_rest && !contents.is_parent(writes)) return;
+    parents_[path] = writes;
+    if (in_rest) return;
     drop(folder);
-    // The folder has other entries, so its disk is there.
-    const auto is_removed = [&](const StorageItem& item) {
-      return !(entries->own.empty() && entries->passed.empty()) && covers(placed_, item) &&
-             look(item.name).kind == PathKind::kMissing && !look(item.name).unmounted;
-    };
+    divided_.insert(path);
+    // Another project has listed it for itself since.
     for (const StorageItem& item : std::set(now_.items))
-      if (lies_in(item, folder) && !written_.contains(item) && !read_.contains(item) &&
-          (entries->passed.contains(item) || is_removed(item)))
-        drop(item);
-    for (const auto& [link, text] : entries->links) now_.entry_links[link] = {text, writes};
-    if (entries->own.size() > kMaxParentEntries)
-      return out_.obstacles.push_back(
-          folder.name + " holds protected data, and over " + std::to_string(kMaxParentEntries) +
-          " other files and folders. Move those into one subfolder. Or, to copy it whole, run "
-          "`kith protect --all` with --skip for the projects in it, and then with --include");
-    for (const StorageItem& item : entries->own) {
-      if (!written_.contains(item) && !read_.contains(item)) entries_.insert(item);
-      copy(*(writes ? written_ : read_).insert(item).first);
+      if (!is_mounted(item) && contents.claimed.contains(item.name)) drop(item);
+    // The home keeps what is only read in place, and could not tell the rest from a change.
+    const bool waits = listed_.parents.contains(path) && !has_rest && !writes && around_.stands_in;
+    unit_.has_rests && !waits ? add_rest(path, contents, writes, has_rest)
+                              : add_entries(path, contents, writes);
+  }
+
+  /// `is_listed`: the unit has that rest already.
+  void add_rest(const std::string& parent, const ParentContents& contents, bool writes,
+                bool is_listed) {
+    const StorageItem rest = rest_of(unit_, parent);
+    const std::vector<StorageItem> items = unit_.items();
+    if (is_listed ? listed_.superseded.contains(parent) : listed_.parents.contains(parent))
+      supersede_entries(parent, contents, is_listed);
+    // What other projects only read belongs to the folder too, and outlasts them.
+    for (const StorageItem& item : items) {
+      const auto is_claimed = [&](const std::string& path) {
+        return path_within(path, on_disk(item.name));
+      };
+      const auto reads_it = [&](const auto& other) {
+        return other.first != project_ && other.second.has_data_in(item) &&
+               !other.second.parents.contains(parent);
+      };
+      if (item != rest && path_within(item.name, parent) &&
+          std::ranges::any_of(unit_.projects, reads_it) &&
+          std::ranges::none_of(contents.claimed, is_claimed) && !is_deleted(item.name))
+        borrow(item, writes);
     }
+    borrow(rest, writes);
+    for (const auto* paths : {&contents.skipped, &contents.aliased}) spare(parent, *paths);
+    // Only the host that lists a rest knows whose the other names are. Later the copier does.
+    if (!is_listed && !defective(Defect::kOwnFilesIgnored)) spare(parent, contents.hosts);
+    if (!around_.at_home) spare(parent, listed_.spared);
+    spare(parent, now_.hosts_entries);
+    if (!is_listed || around_.at_home) add_disks(parent, contents, writes);
+  }
+
+  void spare(const std::string& parent, const std::set<std::string>& paths) {
+    for (const std::string& path : paths)
+      if (path_within(path, parent)) spared_.insert(path);
+  }
+
+  /// An item is on one file system.
+  void add_disks(const std::string& parent, const ParentContents& contents, bool writes) {
+    for (const std::string& path : look(parent, Detail::kDisks).disks) {
+      const StorageItem disk = path_item(path);
+      if (is_left_out(unit_, disk) || within_any(spared_, disk) ||
+          within_any(contents.listed, disk) || within_any(contents.coming, disk) ||
+          covers(outermost(now_.items), disk) ||
+          covers({now_.items.begin(), now_.items.end()}, rest_of(unit_, path)))
+        continue;
+      copy(*(writes ? written_ : read_).insert(disk).first);
+      divide_if_parent(disk);
+    }
+  }
+
+  /// The entries that 0.6.0 has listed are copied on until the standbys have the rest. A large one
+  /// stays an item, since a standby may have no room for a second copy.
+  void supersede_entries(const std::string& parent, const ParentContents& contents,
+                         bool has_begun) {
+    std::set<StorageItem> entries;
+    for (const StorageItem& item : now_.items) {
+      const auto is_inside = [&](const std::string& path) { return path_within(path, item.name); };
+      if (!path_within(item.name, parent) || rest_around(item) || is_mounted(item) ||
+          std::ranges::any_of(contents.mounted, is_inside) ||
+          std::ranges::any_of(contents.claimed, is_inside))
+        continue;
+      if (has_begun ? listed_.superseded.at(parent).contains(item)
+                    : look(item.name).mount == look(parent).mount &&
+                          look(item.name).kind != PathKind::kMissing &&
+                          !look(item.name, Detail::kSize).large)
+        entries.insert(item);
+    }
+    if (around_.arrived.contains(rest_of(unit_, parent))) {
+      for (const StorageItem& item : entries) drop(item);
+      return;
+    }
+    superseded_[parent] = std::move(entries);
+    for (const auto& link : before_.entry_links)
+      if (path_within(link.first, parent)) now_.entry_links.insert(link);
+  }
+
+  /// Of a rest whose parent folder the project does not mount now.
+  void keep_holes(const std::string& parent) {
+    const ParentContents contents(step_, around_, project_, parent);
+    for (const auto* paths : {&contents.skipped, &contents.aliased, &listed_.spared})
+      spare(parent, *paths);
+    if (!listed_.superseded.contains(parent)) return;
+    std::ranges::set_intersection(listed_.superseded.at(parent), now_.items,
+                                  std::inserter(superseded_[parent], superseded_[parent].end()));
+  }
+
+  void add_entries(const std::string& parent, const ParentContents& contents, bool writes) {
+    const ParentEntries entries =
+        parent_entries(step_, around_, contents, parent, now_.hosts_entries);
+    (void)look(parent, Detail::kEntries);
+    for (const StorageItem& item : std::set(now_.items))
+      if (path_within(item.name, parent) && !is_mounted(item) && covers(placed_, item) &&
+          !entries.own.empty() && is_gone(item.name))
+        drop(item);
+    for (const auto& [link, text] : entries.links) now_.entry_links[link] = {text, writes};
+    if (entries.own.size() > kMaxParentEntries)
+      return out_.obstacles.push_back(
+          parent + " holds protected data, and over " + std::to_string(kMaxParentEntries) +
+          " other files and folders. Upgrade every host to kith 0.7.0. `kith node ls` shows their "
+          "versions");
+    for (const StorageItem& item : entries.own) borrow(item, writes);
   }
 
   /// The copy of a folder has its links, and not what they lead to.
@@ -477,8 +653,11 @@ class ProjectReader {
   std::set<StorageItem> read_;
   std::set<StorageItem> written_;
   std::map<std::string, bool> parents_;
-  std::set<StorageItem> entries_;  ///< not mounted themselves, so only their parent divides them
-  std::string silent_;             ///< a path that does not answer
+  std::set<std::string> divided_;  ///< of `parents_`: those that a container mounts
+  std::set<std::string> spared_;   ///< as in UnitProject
+  std::map<std::string, std::set<StorageItem>> superseded_;  ///< the same
+  std::set<StorageItem> borrowed_;  ///< not mounted themselves, so only their parent divides them
+  std::string silent_;              ///< a path that does not answer
   WallTime newest_;
   bool absent_ = false;  ///< a recorded container does not exist here
 };
@@ -506,11 +685,11 @@ void find_aliases(Step& step, Surroundings& around) {
   }
   std::erase_if(paths, [&](const StorageItem& item) {
     return item.kind != StorageItem::Kind::kPath || item.name.empty() || is_definition(item) ||
-           is_left_out(around.unit, item) ||
+           rest_around(item) || is_left_out(around.unit, item) ||
            role_here(step, around, item, true) != MountRole::kData ||
            step.path(item.name).real.empty();
   });
-  // A parent folder is not copied, so the items in it keep their names.
+  // A parent folder is not copied whole, so the items in it keep their names.
   const auto is_parent = [&](const StorageItem& folder) {
     const auto lies_in_it = [&](const StorageItem& item) {
       const std::string& top = step.path(folder.name).real;
@@ -520,6 +699,15 @@ void find_aliases(Step& step, Surroundings& around) {
     };
     return !covers(copied, folder) && std::ranges::any_of(user_items(copied), lies_in_it);
   };
+  // One folder has one rest.
+  for (const StorageItem& rest : copied)
+    for (const StorageItem& item : paths)
+      if (const std::string parent = on_disk(rest.name);
+          is_rest(rest) && item.name != parent &&
+          !covers(copied, rest_of(around.unit, item.name)) &&
+          step.path(item.name).identity == step.path(parent).identity)
+        around.aliases[item.name] = parent;
+  std::erase_if(paths, [&](const StorageItem& item) { return around.aliases.contains(item.name); });
   if (around.unit.by_writers) std::erase_if(paths, is_parent);
   // The copy of a folder has the links in it, so only the outermost names can collide.
   const std::vector<StorageItem> outer = outermost(paths);

@@ -21,6 +21,7 @@ struct Surroundings {
   std::vector<StorageItem> absent = {};  ///< as in UnitOrder
   bool at_home = true;                   ///< the host has no projects of its own
   bool stands_in = false;                ///< the home, first or new, is another host
+  std::set<StorageItem> arrived = {};    ///< as in UnitOrder
   /// The items that stay whole.
   std::vector<StorageItem> checked = unit.checked_items();
 };

@@ -50,11 +50,15 @@ struct DockerView {
 
 struct PathQuestion {
   /// kEntries: as kLinks, and the next change of a name in the folder causes a pass.
-  enum class Detail : uint8_t { kNone, kLinks, kEntries, kText, kDatabase };
+  enum class Detail : uint8_t { kNone, kLinks, kEntries, kText, kDatabase, kSize, kDisks };
   std::string path;
   Detail detail = Detail::kNone;
   auto operator<=>(const PathQuestion&) const = default;
 };
+
+/// Data of this size is copied again, as another item, within seconds.
+constexpr int64_t kSmallBytes = int64_t{256} << 20;
+constexpr int64_t kSmallNames = 2000;
 
 /// Of what the path leads to.
 struct PathFacts {
@@ -69,6 +73,9 @@ struct PathFacts {
   bool unmounted = false;  ///< it is missing, and so is the disk that it would be on
   std::map<std::string, std::string> link_texts = {};  ///< of `links`, without kith's markers
   std::vector<std::string> entries = {};  ///< with `links`: its files and folders, but not kith's
+  std::string mount = {};  ///< the top of the file system that it is on, or would be created on
+  bool large = false;      ///< of kSize: it has more than kSmallBytes or kSmallNames
+  std::vector<std::string> disks = {};  ///< of kDisks: the tops of other file systems in the folder
 };
 
 /// The files of UnitFiles.

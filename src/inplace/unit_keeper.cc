@@ -6,8 +6,10 @@
 #include "base/defects.h"
 #include "failover/storage_groups.h"
 #include "inplace/arrival.h"
-#include "inplace/parent_folders.h"
+#include "inplace/parent_entries.h"
 #include "projects/operations/operation.h"
+#include "state/host_paths.h"
+#include "state/parent_rest.h"
 
 namespace kith::inplace {
 namespace {
@@ -36,7 +38,7 @@ std::string missing_source(Step& step, const UnitOrder& order, const std::string
       if (one.wanted && item.kind == StorageItem::Kind::kPath && covers(order.placed, item) &&
           only_reads(order.unit->projects.at(project), item) &&
           step.path(item.name).kind == PathFacts::Kind::kMissing)
-        return "container " + one.name + " reads " + item.name +
+        return "container " + one.name + " reads " + item.text() +
                ", which the copy on this host lacks. It starts once you have put that there";
   return {};
 }
@@ -78,6 +80,14 @@ bool writes_above(const Inspected& container, const std::set<StorageItem>& items
     const auto is_below = [&](const StorageItem& item) { return lies_in(item, mount.first); };
     return mount.second && Coverage{}.role_of(mount.first.name, true) == MountRole::kData &&
            std::ranges::any_of(items, is_below);
+  });
+}
+
+/// No pattern of the gate can name a rest, since it would match the host's own containers.
+bool writes_in_rest(const Inspected& container, const Surroundings& around) {
+  return std::ranges::any_of(container.mounts, [&](const auto& mount) {
+    return mount.second && !is_left_out(around.unit, mount.first) &&
+           rest_holding(around, mount.first);
   });
 }
 
@@ -338,7 +348,7 @@ void UnitKeeper::clear(Turn& turn, const std::string& name) const {
       return covers({turn.unit().joining.begin(), turn.unit().joining.end()}, item);
     });
   // The list follows the containers after a moment, and not at all in a handover. Only what both
-  // call read-only may lag, such as a new entry of a parent.
+  // call read-only may lag, such as a new disk in a parent.
   if (turn.unit().has_fates())
     std::erase_if(next.items, [&](const StorageItem& item) {
       const UnitProject& listed = turn.unit().projects.at(name);
@@ -488,6 +498,7 @@ void UnitKeeper::record(Turn& turn, Stops stops) {
   around.absent = {turn.order.absent.begin(), turn.order.absent.end()};
   around.at_home = turn.order.at_home;
   around.stands_in = !turn.order.at_home && !turn.order.new_home;
+  around.arrived = turn.order.arrived;
   find_aliases(turn.step, around);
   release_read_folders(turn.step, around);
   for (const auto& [name, summary] : unit.projects) turn.present[name];
@@ -655,6 +666,7 @@ void UnitKeeper::adopt(Turn& turn) {
     }
     adopt_provisions(turn.docker, provided_, arrives, next);
     if (arrives) next.hosts_entries = std::move(project.hosts_entries);
+    if (arrives) next.disks.clear();
     next.author = turn.author;
     next.address = site_.address;
     turn.step.store(turn.item_of(name), std::move(next));
@@ -725,12 +737,14 @@ void UnitKeeper::own(Turn& turn) const {
   }
   for (const StorageItem& item : turn.unit().items())
     if (!is_definition(item)) next.items.insert(item);
+  const Surroundings around{turn.unit(), turn.order.placed, turn.orders.docker_root,
+                            site_.data_dir};
   for (const auto& [id, seen] : turn.docker.containers) {
     const bool is_hosts = turn.unit().skipped.contains(seen.project) ||
                           (!turn.order.at_home && !before.above.contains(id) &&
                            turn.marks[Mark::kEarlier].contains(seen.project));
     if (!is_hosts && seen.kind != Inspected::Kind::kOfKith && !next.matches(seen) &&
-        writes_above(seen, next.items))
+        (writes_above(seen, next.items) || (turn.order.at_home && writes_in_rest(seen, around))))
       next.above.insert(id);
   }
   turn.memory.served = std::move(next);

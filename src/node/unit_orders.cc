@@ -2,10 +2,12 @@
 
 #include <algorithm>
 
+#include "failover/parent_rests.h"
 #include "failover/terms.h"
 #include "projects/hosts/unit_request.h"
 #include "state/host_paths.h"
 #include "state/listed_images.h"
+#include "state/parent_rest.h"
 #include "state/selection.h"
 
 namespace kith {
@@ -96,6 +98,23 @@ void add_leaving(const UnitOrderInput& in, UnitOrder& order) {
       if (const PublishedCopy* theirs = doc->find(order.unit->definition(project));
           node != in.self && theirs != nullptr && theirs->standbys.contains(node))
         order.leaving.insert(project);
+}
+
+void add_arrived(const UnitOrderInput& in, const CopySet& set, UnitOrder& order) {
+  const auto doc_of = [&](const NodeId& node) {
+    const auto at = in.catalog.copies().find(node);
+    return at == in.catalog.copies().end() ? nullptr : at->second.get();
+  };
+  for (const PartFate& part : set.fates)
+    for (const StorageItem& item : part.items) {
+      const auto has_it = [&](const auto& standby) {
+        return needed_items(*order.unit, part, doc_of(in.self), doc_of(standby.first)) ==
+               part.items;
+      };
+      if (supersedes_entries(*order.unit, item) && !order.unit->joining.contains(item) &&
+          !set.record.standbys.empty() && std::ranges::all_of(set.record.standbys, has_it))
+        order.arrived.insert(item);
+    }
 }
 
 void add_images(const UnitOrderInput& in, const std::set<NodeId>& peers, UnitOrder& order) {
@@ -219,6 +238,7 @@ UnitOrder order_for(const UnitOrderInput& in, const CopySet& set) {
   }
   add_fates(in, set, order);
   if (set.fails_over()) add_leaving(in, order);
+  add_arrived(in, set, order);
   add_images(in, peers, order);
   return order;
 }

@@ -9,6 +9,7 @@
 #include "snapshots/restore_plan.h"
 #include "state/features.h"
 #include "state/in_place.h"
+#include "state/parent_rest.h"
 #include "state/protection.h"
 
 namespace kith {
@@ -52,20 +53,28 @@ HostUnit choices_of(HostUnit unit) {
   return unit;
 }
 
-/// A parent folder keeps its present entries, beside those that return. It does not become an item
-/// again, which would take in the other projects' items.
-UnitProject with_present_entries(UnitProject old, const UnitProject& now,
+/// A parent folder keeps its present items, beside those that return. It does not become an item
+/// again, which would take in the other projects' items. What 0.6.0 has stored as its entries
+/// returns into its rest.
+UnitProject with_present_parents(UnitProject old, const UnitProject& now, const HostUnit& unit,
                                  const Selection& replaced) {
   old.parents.insert(now.parents.begin(), now.parents.end());
+  old.spared = now.spared;
+  if (!now.parents.empty()) old.superseded = now.superseded;
   for (const auto& [name, writes] : old.parents) {
     const StorageItem parent{StorageItem::Kind::kPath, name};
+    const StorageItem rest = rest_of(unit, name);
+    const bool takes_entries = now.items.contains(rest) && !old.items.contains(rest);
     std::erase_if(old.items, [&](const StorageItem& item) {
-      return item == parent || (lies_in(item, parent) && !replaces(replaced, item.name));
+      return item == parent ||
+             (lies_in(item, parent) &&
+              (!replaces(replaced, item.name) || (takes_entries && item.name != old.folder)));
     });
     for (const StorageItem& item : now.items)
       if (lies_in(item, parent) && old.items.insert(item).second && now.read_only.contains(item))
         old.read_only.insert(item);
   }
+  std::erase_if(old.read_only, [&](const StorageItem& item) { return !old.items.contains(item); });
   return old;
 }
 
@@ -308,7 +317,7 @@ class DefinitionFitter {
     const auto is_restored = [&](const StorageItem& item) { return replaces(replaced, item.name); };
     for (const auto& [name, project] : then.projects) {
       if (!source_.has_project(then, name)) continue;
-      unit.projects[name] = with_present_entries(project, unit.projects[name], replaced);
+      unit.projects[name] = with_present_parents(project, unit.projects[name], unit, replaced);
       // The host adds those that it has.
       std::erase_if(unit.projects[name].files, [&](const StorageItem& file) {
         return !covers(before, file) && !is_restored(file);

@@ -7,6 +7,7 @@
 #include "base/suggest.h"
 #include "state/host_paths.h"
 #include "state/in_place.h"
+#include "state/parent_rest.h"
 #include "state/unit_service.h"
 
 namespace kith {
@@ -100,6 +101,21 @@ std::set<std::string> in_project_folders(const RestoreSource& source, const std:
   return out;
 }
 
+/// Gives each path that lies in the rest of a parent folder its name in that.
+std::set<std::string> in_rests(const std::set<std::string>& paths,
+                               const std::set<std::string>& tops) {
+  std::set<std::string> out;
+  for (const std::string& path : paths) {
+    const std::string* best = nullptr;
+    for (const std::string& top : tops)
+      if (path_within(path, on_disk(top)) && (!best || on_disk(*best).size() < on_disk(top).size()))
+        best = &top;
+    const bool in_rest = best != nullptr && on_disk(*best) != *best && on_disk(path) == path;
+    out.insert(in_rest ? name_in({StorageItem::Kind::kPath, *best}, path) : path);
+  }
+  return out;
+}
+
 std::string lowered_name(std::string text) {
   for (char& c : text) c = static_cast<char>(std::tolower(static_cast<unsigned char>(c)));
   return text;
@@ -119,6 +135,7 @@ Result<std::string> resolve_path(const RestoreSource& source, const std::string&
   for (std::set<std::string> meant :
        {std::set{plain}, std::set{here}, expand_alias(container_paths(source, project), plain),
         expand_alias(shorts, plain), in_project_folders(source, plain)}) {
+    meant = in_rests(meant, tops);
     std::erase_if(meant, [&](const std::string& path) {
       return std::ranges::none_of(tops, [&](const auto& top) { return path_within(path, top); });
     });
@@ -191,7 +208,7 @@ std::string path_at(const RestoreSource& source, size_t part, const std::string&
     if (tree.file) return location == location_of(tree) ? tree.item.name : "";
     const auto slot = std::ranges::find(contents.anonymous, tree.item.name, &SlotVolume::name);
     const bool named = slot != contents.anonymous.end() && slot->slot <= 1;
-    return (named ? slot->service + ":" + slot->target : tree.item.name) +
+    return (named ? slot->service + ":" + slot->target : on_disk(tree.item.name)) +
            location.substr(top.size());
   }
   return path_within(location, kFilesFolder) ? location.substr(kFilesFolder.size()) : "";

@@ -4,7 +4,9 @@
 
 #include "base/defects.h"
 #include "base/shell_word.h"
+#include "failover/storage_groups.h"
 #include "state/host_paths.h"
+#include "state/parent_rest.h"
 #include "state/unit_service.h"
 
 namespace kith {
@@ -17,7 +19,7 @@ std::string folder_above(const std::string& path) {
   return slash == std::string::npos ? "" : path.substr(0, slash);
 }
 
-/// It is an entry of a parent folder that the project writes to.
+/// The project has it with a parent folder that it writes to.
 bool is_shared_entry(const UnitProject& project, const StorageItem& item) {
   return std::ranges::any_of(project.parents, [&](const auto& parent) {
     return parent.second && path_within(item.name, parent.first);
@@ -186,6 +188,14 @@ class RestoreScope {
     for (const auto& [name, project] : restored)
       for (const StorageItem& item : project.items)
         if (project.waits_for(item)) out.emplace(item.name, true);
+    // A project that is not protected, or was not then, has its data in a rest.
+    for (const DataTree& tree : source_.parts.front().trees)
+      for (const auto& [path, replaced] : is_rest(tree.item) ? out : Selection{})
+        if (const std::string parent = on_disk(tree.item.name);
+            !replaced && path != parent && path_within(path, parent) && on_disk(path) == path &&
+            !(covers(unit_.items(), {tree.item.kind, path}) &&
+              covers(old_unit_.items(), {tree.item.kind, path})))
+          out.emplace(name_in(tree.item, path), false);
     return out;
   }
 

@@ -4,6 +4,7 @@
 
 #include <cstdint>
 #include <optional>
+#include <set>
 #include <string>
 #include <variant>
 #include <vector>
@@ -60,11 +61,27 @@ struct ReceiveOrder {
   bool operator==(const ReceiveOrder&) const = default;
 };
 
+/// What the rest of a parent folder leaves out. The paths are below that folder, such as `/a/b`.
+struct RestOrder {
+  StorageItem item;
+  std::set<std::string> inner = {};   ///< the unit's other items, links and exclusions
+  std::set<std::string> others = {};  ///< the items of this host's other sets
+  /// No holes, but their names move with their own copies: UnitProject::superseded.
+  std::set<std::string> superseded = {};
+  bool only_read = false;
+  bool first_home = false;  ///< this host has no names of its own in that folder
+  /// Of `inner`: UnitProject::spared. A host that has the rest in place remembers these.
+  std::set<std::string> spared = {};
+  std::set<std::string> used = {};  ///< by projects, so they are no longer a host's own
+  bool operator==(const RestOrder&) const = default;
+};
+
 /// Replaces the orders before it. A link without an order ends.
 struct CopyOrders {
   std::vector<SendOrder> sends;
   std::vector<ReceiveOrder> receives;
   std::vector<StorageItem> left = {};  ///< of projects that run nowhere; no prune may delete them
+  std::vector<RestOrder> rests = {};
   bool operator==(const CopyOrders&) const = default;
 };
 

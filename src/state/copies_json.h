@@ -137,7 +137,8 @@ KITH_JSON(SendOrder, items, to, address, services, interval, hand_over, verify, 
           max_lag, parts)
 KITH_JSON_WITH_KEY(ReceiveOrder, at_own_path, "in_place", items, from, note_every, from_name,
                    project, own_name, parts, expendable)
-KITH_JSON(CopyOrders, sends, receives, left)
+KITH_JSON(RestOrder, item, inner, others, superseded, only_read, first_home, spared, used)
+KITH_JSON(CopyOrders, sends, receives, left, rests)
 KITH_JSON_WITH_KEY(CopyJob, at_own_path, "in_place", id, kind, items, rank, round, winner, kept,
                    host, parts, elsewhere)
 KITH_JSON(CopyLink, items, peer, sends, greeted, current_at, caught_up, total_bytes, read_bytes,

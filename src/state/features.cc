@@ -204,6 +204,8 @@ constexpr std::array kFeatures = {
             [](const Value& doc) { return unit_of_service(doc).anchored; }},
     Feature{kWriterPartsFeature, "service/",
             [](const Value& doc) { return unit_of_service(doc).by_writers; }},
+    Feature{kParentRestsFeature, "service/",
+            [](const Value& doc) { return unit_of_service(doc).has_rests; }},
     Feature{kNetworkFeature, "service/", sets_network_options},
     Feature{kNetworkFeature, kNetworkPrefix, [](const Value& doc) { return doc["lan"].present(); }},
     Feature{"endpoint-options", "service/", sets_endpoint_options},

@@ -10,6 +10,7 @@
 #include "base/defects.h"
 #include "state/host_paths.h"
 #include "state/in_place_json.h"
+#include "state/parent_rest.h"
 
 namespace kith {
 namespace {
@@ -56,11 +57,11 @@ std::vector<UnitPart> divide(const HostUnit& unit, const std::vector<StorageItem
 
 KITH_JSON_ENUM(Ailment, kUnhealthy)
 KITH_JSON(UnitProject, folder, containers, ports, sites, items, files, images, writes_share, runs,
-          starting, trouble, not_up, read_only, links, parents, awaits_health)
+          starting, trouble, not_up, read_only, links, parents, awaits_health, spared, superseded)
 KITH_JSON(Taking, host, after, on_copy)
 KITH_JSON(HostUnit, name, origin, all, stay, chosen, skipped, excluded, accepted, projects, behind,
           shares, joining, task, restore, anchored, return_after, unchecked, taking, unfit,
-          behind_on, removed, deleted, behind_data, home, by_writers)
+          behind_on, removed, deleted, behind_data, home, by_writers, has_rests)
 KITH_JSON(Clearance, serial, peers, items)
 
 std::string_view to_string(Ailment ailment) {
@@ -163,8 +164,8 @@ std::vector<StorageItem> HostUnit::items() const {
   if (anchored) named.insert(anchor());
   for (const auto& [key, project] : projects) {
     named.insert(definition(key));
-    named.insert(project.items.begin(), project.items.end());
-    named.insert(project.files.begin(), project.files.end());
+    for (const auto* own : {&project.items, &project.files})
+      for (const StorageItem& item : *own) named.insert(rest_around(item).value_or(item));
   }
   return outermost(named);
 }

@@ -18,8 +18,10 @@ namespace kith {
 constexpr std::string_view kInPlaceFeature = "in-place";
 /// Each project of a unit fails over by itself: HostUnit::anchored.
 constexpr std::string_view kProjectFatesFeature = "project-fates";
-/// Only writers share a fate, and a parent folder is no item: HostUnit::by_writers.
+/// Only writers share a fate, and a parent folder takes in no item: HostUnit::by_writers.
 constexpr std::string_view kWriterPartsFeature = "writer-parts";
+/// The rest of a parent folder is one item: HostUnit::has_rests.
+constexpr std::string_view kParentRestsFeature = "parent-rests";
 /// Of the service whose one task means "the unit's containers may run here": its HostUnit.
 constexpr const char* kInPlaceLabel = "io.kith.in-place";
 /// Where the agent, the gate, the watchdog and the copier meet. It has a folder for each unit.
@@ -75,10 +77,15 @@ struct UnitProject {
   std::set<StorageItem> read_only = {};        ///< of `items`: paths that its containers only read
   /// Paths that its containers mount, and that are other names of a place in an item: that place.
   std::map<std::string, std::string> links = {};
-  /// Its folders that hold other projects' items, and whether it can write there. Their other
-  /// entries are among its `items`.
+  /// Its folders that hold other projects' items, and whether it can write there. The rest of
+  /// each is among its `items`: state/parent_rest.h.
   std::map<std::string, bool> parents = {};
   bool awaits_health = false;  ///< it is `starting` only because a health check has yet to pass
+  /// Paths in `parents` that are no part of the rest, and no item under that name either.
+  std::set<std::string> spared = {};
+  /// By parent folder, until the standbys have its rest: those of `items` that 0.6.0 has listed as
+  /// its entries, and that the rest has too.
+  std::map<std::string, std::set<StorageItem>> superseded = {};
   bool operator==(const UnitProject&) const = default;
 
   /// Whether its definition and the data that it writes must be copied at one instant with that one
@@ -145,6 +152,8 @@ struct HostUnit {
   NodeId home = {};  ///< the last one that has served it; none: `origin`
   /// False until all agents have kWriterPartsFeature. A part then has all that its projects mount.
   bool by_writers = false;
+  /// False until all agents have kParentRestsFeature. A parent folder's entries are items then.
+  bool has_rests = false;
   bool operator==(const HostUnit&) const = default;
 
   [[nodiscard]] std::string service() const { return name + "_containers"; }

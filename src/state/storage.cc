@@ -10,6 +10,7 @@
 #include "gossip/crypto.h"
 #include "state/in_place.h"
 #include "state/json_read.h"
+#include "state/parent_rest.h"
 
 namespace kith {
 namespace {
@@ -44,7 +45,8 @@ void read_items(const Value& from, StorageItem::Kind kind, Fault& fault, Storage
 std::string StorageItem::text() const {
   if (is_anchor(*this)) return "kith's own record";
   if (is_definition(*this)) return "kith's record of " + name.substr(name.find('.') + 1);
-  if (kind == Kind::kPath) return name;
+  if (is_rest(*this)) return "the rest of " + on_disk(name);
+  if (kind == Kind::kPath) return on_disk(name);
   return (kind == Kind::kVolume ? "volume " : "network ") + name;
 }
 

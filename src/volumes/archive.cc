@@ -184,7 +184,7 @@ Result<std::vector<Copy>> hold_standby(const Site& site, int root) {
 Status stage(const Site& site, const Freezer& freezer, const std::string& path,
              const std::string& into) {
   const auto own = site.ledger.find(site.item);
-  auto from = open_copy(path, own.value_or(Copy{}));
+  auto from = site.places.open(site.item, path, own.value_or(Copy{}));
   const auto to = open_root(into);
   if (!from || !to) return fail(from ? to.error() : from.error());
   const auto check_exact = [&, top = open_folder(from->fd.get(), ".")] {

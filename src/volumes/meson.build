@@ -19,6 +19,7 @@ copier_sources = files('archive.cc', 'copier/control.cc', 'copier/copier.cc', 'c
   'copier/checkpoint/local_image.cc',
   'copier/checkpoint/checkpoints.cc', 'copier/restore/replacements.cc', 'copier/room.cc', 'copier/restore/swap.cc',
   'copier/restore/linked_trees.cc', 'copier/restore/reuse.cc',
+  'copier/parent_rests.cc', 'copier/receive/departures.cc', 'copier/receive/former_entries.cc', 'copier/restore/rest_swap.cc',
   'copier/installation.cc', 'copier/left_volumes.cc', 'copier/rehearsal.cc', 'copier/receive/read_only.cc', 'access.cc',
   'copier/content.cc', 'copier/receive/earlier.cc', 'copier/send/item_watch.cc', 'copier/mounts.cc',
   'copier/send/assignment.cc', 'copier/send/link_report.cc', 'copier/send/outgoing_image.cc', 'copier/send/rest.cc',

@@ -2,9 +2,10 @@
 
 #include "../sim/keeper_driver.h"
 #include "inplace/arrival.h"
-#include "inplace/parent_folders.h"
+#include "inplace/parent_entries.h"
 #include "inplace/standby_verdict.h"
 #include "snapshots/restore_record.h"
+#include "state/parent_rest.h"
 
 namespace kith::inplace::keeper_test {
 
@@ -717,7 +718,7 @@ TEST_CASE_FIXTURE(Home, "keeper: a reader does not arrive on a copy that lacks i
 /// `/srv/a` also has a folder and a link that belong to no project.
 struct Parent : Home {
   Parent() : Home("/srv/a") {
-    unit.by_writers = order.at_home = true;
+    unit.by_writers = unit.has_rests = order.at_home = true;
     REQUIRE(disk.provide(folder("/srv/a")));
     for (const char* name : {"blog", "wiki", "tool", "old"}) add_entry(name);
     disk.paths.at("/srv/a").link_texts = {{"/srv/a/latest", "old"}};
@@ -733,6 +734,11 @@ struct Parent : Home {
     wait(1s);
     return unit.projects[project] = found(project).summary;
   }
+  [[nodiscard]] StorageItem in_rest(const std::string& name) const {
+    return folder(rest.name + "/" + name);
+  }
+
+  const StorageItem rest = rest_of(unit, "/srv/a");
 };
 
 TEST_CASE_FIXTURE(Parent, "keeper: a mount of a parent folder takes nothing from those inside") {
@@ -740,51 +746,111 @@ TEST_CASE_FIXTURE(Parent, "keeper: a mount of a parent folder takes nothing from
   SUBCASE("a backup tool") {}
   SUBCASE("a stack manager") writes = true;
   up("tool", {{folder("/srv/a"), writes}});
-  CHECK(list("tool").items == std::set{folder("/srv/a/old"), folder("/srv/a/tool")});
-  CHECK(list("tool").parents == decltype(UnitProject::parents){{"/srv/a", writes}});
-  CHECK(disk.files.at(unit.definition("tool")).entry_links.at("/srv/a/latest") ==
-        std::pair(std::string("old"), writes));
-  CHECK(list("tool").writes(folder("/srv/a/old")) == writes);
-  for (const UnitPart& part : unit.parts()) CHECK(part.projects.size() <= 1);
+  const UnitProject listed = list("tool");
+  CHECK(listed.items == std::set{rest, folder("/srv/a/tool")});
+  CHECK(listed.parents == decltype(UnitProject::parents){{"/srv/a", writes}});
+  CHECK(listed.writes(rest) == writes);
+
+  for (size_t i = 0; i <= kMaxParentEntries; ++i) add_entry(std::to_string(i));
+  disk.paths.erase("/srv/a/old");
+  CHECK(list("tool") == listed);
+  CHECK(found("tool").obstacles.empty());
+  CHECK(found("tool").deleted.empty());
 
   add_entry("shop");
-  CHECK(list("tool").items.contains(folder("/srv/a/shop")));
   up("shop");
   CHECK(list("shop").items == std::set{folder("/srv/a/shop")});
-  CHECK_FALSE(list("tool").items.contains(folder("/srv/a/shop")));
-
-  up("wiki", {{folder("/srv/a/old"), false}});
-  list("wiki");
-  CHECK(list("tool").writes(folder("/srv/a/old")) == writes);
-  for (size_t i = 0; i < kMaxParentEntries; ++i) add_entry(std::to_string(i));
-  CHECK(list("tool").items == std::set{folder("/srv/a/old"), folder("/srv/a/tool")});
-  CHECK(found("tool").obstacles.size() == 1);
-}
-
-TEST_CASE_FIXTURE(Parent, "keeper: an entry stays whole when it becomes a project's folder") {
-  up("tool", {{folder("/srv/a"), false}});
-  REQUIRE(list("tool").items.contains(folder("/srv/a/old")));
-  disk.paths.at("/srv/a/old").entries = {"/srv/a/old/data"};
-  up("old", {{folder("/srv/a/old/data"), true}});
-  CHECK(list("old").items == std::set{folder("/srv/a/old")});
-  CHECK(list("tool").items == std::set{folder("/srv/a/tool")});
+  CHECK(list("tool") == listed);
+  for (const UnitPart& part : unit.parts()) CHECK(part.projects.size() <= 1);
 }
 
 TEST_CASE_FIXTURE(Parent,
-                  "keeper: the entries of a removed project are listed until they are home") {
+                  "keeper: a path in a rest stays there, unless a writer copies it quickly") {
+  up("tool", {{folder("/srv/a"), false}});
+  list("tool");
+  bool writes = true;
+  SUBCASE("for a reader") writes = false;
+  SUBCASE("a large one") disk.paths.at("/srv/a/old").large = true;
+  SUBCASE("while the home keeps the rest in place") order.at_home = false;
+  up("wiki", {{folder("/srv/a/old"), writes}});
+  CHECK(list("wiki").items == std::set{in_rest("old"), folder("/srv/a/wiki")});
+  for (const UnitPart& one : unit.parts())
+    if (std::ranges::count(one.items, rest) != 0)
+      CHECK((writes ? one.projects : one.readers).contains("wiki"));
+  // Its snapshots have it under that name.
+  disk.paths.at("/srv/a/old").large = false;
+  order.at_home = true;
+  CHECK(list("wiki").items.contains(in_rest("old")));
+  unit.projects.erase("tool");
+  CHECK(std::ranges::count(unit.items(), rest) == 1);
+}
+
+TEST_CASE_FIXTURE(Parent, "keeper: another disk in a parent folder is an item of its own") {
+  disk.paths.at("/srv/a").disks = {"/srv/a/old"};
+  disk.paths.at("/srv/a/old").mount = "/srv/a/old";
+  up("tool", {{folder("/srv/a"), false}});
+  const std::set all = {rest, folder("/srv/a/old"), folder("/srv/a/tool")};
+  CHECK(list("tool").items == all);
+  disk.paths.at("/srv/a").disks.clear();
+  disk.paths.at("/srv/a/old") = {.mount = "/"};
+  CHECK(list("tool").items == all);
+  CHECK(found("tool").deleted.empty());
+}
+
+TEST_CASE_FIXTURE(Parent, "keeper: only what is missing from a disk that is there was deleted") {
+  disk.paths.at("/srv/a/old").mount = "/srv";
+  up("wiki", {{folder("/srv/a/old"), true}});
+  list("wiki");
+  up("wiki");
+  REQUIRE(list("wiki").items.contains(folder("/srv/a/old")));
+  bool deleted = false;
+  SUBCASE("its disk is gone, and no fstab names it") {}
+  SUBCASE("it was deleted") deleted = true;
+  disk.paths.at("/srv/a/old") = {.mount = deleted ? "/srv" : "/"};
+  pass(Goal::kServe);
+  CHECK(found("wiki").deleted.contains(folder("/srv/a/old")) == deleted);
+  CHECK(list("wiki").items.contains(folder("/srv/a/old")) != deleted);
+}
+
+TEST_CASE_FIXTURE(Parent,
+                  "keeper: the entries of 0.6.0 are listed until the standby has the rest") {
+  unit.has_rests = false;
+  add_entry("library");
+  disk.paths.at("/srv/a/library").large = true;
   up("tool", {{folder("/srv/a"), true}});
-  REQUIRE(list("tool").items.contains(folder("/srv/a/old")));
+  std::set items = {folder("/srv/a/library"), folder("/srv/a/old"), folder("/srv/a/tool")};
+  REQUIRE(list("tool").items == items);
+  const auto links = [&] { return disk.files.at(unit.definition("tool")).entry_links.size(); };
+  CHECK(links() == 1);
+
+  unit.has_rests = true;
+  items.insert(rest);
+  CHECK(list("tool").items == items);
+  CHECK(list("tool").superseded.at("/srv/a") == std::set{folder("/srv/a/old")});
+  CHECK(links() == 1);
+  order.arrived = {rest};
+  items.erase(folder("/srv/a/old"));
+  CHECK(list("tool").items == items);
+  CHECK(list("tool").superseded.empty());
+  CHECK(found("tool").deleted.empty());
+  CHECK(links() == 0);
+}
+
+TEST_CASE_FIXTURE(Parent, "keeper: the rest of a removed project is listed until it is home") {
+  up("tool", {{folder("/srv/a"), true}});
+  REQUIRE(list("tool").items.contains(rest));
   order.at_home = false;
   docker.compose_down("tool");
   disk.paths.erase("/srv/a/tool");
   wait(5s);
-  CHECK(list("tool").items == std::set{folder("/srv/a/old")});
+  CHECK(list("tool").items == std::set{rest});
   order.at_home = true;
   wait(1s);
   CHECK(found("tool").removed);
 }
 
-TEST_CASE_FIXTURE(Parent, "keeper: an entry that is removed counts as deleted") {
+TEST_CASE_FIXTURE(Parent, "keeper: beside 0.6.0, an entry that is removed counts as deleted") {
+  unit.has_rests = false;
   SUBCASE("on the first home") {}
   SUBCASE("on a new one") order.new_home = std::exchange(order.at_home, false);
   up("tool", {{folder("/srv/a"), false}});
@@ -795,43 +861,28 @@ TEST_CASE_FIXTURE(Parent, "keeper: an entry that is removed counts as deleted") 
   CHECK(found("tool").deleted == std::set{folder("/srv/a/old")});
 }
 
-/// `/srv/media` has folders with numbers for names.
-struct Library : Parent {
-  void fill(size_t entries) {
-    REQUIRE(disk.provide(media));
-    for (size_t i = disk.paths.at(media.name).entries.size(); i < entries; ++i) {
-      REQUIRE(disk.provide(entry(i)));
-      disk.paths.at(media.name).entries.push_back(entry(i).name);
-    }
-  }
-  static StorageItem entry(size_t number) { return folder("/srv/media/" + std::to_string(number)); }
-
+TEST_CASE_FIXTURE(Parent, "keeper: a reader that came first ties no later writers together") {
   const StorageItem media = folder("/srv/media");
-};
-
-TEST_CASE_FIXTURE(Library, "keeper: a reader that came first ties no later writers together") {
-  fill(3);
+  for (const char* name : {"", "/0", "/1"}) REQUIRE(disk.provide(folder(media.name + name)));
   up("tool", {{media, false}});
   REQUIRE(list("tool").items.contains(media));
-  up("torrent", {{entry(0), true}});
+  up("torrent", {{folder("/srv/media/0"), true}});
   SUBCASE("at home") {
     CHECK(driver->look(unit, now).at("tool").summary.parents.contains(media.name));
-    CHECK(list("tool").read_only == std::set{entry(1), entry(2)});
+    CHECK(list("tool").read_only == std::set{rest_of(unit, media.name)});
     list("torrent");
-    up("usenet", {{entry(1), true}});
+    up("usenet", {{folder("/srv/media/1"), true}});
     list("usenet");
-    CHECK(list("tool").read_only == std::set{entry(2)});
     for (const UnitPart& part : unit.parts()) CHECK(part.projects.size() <= 1);
     return;
   }
   SUBCASE("but not for a skipped writer") unit.skipped = {"torrent"};
-  SUBCASE("nor with too many entries") fill(kMaxParentEntries + 1);
   SUBCASE("nor on a host that stands in") order.at_home = false;
   SUBCASE("nor once a writer has its copy there") {
-    unit.by_writers = false;
+    unit.by_writers = unit.has_rests = false;
     list("torrent");
-    unit.by_writers = true;
-    up("usenet", {{entry(1), true}});
+    unit.by_writers = unit.has_rests = true;
+    up("usenet", {{folder("/srv/media/1"), true}});
   }
   CHECK(list("tool").read_only == std::set{media});
 }
@@ -839,29 +890,13 @@ TEST_CASE_FIXTURE(Library, "keeper: a reader that came first ties no later write
 TEST_CASE_FIXTURE(Parent, "keeper: a folder of a project that stays behind swallows no item") {
   const StorageItem inner = folder("/srv/a/old/inner");
   REQUIRE(disk.provide(inner));
-  disk.paths.at("/srv/a/old").entries = {inner.name};
   up("wiki", {{inner, true}});
   list("wiki");
   up("sorter", {{folder("/srv/a/old"), true}});
   unit.behind["sorter"] = "Its port is taken";
   up("tool", {{folder("/srv/a"), false}});
-  CHECK(list("tool").items == std::set{folder("/srv/a/tool")});
-}
-
-TEST_CASE_FIXTURE(Library, "keeper: a large parent is copied whole, unless that costs a copy") {
-  fill(kMaxParentEntries + 2);
-  up("torrent", {{entry(0), true}});
-  SUBCASE("both are new") up("tool", {{media, false}});
-  SUBCASE("the writer is protected, and is then skipped") {
-    list("torrent");
-    up("tool", {{media, false}});
-    wait(1s);
-    CHECK_FALSE(found("tool").summary.items.contains(media));
-    CHECK(found("tool").obstacles.size() == 1);
-    unit.projects.erase(*unit.skipped.insert("torrent").first);
-  }
-  CHECK(list("tool").read_only == std::set{media});
-  CHECK(found("tool").obstacles.empty());
+  CHECK(list("tool").items == std::set{rest, folder("/srv/a/tool")});
+  CHECK(std::ranges::count(unit.items(), inner) == 1);
 }
 
 TEST_CASE_FIXTURE(Parent, "keeper: an unlisted writer of a parent stops and starts with the unit") {
@@ -897,7 +932,8 @@ TEST_CASE_FIXTURE(Parent, "keeper: an outer item of an earlier release stays who
   CHECK(list("tool").items == std::set{folder("/srv/a")});
 }
 
-TEST_CASE_FIXTURE(Parent, "keeper: a host that stands in keeps its own files in a parent folder") {
+TEST_CASE_FIXTURE(Parent, "keeper: a host that takes over listed entries keeps its own files") {
+  unit.has_rests = false;
   up("tool", {{folder("/srv/a"), true}});
   list("tool");
   reboot();
@@ -911,24 +947,29 @@ TEST_CASE_FIXTURE(Parent, "keeper: a host that stands in keeps its own files in 
   serve();
   CHECK(list("tool").items ==
         std::set{folder("/srv/a/new"), folder("/srv/a/old"), folder("/srv/a/tool")});
+  unit.has_rests = true;
+  CHECK(list("tool").items.contains(rest));
+  CHECK(list("tool").spared == Names{"/srv/a/dns"});
 }
 
-TEST_CASE_FIXTURE(Parent, "keeper: a new parent has every entry that no other project will list") {
+TEST_CASE_FIXTURE(
+    Parent, "keeper: a new rest lacks only the folders of skipped projects and the host's own") {
   add_entry("gpu");
   up("gpu");
   add_entry("dns");
   up("dns");
   unit.behind["gpu"] = "It needs a GPU";
-  SUBCASE("at home") {}
-  SUBCASE("but for the folder of a skipped one") unit.skipped = {"dns"};
+  Names spared = {"/srv/a/dns"};
+  SUBCASE("at home") spared.clear();
+  SUBCASE("with a skipped one") unit.skipped = {"dns"};
   SUBCASE("on another host") {
     order.at_home = unit.all = false;
     reboot();
     serve();
   }
   up("tool", {{folder("/srv/a"), false}});
-  CHECK(list("tool").items ==
-        std::set{folder("/srv/a/gpu"), folder("/srv/a/old"), folder("/srv/a/tool")});
+  CHECK(list("tool").items == std::set{rest, folder("/srv/a/tool")});
+  CHECK(list("tool").spared == spared);
 }
 
 TEST_CASE_FIXTURE(Parent, "keeper: a reader waits for a left writer, and no writer for a reader") {

@@ -48,6 +48,12 @@ def lasting(settings: dict[str, Any], same_store: bool = True) -> dict[str, Any]
     unit = json.loads(spec["Labels"][UNIT_LABEL]) | {"task": ""}
     for key in ("by_writers", "home"):  # these, `parents` and `awaits_health` are of 0.6.0
         unit.pop(key, None)
+    unit.pop("has_rests", None)  # this, `spared` and `superseded` are of 0.7.0, which also lists a parent folder as its rest
+    for project in unit["projects"].values():
+        for key in ("spared", "superseded"):
+            project.pop(key, None)
+        for key in ("items", "read_only"):
+            project[key] = [name for name in project[key] if "/.kith-rest-" not in name]
     assert not any([project.pop("awaits_health", None) for project in unit["projects"].values()])
     for project in unit["projects"].values():
         project["parents"] = project.get("parents") or []

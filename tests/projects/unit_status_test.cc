@@ -434,7 +434,8 @@ TEST_CASE_FIXTURE(Home, "unit status: a held project is down, with a command for
   CHECK(troubled().summary() ==
         "is down: mail cannot run on nas: /srv/mail is gone. Once that is repaired, it starts by "
         "itself. To start it on the copy on nuc instead, run `kith move --all -p nas nuc && "
-        "kith start --on-copy -p mail`. To end its protection, run `kith protect --all --skip "
+        "kith start --on-copy -p mail`. To go on without that folder, run `kith protect --all "
+        "--exclude /srv/mail` on nas. To end its protection, run `kith protect --all --skip "
         "mail` on nas");
   unit->all = false;
   CHECK(troubled().summary() == Contains("`kith protect --in-place -p wiki --skip mail`"));

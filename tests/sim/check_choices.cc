@@ -41,7 +41,18 @@ class ChoiceChecker final : public Checker {
     // At home, a container that mounts the parent may ask for all that it finds there.
     was_home_ = was_home_ || unit_.home() == size_t{1};
     if (was_home_) return;
-    for (const auto& [item, copy] : copiers_.disk(1).ledger)
+    // The copier tells a rest that arrives from the host's own files, but not one that begins
+    // there.
+    const Copies& ledger = copiers_.disk(1).ledger;
+    const auto spares_it = [](const auto& one) {
+      return one.second.spared.contains(kOwnFolder.name);
+    };
+    if (set != nullptr && set->policy.unit->taking.contains(kAppsFiles) &&
+        set->policy.unit->taking.at(kAppsFiles).host == world.host(1).id() &&
+        !ledger.contains(kAppsFiles) && set->policy.unit->joining.contains(kAppsFiles))
+      expect(world, "own files", std::ranges::any_of(set->policy.unit->projects, spares_it),
+             [] { return "the rest of the parent has the own files of n2"; });
+    for (const auto& [item, copy] : ledger)
       if (lies_in(item, kApps) || lies_in(kApps, item))
         expect(world, "own files", !lies_in(kOwnFolder, item), [&, &outer = item] {
           return "n2 has a copy of " + outer.text() + " for the place of its own files";

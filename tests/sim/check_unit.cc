@@ -174,7 +174,7 @@ bool UnitChecker::can_start(const Wish& wish, size_t host) const {
   if (!copiers_.disk(host).usb_missing) return true;
   return std::ranges::none_of(needed_by(wishes_, wish.file.project),
                               [&](const std::string& project) {
-                                return wishes_.at(project).file.folder.starts_with(kUsbDisk);
+                                return lacks_a_disk(copiers_.disk(host), wishes_.at(project));
                               });
 }
 
@@ -189,7 +189,7 @@ bool UnitChecker::in_trouble(const Wish& wish) const {
         };
         for (size_t host = 0; host < world_.size(); ++host)
           if (docker(host).taken_ports.contains(one.file.port) ||
-              copiers_.disk(host).lacks_disk_of({StorageItem::Kind::kPath, one.file.folder}))
+              lacks_a_disk(copiers_.disk(host), one))
             return true;
         const std::string image = one.file.image().key;
         const bool is_pruned =
@@ -738,7 +738,7 @@ void UnitChecker::now_and_then(World& world) {
     const FakeCopiers::Disk& disk = copiers_.disk(wish.host);
     if (disk.lacks_disk_of({StorageItem::Kind::kPath, wish.file.folder}) ||
         std::ranges::any_of(wish.file.mounts, [&](const auto& mount) {
-          return mount.second && disk.lacks_disk_of(mount.first);
+          return mount.second && disk.lacks_disk_of(data_at(mount.first));
         }))
       accepts_loss(project);
     // A host that gives up edits the list no more, so its last removal is lost as by a power cut.

@@ -5,6 +5,7 @@
 
 #include "base/hash.h"
 #include "state/in_place.h"
+#include "state/parent_rest.h"
 
 namespace kith::sim {
 namespace {
@@ -609,7 +610,8 @@ Status FakeCopiers::claim(size_t host, const CopyJob& job) {
   Disk& disk = disks_[host];
   for (const StorageItem& item : job.items) {
     if (disk.lacks_disk_of(item)) return disk_gone(item);
-    if (!disk.volumes.contains(item) && job.kind == CopyJob::Kind::kClaim && !is_anchor(item))
+    if (!disk.volumes.contains(item) && job.kind == CopyJob::Kind::kClaim && !is_anchor(item) &&
+        !is_rest(item))
       return fail(ErrorCode::kInvalid, "no such volume");
   }
   for (const StorageItem& item : job.items) {

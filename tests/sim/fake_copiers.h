@@ -44,10 +44,12 @@ class FakeCopiers final : public Checker {
     // Only with a unit.
     std::set<StorageItem> markers;    ///< in the places of standby copies
     std::set<StorageItem> sheltered;  ///< Docker refuses to delete them
-    bool usb_missing = false;         ///< the disk of the folders below kUsbDisk
+    bool usb_missing = false;         ///< the disk of the folders below `missing_top`
+    std::string_view missing_top = kUsbDisk;
+    bool in_fstab = true;  ///< that disk. Otherwise nothing says that it is missing.
 
     [[nodiscard]] bool lacks_disk_of(const StorageItem& item) const {
-      return usb_missing && item.name.starts_with(kUsbDisk);
+      return usb_missing && item.name.starts_with(missing_top);
     }
     /// What a container would mount; null if nothing is there.
     [[nodiscard]] const Folder* in_place(const StorageItem& item) const;
@@ -107,6 +109,11 @@ class FakeCopiers final : public Checker {
   void remove(size_t host, const StorageItem& item);
   void remove_marker(size_t host, const StorageItem& item) { disks_[host].markers.erase(item); }
   void set_usb_missing(size_t host, bool missing) { disks_[host].usb_missing = missing; }
+  /// Which disk the next `set_usb_missing` takes away.
+  void choose_disk(size_t host, std::string_view top, bool in_fstab) {
+    disks_[host].missing_top = top;
+    disks_[host].in_fstab = in_fstab;
+  }
   /// No round with one of these items ends before that time.
   std::map<StorageItem, Instant> slow_until;
   /// Hosts whose containers write nothing.

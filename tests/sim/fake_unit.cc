@@ -87,7 +87,7 @@ void FakeUnit::replace_missing_data() {
                               !wish.file.mounts.contains(item);
         // A disk that went just after the deletion has come back without the folder.
         if ((replaced || wish.deleted.contains(item)) &&
-            (wish.doubtful || (!wish.settled && item.name.starts_with(kUsbDisk)))) {
+            (wish.doubtful || (!wish.settled && item.kind == StorageItem::Kind::kPath))) {
           copiers_.create(*at, item);
           wish.doubtful = true;
         }
@@ -259,6 +259,7 @@ bool FakeUnit::command(const std::string& project, const std::string& text,
 }
 
 bool FakeUnit::add(const NewProject& project) {
+  const std::string top = project.on_usb ? std::string(kUsbDisk) : kApps.name + "/";
   const bool is_protected = host(0).set() != nullptr || checker_->server();
   const std::string& partner = project.shares.empty() ? project.reads : project.shares;
   const auto at = !is_protected     ? size_t{0}
@@ -268,13 +269,12 @@ bool FakeUnit::add(const NewProject& project) {
       wishes_, [](const auto& one) { return one.second.state != WishState::kRemoved; });
   if (!at || !host(*at).docker.up() || host(*at).docker.shutting_down ||
       std::cmp_greater_equal(alive, kMostProjects) ||
-      (project.on_usb && copiers_.disk(*at).usb_missing) ||
+      copiers_.disk(*at).lacks_disk_of({StorageItem::Kind::kPath, top}) ||
       (!partner.empty() && wishes_.at(partner).skipped))
     return false;
   const uint64_t number = ++last_number_;
   const std::string name = project.name.empty() ? "p" + std::to_string(number) : project.name;
-  ComposeFile file{name, (project.on_usb ? std::string(kUsbDisk) : kApps.name + "/") + name,
-                   number};
+  ComposeFile file{name, top + name, number};
   file.mounts = {{folder_of(file), true}, {volume_of(name, "db"), true}};
   if (!partner.empty()) file.mounts[folder_of(wishes_.at(partner).file)] = project.reads.empty();
   if (project.writes_parent) file.mounts[kApps] = *project.writes_parent;
@@ -295,9 +295,20 @@ bool FakeUnit::add(const NewProject& project) {
 }
 
 void FakeUnit::furnish() {
-  copiers_.create(0, kAppsFiles);
   copiers_.write(1, kOwnFolder);
   (void)host(1).docker.compose_up({kOwnProject, kOwnFolder.name, 1, {{kOwnFolder, true}}});
+}
+
+void FakeUnit::change_parent(Rng& rng) {
+  const auto at = checker_->server();
+  if (!at || copiers_.disk(*at).lacks_disk_of(kAppsFiles)) return;
+  std::set<std::string>& files = host(*at).loose_files;
+  const uint64_t what = files.empty() ? 0 : rng.below(3);
+  if (what != 0) files.erase(files.begin());
+  if (what != 2) files.insert(kApps.name + "/file" + std::to_string(++last_number_));
+  constexpr std::array kVerbs = {"written", "renamed", "deleted"};
+  world_.tell(world_.host(*at).name() + ": a file in the parent is " + kVerbs.at(size_t(what)));
+  host(*at).docker.events.changed();
 }
 
 bool FakeUnit::mount_parent(const std::string& project) {

@@ -36,8 +36,10 @@ class FakeUnit final : public Checker {
   // --- Docker's commands -----------------------------------------------------------------------
   /// Before the protection it runs at home, and later on the host that serves.
   bool add(const NewProject& project);
-  /// kAppsFiles on the first host, and kOwnProject on the second.
+  /// kOwnProject on the second host.
   void furnish();
+  /// Writes, renames or deletes a file directly in kApps, on the host that serves.
+  void change_parent(Rng& rng);
   bool update(const std::string& project);
   /// It gets a read-only mount of kApps.
   bool mount_parent(const std::string& project);

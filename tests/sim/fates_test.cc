@@ -286,7 +286,7 @@ TEST_CASE("fates: a part runs at home again after a power cut just behind the cl
   sound(world);
 }
 
-TEST_CASE("fates: a shutdown is not held up by an entry that a parent gains meanwhile") {
+TEST_CASE("fates: a shutdown is not held up by a folder that a parent gains meanwhile") {
   use_fake_crypto();
   World world{1, kHostsOfALife};
   FakeUnit& unit = FakeUnit::add_to(world, add_copiers(world));
@@ -300,7 +300,7 @@ TEST_CASE("fates: a shutdown is not held up by an entry that a parent gains mean
   unit.move_to(0);
   world.run_for(10s);
   // It is older than the next turn, and so stays the former home's own project. Once its systemd
-  // unit has taken it down, its folder is an entry.
+  // unit has taken it down, its folder is a part of the rest.
   REQUIRE(unit.add({.name = "local", .systemd = true, .reads = "base"}));
   unit.cut_power(0);
   unit.boot(0);
@@ -331,25 +331,50 @@ TEST_CASE("fates: a move that waits for one project's last round keeps the other
   sound(world);
 }
 
-TEST_CASE("fates: a former home keeps its own files in a parent folder") {
+TEST_CASE(
+    "fates: the entries of a parent give way to its rest, and a failover can come at any time") {
   use_fake_crypto();
-  World world{1, kHostsOfALife};
-  FakeCopiers& copiers = add_copiers(world);
-  FakeUnit& unit = FakeUnit::add_to(world, copiers);
-  start_with_witness(world);
-  unit.add({.name = "base"});
-  unit.add({.name = "manager", .writes_parent = true});
-  protect_and_settle(world, unit);
-  unit.operations().change_home(1);
-  world.run_for(60s);
-  const StorageItem own{StorageItem::Kind::kPath, kApps.name + "/local"};
-  copiers.write(0, own);
-  for (const size_t host : {0, 1}) {
-    unit.move_to(host);
-    world.run_for(30s);
-    REQUIRE(unit.checker().runs(unit.wishes().at("manager"), host));
-  }
-  CHECK(copiers.disk(0).in_place(own) != nullptr);
+  for (const bool writes : {false, true})
+    for (const Duration cut_after :
+         {Duration(300ms), Duration(1500ms), Duration(4s), Duration(30s)}) {
+      CAPTURE(writes);
+      CAPTURE(cut_after.count());
+      World world{1, kHostsOfALife};
+      FakeCopiers& copiers = add_copiers(world);
+      FakeUnit& unit = FakeUnit::add_to(world, copiers);
+      SimHost& witness = world.host(2);
+      std::erase(witness.capabilities.features, kParentRestsFeature);
+      start_with_witness(world);
+      const StorageItem entry{StorageItem::Kind::kPath, kApps.name + "/notes"};
+      copiers.create(0, entry);
+      unit.add({.name = "base"});
+      unit.add({.name = "tool", .writes_parent = writes});
+      protect_and_settle(world, unit);
+      const auto listed = [&](size_t at, const StorageItem& item) {
+        return unit.host(at).set()->policy.unit->projects.at("tool").items.contains(item);
+      };
+      REQUIRE(listed(0, entry));
+
+      copiers.slow_until[kAppsFiles] = world.now() + 3s;
+      witness.kill_agent();
+      witness.capabilities = own_capabilities();
+      world.start(2);
+      for (Instant until = kNever; world.now() < until; world.run_for(50ms)) {
+        REQUIRE(world.now() < Instant(10min));
+        if (listed(0, kAppsFiles)) until = std::min(until, world.now() + cut_after);
+        for (const PartFate& part : unit.host(1).set()->fates)
+          REQUIRE_FALSE(part.follows_to.empty());
+      }
+      if (cut_after == 30s) CHECK_FALSE(listed(0, entry));
+      unit.cut_power(0);
+      within(world, 60s, "it fails over",
+             [&] { return unit.checker().runs(unit.wishes().at("tool"), 1); });
+      unit.boot(0);
+      within(world, 90s, "the rest alone is listed", [&] {
+        return listed(1, kAppsFiles) && !listed(1, entry) && unit.host(1).set()->elsewhere.empty();
+      });
+      sound(world);
+    }
 }
 
 TEST_CASE("fates: a removed project leaves the list, although a failover has undone that edit") {

@@ -137,7 +137,8 @@ class Life {
       return rng_.chance(1, 3) ? (void)unit_.start_on_copy(left)
                                : unit_.try_to_start(left, *checker_.server());
     if (unit_.wishes().contains(left) && rng_.chance(1, 3)) return endanger(left);
-    const uint64_t what = rng_.below(51);
+    const uint64_t what = rng_.below(55);
+    if (what > 50) return unit_.change_parent(rng_);
     if (what == 50) return (void)unit_.mount_parent(project);
     if (what < 9) return add_project(project);
     if (what < 18) return (void)unit_.update(project);
@@ -256,10 +257,13 @@ class Life {
 
   void unplug(size_t at, Duration lasts) {
     if (copiers_.disk(at).usb_missing) return;
-    world_.tell(world_.host(at).name() + " loses its USB disk");
+    const bool of_parent = rng_.chance(1, 3);
+    copiers_.choose_disk(at, of_parent ? kAppsDisk : kUsbDisk, rng_.chance(1, 2));
+    const std::string disk = of_parent ? "the parent's disk" : "its USB disk";
+    world_.tell(world_.host(at).name() + " loses " + disk);
     copiers_.set_usb_missing(at, true);
     after(lasts, [=, this] {
-      world_.tell(world_.host(at).name() + " has its USB disk again");
+      world_.tell(world_.host(at).name() + " has " + disk + " again");
       copiers_.set_usb_missing(at, false);
     });
   }

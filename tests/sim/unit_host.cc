@@ -94,15 +94,24 @@ bool UnitHost::cleared(const NodeId& peer, const std::vector<StorageItem>& items
 
 inplace::PathFacts UnitHost::look(const std::string& path) const {
   const StorageItem item{StorageItem::Kind::kPath, path};
-  if (item == kApps) {
-    inplace::PathFacts out{inplace::PathFacts::Kind::kFolder, path, path};
-    for (const auto& [entry, folder] : copiers_.disk(index_).volumes)
-      if (entry != item && lies_in(entry, item)) out.entries.push_back(entry.name);
-    return out;
-  }
-  const Folder* folder = copiers_.disk(index_).in_place(item);
-  if (folder == nullptr) return {.unmounted = copiers_.disk(index_).lacks_disk_of(item)};
-  return {inplace::PathFacts::Kind::kFolder, path, folder->root};
+  const FakeCopiers::Disk& disk = copiers_.disk(index_);
+  const bool unmounted = disk.lacks_disk_of({item.kind, path + "/"});
+  const Folder* folder = disk.in_place(item);
+  inplace::PathFacts out;
+  // The parent is a mount point, so an empty folder stays.
+  if (folder != nullptr || item == kApps)
+    out = {inplace::PathFacts::Kind::kFolder, path, folder == nullptr ? path : folder->root};
+  else
+    out.unmounted = unmounted && disk.in_fstab;
+  out.mount = unmounted                    ? "/"
+              : path.starts_with(kUsbDisk) ? std::string(kUsbDisk)
+              : lies_in(item, kApps)       ? kApps.name
+                                           : "/";
+  if (item != kApps || unmounted) return out;
+  for (const auto& [entry, inner] : disk.volumes)
+    if (entry != item && lies_in(entry, item) && !is_rest(entry)) out.entries.push_back(entry.name);
+  out.entries.insert(out.entries.end(), loose_files.begin(), loose_files.end());
+  return out;
 }
 
 std::map<std::string, inplace::DockerView::Volume> UnitHost::volumes() const {
@@ -333,6 +342,7 @@ StorageAnswer UnitHost::answer(const StorageQuestion& question) const {
                                : folder->writes.empty() ? Presence::kEmpty
                                                         : Presence::kData;
     if (item == kApps) out.items[item].presence = Presence::kData;
+    if (is_rest(item)) out.items[item].presence = Presence::kMissing;  // no file has that name
   }
   for (const uint16_t port : docker.taken_ports) out.host->listeners.push_back({"tcp", port});
   for (const auto& [unit, memory] : docker.memory)

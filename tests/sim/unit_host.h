@@ -46,6 +46,7 @@ class UnitHost final : private FakePlaces {
   [[nodiscard]] StorageAnswer answer(const StorageQuestion& question) const;
 
   FakeDocker docker;
+  std::set<std::string> loose_files;  ///< in kApps. Their content is that of kAppsFiles.
   std::function<void(const inplace::Inspected&, bool replaced)> removing;
   std::function<void(const HostUnit& before, const HostUnit& next)> editing;
   /// Called once, after so many further actions of the keeper.

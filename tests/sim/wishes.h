@@ -2,6 +2,7 @@
 
 #include "fake_copiers.h"
 #include "fake_docker.h"
+#include "state/parent_rest.h"
 
 namespace kith::sim {
 
@@ -33,8 +34,9 @@ using Wishes = std::map<std::string, Wish>;
 
 /// It has the folders of all projects that are not on the USB disk, and some containers mount it.
 inline const StorageItem kApps{StorageItem::Kind::kPath, "/srv/apps"};
-/// It belongs to no project.
-inline const StorageItem kAppsFiles{StorageItem::Kind::kPath, "/srv/apps/files"};
+constexpr std::string_view kAppsDisk = "/srv/apps/";
+/// Its rest, which belongs to no project.
+inline const StorageItem kAppsFiles = rest_of({.name = "host-n1"}, kApps.name);
 /// The second host's own project, which nobody has asked to protect.
 inline const std::string kOwnProject = "camera";
 inline const StorageItem kOwnFolder{StorageItem::Kind::kPath, "/srv/apps/camera"};
@@ -45,6 +47,11 @@ inline const StorageItem kOwnFolder{StorageItem::Kind::kPath, "/srv/apps/camera"
 }
 [[nodiscard]] inline StorageItem folder_of(const ComposeFile& file) {
   return {StorageItem::Kind::kPath, file.folder};
+}
+/// Of its folder, or of the parent that it mounts.
+[[nodiscard]] inline bool lacks_a_disk(const FakeCopiers::Disk& disk, const Wish& wish) {
+  return disk.lacks_disk_of(folder_of(wish.file)) ||
+         (wish.file.mounts.contains(kApps) && disk.lacks_disk_of(kAppsFiles));
 }
 /// Of a project that is not removed.
 [[nodiscard]] bool has_writer(const Wishes& wishes, const StorageItem& mount);

@@ -1,7 +1,9 @@
 #include "inplace/docker/path_looks.h"
 
+#include <linux/magic.h>
 #include <sys/inotify.h>
 #include <sys/stat.h>
+#include <sys/statfs.h>
 
 #include <algorithm>
 #include <condition_variable>
@@ -12,9 +14,11 @@
 
 #include "io/standby_marker.h"
 #include "state/host_paths.h"
+#include "volumes/copier/mounts.h"
 #include "volumes/parents.h"
 #include "volumes/sqlite_file.h"
 #include "volumes/tree/files.h"
+#include "volumes/tree/root.h"
 
 namespace kith::inplace {
 namespace {
@@ -35,17 +39,61 @@ bool is_owners(const std::filesystem::path& path) {
   return name.find(".kith-") == std::string::npos && name != "lost+found";
 }
 
+/// By the numbers of the devices, which also tell the subvolumes of Btrfs apart.
+std::string file_system_top(std::string path) {
+  struct stat own {};
+  while (stat(path.c_str(), &own) != 0 && path != "/") path = volumes::parent_of(path);
+  std::error_code gone;
+  if (std::string real = std::filesystem::canonical(path, gone); !gone) path = std::move(real);
+  for (struct stat above{}; path != "/" && stat(volumes::parent_of(path).c_str(), &above) == 0 &&
+                            above.st_dev == own.st_dev;)
+    path = volumes::parent_of(path);
+  return path;
+}
+
+/// What cannot be measured counts as large.
+bool is_large(const std::string& path) {
+  const auto root = volumes::open_tree(path);
+  volumes::TreeSize size;
+  return !root || !volumes::Finder(*root).walk([&](const std::string& inner,
+                                                   const volumes::Name& name) {
+    size.add(inner, name.info);
+    return size.bytes > kSmallBytes || size.names > kSmallNames ? fail("it is large") : Status{};
+  });
+}
+
+/// It looks at no mount, since that may hang.
+std::vector<std::string> disks_in(const std::string& folder, dev_t device) {
+  std::set<std::string> out;
+  for (const std::string& point : volumes::mounts_inside(folder))
+    if (is_owners(point.substr(0, point.find('/')))) out.insert(folder + "/" + point);
+  struct statfs kind {};
+  if (statfs(folder.c_str(), &kind) != 0 || static_cast<uint32_t>(kind.f_type) != BTRFS_SUPER_MAGIC)
+    return {out.begin(), out.end()};
+  std::error_code ended;
+  for (std::filesystem::directory_iterator at(folder, ended), end; at != end; at.increment(ended))
+    if (struct stat info{}; !out.contains(at->path()) && lstat(at->path().c_str(), &info) == 0 &&
+                            S_ISDIR(info.st_mode) && info.st_dev != device)
+      out.insert(at->path());
+  return {out.begin(), out.end()};
+}
+
 PathFacts look_at(const PathQuestion& question, int entry_events) {
   using enum PathFacts::Kind;
   const std::string& path = question.path;
   struct stat info {};
   std::error_code ended;
   PathFacts out;
-  if (stat(path.c_str(), &info) != 0) return {.unmounted = lacks_disk(path)};
+  if (stat(path.c_str(), &info) != 0)
+    return {.unmounted = lacks_disk(path), .mount = file_system_top(path)};
   out.real = std::filesystem::canonical(path, ended).string();
   if (ended) return out;
   out.kind = S_ISDIR(info.st_mode) ? kFolder : S_ISREG(info.st_mode) ? kFile : kOther;
   out.identity = std::to_string(info.st_dev) + ":" + std::to_string(info.st_ino);
+  out.mount = file_system_top(path);
+  out.large = question.detail == PathQuestion::Detail::kSize && is_large(path);
+  if (out.kind == kFolder && question.detail == PathQuestion::Detail::kDisks)
+    out.disks = disks_in(path, info.st_dev);
   const bool watches = question.detail == PathQuestion::Detail::kEntries;
   // Before the listing, so that no name is missed. If it fails, the regular passes find them.
   if (out.kind == kFolder && watches)

@@ -7,6 +7,7 @@
 #include "base/size_text.h"
 #include "failover/copy_sets.h"
 #include "failover/kept_data.h"
+#include "failover/parent_rests.h"
 #include "failover/part_fates.h"
 #include "failover/terms.h"
 #include "failover/unit_moves.h"
@@ -311,6 +312,7 @@ void CopyController::reconcile(Now now) {
   mine.empty() ? attendance_.pause() : attendance_.update(ctx_.work.nodes(), now.mono);
 
   CopyOrders orders;
+  orders.rests = rest_orders(mine, ctx_.self());
   for (const CopySet* set : mine) mark(*set);
   CopiesDoc doc = record_.draft(facts_);
   doc.unfit = unfit_projects_;

@@ -4,11 +4,13 @@
 #include <array>
 #include <cstdlib>
 
+#include "base/shell_word.h"
 #include "base/size_text.h"
 #include "failover/copy_sets.h"
 #include "failover/part_fates.h"
 #include "failover/unit_moves.h"
 #include "state/listed_images.h"
+#include "state/parent_rest.h"
 
 namespace kith {
 namespace {
@@ -128,11 +130,18 @@ Objection PartVerdict::left() const {
 
 Objection PartVerdict::held() const {
   std::string text = name_ + " cannot be used on " + primary_ + ": " + part_.why;
-  if (part_.projects.empty()) return {kProjectHeld, text};
-  text = name_ + " cannot run on " + primary_ + ": " + part_.why +
-         ". Once that is repaired, it starts by itself" + other_copy();
+  if (!part_.projects.empty())
+    text = name_ + " cannot run on " + primary_ + ": " + part_.why +
+           ". Once that is repaired, it starts by itself" + other_copy();
   // Only the home changes what is protected.
-  if (host_.setting && host_.setting->home == primary_)
+  if (!host_.setting || host_.setting->home != primary_) return {kProjectHeld, text};
+  // kith cannot tell a missing disk from one that its owner has given up.
+  for (const StorageItem& item : user_items(part_.items))
+    if (host_.unit->all && item.kind == StorageItem::Kind::kPath &&
+        part_.why.starts_with(item.text() + " "))
+      text += ". To go on without that folder, run `kith protect --all --exclude " +
+              shell_word(on_disk(item.name)) + "` on " + primary_;
+  if (!part_.projects.empty())
     text += ". To end its protection, run `" + skip_command() + "` on " + primary_;
   return {kProjectHeld, text};
 }
@@ -250,6 +259,13 @@ Objections PartVerdict::risks_on(const NodeId& standby) const {
     if (!link->slowed.empty())
       out.push_back(
           {kCopySlowed, "copying " + name_ + " is slow, because " + link->slowed, false, primary_});
+  for (const StorageItem& item : part_.items)
+    if (supersedes_entries(*host_.unit, item))
+      out.push_back({kFirstCopyObjection,
+                     "the first copy of " + item.text() + " to " + there +
+                         " is under way. Until it ends, a failover lacks the names that are new in "
+                         "that folder",
+                     true, there});
   const NodeEntry* node = view_.node(standby);
   const auto is_listed = [&](const UnitImage& image) {
     return lists_image(node->info ? &*node->info : nullptr, image.key);

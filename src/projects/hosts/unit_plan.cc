@@ -7,6 +7,8 @@
 #include "base/listed.h"
 #include "failover/storage_groups.h"
 #include "state/host_facts.h"
+#include "state/host_paths.h"
+#include "state/parent_rest.h"
 
 namespace kith {
 namespace {
@@ -87,10 +89,35 @@ class UnitFitter {
     for (auto& [item, mount] : all) {
       if (covers(outer, item)) continue;
       if (here_.items.contains(item)) mount.facts = here_.items.at(item);
+      if (is_rest(item)) mount.facts.bytes = size_of_rest(item, all);
       if (mount.copied()) outer.push_back(item);
       out.push_back(std::move(mount));
     }
     return out;
+  }
+
+  /// Its folder without the items in it; -1 if that is not known. The copier then checks the room.
+  [[nodiscard]] int64_t size_of_rest(const StorageItem& rest,
+                                     const std::map<StorageItem, ProjectMount>& added) const {
+    const StorageItem parent{rest.kind, on_disk(rest.name)};
+    const auto is_inside = [&](const std::string& path) { return path_within(path, parent.name); };
+    const auto size_of = [&](const StorageItem& item) -> int64_t {
+      const auto at = here_.items.find({item.kind, on_disk(item.name)});
+      return at == here_.items.end() || at->second.partial || !at->second.disk.inner_mount.empty()
+                 ? -1
+                 : at->second.bytes;
+    };
+    std::set<StorageItem> inner;
+    for (const StorageItem& item : copied_) inner.insert({item.kind, on_disk(item.name)});
+    for (const auto& [item, mount] : added) inner.insert({item.kind, on_disk(item.name)});
+    std::erase_if(inner, [&](const auto& item) { return item == parent || !is_inside(item.name); });
+    int64_t bytes = std::ranges::any_of(plan_.unit.excluded, is_inside) ||
+                            !plan_.unit.skipped.empty() || !at_home_
+                        ? -1
+                        : size_of(parent);
+    for (const StorageItem& item : outermost(inner))
+      bytes = bytes < 0 || size_of(item) < 0 ? -1 : bytes - size_of(item);
+    return std::max<int64_t>(bytes, -1);
   }
 
   void check_subnets(const UnitCandidate& candidate, const HostFacts& facts,
@@ -248,6 +275,13 @@ StorageQuestion unit_question(const HostUnit& unit, const UnitCandidates& added)
   for (const auto& [name, candidate] : added)
     for (const ProjectMount& mount : candidate.mounts)
       if (!covers(copied, mount.item) && mount.item.name != "/") items.insert(mount.item);
+  // For the size of a new rest.
+  for (const StorageItem& rest : std::set(items)) {
+    if (!is_rest(rest)) continue;
+    items.insert({rest.kind, on_disk(rest.name)});
+    for (const StorageItem& item : copied)
+      if (path_within(item.name, on_disk(rest.name))) items.insert({item.kind, on_disk(item.name)});
+  }
   return {.items = {items.begin(), items.end()}, .measure = true, .users = true, .host = true};
 }
 

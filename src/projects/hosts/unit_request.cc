@@ -15,6 +15,7 @@
 #include "projects/protection_checks.h"
 #include "state/host_facts.h"
 #include "state/host_paths.h"
+#include "state/parent_rest.h"
 
 namespace kith {
 namespace {
@@ -155,23 +156,25 @@ void untie_split_parts(HostUnit& unit, const CopySet& set, const ClusterView& vi
   }
 }
 
-bool knows_writer_parts(const NodeEntry& node) {
-  return node.info &&
-         std::ranges::count(node.info->capabilities.features, kWriterPartsFeature) != 0;
+/// Gives the unit each shape that all agents know.
+void use_features(HostUnit& unit, const ClusterView& view) {
+  const auto all_know = [&](std::string_view feature) {
+    return unit.has_fates() && std::ranges::all_of(view.nodes, [&](const NodeEntry& node) {
+             return node.info && std::ranges::count(node.info->capabilities.features, feature) != 0;
+           });
+  };
+  unit.by_writers = unit.by_writers || all_know(kWriterPartsFeature);
+  unit.has_rests = unit.has_rests || (unit.by_writers && all_know(kParentRestsFeature));
 }
 
-/// Whether it lies in a parent folder, and no project has listed it for another reason. Entries
-/// come and go, so no host keeps a copy of a deleted one.
-bool was_entry(const HostUnit& unit, const StorageItem& item) {
-  bool found = false;
-  for (const auto& [name, project] : unit.projects) {
-    const bool holds = std::ranges::any_of(project.parents, [&](const auto& parent) {
-      return lies_in(item, {StorageItem::Kind::kPath, parent.first});
-    });
-    if (project.items.contains(item) && (!holds || item.name == project.folder)) return false;
-    found = found || holds;
-  }
-  return found;
+/// Its folder must not become a part of a parent's rest until the keeper has spared it.
+void skip_project(HostUnit& unit, const std::string& name) {
+  const auto skipped = unit.projects.extract(name);
+  for (auto& [key, project] : unit.projects)
+    for (const auto& [parent, writes] : project.parents)
+      if (skipped && unit.has_rests && skipped.mapped().folder != parent &&
+          path_within(skipped.mapped().folder, parent))
+        project.spared.insert(skipped.mapped().folder);
 }
 
 }  // namespace
@@ -254,8 +257,7 @@ Result<UnitProposal> UnitProposal::begin(const UnitRequest& request, const Clust
   }
   HostUnit& unit = out.unit_ = out.before_;
   unit.anchored = unit.anchored || (fates && out.before_.projects.empty());
-  unit.by_writers =
-      unit.by_writers || (unit.has_fates() && std::ranges::all_of(view.nodes, knows_writer_parts));
+  use_features(unit, view);
   unit.all = unit.all || request.all;
   unit.stay = request.stay.value_or(unit.stay);
   if (!request.return_after.empty()) {
@@ -271,7 +273,7 @@ Result<UnitProposal> UnitProposal::begin(const UnitRequest& request, const Clust
   for (const std::string& name : request.include)
     if (unit.skipped.erase(name) + unit.excluded.erase(name) == 0)
       out.refusals_.push_back("--include " + name + ": that is neither skipped nor excluded");
-  for (const std::string& name : unit.skipped) unit.projects.erase(name);
+  for (const std::string& name : unit.skipped) skip_project(unit, name);
   unit.behind.clear();
   unit.behind_on.clear();
   return out;
@@ -521,8 +523,7 @@ HostUnit settled_unit(const HostUnit& before, HostUnit next, const Project& host
   next.anchored = next.anchored || fates;
   if (before.by_writers) keep_outer_items(before, next);
   next.joining = joining_items(before, next, items_on_standbys(host, view));
-  next.by_writers =
-      next.by_writers || (next.has_fates() && std::ranges::all_of(view.nodes, knows_writer_parts));
+  use_features(next, view);
   const std::vector<StorageItem> earlier = before.items();
   const std::vector<StorageItem> items = next.items();
   const auto is_item = [&](const StorageItem& one) {
@@ -561,7 +562,7 @@ HostUnit settled_unit(const HostUnit& before, HostUnit next, const Project& host
     // A host that is away may have promoted its copy unheard.
     const auto may_have_it = [&](const StorageView::Host& one) {
       return one.node != nullptr && copies_on(view, one.id).find(item) != nullptr &&
-             (!view.reaches(one.id) || was_entry(before, item));
+             (!view.reaches(one.id) || may_be_entry(before, item));
     };
     // This host may have taken over before it could give up its copy from an earlier turn.
     const bool outdated_here = has_in_place(item, true) && host.set != nullptr &&

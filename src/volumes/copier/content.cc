@@ -36,7 +36,12 @@ class PrimaryPlace {
       : host_(host), item_(item), copy_(copy), found_(host.places.locate(item, copy)) {}
 
   Result<Content> open(Occasion occasion) {
-    if (!found_.empty() && found_ != copy_.path) return open_at(found_);  // it is being installed
+    const bool installs = !found_.empty() && found_ != copy_.path;
+    // The names of a rest leave the standby copy one by one.
+    if (is_rest(item_) && ((installs && occasion != Occasion::kStart) ||
+                           host_.places.rest(item_, copy_.path).is_moving()))
+      return fail(ErrorCode::kUnavailable, item_.text() + " is being moved there");
+    if (installs) return open_at(found_);
     const auto real = host_.places.real_path(item_);
     if (!real) return fail(ErrorCode::kInvalid, real.error().message);
     look_at(*real);
@@ -48,7 +53,7 @@ class PrimaryPlace {
 
   Result<std::string> disk() {
     if (!found_.empty()) return found_;
-    look_at(volume() ? "" : resolved(item_.name).value_or(copy_.path));
+    look_at(volume() ? "" : resolved(on_disk(item_.name)).value_or(copy_.path));
     if (struct stat info{}; stat(path_.c_str(), &info) != 0 && disk_failed())
       return fail(ErrorCode::kInvalid, "the disk for " + item_.text() + " has failed");
     if (!same() && judge_disk() == Disk::kMissing) return unmounted();
@@ -82,7 +87,7 @@ class PrimaryPlace {
   }
 
   [[nodiscard]] Result<Content> open_at(const std::string& path, bool displaced = false) const {
-    auto root = open_copy(path, copy_);
+    auto root = host_.places.open(item_, path, copy_);
     if (!root) return fail(root.error().message);
     return Content{std::move(*root), path, displaced};
   }
@@ -108,7 +113,7 @@ class PrimaryPlace {
   }
 
   [[nodiscard]] bool writes_only_inside(const Engine::Container& container) const {
-    return !volume() && container.mounts(item_, copy_.path, true) &&
+    return !volume() && host_.places.is_used_by(container, item_, copy_.path, true) &&
            std::ranges::all_of(container.writes, [&](const StorageItem& mount) {
              return mount != item_ && mount.name != copy_.path;
            });
@@ -134,7 +139,8 @@ class PrimaryPlace {
     for (const Engine::Container& container : *running) {
       users.any = users.any || container.writes_entry(item_, part) || reads_entry(container, part);
       if (!host_.links.is_user(item_, container.service) ||
-          !container.mounts(item_, copy_.path, false))
+          !(host_.places.is_used_by(container, item_, copy_.path, false) ||
+            (is_rest(item_) && container.writes_entry(item_, part))))
         continue;
       const auto group = engine.freezer(container);
       if (!group && group.error().code != ErrorCode::kUnavailable)

@@ -287,6 +287,7 @@ class Copier {
 
   void follow_orders(const Credentials& credentials) {
     const CopyOrders orders = hurried(orders_, alarm_);
+    (void)note_rest_orders(host_->ledger, orders.rests);
     host_->links.set_orders(orders, credentials);
     stop_unordered();
     if (std::exchange(left_, orders_.left) != orders_.left) shelter_volumes();

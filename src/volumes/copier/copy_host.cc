@@ -287,7 +287,7 @@ Result<std::vector<Root>> open_copies(const CopyHost& host, const Items& items) 
     const std::string path = copy ? host.places.locate(item, *copy) : "";
     if (path.empty()) return gone(item);
     if (Status same = host.places.check_same_place(item, *copy); !same) return fail(same.error());
-    auto root = open_copy(path, *copy);
+    auto root = host.places.open(item, path, *copy);
     if (!root) return fail(root.error());
     out.push_back(std::move(*root));
   }

@@ -7,6 +7,7 @@
 #include "state/copies_json.h"
 #include "state/host_paths.h"
 #include "state/in_place.h"
+#include "state/parent_rest.h"
 #include "volumes/tree/freezer.h"
 #include "volumes/tree/root.h"
 
@@ -63,8 +64,12 @@ bool Engine::Container::mounts(const StorageItem& item, const std::string& path,
 
 bool Engine::Container::writes_entry(const StorageItem& item,
                                      const std::vector<StorageItem>& part) const {
-  return std::ranges::any_of(
-             writes, [&](const auto& mount) { return mount != item && lies_in(item, mount); }) &&
+  const auto reaches = [&](const StorageItem& mount) {
+    // A mount with a hole below it is partly in a rest.
+    return (mount != item && lies_in(item, mount)) ||
+           (is_rest(item) && path_within(mount.name, on_disk(item.name)));
+  };
+  return std::ranges::any_of(writes, reaches) &&
          std::ranges::count(projects_defined_in(part), project) != 0;
 }
 

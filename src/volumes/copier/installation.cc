@@ -15,6 +15,7 @@
 #include "state/host_paths.h"
 #include "state/in_place.h"
 #include "volumes/parents.h"
+#include "volumes/tree/file_moves.h"
 #include "volumes/tree/files.h"
 
 namespace kith::volumes {
@@ -45,12 +46,12 @@ std::string unsheltered(const std::string& path) {
 
 Status make_shelter(const StorageItem& item, const std::string& path) {
   if (is_volume(item)) return {};
-  const std::string shelter = shelter_of(path);
+  const std::string shelter = shelter_of(beside_path(item, path));
   const bool made = mkdir(shelter.c_str(), 0700) == 0;
   const Fd folder = made || errno == EEXIST ? open_folder(AT_FDCWD, shelter) : Fd();
   struct stat info {};
   if (!folder || fstat(folder.get(), &info) != 0) return errno_fault("create", shelter);
-  if (made) return sync_folder(parent_of(path));
+  if (made) return sync_folder(parent_of(shelter));
   // A recursive chown or chmod of the project reaches it too.
   if ((info.st_uid != geteuid() && fchown(folder.get(), geteuid(), getegid()) != 0) ||
       ((info.st_mode & ACCESSPERMS) != S_IRWXU && fchmod(folder.get(), S_IRWXU) != 0))
@@ -80,10 +81,10 @@ Status check_renamable(const std::string& folder, const StorageItem& item,
                       " are on different file systems there. Put Docker's whole data-root on one");
     return {};
   }
-  const std::string above = split_path(path).first;
+  const std::string above = split_path(beside_path(item, path)).first;
   if (identity_of(above + "/").empty())
     return fail(ErrorCode::kInvalid, above + " does not exist there. Create it, or mount its disk");
-  if (!is_standby_marker(path) && is_mounted(path))
+  if (!is_rest(item) && !is_standby_marker(path) && is_mounted(path))
     return fail(ErrorCode::kInvalid, path +
                                          " is a mount point there, so a copy cannot be renamed "
                                          "into its place. Use a folder inside it");
@@ -145,13 +146,14 @@ Status Places::check_outside(const StorageItem& item, const std::string& real) c
 
 std::string usual_standby_path(const std::string& folder, const StorageItem& item,
                                const std::string& path) {
-  return is_volume(item) ? folder + "/copy-" + item.name : shelter_of(path) + "/copy";
+  return is_volume(item) ? folder + "/copy-" + item.name
+                         : shelter_of(beside_path(item, path)) + "/copy";
 }
 
 std::string standby_path(const std::string& folder, const StorageItem& item,
                          const std::string& path) {
   std::string sheltered = usual_standby_path(folder, item, path);
-  if (is_volume(item)) return sheltered;
+  if (is_volume(item) || is_rest(item)) return sheltered;
   const std::string old = unsheltered(path);
   return identity_of(sheltered).empty() && !identity_of(old).empty() ? old : sheltered;
 }
@@ -163,11 +165,12 @@ Result<std::string> Places::real_path(const StorageItem& item) const {
     return plain ? Result<std::string>("")
                  : fail(ErrorCode::kInvalid, "a volume has an impossible name");
   }
-  auto found = resolved(item.name);
+  const std::string name = on_disk(item.name);
+  auto found = resolved(name);
   // The place of a known copy stays good when its owners change, as they do with each role.
-  if (found && *found != item.name &&
+  if (found && *found != name &&
       !ledger_.ask([&](const LedgerState& state) { return is_known_place(state, item, *found); }))
-    found = trusted_path(item.name);
+    found = trusted_path(name);
   if (!found) return found;
   const std::string& real = *found;
   if (Status outside = check_outside(item, real); !outside) return fail(outside.error());
@@ -176,7 +179,38 @@ Result<std::string> Places::real_path(const StorageItem& item) const {
 }
 
 std::string Places::stage(const StorageItem& item, const Copy& copy) const {
-  return is_volume(item) ? folder_ + "/stage-" + item.name : unsheltered(copy.path) + "-stage";
+  return is_volume(item) ? folder_ + "/stage-" + item.name
+                         : unsheltered(beside_path(item, copy.path)) + "-stage";
+}
+
+std::string Places::departed(const StorageItem& item, const Copy& copy) const {
+  return is_volume(item) ? folder_ + "/departed-" + item.name
+                         : shelter_of(beside_path(item, copy.path)) + "/departed";
+}
+
+Result<Root> Places::open(const StorageItem& item, const std::string& path,
+                          const Copy& copy) const {
+  auto root = open_copy(path, copy);
+  if (!root || !is_rest(item)) return root;
+  if (rest(item, copy.path).is_moving())
+    return fail(ErrorCode::kUnavailable, item.text() + " is being moved there");
+  // The standby copy and the kept copies are whole folders.
+  if (!is_work_folder(split_path(parent_of(path)).second) &&
+      !is_beside_data(split_path(path).second))
+    root->selection =
+        ledger_.ask([&](const LedgerState& state) { return rest_selection(state, item, path); });
+  return root;
+}
+
+bool Places::is_used_by(const Engine::Container& container, const StorageItem& item,
+                        const std::string& path, bool writable) const {
+  return is_rest(item) ? rest(item, path).is_used_by(container, path, writable)
+                       : container.mounts(item, path, writable);
+}
+
+Status Places::finish_moving(const StorageItem& item) const {
+  return is_rest(item) ? rest(item, ledger_.find(item).value_or(Copy{}).path).finish_moving()
+                       : Status{};
 }
 
 Status check_users(const std::vector<Engine::Container>& running, const StorageItem& item,
@@ -191,10 +225,19 @@ Status check_users(const std::vector<Engine::Container>& running, const StorageI
   return {};
 }
 
+Status check_users(const Places& places, std::vector<Engine::Container> running,
+                   const StorageItem& item, const std::string& path, Readers readers) {
+  std::erase_if(running, [&](const Engine::Container& container) {
+    return !places.is_used_by(container, item, path,
+                              readers == Readers::kStay && container.service.empty());
+  });
+  return check_users(running, item, path, readers);
+}
+
 Status Places::check_unused(const StorageItem& item, const std::string& path,
                             Readers readers) const {
   const auto running = engine_.running();
-  return running ? check_users(*running, item, path, readers) : fail(running.error());
+  return running ? check_users(*this, *running, item, path, readers) : fail(running.error());
 }
 
 Status Places::check_replaceable(const StorageItem& item, const std::string& path) const {
@@ -207,12 +250,13 @@ Status Places::check_replaceable(const StorageItem& item, const std::string& pat
 
 KeptCopy Places::new_kept(const StorageItem& item, const std::string& real,
                           const std::string& id) const {
-  KeptCopy kept{item, id, real + kKeptSuffix + id, read_now().wall};
+  const std::string beside = beside_path(item, real);
+  KeptCopy kept{item, id, beside + kKeptSuffix + id, read_now().wall};
   if (ledger_.find(item).value_or(Copy{}).at_own_path) (void)make_shelter(item, real);
   if (is_volume(item))
     kept.path = folder_ + "/kept-" + id + "-" + item.name;
-  else if (open_folder(AT_FDCWD, shelter_of(real)))
-    kept.path = shelter_of(real) + "/kept-" + id;
+  else if (open_folder(AT_FDCWD, shelter_of(beside)))
+    kept.path = shelter_of(beside) + "/kept-" + id;
   return kept;
 }
 
@@ -223,11 +267,12 @@ void Places::drop_volume(const StorageItem& item, const std::string& mountpoint)
 
 std::string Places::marker_path(const StorageItem& item) const {
   return is_volume(item) ? parent_of(folder_) + "/volumes/" + item.name + "/_data"
-                         : real_path(item).value_or("");
+                         : beside_path(item, real_path(item).value_or(""));
 }
 
 void Places::mark_absence(const StorageItem& item, const Copy& copy,
                           const std::string& holder) const {
+  if (is_rest(item)) return;  // its folder stays, and the gate keeps its containers from starting
   const std::string path = marker_path(item);
   const std::string text = std::string(kStandbyMarker) + "this data was last on " +
                            (holder.empty() ? "another host" : holder) + ", see kith volume ls";
@@ -255,6 +300,7 @@ Status Places::install(const StorageItem& item) {
   if (from.empty()) return gone(item);
   if (from == copy.path) return {};
   if (Status unused = check_unused(item, copy.path); !unused) return unused;
+  if (is_rest(item)) return rest(item, copy.path).install();
   if (is_volume(item)) {
     const auto volume = engine_.create(item.name, copy.labels);
     if (!volume) return fail(volume.error());
@@ -290,6 +336,11 @@ Status Places::withdraw(const StorageItem& item) {
   if (Status made = make_shelter(item, copy.path); !made) return made;
   if (Status cleared = copy.file ? begin_standby(item, copy) : clear(item, copy, to); !cleared)
     return cleared;
+  if (is_rest(item)) {
+    const auto made = private_folder(to);
+    const Status synced = made ? sync_folder(parent_of(to)) : fail(made.error());
+    return synced ? rest(item, copy.path).withdraw() : synced;
+  }
   if (Status moved = move_folder(from, copy.file ? to + "/" + kSingleName : to); !moved)
     return moved;
   if (const std::array<timespec, 2> never{}; copy.file)
@@ -343,7 +394,7 @@ Status check_destination(const Places& places, const StorageItem& item, const Co
   for (const std::string& folder : {places.folder(), places.above(item, copy.path)})
     if (access(folder.c_str(), W_OK) != 0)
       return fail(errno_fault("write to", folder).value().message);
-  return {};
+  return is_rest(item) ? places.rest(item, copy.path).check_installable() : Status{};
 }
 
 Status check_installable(const CopyHost& host, const StorageItem& item, const Copy& copy) {

@@ -16,6 +16,9 @@ namespace kith::volumes {
 /// Fails if one of the containers has the item mounted.
 [[nodiscard]] Status check_users(const std::vector<Engine::Container>& running,
                                  const StorageItem& item, const std::string& path, Readers readers);
+/// The same, by Places::is_used_by.
+[[nodiscard]] Status check_users(const Places& places, std::vector<Engine::Container> running,
+                                 const StorageItem& item, const std::string& path, Readers readers);
 
 /// Forgets the primaries in and around the `chosen` folders, which have taken over their files.
 /// Such a record would otherwise claim outdated data once its folder is copied alone again.

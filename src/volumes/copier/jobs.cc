@@ -22,6 +22,8 @@
 #include "volumes/copier/kept.h"
 #include "volumes/copier/kept_tree.h"
 #include "volumes/copier/left_volumes.h"
+#include "volumes/copier/receive/departures.h"
+#include "volumes/copier/receive/former_entries.h"
 #include "volumes/copier/receive/read_only.h"
 #include "volumes/copier/receive/standby.h"
 #include "volumes/copier/restore/replacements.h"
@@ -35,7 +37,7 @@ namespace {
 /// Of a copy that no container uses, as its files are now.
 Result<Hash128> digest_at_rest(CopyHost& host, const StorageItem& item, const Copy& copy,
                                const std::string& path) {
-  const auto root = open_copy(path, copy);
+  const auto root = host.places.open(item, path, copy);
   if (!root) return fail(root.error());
   const TrackerHold tracker = host.trackers.acquire(item, copy);
   if (copy.role != CopyRole::kStandby) tracker->changes.suspect_all();
@@ -246,7 +248,12 @@ Result<Copy> in_use(CopyHost& host, const StorageItem& item, bool create,
     known->path = fresh.path;  // it may have been renamed, with a link to it
     return *known;
   }
-  if (!known || same) return fresh;
+  const auto begin = [&]() -> Result<Copy> {
+    const Status laid_out =
+        is_rest(item) ? host.places.rest(item, fresh.path).claim(fresh.path, create) : Status{};
+    return laid_out ? Result<Copy>(fresh) : fail(laid_out.error());
+  };
+  if (!known || same) return begin();
   // With `create` the primary may be lost, and an unfinished copy all that is left of it.
   if (Status cleared =
           known->whole() || create
@@ -254,7 +261,7 @@ Result<Copy> in_use(CopyHost& host, const StorageItem& item, bool create,
               : host.places.discard(item);
       !cleared)
     return fail(cleared.error());
-  return fresh;
+  return begin();
 }
 
 Status claim(CopyHost& host, const CopyJob& job) {
@@ -410,6 +417,7 @@ Status probe(CopyHost& host, const CopyJob& job, Failed& failed) {
   if (docker)
     return each_part(job, failed, [&](const CopyJob& part) {
       for (const StorageItem& item : part.items) restore_marker(host, item);
+      for (const StorageItem& item : part.items) drop_former_entries(host, item);
       return host.rehearsal.run(part.items, read_now().mono);
     });
   // Containers run on beside a full disk, but a failed one has their programs.
@@ -439,6 +447,8 @@ Status prepare_job(CopyHost& host, const CopyJob& job) {
   using enum CopyJob::Kind;
   for (const StorageItem& item : job.items) {
     if (Status settled = host.ledger.check_settled(item); !settled) return settled;
+    if (Status moved = host.places.finish_moving(item); !moved && job.kind != kDiscard)
+      return moved;
     // A held part is checked again and again, and that renames nothing.
     if (job.kind == kResume && std::ranges::count(host.links.left(), item) != 0) continue;
     if (Status back = unshelter(parent_of(host.places.folder()), item); !back) return back;
@@ -452,8 +462,10 @@ Status prepare_job(CopyHost& host, const CopyJob& job) {
   }
   if (Status closed = close_in_place(host, job); !closed) return closed;
   if (job.kind == kPromote || job.kind == kTake)
-    for (const StorageItem& item : job.items)
+    for (const StorageItem& item : job.items) {
+      if (Status kept = keep_departed(host, item, job.round != 0); !kept) return kept;
       if (Status intact = check_standby(host, item, job); !intact) return intact;
+    }
   return {};
 }
 

@@ -10,7 +10,9 @@ KITH_JSON(Swap, item, place, stage, aside, file, inside, has_files, labels, belo
           compared_ns, kept, undoes, returns, excluded, pieces)
 KITH_JSON_ENUM(Replacement::Phase, kAbandoned)
 KITH_JSON(Replacement, id, phase, boot, swaps, items, kept, project, undoes, replaced)
-KITH_JSON(LedgerState, format, copies, kept, home, replacements, settled)
+KITH_JSON_ENUM(RestRecord::Moving, kOut)
+KITH_JSON(RestRecord, order, ordered, moving, names, layer, absorbs)
+KITH_JSON(LedgerState, format, copies, kept, home, replacements, settled, rests)
 
 namespace {
 constexpr const char* kFile = "/ledger.json";

@@ -6,6 +6,7 @@
 #include <string>
 #include <vector>
 
+#include "state/copier_io.h"
 #include "state/lineage.h"
 #include "volumes/copier/restore/swap.h"
 
@@ -36,6 +37,20 @@ struct Replacement {
   }
 };
 
+/// Which names of a parent folder are one rest on this host.
+struct RestRecord {
+  enum class Moving : uint8_t { kNo, kIn, kOut };  ///< the parent folder
+  RestOrder order = {};
+  bool ordered = false;  ///< by the agent's last orders
+  Moving moving = Moving::kNo;
+  /// Since it was installed: the host's own names, or beside another rest the ones that it has
+  /// brought. The paths are as in RestOrder, and percent-encoded, because they may not be UTF-8.
+  Selection names = {};
+  uint64_t layer = 0;                  ///< above that of each rest that it has found in the folder
+  std::set<std::string> absorbs = {};  ///< superseded entries that may still have copies here
+  bool operator==(const RestRecord&) const = default;
+};
+
 struct LedgerState {
   int format = 1;
   Copies copies = {};
@@ -44,6 +59,7 @@ struct LedgerState {
   std::vector<Replacement> replacements = {};
   /// Of the standbys whose later rounds are durable only in the log: the round that was synced.
   std::map<StorageItem, uint64_t> settled = {};
+  std::map<StorageItem, RestRecord> rests = {};
   bool operator==(const LedgerState&) const = default;
 
   /// kUnavailable while the item's set may be part old and part restored.

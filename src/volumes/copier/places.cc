@@ -52,6 +52,8 @@ Result<Root> open_copy(const std::string& path, const Copy& copy) {
 }
 
 std::string Places::locate(const StorageItem& item, const Copy& copy) const {
+  if (is_rest(item) && !copy.root.empty() && identity_of(standby(item, copy)) == copy.root)
+    return standby(item, copy);
   // Its owner may replace it, or change a link to it. An empty folder may be a bare mount point.
   if (copy.at_own_path && (copy.disk.empty() ? identity_of(parent_of(copy.path)) == copy.above
                                              : identity_of(copy.mount) == copy.disk)) {
@@ -112,7 +114,7 @@ Status Places::set_aside(const StorageItem& item, Why why, uint64_t refused) {
   if (const std::string found = locate(item, own);
       found != standby(item, own) && (own.at_own_path || !check_outside(item, own.path)))
     return ledger_.forget(item);
-  if (own.file && !locate(item, own).empty())
+  if ((own.file || is_rest(item)) && !locate(item, own).empty())
     if (Status moved = withdraw(item); !moved) return moved;
   const Copy copy = *ledger_.find(item);
   if (const std::string from = locate(item, copy); !from.empty() && has_entries(from)) {
@@ -138,6 +140,7 @@ Status Places::discard_all(const std::vector<StorageItem>& items) {
   Copies standbys;
   for (const StorageItem& item : items) {
     const std::optional<Copy> copy = ledger_.find(item);
+    if (copy) (void)remove_tree(departed(item, *copy));
     if (copy && copy->at_own_path) (void)remove_tree(stage(item, *copy));
     if (copy && copy->role == CopyRole::kStandby && locate(item, *copy) == standby(item, *copy))
       standbys.emplace(item, *copy);

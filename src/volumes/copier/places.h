@@ -4,6 +4,7 @@
 
 #include "volumes/copier/engine.h"
 #include "volumes/copier/ledger.h"
+#include "volumes/copier/parent_rests.h"
 #include "volumes/tree/root.h"
 
 namespace kith::volumes {
@@ -57,13 +58,26 @@ class Places {
   }
   /// The folder that a standby's Copy::above identifies. `path`: as for `standby_path`.
   [[nodiscard]] std::string above(const StorageItem& item, const std::string& path) const {
-    return is_volume(item) ? folder_ : parent_of(path);
+    return is_volume(item) ? folder_ : parent_of(beside_path(item, path));
   }
   /// Beside the standby: for the files that a round has yet to rename into it.
   [[nodiscard]] std::string stage(const StorageItem& item, const Copy& copy) const;
+  /// Beside it too: for the files of receive/departures.h.
+  [[nodiscard]] std::string departed(const StorageItem& item, const Copy& copy) const;
   /// Neither in the ledger nor on the disk yet. `real`: where containers would find a folder.
   [[nodiscard]] KeptCopy new_kept(const StorageItem& item, const std::string& real,
                                   const std::string& id) const;
+  /// As `open_copy`, and a rest in its parent folder gets its holes.
+  [[nodiscard]] Result<Root> open(const StorageItem& item, const std::string& path,
+                                  const Copy& copy) const;
+  /// As Engine::Container::mounts, but a mount in a hole of a rest does not count.
+  [[nodiscard]] bool is_used_by(const Engine::Container& container, const StorageItem& item,
+                                const std::string& path, bool writable) const;
+  [[nodiscard]] RestPlace rest(const StorageItem& item, const std::string& path) const {
+    return {ledger_, item, standby_path(folder_, item, path)};
+  }
+  /// Goes on with an installation or a withdrawal of a rest that was interrupted.
+  [[nodiscard]] Status finish_moving(const StorageItem& item) const;
   /// Where it is now; empty if it is gone.
   [[nodiscard]] std::string locate(const StorageItem& item, const Copy& copy) const;
   /// Fails if containers would now find another folder, as after a change of a symbolic link.

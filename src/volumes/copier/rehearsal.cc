@@ -81,10 +81,10 @@ Status Rehearsal::check(const StorageItem& item, const Copy& copy, Instant now) 
   if (const auto volume = doubtful ? engine_.volume(item.name) : Engine::Volume{};
       !volume && volume.error().code == ErrorCode::kInvalid)
     return fail(volume.error());
-  if (check_users(*containers, item, copy.path, Readers::kStay)) return {};
+  if (check_users(places_, *containers, item, copy.path, Readers::kStay)) return {};
   // The list may be from before a handover.
   const auto latest = engine_.running();
-  return latest ? check_users(*latest, item, copy.path, Readers::kStay) : Status{};
+  return latest ? check_users(places_, *latest, item, copy.path, Readers::kStay) : Status{};
 }
 
 Result<std::vector<Engine::Container>> Rehearsal::running(Instant now) {
@@ -94,7 +94,8 @@ Result<std::vector<Engine::Container>> Rehearsal::running(Instant now) {
 }
 
 bool Rehearsal::look_for_data(const StorageItem& item, const Copy& copy, Instant now) {
-  const std::string path = is_volume(item) ? places_.marker_path(item) : copy.path;
+  const std::string path =
+      is_volume(item) ? places_.marker_path(item) : beside_path(item, copy.path);
   struct stat info {};
   const bool found = lstat(path.c_str(), &info) == 0 && !S_ISLNK(info.st_mode) &&
                      has_entries(path) && !holds_only_standbys(path) &&

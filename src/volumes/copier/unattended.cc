@@ -60,7 +60,8 @@ class UnattendedOrder {
 
   [[nodiscard]] bool is_writer(const CopyHost& host, const Engine::Container& container) const {
     const auto writes = [&](const StorageItem& item) {
-      return container.mounts(item, host.ledger.find(item).value_or(Copy{}).path, true) ||
+      return host.places.is_used_by(container, item, host.ledger.find(item).value_or(Copy{}).path,
+                                    true) ||
              container.writes_entry(item, order_.items);
     };
     return std::ranges::count(order_.services, container.service) != 0 ||

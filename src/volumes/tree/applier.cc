@@ -108,6 +108,7 @@ Result<int> Applier::folder(uint8_t item, const std::string& path) {
 Status Applier::change_name(const Op& op) {
   using enum Entry::Kind;
   const bool removal = op.kind == Op::Kind::kRemove;
+  if (is_shared && is_shared(op.item, op.path)) return {};
   const auto [above, name] = split_path(op.path);
   const bool is_folder = !removal && op.entry.kind == kFolder;
   const Result<int> parent = folder(op.item, is_folder ? op.path : above);
@@ -116,6 +117,8 @@ Status Applier::change_name(const Op& op) {
   // The folder that is kept open may be what goes now.
   if (above.empty()) folder_ = Fd();
   if (!removal && op.entry.kind == kFile) return open_file(*parent, name, op);
+  if (removal && removing)
+    if (Status held = removing(op.item, *parent, op.path); !held) return held;
   if (Status removed = remove_tree(*parent, name); !removed || removal) return removed;
   if (op.entry.kind == kHardLink) return link(*parent, name, op);
   const mode_t type = op.entry.kind == kWhiteout ? S_IFCHR : S_IFIFO;

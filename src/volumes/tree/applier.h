@@ -23,6 +23,10 @@ class Applier final : public OpSink {
   using Refused =
       std::function<void(uint8_t item, const std::string& path, const std::string& why)>;
   Refused refused;
+  /// Whether a folder holds more than the tree, so that it keeps its metadata and is not removed.
+  std::function<bool(uint8_t item, const std::string& path)> is_shared;
+  /// Before a removal. It may move the name, or files below it, away from the open `folder`.
+  std::function<Status(uint8_t item, int folder, const std::string& path)> removing;
   /// It keeps pace with the disk, so that the syncs of other threads never wait for much of its
   /// data.
   bool paced = false;

@@ -321,6 +321,12 @@ void Changes::set_open_files(const Result<OpenFiles>& files, Now now) {
 
 Result<Changes::Moved> Changes::look(const Root& root, bool brief, Instant until) {
   file_system_ = file_system_of(root.disk());
+  if (selection_ != root.selection) {
+    selection_ = root.selection;
+    suspect_all();
+    // A new hole may be a busy project, whose events would wake this tree.
+    if (watch_ && !brief && until == kNever) collect(), watch_.reset(), history_.interrupt();
+  }
   if (!brief && until == kNever) renew_watch(root);
   collect();
   ranges_.collect(read_now().mono);

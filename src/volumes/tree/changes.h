@@ -170,6 +170,7 @@ class Changes {
   SecondReadings second_readings_;
   Suspects suspects_ = {{"", true}};
   Suspects before_try_;
+  Selection selection_;  ///< of the last look's root
   Moved moved_;
   bool at_rest_ = false;
   bool passed_ = false;            ///< since the last commit

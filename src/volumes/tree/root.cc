@@ -11,10 +11,43 @@
 #include "state/data_jobs.h"
 
 namespace kith::volumes {
+namespace {
+
+/// Leaves only what changes with the folder's own owner and mode.
+void steady_times(struct stat& info) {
+  constexpr uint64_t kSecond = 1'000'000'000;
+  const uint64_t metadata = hash_combine(hash_combine(info.st_mode, info.st_uid), info.st_gid);
+  info.st_size = 0;
+  info.st_mtim = {kSharedFolderTime, 0};
+  info.st_ctim = {kSharedFolderTime, static_cast<int32_t>(metadata % kSecond)};
+}
+
+}  // namespace
 
 bool is_work_folder(std::string_view name) {
   return name.starts_with(kRestoreFolder) || name.starts_with(kCheckpointMark) ||
          name.starts_with(kStandbyFolder);
+}
+
+bool is_beside_data(std::string_view name) {
+  return is_work_folder(name) || name.ends_with(".kith-copy") ||
+         name.ends_with(".kith-copy-stage") || name.find(".kith-kept-") != std::string_view::npos;
+}
+
+bool is_selected(const Selection& selection, const std::string& path) {
+  const std::string below = path + "/";
+  for (auto at = selection.lower_bound(below);
+       at != selection.end() && at->first.starts_with(below); ++at)
+    if (at->second) return true;
+  return replaces(selection, path);
+}
+
+bool Root::selects(const std::string& path) const {
+  if (selection.empty() || path.empty()) return true;
+  for (std::string at = path; !at.empty(); at = split_path(at).first)
+    if (const auto [above, name] = split_path(at); is_beside_data(name) && shares(above))
+      return false;
+  return is_selected(selection, "/" + path);
 }
 
 Result<Root> open_tree(const std::string& path) {
@@ -56,6 +89,7 @@ Result<std::optional<Name>> Finder::find(const std::string& path) {
       top.info.st_mode = S_IFDIR | 0700, top.info.st_ino = 1;
     else if (fstat(top.parent, &top.info) != 0)
       return errno_fault("examine", "the top folder");
+    if (root_.shares(path) && !root_.real_times) steady_times(top.info);
     return std::optional(top);
   }
   const std::string above = split_path(path).first;
@@ -69,7 +103,7 @@ Result<std::optional<Name>> Finder::find(const std::string& path) {
 
 Result<std::optional<Name>> Finder::child(int folder, const std::string& path) const {
   const bool single = !root_.only.empty();
-  if ((single && path != kSingleName) || (root_.omits && root_.omits(path)))
+  if ((single && path != kSingleName) || (root_.omits && root_.omits(path)) || !root_.selects(path))
     return std::optional<Name>();
   Name found{folder, single ? root_.only : split_path(path).second};
   const struct stat& info = found.info;
@@ -83,6 +117,11 @@ Result<std::optional<Name>> Finder::child(int folder, const std::string& path) c
       (S_ISCHR(info.st_mode) && info.st_rdev != 0) ||
       (S_ISDIR(info.st_mode) && is_work_folder(found.name)))
     return std::optional<Name>();
+  if (root_.shares(path)) {
+    // The next host has a folder there, for the items in it.
+    if (!S_ISDIR(info.st_mode)) return std::optional<Name>();
+    if (!root_.real_times) steady_times(found.info);
+  }
   if (path.size() > kMaxPath || std::cmp_greater_equal(std::ranges::count(path, '/'), kMaxDepth))
     return fail(ErrorCode::kInvalid,
                 escape_controls("/" + path.substr(0, 200)) +

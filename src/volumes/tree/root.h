@@ -3,6 +3,7 @@
 #include <optional>
 #include <string>
 
+#include "state/selection.h"
 #include "volumes/tree/files.h"
 #include "volumes/tree/ops.h"
 
@@ -17,6 +18,15 @@ constexpr const char* kCheckpointMark = ".kith-checkpoint-";
 /// Of a checkpoint or a stage. It is no part of the tree that it lies in.
 [[nodiscard]] bool is_work_folder(std::string_view name);
 
+/// Of those, of a stage or of a kept copy: the copier puts it beside the data.
+[[nodiscard]] bool is_beside_data(std::string_view name);
+
+/// The modification time of a folder that has holes, in every image. Names come and go in it that
+/// are no part of the tree.
+constexpr int64_t kSharedFolderTime = 1;
+/// Whether the path, or something below it, is included.
+[[nodiscard]] bool is_selected(const Selection& selection, const std::string& path);
+
 /// The top of a tree.
 struct Root {
   Fd fd = Fd();
@@ -27,6 +37,15 @@ struct Root {
   Fd held = Fd();
   /// Whether a path is no part of the tree.
   std::function<bool(const std::string&)> omits = {};
+  /// Of the rest of a parent folder: its names, by paths such as `/a/b`. Empty: the tree has all.
+  Selection selection = {};
+  bool real_times = false;  ///< also of the folders that it `shares`
+
+  /// Whether the folder also holds names that `selection` leaves out.
+  [[nodiscard]] bool shares(const std::string& path) const {
+    return !selection.empty() && (path.empty() || divides(selection, "/" + path));
+  }
+  [[nodiscard]] bool selects(const std::string& path) const;
 
   /// A descriptor on the file system that has the data.
   [[nodiscard]] int disk() const { return (held ? held : fd).get(); }

@@ -131,11 +131,8 @@ def a_reader_and_a_mount_of_a_parent_folder_take_nothing_from_a_writer(lab):
     home.up("manager", {"app": site(8004, volumes=["./data:/data", "..:/stacks"])})
     home.wait_protected(nas, *everything)
     assert copies() == before
-    # The regular passes are 20 s apart, and one has just found the first entry when the second is made.
-    for name in ("first", "second"):
-        store(nas, "manager", name, f"/stacks/{name}")
-        wait_for(lambda: home.file(nuc, f".kith-standby-{name}").exists(), 12, f"the {name} new entry is copied", every=0.2)
-        home.wait_protected(nas, *everything)
+    store(nas, "manager", "new", "/stacks/first")
+    wait_for(lambda: home.file(nuc, ".kith-standby-.kith-rest-h1/copy/first").exists(), 12, "the new file is copied", every=0.2)
     nas.docker("exec", "manager-app-1", "sh", "-c", "rm -r /stacks/logs; mkdir /stacks/logs")
     # It stays behind, and stops with the data that it can write to.
     take_port(nuc, 8005)
@@ -192,12 +189,7 @@ def a_reader_that_came_first_ties_no_writers_and_a_large_library_is_protected(la
     store(nas, "torrent", "new film", "/downloads/film")
     wait_for(lambda: not home.file(nuc, ".kith-standby-media/copy").exists(), 60, "the whole copy is given up")
 
-    # A large folder would take its copy from a writer that is protected, so that needs the owner's word.
     up("shelf", 8005, "../books:/books:ro")
-    wait_for(lambda: "with --skip for the projects in it" in " ".join(home.run(nas, "kith status || :").split()), 60, "status says how",
-             every=1)
-    home.run(nas, "kith protect --all --yes --skip ripper")
-    home.run(nas, "kith protect --all --yes --include ripper")
     home.wait_protected(nas, "films", "ripper", "torrent", "usenet", "shelf")
 
     take_port(nuc, 8004)

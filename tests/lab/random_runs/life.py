@@ -14,7 +14,7 @@ import unlike
 import versions
 from lab import Lab
 from owner import DISK_MB
-from random_runs import life_cluster, life_steps, life_tools
+from random_runs import life_cluster, life_parent, life_steps, life_tools
 from random_runs.alert_watch import AlertWatch
 from random_runs.life_losses import LossWatch
 from random_runs.life_steps import FEWEST, add, give_up_the_standby, lose_host, pull_restic, settle_at_home
@@ -28,6 +28,7 @@ STEPS: dict[str, tuple[Callable[[World], bool], int]] = {
     "add": (add, 7), "update": (life_steps.update, 5), "grow": (life_steps.grow, 2), "drop-volume": (life_steps.drop_volume, 2),
     "rename": (life_steps.rename, 3), "stop": (life_steps.stop, 3), "start": (life_steps.start, 6), "remove": (life_steps.remove, 5),
     "add-tool": (life_tools.add_tool, 8), "break": (life_tools.break_tool, 5), "remove-tool": (life_tools.remove_tool, 3),
+    "files": (life_parent.change_files, 8), "unmount": (life_parent.unmount, 2),
     "prune": (life_steps.prune, 4), "snapshot": (life_steps.snapshot, 3), "restore": (life_steps.restore, 5),
     "tidy": (life_steps.tidy, 4), "on-copy": (life_steps.start_on_copy, 6),
     "link": (life_steps.toggle_link, 1), "occupy-port": (life_steps.occupy_port, 3),
@@ -36,7 +37,7 @@ STEPS: dict[str, tuple[Callable[[World], bool], int]] = {
     "drill": (life_steps.drill, 1), "move": (life_steps.move_on_purpose, 2),
     "witness": (life_cluster.change_witness, 3), "home": (life_cluster.change_home, 2),
 }
-UNPLANNED = ("blackout", "witness")  # besides those that leave `World.troubled` true: all projects stop, or a witness dies
+UNPLANNED = ("blackout", "witness", "unmount")  # besides those that leave `World.troubled` true: all projects stop, or a witness dies
 
 
 def set_up(world: World) -> None:

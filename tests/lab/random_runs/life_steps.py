@@ -189,6 +189,7 @@ def delete(world: World, project: Project) -> None:
         world.run(world.primary, f"systemctl disable --now {project.name}; rm /etc/systemd/system/{project.name}.service")
     world.type(f"cd {project.name}; docker compose down -v; cd ..; rm -r {' '.join(project.folders)}")
     del world.owned[project.name]
+    forget_loose_files(world, project)
     world.broken.pop(project.name, None)
     world.snapshot.pop(project.number, None)
     for name in set(world.remnants) - world.left:
@@ -260,6 +261,8 @@ def restore(world: World) -> bool:
     with world.sparing([other for other in world.here() if other is not project and not other.sees(project.name)]):
         world.run(world.serving, f"kith snapshot restore {project.name} --yes")
     forget_media(world, project, saved)
+    if project.role == Role.MANAGER:
+        forget_loose_files(world, project)
     world.owned[project.name] = dataclasses.replace(saved)
     impose(world, world.twin, saved, state)
     world.changed_at = time.monotonic()
@@ -270,6 +273,12 @@ def forget_media(world: World, project: Project, earlier: Project) -> None:
     """A large folder that the project no longer mounts."""
     if project.media and project.media != earlier.media:
         world.type(f"rm -rf {project.media}")
+
+
+def forget_loose_files(world: World, project: Project) -> None:
+    """They go back with that tool, or are no longer protected without it."""
+    if project.mounts_parent:
+        world.loose.clear()
 
 
 def tidy(world: World) -> bool:
@@ -324,6 +333,7 @@ def start_on_copy(world: World) -> bool:
                                   runs=containers_of(world.serving)[project.name][project.container]["State"]["Running"])
     assert earlier.version <= project.version, container
     forget_media(world, project, earlier)
+    forget_loose_files(world, project)
     if not world.file(world.serving, f"{project.name}/compose.yaml").exists():  # the command has said that the folder starts empty
         world.write(f"{project.name}/compose.yaml", earlier.compose_file(), world.serving)
     impose(world, world.twin, earlier, world.state(world.serving, earlier))

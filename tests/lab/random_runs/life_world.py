@@ -58,6 +58,7 @@ class World(Homelab):
         self.broken: dict[str, str] = {}  # the standby lacks this device of these projects
         self.reasons: dict[str, str] = {}  # the port or the device for which a project was left
         self.own_files: set[str] = set()  # the standby's, in the parent of the projects' folders
+        self.loose: dict[str, bytes] = {}  # the owner's files in that parent, while a tool mounts it; empty: deleted
         self.volumes: set[str] = set()  # the twin's, at the last check
         self.removed_volumes: set[tuple[Host, str]] = set()  # with the host on which the owner has removed each
         self.witness_has_changed = False  # and the kind of failover may not have followed yet
@@ -90,6 +91,11 @@ class World(Homelab):
 
     def here(self) -> list[Project]:
         return [project for name, project in sorted(self.owned.items()) if name not in self.left and not self.awaited_by(project)]
+
+    def has_parent(self) -> bool:
+        """Whether the parent of the projects' folders is protected, and here."""
+        tools = [project for project in self.owned.values() if project.mounts_parent]
+        return bool(tools) and all(tool in self.here() for tool in tools)
 
     def awaited_by(self, project: Project) -> list[str]:
         """The projects that were left, and whose data it mounts."""
@@ -367,6 +373,9 @@ class World(Homelab):
             back = [name for name in named_volumes(host) if (host, name) in self.removed_volumes]
             assert not back, f"{host.name} has volumes again that its owner has removed: {back}"
             self.until(lambda: own_container(host) in running(host), f"{host.name} runs its own container")
+        for name, content in self.loose.items() if self.has_parent() else ():
+            path = self.file(self.serving, name)
+            self.until(lambda: (path.read_bytes() if path.exists() else b"") == content, f"{ascii(name)} is as its owner has left it")
         gone = [name for name in self.own_files if self.standby.init and not self.file(self.standby, name).is_file()]
         assert not gone, f"the standby's own files are no longer in their place: {gone}"
 

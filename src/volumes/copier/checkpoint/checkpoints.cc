@@ -96,7 +96,7 @@ class Checkpointer {
   [[nodiscard]] Result<Root> open_source(const Part& part) const {
     Result<Root> root = Root{};
     if (!job_.expectation(part.tree.item).primary) {
-      root = open_tree(part.source);
+      root = host_.places.open(part.tree.item, part.source, {.path = part.source});
     } else {
       auto content = open_content(host_, part.tree.item);
       if (!content) return fail(content.error());
@@ -104,6 +104,7 @@ class Checkpointer {
       root = std::move(content->root);
     }
     if (root) root->omits = omission_of(part.tree), root->crosses = part.tree.live;
+    if (root) root->real_times = true;
     return root;
   }
 
@@ -228,10 +229,11 @@ class Checkpointer {
   }
 
   /// A view would show what lies under it.
-  static bool has_inner_mount(const Part& part) {
-    const auto omits = omission_of(part.tree);
-    return std::ranges::any_of(mounts_inside(part.source),
-                               [&](const std::string& path) { return !omits || !omits(path); });
+  [[nodiscard]] bool has_inner_mount(const Part& part) const {
+    const auto root = open_source(part);
+    return !root || std::ranges::any_of(mounts_inside(part.source), [&](const std::string& path) {
+      return root->selects(path) && (!root->omits || !root->omits(path));
+    });
   }
 
   /// Only where a stamp reveals every write can a file stay in place.

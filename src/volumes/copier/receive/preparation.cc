@@ -43,6 +43,8 @@ class Preparation {
   Status examine(int64_t size, std::optional<int64_t> names, std::map<dev_t, DiskNeed>& needed) {
     constexpr int64_t kBytesOfName = 4096;
     if (Status back = unshelter(parent_of(host_.places.folder()), item_); !back) return back;
+    if (Status moved = host_.places.finish_moving(item_); !moved) return moved;
+    own_ = host_.ledger.find(item_);
     if (Status forgotten = forget_namesake(); !forgotten) return forgotten;
     if ((in_place_ = record_if_missing(host_, item_))) return {};
     const auto real = host_.places.real_path(item_);
@@ -75,7 +77,7 @@ class Preparation {
     const auto base = choose_base(found);
     if (!base) return fail(base.error());
     const auto has =
-        base->empty() || (reused_ && size == 0 && !names) ? TreeSize{} : measure(*base);
+        base->empty() || (reused_ && size == 0 && !names) ? TreeSize{} : measure_base(*base);
     struct stat info {};
     if (!has || fstat(folder->get(), &info) != 0)
       return has ? errno_fault("examine", above) : fail(has.error());
@@ -178,7 +180,7 @@ class Preparation {
   /// It has become read-only since it was withdrawn.
   [[nodiscard]] bool returns_to_its_place() const {
     return own_->whole() && std::ranges::count(order_.at_own_path, item_) != 0 &&
-           !is_volume(item_) && is_standby_marker(path_);
+           !is_volume(item_) && (is_rest(item_) || is_standby_marker(path_));
   }
 
   /// If the folder of a known copy is missing, so is its disk. A user who moves one service by hand
@@ -193,6 +195,11 @@ class Preparation {
       if (path_within(item_.name, outer.name) && host_.links.source_of(outer).from.none())
         host_.places.remove_marker(outer);
     return make_parents(item_.name, parents_);
+  }
+
+  [[nodiscard]] Result<TreeSize> measure_base(const std::string& path) const {
+    const auto root = host_.places.open(item_, path, {.path = path_});
+    return root ? measure(*root) : fail(root.error());
   }
 
   /// The tree whose files need not be sent; empty if there is none.
@@ -223,7 +230,7 @@ class Preparation {
   }
 
   Status scan_at(const std::string& path, Copy copy) {
-    const auto root = open_copy(path, copy);
+    const auto root = host_.places.open(item_, path, copy);
     if (!root) return fail(root.error());
     copy.lineage.seed = source_.lineage.seed;
     tracker.reset();

@@ -150,8 +150,13 @@ std::optional<Copy> record_in_place(const CopyHost& host, const StorageItem& ite
   if (own)
     return own->role != CopyRole::kStandby || host.places.locate(item, *own) == path ? own
                                                                                      : std::nullopt;
-  const auto root = has_entries(path) && !holds_only_standbys(path) ? open_tree(path) : gone(item);
-  if (!root) return std::nullopt;
+  const auto root = has_entries(path) && !holds_only_standbys(path)
+                        ? host.places.open(item, path, {.path = path})
+                        : gone(item);
+  const auto is_folder = [](const std::string&, const Name& name) -> Status {
+    return S_ISDIR(name.info.st_mode) ? Status{} : fail("it has a file");
+  };
+  if (!root || (is_rest(item) && Finder(*root).walk(is_folder))) return std::nullopt;
   const bool file = !root->only.empty();
   const std::string point = mount_above(path + "/");
   const std::string mount = point.empty() ? "/" : point;
@@ -173,7 +178,7 @@ std::optional<Copy> record_if_missing(const CopyHost& host, const StorageItem& i
   if (!own || !host.places.locate(item, *own).empty()) return std::nullopt;
   // A copy that was still withdrawn returns to its place when its disk does.
   const bool returns = !is_volume(item) && own->role == CopyRole::kStandby && own->whole() &&
-                       identity_of(parent_of(own->path)) != own->above &&
+                       identity_of(host.places.above(item, own->path)) != own->above &&
                        std::ranges::count(host.links.source_of(item).at_own_path, item) != 0;
   if (!own->at_own_path && !returns) return std::nullopt;
   return own;
@@ -214,7 +219,8 @@ Result<InPlace> stand_by_in_place(CopyHost& host, const StorageItem& item, Copy 
   }
   if (Status moved = withdrawn ? host.places.install(item) : Status{}; !moved)
     return fail(moved.error());
-  const auto root = open_copy(own.path, own);
+  own = *host.ledger.find(item);
+  const auto root = host.places.open(item, own.path, own);
   if (!root) return fail(root.error());
 
   const TrackerHold tracker = host.trackers.acquire(item, own);
@@ -290,6 +296,9 @@ Status OwnChanges::claim(const std::string& path, bool removes) {
 /// Claims the first name on the way to `path` that is not a folder on both hosts.
 Status OwnChanges::change(const std::string& path, const Op& op) {
   const bool removes = op.kind == Op::Kind::kRemove;
+  // What a rest leaves out here is this host's, and so are the folders that hold it.
+  if (root_.shares(path) && op.has_entry() && op.entry.kind == Entry::Kind::kFolder) return {};
+  if (root_.shares(path) || !root_.selects(path)) return changed_on_both(path);
   Finder finder(root_);
   for (size_t end = 0;; end = path.find('/', end + 1)) {
     const std::string at = path.substr(0, end);

@@ -7,6 +7,7 @@
 #include "base/listed.h"
 #include "base/shell_word.h"
 #include "io/loop.h"
+#include "volumes/copier/receive/departures.h"
 #include "volumes/copier/receive/earlier.h"
 #include "volumes/copier/receive/round.h"
 #include "volumes/copier/receive/shortage.h"
@@ -65,7 +66,7 @@ class Receiver {
       owed.push_back(tracker->manifest.note(kOwedNote));
     bases.trackers.clear();
     const Status finished = (full || in_doubt_ ? finish_journals : apply_journals)(host_, items_);
-    if (!full || !measured_ || had_arrivals) return why;
+    if (!full || drop_departed_beside(host_, items_) || !measured_ || had_arrivals) return why;
     const auto index = finished ? copy_in_the_way(host_, items_, bases, changed_) : std::nullopt;
     const ReceiveOrder order =
         host_.links.receive_order(set_, wire_.peer()).value_or(ReceiveOrder{});
@@ -224,6 +225,10 @@ class Receiver {
   /// Between rounds: that no other program has touched a whole copy. `walks`: also without an
   /// event.
   Status check_copies(bool walks) {
+    if (read_now().mono >= release_at_) {
+      for (const StorageItem& item : items_) release_departed(host_, item);
+      release_at_ = next_check();
+    }
     if (!walks && is_still()) return scrubs_.settle(), check_at_ = next_check(), Status{};
     still_.reset();
     Stillness still(read_now().wall);
@@ -444,6 +449,7 @@ class Receiver {
   WallTime current_;
   std::string disputed_;  ///< a flaw: the primary has changes of an item that is apart
   Instant check_at_ = read_now().mono + kCheckEvery;
+  Instant release_at_ = check_at_;
   uint32_t stream_ = 0;             ///< as in Message
   std::optional<Stillness> still_;  ///< since the last check
   Instant still_until_;

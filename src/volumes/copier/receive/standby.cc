@@ -8,6 +8,7 @@
 #include <algorithm>
 
 #include "volumes/copier/kept.h"
+#include "volumes/copier/receive/departures.h"
 #include "volumes/copier/receive/read_only.h"
 #include "volumes/tree/imager.h"
 #include "volumes/tree/journal.h"
@@ -64,6 +65,12 @@ Status change_copies(CopyHost& host, const Message& commit, const Applier::Refus
   }
   Applier applier(std::move(fds), std::move(stages));
   applier.refused = refused;
+  applier.is_shared = [&](uint8_t item, const std::string& path) {
+    return (*roots)[item].shares(path);
+  };
+  applier.removing = [&](uint8_t item, int folder, const std::string& path) {
+    return hold_departed(host, items[item], folder, path);
+  };
   return change(applier);
 }
 

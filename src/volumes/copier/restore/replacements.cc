@@ -17,6 +17,7 @@
 #include "volumes/copier/left_volumes.h"
 #include "volumes/copier/receive/standby.h"
 #include "volumes/copier/restore/linked_trees.h"
+#include "volumes/copier/restore/rest_swap.h"
 #include "volumes/copier/restore/reuse.h"
 #include "volumes/copier/room.h"
 #include "volumes/parents.h"
@@ -144,7 +145,7 @@ Status check_place(const DataTree& tree, const std::string& place) {
                 place + " is a broken link, a socket or a device. Move it away, or mount its disk");
   // A disk that is mounted inside would leave with the old data.
   for (const auto& [path, replaced] : tree.selection()) {
-    if (!replaced) continue;
+    if (!replaced || path == rest_around(item).value_or(StorageItem{}).name) continue;
     if (const auto size = measure(place + path.substr(item.name.size()));
         !size && size.error().code == ErrorCode::kInvalid)
       return fail(ErrorCode::kInvalid, item.text() + ": " + size.error().message);
@@ -192,6 +193,7 @@ Result<Swap> plan_swap(const CopyHost& host, const DataJob& job, const DataTree&
             .stored = tree.stored,
             .excluded = tree.excluded,
             .pieces = tree.pieces};
+  if (Status fitted = fit_rest_swap(host.ledger, job, swap); !fitted) return fail(fitted.error());
   if (swap.file && (swap.inside || volume))
     return fail(ErrorCode::kInvalid,
                 item.text() + " is a volume or a mount point, so a single file cannot replace it");
@@ -340,6 +342,7 @@ Status check_swappable(const CopyHost& host, const DataJob& job, Swap& swap) {
   const auto at = swap.find_at();
   if (!at) return fail(at.error());
   swap.at = *at;
+  if (Status spared = spare_hosts_names(host.ledger, swap); !spared) return spared;
   const Status unused =
       !swap.at.empty() && swap.vacant() ? Status{} : check_undisturbed(host, swap);
   if (!unused) return fail(ErrorCode::kUnavailable, unused.error().message);
@@ -375,7 +378,7 @@ Status prepare_swap(CopyHost& host, Swap& swap, std::vector<KeptCopy>& kept) {
   // The standby of a removed project may be all that is left of its data.
   if (const auto own = host.ledger.find(item);
       own && host.places.locate(item, *own) == host.places.standby(item, *own)) {
-    if (!whole)
+    if (!swap.at.empty() || !(whole || is_rest(item)))
       return fail(ErrorCode::kInvalid,
                   "this host has only a standby copy of " + item.text() + ". Restore all of it");
     if (Status moved = host.places.set_aside(item, Places::Why::kReplaced); !moved) return moved;
@@ -414,7 +417,7 @@ void outrank_old_data(const CopyHost& host, const Replacement& one, CopyRank hig
     if (own == copies.end()) continue;
     Copy& copy = own->second;
     const auto swap = std::ranges::find_if(one.swaps, [&](const Swap& some) {
-      return some.item == item || path_within(copy.path, some.place);
+      return some.item == item || (!is_rest(some.item) && path_within(copy.path, some.place));
     });
     if (swap != one.swaps.end()) {
       if (swap->item == item) copy.path = swap->place, copy.file = swap->file;
@@ -532,7 +535,8 @@ Result<Staging> create_stages(CopyHost& host, const DataJob& job) {
     auto swap = plan_swap(host, job, tree);
     if (!swap) return fail(swap.error());
     for (const Swap& other : one.swaps)
-      if (path_within(swap->place, other.place) || path_within(other.place, swap->place))
+      if ((path_within(swap->place, other.place) && !is_rest(other.item)) ||
+          (path_within(other.place, swap->place) && !is_rest(swap->item)))
         return fail(ErrorCode::kInvalid, tree.item.text() + " and " + other.item.text() +
                                              " overlap on this host. Restore into a folder");
     const auto downloads = one.undoes.empty() ? true : plan_undo(host, job.stage, *swap);

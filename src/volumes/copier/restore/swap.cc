@@ -94,7 +94,8 @@ Status move_names(const Swap& swap, const std::string& from, const std::string& 
     for (bool any = true; done && std::exchange(any, false);)
       done = each_name(old.get(), [&](const char* name) -> Status {
         const std::string path = top + "/" + name;
-        if (is_work_folder(name) || !replaces(selection, path) || divides(selection, path))
+        if (is_work_folder(name) || (!swap.pieces.empty() && is_beside_data(name)) ||
+            !replaces(selection, path) || divides(selection, path))
           return {};
         any = true;
         const std::string below = path.substr(swap.item.name.size());

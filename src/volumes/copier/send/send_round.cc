@@ -90,7 +90,7 @@ void SendRound::note_stillness(Sources sources, WallTime looked) {
   for (const Source& source : sources) {
     const StorageItem& item = job_.items[source.how.item];
     still.add_tree(source.changes, source.root,
-                   is_volume(item) ? items_.image[source.how.item].path : item.name);
+                   is_volume(item) ? items_.image[source.how.item].path : on_disk(item.name));
   }
   for (const std::string& path : clearance_files(job_.items)) still.add_name(path);
   if (still.possible()) still_ = std::move(still);

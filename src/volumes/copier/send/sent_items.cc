@@ -24,7 +24,7 @@ bool can_read(const Root& root, const std::string& path) {
 
 SentItems::SentItems(const Assignment& job)
     : watches(job.items.size()),
-      writers(job.host.engine, job.host.file_mounts, job.order, image),
+      writers(job.host.engine, job.host.places, job.host.file_mounts, job.order, image),
       job_(job),
       unreadable_(job.items.size()) {}
 

@@ -12,7 +12,7 @@ Status SetWriters::check(bool stopped) const {
   if (!running && order_.idle && !stopped) return {};
   for (size_t i = 0; running && i < order_.items.size(); ++i)
     for (const Engine::Container& container : *running)
-      if (container.mounts(order_.items[i], copies_[i].path, true) &&
+      if (places_.is_used_by(container, order_.items[i], copies_[i].path, true) &&
           (stopped ||
            (order_.parts.empty() && std::ranges::count(order_.services, container.service) == 0)))
         return fail(ErrorCode::kInvalid,
@@ -35,11 +35,11 @@ Result<std::vector<std::string>> SetWriters::freezers(const Engine& engine, bool
     if (container.restarting) continue;
     bool own = std::ranges::count(order_.services, container.service) != 0;
     for (size_t i = 0; !own && !order_.parts.empty() && i < order_.items.size(); ++i)
-      own = container.mounts(order_.items[i], copies_[i].path, true) ||
+      own = places_.is_used_by(container, order_.items[i], copies_[i].path, true) ||
             container.writes_entry(order_.items[i], order_.items);
     bool wanted = own;
     for (size_t i = 0; !own && i < order_.items.size(); ++i)
-      if (container.mounts(order_.items[i], copies_[i].path, true))
+      if (places_.is_used_by(container, order_.items[i], copies_[i].path, true))
         outsiders_[order_.items[i]] = container.name, wanted = outsiders;
     if (!wanted) continue;
     const auto freezer =

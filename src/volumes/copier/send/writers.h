@@ -7,6 +7,7 @@
 #include "state/copier_io.h"
 #include "volumes/copier/engine.h"
 #include "volumes/copier/file_mounts.h"
+#include "volumes/copier/places.h"
 #include "volumes/tree/open_files.h"
 
 namespace kith::volumes {
@@ -15,9 +16,9 @@ namespace kith::volumes {
 class SetWriters {
  public:
   /// All must outlive this, and may change. `copies`: by item.
-  SetWriters(const Engine& engine, FileMounts& mounts, const SendOrder& order,
+  SetWriters(const Engine& engine, const Places& places, FileMounts& mounts, const SendOrder& order,
              const std::vector<Copy>& copies)
-      : engine_(engine), mounts_(mounts), order_(order), copies_(copies) {}
+      : engine_(engine), places_(places), mounts_(mounts), order_(order), copies_(copies) {}
 
   /// For a move: fails if a container outside the services writes to the set. `stopped`: if any
   /// does.
@@ -41,6 +42,7 @@ class SetWriters {
   [[nodiscard]] Result<std::vector<std::string>> ask_briefly(bool outsiders);
 
   const Engine& engine_;
+  const Places& places_;
   FileMounts& mounts_;  ///< hears of every writer
   const SendOrder& order_;
   const std::vector<Copy>& copies_;

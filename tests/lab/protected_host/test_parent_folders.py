@@ -1,0 +1,143 @@
+"""The rest of a folder that holds other projects' data is one item, whatever comes and goes in it."""
+
+import json
+import re
+
+import outside
+import suggestions
+import versions
+from cases import case
+from copies import kept, kill_copier, mount_small_disk, slow_link
+from home_projects import HOME, store, wait_fates, wait_running
+from homelab import UNIT, Homelab, service, site
+from host import Host
+from outside import RestServer
+from polling import wait_for
+
+# As SQLite does, it has a log only while it runs. It also saves a file when it stops.
+HOUSE = "cd /config; cat saved && rm saved; touch db-wal; trap 'rm db-wal; echo the last state > saved; exit' TERM; sleep 1d & wait"
+
+
+def items(host: Host, project: str) -> list[str]:
+    spec = next(one["Spec"] for one in host.kith.get("/services") if one["Spec"]["Name"] == f"{UNIT}_containers")
+    return sorted(name.rpartition("/")[2] for name in json.loads(spec["Labels"]["io.kith.in-place"])["projects"][project]["items"])
+
+
+def move(home: Homelab, source: Host, target: Host, *projects: str) -> None:
+    home.wait_protected(source, *projects)
+    home.run(source, f"kith move --all {target.name}")
+    wait_running(target, *projects)
+
+
+@case(**HOME | {"images": ("restic",), "needs": (outside.programs, versions.compose), "patient": True})
+def any_name_in_a_parent_folder_moves_there_and_back_and_is_restored_and_changes_no_list(lab):
+    home = Homelab(lab)
+    nas, nuc = home.primary, home.standby
+    odd = ("$(printf 'Caf\\351')", "a" * 250)
+    home.write("config/own/hosts", "the standby's own", nuc)
+    home.write("config/db", "first")
+    home.run(nas, f"cd config; for name in {' '.join(odd)} $(seq 150); do echo -n song > $name; done")
+    home.up("esphome", {"app": site(8001, volumes=["../config/esphome:/data"])})
+    home.protect("--stay")
+    home.up("house", {"app": service(command=["sh", "-c", HOUSE], volumes=["../config:/config"])})
+    home.wait_protected(nas, "esphome", "house")
+    listed = items(nas, "house")
+    assert listed == [".kith-rest-h1", "house"], listed
+    said = home.run(nas, f"kith snapshot setup --env-file {RestServer(lab).env_file()} --at @yearly; kith snapshot create house")
+    snapshot = re.findall(r"Snapshot (\w+) of", said)[0]
+
+    home.write("config/db", "the standby's own", nuc)
+    wait_for(lambda: "config/db exists there too" in home.projects(nas)["house"]["summary"], 60, "status names the file", every=0.5)
+    wait_fates(home, nas, house="unfit", esphome="protected")
+    home.run(nuc, "rm config/db")
+    for source, target in ((nas, nuc), (nuc, nas)):
+        move(home, source, target, "esphome", "house")
+        wait_for(lambda: "the last state" in target.docker("logs", "house-app-1"), 30, "it reads what it has saved")
+        assert home.run(target, f"cd config; cat db {' '.join(odd)} 150") == "firstsongsongsong"
+    home.wait_protected(nas, "esphome", "house")
+    assert items(nas, "house") == listed and kept(nas) == []
+    assert home.run(nuc, "ls config").split() == ["esphome", "own"] and not home.file(nas, "config/own").exists()
+
+    for name in ("db", "1", "newer", "esphome/page"):
+        home.write(f"config/{name}", "second")
+    home.run(nas, f"kith snapshot restore house {snapshot} --yes --path {home.folder}/config/1")
+    assert home.run(nas, "cd config; cat 1 db") == "songsecond"
+    home.run(nas, f"kith snapshot restore house {snapshot} --yes")
+    assert home.run(nas, f"cd config; cat db {odd[0]} esphome/page") == "firstsongsecond" and not home.file(nas, "config/newer").exists()
+    home.wait_protected(nas, "esphome", "house")
+    home.cut_power(nas)
+    wait_running(nuc, "esphome", "house")
+    assert home.run(nuc, "cd config; cat db esphome/page own/hosts") == "firstsecondthe standby's own"
+
+
+@case(**HOME)
+def a_file_that_is_moved_to_another_item_stays_on_the_standby_until_it_has_arrived_there(lab):
+    home = Homelab(lab)
+    nas, nuc = home.primary, home.standby
+    for name in ("downloads", "library"):
+        home.write(f"media/{name}/note", name)
+    home.run(nas, "for name in first second; do head -c 20M /dev/urandom > media/downloads/$name; done")
+    home.up("torrent", {"app": site(8001, volumes=["../media/downloads:/data"])})
+    home.protect("--stay")
+    home.up("sorter", {"app": site(8002, volumes=["../media:/data"])})
+    home.wait_protected(nas, "torrent", "sorter")
+
+    def places(name: str) -> list[str]:
+        return home.run(nuc, f"find media -name {name} -size 20M -not -path '*-stage/*'").split()
+
+    home.run(nas, "mv media/downloads/first media/library")
+    wait_for(lambda: places("first") == ["media/.kith-standby-.kith-rest-h1/copy/library/first"], 60, "it is there once", every=1)
+    slow_link(nuc, 2)
+    home.run(nas, "mv media/downloads/second media/library")
+    wait_for(lambda: not home.file(nuc, "media/.kith-standby-downloads/copy/second").exists(), 60, "the removal arrives", every=0.5)
+    home.cut_power(nas)
+    wait_running(nuc, "torrent", "sorter")
+    assert len(places("second")) == 1 and "kept-moved-" in places("second")[0], places("second")
+    wait_for(lambda: kept(nuc), 30, "`kith conflicts` lists it", every=1)
+
+
+@case(agents=False, needs=(versions.compose,), seconds=900, patient=True, hosts=2)
+def an_unmounted_disk_of_a_parent_folder_deletes_nothing_and_status_gives_each_choice(lab):
+    home = Homelab(lab)
+    nas, nuc = home.primary, home.standby
+    home.file(nas, "tank").mkdir(parents=True)
+    mount_small_disk(nas, f"{home.folder}/tank", 64)
+    home.write("tank/library/film", "the only film")
+    home.up("wiki", {"app": site(8001)})
+    home.up("torrent", {"app": site(8002, volumes=["../tank/downloads:/data"])})
+    home.protect("--stay")
+    home.up("films", {"app": site(8003, volumes=["../tank:/data"])})
+    home.wait_protected(nas, "wiki", "torrent", "films")
+    listed = items(nas, "films")
+
+    home.run(nas, "umount --lazy tank")
+    said = wait_fates(home, nas, films="held", wiki="protected")["films"]["summary"]
+    kill_copier(nuc)  # it looks for kept data to delete at its start
+    store(nas, "wiki", "written meanwhile")
+    wait_for(lambda: home.file(nuc, ".kith-standby-wiki/copy/data/index.html").read_text() == "written meanwhile", 60, "it is copied on")
+    assert items(nas, "films") == listed
+    assert home.file(nuc, "tank/.kith-standby-.kith-rest-h1/copy/library/film").read_text() == "the only film"
+    assert "its disk is not mounted" in said and "--on-copy" in said and "--skip films" in said, said
+    suggestions.follow(nas, said, "kith protect --all --exclude")
+    wait_for(lambda: items(nas, "films") == ["films"], 60, "it goes on without that folder", every=0.5)
+    assert home.file(nuc, "tank/.kith-standby-.kith-rest-h1/copy/library/film").exists()
+
+
+@case(**HOME | {"patient": True})
+def two_hosts_with_a_reader_of_the_same_parent_folder_protect_each_other(lab):
+    home = Homelab(lab)
+    nas, nuc = home.primary, home.standby
+    for host, app in ((nas, "wiki"), (nuc, "dns")):
+        home.write(f"apps/scripts-{host.name}/note", host.name, host)
+        home.up(app, {"app": service(volumes=[f"../apps/{app}:/config"])}, host)
+        home.up(f"backup-{host.name}", {"app": service(volumes=["../apps:/source:ro"])}, host)
+        home.run(host, "kith protect --all --yes --stay")
+    everything = dict.fromkeys(("wiki", "dns", "backup-h1", "backup-h2"), "protected")
+    for target in (nuc, nas):
+        wait_fates(home, nas, **everything)
+        home.run(nas, f"kith move --all -p h1 {target.name} --yes")
+        assert target.docker("exec", "backup-h1-app-1", "cat", "/source/scripts-h1/note") == "h1"
+    wait_fates(home, nas, **everything)
+    for host in (nas, nuc):
+        wait_for(lambda: home.run(host, "ls -d apps/scripts-*").split() == [f"apps/scripts-{host.name}"], 60, "each has its own", every=1)
+    assert kept(nas) == []
