@@ -182,7 +182,7 @@ copy_seeds() {
   build/tests/sim/sim_run --seed "$1" --seeds "$2" --nodes 3 --minutes 2 --shrink-for 30 --fake-crypto \
     --faults copier,kill,crash,partition,oneway,drain,leave,engine,full,blackout,worn
 }
-life_seeds() { build/tests/sim/sim_run --seed "$1" --seeds "$2" --nodes 3 --steps 100 --shrink-for 30 --fake-crypto --faults life; }
+life_seeds() { build/tests/sim/sim_run --seed "$1" --seeds "$2" --nodes 3 --steps "${3:-100}" --shrink-for 30 --fake-crypto --faults life; }
 past_seeds() { build/tests/sim/sim_run --seed "$1" --seeds "$2" --nodes 5 --minutes 8 --fake-crypto --faults past; }
 fake_crypto_changes_nothing() {
   local run=(build/tests/sim/sim_run --seed 1000 --nodes 8 --minutes 1) digest
@@ -250,7 +250,8 @@ part_simulator() {
   noted suite 'simulator: 50 random seeds' small_seeds "$(any_seed)" 50
   noted suite 'simulator: 50 random seeds with copies' copy_seeds "$(any_seed)" 50
   noted suite 'simulator: 100 random clusters with a past' past_seeds "$(any_seed)" 100
-  noted suite 'simulator: 20 random lives of a protected host' life_seeds "$(any_seed)" 20
+  # A fault that fails 5% of all lives passes this many in one run of a hundred.
+  noted suite 'simulator: 90 random lives of a protected host' life_seeds "$(any_seed)" 90 200
   [[ ${#long[@]} -gt 0 ]] || return 0
   needs
   noted suite 'simulator: 50 long random seeds' sim --seed "$(any_seed)" --seeds 50 "${long_seeds[@]}"

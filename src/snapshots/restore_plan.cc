@@ -274,6 +274,11 @@ class RestorePlanner {
       const std::string move = move_commands(project.move_arguments(), hosts_with(*set));
       const bool fails_over = set->how == CopySet::Succession::kFailover;
       const NodeView* host = site_.node((fails_over ? set->heir : set->owner()).docker_id());
+      // As in the first moment of its agent.
+      if (host != nullptr && host->liveness == Liveness::kAlive && !host->runs_tasks)
+        return fail(ErrorCode::kUnavailable,
+                    "the data of " + project.text() + " is on " + host->name +
+                        ", whose Docker does not answer. If that lasts, run `kith doctor` there");
       if (host == nullptr || !takes_data(*host))
         return fail(ErrorCode::kConflict,
                     "the data of " + project.text() + " is on " +
@@ -372,6 +377,11 @@ class RestorePlanner {
     if (const auto silent = site_.silent.find((*host)->id); silent != site_.silent.end())
       return fail(ErrorCode::kUnavailable, "kith cannot tell what else uses that data, because " +
                                                (*host)->name + " " + silent->second);
+    // That of a protected host is part of its scope.
+    if (const auto found = site_.survey.find((*host)->id);
+        found != site_.survey.end() && !contents.trees.empty() &&
+        unit_in(source_.definitions, out_.record.project).projects.empty())
+      if (Status free = check_other_users(found->second, source_.selection()); !free) return free;
     part.host = (*host)->id.docker_id();
     if (const NodeView* old = site_.node(part.from);
         old != nullptr && !takes_data(*old) && !contents.trees.empty())

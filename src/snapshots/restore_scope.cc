@@ -99,7 +99,9 @@ class RestoreScope {
         if (!is_restored(name) && still_uses(name, path) && !owns(then_, name, path))
           if (Status free = check_newer(name, path, replaced); !free) return free;
     find_stops(replaced);
-    return check_unprotected(replaced);
+    return check_other_users(host_, replaced, [this](const std::string& name) {
+      return unit_.projects.contains(name) || is_restored(name);
+    });
   }
 
  private:
@@ -241,7 +243,9 @@ class RestoreScope {
   /// `other` writes to the path, and did not in the snapshot.
   [[nodiscard]] Status check_newer(const std::string& other, const std::string& path,
                                    const Selection& replaced) const {
-    const bool loses = unit_.projects.contains(other) && replaces(replaced, path);
+    // A project that was left out of the protection then has shared that data knowingly.
+    const bool was_known = old_unit_.skipped.contains(other) || old_unit_.behind.contains(other);
+    const bool loses = (unit_.projects.contains(other) || !was_known) && replaces(replaced, path);
     const std::string lacks =
         "this would replace " + path + " of " + other + ", which the snapshot lacks. ";
     if (loses && !record_.path.empty() && record_.path != path)
@@ -260,25 +264,6 @@ class RestoreScope {
         return fail(ErrorCode::kConflict, lacks + "Leave it as it is with `--keep " +
                                               shell_word(path) + "`, or replace it with " +
                                               only_data);
-    }
-    return {};
-  }
-
-  /// Such a container cannot run on during the swap, and kith would not start it again.
-  [[nodiscard]] Status check_unprotected(const Selection& replaced) const {
-    for (const StorageUser& user : host_.users) {
-      const std::string& name = project_name(user);
-      if (user.state != "running" || !is_project(user, unit_) || unit_.projects.contains(name) ||
-          is_restored(name))
-        continue;
-      for (const auto* mounts : {&user.writes, &user.reads})
-        for (const StorageItem& item : *mounts)
-          if (disturbs(replaced, item.name, false))
-            return fail(
-                ErrorCode::kConflict,
-                "this would replace " + item.name + ", which " + user.name +
-                    " uses. It is not protected, so kith does not stop it. Run `docker stop " +
-                    user.name + "` first, or add --into FOLDER to get the files");
     }
     return {};
   }
@@ -313,18 +298,35 @@ class RestoreScope {
 
 StorageQuestion restore_question(const RestoreSource& source) {
   std::set<StorageItem> read;
-  bool has_projects = false;
   for (const PartContents& part : source.parts)
     read.insert(part.read_only.begin(), part.read_only.end());
   for (const auto& [key, service] : source.definitions.services)
     for (const auto& [name, project] : unit_or_empty(service.spec).projects) {
-      has_projects = true;
       read.insert(project.read_only.begin(), project.read_only.end());
       read.insert(project.files.begin(), project.files.end());
       for (const auto& [parent, writes] : project.parents)
         read.insert({StorageItem::Kind::kPath, parent});
     }
-  return {.items = {read.begin(), read.end()}, .users = has_projects};
+  return {.items = {read.begin(), read.end()}, .users = true};
+}
+
+Status check_other_users(const StorageAnswer& host, const Selection& replaced,
+                         const std::function<bool(const std::string& project)>& kith_stops) {
+  for (const StorageUser& user : host.users) {
+    if ((user.state != "running" && user.state != "paused" && user.state != "restarting") ||
+        !user.service.empty() || user.name.starts_with("kith-restic-") ||
+        (kith_stops && kith_stops(project_name(user))))
+      continue;
+    for (const auto* mounts : {&user.writes, &user.reads})
+      for (const StorageItem& item : *mounts)
+        if (disturbs(replaced, item.name, false))
+          return fail(ErrorCode::kConflict,
+                      "this would replace " + item.name + ", which " + user.name +
+                          " uses. kith would not start it again, so it does not stop it. Run "
+                          "`docker stop " +
+                          user.name + "` first, or add --into FOLDER to get the files");
+  }
+  return {};
 }
 
 Status scope_restore(RestoreRecord& record, const RestoreSource& source, const HostUnit& then,

@@ -470,6 +470,87 @@ TEST_CASE_FIXTURE(ProtectedPair,
   sound(world);
 }
 
+/// `base` and `wiki` have moved to the standby, where a snapshot was taken.
+struct OnTheStandby {
+  OnTheStandby() {
+    use_fake_crypto();
+    world.host(2).witness = true;
+    world.start_all();
+    within(world, 30s, "the hosts meet", [&] { return world.converged(); });
+    unit.add({.name = "base"});
+    unit.add({.name = "wiki"});
+    world.run_for(3s);
+    unit.protect({.stay = true});
+    within(world, 60s, "it is protected", [&] { return unit.checker().unfinished().empty(); });
+    move_to(1);
+    unit.operations().take_snapshot();
+    REQUIRE(unit.operations().in_snapshot().contains("wiki"));
+  }
+
+  void move_to(size_t host) {
+    unit.move_to(host);
+    arrives_on(host);
+  }
+  void arrives_on(size_t host) {
+    within(world, 90s, "it runs there",
+           [&] { return unit.checker().runs(unit.wishes().at("base"), host); });
+    world.run_for(20s);
+  }
+
+  /// The standby's last project stays there as its own, with a stopped container.
+  void return_without(const std::string& project) {
+    unit.cut_power(1);
+    arrives_on(0);
+    unit.boot(1);
+    world.run_for(30s);
+    move_to(1);
+    unit.host(1).docker.compose_stop(project);
+    REQUIRE_FALSE(unit.host(1).docker.ids_of(project).empty());
+    REQUIRE_FALSE(unit.host(1).set()->policy.unit->projects.contains(project));
+  }
+
+  void check_refused(const std::string& why) {
+    CHECK_FALSE(unit.operations().restore(1, "wiki"));
+    CHECK(world.story(3).c_str() == doctest::Contains(why.c_str()));
+    world.run_for(20s);
+    CHECK_FALSE(unit.checker().judged().contains("restores"));
+    sound(world);
+  }
+
+  World world{1, kHostsOfALife};
+  FakeUnit& unit = FakeUnit::add_to(world, add_copiers(world));
+};
+
+TEST_CASE_FIXTURE(OnTheStandby,
+                  "fates: a restore spares a folder that an unlisted project shares") {
+  REQUIRE(unit.add({.name = "news", .shares = "wiki"}));
+  return_without("news");
+  check_refused("/srv/apps/wiki of news, which the snapshot lacks");
+}
+
+TEST_CASE_FIXTURE(OnTheStandby,
+                  "fates: a restore spares a folder that an unlisted project has taken over") {
+  REQUIRE(unit.rename("wiki", false));
+  const auto successor = std::ranges::find_if(unit.wishes(), [](const auto& one) {
+    return one.first != "wiki" && one.second.app == "wiki";
+  });
+  return_without(successor->first);
+  check_refused("/srv/apps/wiki");
+}
+
+TEST_CASE_FIXTURE(OnTheStandby,
+                  "fates: a restore waits for the Docker of an agent that has just started") {
+  world.host(1).kill_agent();
+  world.run_for(500ms);
+  world.start(1);
+  size_t waits = 0;
+  for (; waits < 5'000 && !unit.operations().restore(1, "wiki"); ++waits) world.run_for(1ms);
+  CHECK(waits > 0);
+  within(world, 30s, "it is restored",
+         [&] { return unit.checker().judged().contains("restores"); });
+  sound(world);
+}
+
 TEST_CASE_FIXTURE(ProtectedPair, "fates: a prune just after a boot spares a project that waits") {
   REQUIRE(unit.add({.name = "shop", .anonymous = true}));
   within(world, 60s, "it is protected", [&] { return unit.checker().unfinished().empty(); });

@@ -9,6 +9,11 @@ namespace {
 
 constexpr Duration kOwnersPatience = std::chrono::seconds(45);
 
+bool knows_docker(const SimHost& host) {
+  return std::ranges::any_of(host.node().nodes(host.now()),
+                             [](const NodeEntry& one) { return one.self && one.view.runs_tasks; });
+}
+
 }  // namespace
 
 OwnerOperations::OwnerOperations(World& world, FakeCopiers& copiers, FakeCalls& calls,
@@ -92,6 +97,9 @@ bool OwnerOperations::restore(size_t at, const std::string& project) {
   world_.tell(world_.host(at).name() + ": " + project +
               (planned ? " is restored" : " is not restored: " + planned.error().message));
   if (planned) submit(at, *planned);
+  // The command waits for an agent that has just started.
+  if (!planned && planned.error().code == ErrorCode::kUnavailable && !knows_docker(world_.host(at)))
+    return false;
   if (!planned && !holds()) checker_.restore_is_refused(project, then_, planned.error().message);
   return planned.has_value();
 }

@@ -261,10 +261,8 @@ class RestoreSteps::Impl {
           ErrorCode::kConflict,
           "--path, --undo and --skip-damaged need kith 0.4.0 or later on every host, unless "
           "you add --into. `kith node ls` shows the versions");
-    const StorageQuestion question = restore_question(*call.source);
-    if (question.items.empty() && !question.users) return plan(call, {});
     surveys_[call.record.id] = std::make_unique<Survey>(
-        loop_, cluster_, question,
+        loop_, cluster_, restore_question(*call.source),
         [this, reply = call.reply, record = call.record,
          source = call.source](const Survey::Outcome& found) {
           if (const Status planned = plan({reply, record, source}, found); !planned)
