@@ -2,10 +2,12 @@
 
 #include <algorithm>
 #include <set>
+#include <utility>
 
 #include "base/json.h"
 #include "snapshots/setting.h"
 #include "state/daily_labels.h"
+#include "state/features.h"
 #include "state/in_place.h"
 #include "state/ingress.h"
 #include "state/network_doc.h"
@@ -23,14 +25,38 @@ bool stays_with_cluster(const std::string& name) {
   return name.starts_with(kSnapshotSecretPrefix) || name.starts_with("kith-drill-");
 }
 
+/// The version before an update that has yet to start a container, as when its image is missing.
+std::optional<ServiceDoc> version_still_running(ServiceDoc doc, std::span<const TaskRecord> tasks) {
+  bool runs = false;
+  for (const TaskRecord& task : tasks) {
+    if (task.service_id != doc.id || task.container_id.empty()) continue;
+    if (task.generation == doc.generation) return std::nullopt;
+    runs =
+        runs || (task.generation == doc.previous_generation && task.state == TaskState::kRunning);
+  }
+  if (!runs || is_unit(doc.spec) || is_stopped(doc.spec)) return std::nullopt;
+  auto spec = parse_service_spec(doc.previous_json);
+  if (!spec) return std::nullopt;
+  doc.spec = std::move(*spec);
+  doc.spec_json = std::exchange(doc.previous_json, {});
+  doc.generation = std::exchange(doc.previous_generation, 0);
+  doc.rollout = {};
+  return doc;
+}
+
 class DefinitionPicker {
  public:
-  explicit DefinitionPicker(const std::string& project) : project_(project) {}
+  DefinitionPicker(const std::string& project, std::span<const TaskRecord> tasks)
+      : project_(project), tasks_(tasks) {}
 
   /// Services come first, since they name what else belongs to the project.
-  Status add_service(const Document& document) {
-    const auto doc = service_from_json(document.body);
+  Status add_service(Document document) {
+    auto doc = service_from_json(document.body);
     if (!doc) return unreadable(document, doc.error());
+    if (auto earlier = version_still_running(*doc, tasks_)) {
+      *doc = std::move(*earlier);
+      document.body = with_required_features(document.key, to_json(*doc), document.body);
+    }
     const ServiceSpec& spec = doc->spec;
     projects_.insert(project_of(spec.labels));
     if (project_of(spec.labels) != project_ || spec.labels.contains(kOneOffLabel)) return {};
@@ -87,6 +113,7 @@ class DefinitionPicker {
   }
 
   const std::string& project_;
+  std::span<const TaskRecord> tasks_;
   std::set<std::string> used_;  ///< IDs
   std::set<std::string> services_;
   std::set<std::string> projects_ = {kClusterProject};
@@ -108,10 +135,11 @@ bool is_stopped(const ServiceSpec& spec) {
          std::ranges::count(spec.constraints, std::string(kStoppedConstraint)) != 0;
 }
 
-Result<Definitions> definitions_of(const BackupSnapshot& all, const std::string& project) {
+Result<Definitions> definitions_of(const BackupSnapshot& all, const std::string& project,
+                                   std::span<const TaskRecord> tasks) {
   if (!all.complete)
     return fail("this agent lacks documents of a newer format. Upgrade kith on this host");
-  DefinitionPicker picker(project);
+  DefinitionPicker picker(project, tasks);
   for (const bool services : {true, false})
     for (const auto& document : all.documents) {
       if (document->key.starts_with(service_key({})) != services) continue;

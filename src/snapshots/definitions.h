@@ -3,6 +3,7 @@
 // What a snapshot holds beside data: src/snapshots/README.md.
 
 #include <map>
+#include <span>
 #include <string>
 #include <string_view>
 #include <vector>
@@ -10,7 +11,7 @@
 #include "state/backup.h"
 #include "state/file_bundle.h"
 #include "state/image_pin.h"
-#include "state/service_spec.h"
+#include "state/records.h"
 
 namespace kith {
 
@@ -28,9 +29,11 @@ struct Definitions {
   std::vector<ImagePin> builds;  ///< the images that no registry is known to have
 };
 
-/// `all` is Cluster::backup at the instant of the data. Fails if that is incomplete.
+/// `all` is Cluster::backup at the instant of the data. Fails if that is incomplete. A service
+/// whose `tasks` all still run the version before an update is stored as that version.
 [[nodiscard]] Result<Definitions> definitions_of(const BackupSnapshot& all,
-                                                 const std::string& project);
+                                                 const std::string& project,
+                                                 std::span<const TaskRecord> tasks = {});
 
 struct StoredDefinitions {
   Backup documents;

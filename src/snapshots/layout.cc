@@ -11,6 +11,7 @@ namespace {
 
 constexpr std::string_view kLacksTag = "lacks-";  ///< before a project's name
 constexpr std::string_view kHasTag = "has-";
+constexpr std::string_view kFailingTag = "failing-";
 
 /// With field names of its own, so that the copier's messages can change.
 struct StoredTree : DataTree {};
@@ -106,11 +107,12 @@ void gather(ResticSnapshot one, std::map<std::string, GatheredRun>& runs) {
   GatheredRun& known = runs[run_tags(run)];
   known.snapshot.run = run;
   if (one.tags.contains("gaps")) known.snapshot.gaps = true;
+  if (one.tags.contains("health")) known.snapshot.health_known = true;
   for (const auto& [tag, value] : one.tags)
-    if (tag.starts_with(kLacksTag))
-      known.snapshot.lacks.insert(unescaped_name(tag.substr(kLacksTag.size())));
-    else if (tag.starts_with(kHasTag))
-      known.snapshot.has.insert(unescaped_name(tag.substr(kHasTag.size())));
+    for (const auto& [prefix, projects] : {std::pair(kLacksTag, &known.snapshot.lacks),
+                                           {kHasTag, &known.snapshot.has},
+                                           {kFailingTag, &known.snapshot.failing}})
+      if (tag.starts_with(prefix)) projects->insert(unescaped_name(tag.substr(prefix.size())));
   if (part != 0) {
     known.parts.try_emplace(part, SnapshotPart{part, one.id, one.tags["node"], one.bytes});
     return;
@@ -171,13 +173,14 @@ SnapshotKind snapshot_kind_from(std::string_view word) {
 }
 
 std::string part_tags(const SnapshotRun& run, uint32_t index, std::string_view node, bool gaps,
-                      const std::set<std::string>& lacks, const std::set<std::string>& has) {
+                      const std::set<std::string>& lacks, const std::set<std::string>& has,
+                      const std::set<std::string>& failing) {
   std::string out = run_tags(run) + ",part=" + std::to_string(index) +
-                    ",node=" + escaped_name(node) + (gaps ? ",gaps=1" : "");
-  for (const std::string& project : lacks)
-    out += "," + std::string(kLacksTag) + escaped_name(project) + "=1";
-  for (const std::string& project : has)
-    out += "," + std::string(kHasTag) + escaped_name(project) + "=1";
+                    ",node=" + escaped_name(node) + ",health=1" + (gaps ? ",gaps=1" : "");
+  for (const auto& [prefix, projects] :
+       {std::pair(kLacksTag, &lacks), {kHasTag, &has}, {kFailingTag, &failing}})
+    for (const std::string& project : *projects)
+      out += "," + std::string(prefix) + escaped_name(project) + "=1";
   return out;
 }
 

@@ -69,7 +69,8 @@ struct SnapshotRun {
 /// which is written only once restic has ended the part with status 0.
 [[nodiscard]] std::string part_tags(const SnapshotRun& run, uint32_t index, std::string_view node,
                                     bool gaps = false, const std::set<std::string>& lacks = {},
-                                    const std::set<std::string>& has = {});
+                                    const std::set<std::string>& has = {},
+                                    const std::set<std::string>& failing = {});
 [[nodiscard]] std::string marker_tags(const SnapshotRun& run, uint32_t index);
 
 struct SnapshotPart {
@@ -88,6 +89,9 @@ struct Snapshot {
   bool gaps = false;                      ///< it lacks something that was out of reach
   std::set<std::string> lacks = {};  ///< of a protected host: the projects that it does not have
   std::set<std::string> has = {};    ///< and those that it has. 0.4.0 did not list them.
+  /// Its project, or those of a protected host, if they were not healthy.
+  std::set<std::string> failing = {};
+  bool health_known = false;  ///< 0.6.0 and earlier did not judge it
 };
 [[nodiscard]] std::string short_snapshot_id(std::string_view restic_id);
 /// From `restic snapshots --json`, oldest first. Leaves out what kith did not write in this format.

@@ -270,18 +270,10 @@ class DefinitionFitter {
     }
   }
 
-  /// After an update, `always` would pull the very image that the restore is to undo. Without one,
-  /// the data may be of a newer image than the pin's.
+  /// `always` would start the registry's newest image, which may be what the restore is to undo.
   std::string fit_pull_policy(const ServiceDoc& old) {
     const auto request = image_request_of(old.spec_json);
     if (!request || !request->always) return old.spec_json;
-    const auto present = now_.services.contains(old.name)
-                             ? image_request_of(now_.services.at(old.name).spec_json)
-                             : request;
-    if (present && present->always && present->pin.same_image(request->pin)) {
-      out_.notes.insert(old.name + " always pulls, so it starts the registry's newest image");
-      return old.spec_json;
-    }
     out_.notes.insert(old.name + " no longer pulls at each start, until the next deploy");
     Json spec = Json::parse(old.spec_json, nullptr, false);
     spec["Labels"].erase("io.kith.pull");

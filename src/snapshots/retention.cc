@@ -43,15 +43,15 @@ class RetentionWalk {
   std::array<std::set<int64_t>, kRules> periods_;
 };
 
-/// Judges the snapshots of one protected host, the newest first.
+/// Judges the snapshots of one project or protected host, the newest first.
 class LackingWalk {
  public:
-  /// Whether it has a project that all newer ones lack.
-  bool is_last_with_one(const Snapshot& snapshot, WallTime now) {
+  /// Whether it has a project that all newer ones lack. `lacks`: those that do not count in it.
+  bool is_last_with_one(const Snapshot& snapshot, const std::set<std::string>& lacks,
+                        WallTime now) {
     if (!snapshot.good || snapshot.run.at > now) return false;
-    if (!lacking_) return lacking_ = snapshot.lacks, false;
-    return std::erase_if(*lacking_,
-                         [&](const auto& one) { return !snapshot.lacks.contains(one); }) != 0;
+    if (!lacking_) return lacking_ = lacks, false;
+    return std::erase_if(*lacking_, [&](const auto& one) { return !lacks.contains(one); }) != 0;
   }
 
  private:
@@ -67,6 +67,7 @@ std::vector<std::string> expired_snapshots(const std::vector<Snapshot>& snapshot
   std::map<std::string, RetentionWalk> projects;
   std::map<std::string, RetentionWalk> without_gaps;
   std::map<std::string, LackingWalk> lacking;
+  std::map<std::string, LackingWalk> unhealthy;
   std::map<std::string, const Snapshot*> first;
   for (const Snapshot& one : snapshots)
     if (one.good && one.run.series == series) first.try_emplace(one.run.project, &one);
@@ -76,8 +77,13 @@ std::vector<std::string> expired_snapshots(const std::vector<Snapshot>& snapshot
     const bool oldest = first[project] == &*one;
     const bool whole =
         one->good && !one->gaps && without_gaps[project].keeps(*one, keep, now, oldest);
-    const bool last = lacking[project].is_last_with_one(*one, now);
-    if (projects[project].keeps(*one, keep, now, oldest) || whole || last) continue;
+    const bool last = lacking[project].is_last_with_one(*one, one->lacks, now);
+    std::set<std::string> flawed = one->failing;
+    flawed.insert(one->lacks.begin(), one->lacks.end());
+    if (one->gaps || !one->health_known) flawed.insert(project);
+    if (!one->health_known) flawed.insert(one->has.begin(), one->has.end());
+    const bool last_healthy = unhealthy[project].is_last_with_one(*one, flawed, now);
+    if (projects[project].keeps(*one, keep, now, oldest) || whole || last || last_healthy) continue;
     out.insert(out.end(), one->markers.begin(), one->markers.end());
     for (const SnapshotPart& part : one->parts) out.push_back(part.restic_id);
   }

@@ -65,6 +65,34 @@ TEST_CASE("restore: a host's name means all its projects, unless a project has t
   CHECK(error("nas", "aa").c_str() == Contains("snapshot aa lacks nas"));
 }
 
+TEST_CASE("restore: without an ID it takes the last snapshot in which the project was healthy") {
+  test::ScriptedAgent agent;
+  agent.answers["/kith/v1/restores"] = {{"restores", Json::object()}};
+  agent.answers["/kith/v1/restores/read"] = {{"members", Json::object()}};
+  Json& all = agent.answers["/kith/v1/snapshots"];
+  for (const auto& [id, day] : {std::pair("aa", "01"), {"bb", "10"}, {"cc", "11"}, {"dd", "12"}}) {
+    all.push_back(host_snapshot(id, {"links", "vault"}));
+    all.back()["time"] = "2027-01-" + std::string(day) + "T03:00:00.000Z";
+    all.back()["failing"] = Json::array();
+  }
+  all[2]["failing"] = all[3]["failing"] = Json::array({"links"});
+  // It gets as far as reading the one that it has chosen.
+  const auto error = [&](const char* name, const char* id = "latest") {
+    return agent.run({"snapshot", "restore", name, id, "--dry-run"}).error;
+  };
+  CHECK(error("links").c_str() == Contains("snapshot bb lacks links"));
+  CHECK(error("links").c_str() == Contains("For the newer data, name dd"));
+  CHECK(error("links", "dd").c_str() == Contains("snapshot dd lacks links"));
+  CHECK(error("vault").c_str() == Contains("snapshot dd lacks vault"));
+  CHECK(error("nas").c_str() == Contains("Afterwards, `kith snapshot restore links`"));
+  all[1]["failing"] = all[2]["failing"];
+  CHECK(error("links").c_str() ==
+        Contains("restore links dd` has the newest data, and `kith snapshot restore links aa`"));
+  all[0]["failing"] = nullptr;  // of 0.6.0
+  CHECK(error("links").c_str() == Contains("None is known to be healthy"));
+  CHECK(error("links").c_str() == Contains("snapshot dd lacks links"));
+}
+
 Json undo_that_is(Operation::State state) {
   const Operation undo{.project = "shop",
                        .kind = Operation::Kind::kRestore,

@@ -268,6 +268,35 @@ TEST_CASE("image controller: the first task that runs settles a pending pin, and
   CHECK(t.bench.take<StartTask>().empty());
 }
 
+TEST_CASE("image controller: the pin of a service that always pulls follows each start") {
+  Images t;
+  auto& tasks = t.bench.add<TaskController>(t.bench.core.work);
+  tasks.handle(EngineUp{}, t.bench.core.now);
+  tasks.handle(Inventory{}, t.bench.core.now);
+  const auto image = [](char digit) { return "sha256:" + std::string(64, digit); };
+  const std::string spec = spec_of("web", "", R"(,"Labels":{"io.kith.pull":"always"})");
+  REQUIRE(t.bench.ask(CreateService{with_image_pin(spec, pin_to_digest("i", image('1')))}));
+  const Generation generation = t.bench.service("web").generation;
+  for (const char version : {'1', '2', '3'}) {
+    t.run(10s);
+    const std::string task = t.bench.take<StartTask>().at(0).task_id;
+    const std::string container(1, version);
+    t.running.id = image(version);
+    t.running.digests = {"i@" + image(version)};
+    tasks.handle(TaskProgress{task, TaskState::kRunning, "started", container, 7, {}, {}},
+                 t.bench.core.now);
+    t.run(1s);
+    CHECK(image_pin_of(t.bench.service("web").spec_json).value().digest == image(version));
+    t.run(1min);
+    const size_t before = t.commands;
+    t.run(1min);
+    CHECK(t.commands == before);
+    CHECK(t.bench.service("web").generation == generation);
+    CHECK(t.bench.take<StopTask>().empty());
+    tasks.handle(TaskExited{task, 1, false, {}}, t.bench.core.now);
+  }
+}
+
 TEST_CASE("image controller: a pin puts no update out of sequence, but a user's update does") {
   Bench bench;
   const auto spec = [](const std::string& rest) {

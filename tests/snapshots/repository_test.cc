@@ -147,6 +147,21 @@ TEST_CASE("retention: the last snapshot that has a project of a protected host s
   CHECK(expired(all, "last=1") == Ids{"04", "02", "00"});
 }
 
+TEST_CASE("retention: the last snapshot in which a project was healthy stays") {
+  std::vector<Snapshot> all;
+  for (const std::set<std::string>& failing : std::vector<std::set<std::string>>{
+           {}, {}, {"my.wiki"}, {"my.wiki"}, {"blog", "my.wiki"}, {"blog", "my.wiki"}}) {
+    const std::string id = "0" + std::to_string(all.size());
+    const SnapshotRun run = taken(id, kDay - std::ssize(all) * kHour).run;
+    const json listed = {restic_entry(id, part_tags(run, 1, "h1", false, {}, {}, failing)),
+                         restic_entry("ff", marker_tags(run, 1))};
+    all.push_back(read_snapshots(listed.dump()).value().at(0));
+    all.back().markers.clear();
+    CHECK(all.back().failing == failing);
+  }
+  CHECK(expired(all, "last=1") == Ids{"04", "02", "00"});
+}
+
 TEST_CASE("retention: old manual and superseded partial snapshots expire with their markers") {
   std::vector all = {taken("manual", 31 * kDay, SnapshotKind::kManual), taken("partial", kDay),
                      taken("new", 0)};

@@ -295,7 +295,9 @@ TEST_CASE_FIXTURE(NestedScene,
           "stops manager");
   }
   SUBCASE("it writes, and a container of `docker run` has its data in there") {
-    run("", "/stacks/x/db");
+    StorageUser& user = run("", "/stacks/x/db");
+    CHECK(outcome("manager").starts_with("this would replace /stacks/x/db, which app uses"));
+    user.state = "exited";
     CHECK(outcome("manager").find("/stacks/x/db") == std::string::npos);
     now.skipped = {"app"};
     CHECK(outcome("manager").find("-/stacks/x/db") != std::string::npos);
@@ -329,9 +331,27 @@ TEST_CASE_FIXTURE(NestedScene, "restore: an undo spares a project that has come 
 
 TEST_CASE_FIXTURE(NestedScene, "restore: a running project that is not protected is named first") {
   StorageUser& news = run("news", "/app/wiki");
-  CHECK(outcome("wiki").starts_with("this would replace /app/wiki, which app uses"));
+  SUBCASE("it is skipped") then.skipped = now.skipped = {"news"};
+  SUBCASE("it is of `docker run`") news.project = {};
+  for (const char* state : {"running", "paused"}) {
+    news.state = state;
+    CHECK(outcome("wiki").starts_with("this would replace /app/wiki, which app uses"));
+  }
   news.state = "exited";
   CHECK(outcome("wiki") == "+/app/wiki +/stacks/wiki, stops manager wiki");
+}
+
+TEST_CASE_FIXTURE(NestedScene, "restore: a stopped project that no list has keeps its data") {
+  run("news", "/app/wiki").state = "exited";
+  CHECK(outcome("wiki").starts_with("this would replace /app/wiki of news, which the snapshot"));
+  SUBCASE("the owner keeps it") {
+    record.spared = {"/app/wiki"};
+    CHECK(outcome("wiki") == "+/stacks/wiki, stops manager wiki");
+  }
+  SUBCASE("the owner names it") {
+    record.path = "/app/wiki";
+    CHECK(outcome("wiki") == "+/app/wiki, stops wiki");
+  }
 }
 
 TEST_CASE_FIXTURE(NestedScene, "restore: what is only read returns only where it is missing") {
@@ -525,6 +545,9 @@ TEST_CASE_FIXTURE(Scene, "restore: data goes to its primary, or where it was las
   CHECK(plan() == "nas");
   CopySet& set = copied_from_nuc();
   CHECK(plan().starts_with("the data of blog is on nuc, which is down"));
+  site.nodes[1].liveness = Liveness::kAlive;
+  site.nodes[1].runs_tasks = false;
+  CHECK(plan().starts_with("the data of blog is on nuc, whose Docker does not answer"));
   set.how = CopySet::Succession::kFailover;
   set.heir = host('1');
   CHECK(plan() == "nas after a promotion");
@@ -555,6 +578,14 @@ TEST_CASE_FIXTURE(Scene, "restore: another project on the same data has to stop 
   site.definitions.services["shop_db"] = service("shop");
   CHECK(plan().starts_with("service shop_db mounts data of blog"));
   site.definitions.services["shop_db"].spec.replicas = 0;
+  CHECK(plan() == "nas");
+}
+
+TEST_CASE_FIXTURE(Scene, "restore: a container outside kith on the same data is named first") {
+  StorageUser& user = site.survey[host('1')].users.emplace_back(
+      StorageUser{"id", "shell", "running", {}, {}, {volume()}, {}});
+  CHECK(plan().starts_with("this would replace db, which shell uses"));
+  user.service = "blog_db";
   CHECK(plan() == "nas");
 }
 
@@ -624,11 +655,33 @@ TEST_CASE_FIXTURE(Scene, "restore: a service that always pulls does not pull the
     return doc;
   };
   source.definitions.services["blog_db"] = deployed('a');
-  CHECK(image_request_of(fitted().spec_json).value().always);
-  site.definitions.services["blog_db"] = deployed('b');
-  CHECK_FALSE(image_request_of(fitted().spec_json).value().always);
-  site.definitions.services["blog_db"] = fitted();
-  CHECK_FALSE(image_request_of(fitted().spec_json).value().always);
+  for (const char present : {'a', 'b'}) {
+    site.definitions.services["blog_db"] = deployed(present);
+    const ImageRequest request = image_request_of(fitted().spec_json).value();
+    CHECK_FALSE(request.always);
+    CHECK(request.pin.key == std::string(16, 'a'));
+  }
+}
+
+TEST_CASE("restore: a snapshot has the version that runs, until an update has started") {
+  ServiceDoc doc = service("blog", {{"TaskTemplate", {{"ContainerSpec", {{"Image", "missing"}}}}}});
+  doc.previous_json = service("blog").spec_json;
+  doc.previous_generation = 1;
+  doc.generation = 2;
+  BackupSnapshot all;
+  all.documents.push_back(
+      std::make_shared<Document>(Document{"service/blog_db", {}, {}, false, to_json(doc)}));
+  std::vector<TaskRecord> tasks(2);
+  for (size_t i = 0; i < 2; ++i) tasks[i].service_id = doc.id, tasks[i].generation = i + 1;
+  tasks[0].state = TaskState::kRunning;
+  tasks[0].container_id = "old";
+  const auto image = [&] {
+    const auto stored = read_definitions(definitions_of(all, "blog", tasks).value().json).value();
+    return ParsedDefinitions::parse(stored.documents).value().services.at("blog_db").spec.image;
+  };
+  CHECK(image() == "db");
+  tasks[1].container_id = "new";
+  CHECK(image() == "missing");
 }
 
 TEST_CASE_FIXTURE(Scene, "restore: the protection fits the hosts, and a present address stays") {

@@ -214,6 +214,7 @@ class SnapshotsApi::Impl {
             {"gaps", one.gaps},
             {"has", one.has},
             {"lacks", one.lacks},
+            {"failing", one.health_known ? Json(one.failing) : Json()},
             {"own", one.run.series == series},
             {"bytes", bytes},
             {"parts", std::move(parts)}};

@@ -50,7 +50,7 @@ Result<RestoreRecord> open_for_listing(SnapshotCatalog& catalog, const std::stri
   Status known = name ? catalog.read_state() : fail(name.error());
   if (known) known = catalog.read_snapshots();
   name = known ? catalog.name_by_snapshots(*name, id) : fail(known.error());
-  const auto snapshot = name ? catalog.choose(*name, id, true) : fail(name.error());
+  const auto snapshot = name ? catalog.choose_good(*name, id, true) : fail(name.error());
   if (!snapshot) return fail(snapshot.error());
   RestoreRecord record = attempt_at(*snapshot);
   const auto read = catalog.client.step("read", catalog.client.reader, record);

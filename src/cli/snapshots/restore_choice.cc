@@ -5,14 +5,38 @@
 #include <random>
 
 #include "base/json_path.h"
+#include "base/size_text.h"
 #include "base/suggest.h"
+#include "base/time_text.h"
 #include "cli/projects/host_commands.h"
 #include "cli/projects/project.h"
 #include "cli/report.h"
+#include "cli/terminal.h"
 #include "io/http.h"
 #include "snapshots/restore_paths.h"
 
 namespace kith {
+namespace {
+
+/// A project that fails for longer may well be in use, as with a wrong health check.
+constexpr std::chrono::milliseconds kLongestFailure = std::chrono::days(7);
+
+bool snapshot_lists(const Json& snapshot, const char* key, const std::string& project) {
+  return std::ranges::count(strings_in(field(snapshot, {key})), project) != 0;
+}
+
+/// `member` empty: of a stack.
+bool spoils_project(const Json& snapshot, const std::string& member) {
+  return field(snapshot, {"gaps"}) == true &&
+         (member.empty() || field(snapshot, {"lacks"}).empty() ||
+          snapshot_lists(snapshot, "lacks", member));
+}
+
+std::string snapshot_with_time(const Json& snapshot) {
+  return "snapshot " + text_at(snapshot, "id") + " of " + text_at(snapshot, "time");
+}
+
+}  // namespace
 
 Result<std::string> SnapshotCatalog::name_project(const std::string& project) {
   StackChoice here;
@@ -131,10 +155,7 @@ Result<Json> SnapshotCatalog::choose(const std::string& project, std::string id,
       chosen = one;
   }
   const Subject subject = client.subject(project);
-  const std::vector<std::string> lacks = strings_in(field(chosen, {"lacks"}));
-  const bool of_others =
-      !client.member.empty() && !lacks.empty() && std::ranges::count(lacks, client.member) == 0;
-  if (id.empty() && !with_gaps && field(chosen, {"gaps"}) == true && !of_others)
+  if (id.empty() && !with_gaps && spoils_project(chosen, client.member))
     return fail("the latest snapshot of " + subject.text() +
                 " lacks something that was out of reach. `kith snapshot restore " + subject.name +
                 " " + text_at(chosen, "id") +
@@ -144,6 +165,49 @@ Result<Json> SnapshotCatalog::choose(const std::string& project, std::string id,
                : id.empty()      ? "the repository has no good snapshot of " + subject.text()
                             : "the repository has no snapshot " + id + " of " + subject.text()) +
               "." + near_name(subject.name) + " `kith snapshot ls` lists the good ones");
+}
+
+Result<Json> SnapshotCatalog::choose_good(const std::string& project, const std::string& id,
+                                          bool with_gaps) const {
+  auto latest = choose(project, id, with_gaps);
+  if (!latest || (!id.empty() && id != "latest")) return latest;
+  const std::string& member = client.member;
+  const auto warn = [&](const std::string& name, const std::string& rest) {
+    print_err("warning: %s was failing in the latest %s. %s\n", name.c_str(),
+              snapshot_with_time(*latest).c_str(), rest.c_str());
+  };
+  // One project must not take all the others of its host back in time.
+  if (member.empty() && snapshot_subject(*latest).is_host()) {
+    for (const std::string& name : strings_in(field(*latest, {"failing"})))
+      warn(name, "Afterwards, `kith snapshot restore " + name + "` looks for a healthy one");
+    return latest;
+  }
+  const std::string& name = member.empty() ? project : member;
+  if (!snapshot_lists(*latest, "failing", name)) return latest;
+  Json healthy;
+  for (const Json& one : snapshots) {
+    if (one == *latest) break;
+    if (text_at(one, "project") == project && field(one, {"good"}) == true &&
+        field(one, {"own"}) == field(*latest, {"own"}) && field(one, {"failing"}).is_array() &&
+        !snapshot_lists(one, "failing", name) && !spoils_project(one, member) &&
+        (member.empty() || snapshot_lists(one, "has", member)))
+      healthy = one;
+  }
+  if (healthy.is_null())
+    return warn(name, "None is known to be healthy, so that one is used"), latest;
+  const auto command = [&](const Json& one) {
+    return "`kith snapshot restore " + name + " " + text_at(one, "id") + "`";
+  };
+  const auto taken = [](const Json& one) {
+    return std::chrono::milliseconds(parse_time(text_at(one, "time"), {}).value_or(WallTime{}).ms);
+  };
+  if (const auto gap = taken(*latest) - taken(healthy); gap > kLongestFailure)
+    return fail(name + " was failing in its latest snapshot, and the last healthy one is " +
+                span_text(gap) + " older. Name one: " + command(*latest) +
+                " has the newest data, and " + command(healthy) + " the healthy data");
+  warn(name, "The last healthy " + snapshot_with_time(healthy) +
+                 " is used. For the newer data, name " + text_at(*latest, "id"));
+  return healthy;
 }
 
 Result<std::set<std::string>> SnapshotCatalog::neighbours_in(const Json& read,

@@ -24,9 +24,13 @@ class SnapshotCatalog {
                                                       const std::string& id);
   [[nodiscard]] Status read_state();
   [[nodiscard]] Status read_snapshots();
-  /// `id` empty or `latest`: the latest good one. `with_gaps`: even if that lacks something.
+  /// `id` empty or `latest`: the latest complete one. `with_gaps`: even if that lacks something.
   [[nodiscard]] Result<Json> choose(const std::string& project, std::string id,
                                     bool with_gaps) const;
+  /// The same, but without an ID it is the latest in which the project was healthy. Warns if that
+  /// is not the latest, or if there is none.
+  [[nodiscard]] Result<Json> choose_good(const std::string& project, const std::string& id,
+                                         bool with_gaps) const;
   /// From the answer to the step `read`: the items of the unit's other projects.
   [[nodiscard]] Result<std::set<std::string>> neighbours_in(const Json& read,
                                                             const std::string& snapshot) const;

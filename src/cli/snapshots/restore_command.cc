@@ -245,8 +245,9 @@ class RestoreCommand {
                             latest_record(project).member == client_.member) &&
                            unfinished(project) && latest_record(project).undoes.empty() &&
                            latest_record(project).path.empty() == choice_.path.empty();
-    return catalog_.choose(project, continues ? latest_record(project).snapshot : choice_.snapshot,
-                           !choice_.path.empty());
+    return catalog_.choose_good(project,
+                                continues ? latest_record(project).snapshot : choice_.snapshot,
+                                !choice_.path.empty());
   }
 
   [[nodiscard]] RestoreRecord new_attempt(const Json& snapshot) const {

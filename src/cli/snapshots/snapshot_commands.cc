@@ -208,6 +208,9 @@ Result<std::string> take_snapshot(const AgentClient& agent, const std::string& p
   print("Snapshot " + last.id + " of " + subject + " holds " + size_text(last.total) + "; " +
         size_text(last.uploaded) + " uploaded" + (repeated ? " in the last attempt.\n" : ".\n"));
   for (const std::string& what : last.left_out) print("Left out: " + what + "\n");
+  if (!last.failing.empty())
+    print_err("warning: %s was failing, so a restore prefers an earlier snapshot\n",
+              listed(last.failing).c_str());
   if (last.gaps)
     return fail("snapshot " + last.id + " lacks data or an image that the project needs");
   return last.id;
@@ -250,6 +253,8 @@ int show_snapshots(const AgentClient& agent, const std::string& project, bool al
     std::vector<std::string> notes;
     if (field(one, {"good"}) != true) notes.emplace_back("incomplete");
     if (field(one, {"gaps"}) == true) notes.emplace_back("with gaps");
+    if (const auto failing = texts_at(one, "failing"); !failing.empty())
+      notes.push_back(listed(failing) + " failing");
     if (field(one, {"own"}) != true) notes.emplace_back("from another cluster");
     table.add({text_at(one, "id"), snapshot_subject(one).name, snapshot_time(one, "time"),
                text_at(one, "kind"), size_text(count_at(one, "bytes")), listed(hosts),

@@ -518,8 +518,8 @@ Result<Drafted> make(const WriteHomes& edit, const Catalog& catalog, const Work&
 Result<Drafted> make(const PinImage& edit, const Catalog& catalog) {
   const auto at = catalog.services().find(edit.service);
   const bool current = at != catalog.services().end() && at->second->generation == edit.generation;
-  const auto before = current ? image_pin_of(at->second->spec_json) : std::nullopt;
-  if (!before || !before->pending() || before->name != edit.pin.name)
+  const auto before = current ? image_request_of(at->second->spec_json) : std::nullopt;
+  if (!before || !(before->pin.pending() || before->always) || before->pin.name != edit.pin.name)
     return fail(ErrorCode::kConflict, "service " + edit.service + " needs no image pin any more");
   ServiceDoc doc = *at->second;
   ImagePin pin = edit.pin;

@@ -29,6 +29,12 @@ bool runs_current_version(const TaskRecord& task, const ServiceDoc& service) {
          task.state == TaskState::kRunning && present(task);
 }
 
+/// A migration may end, or fail, before it counts as running.
+bool has_run_current_version(const TaskRecord& task, const ServiceDoc& service) {
+  return task.service_id == service.id && task.generation == service.generation &&
+         task.state >= TaskState::kStarting && !task.container_id.empty();
+}
+
 /// Neither is the image known to be here, nor has a fetch failed since its move began.
 bool is_outstanding(const auto& attempts, const std::string& key) {
   const auto at = attempts.find(key);
@@ -129,6 +135,7 @@ void ImageController::read_service(const std::string& name, Instant now) {
   const ServiceImages before = known ? known.mapped() : ServiceImages{};
   if (pins != ServiceImages{}) services_[name] = pins;
   if (pins == before) return;
+  pinned_containers_.erase(name);
   if (exists && before.current) stock_.replaced(before.current->pin);
   if (exists && before.previous) stock_.replaced(*before.previous);
   plan_outdated_ = true;
@@ -256,25 +263,32 @@ void ImageController::want(const std::set<std::string>& services, Instant now) {
   list_by(now);
 }
 
-/// The host of the first running slot writes the pin. It waits for the end of an update, because
-/// its edit would override a rollback.
+/// The host of the first running slot writes a pending pin, and that of the newest task the pin of
+/// a service that always pulls. It waits for the end of an update, because its edit would override
+/// a rollback.
 std::optional<ImageController::Unpinned> ImageController::find_unpinned() const {
   for (const auto& [name, pins] : services_) {
-    if (!pins.current || !pins.current->pin.pending() || !ctx_.catalog.services().contains(name))
-      continue;
+    if (!pins.current || !ctx_.catalog.services().contains(name)) continue;
+    const bool pending = pins.current->pin.pending();
+    if (!pending && !pins.current->always) continue;
     const ServiceDoc& service = *ctx_.catalog.services().at(name);
     const auto targets = ctx_.work.assignment().services.find(name);
     if (is_job(service.spec) || targets == ctx_.work.assignment().services.end() ||
         !rollout_over(service, ctx_.catalog.rollout_of(service), {}))
       continue;
-    const TaskRecord* first = nullptr;
+    const TaskRecord* chosen = nullptr;
     for (const SlotTarget& slot : targets->second.slots)
       for (const TaskIndex::Entry& task : ctx_.catalog.tasks_by_slot()->of(slot.slot))
-        if (first == nullptr && task.record->node == slot.target &&
-            runs_current_version(*task.record, service))
-          first = task.record.get();
-    if (first != nullptr && first->node == ctx_.self())
-      return Unpinned{name, service.generation, first->container_id};
+        if (pending ? chosen == nullptr && task.record->node == slot.target &&
+                          runs_current_version(*task.record, service)
+                    : has_run_current_version(*task.record, service) &&
+                          (chosen == nullptr || chosen->created < task.record->created))
+          chosen = task.record.get();
+    const auto known = pinned_containers_.find(name);
+    if (chosen != nullptr && chosen->node == ctx_.self() &&
+        (known == pinned_containers_.end() || known->second != chosen->container_id))
+      return Unpinned{name, service.generation, chosen->container_id,
+                      chosen->state > TaskState::kRunning};
   }
   return std::nullopt;
 }
@@ -454,7 +468,14 @@ void ImageController::on(const ContainerImage& answer, Now now) {
   const std::optional<Unpinned> task = std::exchange(pinning_, std::nullopt);
   const auto service =
       task ? ctx_.catalog.services().find(task->service) : ctx_.catalog.services().end();
-  if (!task || !answer.image || service == ctx_.catalog.services().end()) return;
+  if (!task || service == ctx_.catalog.services().end()) return;
+  const auto before = image_pin_of(service->second->spec_json);
+  if (answer.image ? before && before->matches(*answer.image) : task->has_ended) {
+    pinned_containers_[task->service] = task->container_id;
+    pin_not_before_ = Instant::min();
+    return;
+  }
+  if (!answer.image) return;
   const EngineInfo& engine = ctx_.engine.facts().info;
   ImagePin pin = pin_to_image(service->second->spec.image, *answer.image, ctx_.self(),
                               platform_text(engine.os, engine.architecture));

@@ -14,7 +14,7 @@
 namespace kith {
 
 /// Fetches the images that this host would need after a failover, removes those that kith fetched
-/// and no spec needs, and pins services whose image could not be resolved when they were deployed.
+/// and no spec needs, and pins the image that runs if a start has chosen it.
 /// It stores nothing: the tags in the engine say which images kith fetched.
 class ImageController final : public Controller {
  public:
@@ -56,6 +56,7 @@ class ImageController final : public Controller {
     std::string service;
     Generation generation = 0;
     std::string container_id;
+    bool has_ended = false;  ///< so its container may be gone
   };
 
   [[nodiscard]] bool active() const;
@@ -100,6 +101,8 @@ class ImageController final : public Controller {
   std::optional<ImageCommand> under_way_;
   Instant sent_at_;  ///< of the last command
   std::optional<Unpinned> pinning_;
+  /// By service that always pulls: the last container that needs no other pin than the present one.
+  std::map<std::string, std::string> pinned_containers_;
   Instant pin_not_before_ = Instant::min();
 };
 

@@ -70,7 +70,8 @@ std::string SnapshotNews::line() const {
                {"left_out", left_out},
                {"gaps", gaps},
                {"costly", costly},
-               {"again", again}}) +
+               {"again", again},
+               {"failing", failing}}) +
          "\n";
 }
 
@@ -87,7 +88,8 @@ SnapshotNews SnapshotNews::read(std::string_view line) {
           texts_at(json, "left_out"),
           json.value("gaps", Json()) == true,
           json.value("costly", Json()) == true,
-          json.value("again", Json()) == true};
+          json.value("again", Json()) == true,
+          texts_at(json, "failing")};
 }
 
 std::string snapshot_work_name(const std::string& project) {
@@ -295,8 +297,9 @@ void PartUpload::describe(const Checkpoint& checkpoint) {
   contents_.left_out.insert(contents_.left_out.begin(), checkpoint.gaps.begin(),
                             checkpoint.gaps.end());
   order_.gaps = order_.gaps || !checkpoint.gaps.empty();
+  failing_ = failing_projects(cluster_, order_.run.project);
   if (order_.index == 1) {
-    auto definitions = definitions_of(cluster_.backup(), order_.run.project);
+    auto definitions = definitions_of(cluster_.backup(), order_.run.project, cluster_.tasks());
     if (!definitions) return give_up(definitions.error().message);
     definitions_ = std::move(*definitions);
   }
@@ -340,7 +343,8 @@ std::string PartUpload::script(bool after_lock) const {
       {"host", order_.index == 1 ? "kith" : "kith-" + std::to_string(order_.index)},
       {"time", restic_time(run.at)},
       {"before", restic_time({run.at.ms - 1000})},
-      {"tags", part_tags(run, order_.index, order_.part.host_name, order_.gaps, lacks_, has_)},
+      {"tags",
+       part_tags(run, order_.index, order_.part.host_name, order_.gaps, lacks_, has_, failing_)},
       {"marker_tags", marker_tags(run, order_.index)},
       {"patience", after_lock ? "10m" : "0s"},
       {"overlap", !after_lock && bytes <= kMaxOverlappedBytes ? "true" : "false"}};
@@ -448,14 +452,14 @@ void PartUpload::uploaded(const std::string& output) {
   const std::string id = short_snapshot_id(text_of(member(summary, "snapshot_id")));
   if (id.empty()) return give_up("restic has named no snapshot");
   const int64_t bytes = count_at(summary, "total_bytes_processed");
-  tell({SnapshotNews::State::kGood,
-        {},
-        id,
-        bytes,
-        bytes,
-        count_at(summary, "data_added_packed"),
-        contents_.left_out,
-        order_.gaps});
+  tell({.state = SnapshotNews::State::kGood,
+        .id = id,
+        .bytes = bytes,
+        .total = bytes,
+        .uploaded = count_at(summary, "data_added_packed"),
+        .left_out = contents_.left_out,
+        .gaps = order_.gaps,
+        .failing = {failing_.begin(), failing_.end()}});
 }
 
 }  // namespace kith

@@ -23,6 +23,7 @@ struct SnapshotNews {
   bool gaps = false;    ///< as in Snapshot
   bool costly = false;  ///< as in Setback
   bool again = false;   ///< it has failed, or begins anew, in a way that another attempt can mend
+  std::vector<std::string> failing = {};  ///< as in Snapshot
 
   [[nodiscard]] bool ends() const { return state == State::kGood || state == State::kFailed; }
   [[nodiscard]] std::string line() const;
@@ -91,6 +92,7 @@ class PartUpload {
   std::vector<StorageItem> planned_;  ///< its items, before any was excluded
   std::set<std::string> lacks_;       ///< as in Snapshot
   std::set<std::string> has_;
+  std::set<std::string> failing_;
   std::shared_ptr<UploadMemory> memory_;
   std::shared_ptr<RepositoryKeys> keys_;
   SnapshotSink sink_;

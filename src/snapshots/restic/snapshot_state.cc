@@ -8,8 +8,30 @@
 #include "snapshots/label.h"
 #include "snapshots/restore_record.h"
 #include "state/daily_labels.h"
+#include "state/in_place.h"
 
 namespace kith {
+namespace {
+
+/// An update or a rollback starts with no count of failures, so it shows no problem at first.
+bool has_just_failed(const ServiceHealth& service, const std::vector<TaskRecord>& tasks) {
+  const TaskRecord* last = nullptr;
+  for (const TaskRecord& task : tasks)
+    if (task.service_id == service.id && task.state > TaskState::kRunning &&
+        (last == nullptr || last->since < task.since))
+      last = &task;
+  return (service.state == ServiceState::kStarting || service.state == ServiceState::kUpdating) &&
+         last != nullptr && last->state == TaskState::kFailed && last->failures > 1;
+}
+
+/// A wait, and a paused update whose old tasks serve on, say nothing against the data.
+bool is_failing(const ServiceHealth& service, const std::vector<TaskRecord>& tasks) {
+  return service.problem >= ServiceProblem::kFailed ||
+         (service.running < service.desired &&
+          (service.problem == ServiceProblem::kUpdatePaused || has_just_failed(service, tasks)));
+}
+
+}  // namespace
 
 std::map<uint64_t, DataEntry> snapshot_secrets(const Cluster& cluster) {
   std::map<uint64_t, DataEntry> out;
@@ -70,6 +92,21 @@ SnapshotPlan snapshot_plan(Cluster& cluster, const std::string& project,
                     cluster.tasks(), std::move(found), repository.folder()};
   for (const ServiceEntry& service : services) view.services.push_back(&service.doc);
   return plan_snapshot(view);
+}
+
+std::set<std::string> failing_projects(Cluster& cluster, const std::string& project) {
+  const ClusterView view = cluster_view(cluster);
+  const Project whole = project_named(view, project);
+  std::set<std::string> out;
+  if (whole.unit == nullptr) {
+    for (const ServiceHealth& service : whole.health(view))
+      if (is_failing(service, view.tasks)) out.insert(project);
+    return out;
+  }
+  for (const auto& [name, member] : whole.unit->projects)
+    for (const auto& [container, ailment] : member.not_up)
+      if (ailment != Ailment::kStopped) out.insert(name);
+  return out;
 }
 
 SnapshotStatus snapshot_status(const Cluster& cluster, WallTime now) {

@@ -4,6 +4,7 @@
 
 #include <map>
 #include <optional>
+#include <set>
 #include <string>
 #include <vector>
 
@@ -29,6 +30,9 @@ namespace kith {
 [[nodiscard]] SnapshotPlan snapshot_plan(Cluster& cluster, const std::string& project,
                                          const Repository& repository,
                                          std::vector<FoundVolume> found = {});
+
+/// As Snapshot::failing, now. A project that is stopped does not fail.
+[[nodiscard]] std::set<std::string> failing_projects(Cluster& cluster, const std::string& project);
 
 struct ProjectSnapshots {
   std::string last_id = {};  ///< of the last good one; empty: none

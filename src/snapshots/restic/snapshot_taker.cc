@@ -151,6 +151,7 @@ void SnapshotTaker::heard(size_t index, const SnapshotNews& news) {
     if (one.state != kGood) sum.state = kRunning;
     if (!one.error.empty()) sum.error = one.error;
     sum.gaps = sum.gaps || one.gaps;
+    if (!one.failing.empty()) sum.failing = one.failing;
     sum.bytes += one.bytes;
     sum.total += one.total;
     sum.uploaded += one.uploaded;
