@@ -521,6 +521,8 @@ class CommandLine {
         ->add_flag("--adopt", o.stack.adopt,
                    "Take over the Compose project of this name on this host, with its data")
         ->excludes(detach);
+    deploy->add_flag("-y,--yes", o.stack.protect.yes,
+                     "Do not ask before an adoption loses files outside volumes");
     deploy->add_flag("--snapshot", o.stack.snapshot,
                      "Take a snapshot first, to bring back images and data if the deploy fails");
     deploy->add_flag("--with-registry-auth", o.stack.with_registry_auth,

@@ -173,7 +173,6 @@ bool review_protection(const AgentClient& agent, const Stack& stack, const Resul
   } else if (plan) {
     add({refusals.error().message});
   }
-  warn(project.unmounted_files());
   add(protection.check_files());
   if (plan) {
     for (const Change& change : plan->changes)
@@ -213,6 +212,18 @@ bool confirm_protection(const Stack& stack, const StackChoice& choice, const Sta
                              : updates      ? " restarts at most once."
                                             : " starts now.";
   return confirm(stack.name + effect + " Continue?", choice.protect.yes);
+}
+
+/// Compose keeps a container's own files until it recreates the container. False if there are none.
+bool warn_of_lost_files(const ComposeProject& project, const Stack& stack) {
+  const std::vector<std::string> lines = project.lost_files(stack);
+  warn(lines);
+  if (!lines.empty())
+    print_err(
+        "A service starts without such files, and loses new ones at each restart and reboot. If "
+        "they are data, copy them out with `docker cp`, and mount a volume or folder there "
+        "first.\n");
+  return !lines.empty();
 }
 
 /// Gives the way back to it. The cluster still has the files and image pins of the last deployment,
@@ -262,6 +273,8 @@ int deploy_stack(const AgentClient& agent, const StackChoice& choice) {
     for (const std::string& line : project->obstacles()) print_err("%s\n", line.c_str());
     return 1;
   }
+  // The deployment within an ejection gives the project back to Compose.
+  const bool loses_files = choice.within.empty() && warn_of_lost_files(*project, *stack);
   PlanOptions options{choice.prune, choice.with_registry_auth, project->networks()};
   if (protection) options.protection = to_json(protection->setting());
   auto plan = plan_stack(agent, *stack, options);
@@ -308,6 +321,8 @@ int deploy_stack(const AgentClient& agent, const StackChoice& choice) {
   }
   if (choice.detach && waits_for_conditions(*stack))
     warn({"with --detach, depends_on only orders the services; its conditions are not awaited"});
+  if (loses_files && !confirm("Go on without the files outside the mounts?", choice.protect.yes))
+    return 1;
   if (protection && !confirm_protection(*stack, choice, *plan, *project)) return 1;
   const auto way_back =
       choice.snapshot ? snapshot_before_deploy(agent, stack->name) : std::string();

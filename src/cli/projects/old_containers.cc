@@ -43,7 +43,7 @@ Result<std::string> retire_container(const AgentClient& agent, const Json& inspe
                                      const std::string& service) {
   const std::string id = text_at(inspected, "Id");
   const std::string name = text_at(inspected, "Name").erase(0, 1);
-  const std::string copy = "kith-old-" + id.substr(0, 12);
+  const std::string copy = kRetiredPrefix + id.substr(0, 12);
   const Status copied = create_inert_copy(agent, inspected, copy, service);
   if (copied) {
     if (const auto gone = agent.ask("DELETE", "/containers/" + id); !gone)

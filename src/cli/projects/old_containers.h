@@ -10,6 +10,8 @@
 
 namespace kith {
 
+/// Of the name of such a copy, and of a container that was only renamed.
+constexpr const char* kRetiredPrefix = "kith-old-";
 /// On such a copy: the service that has replaced the container.
 constexpr const char* kReplacedByLabel = "io.kith.replaced-by";
 

@@ -10,7 +10,9 @@
 #include "base/size_text.h"
 #include "cli/named_network.h"
 #include "cli/projects/adopted_volumes.h"
+#include "cli/projects/old_containers.h"
 #include "cli/projects/project.h"
+#include "cli/projects/unmounted_files.h"
 #include "cli/terminal.h"
 #include "io/http.h"
 
@@ -232,18 +234,48 @@ Status ComposeProject::keep_anonymous_volumes(compose::Stack& stack) const {
   return {};
 }
 
-std::vector<std::string> ComposeProject::unmounted_files() const {
+std::vector<std::string> ComposeProject::lost_files(const compose::Stack& stack) const {
   constexpr int64_t kMoreThanScratch = 5'000'000;
+  constexpr size_t kMostNamed = 5;
+  constexpr size_t kMostLookedUp = 100;
   std::vector<std::string> out;
   for (const Container& container : containers_) {
-    if (!container.runs()) continue;
-    const Json sized =
-        ask_json(*agent_, "/containers/" + container.id + "/json?size=1").value_or(Json());
-    if (const Json& bytes = field(sized, {"SizeRw"}); bytes.is_number() && bytes > kMoreThanScratch)
-      out.push_back(container.name + " has written " + size_text(bytes.get<int64_t>()) +
-                    " outside its mounts, and its successor starts without that. Before the "
-                    "adoption, `docker diff " +
-                    container.name + "` lists the files; put them in a volume if they are data");
+    // An earlier adoption could only rename it.
+    if (!container.runs() && container.name.starts_with(kRetiredPrefix)) continue;
+    const std::string list = "`docker diff " + container.name + "`";
+    const auto changes =
+        agent_->ask("GET", "/containers/" + container.id + "/changes", {}, AgentClient::kForEver);
+    if (!changes) {
+      out.push_back(container.name + " may have files outside its mounts. " + list +
+                    " has failed: " + changes.error().message);
+      continue;
+    }
+    const auto service =
+        std::ranges::find(stack.services, container.service, &compose::StackService::name);
+    std::vector<std::string> files =
+        unmounted_files(Json::parse(*changes, nullptr, false), container.inspected, service->spec);
+    // A folder among them is empty, or has no changed file. Only a folder's name may end in a
+    // slash.
+    if (files.size() <= kMostLookedUp)
+      std::erase_if(files, [&](const std::string& path) {
+        const std::string query = "/archive?path=" + percent_encode(path + "/");
+        return agent_->ask("HEAD", "/containers/" + container.id + query).has_value();
+      });
+    if (files.empty()) {
+      // Some programs, such as Kafka, keep their data in /tmp.
+      const Json sized =
+          ask_json(*agent_, "/containers/" + container.id + "/json?size=1").value_or(Json());
+      if (const Json& bytes = field(sized, {"SizeRw"});
+          bytes.is_number() && bytes > kMoreThanScratch)
+        out.push_back(container.name + " has written " + size_text(bytes.get<int64_t>()) +
+                      " outside its mounts, which " + list + " lists");
+      continue;
+    }
+    if (const size_t count = files.size(); count > kMostNamed) {
+      files.resize(kMostNamed);
+      files.push_back(std::to_string(count - kMostNamed) + " more, which " + list + " lists");
+    }
+    out.push_back(container.name + " has written outside its mounts: " + listed(files));
   }
   return out;
 }

@@ -32,8 +32,8 @@ class ComposeProject {
   [[nodiscard]] std::string in_the_way() const;
   /// Why `take_over` would fail or lose something, one line each.
   [[nodiscard]] const std::vector<std::string>& obstacles() const { return obstacles_; }
-  /// A warning for each running container that has written much outside its mounts.
-  [[nodiscard]] std::vector<std::string> unmounted_files() const;
+  /// A line for each container with files that its successor would lack.
+  [[nodiscard]] std::vector<std::string> lost_files(const compose::Stack& stack) const;
   /// The names of the bridge networks that `take_over` removes.
   [[nodiscard]] std::set<std::string> networks() const;
   /// By container id, the service that replaces it.

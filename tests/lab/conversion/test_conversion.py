@@ -61,12 +61,17 @@ def an_adoption_keeps_host_names_and_retires_the_old_containers(lab):
     services = {"db": service("db", volumes=["./data:/data", "/cache"], container_name="keeper", labels={"backup": "stop"}),
                 "tool": service("tool", volumes=[f"{host.docker_socket}:/var/run/docker.sock"])}
     sh = terminal(host, "shop", services)
-    name = sh("compose up -d; docker exec keeper sh -c 'echo kept | tee /note > /cache/note; hostname'").strip()
+    name = sh("compose up -d; docker exec keeper sh -c 'mkdir /empty; echo kept | tee /note > /cache/note; hostname'").strip()
     subnet = host.engine.get("/networks/shop_default")["IPAM"]["Config"][0]["Subnet"]
     plan = sh("kith deploy --adopt --dry-run")
     assert all(words in plan for words in (f"leaves {subnet}", "no longer knows keeper", "shop_tool has Docker's socket")), plan
 
-    assert f"kith-old-{name}\n" in sh("kith deploy --adopt")
+    for command in ("kith deploy --adopt </dev/null", "echo n | kith deploy --adopt", "echo n | kith protect"):
+        said = sh(f"{command} 2>&1", 1)
+        assert "keeper has written outside its mounts: /note\n" in said and "/empty" not in said, said
+        assert not host.services() and len(sh("compose ps -q").split()) == 2
+
+    assert f"kith-old-{name}\n" in sh("kith deploy --adopt --yes")
     assert "No such container" in sh("docker stop keeper", 1) and "only keeps the old files" in sh(f"docker start kith-old-{name}", 1)
     assert not sh("compose ps -aq") and len(sh("docker ps -aq -f label=backup=stop").split()) == 1
     assert sh(f"docker cp kith-old-{name}:/note .; cat note") == "kept\n"
@@ -112,8 +117,8 @@ def a_container_too_large_to_copy_is_renamed(lab):
     own_folders(lab)
     sh = terminal(lab[0], "shop", {"db": service("db", volumes=["./data:/data"])})
     sh("compose up -d; docker exec shop-db-1 truncate -s 2G /sparse")
-    for _ in range(2):
-        assert "is only renamed" in (said := sh("kith deploy --adopt 2>&1"))
+    for consent in ("--yes", ""):
+        assert "is only renamed" in (said := sh(f"kith deploy --adopt {consent} 2>&1"))
     assert "No such container" in sh("docker restart shop-db-1", 1) and "/sparse" in sh("docker diff $(compose ps -aq)")
     suggestions.follow(lab[0], said, "docker rm")
 
