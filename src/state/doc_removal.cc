@@ -49,14 +49,15 @@ std::optional<Document> DocStore::outliving(const Document& mine, const Document
                          descent(loser, winner) == Descent::kConcurrent &&
                          !unrelated(winner, loser);
   if (!overtaken && !(winner.deleted && unrelated(winner, loser))) return std::nullopt;
-  // A forgotten tombstone may be the missing link between the two histories.
-  const bool suspect =
-      mine_loses ? refusal(mine.key) != nullptr || (peer && refuses(*peer, mine.key, mine.version))
-                 : doubts(theirs.key, theirs.version, peer);
-  if (suspect) return std::nullopt;
+  if (mine_loses ? may_be_removed(mine, peer) : doubts(theirs.key, theirs.version, peer))
+    return std::nullopt;
   Document next = carried_past(winner, loser);
   if (encode(next).size() > max_document_size(next.key) || !fits(next)) return std::nullopt;
   return next;
+}
+
+bool DocStore::may_be_removed(const Document& mine, const SyncPeer* peer) const {
+  return refusal(mine.key) != nullptr || (peer && refuses(*peer, mine.key, mine.version));
 }
 
 void DocStore::forget_excess(Now now, DocEffects& out) {
@@ -154,6 +155,7 @@ bool DocStore::plausible(Stamp watermark, Now now) const {
 
 void DocStore::compared(const SyncPeer& peer, const std::vector<std::string>& refused,
                         bool complete, Now now, DocEffects& out) {
+  if (complete) note_complete_sync(peer.node);
   if (!plausible(peer.watermarks.latest(), now)) return;
   clock_.observe(peer.watermarks.latest());  // so that the peer accepts what is written from now on
   std::map<std::string, DocRefusal, std::less<>> current;

@@ -16,6 +16,7 @@ constexpr std::string_view kLostPrefix = "lost/";
 /// Between two calls of forget_excess.
 constexpr size_t kMaxExcessTombstones = 10'000;
 constexpr std::string_view kServicePrefix = "service/";
+constexpr std::string_view kRosterKeys = "roster/";
 constexpr size_t kIdBytes = 8;
 
 void append_id(Bytes& out, uint64_t id) {
@@ -87,6 +88,10 @@ void DocStore::restore(std::vector<Document> documents, std::vector<Conflict> co
     if (!stored(document.key)) keep(std::move(document));
   }
   raise_watermarks(horizon);
+  for (const Document* entry : list(kRosterKeys))
+    if (const auto host = NodeId::from_hex(entry->key.substr(kRosterKeys.size()));
+        host && *host != config_.self)
+      familiar_.insert(*host);
   for (auto at = documents_.lower_bound(kServicePrefix);
        at != documents_.end() && at->first.starts_with(kServicePrefix); ++at)
     follow(at->second->key, nullptr);
@@ -124,6 +129,10 @@ Result<DocVersion> DocStore::edit(std::string_view key, std::string body, bool d
   if (key.empty() || key.size() > kMaxRecordKey || key.substr(0, 5) == kLostPrefix)
     return fail(ErrorCode::kInvalid, "bad key: " + std::string(key.substr(0, kMaxRecordKey)));
   Document next = next_version(key, stored(key).get(), next_stamp(key, now.wall), author);
+  // One less, for an automatic rollback.
+  while (config_.alone && kind_of(key).removed_by == RemovedBy::kUsers &&
+         next.ancestors.size() > kMaxAncestors - 2)
+    next.ancestors.erase(next.ancestors.end() - 2);
   next.deleted = deleted;
   next.body = std::move(body);
   next.version.content_hash = content_hash_of(next);
@@ -149,6 +158,7 @@ Stamp DocStore::next_stamp(std::string_view key, WallTime now) const {
 void DocStore::store(Document document, DocEffects& out) {
   clock_.observe(document.version.stamp);
   settle_by(document, out);
+  note_creation(document);
   const std::string key = document.key;
   Bytes envelope = encode(document);
   out.changed.push_back(key);
@@ -248,6 +258,12 @@ MergeOutcome DocStore::merge(Document theirs, Now now, DocEffects& out, const Sy
   if (auto both = outliving(*mine, theirs, peer)) {
     store(std::move(*both), out);
     return MergeOutcome::kApplied;
+  }
+  if (auto own = prevailing(*mine, theirs, peer)) {
+    const DocVersion won = own->version;
+    store(std::move(*own), out);
+    (void)add_conflict({std::move(theirs), won, ConflictReason::kConcurrentEdit, now.wall}, out);
+    return MergeOutcome::kConflict;
   }
   return wins_over(theirs, *mine) ? merge_over(*mine, std::move(theirs), now, out)
                                   : merge_under(*mine, std::move(theirs), now, out);

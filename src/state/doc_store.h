@@ -3,9 +3,11 @@
 #include <array>
 #include <bitset>
 #include <cstdint>
+#include <functional>
 #include <map>
 #include <memory>
 #include <optional>
+#include <set>
 #include <string>
 #include <string_view>
 #include <vector>
@@ -119,6 +121,11 @@ struct DocStoreConfig {
   size_t max_tombstones = kMaxTombstones;
   Pool* pool = nullptr;
   NodeId self = {};  ///< the host of this store
+  /// The other hosts that are up. Without it, the later of two objects of one name always wins.
+  std::function<std::vector<NodeId>()> reachable = {};
+  /// With `reachable`: this host runs tasks, and has not just booted.
+  std::function<bool()> serves = {};
+  bool alone = false;  ///< edits are made as for a store that `is_alone`
 };
 
 /// The replicated documents: a pure, commutative, idempotent merge, last writer by DocVersion.
@@ -127,7 +134,8 @@ struct DocStoreConfig {
 /// Two stores that took in the same documents in any order are equal and have equal roots, but for
 /// records of rollouts and unrelated objects of one name, which a second exchange makes equal;
 /// equal roots mean equal stores but for a chance of 2^-64.
-/// Only a tombstone deletes, and only the object that it descends from.
+/// Only a tombstone deletes, and only the object that it descends from. A store of the larger side
+/// answers a later, unrelated object of one name with a still later version of its own.
 /// The record of a rollout (rollout_doc.h) is kept while the service's document here names that
 /// rollout, and no longer: so it has no tombstone. One that comes before
 /// its service's document is left to the next exchange. Two of one rollout are joined.
@@ -205,6 +213,9 @@ class DocStore {
   /// kTooLarge, in words for people, if this version of its key would be beyond kMaxDocuments or
   /// kMaxDocumentBytes here.
   [[nodiscard]] Status has_room(const Document& document) const;
+  /// It has never had another host. Its edits then keep the beginning of each history, so that a
+  /// cluster can tell that they are not of its own objects.
+  [[nodiscard]] bool is_alone() const { return familiar_.empty() && list("roster/").size() <= 1; }
   /// Tombstones included.
   [[nodiscard]] size_t size() const { return documents_.size() + tombstones_.size(); }
   [[nodiscard]] const Tombstones& tombstones() const { return tombstones_; }
@@ -264,6 +275,22 @@ class DocStore {
   /// What takes the place of both if the later is the tombstone of another object of that name.
   [[nodiscard]] std::optional<Document> outliving(const Document& mine, const Document& theirs,
                                                   const SyncPeer* peer) const;
+  /// Whether a forgotten tombstone may be the missing link between the two histories.
+  [[nodiscard]] bool may_be_removed(const Document& mine, const SyncPeer* peer) const;
+  /// Hosts, with this one.
+  struct Sides {
+    size_t roster = 1;    ///< that are familiar
+    size_t familiar = 1;  ///< of those, the reachable ones
+    size_t strangers = 0;
+    [[nodiscard]] bool has_majority() const { return 2 * familiar > roster; }
+  };
+  [[nodiscard]] Sides sides() const;
+  void note_complete_sync(const NodeId& peer);
+  /// Call before a version is stored.
+  void note_creation(const Document& document);
+  /// The version that keeps `mine` in force against another object of its name.
+  [[nodiscard]] std::optional<Document> prevailing(const Document& mine, const Document& theirs,
+                                                   const SyncPeer* peer) const;
   /// Raises the watermark of each host that a document up to `forgotten` names.
   void raise_watermarks(Stamp forgotten);
   void save_watermarks(DocEffects& out);
@@ -289,6 +316,11 @@ class DocStore {
   bool watermarks_unsaved_ = false;
   Stamp forgotten_;  // the latest tombstone that forget_excess has erased
   std::map<std::string, DocRefusal, std::less<>> refusals_;
+  std::set<NodeId> familiar_;  // the other hosts of the stored roster, and of each complete sync
+  // By key: whether this host had a majority when it first stored the object. For those from before
+  // its start: whether it had one at its first complete sync.
+  std::map<std::string, bool> made_in_majority_;
+  std::optional<bool> started_in_majority_;
   std::array<uint64_t, kDocBuckets> buckets_{};
   std::array<std::vector<const Document*>, kDocBuckets> in_bucket_;  // live
   uint64_t sum_ = 0;                                                 // of the buckets

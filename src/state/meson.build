@@ -4,5 +4,5 @@ specs_sources = files('at_rest.cc', 'backup.cc', 'claim_doc.cc', 'cluster_socket
   'host_paths.cc', 'selection.cc', 'protection.cc',
   'file_bundle.cc',
   'action_record.cc', 'in_place.cc', 'parent_rest.cc', 'subject.cc', 'removed_node.cc', 'backlog.cc', 'copy_standing.cc')
-state_sources = files('doc_digest.cc', 'doc_removal.cc', 'doc_store.cc', 'document.cc', 'job.cc', 'observed_store.cc', 'record_codec.cc', 'records.cc',
+state_sources = files('doc_digest.cc', 'doc_namesakes.cc', 'doc_removal.cc', 'doc_store.cc', 'document.cc', 'job.cc', 'observed_store.cc', 'record_codec.cc', 'records.cc',
   'rollout_doc.cc', 'task_move.cc', 'sync.cc', 'sync_frame.cc', 'tombstones.cc', 'watermarks.cc', 'wire.cc')

@@ -117,7 +117,7 @@ TEST_CASE("sim: a removal that an older release forgot: what runs stays until a 
   sound(*world);
 }
 
-TEST_CASE("sim: a service that a joining host has overwritten is restored on its own data") {
+TEST_CASE("sim: the service of a joining host that has lost its name is restored on its own data") {
   World world(799, 2);
   for (const char* checker : {"storage", "slots", "stops", "starts"}) world.stop_watching(checker);
   world.net().isolate(1, 2);
@@ -132,10 +132,10 @@ TEST_CASE("sim: a service that a joining host has overwritten is restored on its
             .result);
     world.run_for(1s);
   }
-  const Answer real = world.create(0, "stored", 1);
-  REQUIRE(real.result);
+  REQUIRE(world.create(0, "stored", 1).result);
   world.run_for(5s);
-  REQUIRE(world.create(1, "stored", 1).result);
+  const Answer later = world.create(1, "stored", 1);
+  REQUIRE(later.result);
   world.run_for(5s);
   world.net().heal_all();
   within(world, 30s, "in sync", [&] { return world.converged(); });
@@ -146,9 +146,9 @@ TEST_CASE("sim: a service that a joining host has overwritten is restored on its
   restore_conflict(world, 0, "service/stored");
   within(world, 20s, "it runs where its data is", [&] {
     return world.runs_exactly("stored", 1) &&
-           world.running().at({"stored", 1, {}}) == std::vector<size_t>{0};
+           world.running().at({"stored", 1, {}}) == std::vector<size_t>{1};
   });
-  CHECK(world.host(1).node().catalog().services().at("stored")->id == *real.result);
+  CHECK(world.host(1).node().catalog().services().at("stored")->id == *later.result);
   sound(world);
 }
 

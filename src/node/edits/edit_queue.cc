@@ -214,7 +214,8 @@ Status EditQueue::prepare(Result<Drafted> drafted, EditInFlight& flight, StoreBa
   for (Drafted& other : drafted->with)
     if (Status prepared = prepare(std::move(other), flight, batch, now); !prepared) return prepared;
   // One that yields is stamped right after what it is made from, whatever the clock says.
-  DocStore scratch({}, drafted->yields ? Stamp{} : ctx_.store.docs().last_stamp());
+  DocStore scratch({.alone = ctx_.store.docs().is_alone()},
+                   drafted->yields ? Stamp{} : ctx_.store.docs().last_stamp());
   const Now at = drafted->yields ? Now{now.mono, {}} : now;
   std::vector<Document> current;
   if (const auto document = ctx_.store.docs().find_any(drafted->key)) current.push_back(*document);

@@ -23,13 +23,33 @@ uint64_t digest_seed(uint64_t cluster_id) {
   return hash_combine(stable_hash("kith digests 1"), cluster_id);
 }
 
+/// A host finds the others of its LAN within this time.
+constexpr Duration kJustBooted = std::chrono::seconds(10);
+
+bool runs_a_task(const Context& ctx) {
+  const auto own = ctx.catalog.tasks().find(ctx.self());
+  return own != ctx.catalog.tasks().end() && std::ranges::any_of(own->second, [](const auto& task) {
+           return task.second.record->state == TaskState::kRunning;
+         });
+}
+
+std::vector<NodeId> ids_of(const std::vector<Peer>& peers) {
+  std::vector<NodeId> out(peers.size());
+  std::ranges::transform(peers, out.begin(), &Peer::id);
+  return out;
+}
+
 }  // namespace
 
 Replica::Replica(Context& ctx, NodeSetup& setup, const Keys& keys)
     : ctx_(ctx),
       docs_({.digest_seed = digest_seed(cluster_id_of(setup.cluster)),
              .pool = setup.pool.get(),
-             .self = setup.identity.id()},
+             .self = setup.identity.id(),
+             .reachable = [&ctx] { return ids_of(ctx.members.peers()); },
+             .serves = [&ctx,
+                        since = ctx.now.mono +
+                                kJustBooted] { return ctx.now.mono >= since && runs_a_task(ctx); }},
             setup.loaded.last_stamp),
       observed_(
           setup.identity.id(), setup.epoch, cluster_id_of(setup.cluster),

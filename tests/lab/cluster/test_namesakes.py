@@ -1,0 +1,31 @@
+"""A host that ran alone joins with a project of the same name as one of the cluster's."""
+
+import json
+
+from cases import case
+from lab import wait_for
+from lan import container, deploy
+
+
+@case(hosts=3, agents=False, patient=True, seconds=300)
+def the_clusters_project_runs_on_and_the_other_keeps_its_data(lab):
+    first, second, lone = lab
+    lab.cut(lone.name)
+    lab.start_agents([first, second], timeout=60)
+    lone.start_agent(timeout=60)
+    for host in (first, lone):
+        app = {"image": lab.image, "volumes": ["db:/data"], "environment": {"SIDE": host.name},
+               "deploy": {"placement": {"constraints": ["node.hostname!=h2"]}}}
+        deploy(host, "shop", {"app": app}, volumes={"db": {}})
+        host.docker("exec", container(host, "shop_app"), "sh", "-c", "echo $SIDE > /data/side")
+    running = container(first, "shop_app")
+
+    lab.heal_all()
+    for host in lab:
+        wait_for(lambda: "service/shop_app" in host.cli("conflicts", "--format", "json"), 90, f"{host.name} lists the conflict", every=0.5)
+    wait_for(lambda: not lone.engine.containers("shop_app"), 60, "the lone host's service stops", every=0.5)
+    for host in lab:
+        assert "SIDE=h1" in json.dumps(host.kith.get("/services/shop_app")["Spec"])
+    assert container(first, "shop_app") == running
+    assert lone.docker("run", "--rm", "-v", "shop_db:/data", lab.image, "cat", "/data/side") == "h3\n"
+    assert "overwritten" in first.cli("status", check=False).stdout
