@@ -158,6 +158,7 @@ std::string answer_json(const StorageAnswer& answer) {
                 {"bytes", facts.bytes},
                 {"partial", facts.partial},
                 {"modified_ms", facts.modified.ms},
+                {"share_id", facts.share_id},
                 {"file_system", facts.disk.type},
                 {"device", facts.disk.device},
                 {"free_bytes", facts.disk.free_bytes},
@@ -203,7 +204,8 @@ Result<StorageAnswer> answer_from(const std::string& body) {
                           {number_at(one, "modified_ms", 0)},
                           {text_of(member(one, "file_system")), text_of(member(one, "device")),
                            number_at(one, "free_bytes", -1), flag_at(one, "sd_card"),
-                           text_of(member(one, "inner_mount"))}};
+                           text_of(member(one, "inner_mount"))},
+                          static_cast<uint64_t>(number_at(one, "share_id", 0))};
   for (const Json& one : list_at(json, "containers")) {
     const auto text = [&](std::string_view key) { return text_of(member(one, key)); };
     const auto items = [&](std::string_view key) {

@@ -151,9 +151,16 @@ struct RunExec {
   int signal = 0;
 };
 
+/// Has the watchdog kill a scheduled run at `deadline`, whatever becomes of agent and engine. `run`
+/// is the ID of a task or names a command, which need not have started. kNever: the run is over.
+struct LimitRun {
+  std::string run;
+  Instant deadline = kNever;
+};
+
 using HostCommand = std::variant<StartTask, PrepareImage, StopTask, RemoveTask, ListTasks, KeepTask,
                                  RemoveVolumes, KeepVolumes, MarkCompleted, ProbeStorage, PauseTask,
-                                 HaltTask, CreateExec, RunExec>;
+                                 HaltTask, CreateExec, RunExec, LimitRun>;
 
 /// See engine/anonymous_volumes.h.
 struct AnonymousVolume {

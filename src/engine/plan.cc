@@ -76,6 +76,8 @@ class Planner {
   }
 
   bool majority() const { return service_ != nullptr && needs_lease(*service_); }
+  // A task ends before the next one starts on another host.
+  bool exclusive() const { return majority() || service_->shared_writer; }
 
   // Also while paused: somebody else may have the lease.
   bool lapse() {
@@ -137,15 +139,15 @@ class Planner {
   // Nothing of a job runs twice while everybody sees everybody: a copy that was told to stop may
   // still be at work. Nor beside a majority service what had its name before.
   bool ends_elsewhere() const {
-    if (!peers_.empty() || (!majority() && !is_job(service_->spec))) return false;
+    if (!peers_.empty() || (!exclusive() && !is_job(service_->spec))) return false;
     return std::any_of(view_.peers.begin(), view_.peers.end(), [&](const PeerCopy& peer) {
       if (peer.hidden) return false;
       // A process that waits for a hung disk never ends. Its lease keeps it from running.
       if (majority() && !outlived(*peer.record) &&
           std::ranges::count(view_.facts.unfit, peer.record->node) != 0)
         return false;
-      return majority() ? peer.record->state <= TaskState::kRunning
-                        : occupies(*service_, *peer.record);
+      return exclusive() ? peer.record->state <= TaskState::kRunning
+                         : occupies(*service_, *peer.record);
     });
   }
 
@@ -173,7 +175,7 @@ class Planner {
     if (!peers_.empty()) {
       const bool reachable = std::any_of(peers_.begin(), peers_.end(),
                                          [](const PeerCopy& peer) { return !peer.suspect; });
-      if (view_.facts.move_to == view_.self && reachable && has_turn() && !majority())
+      if (view_.facts.move_to == view_.self && reachable && has_turn() && !exclusive())
         actions_.push_back({.kind = ActionKind::kStart, .row = 4, .moving = true});
       return;
     }
@@ -193,13 +195,11 @@ class Planner {
 
   void tend() {
     const TaskRecord& mine = *mine_->record;
-    if (majority()) {
-      // Who has the lease is alone, whatever records say; and makes way, since nobody starts beside
-      // it.
-      peers_.clear();
-      const NodeId& to = view_.facts.move_to;
-      if (!to.none() && to != view_.self && has_turn()) return stop(*mine_, 4);
-    }
+    if (majority()) peers_.clear();  // who has the lease is alone, whatever records say
+    // It makes way, since nobody starts beside it.
+    if (const NodeId& to = view_.facts.move_to;
+        exclusive() && !to.none() && to != view_.self && has_turn())
+      return stop(*mine_, 4);
     if (mine.moving && peers_.empty()) add(ActionKind::kSettle, 4, mine.id);
     if (should_return(mine)) {
       if (view_.facts.target.none()) return;  // just adopted: placement has yet to see my task
@@ -376,7 +376,9 @@ class Planner {
     for (const PeerCopy& peer : peers_)
       if (!peer.suspect && healthy(*peer.record) && peer.record->generation == service_->generation)
         return false;
-    if (rollout_config(*service_).start_first && healthy(mine) && !majority() &&
+    // The label `majority` rules start-first out. With the default, both tasks share one lease.
+    const bool may_overlap = !majority() || (service_->shared_writer && mine_->guarded);
+    if (rollout_config(*service_).start_first && healthy(mine) && may_overlap &&
         !view_.facts.alone) {
       add(ActionKind::kStart, 0);
       return true;

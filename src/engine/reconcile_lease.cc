@@ -76,7 +76,9 @@ void Reconciler::unguard(const SlotKey& slot, LocalSlot& local, Instant now,
 void Reconciler::guard_in_place(const SlotKey& slot, LocalSlot& local, Instant now,
                                 ReconcileEffects& out) const {
   const ServiceDoc* service = local.leased && local.holds(now) ? service_of(slot) : nullptr;
-  if (service == nullptr || !needs_lease(*service) || !is_unit(service->spec)) return;
+  if (service == nullptr || !needs_lease(*service) ||
+      (!is_unit(service->spec) && !service->shared_writer))
+    return;
   for (Task& task : local.tasks)
     if (task.record.service_id == service->id && task.phase == TaskPhase::kRunning &&
         !std::exchange(task.guarded, true))

@@ -7,12 +7,17 @@
 #include "base/size_text.h"
 #include "failover/copy_sets.h"
 #include "failover/next_step.h"
+#include "failover/policy.h"
 #include "state/run_options.h"
 
 namespace kith {
 namespace {
 
 using Code = ReasonCode;
+
+bool is_anonymous_data(const MountSpec& mount) {
+  return mount.type == "volume" && mount.source.empty() && !mount.driver_options.contains("device");
+}
 
 /// The service's cpuset if it names a CPU that the node lacks, for which Docker refuses it.
 std::string missing_cpus(const ServiceSpec& spec, const NodeView& node) {
@@ -76,6 +81,8 @@ Reason Aftermath::stays_down(const ServiceDoc& doc, const TaskFate& fate) {
   if (const ServiceStorage* storage = plan_.find(doc.name);
       storage != nullptr && storage->wait_of(fate.slot.index).lasting())
     return storage->wait_of(fate.slot.index);
+  if (copies == nullptr && waits_for_anonymous_volumes(doc, fate))
+    return reason(Code::kDataOnlyThere, fate, fate.from, {"anonymous volumes"});
   if (fate.to.none() && is_pinned(doc.spec)) {
     const std::vector<std::string> data = uncopied(fate);
     return reason(data.empty() ? Code::kPinned : Code::kDataOnlyThere, fate, fate.from,
@@ -94,11 +101,19 @@ Reason Aftermath::stays_down(const ServiceDoc& doc, const TaskFate& fate) {
   return {};
 }
 
+/// Or for those of its group. A draft counts as having written to the ones that it names.
+bool Aftermath::waits_for_anonymous_volumes(const ServiceDoc& doc, const TaskFate& fate) const {
+  const auto known = std::ranges::find(before_.view.services, doc.id, &ServiceDoc::id);
+  if (known != before_.view.services.end() && known->spec.storage.kept_written) return true;
+  return before_.storage.drafting && doc.spec.replicas == 1 && keeps_anonymous_volumes(doc.spec) &&
+         (before_.anonymous_paths.contains(fate.slot) ||
+          std::ranges::any_of(doc.spec.mounts, is_anonymous_data));
+}
+
 Reason Aftermath::data_lost(const ServiceDoc& doc, const TaskFate& fate) const {
   std::set<std::string> paths;
   for (const MountSpec& mount : doc.spec.mounts)
-    if (mount.type == "volume" && mount.source.empty() && !mount.driver_options.contains("device"))
-      paths.insert(mount.target);
+    if (is_anonymous_data(mount)) paths.insert(mount.target);
   std::vector<std::string> lost = uncopied(fate);
   if (const auto known = before_.anonymous_paths.find(fate.slot);
       known != before_.anonymous_paths.end()) {
@@ -165,7 +180,7 @@ std::vector<std::string> Aftermath::uncopied(const TaskFate& fate) const {
       const auto* found =
           report == service.reports.end() ? nullptr : report->second->find(need.item);
       const Presence presence = found != nullptr ? found->presence : Presence::kUnknown;
-      if (presence == Presence::kShared) continue;
+      if (presence == Presence::kShared || (found != nullptr && found->share_id != 0)) continue;
       const bool path = need.item.kind == StorageItem::Kind::kPath;
       out.push_back((!path                         ? ""
                      : presence == Presence::kFile ? "file "

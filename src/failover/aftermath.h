@@ -20,6 +20,7 @@ class Aftermath {
  private:
   /// Why nothing would start it on `fate.to`.
   [[nodiscard]] Reason stays_down(const ServiceDoc& doc, const TaskFate& fate);
+  [[nodiscard]] bool waits_for_anonymous_volumes(const ServiceDoc& doc, const TaskFate& fate) const;
   /// Which of its data would not be there.
   [[nodiscard]] Reason data_lost(const ServiceDoc& doc, const TaskFate& fate) const;
   [[nodiscard]] Reason doubt(const ServiceDoc& doc, const TaskFate& fate) const;

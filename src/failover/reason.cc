@@ -65,6 +65,10 @@ constexpr std::array kWordings = {
     Wording{Code::kSourceElsewhere, "source_elsewhere",
             "{waits} for {item}: it is on {0}, but {1} on {host}{2}"},
     Wording{
+        Code::kOtherShare, "other_share",
+        "{waits} for {item}: {host} does not have the share that the service has used. Mount it "
+        "there, or start on what {host} has with `kith move --no-copy {slot} {host}`"},
+    Wording{
         Code::kDataGone, "data_gone",
         "{waits} for {item}: it was on {host} and is gone. Restore it, or start on empty storage "
         "with `kith move --no-copy {slot} {host}`"},
@@ -105,6 +109,9 @@ constexpr std::array kWordings = {
         Code::kHomeReinstalled, "home_reinstalled",
         "{waits} for its data: {host} was reinstalled and does not have it. Restore it there, or "
         "start without that data with `kith move --no-copy {slot} {host}`"},
+    Wording{Code::kWriterUnreachable, "writer_unreachable",
+            "{waits} for {host}, which may still write to its shared storage. If that host is off, "
+            "run {0}. An automatic failover needs {1}"},
     Wording{Code::kRestoredMissing, "restored_missing",
             KITH_UNRESTORED ", or start with it empty: `kith move --no-copy {slot} {host}`"},
     Wording{Code::kRestoredEmpty, "restored_empty",

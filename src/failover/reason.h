@@ -44,6 +44,7 @@ enum class ReasonCode : uint8_t {
   kDiskNotMounted,
   kSourceMissing,
   kSourceElsewhere,
+  kOtherShare,
   kDataGone,
   kOnlyStandbyLeft,
   // The data is on another host.
@@ -59,6 +60,7 @@ enum class ReasonCode : uint8_t {
   kHomeDown,
   kHomeRemoved,
   kHomeReinstalled,
+  kWriterUnreachable,
   // After `kith restore`.
   kRestoredMissing,
   kRestoredEmpty,

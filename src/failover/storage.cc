@@ -6,6 +6,7 @@
 #include "base/hash.h"
 #include "failover/copy_sets.h"
 #include "failover/policy.h"
+#include "failover/shared_writers.h"
 #include "failover/storage_rules.h"
 #include "placement/eligibility.h"
 #include "state/in_place.h"
@@ -45,7 +46,12 @@ class StoragePlanner {
         plan_moving_group(group, rules);
       else
         plan_alone(group.front(), rules);
-      for (const StorageUnit& unit : group) out_of(unit).own_copies = unit.own_copies;
+      for (const StorageUnit& unit : group) {
+        out_of(unit).own_copies = unit.own_copies;
+        for (const StorageNeed& need : unit.service->needs->items)
+          for (const uint32_t host : hosts_.of_others(*unit.service, need.item))
+            out_of(unit).of_others[need.item].insert(hosts_[host].id);
+      }
       if (group.size() < 2) continue;
       std::vector<SlotKey>& members = plan_.groups.emplace_back();
       for (const StorageUnit& unit : group) members.push_back({unit.doc().name, unit.slot, {}});
@@ -182,6 +188,9 @@ class StoragePlanner {
     const Set taken = claimed(first);
     const StorageRules::Location found = rules.locate(taken);
     SlotStorage out{value_at(first.doc().homes, first.slot), true, {}, found.waits, found.reason};
+    // Distinct homes record that the replicas spread, also while they wait for a choice.
+    if (out.waits && out.home.none() && first.own_copies && found.by_data && found.best.size() == 1)
+      out.home = hosts_[found.best.front()].id;
     if (out.waits) return out;
     if (found.by_data && found.best.size() == 1) {
       const uint32_t host = found.best.front();
@@ -371,11 +380,12 @@ class StoragePlanner {
       if (const auto host = hosts_.find(home);
           data && host && moved_to(unit.doc(), slot, *host) && hosts_[*host].node != nullptr)
         data = Set{*host};
-    const Reason unchosen = data && data->size() > 1 ? rules.unchosen() : Reason{};
+    Reason everywhere = wait_for_writer(hosts_, unit);
+    if (!everywhere && data && data->size() > 1) everywhere = rules.unchosen();
     const bool replicated = unit.doc().spec.replicas > 1 || is_global(unit.doc().spec);
     return hosts_.where([&](uint32_t host) {
       if (hosts_[host].node == nullptr) return false;
-      Reason wait = unchosen;
+      Reason wait = everywhere;
       if (!wait)
         wait = rules.check(unit, host, takes_any_data(unit) ? Start::kAnyCopy : Start::kFirst);
       if (!wait && data && !contains(*data, host)) wait = wait_for_data(unit, *data);

@@ -5,6 +5,7 @@
 
 #include <cstdint>
 #include <map>
+#include <set>
 #include <string>
 #include <vector>
 
@@ -74,6 +75,7 @@ struct ServiceStorage {
   bool sent = false;  ///< `kith move` has chosen its host, and it has not run there yet
   Reason waits;       ///< if no host that is up can start it
   std::string reason;
+  std::map<StorageItem, std::set<NodeId>> of_others = {};  ///< StorageHosts::of_others
 
   /// Whether a task of the slot may start there now.
   [[nodiscard]] bool allows(uint32_t slot, const NodeId& node) const;

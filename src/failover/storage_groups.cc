@@ -75,7 +75,7 @@ class Joiner {
 
 struct Users {
   std::vector<size_t> all;
-  std::vector<size_t> writers;
+  std::vector<size_t> writers;  ///< the first unit of each service
 };
 
 std::map<StorageItem, Users> users_of(const std::vector<StorageUnit>& units,
@@ -93,7 +93,8 @@ std::map<StorageItem, Users> users_of(const std::vector<StorageUnit>& units,
       for (size_t i = first; i < end; ++i) {
         if (!units[i].uses(need)) continue;
         users[need.item].all.push_back(i);
-        if (need.data) users[need.item].writers.push_back(i);
+        std::vector<size_t>& writers = users[need.item].writers;
+        if (need.data && (writers.empty() || writers.back() < first)) writers.push_back(i);
       }
     }
   }
@@ -101,23 +102,26 @@ std::map<StorageItem, Users> users_of(const std::vector<StorageUnit>& units,
 }
 
 /// Readers of two folders do not share anything, even if one is in the other.
-void join_users(const Users& a, const Users& b, Joiner& joiner) {
-  for (const auto& [writing, other] : {std::pair(&a, &b), std::pair(&b, &a)}) {
-    if (writing->writers.empty()) continue;
-    for (const size_t unit : other->all) joiner.join(writing->writers.front(), unit);
-  }
+void join_users(const Users& a, const Users& b, const std::vector<StorageUnit>& units,
+                const StorageHosts& hosts, Joiner& joiner) {
+  for (const auto& [writing, other] : {std::pair(&a, &b), std::pair(&b, &a)})
+    for (const size_t writer : writing->writers)
+      for (const size_t unit : other->all)
+        if (!hosts.apart(*units[writer].service, *units[unit].service)) joiner.join(writer, unit);
 }
 
-void join_by_storage(const std::map<StorageItem, Users>& users, Joiner& joiner) {
+void join_by_storage(const std::vector<StorageUnit>& units, const StorageHosts& hosts,
+                     Joiner& joiner) {
+  const std::map<StorageItem, Users> users = users_of(units, hosts);
   for (const auto& [item, of_item] : users) {
-    join_users(of_item, of_item, joiner);
+    join_users(of_item, of_item, units, hosts, joiner);
     if (item.kind != StorageItem::Kind::kPath) continue;
     for (size_t slash = item.name.find('/', 1); slash != std::string::npos;
          slash = item.name.find('/', slash + 1)) {
       const auto above = users.find({item.kind, item.name.substr(0, slash)});
       // A backup tool that mounts /srv is not grouped with all below it.
       if (above != users.end() && !broad_folder(above->first.name))
-        join_users(above->second, of_item, joiner);
+        join_users(above->second, of_item, units, hosts, joiner);
     }
   }
 }
@@ -174,7 +178,7 @@ std::vector<StorageGroup> storage_groups(const StorageView& view, const StorageH
   }
   Joiner joiner(units.size());
   if (!defective(Defect::kGroupsIgnored)) {
-    join_by_storage(users_of(units, hosts), joiner);
+    join_by_storage(units, hosts, joiner);
     join_by_namespace(units, joiner);
     join_by_project(units, joiner);
   }

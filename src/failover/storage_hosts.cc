@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include <iterator>
+#include <set>
 
 #include "failover/policy.h"
 #include "placement/constraint.h"
@@ -76,6 +77,11 @@ StorageHosts::Set StorageHosts::suiting(const ServiceSpec& spec) const {
     return node->engine.present && std::ranges::all_of(*constraints, holds) &&
            fits_platform(spec.platforms, *node) && fits_networks(spec.overlay, *node);
   });
+}
+
+const StorageHosts::Set& StorageHosts::allowed(const Service& service) const {
+  if (const auto known = allowed_.find(&service); known != allowed_.end()) return known->second;
+  return allowed_[&service] = intersect(suiting(service.doc->spec), rostered());
 }
 
 std::string StorageHosts::unable(const ServiceSpec& spec, const Set& hosts) const {
@@ -171,9 +177,36 @@ bool StorageHosts::holds(const Service& service, const StorageItem& item, uint32
          (found != Presence::kEmpty && remembered->presence == Presence::kData);
 }
 
+bool StorageHosts::apart(const Service& a, const Service& b) const {
+  const auto confined = [&](const Service& one) {
+    return !one.doc->spec.constraints.empty() && one.needs->copies.count < 2 &&
+           one.needs->copies.project.empty() && !allowed(one).empty();
+  };
+  return confined(a) && confined(b) && intersect(allowed(a), allowed(b)).empty();
+}
+
+StorageHosts::Set StorageHosts::of_others(const Service& service, const StorageItem& item) const {
+  const auto writes = [&](const Service& one) {
+    return std::ranges::any_of(one.needs->items, [&](const StorageNeed& need) {
+      return need.data && need.writes && need.item == item;
+    });
+  };
+  if (service.doc->spec.constraints.empty() || !writes(service)) return {};
+  const auto [known, fresh] = of_others_.try_emplace(&item);
+  if (!fresh) return known->second;
+  std::set<uint32_t> out;
+  for (const Service& other : view_.services)
+    if (writes(other) && apart(service, other))
+      out.insert(allowed(other).begin(), allowed(other).end());
+  return known->second = {out.begin(), out.end()};
+}
+
 StorageHosts::Set StorageHosts::holders(const Service& service, const StorageItem& item) const {
+  const Set foreign = of_others(service, item);
   return where([&](uint32_t host) {
-    if (!holds(service, item, host) || outdated(*service.doc, item, host)) return false;
+    if (contains(foreign, host) || !holds(service, item, host) ||
+        outdated(*service.doc, item, host))
+      return false;
     const auto next = successors_[host];
     return !next || !holds(service, item, *next);
   });

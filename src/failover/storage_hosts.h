@@ -36,6 +36,10 @@ class StorageHosts {
   }
   [[nodiscard]] std::vector<NodeId> ids(const Set& hosts) const;
 
+  /// Those that were not removed.
+  [[nodiscard]] Set rostered() const {
+    return where([&](uint32_t host) { return view_.hosts[host].node != nullptr; });
+  }
   /// Alive or suspect.
   [[nodiscard]] bool present(uint32_t host) const;
   /// It may keep its tasks.
@@ -44,6 +48,8 @@ class StorageHosts {
   [[nodiscard]] bool usable(uint32_t host) const;
   /// The service's constraints and platforms allow it, as far as the host is known.
   [[nodiscard]] Set suiting(const ServiceSpec& spec) const;
+  /// The same without the hosts that were removed.
+  [[nodiscard]] const Set& allowed(const Service& service) const;
   /// `h2 cannot encrypt ...`, if that is why one of the hosts does not suit. Else empty.
   [[nodiscard]] std::string unable(const ServiceSpec& spec, const Set& hosts) const;
   /// The node that has this one's name now: the same host after a reinstall.
@@ -66,7 +72,12 @@ class StorageHosts {
   [[nodiscard]] bool awaited(const ServiceDoc& doc, const StorageItem& item) const;
   /// It is awaited, and what the host has may be an older copy from before the backup.
   [[nodiscard]] bool outdated(const ServiceDoc& doc, const StorageItem& item, uint32_t host) const;
-  /// The hosts that have data in it, or had when they were last heard of.
+  /// Their constraints allow them no common host, so a name that both mount stands for different
+  /// data. Standby copies know an item only by its name, and so rule that out.
+  [[nodiscard]] bool apart(const Service& a, const Service& b) const;
+  /// The hosts on which a name that the service writes to is that of a service that is `apart`.
+  [[nodiscard]] Set of_others(const Service& service, const StorageItem& item) const;
+  /// The hosts that have the service's data in it, or had when they were last heard of.
   [[nodiscard]] Set holders(const Service& service, const StorageItem& item) const;
   [[nodiscard]] Set having(const Service& service, const StorageItem& item,
                            Presence presence) const;
@@ -95,6 +106,8 @@ class StorageHosts {
   // Rules ask the same of every host for every host. An item's address stands for its service too.
   mutable std::map<const StorageItem*, std::vector<Presence>> presences_;
   mutable std::map<const Service*, Set> silent_;
+  mutable std::map<const Service*, Set> allowed_;
+  mutable std::map<const StorageItem*, Set> of_others_;
 };
 
 [[nodiscard]] StorageHosts::Set intersect(const StorageHosts::Set& a, const StorageHosts::Set& b);

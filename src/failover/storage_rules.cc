@@ -13,6 +13,7 @@
 #include "base/time_text.h"
 #include "failover/copy_sets.h"
 #include "failover/policy.h"
+#include "failover/shared_writers.h"
 #include "placement/constraint.h"
 #include "placement/wishes.h"
 #include "state/daily_labels.h"
@@ -33,7 +34,7 @@ StorageHosts::Set hosts_with(const StorageHosts& hosts, const StorageItem& item,
   });
 }
 
-/// What one host has of the volumes that a user has to choose from.
+/// What one host has of the data that a user has to choose from.
 struct MeasuredCopy {
   uint32_t host = 0;
   int64_t bytes = -1;  ///< -1: not measured
@@ -52,6 +53,8 @@ struct MeasuredCopy {
     }
   }
 
+  [[nodiscard]] bool dated() const { return !partial && written.ms != 0; }
+
   /// The plan reads no clock, so an age is a date, and the time from there to the newest copy.
   [[nodiscard]] std::string text(WallTime newest) const {
     if (bytes < 0 || (partial && written.ms == 0)) return "age unknown";
@@ -60,7 +63,7 @@ struct MeasuredCopy {
     std::ranges::replace(date, 'T', ' ');
     const std::string out = size_text(bytes) + ", last written " + date + " UTC";
     if (partial) return "at least " + out + " or later";
-    if (written == newest) return out;
+    if (written.ms / 1000 == newest.ms / 1000) return out;
     constexpr int64_t kCenturyMs = int64_t{36'500} * 24 * 3600 * 1000;  // a file can have any time
     const std::chrono::milliseconds older(std::min(newest.ms - written.ms, kCenturyMs));
     return out + ", " + span_text(older) + " older";
@@ -69,6 +72,36 @@ struct MeasuredCopy {
 
 /// Of the copies that a wait names, so that `kith status` cuts no command.
 constexpr size_t kMaxCopiesNamed = 6;
+/// Replicas that ran side by side have last written to their copies within this time of each other.
+constexpr int64_t kSameAgeMs = int64_t{24} * 3600 * 1000;
+
+/// Such as /home, which a backup tool mounts: each host has its own, and none is a copy of another.
+bool is_hosts_own(const StorageItem& item) {
+  return item.kind == Kind::kPath && broad_folder(item.name);
+}
+
+/// Whether the hosts' folders or files are one share, or have the same size and time, as after
+/// `rsync -a`.
+bool in_sync(const StorageHosts& hosts, const StorageView::Service& service,
+             const StorageItem& item, const StorageHosts::Set& among) {
+  const auto all_equal = [&](auto known_value) {
+    std::set<decltype(known_value(StorageReport::Entry{}))> values;
+    for (const uint32_t host : among) {
+      const StorageReport::Entry* entry = hosts.reported(service, item, host);
+      values.insert(entry == nullptr ? std::nullopt : known_value(*entry));
+    }
+    return values.size() == 1 && values.begin()->has_value();
+  };
+  const auto share = [](const StorageReport::Entry& entry) {
+    return entry.share_id == 0 ? std::nullopt : std::optional(entry.share_id);
+  };
+  const auto size_and_time = [](const StorageReport::Entry& entry) {
+    return entry.bytes < 0 || entry.partial || entry.modified.ms == 0
+               ? std::nullopt
+               : std::optional(std::pair(entry.bytes, entry.modified.ms));
+  };
+  return item.kind == Kind::kPath && (all_equal(share) || all_equal(size_and_time));
+}
 
 }  // namespace
 
@@ -165,6 +198,8 @@ Reason StorageRules::check(const StorageUnit& unit, uint32_t host, Start start) 
     if (found == kOtherOptions && !unit.doc().storage.origin.none())
       return lack(Code::kOtherVolumeOptions);
     if (found == kUnmounted && start != Start::kAccepted) return lack(Code::kDiskNotMounted);
+    if (start != Start::kAccepted && has_other_share(hosts_, *unit.service, need.item, host))
+      return lack(Code::kOtherShare);
     if (found != kMissing && found != kEmpty) continue;
     const bool data = need.data && !hosts_.shared(*unit.service, need.item);
     if (Reason wait = data ? check_data(unit, need, host, start) : check_other(unit, need, host))
@@ -389,7 +424,7 @@ StorageRules::Location StorageRules::locate(const Set& claimed) const {
   const Set equals = out.best;
   prefer_origin(out);
   // A project is protected on the host where it runs. Otherwise the deploying host says nothing
-  // about which copy of a volume is current: Swarm leaves one wherever a task has run.
+  // about which copy is current: Swarm leaves one wherever a task has run.
   const bool protects = std::ranges::any_of(
       group_, [](const StorageUnit& unit) { return !unit.service->needs->copies.project.empty(); });
   out.waits = several_copies(protects ? out.best : equals);
@@ -419,15 +454,38 @@ Reason StorageRules::unchosen() const {
 }
 
 Reason StorageRules::several_copies(const Set& among) const {
-  std::vector<const Data*> volumes;
+  std::vector<Data> items;
   for (const Data& data : data_)
-    if (data.need->item.kind == Kind::kVolume && !data.holders.empty()) volumes.push_back(&data);
-  if (among.size() < 2 || volumes.empty()) return {};
+    if (!data.holders.empty() && !is_hosts_own(data.need->item) &&
+        !in_sync(hosts_, *data.unit->service, data.need->item, among))
+      items.push_back(data);
+  return among.size() < 2 || items.empty() ? Reason{} : choice_between(items, among);
+}
+
+/// A replica takes a copy that no task is known to have used only if there is one for each replica
+/// at most, and it is about as recent as the others.
+Reason StorageRules::own_copy_unchosen(const Data& data, uint32_t host) const {
+  const StorageView::Service& service = *data.unit->service;
+  const StorageItem& item = data.need->item;
+  const Set among = intersect(data.holders, hosts_.allowed(service));
+  if (among.size() < 2 || hosts_.used(item, host) != 0 || service.doc->storage.had_data ||
+      is_hosts_own(item) || in_sync(hosts_, service, item, among))
+    return {};
+  MeasuredCopy own;
+  MeasuredCopy all;
+  own.add(hosts_.reported(service, item, host));
+  for (const uint32_t other : among) all.add(hosts_.reported(service, item, other));
+  const bool recent = own.dated() && all.dated() && all.written.ms - own.written.ms < kSameAgeMs;
+  return recent && among.size() <= service.doc->spec.replicas ? Reason{}
+                                                              : choice_between({data}, among);
+}
+
+Reason StorageRules::choice_between(const std::vector<Data>& items, const Set& among) const {
   std::vector<MeasuredCopy> copies;
   for (const uint32_t host : among) {
     MeasuredCopy& copy = copies.emplace_back(MeasuredCopy{host});
-    for (const Data* data : volumes)
-      copy.add(hosts_.reported(*data->unit->service, data->need->item, host));
+    for (const Data& data : items)
+      copy.add(hosts_.reported(*data.unit->service, data.need->item, host));
   }
   std::ranges::sort(copies, {}, [&](const MeasuredCopy& copy) {
     return std::tuple(-copy.written.ms, hosts_.name(copy.host), copy.host);
@@ -443,14 +501,14 @@ Reason StorageRules::several_copies(const Set& among) const {
   }
   if (named.size() < copies.size())
     words.push_back(std::to_string(copies.size() - named.size()) + " more");
-  std::vector<std::string> items;
-  items.reserve(volumes.size());
-  for (const Data* data : volumes) items.push_back(data->need->item.text());
-  const Data& first = *volumes.front();
+  std::vector<std::string> names;
+  names.reserve(items.size());
+  for (const Data& data : items) names.push_back(data.need->item.text());
+  const Data& first = items.front();
   return {Code::kSeveralCopies,
           first.unit->key(),
           {},
-          {listed(items), listed(words), choices(first.need->item, named)},
+          {listed(names), listed(words), choices(first.need->item, named)},
           first.need->item};
 }
 
@@ -462,6 +520,8 @@ std::string StorageRules::choices(const StorageItem& item,
   });
   // A service that is not deployed yet has no slot to move.
   const bool moves = movable != group_.end() && !hosts_.drafting();
+  if (!moves && item.kind == Kind::kPath)
+    return "Constrain the service to the host with the right one, or move the others away";
   std::string commands;
   Set down;
   for (const uint32_t host : copies) {
@@ -526,13 +586,11 @@ void StorageRules::follow_own_copy(const Set& claimed, Location& out) const {
     const auto written = unit.doc().homes.find(unit.slot);
     const auto home =
         written == unit.doc().homes.end() ? std::nullopt : hosts_.find(written->second);
-    const auto up = std::ranges::find_if(free, [&](uint32_t host) { return hosts_.present(host); });
-    out = {{contains(free, home) ? *home
-            : up != free.end()   ? *up
-                                 : free.front()},
-           true,
-           {},
-           need.item.text() + " is there"};
+    const uint32_t best = std::ranges::max(free, {}, [&](uint32_t host) {
+      return std::tuple(home == host, hosts_.used(need.item, host) != 0, hosts_.present(host));
+    });
+    const Data data{&unit, &need, hosts_.holders(*unit.service, need.item)};
+    out = {{best}, true, own_copy_unchosen(data, best), need.item.text() + " is there"};
     return;
   }
   // A restored replica must not settle on the data that was brought for another.

@@ -78,6 +78,8 @@ class StorageRules {
   [[nodiscard]] Reason may_create(const StorageUnit& unit, const StorageNeed& need,
                                   uint32_t host) const;
   [[nodiscard]] Reason several_copies(const Set& among) const;
+  [[nodiscard]] Reason own_copy_unchosen(const Data& data, uint32_t host) const;
+  [[nodiscard]] Reason choice_between(const std::vector<Data>& items, const Set& among) const;
   [[nodiscard]] std::string choices(const StorageItem& item,
                                     const std::vector<uint32_t>& copies) const;
   void follow_data(Location& out) const;

@@ -6,6 +6,7 @@ node_sources = files('core.cc', 'engine_state.cc', 'event_log.cc', 'node.cc', 'q
   'edits/receipts.cc', 'edits/restore.cc', 'edits/restore_job.cc', 'edits/restored_data.cc',
   'images/image_controller.cc', 'images/image_stock.cc', 'images/standby_plan.cc',
   'leases/holdings.cc', 'leases/lease_choice.cc', 'leases/lease_controller.cc', 'leases/policy_controller.cc', 'leases/voters.cc',
+  'edits/edit_shared_writer.cc', 'leases/shared_writer_controller.cc', 'storage/write_watch.cc',
   'namespaces/namespace_controller.cc',
   'networks/address_allocator.cc', 'networks/name_service.cc', 'networks/network_controller.cc', 'networks/overlay_feed.cc',
   'networks/address_rights.cc', 'networks/floating_addresses.cc', 'networks/traffic_planner.cc',

@@ -13,6 +13,7 @@
 #include "node/images/image_controller.h"
 #include "node/leases/lease_controller.h"
 #include "node/leases/policy_controller.h"
+#include "node/leases/shared_writer_controller.h"
 #include "node/namespaces/namespace_controller.h"
 #include "node/networks/network_controller.h"
 #include "node/projects/files_controller.h"
@@ -61,6 +62,7 @@ Node::Node(NodeSetup setup, Rng rng, Now now, NodeEffects& out)
       std::make_shared<DurabilityController>(ctx, *leases_),
       leases_,
       std::make_shared<PolicyController>(ctx, *tasks_),
+      std::make_shared<SharedWriterController>(ctx),
       std::make_shared<HomeController>(ctx),
       std::make_shared<WitnessController>(ctx),
       std::make_shared<HomecomingController>(ctx),

@@ -139,6 +139,9 @@ std::string waiting_words(const Context& ctx, const SlotTarget& slot, const Task
   if (const CopySet* set = ctx.work.storage().copy_set_of(slot.slot);
       slot.target.none() && set != nullptr && set->waits.lasting())
     return set->waits.text();
+  if (const ServiceStorage* storage = ctx.work.storage().find(slot.slot.service);
+      storage != nullptr && storage->waits.code == ReasonCode::kWriterUnreachable)
+    return storage->waits.text();
   const std::string waits = "waits for " + catalog.name_of(last.node);
   if (slot.target.none()) return waits + "; no other host can run it";
   return waits + "; " + Subject::of(slot.slot).move_command(catalog.name_of(slot.target)) +

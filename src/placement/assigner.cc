@@ -300,11 +300,18 @@ void Assigner::place_slot(Placing& placing, SlotTarget& target) {
 
 /// A slot returns to its anonymous volumes, and waits for their host while that is expected. A
 /// single replica without a task also waits for a host that a user has drained or paused, since
-/// only a running task's volumes can move. False: it goes elsewhere.
+/// only a running task's volumes can move. Once they hold data, their host is like a home. False:
+/// it goes elsewhere.
 bool Assigner::place_with_volumes(Placing& placing, SlotTarget& target) {
   const ServiceSpec& spec = placing.doc.spec;
   const auto kept = spec.storage.kept.find(target.slot.index);
-  const auto node = kept == spec.storage.kept.end() ? std::nullopt : index.find(kept->second);
+  if (kept == spec.storage.kept.end()) return false;
+  if (spec.storage.kept_written && !target.move) {
+    target.waits_for = kept->second;
+    place_at(placing, target, kept->second);
+    return true;
+  }
+  const auto node = index.find(kept->second);
   if (!node) return false;
   const Bar bar = placing.candidates.bar[*node];
   const bool idle = bar == Bar::kDrained || bar == Bar::kPaused;

@@ -328,10 +328,15 @@ std::string Explainer::verdict(const SlotExplanation& so_far) const {
 
 std::string Explainer::wait_for_volumes(const NodeView& host,
                                         const std::vector<std::string>& others) const {
-  std::string out =
-      "waits for " + host.name + ", which has its anonymous volumes" +
-      (host.expected ? ", for ten minutes at most"
-                     : "; run `docker node update --availability active " + host.name + "`");
+  std::string out = "waits for " + host.name + ", which has its anonymous volumes";
+  const uint32_t node = *find_node(view_, host.id);
+  const Bar bar = candidates_.bar[node];
+  if (!host.expected && (bar == Bar::kDrained || bar == Bar::kPaused))
+    out += "; run `docker node update --availability active " + host.name + "`";
+  else if (!doc_.spec.storage.kept_written)
+    out += ", for ten minutes at most";
+  else if (const auto objection = unable(node))
+    out += ": " + objection->full;
   if (!others.empty())
     out += "; " + move_commands("--no-copy " + Subject::of(slot_.slot).name, others) +
            " starts it without them";

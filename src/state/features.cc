@@ -22,6 +22,7 @@
 #include "state/run_options.h"
 #include "state/schedule_labels.h"
 #include "state/service_spec.h"
+#include "state/shared_writer.h"
 #include "state/storage.h"
 #include "state/swarm_import.h"
 
@@ -212,6 +213,8 @@ constexpr std::array kFeatures = {
     Feature{"named-resources", "service/", reserves_by_name},
     Feature{"placement-wishes", "service/", has_placement_wishes},
     Feature{"failover-change", "service/", changes_policy},
+    Feature{kSharedWritersFeature, "service/",
+            [](const Value& doc) { return doc["shared_writer"].present(); }},
     Feature{kShortLeaseFeature, "service/",
             [](const Value& doc) { return doc["spec"]["Labels"][kLeaseLabel].present(); }},
     Feature{"one-off", "service/",

@@ -352,6 +352,7 @@ constexpr auto kStorageEntryFields = [](auto& field, auto& entry) {
   field("bytes", entry.bytes);
   field("at", entry.modified.ms);
   field("partial", entry.partial);
+  field("share", entry.share_id);
 };
 
 constexpr auto kStorageReportFields = [](auto& field, auto& report) {

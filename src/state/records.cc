@@ -145,6 +145,23 @@ void read_history(const Value& from, const std::map<uint32_t, NodeId>& homes, Ho
   });
 }
 
+Json shared_writer_json(const SharedWriter& writer) {
+  Json out = {{"mounts", writer.mounts}, {"host", writer.host.hex()}, {"leased", writer.leased}};
+  for (const auto& [name, share] : writer.sources)
+    out["sources"].push_back({{"name", name}, {"share", share}});
+  return out;
+}
+
+void read_shared_writer(const Value& from, SharedWriter& out) {
+  from["mounts"].read_number(out.mounts, 0, kMaxNumber);
+  read_node(from["host"], out.host);
+  from["leased"].read(out.leased);
+  from["sources"].for_each([&](const Value& one) {
+    if (std::string name; one["name"].read(name))
+      one["share"].read_number(out.sources[name], 0, kMaxNumber);
+  });
+}
+
 void read_addresses(const Value& from, std::map<std::string, Ipv4>& out) {
   std::map<std::string, std::string> addresses;
   if (!from.read(addresses)) return;
@@ -159,10 +176,10 @@ void read_rollout(const Value& from, RolloutId& out) {
   from["step"].read_number(out.step, 0, kMaxRolloutStep);
 }
 
-constexpr std::array<std::string_view, 15> kServiceFields = {
-    "id",      "name",    "generation",   "spec",  "previous",  "previous_generation",
-    "created", "updated", "rolled_back",  "homes", "addresses", "rollout",
-    "voters",  "storage", "policy_change"};
+constexpr std::array<std::string_view, 16> kServiceFields = {
+    "id",      "name",    "generation",    "spec",         "previous",  "previous_generation",
+    "created", "updated", "rolled_back",   "homes",        "addresses", "rollout",
+    "voters",  "storage", "policy_change", "shared_writer"};
 constexpr std::array<std::string_view, 7> kRosterFields = {
     "node", "name", "address", "availability", "labels", "admission", "enrolled"};
 
@@ -229,6 +246,7 @@ std::string to_json(const ServiceDoc& doc) {
   json["addresses"] = std::move(addresses);
   if (doc.voters != 0) json["voters"] = group_text(doc.voters);
   if (doc.policy_change != 0) json["policy_change"] = doc.policy_change;
+  if (doc.shared_writer) json["shared_writer"] = shared_writer_json(*doc.shared_writer);
   if (!doc.rollout.none())
     json["rollout"] = {{"stamp", doc.rollout.stamp.value},
                        {"author", doc.rollout.author.hex()},
@@ -272,10 +290,13 @@ Result<ServiceDoc> service_from_json(std::string_view text) {
   read_rollout(root["rollout"], doc.rollout);
   if (std::string group; root["voters"].read(group)) doc.voters = group_from(group);
   root["policy_change"].read_number(doc.policy_change, 0, kMaxNumber);
+  if (root["shared_writer"].present())
+    read_shared_writer(root["shared_writer"], doc.shared_writer.emplace());
   if (fault.any()) return fail(ErrorCode::kInvalid, "service record: " + fault.message);
   Result<ServiceSpec> spec = parse_service_spec(doc.spec_json);
   if (!spec) return fail(spec.error());
   doc.spec = std::move(*spec);
+  apply_shared_writer(doc);
   doc.unknown = unknown_of(*json, kServiceFields);
   return doc;
 }

@@ -18,6 +18,7 @@
 #include "state/features.h"
 #include "state/rollout_doc.h"
 #include "state/service_spec.h"
+#include "state/shared_writer.h"
 #include "state/task_move.h"
 
 namespace kith {
@@ -86,6 +87,7 @@ struct ServiceDoc {
   /// serialised.
   std::shared_ptr<const RolloutDoc> run;
   std::string unknown;  ///< JSON object of fields this version does not know
+  std::optional<SharedWriter> shared_writer = {};
 };
 
 /// Empty if the slot has none.

@@ -16,6 +16,7 @@
 #include "state/network_options.h"
 #include "state/run_options.h"
 #include "state/schedule_labels.h"
+#include "state/storage.h"
 
 namespace kith {
 namespace {
@@ -237,9 +238,7 @@ bool below(std::string_view path, std::string_view directory) {
 }
 
 void read_failover(const Value& labels, ServiceSpec& spec) {
-  const bool tied = std::any_of(spec.mounts.begin(), spec.mounts.end(), ties_to_host);
-  // Of a job every slot is to complete, on whatever host.
-  spec.failover = tied && !is_job(spec) ? Failover::kPinned : Failover::kEager;
+  spec.failover = default_failover(spec);
   // Label keys are taken as they are written, unlike Docker's own fields.
   constexpr const char* kLabel = "io.kith.failover";
   if (!labels.present() || !labels.json()->is_object() || !labels.json()->contains(kLabel)) return;
@@ -386,6 +385,30 @@ bool ties_to_host(const MountSpec& mount) {
   return !type->second.starts_with("nfs") && type->second != "cifs";
 }
 
+bool is_plain_single(const ServiceSpec& spec) {
+  return spec.mode == ServiceMode::kReplicated && spec.replicas < 2 && !is_scheduled(spec) &&
+         !spec.labels.contains("io.kith.failover") && !spec.labels.contains(kOneOffLabel);
+}
+
+bool is_shared_volume(const MountSpec& mount) {
+  const auto type = mount.driver_options.find("type");
+  return mount.type == "volume" && !mount.source.empty() &&
+         (shared_volume(mount.driver, mount.driver_options) ||
+          (type != mount.driver_options.end() && network_file_system(type->second)));
+}
+
+bool writes_shared_volume(const ServiceSpec& spec) {
+  return std::ranges::any_of(spec.mounts, [](const MountSpec& mount) {
+    return !mount.read_only && is_shared_volume(mount);
+  });
+}
+
+Failover default_failover(const ServiceSpec& spec) {
+  if (is_job(spec)) return Failover::kEager;  // every slot is to complete, on whatever host
+  if (std::ranges::any_of(spec.mounts, ties_to_host)) return Failover::kPinned;
+  return is_plain_single(spec) && writes_shared_volume(spec) ? Failover::kManual : Failover::kEager;
+}
+
 std::optional<Duration> duration_from(std::string_view text) {
   constexpr std::array<std::pair<std::string_view, Duration>, 4> kUnits = {
       {{"ms", std::chrono::milliseconds(1)},
@@ -449,7 +472,6 @@ Result<ServiceSpec> parse_service_spec(std::string_view json) {
   if (uses_ingress(spec)) spec.networks.push_back({std::string(kIngressId), {}});
   for (const NetworkRef& network : spec.networks)
     if (is_docker_id(network.target)) spec.overlay = OverlayUse::kPlain;
-  read_failover(labels, spec);
   // The only replica would lose its connections and its memory for the sake of balance.
   spec.rebalanced = spec.replicas != 1;
   read_own_labels(labels, spec);
@@ -460,6 +482,7 @@ Result<ServiceSpec> parse_service_spec(std::string_view json) {
     spec.unit = std::make_shared<const HostUnit>(std::move(*unit));
   read_stop_timeout(spec);
   read_schedule(container, spec);
+  read_failover(labels, spec);
   read_network_options(root, spec);
   if (fault.any()) return fail(ErrorCode::kInvalid, fault.message);
   return spec;

@@ -107,6 +107,7 @@ struct StorageLimits {
   std::set<uint32_t> blocked = {};  ///< pinned slots that cannot start anywhere
   /// The hosts with the anonymous volumes of slots that are not pinned: node/store/volume_hosts.h.
   std::map<uint32_t, NodeId> kept = {};
+  bool kept_written = false;  ///< those volumes hold data, so their slots start nowhere else
   bool operator==(const StorageLimits&) const = default;
 };
 
@@ -202,6 +203,14 @@ constexpr size_t kMaxWishes = 256;  ///< entries of each of those two
 [[nodiscard]] inline bool is_global(const ServiceSpec& spec) {
   return spec.mode == ServiceMode::kGlobal || spec.mode == ServiceMode::kGlobalJob;
 }
+
+/// One replica that runs all the time, and whose failover policy no label names.
+[[nodiscard]] bool is_plain_single(const ServiceSpec& spec);
+/// A named volume whose driver or options make it shared storage.
+[[nodiscard]] bool is_shared_volume(const MountSpec& mount);
+[[nodiscard]] bool writes_shared_volume(const ServiceSpec& spec);
+/// The policy without a label, as far as the spec tells: see state/shared_writer.h.
+[[nodiscard]] Failover default_failover(const ServiceSpec& spec);
 
 /// As Go's durations are written, in whole units: `90s`, `1h30m`. Nothing if it is none.
 [[nodiscard]] std::optional<Duration> duration_from(std::string_view text);

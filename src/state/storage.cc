@@ -75,6 +75,15 @@ std::string volume_options(std::string_view driver,
   return options.empty() ? "" : "options=" + to_hex(u64_bytes(hash));
 }
 
+bool network_file_system(std::string_view type) {
+  constexpr std::array<std::string_view, 15> kTypes = {
+      "9p",   "afs",     "beegfs", "ceph",  "ceph-fuse", "cifs",  "gfs2",    "glusterfs",
+      "gpfs", "juicefs", "lustre", "ocfs2", "rclone",    "sshfs", "virtiofs"};
+  if (type.starts_with("fuse.")) type.remove_prefix(std::string_view("fuse.").size());
+  return type.starts_with("nfs") || type.starts_with("smb") ||
+         std::ranges::count(kTypes, type) != 0;
+}
+
 bool shared_volume(std::string_view driver, const std::map<std::string, std::string>& options) {
   if (!local_driver(driver)) return true;
   const auto type = options.find("type");
@@ -114,6 +123,8 @@ std::string to_json(const StorageDoc& doc) {
   Json json = {{"node", doc.node.hex()}, {"name", doc.name}, {"started", doc.started}};
   if (doc.truncated) json["truncated"] = true;
   if (!doc.anonymous.empty()) json["anonymous"] = doc.anonymous;
+  if (!doc.anonymous_written.empty()) json["anonymous_written"] = doc.anonymous_written;
+  if (!doc.anonymous_ended.empty()) json["anonymous_ended"] = doc.anonymous_ended;
   for (const auto& [item, kept] : doc.items) {
     Json one = Json::object();
     if (kept.presence != Presence::kData) one["is"] = to_string(kept.presence);
@@ -145,6 +156,10 @@ Result<StorageDoc> storage_from_json(std::string_view text) {
   };
   read_counts(root["started"], doc.started);
   read_counts(root["anonymous"], doc.anonymous);
+  read_counts(root["anonymous_ended"], doc.anonymous_ended);
+  for (const auto& [key, count] : doc.anonymous)
+    if (bool written = false; root["anonymous_written"][key].read(written))
+      doc.anonymous_written[key] = written;
   if (fault.any()) return fail(ErrorCode::kInvalid, "storage record: " + fault.message);
   return doc;
 }

@@ -69,6 +69,12 @@ struct StorageFacts {
   bool partial = false;      ///< the measurement ran out of time, so there is more
   WallTime modified = {};    ///< the latest change of any file; measured with `bytes`
   ItemDisk disk = {};        ///< measured with `bytes`
+  /// Equal on the hosts that see the same shared storage here. 0: nothing shows that any other
+  /// does.
+  uint64_t share_id = 0;
+  // Of a volume, measured with `bytes`.
+  WallTime changed = {};  ///< the latest change of any file's inode
+  bool written = false;   ///< it has a file that Docker did not copy from an image at its creation
   bool operator==(const StorageFacts&) const = default;
 };
 
@@ -113,6 +119,9 @@ struct StorageAnswer {
 /// A volume's driver and options as one comparable text; empty for a plain local volume.
 [[nodiscard]] std::string volume_options(std::string_view driver,
                                          const std::map<std::string, std::string>& options);
+/// Whether several hosts can mount the same file system of this type, such as `nfs4`. Some, such as
+/// `virtiofs`, may as well be one host's own disk, and so are not Presence::kShared.
+[[nodiscard]] bool network_file_system(std::string_view type);
 /// Whether every host that defines a volume in this way reaches the same data.
 [[nodiscard]] bool shared_volume(std::string_view driver,
                                  const std::map<std::string, std::string>& options);
@@ -168,7 +177,9 @@ struct StorageReport {
     Presence presence = Presence::kUnknown;
     int64_t bytes = -1;
     WallTime modified;
-    bool partial = false;  ///< as in StorageFacts
+    // As in StorageFacts.
+    bool partial = false;
+    uint64_t share_id = 0;
     bool operator==(const Entry&) const = default;
   };
   std::string service_id;
@@ -200,6 +211,11 @@ struct StorageDoc {
   /// The slots whose anonymous volumes were last used here, by `started_key`, with a count like
   /// Kept::used.
   std::map<std::string, uint64_t> anonymous = {};
+  /// For those of single replicas: whether they have been written to. Without an entry, they may
+  /// be.
+  std::map<std::string, bool> anonymous_written = {};
+  /// The same counts for slots that have gone on here without any, while another host names some.
+  std::map<std::string, uint64_t> anonymous_ended = {};
   bool operator==(const StorageDoc&) const = default;
 
   [[nodiscard]] const Kept* find(const StorageItem& item) const;

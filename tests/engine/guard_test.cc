@@ -89,6 +89,15 @@ TEST_CASE("guard: it alarms the copier before a deadline, but not for an order t
   close(copier.fd);
 }
 
+TEST_CASE("guard: a scheduled run is in no list, which an agent would take for a lease") {
+  GuardAtWork guard;
+  guard.say(guard_line("limit", sample(kNoGate)));
+  CHECK(guard.hear() == "ok task1");
+  guard.say("list");
+  CHECK_FALSE(guard.hear().starts_with("have"));
+  guard.say("drop task1");
+}
+
 TEST_CASE("guard: it shuts the gate at the deadline, and ends when nothing is left to guard") {
   GuardAtWork guard;
   const std::string gate = guard.dir + "/gate";

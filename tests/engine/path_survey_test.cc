@@ -53,6 +53,28 @@ TEST_CASE("path survey: a measurement follows no link") {
   CHECK(survey_path(top.path, 1ns).partial);
 }
 
+TEST_CASE("path survey: a volume is written to by a new file, and not by those of an image") {
+  const Folder top;
+  const std::string data = top.path + "/_data";
+  fs::create_directories(data + "/conf");
+  std::ofstream(data + "/conf/default") << "of the image";
+  fs::last_write_time(data + "/conf/default", fs::file_time_type::clock::now() - 24h);
+  std::ofstream(data + "/conf/mount-point").close();
+  CHECK_FALSE(survey_path(data, 10s).written);
+  SUBCASE("a new file") std::ofstream(data + "/conf/rows") << "x";
+  SUBCASE("an old file that has arrived long after the volume's creation") {
+    fs::last_write_time(top.path, fs::file_time_type::clock::now() - 1h);
+  }
+  CHECK(survey_path(data, 10s).written);
+}
+
+TEST_CASE("path survey: cluster file systems and virtiofs are shared storage") {
+  for (const char* type : {"nfs4", "cifs", "ceph", "fuse.ceph-fuse", "fuse.glusterfs", "virtiofs"})
+    CHECK(network_file_system(type));
+  for (const char* type : {"ext4", "zfs", "none", "fuse.mergerfs", "fuse."})
+    CHECK_FALSE(network_file_system(type));
+}
+
 TEST_CASE("path survey: finds the innermost mount, also with a space in its name") {
   const std::string table =
       "1 0 8:1 / / rw - ext4 /dev/sda1 rw\n"

@@ -42,6 +42,12 @@ struct Site {
     found[host][{kind, name}] = presence;
   }
 
+  /// Its size and its last write, in days.
+  void measured(uint32_t host, Kind kind, const std::string& name, int64_t bytes, int64_t day) {
+    has(host, kind, name);
+    measures[host][{kind, name}] = {.bytes = bytes, .modified = {day * 24 * 3600 * 1000}};
+  }
+
   StoragePlan plan() { return plan_storage(view()); }
 
   StorageView view() {
@@ -54,10 +60,10 @@ struct Site {
       for (uint32_t host = 1; host <= nodes.size(); ++host) {
         StorageReport& report = reports.emplace_back(StorageReport{doc.id, {}});
         for (const StorageNeed& need : needs.back().items)
-          report.entries.push_back({need.item.hash(),
-                                    found[host].try_emplace(need.item, kMissing).first->second,
-                                    -1,
-                                    {}});
+          report.entries.push_back(
+              {need.item.hash(), found[host].try_emplace(need.item, kMissing).first->second,
+               measures[host][need.item].bytes, measures[host][need.item].modified, false,
+               measures[host][need.item].share_id});
         std::ranges::sort(report.entries, {}, &StorageReport::Entry::item);
         view.services.back().reports[node_id(host)] = &report;
       }
@@ -77,6 +83,7 @@ struct Site {
   std::vector<NodeView> nodes = {node(1), node(2), node(3)};
   std::deque<ServiceDoc> docs;
   std::map<uint32_t, std::map<StorageItem, Presence>> found;
+  std::map<uint32_t, std::map<StorageItem, StorageFacts>> measures;
   std::map<uint32_t, CopiesDoc> copies;
   std::deque<StorageNeeds> needs;  ///< views point into these
   std::deque<StorageReport> reports;

@@ -8,6 +8,7 @@
 namespace kith::test {
 namespace {
 
+const std::string kTwo = R"(,"Mode":{"Replicated":{"Replicas":2}})";
 const std::string kThree = R"(,"Mode":{"Replicated":{"Replicas":3}})";
 
 const std::string kChoice =
@@ -132,7 +133,8 @@ TEST_CASE("storage plan: a task does not wait where something else decides betwe
     CHECK(site.where("db") == "n2");
   }
   SUBCASE("each task has its own") {
-    site.add(mounting("db", volume("rows"), R"(,"Mode":{"Replicated":{"Replicas":2}})"));
+    site.add(mounting("db", volume("rows"), kTwo));
+    for (const uint32_t host : {1U, 2U}) site.measured(host, Kind::kVolume, "rows", host, 900);
     site.add(mounting("each", volume("state"), R"(,"Mode":{"Global":{}})"));
     for (const uint32_t host : {1U, 2U}) site.has(host, Kind::kVolume, "state");
     CHECK(std::set{site.where("db", 1), site.where("db", 2)} == std::set<std::string>{"n1", "n2"});
@@ -160,6 +162,60 @@ TEST_CASE("storage plan: a task does not wait where something else decides betwe
     view.hosts[1].doc = &used;
     CHECK(allowed());
   }
+}
+
+TEST_CASE("storage plan: a task waits for a choice between copies of a folder that differ") {
+  Site site;
+  site.add(mounting("db", folder("/srv/db")));
+  site.measured(1, Kind::kPath, "/srv/db", 5, 900);
+  site.measured(2, Kind::kPath, "/srv/db", 5, 100);
+  CHECK_MESSAGE(site.where("db").ends_with(kChoice), site.where("db"));
+  SUBCASE("they are in sync") site.measured(2, Kind::kPath, "/srv/db", 5, 900);
+  SUBCASE("they are one share, as on virtiofs") {
+    for (const uint32_t host : {1U, 2U}) site.measures[host][{Kind::kPath, "/srv/db"}].share_id = 7;
+  }
+  SUBCASE("a constraint decides") site.docs.front().spec.constraints = {"node.hostname!=n2"};
+  SUBCASE("each host has its own /srv") {
+    site.docs.front() = doc_of(mounting("db", folder("/srv")));
+    for (const uint32_t host : {1U, 2U}) site.has(host, Kind::kPath, "/srv");
+  }
+  CHECK(site.where("db") == "n1");
+}
+
+TEST_CASE("storage plan: no replica starts on an old copy, or on one of too many") {
+  for (const Kind kind : {Kind::kVolume, Kind::kPath}) {
+    const std::string name = kind == Kind::kPath ? "/srv/db" : "rows";
+    Site site;
+    ServiceDoc& doc =
+        site.add(mounting("db", kind == Kind::kPath ? folder(name) : volume(name), kTwo));
+    const auto waits = [&](uint32_t slot) {
+      return site.plan().find("db")->wait_of(slot).code == ReasonCode::kSeveralCopies;
+    };
+    site.measured(1, kind, name, 1, 100);
+    site.measured(2, kind, name, 2, 900);
+    CHECK(waits(1));
+    CHECK(site.where("db", 2) == "n2");
+    site.measured(1, kind, name, 1, 900);
+    site.measured(3, kind, name, 3, 900);
+    CHECK((waits(1) && waits(2)));
+    doc.spec.constraints = {"node.hostname!=n2"};
+    CHECK(site.where("db", 1) + site.where("db", 2) == "n1n3");
+  }
+}
+
+TEST_CASE("storage plan: two services on different hosts with one volume name are no conflict") {
+  Site site;
+  site.add(mounting("a", volume("rows"))).spec.constraints = {"node.hostname==n1"};
+  site.add(mounting("b", volume("rows"))).spec.constraints = {"node.hostname==n2"};
+  SUBCASE("both have data") site.has(2, Kind::kVolume, "rows");
+  SUBCASE("the second is new") {}
+  site.has(1, Kind::kVolume, "rows");
+  CHECK(site.plan().groups.empty());
+  CHECK(site.where("a") == "n1");
+  CHECK(site.where("b") == "n2");
+  // A reader has no data of its own.
+  site.add(mounting("c", volume("rows", kReadOnly))).spec.constraints = {"node.hostname==n3"};
+  CHECK(site.where("c").find("which the constraints rule out") != std::string::npos);
 }
 
 TEST_CASE("storage plan: no copy is chosen before every host has reported") {
@@ -351,7 +407,9 @@ TEST_CASE("storage plan: a slot that cannot be placed says why, with the hosts")
   }
   SUBCASE("contradictory constraints in a group") {
     app.spec.constraints = {"node.hostname==n2"};
-    site.add(mounting("worker", volume("a"))).spec.constraints = {"node.hostname==n3"};
+    site.add(mounting("worker", "",
+                      R"(,"Labels":{"io.kith.failover":"pinned","io.kith.pid":"service:app"})"))
+        .spec.constraints = {"node.hostname==n3"};
     expected =
         "waits for its group: app.1 and worker.1 share storage or a namespace and must run on one "
         "host, but constraints allow app only on n2 and worker only on n3.";

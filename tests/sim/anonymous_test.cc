@@ -188,19 +188,76 @@ TEST_CASE_FIXTURE(Hosts,
   CHECK(world.running() == before);
 }
 
-TEST_CASE(
-    "sim: a slot leaves its anonymous volume for eager, a failure, a long absence or a user") {
-  for (const std::string why : {"eager", "failure", "absence", "user"}) {
+TEST_CASE("sim: a single replica waits for a failed host with its written anonymous volume") {
+  for (const std::string& labels : kWaiting)
+    for (const bool shutdown : {false, true}) {
+      INFO(labels << " " << shutdown);
+      Hosts at;
+      at.ask(CreateService{db_spec(labels, "")});
+      CHECK(at.survival() == Survival::kNo);
+      const size_t home = at.host();
+      shutdown ? at.shut_down({home}) : at.world.host(home).crash();
+      at.world.run_for(11min);
+      at.restart_agent(at.world.live().front(), true);
+      CHECK(at.node().explain(kSlot)->verdict.find("which has its anonymous volumes") !=
+            std::string::npos);
+      at.boot(home);
+      CHECK(at.host() == home);
+      CHECK(at.starts_beside(home) == 0);
+    }
+}
+
+TEST_CASE_FIXTURE(Hosts, "sim: a slot fails over until it first writes to its anonymous volume") {
+  ask(CreateService{db_spec("", "", "volume-idle")});
+  const size_t first = host();
+  world.host(first).crash();
+  world.run_for(30s);
+  const size_t second = host();
+  boot(first);
+  world.host(second).engine().storage().put({StorageItem::Kind::kVolume, doc().id + ".1"});
+  world.run_for(7s);
+  world.host(second).crash();
+  world.run_for(60s);
+  CHECK(world.running_count("db") == 0);
+}
+
+TEST_CASE_FIXTURE(Hosts, "sim: a slot without anonymous volumes forgets those of a lost host") {
+  ask(CreateService{db_spec("", "")});
+  world.host(host()).crash();
+  world.run_for(30s);
+  SimHost& other = world.host(world.live().front());
+  REQUIRE(other.node().take_over(kSlot, other.now()));
+  world.run_for(30s);
+  update(db_spec("", "", "plain"));
+  world.host(host()).crash();
+  world.run_for(45s);
+  CHECK(world.running_count("db") == 1);
+}
+
+TEST_CASE_FIXTURE(Hosts, "sim: a written anonymous volume follows a new constraint") {
+  ask(CreateService{db_spec("", "")});
+  const size_t from = host();
+  std::string spec = db_spec("", "");
+  spec.insert(spec.find(R"("ContainerSpec")"), R"("Placement":{"Constraints":["node.hostname!=)" +
+                                                   world.host(from).name() + R"("]},)");
+  update(spec);
+  REQUIRE(host() != from);
+  CHECK(data(from).within(data(host())));
+}
+
+TEST_CASE("sim: a slot leaves its anonymous volume for eager, a user, or if it has not written") {
+  for (const std::string why : {"eager", "failure", "absence", "user", "user after a failure"}) {
     INFO(why);
     Hosts at;
-    at.ask(CreateService{db_spec(why == "eager" ? R"("io.kith.failover":"eager")" : "", "")});
-    CHECK(at.survival() == Survival::kLosesData);
+    const bool idle = why == "failure" || why == "absence";
+    at.ask(CreateService{db_spec(why == "eager" ? R"("io.kith.failover":"eager")" : "", "",
+                                 idle ? "volume-idle" : "volume")});
     const size_t first = at.host();
-    why == "failure" ? at.world.host(first).crash() : at.shut_down({first});
+    why.ends_with("failure") ? at.world.host(first).crash() : at.shut_down({first});
     at.world.run_for(20s);
     CHECK(at.world.running_count("db") == size_t{why == "eager" || why == "failure"});
     if (why == "absence") at.world.run_for(10min);
-    if (why == "user") {
+    if (why.starts_with("user")) {
       SimHost& other = at.world.host(at.world.live().front());
       CHECK(at.refusal(MoveSlot{kSlot, other.id()}).find("--no-copy") != std::string::npos);
       REQUIRE(other.node().take_over(kSlot, other.now()));
@@ -249,7 +306,7 @@ TEST_CASE_FIXTURE(Hosts,
   CHECK(starts_beside(from) == 0);
 }
 
-TEST_CASE("sim: a slot goes on without its anonymous volume if its host goes during the copy") {
+TEST_CASE("sim: a slot waits for its anonymous volume if its host goes during the copy") {
   for (const std::string how : {"leave", "failure", "shutdown"}) {
     INFO(how);
     Hosts at;
@@ -263,12 +320,11 @@ TEST_CASE("sim: a slot goes on without its anonymous volume if its host goes dur
       at.set(from, Availability::kDrain);
       how == "failure" ? at.world.host(from).crash() : at.shut_down({from});
     }
-    if (how == "shutdown") {
-      at.world.run_for(8min);
-      CHECK(at.world.running_count("db") == 0);
-      at.world.run_for(2min);
-    }
-    at.world.run_for(45s);
+    at.world.run_for(how == "shutdown" ? 11min : 1min);
+    CHECK(at.starts_beside(from) == 0);
+    SimHost& other = at.world.host(at.world.live().front());
+    REQUIRE(other.node().take_over(kSlot, other.now()));
+    at.world.run_for(30s);
     const size_t to = at.host();
     CHECK(to != from);
     if (how == "leave") continue;
@@ -293,7 +349,7 @@ TEST_CASE_FIXTURE(Hosts, "sim: a member that has run once holds up no move of it
 }
 
 TEST_CASE_FIXTURE(Hosts, "sim: a slot that has run elsewhere since waits for no drained host") {
-  ask(CreateService{db_spec("", "")});
+  ask(CreateService{db_spec("", "", "volume-idle")});
   const size_t first = host();
   world.host(first).crash();
   world.run_for(45s);

@@ -13,7 +13,7 @@ constexpr Duration kShortestJob = std::chrono::seconds(1);
 constexpr Duration kJobSpread = std::chrono::seconds(4);
 /// After which DockerHost takes a silent engine for lost.
 constexpr Duration kSilence = std::chrono::seconds(18);
-constexpr const char* kNoGate = "bind source path does not exist";
+constexpr const char* kGateMissing = "bind source path does not exist";
 /// Of a container for which all that was begun is void.
 constexpr uint64_t kNoStep = 0;
 
@@ -115,7 +115,7 @@ void FakeEngine::fence(const std::string& task_id) {
   container.shut = true;
   if (frozen_) return;
   containers_.erase(task_id);
-  tell(TaskFailed{task_id, TaskState::kStarting, kNoGate});
+  tell(TaskFailed{task_id, TaskState::kStarting, kGateMissing});
   changed();
 }
 
@@ -124,8 +124,10 @@ void FakeEngine::keep(const KeepTask& command) {
   if (at == containers_.end()) return;
   Container& container = at->second;
   if (container.info.run_until == kNever) {
-    // Only a unit's gate is there without a lease.
-    if (&container != unit_task()) return;
+    // Only a unit's gate is there without a lease. What runs is guarded without one.
+    if (&container != unit_task() &&
+        (container.info.status != ContainerStatus::kRunning || command.run_until == Instant::min()))
+      return;
     container.info.run_until = Instant::min();
   }
   container.info.freezes = command.freezes;
@@ -147,6 +149,7 @@ void FakeEngine::lose_guard() {
 
 void FakeEngine::run(const HostCommand& command) {
   if (const auto* kept = std::get_if<KeepTask>(&command)) return keep(*kept);
+  if (const auto* limit = std::get_if<LimitRun>(&command)) return limit_run(*limit);
   const bool for_volumes = std::holds_alternative<RemoveVolumes>(command) ||
                            std::holds_alternative<KeepVolumes>(command);
   if (!up_ || for_volumes) return;
@@ -302,7 +305,11 @@ void FakeEngine::start(const StartTask& command) {
   if (image.starts_with("volume")) {  // it has a VOLUME
     const std::string name = command.service_id + "." + std::to_string(command.slot.index);
     made.info.volumes.push_back({"/v", name, name});
-    made.writes.push_back({StorageItem::Kind::kVolume, name});
+    const StorageItem volume{StorageItem::Kind::kVolume, name};
+    if (image != "volume-idle")
+      made.writes.push_back(volume);
+    else if (storage_.presence(volume) == Presence::kMissing)
+      storage_.put(volume, Presence::kEmpty);
   }
   for (const MountSpec& mount : spec ? spec->mounts : std::vector<MountSpec>{})
     if (mount.source.empty() && mount.driver_options.contains("type") &&
@@ -334,7 +341,7 @@ void FakeEngine::start(const StartTask& command) {
                       {},
                       {}});
     later(container.info.task_id, rest, [this](Container& ready) {
-      if (const std::string fault = ready.shut ? kNoGate : start_fault_; !fault.empty()) {
+      if (const std::string fault = ready.shut ? kGateMissing : start_fault_; !fault.empty()) {
         const std::string id = ready.info.task_id;
         containers_.erase(id);
         tell(TaskFailed{id, TaskState::kStarting, fault});

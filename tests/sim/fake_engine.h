@@ -116,11 +116,13 @@ class FakeEngine {
   struct Exec {
     std::string task_id;
     bool hangs = false;
+    std::string run = {};
     std::optional<Instant> ends = {};  ///< nothing: not started
   };
 
   void create_exec(const CreateExec& command);
   void run_exec(const RunExec& command);
+  void limit_run(const LimitRun& command);
   [[nodiscard]] bool container_runs(const std::string& task_id) const;
   /// At once, or when it wakes.
   void awake(std::function<void()> action);
@@ -159,6 +161,7 @@ class FakeEngine {
   std::vector<std::function<void()>> held_;
   std::map<std::string, Container> containers_;
   std::map<std::string, Exec> execs_;
+  std::map<std::string, Instant> run_limits_;
   uint64_t next_id_ = 1;
   uint64_t next_step_ = 1;
   uint64_t starts_ = 0;

@@ -24,7 +24,7 @@ void FakeEngine::create_exec(const CreateExec& command) {
   for (const ContainerInfo* container : running()) {
     if (container->container_id != command.container_id) continue;
     const std::string id = "e" + std::to_string(next_id_++);
-    execs_[id] = {container->task_id, command.arguments.back() == "hang"};
+    execs_[id] = {container->task_id, command.arguments.back() == "hang", command.run};
     return tell(ExecNews{command.run, ExecNews::What::kCreated, id});
   }
   tell(ExecNews{command.run, ExecNews::What::kNotStarted});
@@ -41,6 +41,19 @@ void FakeEngine::run_exec(const RunExec& command) {
   if (queue_->now() >= *exec.ends) return tell(ExecNews{command.run, ExecNews::What::kExited});
   queue_->after(std::chrono::seconds(1), [this, attachment = attachment_, command] {
     if (attachment == attachment_) run_exec(command);
+  });
+}
+
+/// What `kith guard` does.
+void FakeEngine::limit_run(const LimitRun& command) {
+  run_limits_[command.run] = command.deadline;
+  if (command.deadline == kNever) return;
+  const Duration left = std::max<Duration>(when_(command.deadline) - queue_->now(), Duration{});
+  queue_->after(left, [this, command] {
+    if (run_limits_.at(command.run) != command.deadline) return;
+    exit(command.run, 137);
+    for (auto& [id, exec] : execs_)
+      if (exec.run == command.run && exec.ends) exec.ends = std::min(*exec.ends, queue_->now());
   });
 }
 

@@ -25,6 +25,11 @@ void FakeStorage::put(const StorageItem& item, Presence presence) {
   bytes_ += kPiece;
 }
 
+void FakeStorage::put_share(const StorageItem& item, uint64_t id, std::string options) {
+  items_[item] = Presence::kShared;
+  shares_[item] = {.presence = Presence::kShared, .options = std::move(options), .share_id = id};
+}
+
 void FakeStorage::wipe() {
   if (std::erase_if(items_, [](const auto& one) { return one.second != Presence::kFile; }) != 0)
     lost_data_ = true;
@@ -56,11 +61,15 @@ StorageAnswer FakeStorage::answer(const StorageQuestion& question) const {
     StorageFacts& facts = out.items[item];
     facts.presence = hung_ && item.kind == Kind::kPath ? Presence::kSlow : presence(item);
     if (question.measure && facts.presence == Presence::kData) facts.bytes = bytes_;
+    if (question.measure && facts.presence == Presence::kEmpty) facts.bytes = 0;
+    facts.written = facts.bytes >= 0 && facts.presence == Presence::kData;
+    if (facts.presence == Presence::kShared && shares_.contains(item)) facts = shares_.at(item);
   }
   if (!question.list) return out;
   out.volumes.emplace();
   for (const auto& [item, presence] : items_)
-    if (item.kind == Kind::kVolume) (*out.volumes)[item.name] = Presence::kData;
+    if (item.kind == Kind::kVolume)
+      (*out.volumes)[item.name] = presence == Presence::kShared ? presence : Presence::kData;
   return out;
 }
 

@@ -27,6 +27,8 @@ class FakeStorage {
 
   /// Puts something there, as a user would. Each call adds to its size.
   void put(const StorageItem& item, Presence presence = Presence::kData);
+  /// Mounts a network share. Hosts with the same `id` have the same one.
+  void put_share(const StorageItem& item, uint64_t id, std::string options = {});
   void remove(const StorageItem& item) { items_.erase(item); }
   /// Deletes every volume and folder. Files stay.
   void wipe();
@@ -46,6 +48,7 @@ class FakeStorage {
 
  private:
   std::map<StorageItem, Presence> items_;
+  std::map<StorageItem, StorageFacts> shares_;
   std::vector<Use> uses_;
   int64_t bytes_ = 0;  ///< of every item
   bool hung_ = false;

@@ -36,7 +36,7 @@ test_sim = executable('test_sim',
   files('adversary_absent_test.cc', 'adversary_bomb_test.cc', 'adversary_member_test.cc', 'adversary_newer_test.cc',
         'adversary_stranger_test.cc', 'chaos_test.cc', 'clock_test.cc', 'copies_test.cc', 'discovery_test.cc', 'takeover_test.cc', 'digest_test.cc', 'disk_test.cc', 'fault_test.cc', 'forecast_test.cc', 'generic_test.cc', 'job_test.cc', 'join_test.cc',
         'keys_test.cc', 'lifecycle_test.cc', 'manual_test.cc', 'majority_test.cc', 'overlay_test.cc', 'partition_test.cc', 'pinned_test.cc', 'rollout_edits_test.cc', 'rollout_test.cc',
-        'scale_test.cc', 'scenario_test.cc', 'service_test.cc', 'swarm_test.cc', 'start_test.cc', 'storage_test.cc', 'tunnel_test.cc', 'versions_test.cc', 'anonymous_test.cc', 'policy_change_test.cc', 'freeze_test.cc', 'schedule_test.cc', 'alone_test.cc',
+        'scale_test.cc', 'scenario_test.cc', 'service_test.cc', 'shared_writer_test.cc', 'swarm_test.cc', 'start_test.cc', 'storage_test.cc', 'tunnel_test.cc', 'versions_test.cc', 'anonymous_test.cc', 'policy_change_test.cc', 'freeze_test.cc', 'schedule_test.cc', 'alone_test.cc',
         'moves_test.cc', 'removal_test.cc', 'return_test.cc', 'identity_test.cc'),
   dependencies: [sim, io, test_deps], link_args: exe_link_args, override_options: computing)
 # The longest of all: in two parts, and begun first, so that no core waits for it.

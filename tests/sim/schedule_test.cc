@@ -194,6 +194,23 @@ TEST_CASE(
   }
 }
 
+TEST_CASE("schedules: the watchdog ends a run whose agent stays down, before the next one begins") {
+  for (const bool command : {false, true})
+    for (const Duration skew : {Duration(0s), Duration(20s)}) {
+      Scheduled s(9, {command, true, "* * * * *", R"(,"io.kith.schedule-timeout":"70s")", false,
+                      command ? 3U : 1U});
+      s.until(70s);
+      const size_t first = s.last_host();
+      s.world.host(first).kill_agent();
+      for (const size_t other : s.world.live()) s.set_clock(other, 70s + skew);
+      s.until(140s);
+      CHECK(s.ran() == "1");
+      s.until(200s);
+      CHECK(s.checker->runs().size() == 2);
+      CHECK(s.last_host() != first);
+    }
+}
+
 TEST_CASE("schedules: an update lets a run finish, a stop ends it, and a start makes up nothing") {
   Scheduled s(8, {.hangs = true});
   s.until(70s);

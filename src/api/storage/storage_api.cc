@@ -188,17 +188,16 @@ void StorageApi::plan(const ExchangePtr& exchange) {
       exchange->send_json(200, plan_json(*services, specs, cluster_, outcome));
     };
     survey({.items = cluster_.storage()->items_of(specs), .users = true},
-           [this, answer](const Survey::Outcome& first) {
+           [this, answer, specs](const Survey::Outcome& first) {
              // Sizes take time, and only a choice between copies needs them.
-             std::map<StorageItem, size_t> copies;
-             for (const auto& [node, found] : first.answers)
-               for (const auto& [item, facts] : found.items)
-                 copies[item] +=
-                     item.kind == StorageItem::Kind::kVolume && facts.presence == Presence::kData;
+             const auto services = cluster_.storage()->preview(specs, first.answers);
+             if (!services) return answer(first);
              StorageQuestion sizes{.items = {}, .measure = true};
-             for (const auto& [item, count] : copies)
-               if (count > 1 && !cluster_.storage()->users().contains(item))
-                 sizes.items.push_back(item);
+             for (const ServicePreview& service : *services)
+               for (const StorageNeed& need : service.needs)
+                 if (need.data && service.storage_fault.code == ReasonCode::kSeveralCopies &&
+                     std::ranges::count(sizes.items, need.item) == 0)
+                   sizes.items.push_back(need.item);
              if (sizes.items.empty()) return answer(first);
              survey(sizes, [answer, merged = first](const Survey::Outcome& second) mutable {
                for (const auto& [node, found] : second.answers)

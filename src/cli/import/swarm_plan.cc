@@ -295,7 +295,8 @@ class Planner {
     const Tasks tasks = tasks_of(facts_, service.id);
     if (service.stage != Stage::kHeld) read_tasks(service, tasks);
     const ServiceSpec parsed = parse_service_spec(dump(spec)).value_or(ServiceSpec{});
-    service.pinned = service.replicated && parsed.failover != Failover::kEager;
+    const bool on_share = is_plain_single(parsed) && parsed.failover == Failover::kManual;
+    service.pinned = service.replicated && parsed.failover != Failover::kEager && !on_share;
     const bool gives_up =
         parsed.restart.condition != RestartCondition::kAny || parsed.restart.max_attempts != 0;
     service.ended = is_job(parsed) ||

@@ -1,40 +1,20 @@
 #include "engine/docker/docker_execs.h"
 
-#include <dirent.h>
-#include <unistd.h>
-
 #include <csignal>
-#include <cstdlib>
-#include <fstream>
 #include <nlohmann/json.hpp>
 #include <utility>
 
 #include "engine/docker/docker_task.h"
 #include "engine/docker/json_fields.h"
+#include "engine/guard/guard.h"
 
 namespace kith {
 namespace {
 
 constexpr Duration kExecPoll = std::chrono::seconds(1);
+/// Until Docker names the command's process, the watchdog cannot end it.
+constexpr Duration kExecStartPoll = std::chrono::milliseconds(20);
 constexpr int32_t kCannotInvoke = 126;
-
-bool in_container(pid_t pid, const std::string& container) {
-  std::ifstream groups("/proc/" + std::to_string(pid) + "/cgroup");
-  for (std::string line; std::getline(groups, line);)
-    if (line.find(container) != std::string::npos) return true;
-  return false;
-}
-
-/// Docker cannot signal an exec. The runtime makes its first process the leader of a session.
-void signal_session(pid_t leader, const std::string& container, int signal) {
-  DIR* const all = leader > 1 && !container.empty() ? opendir("/proc") : nullptr;
-  if (all == nullptr) return;
-  while (const dirent* entry = readdir(all))
-    if (const pid_t pid = std::atoi(entry->d_name);
-        pid > 1 && (pid == leader || getsid(pid) == leader) && in_container(pid, container))
-      kill(pid, signal);
-  closedir(all);
-}
 
 }  // namespace
 
@@ -75,12 +55,13 @@ struct DockerExecs::Exec {
 };
 
 DockerExecs::DockerExecs(Loop& loop, HttpClient& client, const ApiVersion& api,
-                         EngineRequest request, std::function<void(ExecNews)> tell)
+                         EngineRequest request, std::function<void(ExecNews)> tell, Found found)
     : loop_(loop),
       client_(client),
       api_(api),
       request_(std::move(request)),
-      tell_(std::move(tell)) {}
+      tell_(std::move(tell)),
+      found_(std::move(found)) {}
 
 DockerExecs::~DockerExecs() = default;
 
@@ -136,23 +117,25 @@ void DockerExecs::inspected(Exec& exec, const HttpResponse& reply) {
   using json_fields::at;
   const auto state = nlohmann::json::parse(reply.body, nullptr, false);
   if (reply.status != 200 || !state.is_object()) return answer(exec, ExecNews::What::kLost);
-  const pid_t pid = at(state, "Pid").is_number_integer() ? at(state, "Pid").get<pid_t>() : 0;
+  const uint32_t pid = at(state, "Pid").is_number_unsigned() ? at(state, "Pid").get<uint32_t>() : 0;
   const std::string container = json_fields::text(at(state, "ContainerID"));
   // Once the client of its output has gone, Docker may report this status for one that runs on.
   const bool given_up = pid != 0 && at(state, "ExitCode") == kCannotInvoke;
-  const bool runs = at(state, "Running") == true || (given_up && in_container(pid, container));
+  const bool runs = at(state, "Running") == true || (given_up && runs_in(pid, container));
+  // Docker cannot signal an exec. The runtime makes its first process the leader of a session.
   // A shell may end at SIGTERM and leave its children.
   if (exec.signal != 0 && !runs) exec.signal = SIGKILL;
   if (std::exchange(exec.signal_sent, exec.signal) != exec.signal || exec.signal == SIGKILL)
     signal_session(pid, container, exec.signal);
-  if (runs) return exec.poll.start(kExecPoll);
+  if (runs && pid != 0) found_(exec.news.run, container, pid);
+  if (runs) return exec.poll.start(pid == 0 ? kExecStartPoll : kExecPoll);
   if (given_up && !exec.accepted) return answer(exec, ExecNews::What::kLost);
   if (const auto& code = at(state, "ExitCode"); code.is_number_integer()) {
     exec.news.exit_code = code.get<int32_t>();
     const bool ran = pid != 0 || exec.news.exit_code < kCannotInvoke;
     return answer(exec, ran ? ExecNews::What::kExited : ExecNews::What::kNotStarted);
   }
-  if (exec.stream == Exec::Stream::kOpen) return exec.poll.start(kExecPoll);
+  if (exec.stream == Exec::Stream::kOpen) return exec.poll.start(kExecStartPoll);
   if (exec.stream == Exec::Stream::kEnded || exec.signal != 0)
     return answer(exec, ExecNews::What::kNotStarted);
   start(exec);
@@ -173,6 +156,7 @@ void DockerExecs::start(Exec& exec) {
     inspect(exec);
   };
   exec.stream = Exec::Stream::kOpen;
+  exec.poll.start(kExecStartPoll);
   exec.output = client_.stream(std::move(request), {}, std::move(callbacks));
 }
 

@@ -14,9 +14,13 @@ namespace kith {
 /// Carries out CreateExec and RunExec. The commands belong to Docker, and outlive this.
 class DockerExecs {
  public:
+  /// A command runs, as the session of `pid`. It may be told more than once.
+  using Found =
+      std::function<void(const std::string& run, const std::string& container, uint32_t pid)>;
+
   /// `client` and `api` outlive this.
   DockerExecs(Loop& loop, HttpClient& client, const ApiVersion& api, EngineRequest request,
-              std::function<void(ExecNews)> tell);
+              std::function<void(ExecNews)> tell, Found found);
   ~DockerExecs();
 
   void create(const CreateExec& command);
@@ -37,6 +41,7 @@ class DockerExecs {
   const ApiVersion& api_;
   EngineRequest request_;
   std::function<void(ExecNews)> tell_;
+  Found found_;
   std::map<std::string, std::unique_ptr<Exec>> execs_;  ///< by run
 };
 

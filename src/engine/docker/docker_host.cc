@@ -98,8 +98,9 @@ DockerHost::DockerHost(Loop& loop, std::string socket, OnEvent on_event,
           [this](const RemoveVolumes& removal) { return release_volumes(removal); },
           patience.volume_retry),
       log_rotation_(requester(), [this] { start_waiting(); }),
-      execs_(std::make_unique<DockerExecs>(loop, client_, api_, requester(),
-                                           [this](ExecNews news) { tell(std::move(news)); })) {}
+      execs_(std::make_unique<DockerExecs>(
+          loop, client_, api_, requester(), [this](ExecNews news) { tell(std::move(news)); },
+          std::bind_front(&DockerHost::guard_run, this))) {}
 
 DockerHost::~DockerHost() {
   *here_ = false;
@@ -425,6 +426,8 @@ void DockerHost::run(HostCommand command) {
     execs_->create(*exec);
   } else if (const auto* created_exec = std::get_if<RunExec>(&command)) {
     execs_->run(*created_exec);
+  } else if (const auto* limited = std::get_if<LimitRun>(&command)) {
+    limit(*limited);
   } else if (std::holds_alternative<ListTasks>(command)) {
     list();
   }

@@ -162,6 +162,9 @@ class DockerHost {
   [[nodiscard]] std::string why_ended(const Task& task) const;
   bool unguard(const std::string& id);
   [[nodiscard]] bool tell_deadlines(std::vector<ContainerInfo>& containers);
+  void limit(const LimitRun& command);
+  /// `pid`: of a command; 0 for a task. Nothing happens without a LimitRun.
+  void guard_run(const std::string& run, const std::string& container, uint32_t pid);
 
   // docker_generic.cc
   void supply(Task& task);
@@ -221,8 +224,9 @@ class DockerHost {
   TaskFiles files_{std::string()};
   FileAccess file_access_;
   GuardLink* guard_ = nullptr;
-  GenericResources generic_;        ///< that this host has
-  std::vector<std::string> short_;  ///< task ids that wait for some
+  std::map<std::string, Instant> run_limits_;  ///< by LimitRun::run
+  GenericResources generic_;                   ///< that this host has
+  std::vector<std::string> short_;             ///< task ids that wait for some
   Timer restock_;
   DockerImages images_;  ///< outlives the tasks that wait for it
   std::map<std::string, std::unique_ptr<Task>> tasks_;

@@ -1,4 +1,4 @@
-// DockerHost: tasks that run under a lease, and may not outlive it.
+// DockerHost: what may not outlive a deadline: tasks under a lease, and scheduled runs.
 
 #include <algorithm>
 
@@ -12,6 +12,11 @@ constexpr std::string_view kGatePath = "/run/kith-lease";
 
 /// `docker restart` has begun to start the container within this time after its end.
 constexpr Duration kRestartGap = std::chrono::milliseconds(700);
+
+/// The task of a run may have a lease too, under its own ID.
+std::string guarded_run(const std::string& run) {
+  return "run." + run;
+}
 
 }  // namespace
 
@@ -43,13 +48,22 @@ void DockerHost::start_guarded(Task& task) {
 
 void DockerHost::keep(const KeepTask& command) {
   if (guard_ == nullptr) return;
-  if (const auto at = tasks_.find(command.task_id); at != tasks_.end()) {
+  const auto at = tasks_.find(command.task_id);
+  if (at != tasks_.end()) {
     at->second->start.run_until = std::max(command.run_until, Instant{});
     at->second->start.freezes = command.freezes;
   }
   if (command.run_until == Instant::min()) return guard_->end(command.task_id);
   if (command.run_until == kNever) return guard_->release(command.task_id);
-  guard_->renew(command.task_id, command.run_until, command.freezes);
+  if (at == tasks_.end() || at->second->phase != Task::Phase::kRunning ||
+      guard_->guarded().contains(command.task_id))
+    return guard_->renew(command.task_id, command.run_until, command.freezes);
+  // It has started without a lease, so it has no gate and is never frozen.
+  const Task& task = *at->second;
+  const Guarded one{task.id, task.container, kNoGate, task.pid, command.run_until};
+  guard_->watch(one, [one](const Status& guarded) {
+    if (!guarded) (void)end_without_engine(one);
+  });
 }
 
 /// The end of a task takes its gate away, which would fail the second half of `docker restart`. The
@@ -105,7 +119,7 @@ bool DockerHost::tell_deadlines(std::vector<ContainerInfo>& containers) {
   if (guard_ == nullptr) return true;
   std::vector<std::string> over;
   for (const auto& [id, one] : guard_->guarded()) {
-    if (one.container == kGroup) continue;
+    if (one.container == kGroup || one.run) continue;
     const auto at = std::find_if(containers.begin(), containers.end(),
                                  [&](const ContainerInfo& c) { return c.task_id == one.task; });
     const bool runs = at != containers.end() && at->status != ContainerStatus::kExited;
@@ -121,6 +135,26 @@ bool DockerHost::tell_deadlines(std::vector<ContainerInfo>& containers) {
     if (container.run_until != kNever && container.pid != 0)
       guard_->found(container.task_id, container.pid);
   return ended;
+}
+
+void DockerHost::limit(const LimitRun& command) {
+  if (guard_ == nullptr) return;
+  if (command.deadline == kNever) {
+    run_limits_.erase(command.run);
+    return guard_->drop(guarded_run(command.run));
+  }
+  run_limits_[command.run] = command.deadline;
+  if (const auto at = tasks_.find(command.run);
+      at != tasks_.end() && at->second->phase == Task::Phase::kRunning)
+    guard_run(command.run, at->second->container, 0);
+}
+
+/// A run does not wait for the watchdog: without one, the agent still stops it.
+void DockerHost::guard_run(const std::string& run, const std::string& container, uint32_t pid) {
+  const auto deadline = run_limits_.extract(run);
+  if (!deadline) return;
+  guard_->watch({guarded_run(run), container, kNoGate, pid, deadline.mapped(), false, true},
+                [](const Status&) {});
 }
 
 }  // namespace kith

@@ -234,6 +234,7 @@ void DockerHost::connect(Task& task, size_t number) {
 }
 
 void DockerHost::start_container(Task& task) {
+  guard_run(task.id, task.container, 0);
   tell(TaskProgress{
       task.id, TaskState::kStarting, "starting", task.container, 0, Health::kNone, {}});
   if (task.spec.one_off) return await_client(task, read_now().mono + patience_.start);

@@ -15,8 +15,10 @@
 #include <sstream>
 #include <vector>
 
+#include "base/hash.h"
 #include "io/loop.h"
 #include "io/standby_marker.h"
+#include "state/host_paths.h"
 
 namespace kith {
 namespace {
@@ -38,6 +40,8 @@ constexpr std::array<std::string_view, 16> kNetworkTypes = {"9p",
                                                             "ocfs2",
                                                             "smb3"};
 constexpr int kMaxDepth = 64;  ///< of a measurement; each level holds a descriptor
+/// Docker has copied an image's files into a new volume within this time.
+constexpr int64_t kVolumeFillsMs = 60'000;
 
 using Folder = std::unique_ptr<DIR, int (*)(DIR*)>;
 
@@ -89,14 +93,31 @@ const char* next_name(const Folder& folder) {
   return nullptr;
 }
 
+int64_t milliseconds_of(const timespec& time) {
+  constexpr int64_t kLatest = int64_t{1} << 50;  // a file can have any time
+  return std::clamp<int64_t>(time.tv_sec, 0, kLatest) * 1000 + time.tv_nsec / 1'000'000;
+}
+
+/// Files from an image keep its modification times, which are from before the volume's creation.
+/// Docker also creates folders and empty files there, for other mounts.
+void note_change(const struct stat& info, WallTime created, StorageFacts& out) {
+  if (!S_ISREG(info.st_mode) && !S_ISLNK(info.st_mode)) return;
+  const int64_t changed = milliseconds_of(info.st_ctim);
+  out.changed.ms = std::max(out.changed.ms, changed);
+  if (info.st_size != 0 &&
+      (changed > created.ms + kVolumeFillsMs || milliseconds_of(info.st_mtim) >= created.ms))
+    out.written = true;
+}
+
 void count(const struct stat& info, StorageFacts& out) {
   if (!S_ISDIR(info.st_mode))
     out.bytes += std::min<int64_t>(info.st_size, int64_t{info.st_blocks} * 512);
-  out.modified.ms = std::max(out.modified.ms, int64_t{info.st_mtime} * 1000);
+  out.modified.ms = std::max(out.modified.ms, milliseconds_of(info.st_mtim));
 }
 
 /// Follows no link and enters no other file system.
-void measure(const Folder& folder, dev_t device, int depth, Instant until, StorageFacts& out) {
+void measure(const Folder& folder, dev_t device, int depth, Instant until, WallTime created,
+             StorageFacts& out) {
   while (const char* name = next_name(folder)) {
     if (depth > kMaxDepth || read_now().mono >= until) {
       out.partial = true;
@@ -111,10 +132,11 @@ void measure(const Folder& folder, dev_t device, int depth, Instant until, Stora
       continue;
     }
     count(info, out);
+    note_change(info, created, out);
     if (!S_ISDIR(info.st_mode)) continue;
     const bool had_mount = !out.disk.inner_mount.empty();
     if (const Folder inner = open_folder(dirfd(folder.get()), name, O_NOFOLLOW))
-      measure(inner, device, depth + 1, until, out);
+      measure(inner, device, depth + 1, until, created, out);
     if (!had_mount && !out.disk.inner_mount.empty())
       out.disk.inner_mount.insert(0, name + std::string("/"));
   }
@@ -155,6 +177,35 @@ ItemDisk disk_of(const MountEntry& mount) {
   if (struct statvfs disk{}; statvfs(mount.point.c_str(), &disk) == 0)
     out.free_bytes = static_cast<int64_t>(uint64_t{disk.f_bavail} * disk.f_frsize);
   return out;
+}
+
+/// The file or folder with the lowest inode in it, which tends to stay. 0: it has none.
+uint64_t first_entry_of(const std::string& path) {
+  std::pair<uint64_t, uint64_t> first{UINT64_MAX, 0};
+  if (const Folder folder = open_folder(AT_FDCWD, path.c_str(), 0))
+    while (const dirent* entry = readdir(folder.get()))
+      if (const std::string_view name = entry->d_name;
+          !name.starts_with('.') && name != "lost+found")
+        first = std::min(first, {entry->d_ino, hash_combine(entry->d_ino, stable_hash(name))});
+  return first.second;
+}
+
+/// The inode alone would not do, since the tops of all file systems of one type have the same.
+uint64_t share_id(const std::string& path, const MountEntry& mount, const struct stat& info) {
+  // Clients of a cluster file system name any of its servers.
+  const bool cluster =
+      mount.type.ends_with("glusterfs") || mount.type.find("ceph") != std::string::npos;
+  const std::string source =
+      cluster ? mount.source.substr(mount.source.rfind(':') + 1) : mount.source;
+  uint64_t id = hash_combine(info.st_ino, stable_hash(cluster ? clean_path(source) : source));
+  // Their source is only a tag, which two hypervisors may give to their own disks.
+  if (mount.type == "virtiofs" || mount.type == "9p") {
+    struct statx born {};
+    (void)statx(AT_FDCWD, path.c_str(), 0, STATX_BTIME, &born);
+    id = hash_combine(hash_combine(id, first_entry_of(path)),
+                      static_cast<uint64_t>(born.stx_btime.tv_sec));
+  }
+  return (id >> 1) | 1;
 }
 
 }  // namespace
@@ -224,6 +275,8 @@ StorageFacts survey_path(const std::string& path, Duration budget) {
   const bool folder = out.presence == Presence::kData || out.presence == Presence::kEmpty;
   if (folder && std::ranges::find(kNetworkTypes, own.type) != kNetworkTypes.end())
     out.presence = Presence::kShared;
+  if ((folder || S_ISREG(info.st_mode)) && network_file_system(own.type))
+    out.share_id = share_id(real, own, info);
 
   if (budget > Duration{}) out.disk = disk_of(own);
   if (budget <= Duration{} || out.presence == Presence::kShared ||
@@ -232,9 +285,14 @@ StorageFacts survey_path(const std::string& path, Duration budget) {
   out.bytes = 0;
   out.disk.inner_mount = mount_inside(real, own.device);
   count(info, out);
-  if (folder)
-    if (const Folder top = open_folder(AT_FDCWD, path.c_str(), 0))
-      measure(top, info.st_dev, 0, until, out);
+  if (!folder) return out;
+  // Docker creates a volume's folder in one that it does not change afterwards.
+  struct stat parent {};
+  (void)stat(std::filesystem::path(real).parent_path().c_str(), &parent);
+  if (const Folder top = open_folder(AT_FDCWD, path.c_str(), 0))
+    measure(top, info.st_dev, 0, until, {milliseconds_of(parent.st_mtim)}, out);
+  else
+    out.partial = true;
   return out;
 }
 

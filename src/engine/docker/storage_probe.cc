@@ -4,6 +4,7 @@
 #include <nlohmann/json.hpp>
 #include <utility>
 
+#include "base/hash.h"
 #include "engine/docker/anonymous_volumes.h"
 #include "engine/docker/docker_task.h"
 #include "engine/docker/host_devices.h"
@@ -274,6 +275,9 @@ void StorageProbe::take_volume(Job& job, const StorageItem& item, const std::str
   if (stands_in(volume)) return;
   facts.options = volume_options(text(at(volume, "Driver")), texts(at(volume, "Options")));
   facts.presence = shared(volume) ? Presence::kShared : Presence::kData;
+  // A plugin with the scope `local` may keep its data on this host.
+  if (shared(volume) && (text(at(volume, "Driver")) == "local" || at(volume, "Scope") == "global"))
+    facts.share_id = (stable_hash(facts.options) >> 1) | 1;
   // With options, its folder is empty whenever no container has it mounted.
   if (facts.options.empty()) look_at(job, item, text(at(volume, "Mountpoint")));
 }
@@ -285,6 +289,7 @@ void StorageProbe::look_at(Job& job, const StorageItem& item, const std::string&
     if (item.kind == Kind::kVolume) {
       // The engine has it. Unless it is seen to be empty, it may hold data.
       facts.mount.clear();
+      facts.share_id = 0;
       if (found.presence != Presence::kEmpty && found.presence != Presence::kSlow)
         facts.presence = Presence::kData;
     }

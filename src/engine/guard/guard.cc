@@ -54,7 +54,9 @@ std::string guard_line(std::string_view verb, const Guarded& one) {
 
 std::optional<Guarded> guarded_of(std::string_view line) {
   Guarded out;
-  out.freezes = next_word(line) == "hold";
+  const std::string_view verb = next_word(line);
+  out.freezes = verb == "hold";
+  out.run = verb == "limit";
   out.task = next_word(line);
   int64_t deadline = 0;
   const bool good = read_number(next_word(line), deadline) && read_number(next_word(line), out.pid);
@@ -104,9 +106,24 @@ bool runs_in(uint32_t pid, const std::string& container) {
   return is_of(std::to_string(pid).c_str(), container);
 }
 
+bool signal_session(uint32_t leader, const std::string& container, int signal) {
+  DIR* const all = leader > 1 && !container.empty() ? opendir("/proc") : nullptr;
+  if (all == nullptr) return false;
+  bool found = false;
+  while (const dirent* entry = readdir(all))
+    if (const pid_t pid = std::atoi(entry->d_name);
+        pid > 1 && getsid(pid) == static_cast<pid_t>(leader) && is_of(entry->d_name, container)) {
+      kill(pid, signal);
+      found = true;
+    }
+  closedir(all);
+  return found;
+}
+
 // The gate first: a start that has passed it has processes by now.
 bool end_without_engine(const Guarded& one) {
   if (one.container == kGroup) return end_group(one);
+  if (one.run && one.pid != 0) return !signal_session(one.pid, one.container, SIGKILL);
   (void)unlink(one.gate.c_str());
   if (!one.gate.empty()) (void)unlink(shut_gate(one).c_str());
   DIR* all = opendir("/proc");
@@ -143,6 +160,7 @@ bool freeze_without_engine(const Guarded& one) {
 
 bool thaw_without_engine(const Guarded& one) {
   if (one.container == kGroup) return thaw_group(one);
+  if (one.run) return true;  // only its container's lease can have frozen it
   const auto fence = Fence::of(one.pid, one.container);
   if (!fence || !fence->raised()) return true;
   (void)rename(shut_gate(one).c_str(), one.gate.c_str());

@@ -18,7 +18,12 @@ struct Guarded {
   uint32_t pid = 0;      ///< of its first process; 0: not known yet
   Instant deadline{};    ///< of CLOCK_BOOTTIME, which counts a suspend
   bool freezes = false;  ///< at the deadline, if it can be; a later deadline thaws it
+  /// A scheduled run, which holds no lease. With a `pid`, it is only the session of that process.
+  bool run = false;
 };
+
+/// The gate of a container that has none. No such file can exist.
+constexpr const char* kNoGate = "/dev/null/gate";
 
 /// In place of a container's ID: see group.h.
 constexpr std::string_view kGroup =
@@ -38,11 +43,13 @@ constexpr const char* kShutSuffix = ".shut";
 //   CONTAINER may be kGroup, if it answers the line `groups` with that line
 // Since 0.6.0:
 //   it raises the alarms of io/lease_alarm.h, if it answers the line `alarms` with that line
+// Since 0.7.0, if it answers the line `limits` with that line:
+//   limit TASK DEADLINE PID CONTAINER GATE    as watch, of a scheduled run; list leaves it out
 constexpr std::string_view kGuardSocket = "guard.sock";
 constexpr size_t kMaxGuardLine = 4096 + 256;
 
 [[nodiscard]] std::string guard_line(std::string_view verb, const Guarded& one);
-/// Of a `watch`, `hold` or `have`.
+/// Of a `watch`, `hold`, `limit` or `have`.
 [[nodiscard]] std::optional<Guarded> guarded_of(std::string_view line);
 
 /// A socket bound to, or connected with, the one in `data_dir`, however long its path. -1, and
@@ -53,6 +60,8 @@ constexpr size_t kMaxGuardLine = 4096 + 256;
 [[nodiscard]] std::string control_groups_of(const char* pid);
 /// Whether the process is one of the container's.
 [[nodiscard]] bool runs_in(uint32_t pid, const std::string& container);
+/// Signals the container's processes in the session of `leader`. False if there is none.
+bool signal_session(uint32_t leader, const std::string& container, int signal);
 /// Ends what runs of it, without the engine, and keeps it from being started. False as long as a
 /// process of it is left: call it again. Looks at every process of this host.
 bool end_without_engine(const Guarded& one);

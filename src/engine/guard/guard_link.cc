@@ -34,7 +34,7 @@ void kill_guard(int socket) {
 }
 
 std::string order_for(const Guarded& one) {
-  return guard_line(one.freezes ? "hold" : "watch", one);
+  return guard_line(one.run ? "limit" : one.freezes ? "hold" : "watch", one);
 }
 
 }  // namespace
@@ -56,17 +56,17 @@ GuardLink::~GuardLink() {
 void GuardLink::take_over(bool freezes) {
   const int fd = guard_socket(data_dir_, false);
   if (fd < 0) return;
-  for (const std::string_view question : {"alarms", "list"})
+  for (const std::string_view question : {"limits", "list"})
     (void)!send(fd, question.data(), question.size(), MSG_NOSIGNAL);
   std::array<char, kMaxGuardLine> text;
   pollfd answer{fd, POLLIN, 0};
-  bool has_alarms = false;
+  bool has_limits = false;
   while (poll(&answer, 1, kAnswerMs) > 0) {
     const ssize_t size = recv(fd, text.data(), text.size(), 0);
     const std::string_view line(text.data(), static_cast<size_t>(std::max<ssize_t>(size, 0)));
     if (line == "freezes") freezes = false;
-    if (line == "alarms") has_alarms = true;
-    const bool outdated = freezes || !has_alarms;
+    if (line == "limits") has_limits = true;
+    const bool outdated = freezes || !has_limits;
     if (line.empty() || (line == "end" && !outdated)) break;
     if (line == "end") kill_guard(fd);  // its end of the socket closes next
     if (line.starts_with("holds "))
@@ -255,6 +255,7 @@ void GuardLink::give_up(Instant now) {
   }
   // This agent may be gone the next moment, and nobody would end them then.
   for (auto& [task, one] : guarded_) {
+    if (one.run) continue;  // no lease depends on it
     one.deadline = std::min(one.deadline, now);
     one.freezes = false;
   }

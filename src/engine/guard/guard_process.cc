@@ -74,7 +74,8 @@ class Guard {
 
     [[nodiscard]] bool thaws(Instant now) const { return maybe_frozen && now < what.deadline; }
     [[nodiscard]] Instant warning() const {
-      return warned_for == what.deadline ? kNever : std::max(what.deadline, Instant{}) - kWarning;
+      if (what.run || warned_for == what.deadline) return kNever;
+      return std::max(what.deadline, Instant{}) - kWarning;
     }
   };
 
@@ -122,7 +123,7 @@ class Guard {
   }
 
   void obey(int client, std::string_view line) {
-    if (line.starts_with("watch ") || line.starts_with("hold ")) {
+    if (line.starts_with("watch ") || line.starts_with("hold ") || line.starts_with("limit ")) {
       if (const auto one = guarded_of(line)) {
         watch(*one);
         say(client, "ok " + one->task);
@@ -135,10 +136,11 @@ class Guard {
       if (at->second.maybe_frozen) (void)thaw_without_engine(at->second.what);
       if (at->second.process >= 0) close(at->second.process);
       entries_.erase(at);
-    } else if (line == "groups" || line == "alarms") {
+    } else if (line == "groups" || line == "alarms" || line == "limits") {
       say(client, std::string(line));
     } else if (line == "list") {
-      for (const auto& [task, entry] : entries_) say(client, guard_line("have", entry.what));
+      for (const auto& [task, entry] : entries_)
+        if (!entry.what.run) say(client, guard_line("have", entry.what));
       for (const auto& [task, entry] : entries_)
         if (entry.what.freezes) say(client, "holds " + task);
       if (can_freeze_) say(client, "freezes");

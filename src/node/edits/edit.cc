@@ -14,6 +14,7 @@
 #include "node/edits/edit_operations.h"
 #include "node/edits/edit_ports.h"
 #include "node/edits/edit_rollout.h"
+#include "node/edits/edit_shared_writer.h"
 #include "node/edits/restored_data.h"
 #include "node/store/copy_policy.h"
 #include "node/store/homes.h"
@@ -184,6 +185,7 @@ Result<Drafted> make(const UpdateService& edit, const Catalog& catalog, const Do
   ServiceDoc doc = *old;
   doc.spec_json = std::move(*next);
   doc.spec = std::move(*spec);
+  apply_shared_writer(doc);
   doc.updated = now;
   if (auto free = check_ports(doc, old.get(), catalog, host.ports); !free)
     return fail(free.error());
@@ -675,6 +677,8 @@ Result<Drafted> draft(const Edit& edit, const Catalog& catalog, const DocStore& 
   if (const auto* homes = std::get_if<WriteHomes>(&edit))
     return make(*homes, catalog, work, host.self);
   if (const auto* end = std::get_if<EndPolicyChange>(&edit)) return make(*end, catalog);
+  if (const auto* writer = std::get_if<WriteSharedWriter>(&edit))
+    return draft_shared_writer(*writer, catalog, docs, host, now);
   if (const auto* pin = std::get_if<PinImage>(&edit)) return make(*pin, catalog);
   if (const auto* storage = std::get_if<WriteStorage>(&edit))
     return Drafted{storage_key(storage->doc.node), false, to_json(storage->doc), {}};

@@ -109,6 +109,12 @@ struct EndPolicyChange {
   std::string service;
   uint64_t change = 0;
 };
+/// Replaces ServiceDoc::shared_writer, unless the service has changed since that index.
+struct WriteSharedWriter {
+  std::string service;
+  uint64_t expected_index = 0;
+  std::optional<SharedWriter> writer;
+};
 /// All of a backup, or nothing.
 struct RestoreDocuments {
   std::shared_ptr<const Backup> backup;
@@ -190,7 +196,7 @@ using Edit =
                  CreateNetwork, RemoveNetwork, UpdateNode, RemoveNode, KeyEdit, Enrol, ClaimIndex,
                  MoveNetwork, WriteHomes, RestoreDocuments, MoveHome, WriteVoters, PinImage,
                  EndPolicyChange, WriteStorage, ForgetStorage, MoveSlot, WriteCopies, EndTransfer,
-                 PublishFiles, WriteAction, StartAlone, ChangeOperations>;
+                 PublishFiles, WriteAction, StartAlone, ChangeOperations, WriteSharedWriter>;
 
 /// The document an edit comes to.
 struct Drafted {

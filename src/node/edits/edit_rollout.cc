@@ -19,14 +19,14 @@ Generation next_generation(Generation before, const std::string& task_template) 
   return (((before >> kHashBits) + 1) << kHashBits) | hash;
 }
 
+}  // namespace
+
 void note_policy_change(Failover before, const RolloutId& edit, ServiceDoc& doc) {
   if ((before == Failover::kMajority) == (doc.spec.failover == Failover::kMajority)) return;
   const uint64_t hash = hash_combine(hash_combine(stable_hash(doc.id), edit.author.short_id()),
                                      edit.stamp.value + edit.step);
   doc.policy_change = (hash >> 16) + 1;
 }
-
-}  // namespace
 
 RolloutId fresh_rollout(const std::string& service, const DocStore& docs, const NodeId& self,
                         WallTime now) {
@@ -100,6 +100,7 @@ std::optional<Document> rollback_of(const Document& failed) {
   const auto step = static_cast<uint8_t>(failed.step() + 1);
   doc->spec_json = std::exchange(doc->previous_json, {});
   const Failover policy = std::exchange(doc->spec, std::move(*spec)).failover;
+  apply_shared_writer(*doc);
   doc->generation = std::exchange(doc->previous_generation, 0);
   doc->rollout = {failed.version.stamp, failed.version.author, step};
   doc->rolled_back = true;

@@ -10,6 +10,9 @@ namespace kith {
 [[nodiscard]] RolloutId fresh_rollout(const std::string& service, const DocStore& docs,
                                       const NodeId& self, WallTime now);
 
+/// Sets `doc.policy_change` if the edit has changed the policy to or from `majority`.
+void note_policy_change(Failover before, const RolloutId& edit, ServiceDoc& doc);
+
 /// How the rollout of a service that is edited stands, and what the edit makes of it.
 struct Rolling {
   const RolloutDoc* known = nullptr;

@@ -170,6 +170,7 @@ class Plan {
 
   /// The ID stays, because the names of anonymous volumes derive from it.
   Result<ServiceDoc> recreated(ServiceDoc doc) const {
+    forget_shared_writer(doc);
     doc.rollout = is_job(doc.spec) ? fresh_rollout(doc.name, docs_, host_.self, now_) : RolloutId{};
     doc.rolled_back = false;
     doc.previous_json.clear();
@@ -248,6 +249,7 @@ class Plan {
       doc->rollout = {};
       if (is_job(doc->spec)) doc->rollout = fresh_rollout(doc->name, docs_, host_.self, now_);
       doc->rolled_back = false;
+      forget_shared_writer(*doc);
       find_homes(*doc, out.note);
       if (!catalog_.roster().contains(doc->storage.origin)) doc->storage.origin = {};
       drop_outdated_homes(*doc);

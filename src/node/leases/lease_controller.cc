@@ -39,6 +39,8 @@ bool makes_majority_service(const Edit& edit, const Catalog& catalog) {
       return old.id == update->id && !needs_lease(old) &&
              asks_for_majority(update->rollback ? old.previous_json : update->spec_json);
     });
+  if (const auto* shared = std::get_if<WriteSharedWriter>(&edit))
+    return shared->writer && shared->writer->leased;
   // So that `kith protect` has voters before it stops anything.
   if (const auto* setting = std::get_if<CreateData>(&edit))
     return setting->labels.contains("io.kith.protection");
@@ -158,6 +160,11 @@ std::string LeaseController::explain(const ServiceDoc& service, bool waits) cons
     return waits ? "" : "it was started alone, and needs no lease until " + voters + " are back";
   if (!can_vote(ctx_, list)) {
     std::string way_out = set == nullptr ? "" : alone_advice(ctx_, *set);
+    if (service.shared_writer)
+      way_out =
+          ". It writes to shared storage, and another host may run it. Start them, or remove "
+          "those that are gone for good with `kith node rm`. " +
+          std::string(kRemovalDeletes);
     if (way_out.empty())
       way_out =
           ". If they are gone for good, remove them with `kith node rm`, then recreate the "

@@ -52,6 +52,10 @@ bool PolicyController::follows(const ServiceDoc& service) const {
 std::vector<std::string> PolicyController::missing(const ServiceDoc& service) const {
   std::vector<std::string> out;
   for (const NodeView& node : ctx_.work.nodes()) {
+    // By the policy before the default lease, a host that is away starts nothing.
+    if (const auto& writer = service.shared_writer;
+        writer && writer->leased && writer->host != node.id && !is_reachable(node))
+      continue;
     const NodeInfo* info = ctx_.catalog.info(node.id);
     if (info == nullptr || (info->engine.present &&
                             std::ranges::count(info->policy_changes, service.policy_change) == 0))

@@ -8,7 +8,6 @@
 #include "node/store/voter_presence.h"
 #include "node/store/work.h"
 #include "state/protection.h"
-#include "state/voters_doc.h"
 
 namespace kith {
 namespace {
@@ -30,15 +29,6 @@ std::optional<Protection> setting_to_apply(const Catalog& catalog, const Service
     return std::nullopt;
   auto setting = protection_in(config->second->labels);
   return setting && setting->failover == "auto" ? setting : std::nullopt;
-}
-
-/// As after the removal of two witnesses in a row. It gets new voters by way of `manual`.
-bool has_lost_its_voters(const Context& ctx, const ServiceDoc& service) {
-  if (service.spec.failover != Failover::kMajority) return false;
-  const std::string key = voters_key(service.voters);
-  const Document* document = ctx.store.docs().find(key);
-  const auto doc = document == nullptr ? std::nullopt : voters_from(key, document->body);
-  return doc && given_up(ctx, {doc->number, doc->voters});
 }
 
 }  // namespace

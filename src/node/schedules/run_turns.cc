@@ -1,6 +1,7 @@
 #include "node/schedules/run_turns.h"
 
 #include <algorithm>
+#include <utility>
 
 #include "engine/plan.h"
 #include "node/engine_state.h"
@@ -12,6 +13,10 @@ namespace kith {
 namespace {
 
 constexpr Duration kRunTurn = std::chrono::seconds(15);
+/// For a claim to become a start, and for a kill to take effect.
+constexpr Duration kRunSlack = std::chrono::seconds(5);
+/// A host whose clock is further off begins no run.
+constexpr Duration kRunClockSkew = std::chrono::seconds(30);
 
 /// By slot.
 std::vector<const TaskRecord*> tasks_for_command(const Context& ctx, const ServiceDoc& service) {
@@ -75,17 +80,46 @@ const TaskRecord* task_for_command(const Context& ctx, const ServiceDoc& service
   return nullptr;
 }
 
-bool would_overlap(const Context& ctx, const ServiceDoc& service, const ServiceRuns& runs) {
+Duration run_grace(const ServiceSpec& spec) {
+  return std::clamp<Duration>(spec.stop_grace, std::chrono::seconds(1), kOverdueAfter / 2);
+}
+
+Duration run_overtime(const ServiceSpec& spec) {
+  return run_grace(spec) + std::chrono::seconds(2);
+}
+
+void RunDeadlines::follow(const Context& ctx, const ServiceSpec& spec, const ServiceRuns& runs) {
+  auto before = std::exchange(known_, {});
+  for (const auto& [host, of_host] : runs.hosts) {
+    const std::optional<ScheduledRun>& run = of_host.active;
+    if (!run) continue;
+    if (auto seen = before.extract(host);
+        seen && seen.mapped().run == run->id && seen.mapped().started == run->started) {
+      known_.insert(std::move(seen));
+      continue;
+    }
+    // A run began before this host heard of it. Only for a host that is gone do the clocks count.
+    const Duration longest = run->timeout + run_overtime(spec) + kRunSlack;
+    const std::chrono::milliseconds age(std::clamp<int64_t>(
+        ctx.now.wall.ms - run->started.ms, 0, 2 * kMaxRunTimeout / std::chrono::milliseconds(1)));
+    const Duration passed =
+        ctx.work.hidden(host) ? std::clamp<Duration>(age - kRunClockSkew, {}, longest) : Duration{};
+    known_[host] = {run->id, run->started, ctx.now.mono + longest - passed};
+  }
+}
+
+bool would_overlap(const Context& ctx, const ServiceDoc& service, const ServiceRuns& runs,
+                   const RunDeadlines& deadlines) {
   const SlotKey slot{service.name, 1, {}};
   // A lease or a failover has already decided what becomes of the lost host's containers.
-  const bool fenced = needs_lease(service) || ctx.work.storage().copy_set_of(slot) != nullptr;
+  const bool fenced = (needs_lease(service) && service.spec.replicas < 2) ||
+                      ctx.work.storage().copy_set_of(slot) != nullptr;
   for (const auto& [host, of_host] : runs.hosts) {
     const std::optional<ScheduledRun>& run = of_host.active;
     if (!run || !ctx.catalog.roster().contains(host)) continue;
     const NodeInfo* info = ctx.catalog.info(host);
     const bool watched = !ctx.work.hidden(host) && info != nullptr && info->engine.up;
-    const bool in_time = run->time_left(ctx.now.wall) > Duration{} &&
-                         run->started.ms <= ctx.now.wall.ms + kFutureTolerance.count();
+    const bool in_time = ctx.now.mono < deadlines.of(host);
     // A former primary with a dead disk cannot record the end. A container outlives its agent.
     if (fenced ? watched && in_time : watched || in_time) return true;
   }

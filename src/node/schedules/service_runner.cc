@@ -21,6 +21,7 @@ constexpr Duration kRunSaveRetry = std::chrono::seconds(5);
 /// The waits between these attempts add up to a minute.
 constexpr unsigned kMaxFalseStarts = 8;
 constexpr int32_t kCommandNotFound = 127;
+constexpr int32_t kRunKilled = 128 + SIGKILL;
 
 }  // namespace
 
@@ -30,6 +31,7 @@ void ServiceRunner::load(std::shared_ptr<const ServiceDoc> service,
   service_ = std::move(service);
   read_schedule();
   runs_ = service_runs(*service_, records);
+  deadlines_.follow(ctx_, service_->spec, runs_);
   if (!saved() || attempt_) return;
   own_ = runs_.hosts[ctx_.self()];
   if (own_.active)
@@ -55,6 +57,7 @@ Instant ServiceRunner::step() {
   assert(own_.active.has_value() == attempt_.has_value());
   wake_ = ctx_.now.mono + kClockPoll;
   if (!schedule_) read_schedule();  // the zone may have been installed
+  if (attempt_ && attempt_->stage == Stage::kAdopted && !attempt_->limited) limit_run();
   if (!own_.active)
     consider_claim();
   else if (const TaskRecord* task = own_task())
@@ -79,7 +82,7 @@ void ServiceRunner::consider_claim() {
   if (ctx_.peers->clock_skew().count() != 0) standing.due.reset();
   if (!standing.due && runs_.requested != runs_.count() + 1) return;
   const std::optional<Duration> turn = turn_to_run(ctx_, *service_);
-  if (!turn || would_overlap(ctx_, *service_, runs_)) return;
+  if (!turn || would_overlap(ctx_, *service_, runs_, deadlines_)) return;
   waits_since_ = since;
   const bool all_heard =
       std::ranges::count(ctx_.work.nodes(), Liveness::kDead, &NodeView::liveness) == 0;
@@ -111,6 +114,8 @@ void ServiceRunner::tend_claim() {
   if (!reached(attempt_->begins)) return;
   attempt_->stage = Stage::kBegun;
   attempt_->deadline = ctx_.now.mono + run.timeout;
+  own_.active->started = ctx_.now.wall;  // the other hosts count from the record that has this
+  limit_run();
   if (run.command)
     ctx_.out.commands.emplace_back(CreateExec{run.id,
                                               task_for_command(ctx_, *service_)->container_id,
@@ -118,6 +123,12 @@ void ServiceRunner::tend_claim() {
 }
 
 // --- Running -----------------------------------------------------------------------------------
+
+void ServiceRunner::limit_run() {
+  attempt_->limited = true;
+  ctx_.out.commands.emplace_back(
+      LimitRun{own_.active->id, attempt_->deadline + run_overtime(service_->spec)});
+}
 
 const TaskRecord* ServiceRunner::own_task() const {
   for (const TaskIndex::Entry& task : ctx_.catalog.tasks_by_slot()->of({service_->name, 1, {}}))
@@ -129,9 +140,7 @@ const TaskRecord* ServiceRunner::own_task() const {
 bool ServiceRunner::stop_due() {
   if (!reached(attempt_->deadline)) return false;
   ++attempt_->stops;
-  attempt_->deadline =
-      ctx_.now.mono +
-      std::clamp<Duration>(service_->spec.stop_grace, std::chrono::seconds(1), kOverdueAfter / 2);
+  attempt_->deadline = ctx_.now.mono + run_grace(service_->spec);
   wake_ = std::min(wake_, attempt_->deadline);
   return true;
 }
@@ -201,7 +210,8 @@ void ServiceRunner::finish(RunOutcome outcome, int32_t exit_code, std::string ou
   assert(outcome > RunOutcome::kRunning);
   ScheduledRun& run = own_.last.emplace(*own_.active);
   // Many programs exit with 0 when they are told to stop.
-  run.outcome = attempt_->stops > 0 ? RunOutcome::kTimedOut : outcome;
+  const bool by_watchdog = exit_code == kRunKilled && ctx_.now.mono >= attempt_->deadline;
+  run.outcome = attempt_->stops > 0 || by_watchdog ? RunOutcome::kTimedOut : outcome;
   run.ended = ctx_.now.wall;
   run.exit_code = exit_code;
   run.output = std::move(output);
@@ -219,6 +229,7 @@ void ServiceRunner::finish(RunOutcome outcome, int32_t exit_code, std::string ou
 }
 
 void ServiceRunner::release() {
+  if (attempt_->limited) ctx_.out.commands.emplace_back(LimitRun{own_.active->id});
   own_.active.reset();
   attempt_.reset();
   saving_->wanted = true;

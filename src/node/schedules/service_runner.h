@@ -5,6 +5,7 @@
 #include <string>
 
 #include "node/context.h"
+#include "node/schedules/run_turns.h"
 #include "schedules/runs.h"
 #include "schedules/service_schedule.h"
 
@@ -49,6 +50,7 @@ class ServiceRunner {
     Instant begins = kNever;
     unsigned stops = 0;
     unsigned false_starts = 0;
+    bool limited = false;  ///< the watchdog has been given `deadline`
   };
   /// Shared with the write under way.
   struct Saving {
@@ -62,6 +64,7 @@ class ServiceRunner {
   void tend_claim();
   void tend_task(const TaskRecord& task);
   void tend_command();
+  void limit_run();
   [[nodiscard]] const TaskRecord* own_task() const;
   [[nodiscard]] bool stop_due();
   void set_outcome(RunOutcome outcome);
@@ -78,6 +81,7 @@ class ServiceRunner {
   std::string fault_;
   ServiceRuns runs_;  ///< as stored
   HostRuns own_;      ///< as it is to be stored
+  RunDeadlines deadlines_;
   std::optional<Attempt> attempt_;
   std::shared_ptr<Saving> saving_ = std::make_shared<Saving>();
   Instant waits_since_ = kNever;  ///< a run is due, and this host could begin it

@@ -12,7 +12,7 @@
 namespace kith {
 namespace {
 
-/// The slots that a drain would move, but for their anonymous volumes.
+/// The slots that a drain or a constraint would move, but for their anonymous volumes.
 std::vector<const SlotTarget*> held_slots(const Work& work) {
   std::vector<const SlotTarget*> out;
   for (const auto& [slot, use] : work.volume_hosts().last_uses()) {
@@ -129,8 +129,8 @@ void AnonymousController::report(StatusReport& report) const {
     report.warn(
         "drain_held", name,
         name + " stays on " + ctx_.catalog.name_of(ctx_.work.carried_from(*slot)) +
-            ", which is drained, because its anonymous volumes have not moved. `kith move " + name +
-            " " + ctx_.catalog.name_of(slot->target) +
+            ", which it is to leave, because its anonymous volumes have not moved. `kith move " +
+            name + " " + ctx_.catalog.name_of(slot->target) +
             "` says why, and with --no-copy leaves them behind" + first);
   }
 }

@@ -78,6 +78,7 @@ void StorageController::host_event(HostEvent& event, Now now) {
   if (std::holds_alternative<EngineUp>(event) || std::holds_alternative<EngineDown>(event)) {
     probes_.clear();
     starts_.clear();
+    writes_.engine_changed();
   }
   if (std::holds_alternative<StorageChanged>(event)) storage_changed();
   if (const auto* found = std::get_if<StorageFound>(&event)) take_answer(*found, now);
@@ -145,7 +146,10 @@ void StorageController::data_replaced(const std::vector<StorageItem>& items) {
 }
 
 void StorageController::reconcile(Now now) {
-  if (ctx_.life.synced) memory_.follow_tasks();
+  if (ctx_.life.synced) {
+    writes_.follow_tasks();
+    memory_.follow_tasks();
+  }
   if (ctx_.work.storage().services.empty() && facts_.empty()) return;
   std::set<std::string> ids;
   tasks_.each_task([&](const TaskRecord& task) {
@@ -185,12 +189,20 @@ void StorageController::reconcile(Now now) {
 }
 
 /// The files, folders and devices that services which can fail over only read, or exclude from
-/// their copies and cannot create.
+/// their copies and cannot create. Also those of single replicas that are on a share on any host.
 std::set<StorageItem> StorageController::failover_paths() const {
   std::set<StorageItem> out;
   if (!ctx_.setup.has_engine || ctx_.work.nodes().size() < 2) return out;
   for (const auto& [name, needs] : ctx_.catalog.storage_needs()) {
     const ServiceSpec& spec = ctx_.catalog.services().at(name)->spec;
+    if (const auto reports = ctx_.catalog.storage_reports().find(name);
+        is_plain_single(spec) && reports != ctx_.catalog.storage_reports().end())
+      for (const StorageNeed& need : needs->items)
+        for (const auto& [node, report] : reports->second)
+          if (const auto* entry = report.find(need.item);
+              need.data && need.item.kind == StorageItem::Kind::kPath && entry &&
+              entry->share_id != 0)
+            out.insert(need.item);
     if (is_global(spec) || is_job(spec) || (is_pinned(spec) && needs->copies.count < 2)) continue;
     for (const StorageNeed& need : needs->items)
       if (need.item.kind == StorageItem::Kind::kPath && !need.data &&
@@ -216,21 +228,27 @@ void StorageController::look_for_the_waiting() {
     if (wait == nullptr || wait->code != ReasonCode::kSeveralCopies) continue;
     for (const StorageNeed* need : needs_of(name))
       if (const auto facts = facts_.find(need->item);
-          need->data && facts != facts_.end() && facts->second.presence == Presence::kData &&
+          need->data && facts != facts_.end() &&
+          (facts->second.presence == Presence::kData ||
+           facts->second.presence == Presence::kFile) &&
           (facts->second.bytes < 0 || ctx_.now.mono >= measure_at_))
         next_.measure = true;
   }
   if (next_.measure) measure_at_ = ctx_.now.mono + kMeasureAgain;
 }
 
-/// Whether the slot has no home, and no task has used its data yet. Its host then depends on the
-/// load, which hosts see differently while several services arrive.
+/// Whether the slot has no home, and no task has used its data yet, or it writes to shared storage
+/// without a lease. Its host then depends on the load, which hosts see differently while several
+/// services arrive.
 bool StorageController::places_data(const SlotKey& slot) const {
   const ServiceStorage& storage = *ctx_.work.storage().find(slot.service);
   const auto pinned = storage.slots.find(slot.index);
   if (ctx_.work.nodes().size() < 2 || !slot.node.none() || storage.sent ||
       (pinned != storage.slots.end() && !pinned->second.home.none()))
     return false;
+  const ServiceDoc& doc = *ctx_.catalog.services().at(slot.service);
+  if (doc.shared_writer) return doc.shared_writer->host != ctx_.self() && !needs_lease(doc);
+  if (is_plain_single(doc.spec) && writes_shared_volume(doc.spec)) return true;
   return std::ranges::any_of(needs_of(slot.service), [&](const StorageNeed* need) {
     const auto used = [&](const auto& host) {
       const StorageDoc::Kept* kept = host.second->find(need->item);
@@ -307,12 +325,14 @@ void StorageController::advance(Now now) {
     next_.items.merge(paths);
   }
   if (!next_.empty() && ctx_.engine.up() && now.mono >= probe_not_before_) send_probe();
+  if (now.mono >= writes_.next_deadline()) writes_.look(++last_probe_);
   memory_.advance(now);
 }
 
 Instant StorageController::next_deadline() const {
   const Instant probe = !next_.empty() && ctx_.engine.up() ? probe_not_before_ : kNever;
-  return std::min({probe, look_again_at_, watch_at_, wake_at_, memory_.next_deadline()});
+  return std::min({probe, look_again_at_, watch_at_, wake_at_, memory_.next_deadline(),
+                   writes_.next_deadline()});
 }
 
 bool StorageController::inventory_listed(Now now) const {
@@ -341,6 +361,7 @@ void StorageController::send_probe() {
 }
 
 void StorageController::take_answer(const StorageFound& found, Now now) {
+  if (writes_.take_answer(found)) return memory_.follow_tasks();
   auto asked = probes_.extract(found.id);
   if (!asked) return;
   Probe& probe = asked.mapped();

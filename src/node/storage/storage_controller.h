@@ -34,7 +34,7 @@ class StorageController final : public Controller {
   static constexpr size_t kMaxPlanned = 1'024;  ///< services whose previewed homes are kept
 
   StorageController(Context& ctx, const LocalTasks& tasks)
-      : ctx_(ctx), tasks_(tasks), memory_(ctx, facts_) {}
+      : ctx_(ctx), tasks_(tasks), writes_(ctx), memory_(ctx, facts_, writes_) {}
 
   [[nodiscard]] Result<std::vector<ServicePreview>> preview(std::span<const std::string> specs,
                                                             const StorageSurvey& survey);
@@ -90,6 +90,7 @@ class StorageController final : public Controller {
   StorageMemory::Facts facts_;
   std::map<StorageItem, uint64_t> found_by_;  ///< the probe of each of `facts_`
   RestoreWatch restores_;
+  WriteWatch writes_;
   StorageMemory memory_;
   std::map<std::string, Looked> looked_;
   Probe next_;

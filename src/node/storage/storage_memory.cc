@@ -19,7 +19,7 @@ using Kind = StorageItem::Kind;
 constexpr Duration kWritePause = std::chrono::milliseconds(500);
 constexpr Duration kWriteRetry = std::chrono::seconds(5);
 /// So many fit into a document that has nothing else.
-constexpr size_t kMaxAnonymousUses = 1'000;
+constexpr size_t kMaxAnonymousUses = 800;
 
 /// A host's list of volumes has neither folders nor the anonymous volumes that a service adopted.
 bool unlisted(const StorageItem& item) {
@@ -74,13 +74,14 @@ void StorageMemory::volumes_listed(std::map<std::string, Presence> volumes) {
 }
 
 /// Hosts that each write their own copy would otherwise raise the count in turns for ever.
-uint64_t StorageMemory::next_use(const StorageItem& item, bool sole_writer) const {
+uint64_t StorageMemory::next_use(const StorageItem& item, bool sole_writer,
+                                 const std::set<NodeId>& of_others) const {
   const uint64_t own = kept(item) == nullptr ? 0 : kept(item)->used;
   uint64_t others = 0;
   if (sole_writer)
     for (const auto& [node, doc] : ctx_.catalog.storage())
       if (const StorageDoc::Kept* theirs = doc->find(item);
-          theirs != nullptr && node != ctx_.self())
+          theirs != nullptr && node != ctx_.self() && !of_others.contains(node))
         others = std::max(others, theirs->used);
   return std::max(own, others + 1);
 }
@@ -102,9 +103,13 @@ void StorageMemory::task_runs(const ServiceDoc& service, uint32_t slot) {
   if (const auto needs = ctx_.catalog.storage_needs().find(service.name);
       needs != ctx_.catalog.storage_needs().end())
     for (const StorageNeed& need : needs->second->items)
-      if ((need.data || excluded(need)) && (need.slot == 0 || need.slot == slot))
-        marks_.used[need.item] = next_use(
-            need.item, need.slot != 0 || !ctx_.work.storage().find(service.name)->own_copies);
+      if ((need.data || excluded(need)) && (need.slot == 0 || need.slot == slot)) {
+        const ServiceStorage& storage = *ctx_.work.storage().find(service.name);
+        const auto others = storage.of_others.find(need.item);
+        marks_.used[need.item] =
+            next_use(need.item, need.slot != 0 || !storage.own_copies,
+                     others == storage.of_others.end() ? std::set<NodeId>{} : others->second);
+      }
   dirty_ = true;
 }
 
@@ -116,17 +121,19 @@ void StorageMemory::has_newest(const StorageItem& item) {
 }
 
 /// A duplicate does not count, since it may be the one that stops.
-std::map<std::string, uint64_t> StorageMemory::anonymous_uses() const {
+void StorageMemory::add_anonymous(StorageDoc& doc) const {
   const VolumeHosts& hosts = ctx_.work.volume_hosts();
   const auto& services = ctx_.catalog.services();
-  std::map<std::string, uint64_t> out;
   for (const auto& [slot, use] : hosts.last_uses()) {
-    if (use.node != ctx_.self() || !services.contains(slot.service)) continue;
+    if (!services.contains(slot.service)) continue;
     const ServiceDoc& service = *services.at(slot.service);
+    const std::string key = started_key(service.id, slot.index);
+    if (use.node.none() && written() != nullptr && written()->anonymous_ended.contains(key))
+      doc.anonymous_ended[key] = use.count;
+    if (use.node != ctx_.self()) continue;
     // The slot has gone on elsewhere, perhaps on a host that counts no use.
     const TaskRecord* task = sole_task(service, slot.index, ctx_.catalog, ctx_.work);
-    if (task == nullptr || task->node == ctx_.self())
-      out[started_key(service.id, slot.index)] = use.count;
+    if (task == nullptr || task->node == ctx_.self()) doc.anonymous[key] = use.count;
   }
   for (const SlotTarget* target : ctx_.work.mine()) {
     const SlotKey& slot = target->slot;
@@ -135,18 +142,28 @@ std::map<std::string, uint64_t> StorageMemory::anonymous_uses() const {
       continue;
     const TaskRecord* task = sole_task(*service->second, slot.index, ctx_.catalog, ctx_.work);
     if (task == nullptr || task->node != ctx_.self()) continue;
-    if (anonymous_data_paths(*task, service->second->spec).empty())
-      out.erase(started_key(task->service_id, slot.index));
-    else if (out.size() < kMaxAnonymousUses)
-      out.try_emplace(started_key(task->service_id, slot.index), hosts.last_use(slot).count + 1);
+    const std::string key = started_key(task->service_id, slot.index);
+    const VolumeHosts::Use last = hosts.last_use(slot);
+    if (!anonymous_data_paths(*task, service->second->spec).empty()) {
+      if (doc.anonymous.size() < kMaxAnonymousUses) doc.anonymous.try_emplace(key, last.count + 1);
+      continue;
+    }
+    doc.anonymous.erase(key);
+    // A host that is gone for good never drops its count.
+    if (!last.node.none() && ctx_.work.hidden(last.node)) doc.anonymous_ended[key] = last.count + 1;
   }
-  return out;
+  for (const auto& [key, count] : doc.anonymous)
+    if (const auto found = writes_.written(key)) doc.anonymous_written[key] = *found;
 }
 
 void StorageMemory::follow_tasks() {
   if (dirty_) return;
-  const auto uses = anonymous_uses();
-  dirty_ = written() != nullptr ? uses != written()->anonymous : !uses.empty();
+  StorageDoc now;
+  add_anonymous(now);
+  const StorageDoc none;
+  const StorageDoc& before = written() != nullptr ? *written() : none;
+  dirty_ = now.anonymous != before.anonymous || now.anonymous_written != before.anonymous_written ||
+           now.anonymous_ended != before.anonymous_ended;
 }
 
 void StorageMemory::add_named(const StorageItem& item, StorageDoc& doc) const {
@@ -176,7 +193,7 @@ void StorageMemory::add_named(const StorageItem& item, StorageDoc& doc) const {
 
 StorageDoc StorageMemory::wanted() const {
   StorageDoc doc{ctx_.self(), ctx_.setup.name, {}, marks_.started};
-  doc.anonymous = anonymous_uses();
+  add_anonymous(doc);
   for (const auto& [name, presence] : *volumes_) {
     const StorageItem item{Kind::kVolume, name};
     const StorageDoc::Kept* before = kept(item);
@@ -212,7 +229,8 @@ void StorageMemory::advance(Now now) {
   StorageDoc doc = wanted();
   const bool unchanged = written() != nullptr
                              ? *written() == doc
-                             : doc.items.empty() && doc.started.empty() && doc.anonymous.empty();
+                             : doc.items.empty() && doc.started.empty() && doc.anonymous.empty() &&
+                                   doc.anonymous_ended.empty();
   Marks marks = std::exchange(marks_, {});
   if (unchanged) return;
   not_before_ = now.mono + kWriteRetry;

@@ -6,6 +6,7 @@
 #include <string>
 
 #include "node/context.h"
+#include "node/storage/write_watch.h"
 
 namespace kith {
 
@@ -15,7 +16,8 @@ class StorageMemory {
   using Facts = std::map<StorageItem, StorageFacts>;
 
   /// `facts`: the latest of each item that a service names.
-  StorageMemory(Context& ctx, const Facts& facts) : ctx_(ctx), facts_(facts) {}
+  StorageMemory(Context& ctx, const Facts& facts, const WriteWatch& writes)
+      : ctx_(ctx), facts_(facts), writes_(writes) {}
 
   /// Null: nothing is remembered of it.
   [[nodiscard]] const StorageDoc::Kept* kept(const StorageItem& item) const;
@@ -41,12 +43,14 @@ class StorageMemory {
 
   [[nodiscard]] const StorageDoc* written() const;
   [[nodiscard]] StorageDoc wanted() const;
-  [[nodiscard]] std::map<std::string, uint64_t> anonymous_uses() const;
+  void add_anonymous(StorageDoc& doc) const;
   void add_named(const StorageItem& item, StorageDoc& doc) const;
-  [[nodiscard]] uint64_t next_use(const StorageItem& item, bool sole_writer) const;
+  [[nodiscard]] uint64_t next_use(const StorageItem& item, bool sole_writer,
+                                  const std::set<NodeId>& of_others = {}) const;
 
   Context& ctx_;
   const Facts& facts_;
+  const WriteWatch& writes_;
   std::optional<std::map<std::string, Presence>> volumes_;
   Marks marks_;
   bool dirty_ = false;

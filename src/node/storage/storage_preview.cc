@@ -5,6 +5,7 @@
 
 #include "failover/draft_forecast.h"
 #include "failover/policy.h"
+#include "failover/shared_writers.h"
 #include "failover/storage_groups.h"
 #include "node/store/failover_input.h"
 #include "node/store/listed_volumes.h"
@@ -27,11 +28,12 @@ Result<ServiceDoc> doc_after(const Context& ctx, const std::string& spec_json, i
     doc.name = spec->name;
     doc.created = {ctx.now.wall.ms + order};
   }
-  if (before != nullptr && !is_pinned(before->spec) && is_pinned(*spec)) {
+  doc.spec = std::move(*spec);
+  apply_shared_writer(doc);
+  if (before != nullptr && !is_pinned(before->spec) && is_pinned(doc.spec)) {
     doc.homes.clear();
     doc.storage.tentative.clear();
   }
-  doc.spec = std::move(*spec);
   doc.spec_json = spec_json;
   if (needs_differ(storage_needs(doc), before)) {
     doc.storage.origin = ctx.self();
@@ -98,6 +100,32 @@ PlannedHomes adopted_homes(const NodeId& self, const StorageDraft& draft,
   return out;
 }
 
+/// As if the single replicas on shared storage had run, and got their policy.
+Forecasts forecasts_of(const Context& ctx, const StorageDraft& draft, const Assignment& placed,
+                       const StorageSurvey& survey) {
+  const StorageView storage = draft.storage();
+  const StorageHosts hosts(storage);
+  std::vector<ServiceDoc> docs = draft.docs();
+  std::set<std::string> names;
+  for (ServiceDoc& doc : docs) {
+    names.insert(doc.name);
+    const SlotTarget* slot = placed.find({doc.name, 1, {}});
+    const auto host = slot == nullptr ? std::nullopt : hosts.find(slot->target);
+    for (const StorageView::Service& service : storage.services) {
+      if (service.doc->name != doc.name || !host || doc.shared_writer) continue;
+      doc.shared_writer = shared_writer_on(hosts, service, *host);
+      if (doc.shared_writer)
+        doc.shared_writer->leased = gains_by_lease(hosts, storage, draft.plan(), service);
+      apply_shared_writer(doc);
+    }
+  }
+  const StorageDraft settled(ctx.catalog, ctx.work, std::move(docs), survey);
+  const PlacementView view = settled.view();
+  const Ring ring(view);
+  return forecast_draft(
+      failover_input(ctx, {view, ring, placed, settled.storage(), settled.plan()}), names);
+}
+
 }  // namespace
 
 Result<std::vector<ServicePreview>> preview_services(const Context& ctx,
@@ -120,10 +148,7 @@ Result<std::vector<ServicePreview>> preview_services(const Context& ctx,
   const Assignment assignment = assign(view, ring);
   SlotExplainer explainer(view, ring, assignment);
 
-  std::set<std::string> names;
-  for (const ServiceDoc& doc : draft.docs()) names.insert(doc.name);
-  Forecasts forecasts = forecast_draft(
-      failover_input(ctx, {view, ring, assignment, draft.storage(), draft.plan()}), names);
+  Forecasts forecasts = forecasts_of(ctx, draft, assignment, survey);
 
   std::vector<ServicePreview> out;
   for (size_t i = 0; i < draft.docs().size(); ++i) {

@@ -39,12 +39,6 @@ bool removed(const NodeId& node, const DocStore& docs) {
   return docs.removed(roster_key(node));
 }
 
-/// An edit that yields would take precedence over a rollback that somebody writes at the same time.
-bool may_go_back(const ServiceDoc& doc, const Catalog& catalog) {
-  return doc.spec.update.on_failure == FailureAction::kRollback && !doc.rolled_back &&
-         !rollout_over(doc, catalog.rollout_of(doc), {});
-}
-
 /// Slots that run and have no home on record, or another, each with its node.
 std::map<uint32_t, NodeId> unwritten_homes(const ServiceDoc& doc, const Catalog& catalog,
                                            const Work& work) {
@@ -101,6 +95,11 @@ std::vector<SlotKey> group_if_scaled_up(const SlotKey& slot, const Catalog& cata
 }
 
 }  // namespace
+
+bool may_go_back(const ServiceDoc& doc, const Catalog& catalog) {
+  return doc.spec.update.on_failure == FailureAction::kRollback && !doc.rolled_back &&
+         !rollout_over(doc, catalog.rollout_of(doc), {});
+}
 
 void settle_homes(ServiceDoc& doc, const Catalog& catalog, const Work& work,
                   const PlannedHomes* planned) {
@@ -204,8 +203,8 @@ bool moves_by_home(const SlotKey& slot, const Catalog& catalog, const Work& work
   const auto service = catalog.services().find(slot.service);
   if (service == catalog.services().end()) return false;
   const ServiceSpec& spec = service->second->spec;
-  if (spec.failover == Failover::kPinned || !work.storage().group_of(slot).empty() ||
-      work.storage().copy_set_of(slot) != nullptr)
+  if (spec.failover == Failover::kPinned || service->second->shared_writer ||
+      !work.storage().group_of(slot).empty() || work.storage().copy_set_of(slot) != nullptr)
     return true;
   if (const ServiceStorage* storage = work.storage().find(slot.service);
       storage != nullptr && storage->sent)

@@ -20,6 +20,9 @@ using PlannedHomes = std::map<std::string, std::map<uint32_t, NodeId>>;
 /// Not a slot: under it is the host where Docker Compose runs on one of several copies of the data.
 constexpr uint32_t kAdoptedFrom = 0;
 
+/// Its update may yet be rolled back. An edit that yields would take precedence over that rollback.
+[[nodiscard]] bool may_go_back(const ServiceDoc& doc, const Catalog& catalog);
+
 /// Gives a home to each slot without one that has a node to go to. What is scaled away keeps its
 /// own: its data lies there. `planned` may be null.
 void settle_homes(ServiceDoc& doc, const Catalog& catalog, const Work& work,

@@ -71,13 +71,14 @@ bool does_without_volumes(const ServiceDoc& doc, const SlotKey& slot, const Cata
 }
 
 /// The host on which a move would leave the anonymous volumes of a slot that does not run. None if
-/// that host has failed, since the slot then goes on without them anyway.
+/// that host has failed, and the slot goes on without them anyway.
 NodeId stranded_on(const ServiceDoc& doc, uint32_t index, const NodeId& to, const Catalog& catalog,
                    const Work& work) {
   const SlotKey slot{doc.name, index, {}};
   const NodeId host = work.volume_hosts().last_use(slot).node;
   const auto node = find_node(work.view(), host);
-  if (!node || host == to || (work.hidden(host) && !work.nodes()[*node].expected)) return {};
+  const bool failed = !node || (work.hidden(host) && !work.nodes()[*node].expected);
+  if (host.none() || host == to || (failed && !work.volume_hosts().written(doc.name))) return {};
   if (does_without_volumes(doc, slot, catalog)) return {};
   const ServiceStorage* storage = work.storage().find(doc.name);
   const bool located = is_pinned(doc.spec) || (storage != nullptr && storage->sent);

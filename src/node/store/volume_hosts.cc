@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include <charconv>
+#include <iterator>
 #include <tuple>
 #include <utility>
 
@@ -43,15 +44,26 @@ void VolumeHosts::find_last_uses(const Catalog& catalog) {
       const uint32_t replicas = service->second->spec.replicas;
       if (index == 0 || (replicas != 0 && index > replicas)) continue;
       Use& last = last_uses_[{service->second->name, index, {}}];
-      if (std::tie(count, node) > std::tie(last.count, last.node)) last = {node, count};
+      if (std::tie(count, node) <= std::tie(last.count, last.node)) continue;
+      const auto found = doc->anonymous_written.find(key);
+      last = {node, count};
+      if (found != doc->anonymous_written.end()) last.written = found->second;
     }
+  for (const auto& [node, doc] : catalog.storage())
+    for (const auto& [key, count] : doc->anonymous_ended)
+      for (auto& [slot, last] : last_uses_)
+        if (count > last.count &&
+            key == started_key(catalog.services().at(slot.service)->id, slot.index))
+          last = {{}, count};
 }
 
 void VolumeHosts::update(const Catalog& catalog, const StoragePlan& plan,
                          std::set<std::string>& changed) {
   find_last_uses(catalog);
   const Kept before = std::exchange(kept_, {});
+  const std::set<std::string> written_before = std::exchange(written_, {});
   for (const auto& [slot, use] : last_uses_) {
+    if (use.node.none()) continue;
     const std::vector<SlotKey> group = plan.group_of(slot);
     // A pinned member decides, and so does one that has run on another host since.
     const auto leads_elsewhere = [&, &host = use.node](const SlotKey& member) {
@@ -61,11 +73,20 @@ void VolumeHosts::update(const Catalog& catalog, const StoragePlan& plan,
     if (!follows_volumes(slot, catalog, plan) || std::ranges::any_of(group, leads_elsewhere))
       continue;
     kept_[slot.service][slot.index] = use.node;
+    const bool holds_data =
+        use.written.value_or(true) && catalog.services().at(slot.service)->spec.replicas < 2;
+    if (holds_data) written_.insert(slot.service);
     // A member that went ahead would take the whole group to another host.
-    for (const SlotKey& member : group)
-      if (member.service != slot.service && follows_volumes(member, catalog, plan))
-        kept_[member.service].try_emplace(1, use.node);
+    for (const SlotKey& member : group) {
+      if (member.service == slot.service || !follows_volumes(member, catalog, plan)) continue;
+      const uint32_t last = holds_data ? catalog.services().at(member.service)->spec.replicas : 1;
+      for (uint32_t index = 1; index <= last; ++index)
+        kept_[member.service].try_emplace(index, use.node);
+      if (holds_data) written_.insert(member.service);
+    }
   }
+  std::ranges::set_symmetric_difference(written_before, written_,
+                                        std::inserter(changed, changed.end()));
   for (const auto& [name, slots] : before)
     if (slots != kept(name)) changed.insert(name);
   for (const auto& [name, slots] : kept_)

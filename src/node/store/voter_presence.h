@@ -5,6 +5,8 @@
 #include "lease/lease.h"
 #include "node/context.h"
 #include "node/store/catalog.h"
+#include "node/store/replica.h"
+#include "state/voters_doc.h"
 
 namespace kith {
 
@@ -20,6 +22,15 @@ namespace kith {
     return present_voter(ctx, node) || ctx.catalog.roster().contains(node);
   });
   return static_cast<size_t>(left) < list.majority();
+}
+
+/// As after the removal of two witnesses in a row. It gets new voters by way of `manual`.
+[[nodiscard]] inline bool has_lost_its_voters(const Context& ctx, const ServiceDoc& service) {
+  if (service.spec.failover != Failover::kMajority) return false;
+  const std::string key = voters_key(service.voters);
+  const Document* document = ctx.store.docs().find(key);
+  const auto doc = document == nullptr ? std::nullopt : voters_from(key, document->body);
+  return doc && given_up(ctx, {doc->number, doc->voters});
 }
 
 }  // namespace kith

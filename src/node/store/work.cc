@@ -190,6 +190,7 @@ void Work::tell_of_service(const std::string& name, const Catalog& catalog) {
   if (gone) return;
   ServiceDoc limited = storage_.limited(*at->second);
   limited.spec.storage.kept = volume_hosts_.kept(name);
+  limited.spec.storage.kept_written = volume_hosts_.written(name);
   placer_.set_service(std::move(limited));
   services_[name] = at->second;
 }
@@ -374,8 +375,9 @@ NodeId Work::carried_from(const SlotTarget& slot) const {
   const NodeId host = volume_hosts_.kept_on(slot.slot);
   const auto node = placer_.find(host);
   const bool drained = node && nodes()[*node].availability == Availability::kDrain;
-  return drained && !hidden(host) && services_.at(slot.slot.service)->spec.replicas == 1 ? host
-                                                                                         : NodeId{};
+  const bool stays = drained || (volume_hosts_.written(slot.slot.service) && slot.target != host);
+  return stays && !hidden(host) && services_.at(slot.slot.service)->spec.replicas == 1 ? host
+                                                                                       : NodeId{};
 }
 
 SlotFacts Work::facts_of(const SlotTarget& slot, const ServiceDoc& doc, const TaskIndex& tasks) {

@@ -41,8 +41,8 @@ class Work {
   [[nodiscard]] const Ring& ring() const { return placer_.ring(); }
   [[nodiscard]] const StoragePlan& storage() const { return storage_; }
   [[nodiscard]] const VolumeHosts& volume_hosts() const { return volume_hosts_; }
-  /// The host that a user drains, if the slot's task stays there until its anonymous volumes have
-  /// moved to the slot's target. Else none.
+  /// The host that a user drains or rules out, if the slot's task stays there until its anonymous
+  /// volumes have moved to the slot's target. Else none.
   [[nodiscard]] NodeId carried_from(const SlotTarget& slot) const;
   /// Whether this host has the slot's storage, and runs the services whose namespaces it joins.
   [[nodiscard]] bool may_start(const SlotKey& slot, const Catalog& catalog) const;

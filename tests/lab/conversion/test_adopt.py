@@ -202,7 +202,7 @@ def what_would_lose_data_is_refused_before_anything_changes(lab):
     project.write({"services": {"vpn": service("b:/b", "/scratch") | {"container_name": "tunnel"},
                                 "app": service() | {"network_mode": "service:vpn"}, "web": service() | {"network_mode": "container:tunnel"},
                                 "cache": service("/scratch")}, "volumes": volumes})
-    assert "without its anonymous volume at /scratch" in project.deploy()
+    assert "which has its anonymous volumes" in project.deploy()
     namespaces = {third.docker("exec", third.engine.containers(f"shop_{name}")[0]["Id"], "readlink", "/proc/self/ns/net")
                   for name in ("vpn", "app", "web")}
     assert len(namespaces) == 1

@@ -105,6 +105,30 @@ def runs_have_a_deadline_keep_their_log_and_outlive_the_agent(lab):
     assert "timed out on h1" in host.cli("schedule", "ls")
 
 
+@case(hosts=1, patient=True, seconds=240)
+def the_watchdog_ends_runs_whose_agent_is_down(lab):
+    host, = lab
+    options = ("--label", f"io.kith.schedule={RARELY}", "--label", "io.kith.schedule-timeout=15s", "--stop-grace-period", "1s")
+    create(host, "task", 1, options=options)
+    create(host, "app", 1, options=(*options, "--label", "io.kith.schedule-exec=sleep 998 & sleep 997"))
+    lab.wait_running("app", 1, 60)
+    app = host.engine.containers("app")[0]["Id"]
+
+    def commands():
+        return [text for text in ("sleep 998", "sleep 997") if text in host.docker("exec", app, "ps")]
+
+    begin(host, "app")
+    begin(host, "task")
+    wait_for(lambda: len(commands()) == 2, 10, "the command runs")
+    host.kill_agent()
+    assert host.engine.running("task")
+    wait_for(lambda: not host.engine.running("task") and not commands(), 40, "both runs have ended", every=0.5)
+    assert [one["Id"] for one in host.engine.containers("app")] == [app]
+    host.start_agent(timeout=60)
+    for service in ("task", "app"):
+        assert ending(host, service)["outcome"] == "timed_out"
+
+
 @case(hosts=3, agents=False, seconds=700)
 def a_protected_project_runs_them_on_its_primary(lab):
     home, standby, _ = lab

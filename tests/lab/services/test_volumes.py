@@ -189,3 +189,26 @@ def a_leave_fails_if_an_anonymous_volume_stays_behind(lab):
     wait_known([h2, h3], "db", 30)
     left = h2.cli("leave", timeout=90, check=False)
     assert left.returncode == 1 and "the anonymous volumes of db.1 have not moved" in left.stderr, left
+
+
+@case(hosts=2, seconds=300)
+def a_power_cut_moves_only_a_replica_that_has_not_written_to_its_anonymous_volume(lab):
+    home, other = lab
+    home.kith_docker("node", "update", "--availability", "pause", other.name)
+    for name, target in (("db", "/data"), ("idle", "/lab")):  # Docker fills the second volume from the image
+        home.kith_docker("service", "create", "-d", "--name", name, "--mount", f"dst={target}", lab.image)
+        wait_known(lab, name, 30)
+    home.kith_docker("node", "update", "--availability", "active", other.name)
+    home.cli("exec", "db.1", "sh", "-c", "echo rows > /data/f; sync /data/f")
+
+    def survival():
+        return {one["name"]: one["survival"] for one in other.kith.get("/kith/v1/health")}
+
+    wait_for(lambda: survival() == {"db": "no", "idle": "loses_data"}, 30, "the other host knows of the write", every=0.5)
+    home.power_off()
+    wait_for(lambda: other.engine.running("idle"), 60, "the idle one fails over", every=0.5)
+    assert f"waits for {home.name}, which has its anonymous volumes" in other.cli("status", check=False).stdout
+    home.power_on()
+    home.start_agent(timeout=60)
+    wait_known(lab, "db", 90)
+    assert home.cli("exec", "db.1", "cat", "/data/f").strip() == "rows" and not other.engine.containers("db", running=False)

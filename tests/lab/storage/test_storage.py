@@ -3,6 +3,7 @@
 import json
 import re
 import shutil
+from pathlib import Path
 
 import release
 import suggestions
@@ -120,6 +121,33 @@ def the_user_chooses_between_copies_by_their_ages_also_on_the_deploying_host(lab
     remove(lab, "db")
     with_mount(first, "db", "source=db")
     assert reads(lab, "db") == ("h2", "fresh")
+
+
+@case(hosts=2, seconds=240, patient=True)
+def folders_and_replicas_wait_for_a_choice_and_services_on_different_hosts_do_not(lab):
+    old, new = lab
+    srv = own_folders(lab)
+    for host, year in ((old, 2020), (new, 2024)):
+        for name, text, date in (("folder", host.name, year), ("synced", "same", 2020)):
+            put(host, f"{srv}/{name}/rows", text)
+            host.run("touch", "-d", f"{date}-01-01", f"{srv}/{name}/rows", f"{srv}/{name}")
+    for name in ("pair", "apart"):
+        leave_two_copies(old, new, name)
+    with_mount(old, "folder", f"type=bind,source={srv}/folder")
+    with_mount(old, "pair", "source=pair", replicas=2)
+    for host in lab:
+        with_mount(old, f"on-{host.name}", "source=apart", "--constraint", f"node.hostname=={host.name}")
+    Path(lab.dir, "synced.yaml").write_text(json.dumps({"services": {"app": {"image": lab.image, "volumes": [f"{srv}/synced:/data"]}}}))
+    old.cli("deploy", "-f", f"{lab.dir}/synced.yaml", "synced", timeout=120)
+
+    assert reads(lab, "synced_app") == ("h1", "same")
+    assert (reads(lab, "on-h1"), reads(lab, "on-h2")) == (("h1", "stale"), ("h2", "fresh"))
+    assert reads(lab, "pair") == ("h2", "fresh")
+    waits(old, "pair", "there are copies on")
+    assert not any(host.engine.containers("folder", running=False) for host in lab)
+    suggestions.follow(old, status_with(old, r"folder: there are copies on h2 \(2 B"), "folder.1 h2")
+    assert reads(lab, "folder") == ("h2", "h2")
+    assert not old.engine.containers("pair", running=False)
 
 
 @case(hosts=2, agents=False, needs=(release.fifth_binary,), seconds=240, patient=True)

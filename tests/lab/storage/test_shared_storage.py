@@ -1,0 +1,113 @@
+"""Single replicas that write to storage which every host reaches."""
+
+import itertools
+import os
+import subprocess
+import sys
+from pathlib import Path
+
+import release
+import suggestions
+from cases import case, create
+from downloads import cached, unpack_debian
+from host import Host
+from lab import Lab, wait_for
+from service_data import waits
+
+BINDFS = ("bindfs", "libfuse2")
+WRITER = "trap exit TERM; while :; do echo $ON >> /data/rows; sleep 0.1; done"
+SERVICES = ("folder", "volume")
+
+
+def bindfs() -> Path:
+    return cached("bindfs", BINDFS, lambda folder: unpack_debian("bookworm", BINDFS, folder))
+
+
+class Shares:
+    """A volume plugin, and a FUSE mount that has the type of GlusterFS. A service of each name logs its host there."""
+
+    def __init__(self, lab: Lab) -> None:
+        self.lab, self.store, self.mount = lab, Path(lab.dir, "store"), Path(lab.dir, "gluster")
+        for folder in (self.store / "folder", self.mount):
+            folder.mkdir(parents=True)
+        lab.each(self.connect)
+
+    def connect(self, host: Host) -> None:
+        quiet = {"stdout": subprocess.DEVNULL, "stderr": subprocess.DEVNULL}
+        host.spawn(sys.executable, str(Path(__file__).parents[1] / "volume_plugin.py"), "nas", str(self.store), **quiet)
+        host.spawn(str(bindfs() / "usr/bin/bindfs"), "-f", "-o", "subtype=glusterfs", str(self.store), str(self.mount),
+                   env=os.environ | {"LD_LIBRARY_PATH": str(next(bindfs().rglob("libfuse.so.2")).parent)}, **quiet)
+        wait_for(lambda: host.path("/run/docker/plugins/nas.sock").exists() and "fuse.glusterfs" in host.run("cat", "/proc/mounts"),
+                 60, f"{host.name} has the shares", every=0.3)
+
+    def start_on(self, home: Host) -> None:
+        def others(availability: str) -> None:
+            for host in self.lab.others(home.name):
+                home.kith_docker("node", "update", "--availability", availability, host.name)
+
+        others("pause")
+        for name, mount in (("folder", f"type=bind,source={self.mount}/folder"), ("volume", "source=volume,volume-driver=nas")):
+            create(home, name, 1, "sh", "-c", WRITER,
+                   options=("--no-resolve-image", "--env", "ON={{.Node.Hostname}}", "--mount", f"{mount},target=/data"))
+        wait_for(lambda: all(self.writers(name) == [home.name] for name in SERVICES), 60, "both services write", every=0.3)
+        others("active")
+
+    def writers(self, service: str) -> list[str]:
+        """The hosts that have written, in turn."""
+        rows = self.store / service / "rows"
+        return [host for host, _ in itertools.groupby(rows.read_text().split() if rows.exists() else [])]
+
+
+def await_leases(host: Host) -> None:
+    wait_for(lambda: all("it has a lease" in host.cli("explain", f"{name}.1") for name in SERVICES), 90, "both have leases", every=0.5)
+
+
+@case(hosts=3, agents=False, needs=(bindfs,), seconds=240)
+def a_single_replica_fails_over_under_a_lease(lab: Lab) -> None:
+    shares, home = Shares(lab), lab["h1"]
+    lab.start_agents(timeout=90)
+    shares.start_on(home)
+    await_leases(lab["h2"])
+    home.kill_agent()
+    wait_for(lambda: all(len(shares.writers(name)) > 1 for name in SERVICES), 90, "other hosts write", every=0.5)
+    assert not home.engine.containers()
+    assert [len(shares.writers(name)) for name in SERVICES] == [2, 2]
+
+
+@case(hosts=2, agents=False, needs=(bindfs,), seconds=240)
+def on_two_hosts_it_moves_without_a_second_writer_and_waits_for_a_failed_host(lab: Lab) -> None:
+    shares, (first, second) = Shares(lab), lab
+    lab.start_agents(timeout=90)
+    shares.start_on(first)
+    first.cli("move", "volume.1", second.name, timeout=90)
+    first.kith_docker("node", "update", "--availability", "drain", first.name)
+    wait_for(lambda: all(second.engine.running(name) for name in SERVICES), 90, "both have moved", every=0.5)
+    first.kith_docker("node", "update", "--availability", "active", first.name)
+    lab.wait_running("folder", 1, 30)
+    second.kill_agent()
+    said = [waits(first, name, "may still write to its shared storage") for name in SERVICES]
+    assert "An automatic failover needs three hosts" in first.cli("status", check=False).stdout
+    assert [shares.writers(name) for name in SERVICES] == [["h1", "h2"]] * 2
+    second.power_off()
+    for text in said:
+        suggestions.follow(first, text, "kith move")
+    wait_for(lambda: all(shares.writers(name) == ["h1", "h2", "h1"] for name in SERVICES), 60, "the first host writes again", every=0.5)
+
+
+@case(hosts=3, agents=False, needs=(bindfs, release.last_binary), seconds=300, patient=True)
+def an_upgrade_gives_it_a_lease_without_a_restart(lab: Lab) -> None:
+    shares, home = Shares(lab), lab["h2"]
+    for host in lab:
+        host.binary = release.last_binary()
+    lab.start_agents(timeout=90)
+    shares.start_on(home)
+    before = {one["Id"] for one in home.engine.containers()}
+    for host in lab:
+        host.stop_agent()
+        host.binary = None
+        host.start_agent(timeout=60)
+        wait_for(lambda: len(host.ready_nodes()) == 3, 60, f"{host.name} is back", every=0.3)
+    await_leases(home)
+    assert {one["Id"] for host in lab for one in host.engine.containers()} == before
+    home.kill_agent()
+    wait_for(lambda: not home.engine.containers(), 40, "the watchdog ends them", every=0.5)
