@@ -95,8 +95,12 @@ std::optional<Document> DocStore::prevailing(const Document& mine, const Documen
     is_cluster =
         made == made_in_majority_.end() ? started_in_majority_.value_or(false) : made->second;
   } else if (hosts.strangers == hosts.familiar) {
-    is_cluster = config_.serves() && 2 * hosts.familiar >= hosts.roster &&
-                 beginning_of(mine) < beginning_of(theirs);
+    // A sync brings the roster first, and with it the other side's hosts that are down.
+    const size_t listed = list("roster/").size();
+    const size_t other_roster = std::max(hosts.strangers, listed - std::min(listed, hosts.roster));
+    is_cluster = config_.serves() &&
+                 (hosts.roster == other_roster ? beginning_of(mine) < beginning_of(theirs)
+                                               : hosts.roster > other_roster);
   }
   if (!is_cluster) return std::nullopt;
   Document next = restated_after(theirs, mine);

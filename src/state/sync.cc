@@ -17,8 +17,12 @@ void append(std::deque<Bytes>& to, std::deque<Bytes> frames) {
   for (Bytes& frame : frames) to.push_back(std::move(frame));
 }
 
+/// The roster comes first, since services, voters and objects of one name are judged by it. A
+/// record of a rollout is taken only where its service's document is.
 template <class Keys>
-void records_last(Keys& keys) {
+void order_for_merging(Keys& keys) {
+  std::ranges::stable_partition(keys,
+                                [](const std::string& key) { return key.starts_with("roster/"); });
   Keys services;
   Keys records;
   for (std::string& key : keys)
@@ -266,10 +270,9 @@ void SyncSession::compare_documents() {
     if (wanted && !joined) wants_.push_back(lost_key(version_digest(key, theirs)));
   }
   send_keys(SyncFrame::kDrops, doubted);
-  std::ranges::sort(record_keys_);  // the roster before services and voters, which are judged by it
-  // A record of a rollout is taken only where its service's document is.
-  records_last(record_keys_);
-  records_last(wants_);
+  std::ranges::sort(record_keys_);
+  order_for_merging(record_keys_);
+  order_for_merging(wants_);
   std::ranges::move(removals, std::back_inserter(record_keys_));  // these delete nothing there
 }
 

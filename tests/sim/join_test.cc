@@ -129,6 +129,7 @@ struct TwoSides {
     CHECK(starts_in_cluster() == starts);
     CHECK(world.running().at({"web", 1, {}}) == std::vector{running.front()});
     for (size_t host = 0; host <= lone; ++host) {
+      if (!world.host(host).agent_up()) continue;
       const Node& node = world.host(host).node();
       CHECK(node.catalog().services().at("web")->id == ids.at(0));
       CHECK(node.catalog().data().at("secret/word")->id == secrets.at(0));
@@ -173,6 +174,21 @@ TEST_CASE(
       sides.edit_on(sides.lone, alone);
       sides.check_that_cluster_wins();
     }
+}
+
+TEST_CASE("sim: namesakes: the cluster wins although most of its hosts are down") {
+  for (const bool lone_first : {false, true}) {
+    INFO(lone_first);
+    TwoSides sides(8125, 4, false);
+    World& world = sides.world;
+    sides.create_on(lone_first ? sides.lone : 0);
+    sides.create_on(lone_first ? 0 : sides.lone);
+    const size_t survivor = world.running().at({"web", 1, {}}).front();
+    for (size_t host = 0; host < sides.lone; ++host)
+      if (host != survivor) world.host(host).crash();
+    world.run_for(30s);
+    sides.check_that_cluster_wins();
+  }
 }
 
 TEST_CASE("sim: namesakes: the majority wins against a member that was cut off") {
