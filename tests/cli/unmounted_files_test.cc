@@ -19,14 +19,14 @@ Paths lost_of(const Paths& changed) {
 }
 
 TEST_CASE("adoption: each file outside the mounts counts, however small") {
-  CHECK(lost_of({"/app", "/app/data", "/app/data.db", "/var", "/var/login", "/tmpl"}) ==
-        Paths{"/app/data.db", "/tmpl", "/var/login"});
+  CHECK(lost_of({"/app", "/app/data", "/app/data.db", "/var", "/var/login", "/tmp", "/tmp/x"}) ==
+        Paths{"/app/data.db", "/tmp/x", "/var/login"});
 }
 
 TEST_CASE("adoption: mount points, configs, scratch files and deletions do not count") {
   CHECK(lost_of({"/app", "/app/data", "/app/__pycache__", "/app/__pycache__/a.pyc", "/app/app.pid",
-                 "/ram", "/etc", "/etc/app.ini", "/opt", "/opt/deleted", "/tmp", "/tmp/x", "/usr",
-                 "/usr/sbin", "/usr/sbin/docker-init"})
+                 "/ram", "/etc", "/etc/app.ini", "/opt", "/opt/deleted", "/tmp",
+                 "/tmp/hsperfdata_root", "/usr", "/usr/sbin", "/usr/sbin/docker-init"})
             .empty());
   CHECK(unmounted_files(Json(), Json(), Json()).empty());
 }

@@ -15,6 +15,7 @@
 #include "cli/projects/unmounted_files.h"
 #include "cli/terminal.h"
 #include "io/http.h"
+#include "state/host_paths.h"
 
 namespace kith {
 namespace {
@@ -87,6 +88,24 @@ std::string folder_left_behind(const Json& container, const compose::Stack& stac
         field(mount, {"RW"}) == true && source.starts_with(folder + "/") && !kept.contains(source))
       return folder;
   return {};
+}
+
+std::string archive_route(const std::string& container, const std::string& path) {
+  return "/containers/" + container + "/archive?path=" + percent_encode(path);
+}
+
+/// Only a folder's name may end in a slash.
+bool is_folder_in(const AgentClient& agent, const std::string& container, const std::string& path) {
+  return agent.ask("HEAD", archive_route(container, path + "/")).has_value();
+}
+
+/// Such as the marker of a health check. Some programs do keep their data in /tmp.
+bool is_empty_temporary_file(const AgentClient& agent, const std::string& container,
+                             const std::string& path) {
+  constexpr size_t kEmptyArchive = 3 * size_t{512};  // a header and the end
+  if (!path_within(path, "/tmp") && !path_within(path, "/var/tmp")) return false;
+  const auto archive = agent.ask("GET", archive_route(container, path));
+  return archive && archive->size() <= kEmptyArchive;
 }
 
 }  // namespace
@@ -254,19 +273,17 @@ std::vector<std::string> ComposeProject::lost_files(const compose::Stack& stack)
         std::ranges::find(stack.services, container.service, &compose::StackService::name);
     std::vector<std::string> files =
         unmounted_files(Json::parse(*changes, nullptr, false), container.inspected, service->spec);
-    // A folder among them is empty, or has no changed file. Only a folder's name may end in a
-    // slash.
+    const Json sized =
+        ask_json(*agent_, "/containers/" + container.id + "/json?size=1").value_or(Json());
+    const Json& bytes = field(sized, {"SizeRw"});
+    const bool is_large = bytes.is_number() && bytes > kMoreThanScratch;
     if (files.size() <= kMostLookedUp)
       std::erase_if(files, [&](const std::string& path) {
-        const std::string query = "/archive?path=" + percent_encode(path + "/");
-        return agent_->ask("HEAD", "/containers/" + container.id + query).has_value();
+        return is_folder_in(*agent_, container.id, path) ||
+               (!is_large && is_empty_temporary_file(*agent_, container.id, path));
       });
     if (files.empty()) {
-      // Some programs, such as Kafka, keep their data in /tmp.
-      const Json sized =
-          ask_json(*agent_, "/containers/" + container.id + "/json?size=1").value_or(Json());
-      if (const Json& bytes = field(sized, {"SizeRw"});
-          bytes.is_number() && bytes > kMoreThanScratch)
+      if (is_large)
         out.push_back(container.name + " has written " + size_text(bytes.get<int64_t>()) +
                       " outside its mounts, which " + list + " lists");
       continue;

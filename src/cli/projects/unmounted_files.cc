@@ -11,9 +11,7 @@ namespace kith {
 namespace {
 
 constexpr int kDeletedPath = 2;  // Docker's `Kind`
-constexpr std::array kScratchPaths = {"/tmp",
-                                      "/run",
-                                      "/var/tmp",
+constexpr std::array kScratchPaths = {"/run",
                                       "/var/run",
                                       "/var/lock",
                                       "/var/log",
@@ -24,6 +22,7 @@ constexpr std::array kScratchPaths = {"/tmp",
 bool is_scratch_file(const std::string& path) {
   const std::string folder = path + "/";
   return path.ends_with(".pid") || path.ends_with(".sock") ||
+         path.starts_with("/tmp/hsperfdata_") ||
          folder.find("/__pycache__/") != std::string::npos ||
          folder.find("/.cache/") != std::string::npos;
 }
