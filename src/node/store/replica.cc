@@ -47,9 +47,10 @@ Replica::Replica(Context& ctx, NodeSetup& setup, const Keys& keys)
              .pool = setup.pool.get(),
              .self = setup.identity.id(),
              .reachable = [&ctx] { return ids_of(ctx.members.peers()); },
-             .serves = [&ctx,
-                        since = ctx.now.mono +
-                                kJustBooted] { return ctx.now.mono >= since && runs_a_task(ctx); }},
+             .serves =
+                 [&ctx] {
+                   return ctx.now.mono >= ctx.life.started + kJustBooted && runs_a_task(ctx);
+                 }},
             setup.loaded.last_stamp),
       observed_(
           setup.identity.id(), setup.epoch, cluster_id_of(setup.cluster),
