@@ -27,6 +27,8 @@ constexpr int64_t kWithoutAgentMs = 3'000;
 constexpr int64_t kJumpMs = 1'000;
 /// An agent may have ended before it stored a loss of this age, so the next one records it again.
 constexpr int64_t kRetoldMs = 600'000;
+/// That it remembers after they have left its sight.
+constexpr size_t kMaxPastLosses = 4096;
 
 std::vector<NodeId> answering(const Sight& sight) {
   std::vector<NodeId> out;
@@ -425,12 +427,17 @@ void Recorder::note_boot(const Sight& sight) {
 }
 
 void Recorder::note_losses(const Sight& sight) {
-  const auto before = std::exchange(losses_, {});
+  // A loss comes into sight again when a new workload gets the name of a removed one.
   for (const Sight::Loss& loss : sight.losses)
-    if (const auto id = losses_.emplace(loss.workload, loss.id).first; !before.contains(*id)) {
+    if (losses_.emplace(loss.workload, loss.id).second &&
+        (loss.at == 0 || loss.at > sight.now - sight.age - kRetoldMs)) {
       untold_.push_back({loss, sight.age});
       untold_.back().loss.at = sight.now;
     }
+  if (losses_.size() > sight.losses.size() + kMaxPastLosses) {
+    losses_.clear();
+    for (const Sight::Loss& loss : sight.losses) losses_.emplace(loss.workload, loss.id);
+  }
   for (UntoldLoss& one : std::exchange(untold_, {})) {
     const Sight::Loss& loss = one.loss;
     // A workload that is meant to run gets its outage within a moment.

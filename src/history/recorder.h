@@ -83,7 +83,7 @@ class Recorder {
   std::map<std::string, Wait> waiting_;
   /// After a boot: the outages that belong to a kAllDown, if there has been one.
   Account boot_;
-  std::set<std::pair<std::string, uint64_t>> losses_;  ///< of the last sight
+  std::set<std::pair<std::string, uint64_t>> losses_;  ///< that it has seen
   std::vector<UntoldLoss> untold_;
   std::optional<int64_t> clock_;  ///< at the last sight: its time less its age
   std::map<NodeId, int64_t> silent_;

@@ -19,6 +19,8 @@ namespace {
 /// A copy that was set aside is news for this long. Later, the primary may have forgotten its
 /// branch.
 constexpr int64_t kKeptIsNewsMs = 600'000;
+/// A restore that has ended concerns no workload that appears later than this.
+constexpr int64_t kRestoreIsNewsMs = 30'000;
 
 const CopySet* copy_set_of_service(const Work& work, const std::string& service) {
   for (const CopySet& set : work.storage().copy_sets)
@@ -220,9 +222,11 @@ void HistorySight::see_losses(history::Sight& sight, const Service& of, const st
         (project == kClusterProject && std::ranges::count(one.services, of.service.name) == 0))
       continue;
     const int64_t at = one.written.ms - (one.owner == in_.self ? skew_ms_ : 0);
+    if (!one.active() && at < sight.now - kRestoreIsNewsMs) continue;
     const bool dated = order.taken != WallTime{} && order.taken.ms < at;
+    // A command that only repeats the final checks has the record of the one before.
     sight.losses.push_back({.workload = key,
-                            .id = stable_hash(one.id),
+                            .id = stable_hash(order.record.id),
                             .from = of.home,
                             .amount = dated ? WriteLoss::at_most(at - order.taken.ms) : WriteLoss{},
                             .started_by = history::StartedBy::kRestore,

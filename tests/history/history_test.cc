@@ -612,6 +612,29 @@ TEST_CASE("history: a workload that is stopped has its loss in the entry of that
         "lost.");
 }
 
+TEST_CASE("history: a new workload does not inherit the loss of a removed one of its name") {
+  for (const bool restarts : {false, true}) {
+    CAPTURE(restarts);
+    Hosts hosts(3);
+    hosts.power_off(0);
+    hosts.run(10);
+    hosts.promote("web", 1, 0, WriteLoss::at_most(4000)).at = hosts.now;
+    hosts.start("web", 1);
+    hosts.restart(0, Start::kNewBoot);
+    hosts.run(30);
+    const Json failover = hosts.only();
+    const auto losses = std::exchange(hosts.all[1].losses, {});
+    hosts.workloads.clear();
+    hosts.run(restarts ? 700 : 100);
+    if (restarts) hosts.restart(1);
+    hosts.run(5);
+    hosts.start("web", 1);
+    hosts.all[1].losses = losses;
+    hosts.run(30);
+    CHECK(hosts.only() == failover);
+  }
+}
+
 TEST_CASE("history: a bound without a lease holds only if the silent host was down") {
   for (const bool cut_off : {false, true}) {
     Hosts hosts(3);

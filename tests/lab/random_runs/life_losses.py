@@ -13,14 +13,18 @@ class LossWatch:
         self.world = world
         self.losses: list[Loss] = []
         self.gone: set[str] = set()  # rows
+        self.disowned: set[str] = set()
 
     def check(self) -> None:
         """After each step. It judges the earlier losses again, because an entry must not lose a fact later."""
         world, to_wall = self.world, time.time() - time.monotonic()
+        # A new project may get the name of one that was removed or renamed.
+        self.disowned |= {row for _, name, row in list(world.acknowledged) if name not in world.owned}
+        settled = self.gone | self.disowned
         for project in world.here():
             folder = world.file(world.serving, f"{project.name}/data")
             missing = {row: at + to_wall for at, name, row in list(world.acknowledged)
-                       if name == project.name and row not in self.gone and not (folder / row).exists()}
+                       if name == project.name and row not in settled and not (folder / row).exists()}
             if missing:
                 self.gone |= set(missing)
                 self.losses.append(Loss(project.name, min(missing.values()), max(missing.values()), time.time()))
