@@ -6,6 +6,7 @@
 #include "cluster/host_calls.h"
 #include "io/http.h"
 #include "state/copies_json.h"
+#include "state/parent_rest.h"
 #include "volumes/copier/places.h"
 #include "volumes/tree/file_list.h"
 #include "volumes/trusted_path.h"
@@ -158,8 +159,9 @@ void CopyComparisons::end_copy(RunAt run, std::string difference) {
 
 void CopyComparisons::match(const StorageItem& item, Bytes piece, const std::string& docker_root,
                             std::function<void(Result<std::string>)> done) {
-  const std::string path =
-      volumes::is_volume(item) ? docker_root + "/volumes/" + item.name + "/_data" : item.name;
+  const std::string path = volumes::is_volume(item)
+                               ? docker_root + "/volumes/" + item.name + "/_data"
+                               : on_disk(item.name);
   on_thread<std::string>(
       [path, piece = std::move(piece)]() -> Result<std::string> {
         const auto root = volumes::open_tree(volumes::resolved(path).value_or(path));

@@ -537,6 +537,8 @@ class ProjectReader {
   void supersede_entries(const std::string& parent, const ParentContents& contents,
                          bool has_begun) {
     std::set<StorageItem> entries;
+    const std::vector<std::string>& tops = look(parent, Detail::kDisks).disks;
+    const std::set<std::string> disks(tops.begin(), tops.end());
     for (const StorageItem& item : now_.items) {
       const auto is_inside = [&](const std::string& path) { return path_within(path, item.name); };
       if (!path_within(item.name, parent) || rest_around(item) || is_mounted(item) ||
@@ -544,7 +546,8 @@ class ProjectReader {
           std::ranges::any_of(contents.claimed, is_inside))
         continue;
       if (has_begun ? listed_.superseded.at(parent).contains(item)
-                    : look(item.name).mount == look(parent).mount &&
+                    : look(item.name).mount == look(parent).mount && !within_any(disks, item) &&
+                          std::ranges::none_of(disks, is_inside) &&
                           look(item.name).kind != PathKind::kMissing &&
                           !look(item.name, Detail::kSize).large)
         entries.insert(item);

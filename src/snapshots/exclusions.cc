@@ -2,6 +2,7 @@
 
 #include "base/path_pattern.h"
 #include "state/in_place.h"
+#include "state/parent_rest.h"
 
 namespace kith {
 namespace {
@@ -37,14 +38,15 @@ ItemExclusion exclusion_of(const StorageItem& item, const std::vector<std::strin
   if (is_definition(item)) return out;
   const bool is_path = item.kind == StorageItem::Kind::kPath;
   const std::string above = is_path ? item.name.substr(0, item.name.rfind('/')) : "";
+  const std::string name = on_disk(item.name);
   const auto add = [&](const PathPattern& pattern) {
-    for (std::string& rest : pattern.below(item.name)) out.below.push_back(std::move(rest));
+    for (std::string& rest : pattern.below(name)) out.below.push_back(std::move(rest));
   };
   for (const std::string& text : patterns) {
     const auto pattern = setting_pattern(text);
     if (!pattern || (text.starts_with('/') && !is_path)) continue;
     // `cache` does not leave out all projects of a disk that is mounted at /mnt/cache.
-    if (pattern->covers(item.name) && (text.starts_with('/') || !pattern->covers(above)))
+    if (pattern->covers(name) && (text.starts_with('/') || !pattern->covers(above)))
       out.whole = text;
     add(*pattern);
   }

@@ -38,6 +38,11 @@ TEST_CASE("exclusions: a pattern matches whole names, at any depth or from the h
   CHECK(excludes("/srv", "/srv/app", "x"));
   CHECK(excludes("cache", "/srv/cache", "x"));
   CHECK_FALSE(excludes("cache", "/mnt/cache/app", "x"));
+  CHECK(excludes("/srv/media/films", "/srv/media/.kith-rest-nas", "films/x"));
+  CHECK(excludes("media/films", "/srv/media/.kith-rest-nas", "films/x"));
+  CHECK_FALSE(excludes("/srv/media/films", "/srv/media/.kith-rest-nas", "photos"));
+  CHECK_FALSE(excludes("cache", "/mnt/cache/.kith-rest-nas", "x"));
+  CHECK_FALSE(excludes(".*", "/srv/media/.kith-rest-nas", "x"));
   CHECK_FALSE(excludes("*.json", kDefinitionsLink + std::string("/wiki"), "containers.json"));
   CHECK(excludes(PathPattern::literal("/a[1]*/x"), "/a[1]*", "x"));
   CHECK_FALSE(excludes(PathPattern::literal("/a[1]*/x"), "/a1", "x"));

@@ -16,6 +16,8 @@
 #include "cluster/host_calls.h"
 #include "snapshots/definitions.h"
 #include "snapshots/restore_plan.h"
+#include "state/host_paths.h"
+#include "state/parent_rest.h"
 
 namespace kith {
 namespace {
@@ -159,7 +161,7 @@ class RestoreCommand {
   }
 
   [[nodiscard]] Status check_kept() const {
-    for (const std::string& name : choice_.keep)
+    for (const std::string& name : kept_)
       if (std::ranges::count(items_, name, &SnapshotItem::name) == 0 && !mounted_.contains(name))
         return fail("--keep " + name +
                     ": the snapshot has no such data. Name a volume or an absolute path, as "
@@ -178,13 +180,29 @@ class RestoreCommand {
     for (const Json& item : field(*read, {"items"}))
       items_.push_back({record.project, text_at(item, "from"), text_at(item, "name"),
                         field(item, {"writes"}) == true, field(item, {"live"}) == true});
+    find_kept_in_rests(record);
     return {};
+  }
+
+  /// The snapshot knows a path in the rest of a parent folder by its name in that.
+  void find_kept_in_rests(const RestoreRecord& record) {
+    for (const std::string& name : choice_.keep) {
+      const auto holds_it = [&](const SnapshotItem& item) {
+        return item.project == record.project && on_disk(item.name) != item.name &&
+               path_within(name, on_disk(item.name));
+      };
+      if (std::ranges::none_of(items_, holds_it)) continue;
+      const std::string path = text_at(catalog_.locate(record, name).value_or(Json()), "path");
+      if (on_disk(path) == path) continue;
+      kept_.erase(name);
+      mounted_[*kept_.insert(path).first] = record.project;
+    }
   }
 
   Status plan(const std::string& project, const Json& snapshot) {
     RestoreRecord wanted = new_attempt(snapshot);
     wanted.kept = of_neighbours_;
-    wanted.kept.insert(choice_.keep.begin(), choice_.keep.end());
+    wanted.kept.insert(kept_.begin(), kept_.end());
     if (const RestoreRecord earlier = latest_record(project);
         unfinished(project) && earlier.snapshot == wanted.snapshot &&
         (wanted.kept.empty() || wanted.kept == earlier.kept)) {
@@ -294,7 +312,7 @@ class RestoreCommand {
     if (Status read = read_items(snapshot); !read) return read;
     if (Status known = check_kept(); !known) return known;
     record.spared = of_neighbours_;
-    record.spared.insert(choice_.keep.begin(), choice_.keep.end());
+    record.spared.insert(kept_.begin(), kept_.end());
     const auto rest = client_.step("read", client_.reader, record);
     if (!rest) return fail(rest.error());
     int64_t bytes = count_at(*rest, "image_bytes");
@@ -386,6 +404,7 @@ class RestoreCommand {
   RestoreClient& client_ = catalog_.client;
   std::map<std::string, std::string> renames_;
   std::vector<SnapshotItem> items_;
+  std::set<std::string> kept_{choice_.keep.begin(), choice_.keep.end()};
   std::set<std::string> of_neighbours_;  ///< the items of a unit's other projects
   /// What the projects of a unit mount, which may lie inside an item, and that unit.
   std::map<std::string, std::string> mounted_;

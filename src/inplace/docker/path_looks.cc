@@ -39,15 +39,18 @@ bool is_owners(const std::filesystem::path& path) {
   return name.find(".kith-") == std::string::npos && name != "lost+found";
 }
 
-/// By the numbers of the devices, which also tell the subvolumes of Btrfs apart.
+/// By the numbers of the devices, since a sandbox has more mounts than its host. A subvolume of
+/// Btrfs has a number too, but unless it is a mount point, it goes missing only by a deletion.
 std::string file_system_top(std::string path) {
   struct stat own {};
   while (stat(path.c_str(), &own) != 0 && path != "/") path = volumes::parent_of(path);
   std::error_code gone;
   if (std::string real = std::filesystem::canonical(path, gone); !gone) path = std::move(real);
-  for (struct stat above{}; path != "/" && stat(volumes::parent_of(path).c_str(), &above) == 0 &&
-                            above.st_dev == own.st_dev;)
-    path = volumes::parent_of(path);
+  constexpr ino_t kSubvolumeTop = 256;
+  for (struct stat above{}; path != "/" && stat(volumes::parent_of(path).c_str(), &above) == 0;
+       own = above, path = volumes::parent_of(path))
+    if (above.st_dev != own.st_dev && (own.st_ino != kSubvolumeTop || volumes::is_mounted(path)))
+      break;
   return path;
 }
 

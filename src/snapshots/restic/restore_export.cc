@@ -4,6 +4,7 @@
 
 #include "base/json.h"
 #include "snapshots/restore_paths.h"
+#include "state/parent_rest.h"
 
 namespace kith {
 namespace {
@@ -12,6 +13,17 @@ constexpr const char* kExportPreamble = R"sh(
 cd /kith/restored
 [ -z "$(ls -A)" ] || { echo 'the folder is not empty' >&2; exit 1; }
 chmod 700 .
+merge() (
+  for from in "$1"/* "$1"/.[!.]* "$1"/..?*; do
+    to="$2/${from##*/}"
+    if [ -d "$from" ] && [ ! -L "$from" ] && [ -d "$to" ] && [ ! -L "$to" ]; then
+      merge "$from" "$to"
+    elif { [ -e "$from" ] || [ -L "$from" ]; } && [ ! -e "$to" ] && [ ! -L "$to" ]; then
+      mv "$from" "$to"
+    fi
+  done
+  rmdir "$1" 2>/dev/null || :
+)
 )sh";
 
 /// With its other names.
@@ -61,6 +73,11 @@ void RestoreExport::add_part(size_t part, ResticJob& job) {
       if (!record.spared.empty() && std::ranges::count(needed, key, &ImagePin::key) == 0)
         options += pattern_option("--exclude", "/" + snapshot_image_path(key));
     job.script += restore_line(part, {}, target, options);
+    // The names of a rest belong in its parent folder.
+    for (const DataTree& tree : snapshot_.source->parts[part].trees)
+      if (const std::string stored = location_of(tree); is_rest(tree.item))
+        job.script += "merge " + shell_word(target + stored) + " " +
+                      shell_word(target + on_disk(stored)) + "\n";
     for (const char* name :
          {kContentsFile, kDefinitionsFile, "volumes", "folders", "files", "images"})
       written_.insert(target + "/" + name);
@@ -70,7 +87,7 @@ void RestoreExport::add_part(size_t part, ResticJob& job) {
     const std::string location = location_of(tree);
     const size_t slash = location.rfind('/');
     const std::string stored = target + location.substr(slash);
-    const std::string named = target + "/" + last_name(record.path);
+    const std::string named = target + "/" + last_name(on_disk(record.path));
     job.script += restore_line(part, location.substr(0, slash), target,
                                pattern_option("--include", location.substr(slash)));
     if (stored != named)
@@ -94,10 +111,10 @@ void RestoreExport::clean_up(const Status& fetched) {
   if (!fetched && report_.begun())
     for (const std::string& path : written_) script += "rm -rf " + shell_word(path) + "\n";
   for (const auto& [loss, why] : fetched ? report_.damaged() : RestoreReport::Losses{}) {
-    std::string below = loss.location;
+    std::string below = on_disk(loss.location);
     for (const DataTree& tree : snapshot_.source->parts[loss.part].trees)
       if (!snapshot_.record.path.empty())
-        below = "/" + last_name(snapshot_.record.path) +
+        below = "/" + last_name(on_disk(snapshot_.record.path)) +
                 loss.location.substr(std::min(loss.location.size(), location_of(tree).size()));
     script += "drop " + shell_word(target_of(loss.part) + below) + "\n";
   }

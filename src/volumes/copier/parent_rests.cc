@@ -9,6 +9,7 @@
 #include <filesystem>
 
 #include "base/escape.h"
+#include "base/shell_word.h"
 #include "io/http.h"
 #include "io/loop.h"
 #include "io/standby_marker.h"
@@ -140,8 +141,11 @@ bool is_other_mount(int parent, const std::string& name) {
 
 /// Of a name in the way. Not kInvalid: the copy is good, and must not be passed over.
 tl::unexpected<Error> in_the_way(const std::string& path) {
-  return fail(escape_controls(path) +
-              " exists there too, and is not kith's copy. Rename or remove it on one of the hosts");
+  const std::string shown = escape_controls(path);
+  return fail(shown +
+              " exists there too, and is not kith's copy. Rename it on one of the hosts, or leave "
+              "it out with `kith protect --all --exclude " +
+              shell_word(shown) + "`");
 }
 
 Status sync_open(int folder) {

@@ -35,7 +35,8 @@ def any_name_in_a_parent_folder_moves_there_and_back_and_is_restored_and_changes
     nas, nuc = home.primary, home.standby
     odd = ("$(printf 'Caf\\351')", "a" * 250)
     home.write("config/own/hosts", "the standby's own", nuc)
-    home.write("config/db", "first")
+    for name in ("db", "films/old", "thumbs/old"):
+        home.write(f"config/{name}", "first")
     home.run(nas, f"cd config; for name in {' '.join(odd)} $(seq 150); do echo -n song > $name; done")
     home.up("esphome", {"app": site(8001, volumes=["../config/esphome:/data"])})
     home.protect("--stay")
@@ -43,7 +44,8 @@ def any_name_in_a_parent_folder_moves_there_and_back_and_is_restored_and_changes
     home.wait_protected(nas, "esphome", "house")
     listed = items(nas, "house")
     assert listed == [".kith-rest-h1", "house"], listed
-    said = home.run(nas, f"kith snapshot setup --env-file {RestServer(lab).env_file()} --at @yearly; kith snapshot create house")
+    said = home.run(nas, f"kith snapshot setup --env-file {RestServer(lab).env_file()} --at @yearly --exclude {home.folder}/config/thumbs"
+                         "; kith snapshot create house")
     snapshot = re.findall(r"Snapshot (\w+) of", said)[0]
 
     home.write("config/db", "the standby's own", nuc)
@@ -58,11 +60,14 @@ def any_name_in_a_parent_folder_moves_there_and_back_and_is_restored_and_changes
     assert items(nas, "house") == listed and kept(nas) == []
     assert home.run(nuc, "ls config").split() == ["esphome", "own"] and not home.file(nas, "config/own").exists()
 
-    for name in ("db", "1", "newer", "esphome/page"):
+    for name in ("db", "1", "newer", "esphome/page", "films/old", "thumbs/old"):
         home.write(f"config/{name}", "second")
     home.run(nas, f"kith snapshot restore house {snapshot} --yes --path {home.folder}/config/1")
     assert home.run(nas, "cd config; cat 1 db") == "songsecond"
-    home.run(nas, f"kith snapshot restore house {snapshot} --yes")
+    home.run(nas, f"kith snapshot restore house {snapshot} --into {home.folder}/then")
+    assert home.run(nas, f"cd then/folders{home.folder}/config; cat db films/old; ls -Ad thumbs .kith-* 2>/dev/null || :") == "firstfirst"
+    home.run(nas, f"kith snapshot restore house {snapshot} --yes --keep {home.folder}/config/films")
+    assert home.run(nas, "cd config; cat films/old thumbs/old") == "secondsecond"
     assert home.run(nas, f"cd config; cat db {odd[0]} esphome/page") == "firstsongsecond" and not home.file(nas, "config/newer").exists()
     home.wait_protected(nas, "esphome", "house")
     home.cut_power(nas)

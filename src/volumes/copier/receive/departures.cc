@@ -4,6 +4,7 @@
 #include <unistd.h>
 
 #include <algorithm>
+#include <array>
 #include <cstdlib>
 
 #include "io/loop.h"
@@ -13,9 +14,11 @@
 namespace kith::volumes {
 namespace {
 
-/// A smaller file that has only just arrived is a journal or a lock.
+/// A smaller file that was only just written may be a journal or a lock.
 constexpr int64_t kPassingBytes = 1 << 20;
 constexpr int64_t kPassingSeconds = 10;
+constexpr std::array<std::string_view, 5> kPassingEndings = {"-journal", "-wal", "-shm", ".lock",
+                                                             ".pid"};
 /// The standby hears within this of a new item that has taken files over from a rest.
 constexpr Duration kToHearOfItems = std::chrono::seconds(5);
 
@@ -49,6 +52,13 @@ std::optional<Instant> others_current_at(const CopyHost& host, const StorageItem
   return out;
 }
 
+bool is_passing(const std::string& name, const struct stat& info) {
+  const auto ends_it = [&](std::string_view ending) { return name.ends_with(ending); };
+  return (info.st_size == 0 || std::ranges::any_of(kPassingEndings, ends_it)) &&
+         info.st_size < kPassingBytes &&
+         info.st_mtime >= read_now().wall.ms / 1000 - kPassingSeconds;
+}
+
 bool is_of_a_unit(const CopyHost& host) {
   return host.ledger.ask([](const LedgerState& state) {
     return std::ranges::any_of(state.copies, [](const auto& one) { return is_anchor(one.first); });
@@ -70,7 +80,8 @@ void remove_batches(const CopyHost& host, const std::string& path, Instant befor
       (void)remove_tree(folder.get(), name);
     return Status{};
   });
-  rmdir(path.c_str());
+  // Beside a copy at its own path, nothing else is in the folder above.
+  if (rmdir(path.c_str()) == 0) rmdir(parent_of(path).c_str());
 }
 
 }  // namespace
@@ -86,9 +97,7 @@ Status hold_departed(const CopyHost& host, const StorageItem& item, int folder,
     struct stat info {};
     if (fstatat(above, name.c_str(), &info, AT_SYMLINK_NOFOLLOW) != 0) return {};
     // A file with another name stays on this host, and that name's stamp must not move later.
-    const bool worth = S_ISREG(info.st_mode) && info.st_nlink == 1 &&
-                       (info.st_size >= kPassingBytes ||
-                        info.st_ctime < read_now().wall.ms / 1000 - kPassingSeconds);
+    const bool worth = S_ISREG(info.st_mode) && info.st_nlink == 1 && !is_passing(name, info);
     if (!worth && !S_ISDIR(info.st_mode)) return {};
     // A journal may be applied before the first order, and a rest may lose files to a new item.
     if (!wanted)

@@ -153,16 +153,21 @@ Status check_place(const DataTree& tree, const std::string& place) {
   return {};
 }
 
-/// A snapshot lacks the repository that it is stored in, which would leave with the old data.
-Status check_holds_no_repository(const DataTree& tree, const std::string& place) {
-  for (std::string path : tree.excluded) {
+/// A snapshot lacks the repository that it is stored in, which would leave with the old data. In a
+/// rest it becomes one more hole.
+Status spare_repositories(Swap& swap) {
+  for (std::string path : swap.excluded) {
     std::erase(path, '\\');
-    if (replaces(tree.selection(), tree.item.name + "/" + path) &&
-        name_exists(place + "/" + path + "/keys") && name_exists(place + "/" + path + "/config"))
+    const std::string folder = swap.place + "/" + path;
+    if (!replaces(swap.selection(), swap.item.name + "/" + path) ||
+        !name_exists(folder + "/keys") || !name_exists(folder + "/config"))
+      continue;
+    if (!is_rest(swap.item) || swap.pieces.empty())
       return fail(ErrorCode::kInvalid,
-                  tree.item.text() + " holds a restic repository in " + path +
+                  swap.item.text() + " holds a restic repository in " + path +
                       ", which the snapshot lacks. Leave it as it is with `--keep " +
-                      tree.item.name + "`, or restore its other folders with --path");
+                      swap.item.name + "`, or restore its other folders with --path");
+    swap.pieces[swap.item.name + "/" + path] = false;
   }
   return {};
 }
@@ -178,7 +183,6 @@ Result<Swap> plan_swap(const CopyHost& host, const DataJob& job, const DataTree&
       (tree.file || clean_path("/" + tree.below) != "/" + tree.below))
     ready = fail(ErrorCode::kInvalid, tree.below + " is not a path in " + item.text());
   if (ready) ready = check_place(tree, *place);
-  if (ready) ready = check_holds_no_repository(tree, *place);
   if (!ready) return fail(ready.error());
   const std::string beside = volume ? host.places.folder() : parent_of(*place);
   if (identity_of(beside).empty())
@@ -194,6 +198,7 @@ Result<Swap> plan_swap(const CopyHost& host, const DataJob& job, const DataTree&
             .excluded = tree.excluded,
             .pieces = tree.pieces};
   if (Status fitted = fit_rest_swap(host.ledger, job, swap); !fitted) return fail(fitted.error());
+  if (Status spared = spare_repositories(swap); !spared) return fail(spared.error());
   if (swap.file && (swap.inside || volume))
     return fail(ErrorCode::kInvalid,
                 item.text() + " is a volume or a mount point, so a single file cannot replace it");
