@@ -118,7 +118,10 @@ TEST_SUITE("zfs") {
       must(taken->take());
       put_file(a.volume + "/later", "");
       must(destroy_left_snapshots(notes));
+      sources[0].root.selection = {{"/ballast", true}};
       const Root then = taken->open(sources[0]).value();
+      CHECK(then.selects("ballast"));
+      CHECK_FALSE(then.selects("hole"));
       CHECK(open_file(then.fd.get(), "ballast"));
       CHECK_FALSE(open_file(then.fd.get(), "later"));
     }

@@ -118,7 +118,10 @@ class ZfsSnapshots final : public Snapshots {
     return Root{.fd = std::move(top),
                 .only = source.root.only,
                 .required = source.root.required,
-                .omits = source.root.omits};
+                .crosses = source.root.crosses,
+                .omits = source.root.omits,
+                .selection = source.root.selection,
+                .real_times = source.root.real_times};
   }
 
  private:
