@@ -154,10 +154,9 @@ void HistorySight::see_action(history::Sight::Workload& workload, const Service&
   const bool was_requested = !workload.stopping && workload.moved.cause == MoveCause::kRequested;
   if (move != nullptr ? !move->for_wish : was_requested) {
     const NodeId to = move != nullptr ? move->to : workload.home;
-    workload.action =
-        of.service.spec.unit && of.service.spec.unit->name == unit_name_of(in_.catalog.name_of(to))
-            ? history::Action::kWayHome
-            : history::Action::kMove;
+    workload.action = set != nullptr && is_home_of(*set, in_.catalog.name_of(to))
+                          ? history::Action::kWayHome
+                          : history::Action::kMove;
   }
   const std::string project = project_in_operations(of.service);
   for (const Operation& one : operations_) {
