@@ -233,18 +233,16 @@ Result<std::string> snapshot_before_deploy(const AgentClient& agent, const std::
   if (!services) return fail(services.error());
   if (services->empty())
     return fail("kith does not run " + project + " yet. Deploy it without --snapshot");
-  const auto troubled = troubled_services(agent);
-  const auto id = troubled ? take_snapshot(agent, project, "deploy") : fail(troubled.error());
-  if (!id) return fail(id.error());
+  const auto taken = take_snapshot(agent, project, "deploy");
+  if (!taken) return fail(taken.error());
   const std::string command = "kith snapshot restore " + project + " ";
-  for (const Json& service : *services)
-    if (const std::string name = text_of(&field(service, {"Spec", "Name"}));
-        troubled->contains(name))
-      return name + " was failing before this deploy, so snapshot " + *id +
-             " may hold damaged data. Find the one from before the first failure with `kith "
-             "snapshot ls " +
-             project + "`, and run `" + command + "ID`.";
-  return "To bring back the images and data from before this deploy, run:\n  " + command + *id;
+  if (taken->failing)
+    return project + " was failing before this deploy, so snapshot " + taken->id +
+           " may hold damaged data. Find the one from before the first failure with `kith "
+           "snapshot ls " +
+           project + "`, and run `" + command + "ID`.";
+  return "To bring back the images and data from before this deploy, run:\n  " + command +
+         taken->id;
 }
 
 }  // namespace

@@ -178,8 +178,8 @@ int switch_snapshots(const AgentClient& agent, const std::string& word) {
   return 0;
 }
 
-Result<std::string> take_snapshot(const AgentClient& agent, const std::string& project,
-                                  const std::string& kind) {
+Result<TakenSnapshot> take_snapshot(const AgentClient& agent, const std::string& project,
+                                    const std::string& kind) {
   using enum SnapshotNews::State;
   const bool terminal = isatty(STDOUT_FILENO) != 0;
   const std::string subject = project_subject(agent, project).text();
@@ -213,7 +213,7 @@ Result<std::string> take_snapshot(const AgentClient& agent, const std::string& p
               listed(last.failing).c_str());
   if (last.gaps)
     return fail("snapshot " + last.id + " lacks data or an image that the project needs");
-  return last.id;
+  return TakenSnapshot{last.id, !last.failing.empty()};
 }
 
 int create_snapshots(const AgentClient& agent, std::vector<std::string> projects) {

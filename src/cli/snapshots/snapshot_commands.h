@@ -33,10 +33,13 @@ int create_snapshots(const AgentClient& agent, std::vector<std::string> projects
 /// `all`: also those that are incomplete.
 int show_snapshots(const AgentClient& agent, const std::string& project, bool all, Format format);
 
-/// Waits for a good snapshot, prints its progress and result, and gives its ID. `kind`: `manual`
-/// or `deploy`.
-[[nodiscard]] Result<std::string> take_snapshot(const AgentClient& agent,
-                                                const std::string& project,
-                                                const std::string& kind);
+struct TakenSnapshot {
+  std::string id;
+  bool failing = false;  ///< a project in it was
+};
+/// Waits for a good snapshot, and prints its progress and result. `kind`: `manual` or `deploy`.
+[[nodiscard]] Result<TakenSnapshot> take_snapshot(const AgentClient& agent,
+                                                  const std::string& project,
+                                                  const std::string& kind);
 
 }  // namespace kith
