@@ -88,7 +88,7 @@ UnitCandidates unclaimed(UnitCandidates found, const HostUnit& unit, const Clust
                                 [&](const StorageItem& theirs) { return overlap(item, theirs); }))
           candidate.obstacles.push_back(name + " has protected data in " + item.text() +
                                         " too. Use another name, or leave it out with --exclude " +
-                                        shell_word(item.name));
+                                        shell_word(on_disk(item.name)));
   }
   return found;
 }
@@ -385,7 +385,11 @@ std::string UnitProposal::json_of(const UnitDecision& decision, const ClusterVie
   std::map<std::string, std::set<std::string>> neighbours;
   for (const auto& [name, project] : unit.projects) {
     Json items = Json::array();
-    for (const StorageItem& item : project.items) items.push_back(item.name);
+    // The list of a held project still has what this request excludes.
+    for (const StorageItem& item : project.items)
+      if (const std::string shown = on_disk(item.name); std::ranges::none_of(
+              unit.excluded, [&](const std::string& one) { return path_within(shown, one); }))
+        items.push_back(shown);
     projects.push_back(
         {{"name", name},
          {"containers", project.containers},

@@ -123,7 +123,8 @@ def an_unmounted_disk_of_a_parent_folder_deletes_nothing_and_status_gives_each_c
     assert items(nas, "films") == listed
     assert home.file(nuc, "tank/.kith-standby-.kith-rest-h1/copy/library/film").read_text() == "the only film"
     assert "its disk is not mounted" in said and "--on-copy" in said and "--skip films" in said, said
-    suggestions.follow(nas, said, "kith protect --all --exclude")
+    plan = suggestions.follow(nas, said, "kith protect --all --exclude", answer="y")
+    assert ".kith-rest" not in plan and re.search(r"^films .*/films$", plan, re.M), plan
     wait_for(lambda: items(nas, "films") == ["films"], 60, "it goes on without that folder", every=0.5)
     assert home.file(nuc, "tank/.kith-standby-.kith-rest-h1/copy/library/film").exists()
 
