@@ -13,6 +13,7 @@ namespace {
 constexpr const char* kPeerNote = "peer";
 constexpr const char* kRootNote = "root";
 constexpr const char* kCrashNote = "crash";
+constexpr const char* kAboveNote = "above";
 constexpr const char* kRestoredNote = "restored";
 /// A link that was stopped gives its tracker back within this, unless its disk hangs.
 constexpr Duration kToReturn = std::chrono::seconds(10);
@@ -27,6 +28,13 @@ void relocate(Manifest& manifest, const std::string& path) {
        row = manifest.next_with(Trust::kRelocated, row->path))
     if (finder.find(row->path).value_or(std::nullopt))
       manifest.set_trust(row->path, Trust::kLearned);
+}
+
+/// The names of a rest have been renamed into their parent folder, or out of it. The files are the
+/// same.
+bool has_only_moved(Manifest& manifest, const Copy& copy) {
+  return copy.whole() && !copy.file && !copy.root.empty() && !copy.above.empty() &&
+         (manifest.note(kAboveNote) == copy.root || manifest.note(kRootNote) == copy.above);
 }
 
 }  // namespace
@@ -67,7 +75,7 @@ void Trackers::open(Slot& slot, const Copy& copy) {
       manifest.replace_trust(trust, Trust::kUnread);
     tracker.changes.doubt_all();
     tracker.changes.suspect_all();
-  } else if (manifest.note(kRootNote) != root) {
+  } else if (manifest.note(kRootNote) != root && !has_only_moved(manifest, copy)) {
     copy.role == CopyRole::kPrimary ? relocate(manifest, copy.path) : manifest.clear();
   }
   manifest.set_note(kRestoredNote, restored);
@@ -77,6 +85,7 @@ void Trackers::open(Slot& slot, const Copy& copy) {
     tracker.scrubber.begin_scrub();
   }
   manifest.set_note(kRootNote, root);
+  manifest.set_note(kAboveNote, copy.above);
   manifest.set_note(kCrashNote, copy.crash);
   manifest.commit();
   slot.peer = manifest.note(kPeerNote);
