@@ -167,6 +167,19 @@ void use_features(HostUnit& unit, const ClusterView& view) {
   unit.has_rests = unit.has_rests || (unit.by_writers && all_know(kParentRestsFeature));
 }
 
+/// Whether it lies in a parent folder, and no project has listed it for another reason. Entries
+/// come and go, so no host keeps a copy of a deleted one.
+bool was_entry(const HostUnit& unit, const StorageItem& item) {
+  return may_be_entry(unit, item) && std::ranges::none_of(unit.projects, [&](const auto& one) {
+           const UnitProject& project = one.second;
+           const auto holds_it = [&](const auto& parent) {
+             return path_within(item.name, parent.first);
+           };
+           return project.items.contains(item) &&
+                  (item.name == project.folder || std::ranges::none_of(project.parents, holds_it));
+         });
+}
+
 /// Its folder must not become a part of a parent's rest until the keeper has spared it.
 void skip_project(HostUnit& unit, const std::string& name) {
   const auto skipped = unit.projects.extract(name);
@@ -566,7 +579,7 @@ HostUnit settled_unit(const HostUnit& before, HostUnit next, const Project& host
     // A host that is away may have promoted its copy unheard.
     const auto may_have_it = [&](const StorageView::Host& one) {
       return one.node != nullptr && copies_on(view, one.id).find(item) != nullptr &&
-             (!view.reaches(one.id) || may_be_entry(before, item));
+             (!view.reaches(one.id) || was_entry(before, item));
     };
     // This host may have taken over before it could give up its copy from an earlier turn.
     const bool outdated_here = has_in_place(item, true) && host.set != nullptr &&
