@@ -523,8 +523,8 @@ class ProjectReader {
     for (const std::string& path : look(parent, Detail::kDisks).disks) {
       const StorageItem disk = path_item(path);
       if (is_left_out(unit_, disk) || within_any(spared_, disk) ||
-          within_any(contents.listed, disk) || within_any(contents.coming, disk) ||
-          covers(outermost(now_.items), disk) ||
+          (within_any(contents.listed, disk) && !listed_.items.contains(disk)) ||
+          within_any(contents.coming, disk) || covers(outermost(now_.items), disk) ||
           covers({now_.items.begin(), now_.items.end()}, rest_of(unit_, path)))
         continue;
       copy(*(writes ? written_ : read_).insert(disk).first);
