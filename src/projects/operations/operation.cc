@@ -83,6 +83,7 @@ std::string to_json(const Operation& operation) {
   out["format"] = kOperationFormat;
   if (!operation.of_host) out.erase("of_host");
   if (operation.kind != Operation::Kind::kDrill) out.erase("drill");
+  if (operation.restore.taken == WallTime{}) out["restore"].erase("taken");
   if (operation.kind != Operation::Kind::kRestore) out.erase("restore");
   if (operation.move.leaves.empty()) out["move"].erase("leaves");
   if (operation.move.loss == MoveOrder::Loss::kUnstated) out["move"].erase("loss");
