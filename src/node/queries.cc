@@ -132,6 +132,15 @@ void add_completed(const Catalog& catalog, const std::string& only,
   }
 }
 
+/// The task on a failed host that a slot's manual failover waits for. One that waits for its data
+/// has the reason of its placement instead.
+const TaskRecord* awaited_task(const Context& ctx, const ServiceDoc& service,
+                               const SlotTarget& slot) {
+  return slot.waiting == Waiting::kHomeAway && service.spec.failover != Failover::kPinned
+             ? nullptr
+             : ctx.work.awaited(service, slot.slot, ctx.catalog);
+}
+
 /// Short ones first: the stock client shows no more than 30 letters of it.
 std::string waiting_words(const Context& ctx, const SlotTarget& slot, const TaskRecord& last) {
   const Catalog& catalog = ctx.catalog;
@@ -524,7 +533,7 @@ std::vector<TaskRecord> tasks(const Context& ctx, bool lost, const std::string& 
       if (ended_copy(ctx.catalog, service, slot.slot, hosts) != nullptr) continue;
       TaskRecord& task = pending.emplace_back(pending_task(service, slot.slot));
       date_wait(ctx, service, task);
-      if (const TaskRecord* last = ctx.work.awaited(service, slot.slot, ctx.catalog)) {
+      if (const TaskRecord* last = awaited_task(ctx, service, slot)) {
         task.error = waiting_words(ctx, slot, *last);
         task.waits = true;
       } else if (std::string wait = storage_wait(ctx, slot); !wait.empty()) {
@@ -604,7 +613,7 @@ Result<Explanation> explain(const Context& ctx, const SlotKey& slot) {
     if (const auto words = controllers_words(ctx, *service->second, out.seats.empty());
         !words.empty())
       out.verdict += "; " + words;
-  const TaskRecord* last = there ? ctx.work.awaited(*service->second, slot, ctx.catalog) : nullptr;
+  const TaskRecord* last = there ? awaited_task(ctx, *service->second, why->slot) : nullptr;
   if (last != nullptr) out.verdict = subject + " " + waiting_words(ctx, why->slot, *last);
   const char* chosen = last != nullptr ? "the first that can run it" : "chosen";
   for (const NodeVerdict& step : why->walk) {

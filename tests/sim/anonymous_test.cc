@@ -199,8 +199,8 @@ TEST_CASE("sim: a single replica waits for a failed host with its written anonym
       shutdown ? at.shut_down({home}) : at.world.host(home).crash();
       at.world.run_for(11min);
       at.restart_agent(at.world.live().front(), true);
-      CHECK(at.node().explain(kSlot)->verdict.find("which has its anonymous volumes") !=
-            std::string::npos);
+      const std::string verdict = at.node().explain(kSlot)->verdict;
+      CHECK_MESSAGE(verdict.find("which has its anonymous volumes") != std::string::npos, verdict);
       at.boot(home);
       CHECK(at.host() == home);
       CHECK(at.starts_beside(home) == 0);
