@@ -64,8 +64,7 @@ TEST_CASE("storage plan: each replica follows its own volume") {
 TEST_CASE("storage plan: a move during the first start takes the data that it starts on") {
   Site site;
   site.add(mounting("db", folder("/srv/rows")));
-  site.has(1, Kind::kPath, "/srv/rows");
-  site.has(2, Kind::kPath, "/srv/rows");
+  for (const uint32_t host : {1U, 2U}) site.measured(host, Kind::kPath, "/srv/rows", 4096, 100);
   REQUIRE(site.where("db") == "n1");
   StorageView view = site.view();
   SUBCASE("before its task is known") {}

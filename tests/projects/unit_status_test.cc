@@ -79,6 +79,7 @@ struct Home {
     set.policy = {.count = 2, .interval = 1s, .project = unit->name, .unit = unit};
     set.failover = Failover::kMajority;
     set.since = {1};
+    set.home = "nas";
     set.primary = set.host = primary;
     set.candidates = {other};
     set.record.standbys = {{other, StandbyState::kCurrent}};

@@ -15,7 +15,7 @@ class ChoiceChecker final : public Checker {
     if (!unit_.knows_faults || world.now() < next_look_) return;
     next_look_ = world.now() + std::chrono::milliseconds(500);
     has_own_project_ = has_own_project_ || copiers_.disk(1).in_place(kOwnFolder) != nullptr;
-    if (has_own_project_) check_own_project(world);
+    if (has_own_project_ && !copiers_.disk(1).lacks_disk_of(kOwnFolder)) check_own_project(world);
     note_what_kith_knows(world);
     if (const auto serving = unit_.server()) check_removed_volumes(world, *serving);
     for (size_t host = 0; host < 2 && unit_.members() == 2 && unit_.is_steady(); ++host)

@@ -31,6 +31,7 @@ class LeaseChecker final : public Checker {
           continue;
         }
         std::string& hosts = where[container->slot];
+        if (hosts == world.host(i).name() && starts_first(world.host(i), container->slot)) continue;
         const bool alone = hosts.empty();
         hosts += (alone ? "" : " and ") + world.host(i).name();
         expect(world, "leased copies", alone,
@@ -45,6 +46,14 @@ class LeaseChecker final : public Checker {
   }
 
  private:
+  /// Its owner has asked that the two tasks of an update overlap. They share their host's lease.
+  static bool starts_first(const SimHost& host, const SlotKey& slot) {
+    if (!host.agent_up()) return false;
+    const auto& services = host.node().catalog().services();
+    const auto at = services.find(slot.service);
+    return at != services.end() && at->second->shared_writer && at->second->spec.update.start_first;
+  }
+
   /// A host without an agent is judged by its last record.
   bool excused(const World& world, size_t host, const ContainerInfo& container) {
     bool& alone = alone_[container.task_id];

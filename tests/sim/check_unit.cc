@@ -647,9 +647,11 @@ void UnitChecker::check_progress(const Wish& wish, std::optional<size_t> serving
       serving && has_majority(*serving) && can_start(wish, *serving) &&
       (progress.must_follow || (has_newest(fleet_.names.definition(project), *serving) &&
                                 has_all_it_reads(wish, *serving)));
+  // It serves on while a handover waits for a slow stop.
+  const bool lingers = !docker(wish.host).slow_stops.empty() && runs(wish, wish.host);
   const bool due = serving ? servable
-                           : (progress.must_follow && has_majority(other)) ||
-                                 (all_well() && can_start(wish, 0) && can_start(wish, 1));
+                           : !lingers && ((progress.must_follow && has_majority(other)) ||
+                                          (all_well() && can_start(wish, 0) && can_start(wish, 1)));
   progress.due_since = due ? std::min(progress.due_since, now) : kNever;
   progress.servable_since = servable ? std::min(progress.servable_since, now) : kNever;
   expect(world_, "waits", progress.servable_since > now - kProjectStarts,

@@ -211,7 +211,33 @@ void FakeUnit::set_anonymous_volume(Wish& wish, const StorageItem* next) {
   anonymous_[*next] = wish.file.project;
 }
 
+void FakeUnit::keep_out_of_the_rest(ComposeFile& file, size_t at) {
+  const CopySet* set = host(at).set();
+  if (set == nullptr) return;
+  const HostUnit& unit = *set->policy.unit;
+  if ((unit.home.none() ? unit.origin : unit.home) == world_.host(at).id()) return;
+  const std::vector<StorageItem> listed = unit.items();
+  const auto mounts_parent = [](const auto& one) { return one.second.file.mounts.contains(kApps); };
+  const auto writes_parent = [&](const auto& one) {
+    return one.second.state == WishState::kUp && one.second.writes(kApps) &&
+           unit.projects.contains(one.first) && unit.projects.at(one.first).writes(kAppsFiles);
+  };
+  if ((std::ranges::count(listed, kAppsFiles) == 0 &&
+       std::ranges::none_of(wishes_, mounts_parent)) ||
+      std::ranges::any_of(wishes_, writes_parent))
+    return;
+  for (const auto& [item, writes] : std::map(file.mounts)) {
+    if (!item.name.starts_with(kAppsDisk) || std::ranges::count(listed, item) != 0) continue;
+    const StorageItem outside{item.kind, "/opt/" + item.name.substr(kAppsDisk.size())};
+    world_.tell(file.project + " has " + outside.name + " instead of " + item.name);
+    file.mounts.erase(item);
+    file.mounts[outside] = writes;
+    if (file.folder == item.name) file.folder = outside.name;
+  }
+}
+
 void FakeUnit::apply(Wish& wish, size_t at) {
+  if (wish.state == WishState::kUp) keep_out_of_the_rest(wish.file, at);
   FakeDocker& docker = host(at).docker;
   const std::string& project = wish.file.project;
   wish.host = at;

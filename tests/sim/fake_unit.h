@@ -93,6 +93,9 @@ class FakeUnit final : public Checker {
   bool command(const std::string& project, const std::string& text,
                const std::function<void(Wish&, size_t at)>& change);
   void apply(Wish& wish, size_t at);
+  /// Away from home, a new folder joins a rest that no project writes. The fake disks have no
+  /// folder inside another, so the owner makes it outside the parent.
+  void keep_out_of_the_rest(ComposeFile& file, size_t at);
   /// Null: the project has none now.
   void set_anonymous_volume(Wish& wish, const StorageItem* next);
   void prune_volumes(size_t at);

@@ -359,8 +359,9 @@ TEST_CASE(
       witness.kill_agent();
       witness.capabilities = own_capabilities();
       world.start(2);
+      const Instant upgraded = world.now();
       for (Instant until = kNever; world.now() < until; world.run_for(50ms)) {
-        REQUIRE(world.now() < Instant(10min));
+        REQUIRE(world.now() < upgraded + 2min);
         if (listed(0, kAppsFiles)) until = std::min(until, world.now() + cut_after);
         for (const PartFate& part : unit.host(1).set()->fates)
           REQUIRE_FALSE(part.follows_to.empty());

@@ -115,9 +115,10 @@ TEST_CASE_FIXTURE(RecordedHost, "history: a move whose last round does not end w
   unit.slow_down("mail", 1h);
   world.run_for(10s);
   await_run("base", 0);
-  CHECK(entry(0, 1)["undone"] == true);
-  CHECK(entry(0, 1)["action"] == "move");
-  CHECK(outage(entry(0, 1), "base")["loss"] == "none");
+  // The next attempt has begun.
+  CHECK(entry(1, 2)["undone"] == true);
+  CHECK(entry(1, 2)["action"] == "move");
+  CHECK(outage(entry(1, 2), "base")["loss"] == "none");
   sound(world);
 }
 

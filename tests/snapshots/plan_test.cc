@@ -173,6 +173,7 @@ TEST_CASE_FIXTURE(Project, "plan: the home stores the data of a project that sta
       places.copy_sets.emplace_back(CopySet{CopySet::Phase::kServing, {{unit.service(), 1, {}}}});
   set.policy.unit = std::make_shared<const HostUnit>(unit);
   set.primary = nodes[0].id;
+  set.home = nodes[0].name;
   SnapshotPlan plan = plan_snapshot(view);
   CHECK(plan.parts.at(0).if_local == Items{path("/house")});
   CHECK(plan.parts.at(0).if_small == Items{path("/films")});
