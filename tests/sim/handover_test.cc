@@ -161,8 +161,10 @@ TEST_CASE_FIXTURE(ThreeDataHosts,
     stays_on("wiki", 1, 3min);
   }
   // It ends when the projects have been home again.
-  people::set_availability(world, 1, 3, Availability::kDrain);
-  world.run_for(5s);
+  unit.cut_power(3);
+  world.run_for(30s);
+  REQUIRE(world.ask(1, RemoveNode{world.host(3).id()}).result);
+  world.run_for(60s);
   for (const size_t lost : {1, 0}) {
     unit.cut_power(lost);
     comes_to("wiki", 1 - lost, 60s);

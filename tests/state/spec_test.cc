@@ -151,12 +151,13 @@ TEST_CASE("spec: a service whose data exists on one host only is pinned") {
   const std::pair<const char*, Failover> table[] = {
       {R"({"Type":"volume","Source":"data","Target":"/d"})", Failover::kPinned},
       {R"({"Type":"volume","Target":"/d"})", Failover::kEager},
+      // It waits until the cluster has given it a lease.
       {R"({"Type":"volume","Source":"d","VolumeOptions":{"DriverConfig":{"Name":"rexray"}}})",
-       Failover::kMajority},
+       Failover::kManual},
       {R"({"Type":"volume","Source":"d","VolumeOptions":{"DriverConfig":{"Options":{"type":"nfs4"}}}})",
-       Failover::kMajority},
+       Failover::kManual},
       {R"({"Type":"volume","Source":"d","VolumeOptions":{"DriverConfig":{"Options":{"type":"cifs"}}}})",
-       Failover::kMajority},
+       Failover::kManual},
       {R"({"Type":"volume","Source":"d","VolumeOptions":{"DriverConfig":{"Options":{"type":"ext4"}}}})",
        Failover::kPinned},
       {R"({"Type":"bind","Source":"/srv","Target":"/d"})", Failover::kPinned},
