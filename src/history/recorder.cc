@@ -569,16 +569,16 @@ std::vector<ActionRecord> Recorder::unwritten(int64_t now) const {
       accounts.push_back(std::move(one));
       continue;
     }
-    const Account was = *stored;
-    stored->align_with(one);
+    Account known = *stored;
+    known.align_with(one);
     // After a restart it has adopted only the open outages, and others' times.
-    one.began = std::min(one.began, stored->began);
-    if (one.page() != stored->page()) one.began = stored->began;
-    one.reach = stored->reach;
-    one.side = stored->side;
-    one.cause = std::max(one.cause, stored->cause);
-    if (!one.timed && stored->back) one.back = stored->back, one.timed = stored->timed;
-    for (const auto& [key, outage] : stored->outages)
+    one.began = std::min(one.began, known.began);
+    if (one.page() != known.page()) one.began = known.began;
+    one.reach = known.reach;
+    one.side = known.side;
+    one.cause = std::max(one.cause, known.cause);
+    if (!one.timed && known.back) one.back = known.back, one.timed = known.timed;
+    for (const auto& [key, outage] : known.outages)
       if (const auto own = one.outages.find(key); own == one.outages.end()) {
         if (one.outages.size() < kMaxOutages) one.outages[key] = outage;
       } else if (!own->second.timed && outage.down_ms && !own->second.first_hand) {
@@ -587,7 +587,7 @@ std::vector<ActionRecord> Recorder::unwritten(int64_t now) const {
         own->second.add_loss(outage);
       }
     for (auto& [key, outage] : one.outages) outage.began = std::max(outage.began, one.began);
-    if (was != one) changed[one.page()], changed[was.page()];
+    if (*stored != one) changed[one.page()], changed[stored->page()];
     *stored = std::move(one);
   }
   for (Account& one : accounts)
