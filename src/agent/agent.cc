@@ -572,6 +572,7 @@ void Agent::carry_out() {
   if (effects.names) names_->serve(*effects.names);
   names_->refresh_keeper();
   if (effects.names) others_known_ = effects.names->known;
+  if (storage_ && others_known_) storage_->evidence().end_start();
   if (cluster_socket_) cluster_socket_->records_at({node_->observed().root(), others_known_});
   if (traffic_ && effects.traffic && !stopping_) traffic_->want(std::move(*effects.traffic));
   resets_->reset(effects.lost);

@@ -37,15 +37,17 @@ ClusterView cluster_view(Cluster& cluster) {
 }
 
 void refresh_evidence(Cluster& cluster, std::function<void()> done, Duration age) {
-  if (cluster.storage() == nullptr || cluster.storage()->copies().plan().copy_sets.empty())
-    return done();
-  const ClusterView view = cluster_view(cluster);
-  std::vector<NodeId> primaries;
-  for (const CopySet& set : view.copy_sets())
-    if (set.policy.unit) primaries.push_back(set.primary);
+  if (cluster.storage() == nullptr) return done();
   HostEvidence& evidence = cluster.storage()->evidence();
-  evidence.set_primaries(std::move(primaries));
-  evidence.refresh(checked_hosts(view), age, std::move(done));
+  evidence.after_start([&cluster, &evidence, age, done = std::move(done)] {
+    if (cluster.storage()->copies().plan().copy_sets.empty()) return done();
+    const ClusterView view = cluster_view(cluster);
+    std::vector<NodeId> primaries;
+    for (const CopySet& set : view.copy_sets())
+      if (set.policy.unit) primaries.push_back(set.primary);
+    evidence.set_primaries(std::move(primaries));
+    evidence.refresh(checked_hosts(view), age, done);
+  });
 }
 
 }  // namespace kith

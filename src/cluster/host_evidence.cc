@@ -6,7 +6,23 @@
 namespace kith {
 
 HostEvidence::HostEvidence(Loop& loop, Cluster& cluster)
-    : loop_(loop), cluster_(cluster), timer_(loop, [this] { release(); }) {}
+    : loop_(loop),
+      cluster_(cluster),
+      timer_(loop, [this] { release(); }),
+      start_timer_(loop, [this] {
+        if (const auto waiting = std::exchange(after_start_, std::nullopt))
+          for (const auto& then : *waiting) then();
+      }) {
+  start_timer_.start(kWait);
+}
+
+void HostEvidence::after_start(std::function<void()> then) {
+  after_start_ ? after_start_->push_back(std::move(then)) : then();
+}
+
+void HostEvidence::end_start() {
+  if (after_start_) start_timer_.start({});
+}
 
 void HostEvidence::refresh(const std::set<NodeId>& hosts, Duration age,
                            std::function<void()> done) {

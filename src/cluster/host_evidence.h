@@ -3,6 +3,7 @@
 #include <functional>
 #include <map>
 #include <memory>
+#include <optional>
 #include <set>
 #include <vector>
 
@@ -16,6 +17,11 @@ namespace kith {
 class HostEvidence {
  public:
   HostEvidence(Loop& loop, Cluster& cluster);
+
+  /// An agent that has just started takes all other hosts for down. `then` is called once it knows
+  /// better or has waited for that, possibly from within this call.
+  void after_start(std::function<void()> then);
+  void end_start();
 
   /// Asks those of `hosts` that were last asked `age` ago, and forgets all other hosts. `done` is
   /// called when they have answered or are late, possibly from within this call. An `age` of zero
@@ -44,6 +50,8 @@ class HostEvidence {
   Loop& loop_;
   Cluster& cluster_;
   Timer timer_;
+  Timer start_timer_;
+  std::optional<std::vector<std::function<void()>>> after_start_{std::in_place};
   std::vector<NodeId> primaries_;
   std::map<NodeId, Entry> hosts_;
   std::vector<std::function<void()>> waiting_;

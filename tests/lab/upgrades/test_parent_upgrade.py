@@ -2,6 +2,7 @@
 
 import json
 import threading
+import time
 
 import images
 import outside
@@ -79,7 +80,9 @@ def upgrade_and_restore(lab, home, standby, witness):
             except Exception:
                 continue
             usable = ("protected", "first_copy")
-            unusable.update(one["summary"] for one in listed if one["fate"] not in usable or "waits for" in one["summary"])
+            for one in listed:
+                if one["fate"] not in usable or "waits for" in one["summary"]:
+                    unusable.add(f"{time.strftime('%T')} {one['name']} is {one['fate']}: {one['summary']}")
             for name in ("db", "readme"):
                 places = ("-path", f"*/.kith-standby-{name}/copy/file", "-o", "-path", f"*/copy/{name}")
                 if not standby.run("find", DATA_FOLDER, *places, check=False):
@@ -107,7 +110,7 @@ def upgrade_and_restore(lab, home, standby, witness):
     wait_for(lambda: not standby.path(f"{STACKS}/.kith-standby-db").exists(), 60, "their copies are given up", every=0.5)
     done.set()
     watcher.join()
-    assert not unusable, unusable
+    assert not unusable, sorted(unusable)
     assert (starts(home), large_inodes()) == before and kept(home) == []
 
     for project in projects:
