@@ -82,7 +82,9 @@ def check_history(host: SystemdHost, stored: list[dict[str, Any]]) -> bool:
 
 def check_parent(host: SystemdHost, note: str) -> None:
     """Through the reader's mount."""
-    assert READER.inside(host, "ls -A /apps").split() == sorted([LOOSE_FILE, *(project.name for project in INNER)])
+    # A failover's last writes stay beside their folder.
+    names = [name for name in READER.inside(host, "ls -A /apps").split() if ".kith-kept-" not in name]
+    assert names == sorted([LOOSE_FILE, *(project.name for project in INNER)]), names
     assert READER.inside(host, f"cat /apps/{LOOSE_FILE}") == LOOSE_TEXT
     for project in INNER:
         assert READER.inside(host, f"cd /apps/{project.name}; cat folder/notes single.db").split() == [note] * 2, project.name

@@ -199,7 +199,8 @@ def upgrade_busy_projects(lab, version, *diaries):
         project.write(home, "new")
 
     def untouched():
-        """The containers, and the inodes of the large files in all copies."""
+        """The containers, and the inodes of the large files in all copies. The upgrade adds one to the kept data."""
+        large_files = ("-name", "bulk", "!", "-path", "*/.kith-unchanged/*", "-printf", "%p:%s:%i\\n")
         return [(sorted((one["Id"], host.engine.get(f"/containers/{one['Id']}/json")["State"]["StartedAt"])
                         for project in diaries for one in project.containers(host)),
                  sorted(host.run("find", *release_project.STORED, "-name", "bulk", "-printf", "%i\\n", check=False).split()))
@@ -259,9 +260,9 @@ def a_busy_protected_host_of_the_last_release_is_upgraded_then_fails_over_goes_h
     upgrade_a_busy_host(lab, release.LAST)
 
 
-@case(agents=False, patient=True, needs=(release.fifth_binary, versions.compose, *RESTIC), seconds=1800, **release_project.LAB)
+@case(agents=False, patient=True, needs=(release.last_binary, versions.compose, *RESTIC), seconds=1800, **release_project.LAB)
 def a_busy_host_with_a_parent_mount_and_a_reader_fails_over_during_and_after_its_upgrade_and_restores_one_project(lab):
-    release_project.start_cluster(lab, release.fifth_binary())
+    release_project.start_cluster(lab, release.last_binary())
     home, standby, witness = lab
     (diary, wiki), reader, projects = release_fates.INNER, release_fates.LEFT, release_fates.PORTS
     put(home, f"{reader.folder}/compose.override.yaml", json.dumps({"services": {"app": {"volumes": [f"{wiki.folder}/folder:/wiki:ro"]}}}))
@@ -279,8 +280,9 @@ def a_busy_host_with_a_parent_mount_and_a_reader_fails_over_during_and_after_its
         assert reader.inside(host, "cat /wiki/notes").strip() == note
 
     def untouched():
-        """The containers, and the inodes of the large files in all copies."""
-        return [(starts(host), sorted(host.run("find", DATA_FOLDER, "-name", "bulk", "-printf", "%p:%s:%i\\n", check=False).split()))
+        """The containers, and the inodes of the large files in all copies. The upgrade adds one to the kept data."""
+        large_files = ("-name", "bulk", "!", "-path", "*/.kith-unchanged/*", "-printf", "%p:%s:%i\\n")
+        return [(starts(host), sorted(host.run("find", DATA_FOLDER, *large_files, check=False).split()))
                 for host in (home, standby)]
 
     def upgrade(host):
@@ -289,16 +291,12 @@ def a_busy_host_with_a_parent_mount_and_a_reader_fails_over_during_and_after_its
         host.binary = None
         host.start_agent()  # installs the binary
         host.systemctl("restart", "kith", timeout=120)
-        wait_for(lambda: host.kith.get("/kith/v1/status")["version"] != release.FIFTH, 60, "the new agent answers")
+        wait_for(lambda: host.kith.get("/kith/v1/status")["version"] != release.LAST, 60, "the new agent answers")
         wait_for(lambda: all(project_state(viewer, diary.name)["voters_ready"] for viewer in lab), 90, "all can vote", every=1)
-        wait_for(lambda: ('"by_writers":true' in unit_label()) == (host is home), 60, "the last upgrade divides the parts", every=1)
         for project in projects:
             wait_protected(home, project.name)
         assert untouched() == before, (host.name, before, untouched())
         assert received_bytes(standby) - received < BULK_BYTES, (host.name, received_bytes(standby) - received)
-
-    def unit_label():
-        return home.kith.get("/services")[0]["Spec"]["Labels"][release_fates.UNIT_LABEL]
 
     def fail_over(note):
         for host in lab:
