@@ -27,6 +27,20 @@ const Reason* lasting_wait(const ServiceStorage& storage) {
   return storage.waits.lasting() ? &storage.waits : nullptr;
 }
 
+/// The slot has gone on elsewhere, as while this host's agent was down.
+bool is_superseded(const TaskRecord& task, const ServiceDoc& doc, const Context& ctx) {
+  if (const CopySet* set = ctx.work.storage().copy_set_of(task.slot); set && !set->host.none())
+    return set->host != ctx.self();
+  if (const auto home = doc.homes.find(task.slot.index); is_pinned(doc.spec))
+    return doc.storage.moves.contains(task.slot.index) && home != doc.homes.end() &&
+           home->second != ctx.self();
+  return std::ranges::any_of(ctx.catalog.tasks_by_slot()->of(task.slot), [&](const auto& entry) {
+    const TaskRecord& other = *entry.record;
+    return other.node != task.node && other.service_id == doc.id && present(other) &&
+           !ctx.work.hidden(other.node) && outranks(other, task);
+  });
+}
+
 }  // namespace
 
 Result<std::vector<ServicePreview>> StorageController::preview(std::span<const std::string> specs,
@@ -55,6 +69,7 @@ void StorageController::document_changed(const std::string& key, const ServiceDo
   const std::string prefix = service_key({});
   if (!ctx_.setup.has_engine || !key.starts_with(prefix)) return;
   const std::string name = key.substr(prefix.size());
+  if (before != nullptr && ctx_.store.docs().removed(key)) memory_.service_removed(before->id);
   const bool previewed = planned_.erase(name) != 0;
   if (needs_of(name).empty()) {
     if (looked_.erase(name) == 0 && before != nullptr && before->homes.empty()) return;
@@ -100,8 +115,9 @@ void StorageController::task_runs(const std::string& task_id) {
   if (task == nullptr || ctx_.work.storage().find(task->slot.service) == nullptr) return;
   const auto service = ctx_.catalog.services().find(task->slot.service);
   if (service == ctx_.catalog.services().end() || service->second->id != task->service_id ||
-      !running_.insert(task_id).second)
+      running_.contains(task_id) || is_superseded(*task, *service->second, ctx_))
     return;
+  running_.insert(task_id);
   memory_.task_runs(*service->second, task->slot.index);
   // Docker has created what was missing.
   for (const StorageNeed* need : needs_of(task->slot.service)) {

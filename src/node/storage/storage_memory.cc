@@ -120,6 +120,25 @@ void StorageMemory::has_newest(const StorageItem& item) {
   dirty_ = true;
 }
 
+void StorageMemory::service_removed(const std::string& id) {
+  removed_.insert(id);
+  dirty_ = true;
+}
+
+/// A service that is unreadable, or overwritten by a namesake, can return to its volumes.
+void StorageMemory::keep_anonymous_of_absent(StorageDoc& doc) const {
+  if (written() == nullptr) return;
+  for (const auto& [key, count] : written()->anonymous) {
+    if (doc.anonymous.contains(key) || doc.anonymous.size() >= kMaxAnonymousUses) continue;
+    const std::string id = key.substr(0, key.find('.'));
+    const auto has_id = [&](const auto& service) { return service.second->id == id; };
+    if (removed_.contains(id) || std::ranges::any_of(ctx_.catalog.services(), has_id)) continue;
+    doc.anonymous[key] = count;
+    if (written()->anonymous_written.contains(key))
+      doc.anonymous_written[key] = written()->anonymous_written.at(key);
+  }
+}
+
 /// A duplicate does not count, since it may be the one that stops.
 void StorageMemory::add_anonymous(StorageDoc& doc) const {
   const VolumeHosts& hosts = ctx_.work.volume_hosts();
@@ -154,6 +173,7 @@ void StorageMemory::add_anonymous(StorageDoc& doc) const {
   }
   for (const auto& [key, count] : doc.anonymous)
     if (const auto found = writes_.written(key)) doc.anonymous_written[key] = *found;
+  keep_anonymous_of_absent(doc);
 }
 
 void StorageMemory::follow_tasks() {
@@ -232,7 +252,7 @@ void StorageMemory::advance(Now now) {
                              : doc.items.empty() && doc.started.empty() && doc.anonymous.empty() &&
                                    doc.anonymous_ended.empty();
   Marks marks = std::exchange(marks_, {});
-  if (unchanged) return;
+  if (unchanged) return removed_.clear();
   not_before_ = now.mono + kWriteRetry;
   const auto failed = [this, marks]() mutable {
     marks_.used.merge(marks.used);

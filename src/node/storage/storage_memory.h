@@ -28,6 +28,8 @@ class StorageMemory {
   void has_newest(const StorageItem& item);
   /// Notes the anonymous volumes that this host's tasks use now.
   void follow_tasks();
+  /// By a user, which deletes its anonymous volumes.
+  void service_removed(const std::string& id);
   void outdated() { dirty_ = true; }
   [[nodiscard]] bool truncated() const;
 
@@ -44,6 +46,7 @@ class StorageMemory {
   [[nodiscard]] const StorageDoc* written() const;
   [[nodiscard]] StorageDoc wanted() const;
   void add_anonymous(StorageDoc& doc) const;
+  void keep_anonymous_of_absent(StorageDoc& doc) const;
   void add_named(const StorageItem& item, StorageDoc& doc) const;
   [[nodiscard]] uint64_t next_use(const StorageItem& item, bool sole_writer,
                                   const std::set<NodeId>& of_others = {}) const;
@@ -53,6 +56,7 @@ class StorageMemory {
   const WriteWatch& writes_;
   std::optional<std::map<std::string, Presence>> volumes_;
   Marks marks_;
+  std::set<std::string> removed_;  ///< IDs of services that the document may still have
   bool dirty_ = false;
   bool writing_ = false;
   Instant not_before_ = Instant::min();
