@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include <limits>
+#include <tuple>
 
 #include "base/defects.h"
 #include "engine/rollout.h"
@@ -200,6 +201,7 @@ class Planner {
     if (const NodeId& to = view_.facts.move_to;
         exclusive() && !to.none() && to != view_.self && has_turn())
       return stop(*mine_, 4);
+    chosen_ = chosen_by_user(mine);
     if (mine.moving && peers_.empty()) add(ActionKind::kSettle, 4, mine.id);
     if (should_return(mine)) {
       if (view_.facts.target.none()) return;  // just adopted: placement has yet to see my task
@@ -210,6 +212,17 @@ class Planner {
     if (claim(mine) || concede(mine) || ask_and_yield(mine)) return;
     if (update(mine)) return;
     confirm(mine);
+  }
+
+  // Of duplicates with anonymous volumes, the one that the slot's last move has started, if a user
+  // asked for that move. The others have the data that the user has given up.
+  const TaskRecord* chosen_by_user(const TaskRecord& mine) const {
+    const TaskRecord* last = &mine;
+    for (const PeerCopy& peer : peers_)
+      if (std::tie(peer.record->moved.at.ms, peer.record->node) >
+          std::tie(last->moved.at.ms, last->node))
+        last = peer.record;
+    return last->exclusive_volumes && last->moved.cause == MoveCause::kRequested ? last : nullptr;
   }
 
   // The term with which the task's host took the slot. Each restart there has added one.
@@ -242,6 +255,7 @@ class Planner {
   // Row 10.
   bool should_return(const TaskRecord& mine) const {
     if (service_->spec.failover != Failover::kEager || mine_->claims >= kMaxClaims) return false;
+    if (chosen_ != nullptr && chosen_->node != mine.node) return false;
     bool threatened = false;
     for (const PeerCopy& peer : peers_) {
       if (!started_unaware(*peer.record, mine, mine_->term_before_boot)) return false;
@@ -272,13 +286,16 @@ class Planner {
   // to run stays, or all that was done would be done again.
   bool stays_over(const TaskRecord& a, const TaskRecord& b) const {
     const bool current = a.generation == service_->generation;
-    if (view_.open && current != (b.generation == service_->generation)) return current;
+    if (view_.open && chosen_ == nullptr && current != (b.generation == service_->generation))
+      return current;
     return outranks(a, b);
   }
 
   // The size of my side, if my task has the better right to stay.
   std::optional<uint32_t> winning_side(const TaskRecord& mine, const PeerCopy& peer) const {
     const TaskRecord& other = *peer.record;
+    if (chosen_ != nullptr)
+      return chosen_->node == mine.node ? std::optional(view_.alive) : std::nullopt;
     if (other.side == 0 && peer.separation.side == 0) return std::nullopt;  // no partition
     // A side that nobody measured is taken to be all the other nodes.
     const auto rest = [](uint32_t all, uint32_t side) { return all > side ? all - side : 1; };
@@ -299,9 +316,11 @@ class Planner {
     for (const PeerCopy& peer : peers_) {
       const TaskRecord& other = *peer.record;
       if (peer.suspect || !healthy(other) || other.moving || !stays_over(other, mine)) continue;
-      if (started_unaware(mine, other, term_before_boot(other))) return false;
+      if (chosen_ == nullptr && (other.generation != mine.generation ||
+                                 started_unaware(mine, other, term_before_boot(other))))
+        return false;
       side = winning_side(mine, peer);
-      if (!side || other.generation != mine.generation) return false;
+      if (!side) return false;
     }
     if (side)
       actions_.push_back({.kind = ActionKind::kClaim, .row = 9, .task_id = mine.id, .side = *side});
@@ -338,7 +357,10 @@ class Planner {
   }
 
   bool may_claim() const {
-    return view_.facts.contested && !view_.facts.unstartable && mine_->claims < kMaxClaims;
+    const bool open_to_claims =
+        view_.facts.contested ||
+        (chosen_ != nullptr && service_->spec.failover == Failover::kManual);
+    return open_to_claims && !view_.facts.unstartable && mine_->claims < kMaxClaims;
   }
 
   // Row 5: true while somebody higher may stay in my stead.
@@ -410,6 +432,7 @@ class Planner {
   const ServiceDoc* service_;
   std::vector<PeerCopy> peers_;  // present, of this service
   const OwnCopy* mine_ = nullptr;
+  const TaskRecord* chosen_ = nullptr;  // see chosen_by_user
   std::vector<Action> actions_;
 };
 

@@ -372,7 +372,7 @@ void Reconciler::apply(const Action& action, const SlotView& view, LocalSlot& lo
       local.provisional_until =
           view.facts.provisional ? now.mono + kProvisionalFor : Instant::min();
     TaskMove moved = view.facts.moved;
-    moved.at = now.wall;
+    moved.at = std::max(moved.at, now.wall);
     // Without a move, the slot came here as its last task on this host did.
     if (view.facts.moved.cause == MoveCause::kNone)
       moved = !local.tasks.empty()     ? local.tasks.back().record.moved

@@ -552,6 +552,30 @@ TEST_CASE("row 9: the larger side claims the slot, and on a tie the task that ra
   }
 }
 
+TEST_CASE("row 9: the task that a user's move has started stays, until the slot moves again") {
+  Scene scene;
+  scene.view.facts.contested = true;
+  scene.view.roster_size = scene.view.alive = 3;
+  TaskRecord& mine = scene.copy(5, 1);
+  TaskRecord& other = scene.copy(6, 2);
+  mine.exclusive_volumes = other.exclusive_volumes = true;
+  other.side = 1;
+  scene.view.peers[0].separation = {2, true};
+  CHECK(scene.only(ActionKind::kClaim, 9));
+  other.moved = {MoveCause::kRequested, "n5", {100}};
+  CHECK(scene.only(ActionKind::kAsk, 5));
+  mine.moved = {MoveCause::kHostDown, "n6", {200}};
+  CHECK(scene.only(ActionKind::kClaim, 9));
+
+  other.side = 2;
+  scene.view.peers[0].separation = {1, true};
+  CHECK(scene.only(ActionKind::kAsk, 5));
+  mine.moved.cause = MoveCause::kRequested;
+  CHECK(scene.only(ActionKind::kClaim, 9));
+  other.generation = ++scene.service.generation;  // the larger side has updated it
+  CHECK(scene.only(ActionKind::kClaim, 9));
+}
+
 TEST_CASE("row 10: a larger side that booted first does not claim the slot from its data") {
   Scene scene;
   scene.view.facts.contested = true;

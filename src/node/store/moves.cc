@@ -39,16 +39,18 @@ MoveCause cause_of_leaving(const TaskRecord& task, const ServiceDoc& doc, const 
   const NodeView& node = view.nodes[*from];
   if (node.availability == Availability::kDrain || node.liveness == Liveness::kLeft)
     return MoveCause::kDrained;
-  if (work.hidden(node.id) || !node.runs_tasks || !node.ready) return MoveCause::kHostDown;
+  const ServiceStorage* storage = work.storage().find(doc.name);
+  const bool sent =
+      storage != nullptr && storage->sent && work.storage().copy_set_of(task.slot) == nullptr;
+  if (work.hidden(node.id) || !node.runs_tasks || !node.ready)
+    return sent ? MoveCause::kRequested : MoveCause::kHostDown;
   if (const MoveCause cause = cause_of_transfer(task.slot, node.id, catalog, work, self);
       cause != MoveCause::kNone)
     return cause;
   if (refusal(view, doc, task.slot, node.id) != nullptr) return MoveCause::kFailed;
-  const ServiceStorage* storage = work.storage().find(doc.name);
   const auto home = doc.homes.find(task.slot.index);
   if (work.storage().copy_set_of(task.slot) != nullptr) return MoveCause::kUnfit;
-  if ((storage != nullptr && storage->sent) || (home != doc.homes.end() && home->second == self))
-    return MoveCause::kRequested;
+  if (sent || (home != doc.homes.end() && home->second == self)) return MoveCause::kRequested;
   if (present(task) || first_unmet(doc.spec.constraints, node)) return MoveCause::kUnfit;
   // A task under a lease has stopped to make way.
   if (const auto unmet = unmet_wishes(view, work.assignment(), doc);
@@ -78,9 +80,15 @@ TaskMove move_here(const SlotKey& slot, MoveCause planned, const Catalog& catalo
     if (planned == MoveCause::kNone) move.cause = cause_of_leaving(*task, doc, catalog, work, self);
     if (move.cause == MoveCause::kNone) continue;
     move.setbacks = setbacks_after(task->moved, move);
+    // Their order decides between duplicates, also if this host's clock is behind.
+    if (move.cause == MoveCause::kRequested || task->moved.cause == MoveCause::kRequested)
+      move.at.ms = std::max(now.ms, task->moved.at.ms + 1);
     return move;
   }
-  return {};
+  // Records of tasks are on no disk, so the former host may be known only by its volumes.
+  const NodeId former = work.volume_hosts().last_use(slot).node;
+  if (planned != MoveCause::kRequested || former.none() || former == self) return {};
+  return {planned, catalog.name_of(former), now};
 }
 
 bool lacks_image(const ServiceDoc& service, const NodeId& host, const Catalog& catalog) {
