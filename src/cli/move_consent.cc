@@ -19,6 +19,7 @@ MoveConsent consent_to_move(const AgentClient& agent, const std::vector<std::str
                             const std::set<std::string>& leaves) {
   std::set<std::string> said;  // services that share storage have one answer
   std::string others;          // of a protected host: what stays behind, or gives way
+  const char* question = "Discard those writes?";
   std::string query = "&to=" + percent_encode(node) + (no_copy ? "&no_copy=1" : "");
   for (const std::string& project : leaves) query += "&leave=" + percent_encode(project);
   for (const std::string& slot : slots) {
@@ -41,12 +42,12 @@ MoveConsent consent_to_move(const AgentClient& agent, const std::vector<std::str
       discards += " The copy on " + node + " was last updated " +
                   span_text(std::chrono::milliseconds(age.get<int64_t>())) + " ago.";
     print(discards + "\n");
+    if (field(*preview, {"second_writer"}) == true) question = "Is that host off?";
   }
   const bool at_terminal = isatty(STDIN_FILENO) != 0 && isatty(STDOUT_FILENO) != 0;
   print(others);
   if (!said.empty())
-    return confirm("Discard those writes?", yes) ? MoveConsent::kDiscardingWrites
-                                                 : MoveConsent::kNone;
+    return confirm(question, yes) ? MoveConsent::kDiscardingWrites : MoveConsent::kNone;
   if (!others.empty() && (at_terminal || !leaves.empty()) &&
       !confirm(leaves.empty() ? "Move all the same?" : "Move the other projects?", yes))
     return MoveConsent::kNone;

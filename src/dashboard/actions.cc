@@ -87,7 +87,7 @@ void Actions::set_availability(const ExchangePtr& exchange, const std::string& h
 void Actions::move(const ExchangePtr& exchange) {
   post(exchange,
        "/kith/v1/move?slot=" + percent_encode(parameter(exchange, "slot")) +
-           "&to=" + percent_encode(parameter(exchange, "to")),
+           "&to=" + percent_encode(parameter(exchange, "to")) + "&keep_writes=1&allow_standby=1",
        {});
 }
 

@@ -7,6 +7,7 @@
 #include "failover/homecoming.h"
 #include "failover/part_fates.h"
 #include "failover/policy.h"
+#include "failover/shared_writers.h"
 #include "failover/storage_rules.h"
 #include "failover/terms.h"
 #include "failover/unit_moves.h"
@@ -105,28 +106,51 @@ class MovePlanner {
     return promotion;
   }
 
-  std::optional<DiscardedWrites> discarded() {
-    constexpr size_t kMostNamed = 8;
+  std::optional<DiscardedWrites> discarded(std::span<const ServiceDoc> services) {
     const Planned planned = run();
-    if (!planned || (*planned ? (*planned)->mode == TransferDoc::Mode::kCarry : !wish_.no_copy))
-      return std::nullopt;
-    std::map<uint32_t, std::vector<std::string>> newer;
-    const MoveOutlook outlook = set_ != nullptr && *planned
-                                    ? move_outlook(view_, *set_, wish_.to, (*planned)->mode)
-                                    : MoveOutlook{};
+    if (!planned || !hosts_.find(wish_.to)) return std::nullopt;
+    to_ = *hosts_.find(wish_.to);
+    const MoveOutlook outlook =
+        set_ != nullptr && *planned
+            ? move_outlook(view_, *set_, wish_.to, (*planned)->mode, wish_.leaves)
+            : MoveOutlook{};
     DiscardedWrites out;
+    if (*planned && (*planned)->mode == TransferDoc::Mode::kCarry)
+      add_flaws(outlook, out);
+    else if (*planned || wish_.no_copy)
+      add_newer_data(outlook, services, out);
+    add_second_writers(out);
+    return out.text.empty() ? std::nullopt : std::optional(out);
+  }
+
+ private:
+  static std::string first_few(std::vector<std::string> names) {
+    constexpr size_t kMostNamed = 8;
+    if (const size_t count = names.size(); count > kMostNamed + 1) {
+      names.resize(kMostNamed);
+      names.push_back(std::to_string(count - kMostNamed) + " more");
+    }
+    return listed(names);
+  }
+
+  void add_newer_data(const MoveOutlook& outlook, std::span<const ServiceDoc> services,
+                      DiscardedWrites& out) const {
+    std::map<uint32_t, std::vector<std::string>> newer;
     for (const auto& [item, host] : newest_copies()) {
       if (host == to_ || covers(outlook.staying, item)) continue;
       newer[host].push_back(item.text());
       out.items.push_back(item);
+      for (const StorageUnit& unit : group_)
+        if (std::ranges::count(unit.service->needs->items, item, &StorageNeed::item) != 0)
+          out.services[unit.doc().name] = hosts_[host].id;
     }
-    if (newer.empty()) return std::nullopt;
-    for (auto& [host, names] : newer) {
-      if (const size_t count = names.size(); count > kMostNamed + 1) {
-        names.resize(kMostNamed);
-        names.push_back(std::to_string(count - kMostNamed) + " more");
-      }
-      out.text += hosts_.names({host}) + " has the newest data of " + listed(names) + ". ";
+    for (const auto& [slot, host] : anonymous_volumes_left(services)) {
+      newer[host].push_back("the anonymous volumes of " + slot.text());
+      out.services[slot.service] = hosts_[host].id;
+    }
+    if (newer.empty()) return;
+    for (const auto& [host, names] : newer) {
+      out.text += hosts_.names({host}) + " has the newest data of " + first_few(names) + ". ";
       if (const std::string half = half_copied(hosts_[host], hosts_[to_], out.items); !half.empty())
         out.text += half + ". ";
       out.rollback = out.rollback || (wish_.no_copy && replicated() && can_send(host) &&
@@ -134,10 +158,67 @@ class MovePlanner {
     }
     out.text += "This move discards every write that " + hosts_.name(to_) +
                 " lacks. Those writes stay on the disk that has them, but are no longer used.";
+  }
+
+  /// The last round of a move mends no flaw that the rounds before it have left.
+  void add_flaws(const MoveOutlook& outlook, DiscardedWrites& out) const {
+    const CopiesDoc* source = from_ ? hosts_[*from_].copies : nullptr;
+    if (set_ == nullptr || source == nullptr) return;
+    std::vector<std::string> names;
+    for (const StorageItem& item : set_->user_items())
+      if (const PublishedCopy* record = source->find(item);
+          record != nullptr && record->flawed.contains(wish_.to) && !covers(outlook.staying, item))
+        names.push_back(item.text());
+    if (names.empty()) return;
+    out.text = "The copy of " + first_few(names) + " on " + hosts_.name(to_) +
+               " has a flaw, which `kith status` names, so it can lack writes of any age. This "
+               "move starts on that copy, and discards every write that it lacks.";
+  }
+
+  void add_second_writers(DiscardedWrites& out) const {
+    for (const StorageUnit& unit : group_) {
+      if (!wait_for_writer(hosts_, unit)) continue;
+      const NodeId& former = unit.doc().shared_writer->host;
+      const std::string& host = hosts_.name(*hosts_.find(former));
+      out.text += (out.text.empty() ? "" : " ") + host + " is unreachable, and may still run " +
+                  unit.doc().name + ". Two writers can damage the data on its shared storage, so " +
+                  host + " has to be off before this move.";
+      out.second_writer = true;
+      out.services[unit.doc().name] = former;
+    }
+  }
+
+  /// By slot, the other host on which they were last used. A set has its own among its items.
+  std::map<SlotKey, uint32_t> anonymous_volumes_left(std::span<const ServiceDoc> services) const {
+    std::map<SlotKey, uint32_t> out;
+    if (!wish_.no_copy || replicated()) return out;
+    std::vector<SlotKey> slots = plan_.group_of(wish_.slot);
+    slots.push_back(wish_.slot);
+    for (SlotKey& slot : slots) {
+      const auto doc = std::ranges::find(services, slot.service, &ServiceDoc::name);
+      if (doc == services.end()) continue;
+      slot.index = std::max(slot.index, 1U);
+      if (const auto host = last_anonymous_use(started_key(doc->id, slot.index));
+          host && host != to_)
+        out[slot] = *host;
+    }
     return out;
   }
 
- private:
+  std::optional<uint32_t> last_anonymous_use(const std::string& key) const {
+    std::optional<uint32_t> out;
+    uint64_t used = 0;
+    uint64_t ended = 0;
+    for (uint32_t host = 0; host < hosts_.size(); ++host) {
+      const StorageDoc* doc = hosts_[host].doc;
+      if (doc == nullptr) continue;
+      if (doc->anonymous.contains(key) && doc->anonymous.at(key) >= used)
+        used = doc->anonymous.at(key), out = host;
+      if (doc->anonymous_ended.contains(key)) ended = std::max(ended, doc->anonymous_ended.at(key));
+    }
+    return ended > used ? std::nullopt : out;
+  }
+
   /// After `run`: the host with the latest writes to each item of the group that has any.
   std::map<StorageItem, uint32_t> newest_copies() const {
     std::map<StorageItem, uint32_t> out;
@@ -391,8 +472,9 @@ Result<std::optional<TransferDoc>> plan_transfer(const StorageView& view, const 
 }
 
 std::optional<DiscardedWrites> discarded_writes(const StorageView& view, const StoragePlan& plan,
-                                                const MoveWish& wish) {
-  return MovePlanner(view, plan, wish).discarded();
+                                                const MoveWish& wish,
+                                                std::span<const ServiceDoc> services) {
+  return MovePlanner(view, plan, wish).discarded(services);
 }
 
 bool may_need_alone_start(const StorageView& view, const CopySet& set) {

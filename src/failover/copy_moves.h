@@ -1,7 +1,9 @@
 #pragma once
 
+#include <map>
 #include <optional>
 #include <set>
+#include <span>
 #include <string>
 #include <vector>
 
@@ -24,17 +26,21 @@ struct MoveWish {
                                                                const StoragePlan& plan,
                                                                const MoveWish& wish);
 
-/// What a move takes out of use, because its target lacks it.
+/// What a move takes out of use, because its target lacks it, or may overwrite.
 struct DiscardedWrites {
   std::string text;  ///< whole sentences, which name the data and its host
   /// The newer data has standby copies, its host is up, and the target is not a whole standby.
   bool rollback = false;
   std::vector<StorageItem> items = {};
+  bool second_writer = false;  ///< an unreachable host may still write to its shared storage
+  /// For a move without a transfer: each service that it concerns, and the host with those writes.
+  std::map<std::string, NodeId> services = {};
 };
-/// Nothing if the move takes every write along, or would be refused.
-[[nodiscard]] std::optional<DiscardedWrites> discarded_writes(const StorageView& view,
-                                                              const StoragePlan& plan,
-                                                              const MoveWish& wish);
+/// Nothing if the move takes every write along, or would be refused. Only the anonymous volumes of
+/// `services` count, since `view` lacks a service that has nothing else.
+[[nodiscard]] std::optional<DiscardedWrites> discarded_writes(
+    const StorageView& view, const StoragePlan& plan, const MoveWish& wish,
+    std::span<const ServiceDoc> services = {});
 
 /// False if it runs alone already, or if every host is up and can store its records.
 [[nodiscard]] bool may_need_alone_start(const StorageView& view, const CopySet& set);

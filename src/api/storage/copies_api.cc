@@ -172,9 +172,16 @@ void CopiesApi::move(const ExchangePtr& exchange, const SlotKey& slot, const Nod
   const FailoverInput input = cluster_.storage()->placement();
   // This host may know of a failure that the one which has shown the preview did not.
   if (docker_bool(query_of(exchange, "keep_writes")))
-    if (const auto lost = discarded_writes(input.storage, input.plan, wish))
-      return refuse_with(exchange, Error{ErrorCode::kConflict, "nothing was moved. " + lost->text +
-                                                                   " To accept that, add --yes"});
+    if (const auto lost = discarded_writes(input.storage, input.plan, wish, input.view.services)) {
+      // The dashboard has warned only that a standby's copy lacks the last writes.
+      const bool warned = docker_bool(query_of(exchange, "allow_standby"));
+      if (!warned || lost->second_writer || lost->items.empty())
+        return refuse_with(exchange,
+                           Error{ErrorCode::kConflict,
+                                 "nothing was moved. " + lost->text + " To accept that, " +
+                                     (warned ? "run " + Subject::of(slot).move_command(to.view.name)
+                                             : "add --yes")});
+    }
   const std::vector<StorageItem> staying = outlook_of(input, wish).staying;
   copies.move(slot, to.view.id, no_copy, std::move(binds), wish.leaves,
               [this, exchange, answer, lags,
@@ -203,12 +210,13 @@ void CopiesApi::preview(const ExchangePtr& exchange, const SlotKey& slot, const 
   Json answer = {{"discards", ""}, {"rollback", false}};
   if (ClusterStorage* storage = cluster_.storage()) {
     const FailoverInput input = storage->placement();
-    if (const auto lost = discarded_writes(input.storage, input.plan, {slot, to, no_copy})) {
+    const MoveWish wish{slot, to, no_copy, {}, leaves_asked(exchange)};
+    if (const auto lost = discarded_writes(input.storage, input.plan, wish, input.view.services)) {
       answer = {{"discards", lost->text}, {"rollback", lost->rollback}};
+      if (lost->second_writer) answer["second_writer"] = true;
       add_age(lost->items, to, storage->copies(),
               copy_lags(storage->copies().copier(), cluster_.self(), read_now()), answer);
     }
-    const MoveWish wish{slot, to, no_copy, {}, leaves_asked(exchange)};
     const MoveOutlook outlook = outlook_of(input, wish);
     answer.update({{"stays", outlook.stays},
                    {"displaces", outlook.displaced},

@@ -77,7 +77,7 @@ int move_stack(const AgentClient& agent, const std::string& name, const std::str
     return fail_with(name + " is not protected, so it has no home. Leave out --home");
   std::vector<std::string> slots;
   for (const Json& place : field(*places, {"services"}))
-    if (place["has_data"] == true && place["movable"] == true && place["spread"] != true)
+    if (place["movable"] == true && place["spread"] != true)
       slots.push_back(text_at(place, "slot"));
   if (consent_to_move(agent, slots, node, false, yes, leaves) == MoveConsent::kNone) return 1;
   Operation move{

@@ -176,6 +176,9 @@ def a_copy_with_a_flaw_takes_over_only_on_request(lab):
         wait_for(lambda: "in WAL mode" in (said := warnings(standby)) and "its copy has a flaw" in said, 60, "status warns", every=0.5)
 
     turn_wal_on()
+    for what in (("book_db.1",), ("--stack", "book")):
+        unasked = standby.cli("move", *what, standby.name, check=False)
+        assert unasked.returncode == 1 and "has a flaw" in unasked.stdout and "--yes" in unasked.stderr, unasked
     book.inside(home, "echo rows > /app.db")
     book.wait_protected(home)
     turn_wal_on()

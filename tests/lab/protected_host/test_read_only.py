@@ -45,7 +45,7 @@ def both_hosts_change_a_folder_that_containers_only_read(lab):
     home.write("keys/authorized", "other", nuc)
     said = wait_for(lambda: objection(home, nuc, "was changed on both hosts"), 60, "status warns", every=0.5)
     wait_for(lambda: objection(home, nuc, "has a flaw, so a failover would leave it"), 30, "that copy does not take over by itself")
-    suggestions.follow(nuc, said, "kith move")
+    assert "has a flaw" in suggestions.follow(nuc, said, "kith move", answer="y")
     home.wait_protected(nas)
     assert nas.docker("exec", "proxy", "cat", "/keys/authorized", "/keys/config", "/cert") == "guestsecondrenewed"
     assert home.file(nas, "keys").stat().st_ino == inode
