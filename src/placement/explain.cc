@@ -337,6 +337,8 @@ std::string Explainer::wait_for_volumes(const NodeView& host,
     out += ", for ten minutes at most";
   else if (const auto objection = unable(node))
     out += ": " + objection->full;
+  if (bar == Bar::kConstraint && doc_.spec.storage.kept_written)
+    out += "; to take them along, remove that constraint until the service runs, and add it again";
   if (!others.empty())
     out += "; " + move_commands("--no-copy " + Subject::of(slot_.slot).name, others) +
            " starts it without them";

@@ -245,6 +245,19 @@ TEST_CASE_FIXTURE(Hosts, "sim: a written anonymous volume follows a new constrai
   CHECK(data(from).within(data(host())));
 }
 
+TEST_CASE_FIXTURE(Hosts,
+                  "sim: a task that a constraint rules out serves until its volume is copied") {
+  ask(CreateService{db_spec("", "")});
+  const size_t from = host();
+  copiers.copy_steps = 1'000'000;
+  std::string spec = db_spec("", "");
+  spec.insert(spec.find(R"("ContainerSpec")"), R"("Placement":{"Constraints":["node.hostname!=)" +
+                                                   world.host(from).name() + R"("]},)");
+  update(spec);
+  CHECK(node().work().storage().copy_set_of(kSlot) != nullptr);
+  CHECK(host() == from);
+}
+
 TEST_CASE("sim: a slot leaves its anonymous volume for eager, a user, or if it has not written") {
   for (const std::string why : {"eager", "failure", "absence", "user", "user after a failure"}) {
     INFO(why);

@@ -405,11 +405,11 @@ SlotFacts Work::facts_of(const SlotTarget& slot, const ServiceDoc& doc, const Ta
   const auto node = placer_.find(self_);
   const bool drained = node && nodes()[*node].availability == Availability::kDrain;
   // It serves while a move copies its data, after which the set evicts it.
-  const CopySet* set = drained && nowhere ? storage_.copy_set_of(slot.slot) : nullptr;
+  const CopySet* set = nowhere ? storage_.copy_set_of(slot.slot) : nullptr;
   const bool copying = set != nullptr && set->transfer && set->since.empty();
   if (drained && (nowhere || at_home) && !copying)
     facts.evicted = at_home || !waits_for_others(spec);
-  if (constraint_stops(slot, doc)) facts.evicted = true;
+  if (!copying && constraint_stops(slot, doc)) facts.evicted = true;
   facts.alone = node && (spec.update.start_first || spec.rollback.start_first) &&
                 !has_room_for_another(spec, *node);
   // With another policy or with standby copies, a user, a lease or the data decides.
