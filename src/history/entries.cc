@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include <array>
+#include <cstdlib>
 #include <set>
 #include <utility>
 
@@ -115,10 +116,17 @@ void join_starts(std::vector<Account>& incidents) {
   incidents = std::move(out);
 }
 
+/// A witness that has seen no handover gives the failure the number that the others gave to that.
+bool is_same_failure(const Account& one, const Account& other) {
+  return one.cause == other.cause && one.epoch == other.epoch &&
+         (one.cause == Cause::kReboot || std::abs(one.began - other.began) <= kToSeeMs);
+}
+
 /// A host hands its work over before it stops in order, and can fail in the middle of a handover.
 bool leads_to(const Account& move, const Account& failure) {
-  if (move.cause > Cause::kUnfit || failure.cause <= Cause::kUnfit ||
-      failure.cause == Cause::kAllDown || move.host != failure.host || !at_once(move, failure))
+  if ((move.cause > Cause::kUnfit && !is_same_failure(move, failure)) ||
+      failure.cause <= Cause::kUnfit || failure.cause == Cause::kAllDown ||
+      move.host != failure.host || !at_once(move, failure))
     return false;
   const auto is_repeated = [&](const auto& one) {
     const auto again = failure.outages.find(one.first);
@@ -128,7 +136,7 @@ bool leads_to(const Account& move, const Account& failure) {
   };
   if (std::ranges::any_of(move.outages, is_repeated)) return false;
   const bool in_order = failure.cause == Cause::kAgentDown || failure.cause == Cause::kReboot;
-  return move.cause == Cause::kUnfit || (in_order && move.action == Action::kNone) ||
+  return move.cause != Cause::kMove || (in_order && move.action == Action::kNone) ||
          (move.action != Action::kRestore && move.ended().value_or(failure.began) >= failure.began);
 }
 
@@ -176,6 +184,9 @@ std::string opening_of(const Entry& entry) {
   }
   const std::string action = words_of(kActionWords, first.action).words;
   if (entry.is_restore() && first.has_loss()) return action + " replaced data on " + first.name;
+  const auto ran_on = [](const auto& one) { return one.second.down_ms == 0; };
+  if (first.has_loss() && std::ranges::all_of(first.outages, ran_on))
+    return action + " left data behind on " + first.name;
   if (!entry.has_moved())
     return action + " stopped containers on " + first.name +
            (entry.is_undone() ? " and was undone" : "");

@@ -17,6 +17,8 @@ constexpr int64_t kStopsFirstMs = 15'000;
 constexpr int64_t kOneMoveMs = 30'000;
 /// A move has its new task within this time. What stopped before was down for another reason.
 constexpr int64_t kToMoveMs = 600'000;
+/// A restore is on record before it stops anything. A witness sees that this much later at most.
+constexpr int64_t kToSeeRestoreMs = 3'000;
 /// An account that has ended is offered for storing for this long.
 constexpr int64_t kToStoreMs = 120'000;
 /// Containers under a lease are frozen if their agent is away for longer.
@@ -304,6 +306,16 @@ Account* Recorder::cause_of_stop(const NodeId& host, const std::string& key, int
   if (drained && cause != Cause::kUnfit)
     cause = Cause::kMove, action = std::max(action, Action::kDrain);
   if (!cause || stopped <= sight.now - kToMoveMs) return nullptr;
+  // What was down before a restore, or fails after the restore has started it, has crashed.
+  const auto has_started_it = [&](const Account& one) {
+    const auto known = one.outages.find(key);
+    return one.operation == operation && known != one.outages.end() &&
+           has_ended_before(known->second, stopped);
+  };
+  if (action == Action::kRestore &&
+      (stopped < sight.now - kToSeeRestoreMs || std::ranges::any_of(own_, has_started_it) ||
+       std::ranges::any_of(incidents_, has_started_it)))
+    return nullptr;
   const auto goes_on = std::ranges::find_if(own_, [&](const Account& one) {
     // It may have adopted this very outage.
     const auto known = one.outages.find(key);
@@ -495,7 +507,8 @@ Outage* Recorder::outage_of(const Sight::Loss& loss, bool force, const Sight& si
     account = &open(from, Cause::kHostDown, std::min(silent_.at(from), loss.at), sight);
   } else if (account == nullptr) {
     // Only a host that has been apart from the others gives up writes of its own unasked.
-    const bool unasked = from == self_ && loss.started_by == StartedBy::kNone;
+    const bool unasked =
+        from == self_ && loss.started_by == StartedBy::kNone && loss.operation == 0;
     account = &open(from, unasked ? Cause::kPartition : Cause::kMove, loss.at, sight);
     account->back = loss.at;
     account->operation = loss.operation;

@@ -7,7 +7,10 @@
 #include "engine/plan.h"
 #include "engine/reconcile.h"
 #include "failover/part_fates.h"
+#include "failover/policy.h"
+#include "node/edits/edit_copies.h"
 #include "node/store/work.h"
+#include "placement/constraint.h"
 #include "projects/hosts/unit_history.h"
 #include "projects/operations/overlap.h"
 #include "snapshots/definitions.h"
@@ -70,16 +73,45 @@ const Copy* led_copy(const Catalog& catalog, const NodeId& host, const StorageIt
   return record == nullptr || record->copy.role == CopyRole::kStandby ? nullptr : &record->copy;
 }
 
+/// No move leaves it behind, and no snapshot has it.
+bool is_on_share(const StorageItem& item, const ServiceDoc& service, const Catalog& catalog) {
+  const auto reports = catalog.storage_reports().find(service.name);
+  return reports != catalog.storage_reports().end() &&
+         std::ranges::any_of(reports->second, [&](const auto& report) {
+           const StorageReport::Entry* entry = report.second.find(item);
+           return entry != nullptr && entry->presence == Presence::kShared;
+         });
+}
+
 bool has_data(const ServiceDoc& service, const Catalog& catalog) {
   bool anonymous = false;
   catalog.tasks_by_slot()->each_of(service.name, [&](const TaskIndex::Entry& entry) {
     anonymous = anonymous || !entry.record->anonymous_paths.empty();
   });
   const auto needs = catalog.storage_needs().find(service.name);
+  const auto is_local = [&](const StorageNeed& need) {
+    return need.data && !is_on_share(need.item, service, catalog);
+  };
   return anonymous || service.spec.unit ||
          (needs != catalog.storage_needs().end() &&
           (!needs->second->anonymous.empty() ||
-           std::ranges::any_of(needs->second->items, &StorageNeed::data)));
+           std::ranges::any_of(needs->second->items, is_local)));
+}
+
+/// kith itself carries anonymous volumes off a host that is drained, or that a constraint rules
+/// out.
+bool is_carried_off(const ServiceDoc& service, const std::string& from, const Catalog& catalog,
+                    const Work& work) {
+  const auto host = std::ranges::find(work.nodes(), from, &NodeView::name);
+  if (host == work.nodes().end()) return false;
+  std::vector<SlotKey> group = work.storage().group_of({service.name, 1, {}});
+  group.push_back({service.name, 1, {}});
+  return std::ranges::any_of(group, [&](const SlotKey& member) {
+    const auto doc = catalog.services().find(member.service);
+    return doc != catalog.services().end() && keeps_anonymous_volumes(doc->second->spec) &&
+           (host->availability == Availability::kDrain ||
+            first_unmet(doc->second->spec.constraints, *host));
+  });
 }
 
 /// `member`: of a unit.
@@ -120,6 +152,13 @@ history::Sight HistorySight::see(Now now, std::chrono::milliseconds skew) {
   see_hosts(sight, now);
   see_failures(sight);
   for (const auto& [name, service] : in_.catalog.services()) see_service(sight, *service);
+  if (const Document* discards = in_.documents.find(action_key(kDiscardsAction, in_.self)))
+    for (const auto& [name, move] : promotions_in(discards->body))
+      sight.losses.push_back({.workload = name,
+                              .id = static_cast<uint64_t>(move.at_ms),
+                              .from = move.from,
+                              .at = move.at_ms - skew_ms_,
+                              .operation = static_cast<uint32_t>(move.at_ms) | 1U});
   return sight;
 }
 
@@ -152,7 +191,12 @@ void HistorySight::see_action(history::Sight::Workload& workload, const Service&
     workload.stopping = move && move->for_link ? history::Cause::kUnfit : history::Cause::kMove;
   // The way home is the only move of a unit that is no operation.
   const bool was_requested = !workload.stopping && workload.moved.cause == MoveCause::kRequested;
-  if (move != nullptr ? !move->for_wish : was_requested) {
+  const auto by_kith = [&] {
+    return (set == nullptr || set->since.empty()) &&
+           is_carried_off(of.service, move ? in_.catalog.name_of(move->from) : workload.moved.from,
+                          in_.catalog, in_.work);
+  };
+  if ((move != nullptr ? !move->for_wish : was_requested) && !by_kith()) {
     const NodeId to = move != nullptr ? move->to : workload.home;
     workload.action = set != nullptr && is_home_of(*set, in_.catalog.name_of(to))
                           ? history::Action::kWayHome

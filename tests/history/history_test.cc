@@ -738,6 +738,74 @@ TEST_CASE("history: a host that fails in the middle of its handover is one entry
   CHECK(hosts.only()["outages"][0]["lost_ms"] == 9000);
 }
 
+TEST_CASE("history: a shutdown is one entry, also if only some witnesses saw its handover first") {
+  const Account handover{.host = id_of(0),
+                         .name = "h0",
+                         .epoch = 1,
+                         .cause = Cause::kMove,
+                         .began = kStart,
+                         .back = kStart,
+                         .outages = {{"web", {.began = kStart, .down_ms = 2000, .ran_on = "h1"}}},
+                         .witness = id_of(1)};
+  Account first{.host = id_of(0),
+                .name = "h0",
+                .epoch = 1,
+                .cause = Cause::kReboot,
+                .began = kStart + 100,
+                .witness = id_of(2)};
+  Account second = first;
+  second.episode = 2;
+  second.witness = id_of(1);
+  const auto entries = [&] {
+    return Json::parse(history_json(incidents_of({handover, first, second}), kStart + 90'000));
+  };
+  REQUIRE(entries().size() == 1);
+  CHECK(entries()[0]["outages"].size() == 1);
+  CHECK(entries()[0]["ended_ms"].is_null());
+  second.epoch = 2;  // it has booted in between
+  CHECK(entries().size() == 2);
+}
+
+TEST_CASE("history: a move that gives up writes without an outage is an entry") {
+  for (const size_t asked : {0U, 1U}) {
+    Hosts hosts(3);
+    hosts.all[asked].losses.push_back(
+        {.workload = "web", .id = 1, .from = id_of(0), .at = hosts.now, .operation = 5});
+    hosts.start("web", 1);
+    hosts.run(30);
+    CHECK(hosts.only()["summary"] ==
+          "A user's move left data behind on h0, and it is unknown whether writes were lost.");
+  }
+}
+
+TEST_CASE("history: a restore lists a service that keeps crashing once, from the restore on") {
+  Hosts hosts(3);
+  Sight::Workload& web = hosts.workloads["web"] = {};
+  hosts.run(20);
+  const int64_t restored = hosts.now;
+  web = {.stopping = Cause::kMove, .action = Action::kRestore, .operation = 5};
+  hosts.run(2);
+  hosts.all[0].losses.push_back({.workload = "web",
+                                 .id = 1,
+                                 .from = id_of(0),
+                                 .amount = WriteLoss::at_most(8000),
+                                 .started_by = StartedBy::kRestore,
+                                 .at = hosts.now,
+                                 .operation = 5});
+  for (const int down : {15, 20, 200, 20}) {
+    hosts.run(down);
+    hosts.start("web", 0);
+    hosts.run(2);
+    web.runs.clear();
+  }
+  hosts.run(30);
+  const Json entry = hosts.only();
+  CHECK(entry["began_ms"] >= restored);
+  CHECK(entry["ended_ms"].is_number());
+  REQUIRE(entry["outages"].size() == 1);
+  CHECK(entry["outages"][0]["lost_ms"] == 8000);
+}
+
 TEST_CASE("history: a jump of the clocks changes dates, and no length") {
   constexpr int64_t kDays = int64_t{40} * 24 * 3600 * 1000;
   for (const int64_t jump : {kDays, -kDays})

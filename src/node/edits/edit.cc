@@ -592,7 +592,11 @@ Result<Drafted> make(const MoveSlot& edit, const Catalog& catalog, const DocStor
   }
   auto transfer = draft_transfer(edit, catalog, work, listed);
   if (!transfer) return fail(transfer.error());
-  if (!*transfer) return home;
+  if (!*transfer) {
+    if (const auto record = record_discards(edit, catalog, docs, work, self, now))
+      home->with.push_back({action_key(record->name, self), false, record->body, {}});
+    return home;
+  }
   for (ServiceDoc& doc : listed)
     (*transfer)->with.push_back(drafted_for_move(doc, catalog, docs, work, self, now));
   return std::move(**transfer);

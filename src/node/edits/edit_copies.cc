@@ -6,6 +6,7 @@
 #include "failover/copy_moves.h"
 #include "node/store/storage_needs.h"
 #include "node/store/storage_view.h"
+#include "projects/promotions.h"
 
 namespace kith {
 
@@ -58,6 +59,20 @@ Result<std::optional<Drafted>> draft_transfer(const MoveSlot& edit, const Catalo
                       catalog.name_of(edit.to) + " has, or empty if it has nothing");
   const std::string body = to_json(**transfer);
   return Drafted{transfer_key((*transfer)->slot), false, body, body};
+}
+
+std::optional<ActionRecord> record_discards(const MoveSlot& edit, const Catalog& catalog,
+                                            const DocStore& docs, const Work& work,
+                                            const NodeId& self, WallTime now) {
+  const StorageView view = storage_view(catalog, work.nodes(), {});
+  const auto lost = discarded_writes(view, plan_storage(view), {edit.slot, edit.to, edit.no_copy},
+                                     work.view().services);
+  if (!lost) return std::nullopt;
+  const Document* before = docs.find(action_key(kDiscardsAction, self));
+  Promotions all = before == nullptr ? Promotions{} : promotions_in(before->body);
+  std::erase_if(all, [&](const auto& one) { return !catalog.services().contains(one.first); });
+  for (const auto& [service, host] : lost->services) all[service] = {.from = host, .at_ms = now.ms};
+  return ActionRecord{kDiscardsAction, self, to_json(std::move(all))};
 }
 
 Result<Drafted> draft_alone(const StartAlone& edit, const Catalog& catalog, const Work& work,

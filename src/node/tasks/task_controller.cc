@@ -6,6 +6,8 @@
 
 #include "engine/plan.h"
 #include "engine/volume_retention.h"
+#include "node/edits/edit_copies.h"
+#include "node/edits/edit_queue.h"
 #include "node/engine_state.h"
 #include "node/store/failover_input.h"
 #include "node/store/moves.h"
@@ -250,6 +252,9 @@ Status TaskController::take_over(const SlotKey& slot, Now now) {
     return no("this node cannot run it, as `kith explain " + Subject::of(slot).name + "` says");
   if (takeovers_.size() >= kMaxTakeovers)
     return no("too many tasks are already moving to this node");
+  if (auto record = record_discards({slot, ctx_.self(), true}, ctx_.catalog, ctx_.store.docs(),
+                                    work_, ctx_.self(), now.wall))
+    (void)ctx_.edits.submit(WriteAction{std::move(*record)}, [](bool) {});
   takeovers_[slot] = now.mono + kTakeover;
   ctx_.pass.request();
   return {};

@@ -1,18 +1,22 @@
 """Single replicas that write to storage which every host reaches."""
 
 import itertools
+import json
 import os
 import subprocess
 import sys
 from pathlib import Path
 
+import outside
 import release
 import suggestions
 from cases import case, create
 from downloads import cached, unpack_debian
 from host import Host
 from lab import Lab, wait_for
+from lan import deploy
 from service_data import waits
+from snapshot_commands import NEVER, snapshot
 
 BINDFS = ("bindfs", "libfuse2")
 WRITER = "trap exit TERM; while :; do echo $ON >> /data/rows; sleep 0.1; done"
@@ -74,6 +78,12 @@ def a_single_replica_fails_over_under_a_lease(lab: Lab) -> None:
     assert [len(shares.writers(name)) for name in SERVICES] == [2, 2]
 
 
+def losses(host: Host) -> list[dict[str, str]]:
+    """Of each entry of the history, for the outages that are over."""
+    return [{one["name"]: one["loss"] for one in entry["outages"] if one["down_ms"] is not None}
+            for entry in json.loads(host.cli("history", "--format", "json"))]
+
+
 @case(hosts=2, agents=False, needs=(bindfs,), seconds=240)
 def on_two_hosts_it_moves_without_a_second_writer_and_waits_for_a_failed_host(lab: Lab) -> None:
     shares, (first, second) = Shares(lab), lab
@@ -88,10 +98,27 @@ def on_two_hosts_it_moves_without_a_second_writer_and_waits_for_a_failed_host(la
     said = [waits(first, name, "may still write to its shared storage") for name in SERVICES]
     assert "An automatic failover needs three hosts" in first.cli("status", check=False).stdout
     assert [shares.writers(name) for name in SERVICES] == [["h1", "h2"]] * 2
+    for name in SERVICES:
+        unasked = first.cli("move", f"{name}.1", first.name, check=False)
+        assert unasked.returncode == 1 and "h2 has to be off" in unasked.stdout and "--yes" in unasked.stderr, unasked
     second.power_off()
     for text in said:
-        suggestions.follow(first, text, "kith move")
+        suggestions.follow(first, text, "kith move", answer="y")
     wait_for(lambda: all(shares.writers(name) == ["h1", "h2", "h1"] for name in SERVICES), 60, "the first host writes again", every=0.5)
+    wait_for(lambda: losses(first)[0] == dict.fromkeys(SERVICES, "unknown"), 30, "nothing proves that there was one writer", every=1)
+    assert {loss for entry in losses(first)[1:] for loss in entry.values()} == {"none"}, losses(first)
+
+
+@case(hosts=2, agents=False, patient=True, images=("restic",), needs=(bindfs, outside.programs), seconds=300)
+def a_restore_loses_no_write_on_a_share(lab: Lab) -> None:
+    shares, server, host = Shares(lab), outside.RestServer(lab), lab["h1"]
+    lab.start_agents(timeout=90)
+    (shares.store / "folder/rows").write_text("shared")
+    deploy(host, "shop", {"web": {"volumes": [f"{shares.mount}/folder:/data"]}, "db": {"volumes": ["db:/data"]}}, volumes={"db": {}})
+    snapshot(host, "setup", "--env-file", server.env_file(), *NEVER)
+    snapshot(host, "create", "shop")
+    snapshot(host, "restore", "shop", "--yes")
+    wait_for(lambda: losses(host) == [{"shop_db": "at_most", "shop_web": "none"}], 30, "only the database has gone back", every=1)
 
 
 @case(hosts=3, agents=False, needs=(bindfs, release.last_binary), seconds=300, patient=True)
