@@ -21,14 +21,13 @@ void append(std::deque<Bytes>& to, std::deque<Bytes> frames) {
 /// record of a rollout is taken only where its service's document is.
 template <class Keys>
 void order_for_merging(Keys& keys) {
-  std::ranges::stable_partition(keys,
-                                [](const std::string& key) { return key.starts_with("roster/"); });
-  Keys services;
-  Keys records;
-  for (std::string& key : keys)
-    (service_of_rollout(key).empty() ? services : records).push_back(std::move(key));
-  std::move(records.begin(), records.end(), std::back_inserter(services));
-  keys = std::move(services);
+  std::array<Keys, 3> groups;
+  for (std::string& key : keys) {
+    const size_t group = key.starts_with("roster/") ? 0 : service_of_rollout(key).empty() ? 1 : 2;
+    groups.at(group).push_back(std::move(key));
+  }
+  keys.clear();
+  for (Keys& group : groups) std::ranges::move(group, std::back_inserter(keys));
 }
 
 std::array<uint8_t, kDocBuckets / 8> to_bitmap(const std::bitset<kDocBuckets>& set) {
