@@ -2,7 +2,6 @@
 
 #include <algorithm>
 #include <array>
-#include <cstdlib>
 #include <set>
 #include <utility>
 
@@ -117,9 +116,11 @@ void join_starts(std::vector<Account>& incidents) {
 }
 
 /// A witness that has seen no handover gives the failure the number that the others gave to that.
-bool is_same_failure(const Account& one, const Account& other) {
-  return one.cause == other.cause && one.epoch == other.epoch &&
-         (one.cause == Cause::kReboot || std::abs(one.began - other.began) <= kToSeeMs);
+bool is_same_failure(const Account& one, const Account& later) {
+  const bool overlap =
+      later.began < std::min(one.began + kToSeeMs, one.ended().value_or(INT64_MAX));
+  return one.cause == later.cause && one.epoch == later.epoch &&
+         (one.cause == Cause::kReboot || overlap);
 }
 
 /// A host hands its work over before it stops in order, and can fail in the middle of a handover.
