@@ -52,7 +52,7 @@ struct Sight {
     StartedBy started_by = StartedBy::kNone;
     int64_t at = 0;          ///< 0: not known
     bool own = true;         ///< this host is to record it
-    uint32_t operation = 0;  ///< of a restore
+    uint32_t operation = 0;  ///< of a restore, or of a move without a promotion
   };
   int64_t now = 0;
   std::map<NodeId, Host> hosts = {};               ///< all members
