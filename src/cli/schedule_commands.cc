@@ -23,6 +23,7 @@ namespace {
 constexpr const char* kSchedulesRoute = "/kith/v1/schedules";
 constexpr Duration kRunPoll = std::chrono::milliseconds(300);
 constexpr Duration kRunBegins = std::chrono::minutes(2);
+constexpr Duration kBetweenWaitChecks = std::chrono::seconds(3);
 
 /// An empty `project` means all.
 Result<Json> schedules_of(const AgentClient& agent, const std::string& project) {
@@ -72,6 +73,14 @@ int print_run_log(const AgentClient& agent, const Json& schedule) {
   print_err("%s: %s, begun %s\n", text(schedule, "service").c_str(), run_outcome_text(run).c_str(),
             from_now(field(run, {"started"})).c_str());
   return status;
+}
+
+std::string why_run_waits(const AgentClient& agent, const std::string& service) {
+  const Json status = ask_json(agent, "/kith/v1/status").value_or(Json());
+  for (const Json& problem : field(status, {"problems"}))
+    if ((text(problem, "slot") + ".").starts_with(service + "."))
+      return service + " " + text(problem, "text");
+  return "Waiting for a host to begin the run";
 }
 
 std::string both_days_warning(const std::string& cron) {
@@ -172,6 +181,8 @@ int run_schedule_now(const AgentClient& agent, const StackChoice& stack, const s
   const Json request = parse_json(*asked).value_or(Json());
   if (!field(*schedule, {"running"}).is_null())
     print_err("Waiting for the run that is under way\n");
+  std::string said;
+  Instant checked = read_now().mono;
   for (Instant busy = read_now().mono; read_now().mono - busy < kRunBegins;
        std::this_thread::sleep_for(kRunPoll)) {
     schedule = find_schedule(agent, stack, name);
@@ -181,7 +192,11 @@ int run_schedule_now(const AgentClient& agent, const StackChoice& stack, const s
       (void)print_run_log(agent, *schedule);
       return field(*schedule, {"last", "outcome"}) == "succeeded" ? 0 : 1;
     }
-    if (!field(*schedule, {"running"}).is_null()) busy = read_now().mono;
+    if (!field(*schedule, {"running"}).is_null()) busy = checked = read_now().mono;
+    if (read_now().mono - checked < kBetweenWaitChecks) continue;
+    if (std::string why = why_run_waits(agent, name); why != said)
+      print_err("%s\n", (said = std::move(why)).c_str());
+    checked = read_now().mono;
   }
   return fail_with("no host has begun the run yet. It runs once one can; see `kith explain " +
                    name + (field(*schedule, {"exec"}) == true ? "`" : ".1`"));

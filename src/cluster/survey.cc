@@ -134,6 +134,7 @@ Json to_json(const StorageItem& item) {
 std::string question_json(const StorageQuestion& question) {
   return dump({{"items", items_json(question.items)},
                {"measure", question.measure},
+               {"compare", question.compare},
                {"users", question.users},
                {"all", question.all},
                {"host", question.host}});
@@ -144,8 +145,9 @@ Result<StorageQuestion> question_from(const std::string& body) {
   if (!json.is_object()) return fail(ErrorCode::kInvalid, "the body is not a JSON object");
   auto items = items_from(list_at(json, "items"));
   if (!items) return fail(items.error());
-  return StorageQuestion{std::move(*items),      flag_at(json, "all"), flag_at(json, "measure"),
-                         flag_at(json, "users"), flag_at(json, "all"), flag_at(json, "host")};
+  return StorageQuestion{std::move(*items),       flag_at(json, "all"), flag_at(json, "measure"),
+                         flag_at(json, "users"),  flag_at(json, "all"), flag_at(json, "host"),
+                         flag_at(json, "compare")};
 }
 
 std::string answer_json(const StorageAnswer& answer) {
@@ -159,6 +161,7 @@ std::string answer_json(const StorageAnswer& answer) {
                 {"partial", facts.partial},
                 {"modified_ms", facts.modified.ms},
                 {"share_id", facts.share_id},
+                {"content", facts.content},
                 {"file_system", facts.disk.type},
                 {"device", facts.disk.device},
                 {"free_bytes", facts.disk.free_bytes},
@@ -195,7 +198,7 @@ Result<StorageAnswer> answer_from(const std::string& body) {
   if (const Json* host = member(json, "host"); host != nullptr && host->is_object())
     out.host = std::make_shared<HostFacts>(host_facts_from(*host));
   for (const Json& one : list_at(json, "items"))
-    if (const auto item = item_from(one))
+    if (const auto item = item_from(one)) {
       out.items[*item] = {presence_from(text_of(member(one, "is"))),
                           text_of(member(one, "options")),
                           text_of(member(one, "mount")),
@@ -206,6 +209,8 @@ Result<StorageAnswer> answer_from(const std::string& body) {
                            number_at(one, "free_bytes", -1), flag_at(one, "sd_card"),
                            text_of(member(one, "inner_mount"))},
                           static_cast<uint64_t>(number_at(one, "share_id", 0))};
+      out.items[*item].content = static_cast<uint64_t>(number_at(one, "content", 0));
+    }
   for (const Json& one : list_at(json, "containers")) {
     const auto text = [&](std::string_view key) { return text_of(member(one, key)); };
     const auto items = [&](std::string_view key) {

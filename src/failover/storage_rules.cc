@@ -80,8 +80,8 @@ bool is_hosts_own(const StorageItem& item) {
   return item.kind == Kind::kPath && broad_folder(item.name);
 }
 
-/// Whether the hosts' folders or files are one share, or have the same size and time, as after
-/// `rsync -a`.
+/// Whether the hosts' folders or files are one share, have the same content, or have the same size
+/// and time, as after `rsync -a`.
 bool in_sync(const StorageHosts& hosts, const StorageView::Service& service,
              const StorageItem& item, const StorageHosts::Set& among) {
   const auto all_equal = [&](auto known_value) {
@@ -95,12 +95,16 @@ bool in_sync(const StorageHosts& hosts, const StorageView::Service& service,
   const auto share = [](const StorageReport::Entry& entry) {
     return entry.share_id == 0 ? std::nullopt : std::optional(entry.share_id);
   };
+  const auto content = [](const StorageReport::Entry& entry) {
+    return entry.content == 0 ? std::nullopt : std::optional(entry.content);
+  };
   const auto size_and_time = [](const StorageReport::Entry& entry) {
     return entry.bytes < 0 || entry.partial || entry.modified.ms == 0
                ? std::nullopt
                : std::optional(std::pair(entry.bytes, entry.modified.ms));
   };
-  return item.kind == Kind::kPath && (all_equal(share) || all_equal(size_and_time));
+  return item.kind == Kind::kPath &&
+         (all_equal(share) || all_equal(content) || all_equal(size_and_time));
 }
 
 }  // namespace

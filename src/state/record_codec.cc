@@ -353,6 +353,7 @@ constexpr auto kStorageEntryFields = [](auto& field, auto& entry) {
   field("at", entry.modified.ms);
   field("partial", entry.partial);
   field("share", entry.share_id);
+  field("sum", entry.content);
 };
 
 constexpr auto kStorageReportFields = [](auto& field, auto& report) {

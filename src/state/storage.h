@@ -75,6 +75,8 @@ struct StorageFacts {
   // Of a volume, measured with `bytes`.
   WallTime changed = {};  ///< the latest change of any file's inode
   bool written = false;   ///< it has a file that Docker did not copy from an image at its creation
+  /// Of a path, for StorageQuestion::compare: a hash of its files' names and bytes. 0: not known.
+  uint64_t content = 0;
   bool operator==(const StorageFacts&) const = default;
 };
 
@@ -99,6 +101,7 @@ struct StorageQuestion {
   bool users = false;    ///< also list its containers
   bool all = false;      ///< every volume is an item
   bool host = false;     ///< also its HostFacts
+  bool compare = false;  ///< with `measure`: also read the files of small paths
 };
 /// How far a standby copy is behind, by the clock of the host that says so.
 struct CopyLag {
@@ -180,6 +183,7 @@ struct StorageReport {
     // As in StorageFacts.
     bool partial = false;
     uint64_t share_id = 0;
+    uint64_t content = 0;
     bool operator==(const Entry&) const = default;
   };
   std::string service_id;

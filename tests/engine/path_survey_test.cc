@@ -53,6 +53,33 @@ TEST_CASE("path survey: a measurement follows no link") {
   CHECK(survey_path(top.path, 1ns).partial);
 }
 
+TEST_CASE("path survey: checkouts have the same content, whatever their times and clones") {
+  const Folder a;
+  const Folder b;
+  for (const std::string& top : {a.path, b.path}) {
+    fs::create_directories(top + "/.git");
+    fs::create_directories(top + "/html");
+    std::ofstream(top + "/.git/index") << top;
+    std::ofstream(top + "/html/index") << "12345";
+    fs::create_symlink("html", top + "/current");
+  }
+  fs::last_write_time(a.path + "/html/index", fs::file_time_type::clock::now() - 24h);
+  const auto content = [](const std::string& path) { return survey_path(path, 10s, true).content; };
+  REQUIRE(content(a.path) != 0);
+  REQUIRE(content(a.path) == content(b.path));
+  CHECK(content(a.path + "/html/index") == content(b.path + "/html/index"));
+  CHECK(survey_path(a.path, 10s).content == 0);
+  CHECK(survey_path(a.path, 1ns, true).content == 0);
+  SUBCASE("another byte") std::ofstream(b.path + "/html/index") << "12346";
+  SUBCASE("another name") fs::rename(b.path + "/html", b.path + "/site");
+  SUBCASE("another file") std::ofstream(b.path + "/empty").close();
+  SUBCASE("repositories without a working tree") {
+    for (const std::string& top : {a.path, b.path})
+      for (const char* name : {"/html", "/current"}) fs::remove_all(top + name);
+  }
+  CHECK(content(a.path) != content(b.path));
+}
+
 TEST_CASE("path survey: a volume is written to by a new file, and not by those of an image") {
   const Folder top;
   const std::string data = top.path + "/_data";
@@ -97,7 +124,7 @@ TEST_CASE("path pool: hung mounts delay no other path, and take one thread each"
   bool recovered = false;
   PathPool pool(
       loop,
-      [repaired = repair.get_future().share(), looks](const std::string& path, Duration) {
+      [repaired = repair.get_future().share(), looks](const std::string& path, Duration, bool) {
         if (path.starts_with("/nfs")) {
           ++*looks;
           repaired.wait();

@@ -170,6 +170,12 @@ TEST_CASE("storage plan: a task waits for a choice between copies of a folder th
   site.measured(2, Kind::kPath, "/srv/db", 5, 100);
   CHECK_MESSAGE(site.where("db").ends_with(kChoice), site.where("db"));
   SUBCASE("they are in sync") site.measured(2, Kind::kPath, "/srv/db", 5, 900);
+  SUBCASE("they have the same content") {
+    site.measures[1][{Kind::kPath, "/srv/db"}].content = 7;
+    site.measures[2][{Kind::kPath, "/srv/db"}].content = 9;
+    CHECK(site.where("db").ends_with(kChoice));
+    site.measures[2][{Kind::kPath, "/srv/db"}].content = 7;
+  }
   SUBCASE("they are one share, as on virtiofs") {
     for (const uint32_t host : {1U, 2U}) site.measures[host][{Kind::kPath, "/srv/db"}].share_id = 7;
   }

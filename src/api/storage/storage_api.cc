@@ -192,7 +192,7 @@ void StorageApi::plan(const ExchangePtr& exchange) {
              // Sizes take time, and only a choice between copies needs them.
              const auto services = cluster_.storage()->preview(specs, first.answers);
              if (!services) return answer(first);
-             StorageQuestion sizes{.items = {}, .measure = true};
+             StorageQuestion sizes{.items = {}, .measure = true, .compare = true};
              for (const ServicePreview& service : *services)
                for (const StorageNeed& need : service.needs)
                  if (need.data && service.storage_fault.code == ReasonCode::kSeveralCopies &&

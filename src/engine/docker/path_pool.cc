@@ -35,8 +35,8 @@ PathPool::~PathPool() {
   shared_->pool = nullptr;
 }
 
-void PathPool::look(const std::string& path, Instant measure_until, Done done) {
-  queue_.push_back({path, measure_until, std::move(done)});
+void PathPool::look(const std::string& path, Instant measure_until, Done done, bool compare) {
+  queue_.push_back({path, measure_until, std::move(done), compare});
   kick_.start(Duration::zero());
 }
 
@@ -75,8 +75,8 @@ void PathPool::start(Job job) {
                               ? Duration{}
                               : std::max(job.measure_until - now, kShortestMeasurement);
   try {
-    std::thread([shared = shared_, look = look_, path = job.path, budget] {
-      const StorageFacts facts = look(path, budget);
+    std::thread([shared = shared_, look = look_, path = job.path, budget, compare = job.compare] {
+      const StorageFacts facts = look(path, budget, compare);
       const std::lock_guard lock(shared->mutex);
       if (shared->pool != nullptr)
         shared->pool->loop_.post([shared, path, facts] {

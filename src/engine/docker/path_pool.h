@@ -17,7 +17,7 @@ namespace kith {
 /// paths. A path that does not answer in time is reported as kSlow, and gets no second thread.
 class PathPool {
  public:
-  using Look = std::function<StorageFacts(const std::string& path, Duration budget)>;
+  using Look = std::function<StorageFacts(const std::string& path, Duration budget, bool compare)>;
   using Done = std::function<void(const StorageFacts&)>;
 
   static constexpr size_t kMaxRunning = 4;
@@ -30,7 +30,7 @@ class PathPool {
   PathPool& operator=(const PathPool&) = delete;
 
   /// `done` is never called from inside this. A measurement ends at `measure_until`.
-  void look(const std::string& path, Instant measure_until, Done done);
+  void look(const std::string& path, Instant measure_until, Done done, bool compare = false);
 
  private:
   struct Shared;
@@ -38,6 +38,7 @@ class PathPool {
     std::string path;
     Instant measure_until;
     Done done;
+    bool compare = false;
   };
   struct Running {
     Done done;  ///< empty once it has timed out

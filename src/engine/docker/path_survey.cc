@@ -9,9 +9,11 @@
 #include <algorithm>
 #include <array>
 #include <cerrno>
+#include <climits>
 #include <filesystem>
 #include <fstream>
 #include <memory>
+#include <optional>
 #include <sstream>
 #include <vector>
 
@@ -42,6 +44,7 @@ constexpr std::array<std::string_view, 16> kNetworkTypes = {"9p",
 constexpr int kMaxDepth = 64;  ///< of a measurement; each level holds a descriptor
 /// Docker has copied an image's files into a new volume within this time.
 constexpr int64_t kVolumeFillsMs = 60'000;
+constexpr int64_t kMaxComparedBytes = 256'000'000;
 
 using Folder = std::unique_ptr<DIR, int (*)(DIR*)>;
 
@@ -141,6 +144,66 @@ void measure(const Folder& folder, dev_t device, int depth, Instant until, WallT
       out.disk.inner_mount.insert(0, name + std::string("/"));
   }
 }
+
+/// Hashes files by their names and bytes, and not by their times, owners or order. A method gives
+/// nothing if a file cannot be read, or the time is over.
+class ContentHasher {
+ public:
+  explicit ContentHasher(Instant until) : until_(until) {}
+
+  /// `seed` stands for its path. A folder without files gives 0.
+  std::optional<uint64_t> of(int parent, const char* name, uint64_t seed, int depth) {
+    const bool top = depth == 0;
+    struct stat info {};
+    if (depth > kMaxDepth || read_now().mono >= until_ ||
+        fstatat(parent, name, &info, top ? 0 : AT_SYMLINK_NOFOLLOW | AT_NO_AUTOMOUNT) != 0)
+      return std::nullopt;
+    seed = hash_combine(seed, info.st_mode & S_IFMT);
+    const int flags = top ? 0 : O_NOFOLLOW;
+    if (S_ISDIR(info.st_mode)) return of_folder(open_folder(parent, name, flags), seed, depth);
+    if (S_ISREG(info.st_mode)) return of_file(parent, name, flags, seed);
+    if (!S_ISLNK(info.st_mode)) return seed;
+    const ssize_t size = readlinkat(parent, name, buffer_.data(), PATH_MAX);
+    return size < 0 ? std::nullopt : std::optional(with_buffer(size, seed));
+  }
+
+ private:
+  std::optional<uint64_t> of_folder(const Folder& folder, uint64_t seed, int depth) {
+    if (!folder) return std::nullopt;
+    std::vector<std::string> names;
+    errno = 0;
+    while (const char* name = next_name(folder)) names.emplace_back(name);
+    if (errno != 0) return std::nullopt;
+    // Clones of one commit differ in it. Without a working tree, it is the data.
+    if (names.size() > 1) std::erase(names, ".git");
+    uint64_t sum = 0;
+    for (const std::string& name : names) {
+      const auto one = of(dirfd(folder.get()), name.c_str(), stable_hash(name, seed), depth + 1);
+      if (!one) return std::nullopt;
+      sum += *one;
+    }
+    return sum;
+  }
+
+  std::optional<uint64_t> of_file(int parent, const char* name, int flags, uint64_t hash) {
+    // It may have become a pipe since.
+    const int fd = openat(parent, name, O_RDONLY | O_CLOEXEC | O_NONBLOCK | flags);
+    if (fd < 0) return std::nullopt;
+    (void)fcntl(fd, F_SETFL, O_NONBLOCK | O_NOATIME);
+    ssize_t size = 0;
+    while ((size = read(fd, buffer_.data(), buffer_.size())) > 0 && read_now().mono < until_)
+      hash = with_buffer(size, hash);
+    close(fd);
+    return size == 0 ? std::optional(hash) : std::nullopt;
+  }
+
+  [[nodiscard]] uint64_t with_buffer(ssize_t size, uint64_t seed) const {
+    return stable_hash(std::string_view(buffer_.data(), static_cast<size_t>(size)), seed);
+  }
+
+  Instant until_;
+  std::vector<char> buffer_ = std::vector<char>(size_t{256} * 1024);
+};
 
 Presence presence_of(const std::string& path, struct stat& info) {
   if (stat(path.c_str(), &info) != 0) {
@@ -258,7 +321,7 @@ bool has_mounted(uint32_t pid, const std::string& source, const std::string& tar
          place_of(target, inside) == place_of(source, outside);
 }
 
-StorageFacts survey_path(const std::string& path, Duration budget) {
+StorageFacts survey_path(const std::string& path, Duration budget, bool compare) {
   const Instant until = read_now().mono + budget;
   struct stat info {};
   StorageFacts out{presence_of(path, info)};
@@ -285,14 +348,18 @@ StorageFacts survey_path(const std::string& path, Duration budget) {
   out.bytes = 0;
   out.disk.inner_mount = mount_inside(real, own.device);
   count(info, out);
-  if (!folder) return out;
-  // Docker creates a volume's folder in one that it does not change afterwards.
-  struct stat parent {};
-  (void)stat(std::filesystem::path(real).parent_path().c_str(), &parent);
-  if (const Folder top = open_folder(AT_FDCWD, path.c_str(), 0))
-    measure(top, info.st_dev, 0, until, {milliseconds_of(parent.st_mtim)}, out);
-  else
-    out.partial = true;
+  if (folder) {
+    // Docker creates a volume's folder in one that it does not change afterwards.
+    struct stat parent {};
+    (void)stat(std::filesystem::path(real).parent_path().c_str(), &parent);
+    if (const Folder top = open_folder(AT_FDCWD, path.c_str(), 0))
+      measure(top, info.st_dev, 0, until, {milliseconds_of(parent.st_mtim)}, out);
+    else
+      out.partial = true;
+  }
+  if (compare && !out.partial && out.bytes <= kMaxComparedBytes && out.disk.inner_mount.empty())
+    if (const auto hash = ContentHasher(until).of(AT_FDCWD, path.c_str(), 0, 0))
+      out.content = (*hash >> 1) | 1;
   return out;
 }
 

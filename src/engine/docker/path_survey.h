@@ -26,7 +26,9 @@ struct MountEntry {
 [[nodiscard]] bool has_mounted(uint32_t pid, const std::string& source, const std::string& target);
 
 /// kAssumed if this process sees another file system there than the host does, as under systemd's
-/// PrivateTmp. With a `budget` above zero it also measures, for at most that long.
-[[nodiscard]] StorageFacts survey_path(const std::string& path, Duration budget);
+/// PrivateTmp. With a `budget` above zero it also measures, for at most that long. `compare`: that
+/// includes StorageFacts::content.
+[[nodiscard]] StorageFacts survey_path(const std::string& path, Duration budget,
+                                       bool compare = false);
 
 }  // namespace kith

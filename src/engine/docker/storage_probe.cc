@@ -284,7 +284,7 @@ void StorageProbe::take_volume(Job& job, const StorageItem& item, const std::str
 
 void StorageProbe::look_at(Job& job, const StorageItem& item, const std::string& path) {
   ++job.open;
-  paths_.look(path, job.measure_until, [this, &job, item](const StorageFacts& found) {
+  const auto take = [this, &job, item](const StorageFacts& found) {
     StorageFacts& facts = job.answer.items[item] = found;
     if (item.kind == Kind::kVolume) {
       // The engine has it. Unless it is seen to be empty, it may hold data.
@@ -294,7 +294,8 @@ void StorageProbe::look_at(Job& job, const StorageItem& item, const std::string&
         facts.presence = Presence::kData;
     }
     finish_if_done(job);
-  });
+  };
+  paths_.look(path, job.measure_until, take, job.question.compare && item.kind == Kind::kPath);
 }
 
 void StorageProbe::finish_if_done(Job& job) {

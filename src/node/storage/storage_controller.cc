@@ -371,8 +371,11 @@ void StorageController::send_probe() {
     ids.insert(id);
   }
   probe.services = std::move(ids);
-  ctx_.out.commands.emplace_back(ProbeStorage{
-      ++last_probe_, {{probe.items.begin(), probe.items.end()}, probe.list, probe.measure}});
+  ctx_.out.commands.emplace_back(ProbeStorage{++last_probe_,
+                                              {.items = {probe.items.begin(), probe.items.end()},
+                                               .list = probe.list,
+                                               .measure = probe.measure,
+                                               .compare = probe.measure}});
   probes_[last_probe_] = std::move(probe);
 }
 
@@ -396,8 +399,8 @@ void StorageController::take_answer(const StorageFound& found, Now now) {
     if (restores_.filling(item, facts, now.mono)) continue;
     StorageFacts& known = facts_[item];
     if (facts.bytes < 0 && facts.presence == known.presence)
-      std::tie(facts.bytes, facts.modified, facts.partial) =
-          std::tie(known.bytes, known.modified, known.partial);
+      std::tie(facts.bytes, facts.modified, facts.partial, facts.content) =
+          std::tie(known.bytes, known.modified, known.partial, known.content);
     known = std::move(facts);
   }
   if (found.answer->volumes && found.id > listed_by_) {

@@ -1,8 +1,10 @@
 """Services follow their data, with the stock client. test_adopt.py covers `kith deploy`."""
 
 import json
+import os
 import re
 import shutil
+import subprocess
 from pathlib import Path
 
 import release
@@ -148,6 +150,33 @@ def folders_and_replicas_wait_for_a_choice_and_services_on_different_hosts_do_no
     suggestions.follow(old, status_with(old, r"folder: there are copies on h2 \(2 B"), "folder.1 h2")
     assert reads(lab, "folder") == ("h2", "h2")
     assert not old.engine.containers("pair", running=False)
+
+
+@case(hosts=2, seconds=240, patient=True)
+def equal_checkouts_need_no_choice_and_a_run_says_why_it_waits_for_unequal_ones(lab):
+    first, srv = lab[0], own_folders(lab)
+    for year, host in enumerate(lab, 2020):
+        for name in ("stack", "file", "web", "job", "other"):
+            put(host, f"{srv}/{name}/rows", host.name if name == "other" else "same")
+            put(host, f"{srv}/{name}/.git/index", host.name)
+        host.run("find", srv, "-exec", "touch", "-d", f"{year}-01-01", "{}", "+")
+    with_mount(first, "file", f"type=bind,source={srv}/file/rows,target=/rows")
+    with_mount(first, "web", f"type=bind,source={srv}/web")
+    for name in ("job", "other"):
+        create(first, name, 1, "true", options=("--no-resolve-image", "--label", "io.kith.schedule=0 0 1 1 *",
+                                                "--mount", f"type=bind,source={srv}/{name},target=/data"))
+    Path(lab.dir, "stack.yaml").write_text(json.dumps({"services": {"app": {
+        "image": lab.image, "volumes": [f"{srv}/stack:/data"], "deploy": {"replicas": 2}}}}))
+    first.cli("deploy", "-f", f"{lab.dir}/stack.yaml", "stack", timeout=120)
+    assert [len(host.engine.containers("stack_app")) for host in lab] == [1, 1]
+    assert (reads(lab, "file", "/rows"), reads(lab, "web")) == (("h1", "same"), ("h1", "same"))
+    first.cli("schedule", "run", "job", timeout=60)
+
+    with subprocess.Popen([first.binary, "schedule", "run", "other"], env=os.environ | {"KITH_SOCKET": first.kith_socket},
+                          stderr=subprocess.PIPE, text=True) as run:
+        said = next((line for line in run.stderr if "there are copies on" in line), "")
+        run.terminate()
+    assert said.startswith(f"other waits for {srv}/other"), said
 
 
 @case(hosts=2, agents=False, needs=(release.fifth_binary,), seconds=240, patient=True)
