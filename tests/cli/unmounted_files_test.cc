@@ -23,6 +23,13 @@ TEST_CASE("adoption: each file outside the mounts counts, however small") {
         Paths{"/app/data.db", "/tmp/x", "/var/login"});
 }
 
+TEST_CASE("adoption: a folder for caches can hold data") {
+  CHECK(lost_of({"/root/.cache/app/db.sqlite", "/root/.cache/pip/http/0",
+                 "/var/cache/apt/pkgcache.bin", "/var/cache/bind/home.zone",
+                 "/var/cache/nginx/client_temp"}) ==
+        Paths{"/root/.cache/app/db.sqlite", "/var/cache/bind/home.zone"});
+}
+
 TEST_CASE("adoption: mount points, configs, scratch files and deletions do not count") {
   CHECK(lost_of({"/app", "/app/data", "/app/__pycache__", "/app/__pycache__/a.pyc", "/app/app.pid",
                  "/ram", "/etc", "/etc/app.ini", "/opt", "/opt/deleted", "/tmp",

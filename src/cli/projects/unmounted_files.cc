@@ -11,20 +11,26 @@ namespace kith {
 namespace {
 
 constexpr int kDeletedPath = 2;  // Docker's `Kind`
-constexpr std::array kScratchPaths = {"/run",
-                                      "/var/run",
-                                      "/var/lock",
-                                      "/var/log",
-                                      "/sbin/docker-init",
-                                      "/var/cache",
-                                      "/usr/sbin/docker-init"};
+constexpr std::array kScratchPaths = {"/run",     "/var/run",          "/var/lock",
+                                      "/var/log", "/sbin/docker-init", "/usr/sbin/docker-init"};
+/// Folders in /var/cache and ~/.cache that their programs fill again. Others can hold data, such as
+/// BIND's zones.
+constexpr std::array kKnownCaches = {"apk",      "apt",      "composer", "debconf",    "fontconfig",
+                                     "go-build", "ldconfig", "man",      "matplotlib", "nginx",
+                                     "node-gyp", "pip",      "uv",       "yarn"};
+
+bool is_known_cache(const std::string& path) {
+  return std::ranges::any_of(kKnownCaches, [&](const std::string& name) {
+    return path_within(path, "/var/cache/" + name) ||
+           (path + "/").find("/.cache/" + name + "/") != std::string::npos;
+  });
+}
 
 bool is_scratch_file(const std::string& path) {
   const std::string folder = path + "/";
   return path.ends_with(".pid") || path.ends_with(".sock") ||
          path.starts_with("/tmp/hsperfdata_") ||
-         folder.find("/__pycache__/") != std::string::npos ||
-         folder.find("/.cache/") != std::string::npos;
+         folder.find("/__pycache__/") != std::string::npos || is_known_cache(path);
 }
 
 /// Docker creates each mount point, and Compose copies some configs and secrets into the container.

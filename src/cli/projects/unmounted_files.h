@@ -8,7 +8,7 @@
 namespace kith {
 
 /// What a container has written outside its mounts, and its successor would lack. PID files,
-/// caches and logs do not count. `changes` and `inspected` are Docker's answers about it, and
+/// known caches and logs do not count. `changes` and `inspected` are Docker's answers about it, and
 /// `spec` is the service that replaces it.
 [[nodiscard]] std::vector<std::string> unmounted_files(const Json& changes, const Json& inspected,
                                                        const Json& spec);

@@ -61,14 +61,15 @@ def an_adoption_keeps_host_names_and_retires_the_old_containers(lab):
     services = {"db": service("db", volumes=["./data:/data", "/cache"], container_name="keeper", labels={"backup": "stop"}),
                 "tool": service("tool", volumes=[f"{host.docker_socket}:/var/run/docker.sock"])}
     sh = terminal(host, "shop", services)
-    name = sh("compose up -d; docker exec keeper sh -c 'mkdir /empty; echo kept | tee /note /tmp/db > /cache/note; hostname'").strip()
+    name = sh("compose up -d; docker exec keeper sh -c 'mkdir -p /empty /var/cache/apt /var/cache/bind; "
+              "echo kept | tee /note /tmp/db /var/cache/apt/list /var/cache/bind/zone > /cache/note; hostname'").strip()
     subnet = host.engine.get("/networks/shop_default")["IPAM"]["Config"][0]["Subnet"]
     plan = sh("kith deploy --adopt --dry-run")
     assert all(words in plan for words in (f"leaves {subnet}", "no longer knows keeper", "shop_tool has Docker's socket")), plan
 
     for command in ("kith deploy --adopt </dev/null", "echo n | kith deploy --adopt", "echo n | kith protect"):
         said = sh(f"{command} 2>&1", 1)
-        assert "keeper has written outside its mounts: /note and /tmp/db\n" in said and "/empty" not in said, said
+        assert "keeper has written outside its mounts: /note, /tmp/db and /var/cache/bind/zone\n" in said and "/empty" not in said, said
         assert not host.services() and len(sh("compose ps -q").split()) == 2
 
     assert f"kith-old-{name}\n" in sh("kith deploy --adopt --yes")

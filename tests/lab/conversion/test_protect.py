@@ -39,7 +39,7 @@ def all_reasons_come_at_once_and_nothing_stops(lab):
     standby.run("fallocate", "-l", "180M", f"{book.folder}/ballast")
     book.run(home, "compose up -d")
     before = containers(home)
-    home.docker("exec", *before, "sh", "-c", "mkdir -p /var/cache; dd if=/dev/zero of=/var/cache/forgotten bs=1M count=6")
+    home.docker("exec", *before, "sh", "-c", "mkdir -p /var/log; dd if=/dev/zero of=/var/log/forgotten bs=1M count=6")
     witness.kill_agent()
     wait_for(lambda: down(home, "h3"), 90, "h3 is down")
 
