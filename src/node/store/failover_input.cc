@@ -1,8 +1,11 @@
 #include "node/store/failover_input.h"
 
+#include <algorithm>
+
 #include "base/listed.h"
 #include "engine/plan.h"
 #include "node/controller.h"
+#include "node/store/replica.h"
 #include "node/store/storage_view.h"
 #include "node/store/work.h"
 #include "overlay/plan/address_plan.h"
@@ -31,13 +34,29 @@ std::vector<GoneObject> gone_objects(const ServiceSpec& spec, const Catalog& cat
   return out;
 }
 
-std::map<std::string, Reason> named_objects_gone(const Catalog& catalog) {
+std::optional<DataDoc> overwritten_data(const DataRef& ref, const Context& ctx) {
+  const std::string key = data_key(ref.kind, ref.name);
+  if (!ctx.catalog.data().contains(key)) return std::nullopt;
+  for (const Conflict* conflict : ctx.store.docs().conflicts())
+    if (conflict->lost.key == key && conflict->reason == ConflictReason::kConcurrentEdit)
+      if (auto doc = data_from_json(ref.kind, conflict->lost.body); doc && doc->id == ref.id)
+        return std::move(*doc);
+  return std::nullopt;
+}
+
+std::map<std::string, Reason> named_objects_gone(const Context& ctx) {
   std::map<std::string, Reason> out;
-  for (const auto& [name, doc] : catalog.services()) {
+  for (const auto& [name, doc] : ctx.catalog.services()) {
     std::set<std::string> gone;
-    for (const GoneObject& one : gone_objects(doc->spec, catalog))
-      gone.insert("its " + one.kind + " " + one.name +
-                  (one.replaced ? " was replaced by another of that name" : " is gone"));
+    for (const GoneObject& one : gone_objects(doc->spec, ctx.catalog)) {
+      const auto is_kept = [&](const DataRef& ref) {
+        return to_string(ref.kind) == one.kind && ref.name == one.name &&
+               overwritten_data(ref, ctx);
+      };
+      if (std::ranges::none_of(doc->spec.data, is_kept))
+        gone.insert("its " + one.kind + " " + one.name +
+                    (one.replaced ? " was replaced by another of that name" : " is gone"));
+    }
     if (!gone.empty())
       out[name] = {
           ReasonCode::kNamedObjectGone, {name, 1, {}}, {}, {listed({gone.begin(), gone.end()})}};
@@ -50,7 +69,7 @@ FailoverInput failover_input(const Context& ctx) {
   FailoverInput input =
       failover_input(ctx, {work.view(), work.ring(), work.assignment(),
                            storage_view(ctx.catalog, work.nodes()), work.storage()});
-  input.unstartable = named_objects_gone(ctx.catalog);
+  input.unstartable = named_objects_gone(ctx);
   return input;
 }
 

@@ -1,11 +1,13 @@
 #include "node/tasks/start_queue.h"
 
 #include <algorithm>
+#include <deque>
 #include <utility>
 
 #include "engine/task_data.h"
 #include "node/controller.h"
 #include "node/engine_state.h"
+#include "node/store/failover_input.h"
 #include "node/store/work.h"
 
 namespace kith {
@@ -19,11 +21,14 @@ bool StartQueue::add_files(StartTask& start) const {
   if (const NodeInfo* info = ctx_.catalog.info(ctx_.self()))
     start.platform = {info->engine.os, info->engine.architecture};
   start.host_nano_cpus = ctx_.engine.facts().nano_cpus;
-  auto files = task_data(start, *spec, [this](const DataRef& ref) -> const DataDoc* {
+  std::deque<DataDoc> overwritten;
+  auto files = task_data(start, *spec, [&](const DataRef& ref) -> const DataDoc* {
     const auto at = ctx_.catalog.data().find(data_key(ref.kind, ref.name));
     const bool there =
         at != ctx_.catalog.data().end() && (ref.id.empty() || at->second->id == ref.id);
-    return there ? at->second.get() : nullptr;
+    if (there) return at->second.get();
+    auto kept = overwritten_data(ref, ctx_);
+    return kept ? &overwritten.emplace_back(std::move(*kept)) : nullptr;
   });
   if (files)
     start.files = std::move(*files);

@@ -190,7 +190,7 @@ void TaskController::report(StatusReport& report) const {
             (ctx_.engine.fault().empty() ? std::string("not reached yet") : ctx_.engine.fault()),
         ctx_.setup.name);
   if (ctx_.life.synced)
-    for (const auto& [name, gone] : named_objects_gone(ctx_.catalog))
+    for (const auto& [name, gone] : named_objects_gone(ctx_))
       report.warn(Subject::of(name).with_kind() + " ", gone);
   std::map<std::string, std::string> warned;  // slots by warning
   reconciler_.each_task([&](const TaskRecord& task) {

@@ -2,7 +2,7 @@
 
 import json
 
-from cases import case
+from cases import case, create
 from lab import wait_for
 from lan import container, deploy
 
@@ -29,3 +29,28 @@ def the_clusters_project_runs_on_and_the_other_keeps_its_data(lab):
     assert container(first, "shop_app") == running
     assert lone.docker("run", "--rm", "-v", "shop_db:/data", lab.image, "cat", "/data/side") == "h3\n"
     assert "overwritten" in first.cli("status", check=False).stdout
+
+
+@case(hosts=3, agents=False, patient=True, seconds=300)
+def a_service_keeps_its_own_secret_when_the_cluster_has_a_secret_and_a_network_of_those_names(lab):
+    first, second, lone = lab
+    lab.cut(lone.name)
+    lab.start_agents([first, second], timeout=60)
+    lone.start_agent(timeout=60)
+    for host, subnet in ((first, "10.91.0.0/24"), (lone, "10.93.0.0/24")):
+        host.kith_docker("secret", "create", "pw", "-", text=f"of {host.name}")
+        host.kith_docker("network", "create", "-d", "overlay", "--subnet", subnet, "proxy")
+        create(host, f"on-{host.name}", 1, options=("--no-resolve-image", "--secret", "pw", "--network", "proxy",
+                                                    "--constraint", f"node.hostname=={host.name}"))
+        wait_for(lambda: host.engine.containers(f"on-{host.name}"), 60, "it runs", every=0.5)
+    before = container(lone, "on-h3")
+
+    lab.heal_all()
+    wait_for(lambda: container(lone, "on-h3") != before, 120, "it starts again in the cluster's subnet", every=0.5)
+    for host in (first, lone):
+        assert host.docker("exec", container(host, f"on-{host.name}"), "cat", "/run/secrets/pw") == f"of {host.name}"
+    assert "cannot start" not in lone.cli("status", check=False).stdout.partition("Services:")[0]
+
+    conflict, = (one for one in json.loads(lone.cli("conflicts", "--format", "json")) if one["key"] == "secret/pw")
+    lone.cli("conflicts", "dismiss", conflict["id"])
+    wait_for(lambda: "its secret pw was replaced" in lone.cli("status", check=False).stdout, 30, "status warns", every=0.5)
