@@ -91,6 +91,8 @@ class Explainer {
 
 std::string Explainer::name_of(const NodeId& id) const {
   const auto node = find_node(view_, id);
+  if (!node && doc_.spec.storage.kept_names.contains(id))
+    return doc_.spec.storage.kept_names.at(id);
   return !node || view_.nodes[*node].name.empty() ? id.docker_id() : view_.nodes[*node].name;
 }
 

@@ -108,6 +108,7 @@ struct StorageLimits {
   /// The hosts with the anonymous volumes of slots that are not pinned: node/store/volume_hosts.h.
   std::map<uint32_t, NodeId> kept = {};
   bool kept_written = false;  ///< those volumes hold data, so their slots start nowhere else
+  std::map<NodeId, std::string> kept_names = {};  ///< of those hosts, which may have been removed
   bool operator==(const StorageLimits&) const = default;
 };
 

@@ -193,6 +193,8 @@ TEST_CASE("explain: a pinned slot says what it waits for") {
             ": no longer in the cluster; `kith move --no-copy db.1 n1` moves it to another host, "
             "without "
             "the data on its home");
+  view.services[0].spec.storage.kept_names[node_id(50)] = "nas";
+  CHECK(explained(view, {"db", 1, {}}).error.starts_with("waits for its home nas: no longer in"));
 }
 
 TEST_CASE("explain: a slot whose home is up but cannot run it gets the commands that help") {

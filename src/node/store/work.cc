@@ -191,6 +191,9 @@ void Work::tell_of_service(const std::string& name, const Catalog& catalog) {
   ServiceDoc limited = storage_.limited(*at->second);
   limited.spec.storage.kept = volume_hosts_.kept(name);
   limited.spec.storage.kept_written = volume_hosts_.written(name);
+  for (const auto& [slot, host] : limited.spec.storage.kept)
+    if (const auto doc = catalog.storage().find(host); doc != catalog.storage().end())
+      limited.spec.storage.kept_names[host] = doc->second->name;
   placer_.set_service(std::move(limited));
   services_[name] = at->second;
 }

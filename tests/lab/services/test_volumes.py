@@ -212,3 +212,8 @@ def a_power_cut_moves_only_a_replica_that_has_not_written_to_its_anonymous_volum
     home.start_agent(timeout=60)
     wait_known(lab, "db", 90)
     assert home.cli("exec", "db.1", "cat", "/data/f").strip() == "rows" and not other.engine.containers("db", running=False)
+
+    home.power_off()
+    wait_for(lambda: other.nodes()[home.name] == "down", 60, "it is down", every=0.5)
+    other.cli("node", "rm", "--force", home.name)
+    wait_for(lambda: f"waits for its home {home.name}: no longer" in other.cli("status", check=False).stdout, 30, "its name", every=0.5)
