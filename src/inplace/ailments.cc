@@ -39,6 +39,14 @@ std::optional<Ailment> Ailments::of(const Inspected& container) const {
   return std::nullopt;
 }
 
+bool Ailments::is_unproven(const Inspected& container, bool before) const {
+  if (container.active()) return of(container) || container.health == Health::kStarting;
+  // A one-off, such as a migration, can be done before the check of its image has run.
+  const bool done = container.state == Inspected::State::kExited && container.exit_code == 0 &&
+                    !container.restarts;
+  return container.crashed || (before && (!done || unhealthy_.contains(container.name)));
+}
+
 Instant Ailments::next_deadline() const {
   Instant next = kNever;
   for (const auto& [id, at] : recovers_at_) next = std::min(next, at);

@@ -20,6 +20,8 @@ class Ailments {
   void update(const std::map<std::string, Inspected>& containers, Instant now);
   /// Nothing if it is up, or still starting.
   [[nodiscard]] std::optional<Ailment> of(const Inspected& container) const;
+  /// As UnitProject::unproven. `before`: it was so far.
+  [[nodiscard]] bool is_unproven(const Inspected& container, bool before) const;
   [[nodiscard]] Instant next_deadline() const;
 
  private:

@@ -111,6 +111,10 @@ class InspectionReader {
     out_.resumes = out_.state == kExited &&
                    (policy == "unless-stopped" ? field(stored_, {"HasBeenManuallyStopped"}) != true
                                                : policy == "on-failure" && out_.exit_code != 0);
+    // Those of SIGKILL, SIGTERM and a power cut.
+    const int code = out_.exit_code;
+    out_.crashed = out_.state == kExited && code != 0 && code != 137 && code != 143 &&
+                   code != 255 && field(stored_, {"HasBeenManuallyStopped"}) == false;
     // Docker takes a negative one for no limit.
     if (const Json& grace = field(json_, {"Config", "StopTimeout"}); grace.is_number_integer())
       out_.stop_grace =

@@ -79,6 +79,7 @@ struct Inspected : Container {
   bool resumes = false;  ///< Docker takes it for interrupted, and starts it when Docker next starts
   bool named_by_id = false;  ///< it has Docker's socket, and its ID is its host name on each host
   Duration stop_grace = kDefaultStopGrace;
+  bool crashed = false;  ///< it has exited with an error, and nobody had stopped it
 
   [[nodiscard]] bool recordable() const { return kind <= Kind::kLoose; }
   [[nodiscard]] bool active() const {

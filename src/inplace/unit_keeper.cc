@@ -460,6 +460,9 @@ void UnitKeeper::keep(Turn& turn, const std::string& name, Reading reading, Stop
   project.stopping_since = kNever;
   UnitProject& summary = reading.candidate.summary;
   bool all_run = true;
+  const std::set<std::string>& was_unproven = turn.unit().projects.at(name).unproven;
+  // After `docker compose down`, nothing else tells how it ended.
+  if (next.containers.empty()) summary.unproven = was_unproven;
   for (const Container& one : next.containers) {
     const Inspected* seen = turn.docker.find(one.id);
     // The agent may have ended after it created this one in the place of a pruned one.
@@ -476,6 +479,8 @@ void UnitKeeper::keep(Turn& turn, const std::string& name, Reading reading, Stop
     if (seen == nullptr) continue;
     starter_.describe(*seen, summary);
     if (const auto ailment = ailments_.of(*seen)) summary.not_up[one.name] = *ailment;
+    if (ailments_.is_unproven(*seen, was_unproven.contains(one.name)))
+      summary.unproven.insert(one.name);
   }
   summary.awaits_health = summary.starting && all_run;
   if (!project.trouble.empty()) summary.trouble = project.trouble;

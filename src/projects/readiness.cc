@@ -15,6 +15,7 @@
 #include "failover/policy.h"
 #include "placement/constraint.h"
 #include "projects/service_view.h"
+#include "snapshots/definitions.h"
 #include "state/daily_labels.h"
 #include "state/ingress.h"
 
@@ -411,6 +412,17 @@ void judge_local_ports(Ipv4 address, std::span<const NodeEntry> nodes, ServiceHe
                " no working link in its subnet.";
 }
 
+/// An update or a rollback starts with no count of failures, so it shows no problem at first.
+bool has_just_failed(const ServiceHealth& service, std::span<const TaskRecord> tasks) {
+  const TaskRecord* last = nullptr;
+  for (const TaskRecord& task : tasks)
+    if (task.service_id == service.id && task.state > TaskState::kRunning &&
+        (last == nullptr || last->since < task.since))
+      last = &task;
+  return (service.state == ServiceState::kStarting || service.state == ServiceState::kUpdating) &&
+         last != nullptr && last->state == TaskState::kFailed && last->failures > 1;
+}
+
 }  // namespace
 
 std::string_view to_string(ServiceState state) {
@@ -443,6 +455,35 @@ std::vector<ServiceHealth> service_health(std::span<const ServiceEntry> services
     }
   }
   return out;
+}
+
+bool is_failing(const ServiceEntry& service, std::span<const TaskRecord> tasks,
+                std::span<const NodeEntry> nodes, const FailoverInput* placement, WallTime now) {
+  const ServiceDoc& doc = service.doc;
+  if (is_stopped(doc.spec)) return doc.stopped_failing;
+  const bool previous = serves_previous_version(doc, tasks);
+  std::vector<TaskRecord> judged;
+  for (const TaskRecord& task : tasks_of(doc, tasks))
+    if (!previous || task.generation != doc.generation) judged.push_back(task);
+  const ServiceHealth health = service_health({&service, 1}, judged, nodes, placement, now).front();
+  // A wait, and a paused update whose old tasks serve on, say nothing against the data.
+  return health.problem >= ServiceProblem::kFailed || awaits_first_check(doc, judged) ||
+         (health.running < health.desired &&
+          (health.problem == ServiceProblem::kUpdatePaused || has_just_failed(health, judged)));
+}
+
+bool awaits_first_check(const ServiceDoc& doc, std::span<const TaskRecord> tasks) {
+  if (is_job(doc.spec) || is_scheduled(doc.spec)) return false;
+  std::set<Generation> starting;
+  std::set<Generation> passed;
+  for (const TaskRecord& task : tasks_of(doc, tasks)) {
+    if (task.service_id != doc.id) continue;
+    if (present(task) && task.health == Health::kStarting)
+      starting.insert(task.generation);
+    else if (healthy(task) || (task.stable && task.state == TaskState::kShutdown))
+      passed.insert(task.generation);
+  }
+  return !std::ranges::includes(passed, starting);
 }
 
 void add_survival(std::span<ServiceHealth> services, const FailoverInput& placement) {

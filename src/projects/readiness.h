@@ -68,6 +68,14 @@ struct ServiceHealth {
                                                         const FailoverInput* placement,
                                                         WallTime now);
 
+/// Whether its tasks speak against its data, as Snapshot::failing. A stopped service counts as it
+/// was before the stop. The arguments are those of `service_health`.
+[[nodiscard]] bool is_failing(const ServiceEntry& service, std::span<const TaskRecord> tasks,
+                              std::span<const NodeEntry> nodes, const FailoverInput* placement,
+                              WallTime now);
+/// A task is in its start period, and no task of that version is known to have passed its check.
+[[nodiscard]] bool awaits_first_check(const ServiceDoc& doc, std::span<const TaskRecord> tasks);
+
 /// Fills in the survival of each service. It runs placement once for every host that is up.
 void add_survival(std::span<ServiceHealth> services, const FailoverInput& placement);
 void add_survival(std::span<ServiceHealth> services, Forecasts forecasts);

@@ -25,16 +25,8 @@ bool stays_with_cluster(const std::string& name) {
   return name.starts_with(kSnapshotSecretPrefix) || name.starts_with("kith-drill-");
 }
 
-/// The version before an update that has yet to start a container, as when its image is missing.
 std::optional<ServiceDoc> version_still_running(ServiceDoc doc, std::span<const TaskRecord> tasks) {
-  bool runs = false;
-  for (const TaskRecord& task : tasks) {
-    if (task.service_id != doc.id || task.container_id.empty()) continue;
-    if (task.generation == doc.generation) return std::nullopt;
-    runs =
-        runs || (task.generation == doc.previous_generation && task.state == TaskState::kRunning);
-  }
-  if (!runs || is_unit(doc.spec) || is_stopped(doc.spec)) return std::nullopt;
+  if (!serves_previous_version(doc, tasks)) return std::nullopt;
   auto spec = parse_service_spec(doc.previous_json);
   if (!spec) return std::nullopt;
   doc.spec = std::move(*spec);
@@ -133,6 +125,29 @@ std::string project_of(const std::map<std::string, std::string>& labels) {
 bool is_stopped(const ServiceSpec& spec) {
   return (spec.mode == ServiceMode::kReplicated && spec.replicas == 0) ||
          std::ranges::count(spec.constraints, std::string(kStoppedConstraint)) != 0;
+}
+
+bool serves_previous_version(const ServiceDoc& doc, std::span<const TaskRecord> tasks) {
+  bool runs = false;
+  std::set<SlotKey> served;
+  std::set<SlotKey> tried;
+  std::set<SlotKey> failed;
+  for (const TaskRecord& task : tasks) {
+    if (task.service_id != doc.id) continue;
+    const bool running = task.state == TaskState::kRunning && !task.container_id.empty();
+    const bool serves = running && task.desired == TaskState::kRunning &&
+                        (task.health == Health::kNone || task.health == Health::kHealthy);
+    if (task.generation == doc.generation) {
+      if (serves) return false;
+      if (!task.container_id.empty()) tried.insert(task.slot);
+      if (task.state == TaskState::kFailed || task.failures != 0) failed.insert(task.slot);
+    } else if (task.generation == doc.previous_generation) {
+      runs = runs || running;
+      if (serves) served.insert(task.slot);
+    }
+  }
+  return runs && std::ranges::includes(served, tried) && std::ranges::includes(failed, tried) &&
+         !is_unit(doc.spec) && !is_stopped(doc.spec);
 }
 
 Result<Definitions> definitions_of(const BackupSnapshot& all, const std::string& project,

@@ -21,6 +21,10 @@ constexpr const char* kClusterProject = "_cluster";
 /// Of a service, network, secret or config with these labels.
 [[nodiscard]] std::string project_of(const std::map<std::string, std::string>& labels);
 [[nodiscard]] bool is_stopped(const ServiceSpec& spec);
+/// Whether the version before an update serves on: the update has started no container, as when its
+/// image is missing, or only ones that have failed beside a healthy task, as with `start-first`.
+[[nodiscard]] bool serves_previous_version(const ServiceDoc& doc,
+                                           std::span<const TaskRecord> tasks);
 
 struct Definitions {
   /// The documents. It holds secrets in the clear, and relies on restic's encryption.
@@ -30,7 +34,7 @@ struct Definitions {
 };
 
 /// `all` is Cluster::backup at the instant of the data. Fails if that is incomplete. A service
-/// whose `tasks` all still run the version before an update is stored as that version.
+/// for which `serves_previous_version` holds is stored as that version.
 [[nodiscard]] Result<Definitions> definitions_of(const BackupSnapshot& all,
                                                  const std::string& project,
                                                  std::span<const TaskRecord> tasks = {});

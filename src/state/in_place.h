@@ -86,6 +86,8 @@ struct UnitProject {
   /// By parent folder, until the standbys have its rest: those of `items` that 0.6.0 has listed as
   /// its entries, and that the rest has too.
   std::map<std::string, std::set<StorageItem>> superseded = {};
+  /// Containers that are not known to be healthy, or were not when they stopped or were removed.
+  std::set<std::string> unproven = {};
   bool operator==(const UnitProject&) const = default;
 
   /// Whether its definition and the data that it writes must be copied at one instant with that one

@@ -176,10 +176,10 @@ void read_rollout(const Value& from, RolloutId& out) {
   from["step"].read_number(out.step, 0, kMaxRolloutStep);
 }
 
-constexpr std::array<std::string_view, 16> kServiceFields = {
-    "id",      "name",    "generation",    "spec",         "previous",  "previous_generation",
-    "created", "updated", "rolled_back",   "homes",        "addresses", "rollout",
-    "voters",  "storage", "policy_change", "shared_writer"};
+constexpr std::array<std::string_view, 17> kServiceFields = {
+    "id",      "name",    "generation",    "spec",          "previous",       "previous_generation",
+    "created", "updated", "rolled_back",   "homes",         "addresses",      "rollout",
+    "voters",  "storage", "policy_change", "shared_writer", "stopped_failing"};
 constexpr std::array<std::string_view, 7> kRosterFields = {
     "node", "name", "address", "availability", "labels", "admission", "enrolled"};
 
@@ -247,6 +247,7 @@ std::string to_json(const ServiceDoc& doc) {
   if (doc.voters != 0) json["voters"] = group_text(doc.voters);
   if (doc.policy_change != 0) json["policy_change"] = doc.policy_change;
   if (doc.shared_writer) json["shared_writer"] = shared_writer_json(*doc.shared_writer);
+  if (doc.stopped_failing) json["stopped_failing"] = true;
   if (!doc.rollout.none())
     json["rollout"] = {{"stamp", doc.rollout.stamp.value},
                        {"author", doc.rollout.author.hex()},
@@ -290,6 +291,7 @@ Result<ServiceDoc> service_from_json(std::string_view text) {
   read_rollout(root["rollout"], doc.rollout);
   if (std::string group; root["voters"].read(group)) doc.voters = group_from(group);
   root["policy_change"].read_number(doc.policy_change, 0, kMaxNumber);
+  root["stopped_failing"].read(doc.stopped_failing);
   if (root["shared_writer"].present())
     read_shared_writer(root["shared_writer"], doc.shared_writer.emplace());
   if (fault.any()) return fail(ErrorCode::kInvalid, "service record: " + fault.message);

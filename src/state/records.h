@@ -88,6 +88,8 @@ struct ServiceDoc {
   std::shared_ptr<const RolloutDoc> run;
   std::string unknown;  ///< JSON object of fields this version does not know
   std::optional<SharedWriter> shared_writer = {};
+  /// Of a stopped service: it was failing when it was stopped. No task is left to show that.
+  bool stopped_failing = false;
 };
 
 /// Empty if the slot has none.

@@ -85,6 +85,23 @@ TEST_CASE("in place: a crash loop is one ailment until a run has lasted") {
   CHECK_FALSE(step(State::kRunning, 0, 1));
 }
 
+TEST_CASE("in place: a container is unproven until its check passes, also after a stop") {
+  const Ailments ailments;
+  Inspected one = seen("a", State::kRunning);
+  one.restarts = true;
+  one.health = Health::kStarting;
+  CHECK(ailments.is_unproven(one, false));
+  one.health = Health::kHealthy;
+  CHECK_FALSE(ailments.is_unproven(one, true));
+  one.state = State::kExited;
+  CHECK(ailments.is_unproven(one, true));
+  CHECK_FALSE(ailments.is_unproven(one, false));
+  one.restarts = false;
+  CHECK_FALSE(ailments.is_unproven(one, true));
+  one.crashed = true;
+  CHECK(ailments.is_unproven(one, false));
+}
+
 TEST_CASE("in place: an unhealthy container that is restarted has yet to pass its check") {
   Ailments ailments;
   Instant now;

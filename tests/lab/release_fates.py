@@ -48,9 +48,9 @@ def lasting(settings: dict[str, Any], same_store: bool = True) -> dict[str, Any]
     unit = json.loads(spec["Labels"][UNIT_LABEL]) | {"task": ""}
     for key in ("by_writers", "home"):  # these, `parents` and `awaits_health` are of 0.6.0
         unit.pop(key, None)
-    unit.pop("has_rests", None)  # this, `spared` and `superseded` are of 0.7.0, which also lists a parent folder as its rest
+    unit.pop("has_rests", None)  # this and the next are of 0.7.0, which also lists a parent folder as its rest
     for project in unit["projects"].values():
-        for key in ("spared", "superseded"):
+        for key in ("spared", "superseded", "unproven"):
             project.pop(key, None)
         for key in ("items", "read_only"):
             project[key] = [name for name in project[key] if "/.kith-rest-" not in name]

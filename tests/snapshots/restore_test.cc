@@ -682,6 +682,10 @@ TEST_CASE("restore: a snapshot has the version that runs, until an update has st
   CHECK(image() == "db");
   tasks[1].container_id = "new";
   CHECK(image() == "missing");
+  tasks[1].state = TaskState::kFailed;
+  CHECK(image() == "db");
+  tasks[1].slot.index = 2;  // it has had that slot's data to itself
+  CHECK(image() == "missing");
 }
 
 TEST_CASE_FIXTURE(Scene, "restore: the protection fits the hosts, and a present address stays") {

@@ -2,10 +2,12 @@
 
 #include <algorithm>
 #include <functional>
+#include <tuple>
 #include <utility>
 
 #include "base/network_hints.h"
 #include "engine/plan.h"
+#include "engine/rollout.h"
 #include "lease/lease.h"
 #include "node/edits/edit_addresses.h"
 #include "node/edits/edit_copies.h"
@@ -22,7 +24,9 @@
 #include "node/store/storage_needs.h"
 #include "overlay/plan/reserved_addresses.h"
 #include "overlay/plan/small_subnet.h"
+#include "projects/readiness.h"
 #include "schedules/runs.h"
+#include "snapshots/definitions.h"
 #include "state/ingress.h"
 #include "state/lease_label.h"
 #include "state/protection.h"
@@ -167,6 +171,18 @@ std::string with_kept_unit_image(std::string spec_json, const ServiceDoc& old) {
   return spec_json;
 }
 
+bool is_failing_now(const ServiceDoc& doc, const Catalog& catalog, const Work& work, WallTime now) {
+  std::vector<TaskRecord> tasks;
+  catalog.tasks_by_slot()->each_of(doc.name, [&](const TaskIndex::Entry& task) {
+    if (!work.hidden(task.record->node)) tasks.push_back(*task.record);
+  });
+  std::ranges::sort(tasks, [](const TaskRecord& a, const TaskRecord& b) {
+    return std::tie(a.slot, b.created, a.id) < std::tie(b.slot, a.created, b.id);
+  });
+  const ServiceEntry service{.doc = doc, .rollout = present_rollout(catalog.rollouts(), doc)};
+  return is_failing(service, tasks, {}, nullptr, now);
+}
+
 Result<Drafted> make(const UpdateService& edit, const Catalog& catalog, const DocStore& docs,
                      const Work& work, const Drafting& host, WallTime now) {
   const auto old = by_id(catalog, edit.id);
@@ -187,6 +203,8 @@ Result<Drafted> make(const UpdateService& edit, const Catalog& catalog, const Do
   doc.spec = std::move(*spec);
   apply_shared_writer(doc);
   doc.updated = now;
+  doc.stopped_failing =
+      is_stopped(doc.spec) && !is_unit(doc.spec) && is_failing_now(*old, catalog, work, now);
   if (auto free = check_ports(doc, old.get(), catalog, host.ports); !free)
     return fail(free.error());
   Drafted out;

@@ -18,6 +18,7 @@ constexpr size_t kMaxScheduledTakers = 3;
 constexpr uint32_t kUnlockTries = 30;
 /// After an attempt that has left no record, as on a full disk.
 constexpr Duration kAfterUnrecorded = std::chrono::minutes(10);
+constexpr Duration kLongestStartUp = std::chrono::minutes(10);
 
 /// rclone renews those while restic runs.
 std::string setting_without_tokens(const Cluster& cluster) {
@@ -138,6 +139,15 @@ bool SnapshotDriver::may_begin(const std::string& what, uint64_t sequence, Insta
   return true;
 }
 
+/// A missed snapshot is due right after a boot, when no health check has passed yet.
+bool SnapshotDriver::lets_it_start_up(const std::string& project, Instant now) {
+  if (awaits_health_check(cluster_, project) &&
+      now - starting_since_.try_emplace(project, now).first->second < kLongestStartUp)
+    return true;
+  starting_since_.erase(project);
+  return false;
+}
+
 void SnapshotDriver::begin_snapshot(const SnapshotSetting& setting, const SnapshotLog& log,
                                     Now now) {
   if (takers_.size() >= kMaxScheduledTakers ||
@@ -151,6 +161,7 @@ void SnapshotDriver::begin_snapshot(const SnapshotSetting& setting, const Snapsh
     const auto same = [&](const auto& taker) { return taker->run().project == project; };
     if (std::ranges::none_of(takers_, same) &&
         snapshot_plan(cluster_, project, setting.repository).actor == cluster_.self() &&
+        !lets_it_start_up(project, now.mono) &&
         may_begin(std::string(kProjectActionPrefix) + project, log.record(project).sequence,
                   now.mono))
       return start(setting, {project, log.control().series, {}, SnapshotKind::kScheduled},

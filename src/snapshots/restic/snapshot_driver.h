@@ -23,6 +23,7 @@ class SnapshotDriver {
   void tick();
   void cancel_unwanted(const std::string& repository_id, bool active);
   void begin_snapshot(const SnapshotSetting& setting, const SnapshotLog& log, Now now);
+  [[nodiscard]] bool lets_it_start_up(const std::string& project, Instant now);
   void unlock(const Repository& repository);
   void begin_upkeep(const SnapshotSetting& setting, const SnapshotLog& log, Instant now);
   void begin_verification(const SnapshotSetting& setting, const SnapshotLog& log, Instant now);
@@ -43,6 +44,7 @@ class SnapshotDriver {
   /// By action: the record's sequence at this host's last attempt, and the earliest next one with
   /// it.
   std::map<std::string, std::pair<uint64_t, Instant>> attempts_;
+  std::map<std::string, Instant> starting_since_;  ///< of projects whose snapshot is due
   Instant synced_at_;  ///< until then, the documents may be those from before a restart
   Instant last_begun_ = Instant::min();
   Instant tidy_at_ = kNever;

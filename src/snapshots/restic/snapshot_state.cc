@@ -4,34 +4,15 @@
 #include "cluster/cluster_view.h"
 #include "failover/input.h"
 #include "io/time_zones.h"
+#include "projects/readiness.h"
 #include "snapshots/definitions.h"
 #include "snapshots/label.h"
 #include "snapshots/restore_record.h"
 #include "state/daily_labels.h"
 #include "state/in_place.h"
+#include "state/unit_service.h"
 
 namespace kith {
-namespace {
-
-/// An update or a rollback starts with no count of failures, so it shows no problem at first.
-bool has_just_failed(const ServiceHealth& service, const std::vector<TaskRecord>& tasks) {
-  const TaskRecord* last = nullptr;
-  for (const TaskRecord& task : tasks)
-    if (task.service_id == service.id && task.state > TaskState::kRunning &&
-        (last == nullptr || last->since < task.since))
-      last = &task;
-  return (service.state == ServiceState::kStarting || service.state == ServiceState::kUpdating) &&
-         last != nullptr && last->state == TaskState::kFailed && last->failures > 1;
-}
-
-/// A wait, and a paused update whose old tasks serve on, say nothing against the data.
-bool is_failing(const ServiceHealth& service, const std::vector<TaskRecord>& tasks) {
-  return service.problem >= ServiceProblem::kFailed ||
-         (service.running < service.desired &&
-          (service.problem == ServiceProblem::kUpdatePaused || has_just_failed(service, tasks)));
-}
-
-}  // namespace
 
 std::map<uint64_t, DataEntry> snapshot_secrets(const Cluster& cluster) {
   std::map<uint64_t, DataEntry> out;
@@ -99,14 +80,30 @@ std::set<std::string> failing_projects(Cluster& cluster, const std::string& proj
   const Project whole = project_named(view, project);
   std::set<std::string> out;
   if (whole.unit == nullptr) {
-    for (const ServiceHealth& service : whole.health(view))
-      if (is_failing(service, view.tasks)) out.insert(project);
+    const FailoverInput* placement = view.placement ? &*view.placement : nullptr;
+    for (const ServiceEntry* service : whole.services)
+      if (is_failing(*service, view.tasks, view.nodes, placement, view.now.wall))
+        out.insert(project);
     return out;
   }
-  for (const auto& [name, member] : whole.unit->projects)
+  for (const auto& [name, member] : whole.unit->projects) {
+    if (!member.unproven.empty()) out.insert(name);
     for (const auto& [container, ailment] : member.not_up)
       if (ailment != Ailment::kStopped) out.insert(name);
+  }
   return out;
+}
+
+bool awaits_health_check(const Cluster& cluster, const std::string& project) {
+  const std::vector<TaskRecord> tasks = cluster.tasks();
+  for (const ServiceEntry& service : snapshot_services(cluster, project)) {
+    if (awaits_first_check(service.doc, tasks)) return true;
+    for (const auto& [name, member] : unit_or_empty(service.doc.spec).projects)
+      for (const std::string& container : member.unproven)
+        if (member.containers.contains(container) && !member.not_up.contains(container))
+          return true;
+  }
+  return false;
 }
 
 SnapshotStatus snapshot_status(const Cluster& cluster, WallTime now) {

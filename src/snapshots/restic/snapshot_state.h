@@ -31,8 +31,10 @@ namespace kith {
                                          const Repository& repository,
                                          std::vector<FoundVolume> found = {});
 
-/// As Snapshot::failing, now. A project that is stopped does not fail.
+/// As Snapshot::failing, now. A project that is stopped counts as it was before the stop.
 [[nodiscard]] std::set<std::string> failing_projects(Cluster& cluster, const std::string& project);
+/// Whether one of its containers has just started, and so would count as failing.
+[[nodiscard]] bool awaits_health_check(const Cluster& cluster, const std::string& project);
 
 struct ProjectSnapshots {
   std::string last_id = {};  ///< of the last good one; empty: none
