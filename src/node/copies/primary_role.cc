@@ -357,6 +357,7 @@ NodeId PrimaryRole::fit_standby(const CopySet& set) const {
   NodeId best;
   for (const auto& [node, standby] : standbys_)
     if (runs_tasks(node, true) && !set.obstacles.contains(node) &&
+        !(standby.lead.flawed && ctx_.life.handover) &&
         (best.none() || node == successor_ ||
          (standby.lead.ready && !standbys_.at(best).lead.ready)))
       best = node;

@@ -30,6 +30,14 @@ FileStamp regular_stamp(const Fd& file) {
   return fstat(file.get(), &info) == 0 && S_ISREG(info.st_mode) ? stamp_of(info) : FileStamp{};
 }
 
+/// Whether a container has ended with a log in its layer that is newer than the database.
+bool has_left_commits(const std::string& layer, const std::string& point, const Fd& database) {
+  const auto root = open_root(layer);
+  const FileStamp log =
+      root ? regular_stamp(open_file_beneath(root->get(), point + "-wal")) : FileStamp{};
+  return log.size > 0 && log.ctime_s >= regular_stamp(database).ctime_s;
+}
+
 }  // namespace
 
 void FileMounts::note(const std::vector<std::string>& freezers) {
@@ -130,8 +138,8 @@ std::string FileMounts::torn(const Source& source, bool stopped) {
 std::string FileMounts::without_log(const Source& source) {
   if (!source.root.only.empty()) return {};
   for (const Found& one : find(source))
-    if (one.runs && is_sqlite_with_wal(one.fd.get()) &&
-        !source.changes.manifest().find(one.path + "-wal"))
+    if (is_sqlite_with_wal(one.fd.get()) && !source.changes.manifest().find(one.path + "-wal") &&
+        (one.runs || has_left_commits(one.layer, one.file.mount.point, one.fd)))
       return one.path;
   return {};
 }
