@@ -135,6 +135,16 @@ TEST_CASE_FIXTURE(Parent, "rest: it goes there and back, and each host keeps all
   CHECK(other.kept().empty());
 }
 
+TEST_CASE_FIXTURE(Parent, "rest: one that is claimed anew elsewhere leaves the home its files") {
+  if (!start()) return;
+  run(other, {.kind = Job::kDiscard, .items = {}});
+  run(other, {.kind = Job::kClaim, .items = {}, .rank = {1, 1}});
+  run(home, {.kind = Job::kRetire, .items = {}, .winner = {record(other).lineage}});
+  TestLink(other, home).wait_current();
+  CHECK(files_in(at(home)) == with(copied, inner));
+  CHECK(home.kept().empty());
+}
+
 TEST_CASE("rest: a promotion and a withdrawal go on after a crash at any rename") {
   for (int renames = 0; renames < 4; ++renames) {
     CAPTURE(renames);

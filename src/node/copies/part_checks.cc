@@ -104,9 +104,13 @@ void PartChecks::describe(const CopySet& set, const CopierFacts& facts, CopiesDo
 }
 
 std::string lost_part(const CopySet& set, const NodeId& host) {
+  const auto runs = [&](const std::string& name) {
+    const auto project = set.policy.unit->projects.find(name);
+    return project != set.policy.unit->projects.end() && project->second.runs;
+  };
   for (const PartFate& part : set.fates)
     if (set.primary == host && set.fails_over() && part.state == PartFate::State::kHeld &&
-        !part.follows_to.empty() && !part.users().empty())
+        !part.follows_to.empty() && std::ranges::any_of(part.users(), runs))
       return part.why;
   return {};
 }

@@ -47,6 +47,7 @@ class PrimaryPlace {
     look_at(*real);
     starts_ = occasion == Occasion::kStart;
     if (!same()) return follow();
+    if (is_rest(item_)) host_.places.rest(item_, path_).forget_removed_names(path_);
     if (starts_ || copy_.mount.empty() || found_ != path_) return record(false);
     return open_at(path_);
   }

@@ -310,7 +310,13 @@ Status retire(CopyHost& host, const StorageItem& item, const Lineage& winner) {
   std::optional<Copy> copy = host.ledger.find(item);
   if (!copy || copy->role != CopyRole::kPrimary) return {};
   const std::string found = host.places.locate(item, *copy);
-  if (found.empty()) return host.ledger.forget(item);
+  // It is compared with the winner when its disk is back.
+  if (found.empty() && lacks_its_disk(item, *copy)) {
+    copy->role = CopyRole::kClosed;
+    copy->round = copy->lineage.branch();
+    return host.ledger.put(item, *copy);
+  }
+  if (found.empty() || has_left_its_unit(item, *copy, winner)) return host.ledger.forget(item);
   if (Status unused = host.places.check_unused(item, copy->path); !unused) return unused;
   const auto digest = digest_at_rest(host, item, *copy, found);
   if (!digest) return fail(digest.error());

@@ -192,6 +192,21 @@ bool is_hosts_folder(const RestRecord& record, const std::string& path) {
                              [&](const auto& one) { return is_below(percent_decode(one.first)); });
 }
 
+/// For a folder with holes, whose containers expect its copy's owner and mode. Root can share its
+/// own folder with them, and nobody loses access.
+Status take_metadata(const RestRecord& record, const std::string& path, int from, int to) {
+  if (!is_hosts_folder(record, path)) return copy_metadata(from, to);
+  struct stat copy {};
+  struct stat own {};
+  if (fstat(from, &copy) != 0 || fstat(to, &own) != 0) return errno_fault("examine", "a folder");
+  if (record.order.first_home || record.order.only_read || own.st_uid != 0) return {};
+  const mode_t added = (own.st_mode & S_IXOTH) != 0 ? copy.st_mode : copy.st_mode & ~S_IRWXO;
+  const gid_t group = own.st_gid == 0 ? copy.st_gid : own.st_gid;
+  return fchown(to, copy.st_uid, group) == 0 && fchmod(to, (own.st_mode | added) & ALLPERMS) == 0
+             ? Status{}
+             : errno_fault("change the owner of", "a folder");
+}
+
 /// From the copy into the parent folder. What lies in a hole stays behind. `path`: of both folders.
 Status spread_names(const RestRecord& record, const Selection& selection, const std::string& top,
                     const Fd& from, const Fd& to, const std::string& path) {
@@ -214,8 +229,10 @@ Status spread_names(const RestRecord& record, const Selection& selection, const 
       if (Status moved = rename_name(from.get(), to.get(), name, top + inner); !moved) return moved;
       continue;
     }
-    if (made || !shared || !is_hosts_folder(record, inner))
-      if (Status set = copy_metadata(source.get(), target.get()); !set) return set;
+    if (Status set = made || !shared ? copy_metadata(source.get(), target.get())
+                                     : take_metadata(record, inner, source.get(), target.get());
+        !set)
+      return set;
     if (Status moved = spread_names(record, selection, top, source, target, inner); !moved)
       return moved;
     (void)unlinkat(from.get(), name.c_str(), AT_REMOVEDIR);
@@ -255,6 +272,10 @@ Status gather_names(const Root& root, const std::string& top, int from, int to,
 
 std::string beside_path(const StorageItem& item, const std::string& path) {
   return is_rest(item) ? path + "/" + split_path(item.name).second : path;
+}
+
+bool has_left_its_unit(const StorageItem& item, const Copy& copy, const Lineage& winner) {
+  return is_rest(item) && copy.role == CopyRole::kPrimary && copy.lineage.seed != winner.seed;
 }
 
 Status note_rest_orders(Ledger& ledger, const std::vector<RestOrder>& orders) {
@@ -443,6 +464,23 @@ Status RestPlace::claim(const std::string& top, bool empty) {
   return found ? lay_out(*found, top, RestMoving::kNo) : fail(found.error());
 }
 
+void RestPlace::forget_removed_names(const std::string& top) {
+  const RestRecord own = record();
+  std::vector<std::string> removed;
+  for (const auto& [name, included] : own.names)
+    if (struct stat info{}; !included && !own.order.spared.contains(percent_decode(name)) &&
+                            lstat((top + percent_decode(name)).c_str(), &info) != 0 &&
+                            errno == ENOENT)
+      removed.push_back(name);
+  // A disk that is gone has none of the names.
+  if (removed.empty() || identity_of(top) != ledger_.find(item_).value_or(Copy{}).root) return;
+  const auto forget = [&](LedgerState& state) {
+    for (const std::string& name : removed) state.rests[item_].names.erase(name);
+    return Status{};
+  };
+  (void)ledger_.change(forget, Ledger::Write::kIfPossible);
+}
+
 Status RestPlace::keep_names(const std::string& top, const std::vector<std::string>& paths) {
   if (paths.empty()) return {};
   const std::string id = random_id();
@@ -526,7 +564,7 @@ Status RestPlace::finish_moving() {
     return done ? arrive(standby_) : done;
   }
   Status done = folder || errno == ENOENT ? Status{} : errno_fault("open", standby_);
-  if (folder && !is_hosts_folder(record(), "")) done = copy_metadata(folder.get(), root->fd.get());
+  if (folder) done = take_metadata(record(), "", folder.get(), root->fd.get());
   if (folder && done) done = spread_names(record(), root->selection, top, folder, root->fd, "");
   if (done) done = keep_leftovers();
   if (done) rmdir(parent_of(standby_).c_str());

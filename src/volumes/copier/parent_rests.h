@@ -19,6 +19,11 @@ constexpr size_t kMaxRestNames = 10'000;
 /// The path beside which the item's standby copy, stage and kept copies lie. `path`: as in Copy.
 [[nodiscard]] std::string beside_path(const StorageItem& item, const std::string& path);
 
+/// Whether that is the primary of a rest which was dropped from the list, and claimed anew on
+/// another host. Its files are this host's own again, and stay in their place.
+[[nodiscard]] bool has_left_its_unit(const StorageItem& item, const Copy& copy,
+                                     const Lineage& winner);
+
 /// Notes the holes of each rest. The record of one without an order lasts as long as its copy.
 [[nodiscard]] Status note_rest_orders(Ledger& ledger, const std::vector<RestOrder>& orders);
 
@@ -44,6 +49,8 @@ class RestPlace {
 
   /// What is in `top` becomes the primary. `empty`: none of that belongs to it.
   [[nodiscard]] Status claim(const std::string& top, bool empty);
+  /// Of a primary. What is created under such a name later belongs to the rest.
+  void forget_removed_names(const std::string& top);
   /// Renames the standby copy's names into the parent folder.
   [[nodiscard]] Status install();
   /// Renames its names from the parent folder into the empty folder of the standby copy.

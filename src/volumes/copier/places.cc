@@ -45,6 +45,11 @@ Status check_mounted(const StorageItem& item, const std::string& path,
                                        "folder to use it without the disk");
 }
 
+bool lacks_its_disk(const StorageItem& item, const Copy& copy) {
+  return !is_volume(item) && copy.role != CopyRole::kStandby && copy.mount.size() > 1 &&
+         !is_mounted(copy.mount);
+}
+
 Result<Root> open_copy(const std::string& path, const Copy& copy) {
   auto root = open_tree(path);
   if (root && copy.file && root->only.empty()) root->only = kSingleName;

@@ -138,6 +138,9 @@ class Places {
 [[nodiscard]] Status check_mounted(const StorageItem& item, const std::string& path,
                                    const std::string& unmounted);
 
+/// Whether the copy has been a primary on a disk that is not mounted now.
+[[nodiscard]] bool lacks_its_disk(const StorageItem& item, const Copy& copy);
+
 /// Why a copy that the ledger knows cannot be used.
 [[nodiscard]] tl::unexpected<Error> gone(const StorageItem& item);
 

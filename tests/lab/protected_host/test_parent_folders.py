@@ -2,6 +2,7 @@
 
 import json
 import re
+import time
 
 import outside
 import suggestions
@@ -9,7 +10,7 @@ import versions
 from cases import case
 from copies import kept, kill_copier, mount_small_disk, slow_link
 from home_projects import HOME, store, wait_fates, wait_running
-from homelab import UNIT, Homelab, service, site
+from homelab import UNIT, Homelab, running, service, site, starts
 from host import Host
 from outside import RestServer
 from polling import wait_for
@@ -127,6 +128,66 @@ def an_unmounted_disk_of_a_parent_folder_deletes_nothing_and_status_gives_each_c
     assert ".kith-rest" not in plan and re.search(r"^films .*/films$", plan, re.M), plan
     wait_for(lambda: items(nas, "films") == ["films"], 60, "it goes on without that folder", every=0.5)
     assert home.file(nuc, "tank/.kith-standby-.kith-rest-h1/copy/library/film").exists()
+
+
+@case(**HOME | {"patient": True})
+def nothing_is_copied_onto_the_mount_point_of_a_missing_disk_and_a_stopped_projects_disk_moves_nothing(lab):
+    home = Homelab(lab)
+    nas, nuc = home.primary, home.standby
+    for disk in ("tank", "usb"):
+        home.file(nas, disk).mkdir(parents=True)
+        mount_small_disk(nas, f"{home.folder}/{disk}", 64)
+    home.up("photos", {"app": site(8001, volumes=["../tank/photos:/data"])})
+    home.up("archive", {"app": site(8002, volumes=["../usb/archive:/data"])})
+    home.protect("--return-after 5s")
+    home.compose("archive", "stop")
+    wait_for(lambda: "is stopped" in home.projects(nuc)["archive"]["summary"], 30, "it counts as stopped", every=0.5)
+    before = starts(nas)
+    home.run(nas, "umount usb")
+    wait_fates(home, nas, archive="held")
+    until = time.monotonic() + 35  # a primary gives up within 30 s
+    while time.monotonic() < until:
+        assert running(nas) == {"photos-app-1"} and starts(nas) == before
+        time.sleep(1)
+    home.run(nas, f"mount -o loop {nas.dir}/usb.img usb")
+    wait_fates(home, nas, archive="protected", photos="protected")
+
+    home.run(nas, "umount --lazy tank")
+    wait_running(nuc, "photos")
+    store(nuc, "photos", "written away")
+    wait_for(lambda: "which is not mounted" in home.projects(nuc)["photos"]["summary"], 90, "status names the disk", every=0.5)
+    assert home.run(nas, "ls -A tank") == ""
+    home.run(nas, f"mount -o loop {nas.dir}/tank.img tank")
+    wait_running(nas, "photos")
+    assert home.file(nuc, "tank/.kith-standby-photos/copy/index.html").read_text() == "written away"
+    assert home.run(nas, "cat tank/photos/index.html") == "written away"
+
+
+@case(**HOME)
+def an_app_that_is_not_root_writes_beside_the_standbys_own_files_and_under_a_name_that_it_has_given_up(lab):
+    home = Homelab(lab)
+    nas, nuc = home.primary, home.standby
+    home.write("config/db", "first")
+    for name in ("own", "tmp"):
+        home.write(f"config/{name}", "the standby's own", nuc)
+    home.up("esphome", {"app": site(8001, volumes=["../config/esphome:/data"])})
+    home.run(nas, "chown 1000:1000 config")
+    home.protect("--stay")
+    home.up("house", {"app": service(user="1000:1000", volumes=["../config:/config"])})
+    move(home, nas, nuc, "esphome", "house")
+    store(nuc, "house", "new", "/config/new")
+
+    def is_copied_anew() -> bool:
+        home.run(nuc, "rm -f config/tmp")
+        time.sleep(2)  # the name has to be free at one round
+        store(nuc, "house", "upload", "/config/tmp")
+        home.wait_protected(nuc, "house")
+        return home.file(nas, "config/.kith-standby-.kith-rest-h1/copy/tmp").exists()
+
+    wait_for(is_copied_anew, 60, "the new file is copied")
+    move(home, nuc, nas, "esphome", "house")
+    assert home.run(nas, "cat config/new config/tmp") == "newupload"
+    assert home.run(nuc, "ls config").split() == ["esphome", "own"]
 
 
 @case(**HOME | {"patient": True})

@@ -51,6 +51,9 @@ class Preparation {
     if (!real) return fail(real.error());
     path_ = own_ ? own_->path : *real;
     if ((in_place_ = record_in_place(host_, item_, *real))) return {};
+    // A copy on the bare mount point would fill another disk, and be hidden by the next mount.
+    if (own_ && lacks_its_disk(item_, *own_) && host_.places.locate(item_, *own_).empty())
+      return lacks_copy("is on " + own_->mount + ", which is not mounted. Mount it");
     if (Status made = prepare_parents(); !made) return made;
     if (Status moved = host_.places.make_private(item_); !moved) return moved;
     const std::string standby = standby_path(host_.places.folder(), item_, path_);
@@ -65,11 +68,7 @@ class Preparation {
     // Volumes are on the ledger's disk, but a folder's disk may have failed to mount.
     if (own_ && found.empty() && own_->role == CopyRole::kStandby &&
         item_.kind == StorageItem::Kind::kPath && identity_of(above) != own_->above)
-      return fail(
-          ErrorCode::kInvalid,
-          "the copy of " + item_.name +
-              " there is gone. Mount its disk, or forget it with `kith volume rm --force --node " +
-              order_.own_name + " " + shell_word(item_.name) + "`");
+      return lacks_copy("is gone. Mount its disk");
     if (!found.empty())
       if (Status same = host_.places.check_same_place(item_, *own_); !same) return same;
     if (!exact_ || (!found.empty() && found == own_->path))
@@ -157,6 +156,12 @@ class Preparation {
   int64_t growth = 0;
 
  private:
+  [[nodiscard]] Status lacks_copy(const std::string& why) const {
+    return fail(ErrorCode::kInvalid, "the copy of " + item_.name + " there " + why +
+                                         ", or forget it with `kith volume rm --force --node " +
+                                         order_.own_name + " " + shell_word(item_.name) + "`");
+  }
+
   /// The owner of a unit has deleted it, and has restored it or made another of that name.
   [[nodiscard]] bool made_anew() const {
     return own_->role == CopyRole::kStandby && own_->lineage.seed != source_.lineage.seed &&
@@ -169,6 +174,10 @@ class Preparation {
   /// The owner has removed this host's folder from a disk that is there, and the primary has other
   /// data of that name. Nothing can be put back.
   Status forget_namesake() {
+    if (own_ && has_left_its_unit(item_, *own_, source_.lineage)) {
+      own_.reset();
+      return host_.ledger.forget(item_);
+    }
     if (!own_ || is_volume(item_) || own_->lineage.seed == 0 ||
         own_->lineage.seed == source_.lineage.seed || own_->disk.empty() ||
         identity_of(own_->mount) != own_->disk || !host_.places.locate(item_, *own_).empty())
