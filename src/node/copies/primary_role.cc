@@ -446,6 +446,7 @@ bool PrimaryRole::choose_staying(const CopySet& set) {
         part.state == PartFate::State::kHeld || !unfit_on(*set.policy.unit, part, doc).empty();
     bool works = !hopeless;
     bool sent = true;
+    bool just_worked = true;
     for (const StorageItem& item : part.items) {
       const auto at = items.find(item);
       const Progress progress = at == items.end() ? Progress{} : at->second;
@@ -453,6 +454,7 @@ bool PrimaryRole::choose_staying(const CopySet& set) {
       const bool recent = progress.current_at > idle_since_ - set.policy.interval - kFewRounds;
       works = works && progress.ready && (recent || progress.has_all);
       sent = sent && progress.has_all;
+      just_worked = just_worked && progress.current_at > ctx_.now.mono - kFewRounds;
       hopeless = hopeless || progress.flawed || progress.state == StandbyState::kCopying ||
                  progress.state == StandbyState::kStale;
     }
@@ -462,6 +464,8 @@ bool PrimaryRole::choose_staying(const CopySet& set) {
     if (works) wait = std::max(wait, kLastWritesLimit);
     // One that has sent everything may only be reconnecting at the end of the wait.
     if (!hopeless) wait = std::max(wait, kLastWritesRetried + (sent ? kFewRounds : Duration{}));
+    // The wait for another part may have outlasted that.
+    if (!hopeless && sent && just_worked) wait = std::max(wait, kLastWritesLimit + kFewRounds);
   }
   return wait == Duration{} || idle_since_ <= ctx_.now.mono - wait;
 }
