@@ -91,6 +91,11 @@ bool writes_in_rest(const Inspected& container, const Surroundings& around) {
   });
 }
 
+/// Whether the project has stopped, or has lost a container, since it was listed.
+bool falls_short_of(const UnitProject& listed, const UnitProject& found) {
+  return listed.runs && !(found.runs && std::ranges::includes(found.containers, listed.containers));
+}
+
 /// kith never removes a running container.
 [[maybe_unused]] bool runs_any(const DockerView& docker, const std::set<std::string>& ids) {
   return std::ranges::any_of(ids, [&](const std::string& id) {
@@ -138,6 +143,14 @@ struct UnitKeeper::Turn {
   /// A shutdown or a prune may have removed it, and left its image.
   [[nodiscard]] bool can_run(const Container& one) const {
     return docker.find(one.id) != nullptr || (one.wanted && step.has_image(one.image));
+  }
+  /// Whether the project's opening must start the container, or create it again. A stopped one that
+  /// is absent would then pass for removed, as it is if its volumes have gone too.
+  [[nodiscard]] bool owes(const Container& one) const {
+    if (const Inspected* seen = docker.find(one.id)) return one.wanted && !seen->active();
+    return one.wanted || std::ranges::all_of(one.copied, [&](const StorageItem& item) {
+             return item.kind != StorageItem::Kind::kVolume || docker.volumes.contains(item.name);
+           });
   }
   [[nodiscard]] std::set<std::string> needed_images(const std::string& project) const {
     const Definition& known = *definition(project);
@@ -396,6 +409,10 @@ UnitKeeper::Reading UnitKeeper::read(Turn& turn, const Surroundings& around,
   out.candidate =
       read_project(turn.step, around, name,
                    phase == ProjectPhase::kHeld || turn.order.held.contains(name), next);
+  // The same before its first record, which leaves only the list to show what ran.
+  if (known == nullptr && projects_.contains(name) &&
+      falls_short_of(turn.unit().projects.at(name), next.summary()) && turn.step.shutting_down())
+    out.candidate.unseen = true;
   if (!projects_.contains(name) || out.candidate.unseen || !out.by_owner) return out;
   // The look is slow, so it waits while kith brings a container up.
   for (Container& one : next.containers)
@@ -711,9 +728,7 @@ void UnitKeeper::open(Turn& turn) {
            (!turn.order.left.contains(name) && !turn.order.held.contains(name)));
     if (definition != nullptr && !turn.marks[Mark::kOpen].contains(name))
       for (const Container& one : definition->containers)
-        if (const Inspected* seen = turn.docker.find(one.id);
-            one.wanted && (seen == nullptr || !seen->active()))
-          turn.mark(Mark::kOwed, one.id, true);
+        if (turn.owes(one)) turn.mark(Mark::kOwed, one.id, true);
     turn.mark(Mark::kOpen, name, true);
     project.become(ProjectPhase::kOpen);
   }
