@@ -90,6 +90,16 @@ struct Entry {
   }
 };
 
+/// Whether a workload has run between its outages in the two. One incident has room for only one.
+bool repeats_an_outage(const Account& first, const Account& later) {
+  return std::ranges::any_of(first.outages, [&](const auto& one) {
+    const auto again = later.outages.find(one.first);
+    const Outage& earlier = one.second;
+    return again != later.outages.end() && again->second.down_ms != 0 && earlier.down_ms &&
+           earlier.began + *earlier.down_ms < again->second.began;
+  });
+}
+
 /// Hosts that have started together are one incident, with all their names. The oldest is first.
 void join_starts(std::vector<Account>& incidents) {
   std::vector<Account> out;
@@ -100,7 +110,8 @@ void join_starts(std::vector<Account>& incidents) {
       out.push_back(one);
       continue;
     }
-    if (!first || one.began > out[*first].began + kBootMs || names.contains(one.name)) {
+    if (!first || one.began > out[*first].began + kBootMs || names.contains(one.name) ||
+        repeats_an_outage(out[*first], one)) {
       first = out.size();
       names.clear();
       out.push_back(one);
@@ -129,13 +140,7 @@ bool leads_to(const Account& move, const Account& failure) {
       failure.cause <= Cause::kUnfit || failure.cause == Cause::kAllDown ||
       move.host != failure.host || !at_once(move, failure))
     return false;
-  const auto is_repeated = [&](const auto& one) {
-    const auto again = failure.outages.find(one.first);
-    const Outage& earlier = one.second;
-    return again != failure.outages.end() && again->second.down_ms != 0 && earlier.down_ms &&
-           earlier.began + *earlier.down_ms < again->second.began;
-  };
-  if (std::ranges::any_of(move.outages, is_repeated)) return false;
+  if (repeats_an_outage(move, failure)) return false;
   const bool in_order = failure.cause == Cause::kAgentDown || failure.cause == Cause::kReboot;
   return move.cause != Cause::kMove || (in_order && move.action == Action::kNone) ||
          (move.action != Action::kRestore && move.ended().value_or(failure.began) >= failure.began);
