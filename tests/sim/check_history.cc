@@ -160,6 +160,7 @@ class LossChecker final : public HistoryChecker {
       Loss loss{item, projects, INT64_MAX, 0, now_ms, world_.now()};
       std::erase_if(known, [&](const auto& one) {
         if (found.contains(one.first)) return false;
+        if (unit_.stays_behind(one.first)) return true;
         loss.first_ms = std::min(loss.first_ms, one.second);
         loss.last_ms = one.second;
         return true;

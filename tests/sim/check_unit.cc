@@ -21,6 +21,8 @@ constexpr Duration kLagSlack = 15s;
 /// An earlier stop has been recorded before a shutdown begins.
 constexpr Duration kStopIsRecorded = 5s;
 constexpr Duration kRemovalIsRecorded = 1500ms;
+/// No application has migrated its data this soon after its container was created.
+constexpr Duration kTooSoonToMigrate = 500ms;
 /// The failover has followed the removal or the arrival of a witness after this.
 constexpr Duration kToBeSteady = 60s;
 /// A host has acted by then on a port that is taken, or on a project that is left there.
@@ -290,6 +292,11 @@ void UnitChecker::note_disorder(size_t host) {
 
 void UnitChecker::power_fails(size_t host) {
   note_disorder(host);
+  for (const auto& [project, wish] : wishes_)
+    if (wish.host == host && wish.changed_at > world_.now() - kTooSoonToMigrate)
+      for (auto at = writes_.rbegin(); at != writes_.rend() && at->second.at >= wish.changed_at;
+           ++at)
+        if (at->second.app == wish.app) cut_short_[{host, project}].push_back(at->first);
 }
 
 void UnitChecker::shuts_down(size_t host) {
@@ -317,6 +324,12 @@ void UnitChecker::accepts_loss(const std::string& project) {
 void UnitChecker::prunes_images(size_t host) {
   pruned_.insert(docker(host).images.begin(), docker(host).images.end());
   for (auto& [project, one] : progress_) one.must_follow = false, one.healthy_since = kNever;
+}
+
+/// That container may have been the only trace of an update, so kith starts the version before it.
+void UnitChecker::prunes_container(size_t host, const std::string& project) {
+  if (const auto brief = cut_short_.extract({host, project}))
+    for (const uint64_t write : brief.mapped()) writes_.at(write).app.clear();
 }
 
 /// Under plain Docker, the container that is meant to run would run, and keep its volume.
@@ -452,6 +465,10 @@ void UnitChecker::write(size_t host, const Inspected& container) {
     if (!mount.second || copiers_.disk(host).in_place(item) == nullptr ||
         (mount.first == kApps && !is_gated(host, container)))
       continue;
+    // Until it joins the unit, it writes to this host's own files while the rest is elsewhere.
+    if (mount.first == kApps && !fleet_.hosts[host]->is_open(container.project) &&
+        !wishes_.at(container.project).has_joined && !has_newest(item, host))
+      continue;
     for (size_t other = 0; other < world_.size(); ++other) {
       const auto writes_too = [&](const auto& one) {
         const auto& mounts = one.second.mounts;
@@ -471,7 +488,7 @@ void UnitChecker::write(size_t host, const Inspected& container) {
 void UnitChecker::note_write(size_t host, const StorageItem& item, const std::string& app,
                              uint64_t version) {
   const uint64_t id = copiers_.write(host, item);
-  writes_[id] = {served_, app, version};
+  writes_[id] = {world_.now(), served_, app, version};
   Content& content = contents_[item];
   content.writes.push_back(id);
   content.changed_at = world_.now();
@@ -550,6 +567,23 @@ void UnitChecker::check_edit(size_t host, const HostUnit& before, const HostUnit
            next.projects.contains(project) || wish.state == Wish::State::kRemoved || wish.skipped ||
                refused,
            [&, &lost = project] { return name(host) + " takes " + lost + " off the list"; });
+  }
+  follow_rests(host, before, next);
+}
+
+/// A rest that has left the unit is its host's own again. A project that mounts the parent on
+/// another host later finds what that host has there, as it does if no rest was ever listed.
+void UnitChecker::follow_rests(size_t host, const HostUnit& before, const HostUnit& next) {
+  const auto lists_it = [](const HostUnit& unit) {
+    return std::ranges::count(unit.items(), kAppsFiles) != 0;
+  };
+  const bool has_it = has_newest(kAppsFiles, host);
+  if (!lists_it(next)) {
+    rest_released_ = rest_released_ || (has_it && lists_it(before));
+  } else if (std::exchange(rest_released_, false) && !has_it) {
+    Content& content = contents_[kAppsFiles];
+    staying_.insert(content.writes.begin(), content.writes.end());
+    content = {{}, host, world_.now()};
   }
 }
 

@@ -30,6 +30,9 @@ class UnitChecker final : public Checker {
   /// Why a standby does not have the project as its owner has left it. Empty if one has.
   [[nodiscard]] std::string_view unsettled(const Wish& wish, size_t serving) const;
 
+  /// The write is in a rest that has left the unit, and so stays in the files of that host.
+  [[nodiscard]] bool stays_behind(uint64_t write) const { return staying_.contains(write); }
+
   // What the owner does.
   void power_fails(size_t host);
   void shuts_down(size_t host);
@@ -40,6 +43,8 @@ class UnitChecker final : public Checker {
   void abandons(const StorageItem& item) { deleted_.insert(item); }
   /// Before it prunes the images there.
   void prunes_images(size_t host);
+  /// Before a prune removes a container of the project there.
+  void prunes_container(size_t host, const std::string& project);
   /// Before a prune deletes the newest copy of its anonymous volume there.
   void prunes_volume(size_t host, const Wish& wish);
   void changes_members(size_t members);
@@ -59,6 +64,7 @@ class UnitChecker final : public Checker {
 
  private:
   struct Write {
+    Instant at;
     Duration served;
     std::string app;
     uint64_t version;
@@ -90,6 +96,7 @@ class UnitChecker final : public Checker {
   void check_standby(size_t host, const std::vector<StorageItem>& items);
   void check_removal(size_t host, const inplace::Inspected& container, bool replaced);
   void check_edit(size_t host, const HostUnit& before, const HostUnit& next);
+  void follow_rests(size_t host, const HostUnit& before, const HostUnit& next);
   void check_progress(const Wish& wish, std::optional<size_t> serving);
   void check_words(const std::string& text);
   void check_reports(const SimHost& host);
@@ -115,6 +122,10 @@ class UnitChecker final : public Checker {
   std::map<uint64_t, Write> writes_;
   std::map<StorageItem, Content> contents_;
   std::map<std::string, Progress> progress_;
+  /// By host and project: the writes of containers that had just been created at a power cut.
+  std::map<std::pair<size_t, std::string>, std::vector<uint64_t>> cut_short_;
+  bool rest_released_ = false;  ///< it has left the unit on the host that has it
+  std::set<uint64_t> staying_;
   std::set<StorageItem> deleted_;        ///< by the owner, at some time
   std::set<std::string> pruned_;         ///< images
   std::vector<Instant> disorder_at_;     ///< by host: its last power cut, or moment without contact

@@ -213,6 +213,8 @@ void FakeUnit::set_anonymous_volume(Wish& wish, const StorageItem* next) {
 
 void FakeUnit::keep_out_of_the_rest(ComposeFile& file, size_t at) {
   const CopySet* set = host(at).set();
+  for (const auto& other : fleet_.hosts)
+    if (set == nullptr) set = other->set();
   if (set == nullptr) return;
   const HostUnit& unit = *set->policy.unit;
   if ((unit.home.none() ? unit.origin : unit.home) == world_.host(at).id()) return;
@@ -242,7 +244,10 @@ void FakeUnit::apply(Wish& wish, size_t at) {
   const std::string& project = wish.file.project;
   wish.host = at;
   wish.changed_at = world_.now();
-  wish.settled = wish.doubtful = false;
+  wish.settled = false;
+  // The keeper may have had its last look, and a stop of its own is about to follow.
+  const FakeEngine::Container* task = world_.host(at).engine().unit_task();
+  wish.doubtful = wish.state != WishState::kUp && task != nullptr && task->stopping;
   if (wish.anonymous && wish.state != WishState::kRemoved) {
     // Compose gives a container the volume of the one that it replaces.
     std::optional<StorageItem> volume;
@@ -424,6 +429,7 @@ void FakeUnit::prune(size_t at, bool images) {
   for (const auto& [id, one] : docker.containers()) {
     if (one.active() || one.project == kOwnProject) continue;
     Wish& wish = wishes_.at(one.project);
+    checker_->prunes_container(at, one.project);
     // kith brings back only what it has recorded as running.
     if (wish.host == at && !wish.settled) wish.doubtful = true;
     // A start on an older copy can have brought back a stop.

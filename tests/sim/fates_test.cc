@@ -566,6 +566,74 @@ TEST_CASE_FIXTURE(ProtectedPair, "fates: a prune just after a boot spares a proj
   sound(world);
 }
 
+TEST_CASE_FIXTURE(ProtectedPair, "fates: a stopped project that waits outlasts a prune") {
+  REQUIRE(unit.add({.name = "shop", .anonymous = true}));
+  const auto is_protected = [&] { return unit.checker().unfinished().empty(); };
+  within(world, 60s, "it is protected", is_protected);
+  const auto items = [&] { return unit.host(0).set()->policy.unit->projects.at("shop").items; };
+  const auto before = items();
+  REQUIRE(unit.set_state("shop", Wish::State::kStopped));
+  within(world, 60s, "the stop is copied", is_protected);
+  for (size_t host = 0; host < kHostsOfALife; ++host) unit.cut_power(host);
+  unit.boot(0);
+  world.run_for(5s);
+  SUBCASE("of containers") unit.prune(0, false);
+  SUBCASE("of images too") unit.prune(0, true);
+  REQUIRE(unit.host(0).docker.ids_of("shop").empty());
+  for (size_t host = 1; host < kHostsOfALife; ++host) unit.boot(host);
+  within(world, 90s, "the home serves", [&] { return unit.host(0).is_open("shop"); });
+  world.run_for(15s);
+  CHECK(unit.host(0).docker.ids_of("shop").size() == 1);
+  CHECK(items() == before);
+  sound(world);
+}
+
+TEST_CASE_FIXTURE(ProtectedPair,
+                  "fates: a shutdown does not remove a project that has just joined") {
+  REQUIRE(unit.add({.name = "news"}));
+  const auto is_listed = [&] { return unit.host(0).set()->policy.unit->projects.contains("news"); };
+  for (const Instant until = world.now() + 5s; !is_listed() && world.now() < until;)
+    world.run_for(100us);
+  REQUIRE(is_listed());
+  // Its systemd unit ends before the keeper has stored a definition, and long before the agent.
+  unit.host(0).docker.shutting_down = true;
+  unit.host(0).docker.compose_down("news");
+  world.run_for(5s);
+  CHECK(unit.host(0).set()->policy.unit->projects.at("news").runs);
+  unit.host(0).docker.shutting_down = false;
+  unit.shut_down(0);
+  within(world, 80s, "the home is off", [&] { return !world.host(0).up(); });
+  world.run_for(10s);
+  unit.boot(0);
+  CHECK_FALSE(unit.host(0).docker.compose_up(unit.wishes().at("news").file));
+  world.run_for(30s);
+  unit.move_to(0);
+  within(world, 30s, "it runs", [&] { return unit.checker().runs(unit.wishes().at("news"), 0); });
+  sound(world);
+}
+
+TEST_CASE("fates: a shutdown that has waited for a slow project waits for a reconnection too") {
+  use_fake_crypto();
+  World world{1, kHostsOfALife};
+  FakeCopiers& copiers = add_copiers(world);
+  FakeUnit& unit = FakeUnit::add_to(world, copiers, "10m");
+  start_with_witness(world);
+  unit.add({.name = "base"});
+  unit.add({.name = "films", .on_usb = true});
+  protect_and_settle(world, unit);
+  unit.slow_down("base", 1h);
+  unit.shut_down(0);
+  within(world, 10s, "they stop", [&] { return world.host(0).engine().unit_task() == nullptr; });
+  world.run_for(43s);
+  REQUIRE(unit.host(0).set()->phase == CopySet::Phase::kHandingOver);
+  copiers.set_usb_missing(1, true);
+  world.run_for(3s);
+  copiers.set_usb_missing(1, false);
+  within(world, 20s, "it follows",
+         [&] { return unit.checker().runs(unit.wishes().at("films"), 1); });
+  sound(world);
+}
+
 TEST_CASE_FIXTURE(ProtectedPair, "fates: a home that was cut off does not trust a free lease") {
   unit.cut_power(1);
   world.net().partition({0}, kHostsOfALife);

@@ -141,5 +141,28 @@ TEST_CASE_FIXTURE(RecordedHost, "history: after a power cut of all hosts, each o
   sound(world);
 }
 
+TEST_CASE_FIXTURE(RecordedHost, "history: a second power cut does not replace the first outage") {
+  // The other host's shutdown explains its start, so only the one that serves tells of the cut.
+  for (const size_t serving : {0U, 1U}) {
+    unit.shut_down(1 - serving);
+    within(world, 30s, "it is off", [&] { return !world.host(1 - serving).up(); });
+    await_run("base", serving);
+    unit.cut_power(serving);
+    unit.cut_power(2);
+    world.run_for(2s);
+    unit.boot(serving);
+    world.run_for(1s);
+    for (size_t host = 0; host < kHostsOfALife; ++host) unit.boot(host);
+    await_run("base", serving);
+  }
+  const Json all = checker().history(1);
+  std::set<std::string> hosts;
+  for (const Json& one : all)
+    if (one["cause"] == "all_down" && !one["outages"].empty())
+      hosts.insert(outage(one, "base")["ran_on"].get<std::string>());
+  CHECK_MESSAGE(hosts == (std::set<std::string>{"n1", "n2"}), all.dump(1));
+  sound(world);
+}
+
 }  // namespace
 }  // namespace kith::sim
