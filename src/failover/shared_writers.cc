@@ -19,6 +19,15 @@ std::optional<uint64_t> share_on(const StorageHosts& hosts, const StorageView::S
   return entry->share_id;
 }
 
+/// Such as the files under the mount point of a share that is not mounted.
+bool is_local_data(const StorageHosts& hosts, const StorageView::Service& service,
+                   const StorageItem& item, uint32_t host) {
+  const Presence found = hosts.presence(service, item, host);
+  return !share_on(hosts, service, item, host) &&
+         (found == Presence::kData || found == Presence::kFile) &&
+         hosts.reported(service, item, host) != nullptr;
+}
+
 /// It writes to the volume of a plugin that does not say that all hosts see the same data.
 bool may_be_local(const StorageHosts& hosts, const StorageView::Service& service) {
   return std::ranges::any_of(service.needs->items, [&](const StorageNeed& need) {
@@ -57,12 +66,9 @@ std::optional<SharedWriter> shared_writer_on(const StorageHosts& hosts,
     const auto sees_it = [&](uint32_t other) {
       return share_on(hosts, service, need.item, other) == here;
     };
-    const Presence found = hosts.presence(service, need.item, host);
-    const bool local = !here && (found == Presence::kData || found == Presence::kFile) &&
-                       hosts.reported(service, need.item, host) != nullptr;
     if (here && hosts.where(sees_it).size() > 1)
       out.sources[need.item.name] = *here;
-    else if (before.sources.contains(need.item.name) && !local)
+    else if (before.sources.contains(need.item.name))
       out.sources[need.item.name] = before.sources.at(need.item.name);
     else
       return std::nullopt;
@@ -93,9 +99,21 @@ bool gains_by_lease(const StorageHosts& hosts, const StorageView& view, const St
 bool has_other_share(const StorageHosts& hosts, const StorageView::Service& service,
                      const StorageItem& item, uint32_t host) {
   const std::optional<SharedWriter>& writer = service.doc->shared_writer;
-  return writer && writer->host != hosts[host].id && writer->sources.contains(item.name) &&
-         hosts.reported(service, item, host) != nullptr &&
+  if (!writer || !writer->sources.contains(item.name)) return false;
+  // Its last host may have mounted the share anew, as from a server with another name.
+  if (writer->host == hosts[host].id) return is_local_data(hosts, service, item, host);
+  return hosts.reported(service, item, host) != nullptr &&
          share_on(hosts, service, item, host) != writer->sources.at(item.name);
+}
+
+void accept_local_data(const StorageView& view, const NodeId& node, ServiceDoc& doc) {
+  const StorageHosts hosts(view);
+  const auto host = hosts.find(node);
+  for (const StorageView::Service& service : view.services)
+    if (service.doc->name == doc.name && host && doc.shared_writer)
+      for (const StorageNeed& need : service.needs->items)
+        if (is_local_data(hosts, service, need.item, *host))
+          doc.shared_writer->sources.erase(need.item.name);
 }
 
 Reason wait_for_writer(const StorageHosts& hosts, const StorageUnit& unit) {

@@ -9,7 +9,7 @@
 namespace kith {
 
 /// The service's record as of the hosts' reports, if it runs on `host`. Nothing: it has local data,
-/// or none. `leased` is left as it is. A share that is missing or hangs keeps its entry.
+/// or none. `leased` is left as it is. A share that is not mounted, or hangs, keeps its entry.
 [[nodiscard]] std::optional<SharedWriter> shared_writer_on(const StorageHosts& hosts,
                                                            const StorageView::Service& service,
                                                            uint32_t host);
@@ -22,6 +22,10 @@ namespace kith {
 /// Whether the host has something else under the name of one of the service's shares.
 [[nodiscard]] bool has_other_share(const StorageHosts& hosts, const StorageView::Service& service,
                                    const StorageItem& item, uint32_t host);
+
+/// For a user's move to that host. Where it has local data in the place of a share, the service
+/// goes on with that.
+void accept_local_data(const StorageView& view, const NodeId& node, ServiceDoc& doc);
 
 /// The wait of a service without a lease for a host that is unreachable, and may still run it.
 [[nodiscard]] Reason wait_for_writer(const StorageHosts& hosts, const StorageUnit& unit);

@@ -8,6 +8,7 @@
 #include "base/network_hints.h"
 #include "engine/plan.h"
 #include "engine/rollout.h"
+#include "failover/shared_writers.h"
 #include "lease/lease.h"
 #include "node/edits/edit_addresses.h"
 #include "node/edits/edit_copies.h"
@@ -22,6 +23,7 @@
 #include "node/store/homes.h"
 #include "node/store/listed_volumes.h"
 #include "node/store/storage_needs.h"
+#include "node/store/storage_view.h"
 #include "overlay/plan/reserved_addresses.h"
 #include "overlay/plan/small_subnet.h"
 #include "projects/readiness.h"
@@ -588,6 +590,7 @@ Result<Drafted> make(const MoveHome& edit, const Catalog& catalog, const DocStor
     doc.homes[slot.index] = edit.to;
     doc.storage.tentative.erase(slot.index);
     if (work.storage().find(doc.name) != nullptr) ++doc.storage.moves[slot.index];
+    if (doc.shared_writer) accept_local_data(storage_view(catalog, work.nodes()), edit.to, doc);
   }
   std::vector<Drafted> all;
   for (auto& [name, doc] : moved)

@@ -63,7 +63,11 @@ std::optional<SharedWriter> SharedWriterController::wanted(
   const auto first = std::ranges::find_if(ctx_.work.nodes(), is_reachable);
   if (first == ctx_.work.nodes().end() || (task != nullptr ? task->node : first->id) != ctx_.self())
     return out;
-  if (task != nullptr && task->generation == doc.generation)
+  // The user's move to another host may have accepted what that has in the place of a share.
+  const ServiceStorage* storage = ctx_.work.storage().find(doc.name);
+  const bool sent_away = out && storage != nullptr && storage->sent && doc.homes.contains(1) &&
+                         doc.homes.at(1) != ctx_.self();
+  if (task != nullptr && task->generation == doc.generation && !sent_away)
     out = shared_writer_on(hosts, service, *hosts.find(ctx_.self()));
   // A host that makes way for a shutdown may not hear that the next one has started it.
   if (const SlotTarget* slot = ctx_.work.assignment().find({doc.name, 1, {}});
