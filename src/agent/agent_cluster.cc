@@ -15,6 +15,7 @@
 #include "api/health/disk_use.h"
 #include "api/health/manager_socket.h"
 #include "base/time_text.h"
+#include "engine/guard/group.h"
 #include "overlay/plan/path_peers.h"
 #include "projects/operations/operation.h"
 
@@ -364,6 +365,9 @@ void Agent::leave(Leave how, bool force, Done done) {
   }
   farewells_.push_back(std::move(done));
   tasks_stay_ = how == Leave::kAgentStop;
+  if (guard_ && how == Leave::kShutdown)
+    for (const auto& [task, one] : guard_->guarded())
+      if (one.freezes) expect_stops(one);
   node_->leave(how, wake(), effects_);
   soon();
 }

@@ -356,19 +356,21 @@ Instant told_at(const Lifecycle& life) {
   return life.handover->began + kFarewell;
 }
 
-/// Another host that shuts down is stopping a task. It needs this host's vote for the lease, or its
-/// standby copy for the last writes.
-bool another_host_stops(const Context& ctx) {
+/// Another host is stopping a task, because it shuts down or this one's shutdown ends its lease. It
+/// needs this host's vote until then, or its standby copy for the last writes.
+bool another_host_stops(const Context& ctx, const LeaseController& leases) {
+  const bool just_told = ctx.now.mono < ctx.life.handover->began + Lifecycle::kLonely;
   return std::ranges::any_of(ctx.catalog.tasks(), [&](const auto& host) {
     const NodeInfo* info = ctx.catalog.info(host.first);
-    if (host.first == ctx.self() || ctx.work.hidden(host.first) || info == nullptr ||
-        !info->shuts_down)
-      return false;
+    if (host.first == ctx.self() || ctx.work.hidden(host.first) || info == nullptr) return false;
     return std::ranges::any_of(host.second, [&](const auto& one) {
       const TaskRecord& task = *one.second.record;
       const auto service = ctx.catalog.services().find(task.slot.service);
-      return task.state == TaskState::kRunning && task.desired != TaskState::kRunning &&
-             service != ctx.catalog.services().end() &&
+      if (task.state != TaskState::kRunning || service == ctx.catalog.services().end())
+        return false;
+      const bool stops = task.desired != TaskState::kRunning;
+      if (leases.loses_majority(task.slot)) return stops || just_told;
+      return stops && info->shuts_down &&
              (needs_lease(*service->second) ||
               ctx.work.storage().copy_set_of(task.slot) != nullptr);
     });
@@ -434,15 +436,18 @@ void Node::go_on_leaving(Now now) {
       return present(task) || task.state == TaskState::kRunning;  // what stops still answers
     };
     const bool agent_only = core_.life.ends_by(Leave::kAgentStop);
-    const bool needed = core_.life.ends_by(Leave::kShutdown) && another_host_stops(core_.context);
+    const bool needed =
+        core_.life.ends_by(Leave::kShutdown) && another_host_stops(core_.context, *leases_);
     if (needed || reconciler().in_grace_period(now.mono))
       core_.life.handover->until =
           std::min(now.mono, core_.life.handover->began + kLongestStop) + kMaxHandover;
     const bool busy =
-        agent_only ? copies_->hands_over()
+        agent_only ? copies_->hands_over() || leases_->hands_over()
                    : needed || unlisted || std::ranges::any_of(reconciler().tasks(), stays) ||
                          std::ranges::any_of(core_.controllers, &Controller::hands_over);
-    const bool alone = core_.life.booted && core_.swim.peers().empty();
+    // The agent would kill a slow stop at the end of its lease. The watchdog lets it go on.
+    const bool alone = (core_.life.booted && core_.swim.peers().empty()) ||
+                       (core_.life.ends_by(Leave::kShutdown) && leases_->is_cut_off(now));
     // It may just have heard that its standby copy lacks the primary's last writes.
     const bool saving =
         core_.life.ends_by(Leave::kShutdown) && !core_.disk.flushed() && core_.disk.fault().empty();

@@ -233,10 +233,11 @@ Status remove_installation(const UninstallOptions& options) {
 }
 
 /// False too if the agent does not answer at once: it may be stopped because it hangs.
-bool has_copy_sets(const AgentClient& agent) {
+/// Even without another host for its tasks, a host has to send last writes, or to vote.
+bool has_copies_or_leases(const AgentClient& agent) {
   const auto answer = agent.ask("GET", "/kith/v1/status", {}, std::chrono::seconds(3));
   const auto status = answer ? parse_json(*answer) : fail(answer.error());
-  return status && status->value("copy_sets", 0) != 0;
+  return status && (status->value("copy_sets", 0) != 0 || !status->value("voters", Json()).empty());
 }
 
 /// A handover lasts as long as the containers take to stop. systemd waits while the agent answers,
@@ -260,8 +261,10 @@ Status hand_over_at_shutdown(const std::string& socket) {
   const auto config = load_config(kConfigPath);
   const AgentClient agent(socket.empty() && config ? config->api.socket : socket_path(socket));
   if (reason != kShutdown) {
-    if (reason == kServiceOnly && has_copy_sets(agent)) {
-      print("Services that fail over to a standby are handed over. The other tasks stay.\n");
+    if (reason == kServiceOnly && has_copies_or_leases(agent)) {
+      print(
+          "Services that fail over to a standby or under a lease are handed over. The other tasks "
+          "stay.\n");
       const auto answer = await_handover(agent, "/kith/v1/leave?shutdown=1&agent_only=1");
       return answer ? Status{} : fail(answer.error());
     }
@@ -270,7 +273,7 @@ Status hand_over_at_shutdown(const std::string& socket) {
   }
   const auto nodes = ask_list(agent, "/kith/v1/nodes");
   if (!nodes) return fail(nodes.error());
-  if (!others_take_tasks(*nodes) && !has_copy_sets(agent)) {
+  if (!others_take_tasks(*nodes) && !has_copies_or_leases(agent)) {
     print("No other host can take tasks, so they stay.\n");
     return {};
   }

@@ -36,6 +36,8 @@ constexpr const char* kFenceGroup = "/kith-fence";
 constexpr const char* kPausedMark = "/kith-fence/paused";
 /// The start of another one's name. The rest is the second of CLOCK_BOOTTIME when the stop ends.
 constexpr const char* kStopMark = "/kith-fence/stop-";
+/// Likewise, for a stop that the agent has announced before any freeze.
+constexpr const char* kShutdownMark = "/kith-shutdown-";
 constexpr int64_t kLongestStopSeconds = std::chrono::seconds(kLongestStop).count();
 constexpr const char* kOwnNetwork = "/proc/thread-self/ns/net";
 
@@ -150,6 +152,26 @@ BoundSocket dropping_program() {
   return BoundSocket(call_bpf(BPF_PROG_LOAD, load));
 }
 
+int64_t boot_seconds() {
+  timespec now{};
+  clock_gettime(CLOCK_BOOTTIME, &now);
+  return now.tv_sec;
+}
+
+bool make_mark(const std::string& prefix) {
+  return make_group(prefix + std::to_string(boot_seconds() + kLongestStopSeconds));
+}
+
+/// Nothing if there is no such mark.
+std::optional<bool> mark_lasts(const std::string& prefix) {
+  std::optional<bool> out;
+  for (const std::string& one : groups_below(prefix.substr(0, prefix.rfind('/'))))
+    if (one.starts_with(prefix))
+      out = out.value_or(false) ||
+            boot_seconds() < std::strtoll(one.c_str() + prefix.size(), nullptr, 10);
+  return out;
+}
+
 }  // namespace
 
 std::string fence_fault() {
@@ -217,18 +239,19 @@ void Fence::unpause() const {
   (void)rmdir((group_ + kPausedMark).c_str());
 }
 
+void Fence::expect_stop() const {
+  (void)make_mark(group_ + kShutdownMark);
+}
+
+bool Fence::expects_stop() const {
+  return mark_lasts(group_ + kShutdownMark).value_or(false);
+}
+
 bool Fence::lets_stop() const {
-  timespec now{};
-  clock_gettime(CLOCK_BOOTTIME, &now);
-  const std::string prefix = group_ + kStopMark;
-  const std::vector<std::string> marks = groups_below(group_ + kFenceGroup);
-  const auto mark =
-      std::ranges::find_if(marks, [&](const std::string& one) { return one.starts_with(prefix); });
-  const bool stops =
-      mark != marks.end()
-          ? now.tv_sec < std::strtoll(mark->c_str() + prefix.size(), nullptr, 10)
-          : (pending_signals(process_) & kStopSignals) != 0 &&
-                make_group(prefix + std::to_string(now.tv_sec + kLongestStopSeconds));
+  const std::optional<bool> begun = mark_lasts(group_ + kStopMark);
+  const bool stops = expects_stop() || (begun ? *begun
+                                              : (pending_signals(process_) & kStopSignals) != 0 &&
+                                                    make_mark(group_ + kStopMark));
   if (!stops) return false;
   (void)set_children_frozen(false);
   unpause();

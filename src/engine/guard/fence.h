@@ -28,8 +28,12 @@ class Fence {
   /// For the host's own network: drops the packets of the container's sockets, or ends that. It
   /// needs cgroup v2.
   [[nodiscard]] bool filter_sockets(bool drops) const;
+  /// The host shuts down, so the container may have taken its stop signal when it is frozen.
+  void expect_stop() const;
+  [[nodiscard]] bool expects_stop() const;
   /// Only while its packets are dropped, and with the pid of its first process. If that has a stop
-  /// signal waiting, the container runs for up to 2 minutes, once per freeze. True meanwhile.
+  /// signal waiting, or after `expect_stop`, it runs for kLongestStop, once per freeze. True
+  /// meanwhile.
   [[nodiscard]] bool lets_stop() const;
   /// A container that was paused before stays paused.
   void thaw() const;

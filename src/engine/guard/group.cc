@@ -96,8 +96,14 @@ bool end_group(const Guarded& group) {
 }
 
 bool freeze_group(const Guarded& group) {
-  if (!group.freezes || !set_gate(group.gate, false)) return false;
+  if (!group.freezes) return false;
+  const bool gated = set_gate(group.gate, false);
   std::vector<GroupMember> members = members_of(group);
+  // A group that is being stopped has no gate any more.
+  const auto shuts_down = [](const GroupMember& one) {
+    return one.fence && one.fence->expects_stop();
+  };
+  if (!gated && std::ranges::none_of(members, shuts_down)) return false;
   std::erase_if(members, [](const GroupMember& one) {
     return one.fence && one.fence->raised() && access(one.gate.c_str(), F_OK) != 0 &&
            !one.fence->killed() && one.fence->lets_stop();
@@ -118,6 +124,15 @@ bool freeze_group(const Guarded& group) {
             set_gate(one.gate, false));
   });
   return true;
+}
+
+void expect_stops(const Guarded& one) {
+  if (one.container != kGroup) {
+    if (const auto fence = Fence::of(one.pid, one.container)) fence->expect_stop();
+    return;
+  }
+  for (const GroupMember& member : members_of(one))
+    if (member.fence) member.fence->expect_stop();
 }
 
 bool thaw_group(const Guarded& group) {

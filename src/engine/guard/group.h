@@ -13,4 +13,7 @@ namespace kith {
 [[nodiscard]] bool freeze_group(const Guarded& group);
 [[nodiscard]] bool thaw_group(const Guarded& group);
 
+/// Fence::expect_stop for each container of a group, or for a single one.
+void expect_stops(const Guarded& one);
+
 }  // namespace kith

@@ -7,6 +7,7 @@
 #include "base/listed.h"
 #include "base/size_text.h"
 #include "engine/plan.h"
+#include "engine/reconcile.h"
 #include "failover/input.h"
 #include "lease/wire.h"
 #include "node/leases/voters.h"
@@ -306,6 +307,57 @@ void LeaseController::note_isolation(Now now) {
     else if (now.mono >= alone_since_.try_emplace(group, now.mono).first->second + kCutOff)
       leases.cut_off(now.mono);
   }
+}
+
+/// Null unless the slot has a lease at whose end its task is stopped.
+const VoterList* LeaseController::stopping_voters(const SlotKey& slot) const {
+  const auto service = ctx_.catalog.services().find(slot.service);
+  if (service == ctx_.catalog.services().end() || !needs_lease(*service->second) ||
+      ctx_.work.storage().copy_set_of(slot) != nullptr)
+    return nullptr;
+  const auto group = leases_.find(service->second->voters);
+  return group == leases_.end() ? nullptr : &group->second.list();
+}
+
+bool LeaseController::loses_majority(const SlotKey& slot) const {
+  const VoterList* list = stopping_voters(slot);
+  const auto stays = [&](const NodeId& node) {
+    const NodeInfo* info = ctx_.catalog.info(node);
+    return present_voter(ctx_, node) && (info == nullptr || !info->shuts_down);
+  };
+  return list != nullptr && can_vote(ctx_, *list) &&
+         std::cmp_less(std::ranges::count_if(list->voters, stays), list->majority());
+}
+
+bool LeaseController::is_cut_off(Now now) const {
+  bool out = false;
+  tasks_.each_task([&](const TaskRecord& task) {
+    const auto service = ctx_.catalog.services().find(task.slot.service);
+    if (task.state != TaskState::kRunning || service == ctx_.catalog.services().end() ||
+        !needs_lease(*service->second) || ctx_.work.storage().copy_set_of(task.slot) == nullptr)
+      return;
+    const auto since = alone_since_.find(service->second->voters);
+    out = out || (since != alone_since_.end() && now.mono >= since->second + kCutOff);
+  });
+  return out;
+}
+
+bool LeaseController::lease_ends(const SlotKey& slot) const {
+  return ctx_.life.ends_by(Leave::kAgentStop) ? stopping_voters(slot) != nullptr
+                                              : loses_majority(slot);
+}
+
+void LeaseController::amend(Situation& situation) const {
+  if (leases_.empty()) return;
+  for (auto& [slot, facts] : situation.slots) facts.evicted = facts.evicted || lease_ends(slot);
+}
+
+bool LeaseController::hands_over() const {
+  bool stops = false;
+  tasks_.each_task([&](const TaskRecord& task) {
+    stops = stops || (task.state == TaskState::kRunning && lease_ends(task.slot));
+  });
+  return stops;
 }
 
 bool LeaseController::ready_to_stop(Now now) {

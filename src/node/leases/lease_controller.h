@@ -28,6 +28,16 @@ class LeaseController final : public Controller, public LocalLeases, private Edi
   /// has them, or has waited long enough.
   [[nodiscard]] bool ready_to_stop(Now now);
 
+  /// Whether voters that shut down are about to end the majority for a lease that cannot freeze.
+  [[nodiscard]] bool loses_majority(const SlotKey& slot) const;
+
+  /// Whether a task with standby copies runs here, and most of its voters do not answer.
+  [[nodiscard]] bool is_cut_off(Now now) const;
+
+  /// A task whose lease is known to end stops while that is still renewed, with its whole grace
+  /// period.
+  void amend(Situation& situation) const override;
+  [[nodiscard]] bool hands_over() const override;
   void document_changed(const std::string& key, const ServiceDoc*, Now now) override {
     voters_changed(key, now);
   }
@@ -53,6 +63,8 @@ class LeaseController final : public Controller, public LocalLeases, private Edi
   void hear_lease(const NodeId& from, const LeaseMessage& message, Now now);
   void renew_leases(Now now);
   void note_isolation(Now now);
+  [[nodiscard]] const VoterList* stopping_voters(const SlotKey& slot) const;
+  [[nodiscard]] bool lease_ends(const SlotKey& slot) const;
   [[nodiscard]] LeaseChoice choice_for(const ServiceDoc& service) const;
   [[nodiscard]] Instant remembers_since() const;
   void tend_voters(Now now);

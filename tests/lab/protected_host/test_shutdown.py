@@ -3,11 +3,12 @@
 import time
 from concurrent.futures import ThreadPoolExecutor
 
+import images
 from bare_host import provide_binary, shell, shut_down
 from cases import case, down
 from copies import LABELS, wait_standby
-from home_projects import HOME, wait_running
-from homelab import Homelab, site
+from home_projects import HOME, wait_fates, wait_running
+from homelab import Homelab, service, site
 from installation import form_cluster
 from lab import Lab
 from openrc_host import openrc
@@ -44,6 +45,39 @@ def a_slow_stop_ends_before_the_handover_while_the_other_projects_serve(lab: Lab
     nas.power_off()
     wait_running(nuc, "wiki", "game")
     wait_for(lambda: nuc.docker_exec("game-app-1", "cat", "/data/log").split() == ["start", "saved", "start"], 20, "it has the save")
+
+
+@case(**HOME | {"patient": True})
+def a_slow_stop_goes_on_when_the_lease_ends_because_the_other_hosts_have_shut_down_first(lab: Lab) -> None:
+    home = Homelab(lab)
+    nas = home.primary
+    slow = SLOW.replace(str(SLOW_S), "25")  # beyond the longest lease
+    home.up("game", {"app": site(8002) | {"command": ["sh", "-c", slow], "stop_grace_period": "5m"}})
+    home.protect()
+    for host in lab.others(nas.name):
+        host.cli("leave", "--shutdown", timeout=120)
+    with ThreadPoolExecutor() as pool:
+        pool.submit(nas.docker, "stop", "game-app-1", timeout=60)
+        nas.cli("leave", "--shutdown", timeout=120)
+        wait_for(lambda: home.file(nas, "game/data/log").read_text().split() == ["start", "saved"], 60, "it has saved", every=0.5)
+
+
+@case(**HOME | {"images": ("sqlite",), "patient": True})
+def a_project_whose_copy_has_a_flaw_stays_with_its_commits(lab: Lab) -> None:
+    home = Homelab(lab)
+    nas, nuc = home.primary, home.standby
+    home.write("notes/app.db", "")
+    home.up("notes", {"app": service(image=images.tag("sqlite"), volumes=["./app.db:/app.db"])})
+    home.up("wiki", {"app": site(8001)})
+    nas.docker_exec("notes-app-1", "sqlite3", "/app.db", "create table notes(text)")
+    home.protect()
+    commit = "pragma journal_mode=wal; insert into notes values (1);"
+    nas.docker_exec("-d", "notes-app-1", "sh", "-c", f"(echo '{commit}'; sleep 1d) | sqlite3 /app.db")
+    wait_for(lambda: "WAL mode" in home.projects(nuc)["notes"]["summary"], 70, "status names the flaw", every=0.2)
+    nas.cli("leave", "--shutdown", timeout=120)
+    nas.power_off()
+    wait_fates(home, nuc, notes="left")
+    wait_running(nuc, "wiki")
 
 
 def write_at_the_stop(primary: SystemdHost, standby: SystemdHost) -> None:

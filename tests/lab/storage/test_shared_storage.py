@@ -20,6 +20,8 @@ from snapshot_commands import NEVER, snapshot
 
 BINDFS = ("bindfs", "libfuse2")
 WRITER = "trap exit TERM; while :; do echo $ON >> /data/rows; sleep 0.1; done"
+SLOW_S = 14  # more than a lease leaves for a stop
+SLOW = f"echo start >> /data/log; trap 'sleep {SLOW_S}; echo saved >> /data/log; exit' TERM; sleep 1d & wait"
 SERVICES = ("folder", "volume")
 
 
@@ -82,6 +84,52 @@ def losses(host: Host) -> list[dict[str, str]]:
     """Of each entry of the history, for the outages that are over."""
     return [{one["name"]: one["loss"] for one in entry["outages"] if one["down_ms"] is not None}
             for entry in json.loads(host.cli("history", "--format", "json"))]
+
+
+@case(hosts=3, agents=False, needs=(bindfs,), seconds=400, patient=True)
+def it_gets_its_grace_period_when_its_agent_is_stopped_and_when_the_voters_shut_down(lab: Lab) -> None:
+    log = Shares(lab).store / "db/log"
+    lab.start_agents(timeout=90)
+    create(lab["h1"], "db", 1, "sh", "-c", SLOW,
+           options=("--no-resolve-image", "--stop-grace-period", "60s", "--mount", "source=db,volume-driver=nas,target=/data"))
+
+    def holder() -> Host:
+        host = wait_for(lambda: next((one for one in lab if one.engine.running("db")), None), 90, "it runs", every=0.5)
+        wait_for(lambda: "it has a lease" in host.cli("explain", "db.1"), 90, "it has a lease", every=0.5)
+        wait_for(lambda: log.read_text().endswith("start\n"), 30, "it has started")
+        return host
+
+    first = holder()
+    first.kith.call("POST", "/kith/v1/leave?shutdown=1&agent_only=1", timeout=90)
+    second = holder()
+    assert second is not first and log.read_text().split() == ["start", "saved", "start"]
+
+    last_voter, = (host for host in lab if host not in (first, second))
+    last_voter.cli("leave", "--shutdown", timeout=120)
+    last_voter.power_off()
+    wait_for(lambda: not second.engine.running("db"), 60, "it has ended", every=0.5)
+    assert log.read_text().split() == ["start", "saved"] * 2
+
+
+@case(hosts=3, agents=False, needs=(bindfs,), seconds=300)
+def it_starts_on_the_files_under_a_mount_point_only_when_the_owner_says_so(lab: Lab) -> None:
+    shares, home = Shares(lab), lab["h1"]
+    lab.start_agents(timeout=90)
+    shares.start_on(home)
+    await_leases(home)
+    home.run("umount", "--lazy", str(shares.mount))
+    (shares.mount / "folder").mkdir()
+    leftover = shares.mount / "folder/rows"
+    leftover.write_text("old\n")
+    home.docker("kill", *home.docker("ps", "--quiet", "--filter", "name=folder").split())
+    wait_for(lambda: len(shares.writers("folder")) == 2, 90, "a host with the share writes", every=0.5)
+    assert leftover.read_text() == "old\n"
+
+    home.cli("move", "--no-copy", "--yes", "folder.1", home.name, timeout=90)
+    wait_for(lambda: home.name in leftover.read_text() and "lease" not in home.cli("explain", "folder.1"), 90, "it is local", every=0.5)
+    home.docker("kill", *home.docker("ps", "--quiet", "--filter", "name=folder").split())
+    wait_for(lambda: home.engine.running("folder"), 60, "it stays with its local data", every=0.5)
+    assert len(shares.writers("folder")) == 2
 
 
 @case(hosts=2, agents=False, needs=(bindfs,), seconds=240)
