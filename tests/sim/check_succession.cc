@@ -37,6 +37,7 @@ class SuccessionChecker final : public Checker {
         const TurnKey key{host, world.host(host).lives(), set.name()};
         if (!set.heir.none() && world.host(host).node().work().hidden(set.heir))
           missed_[{host, set.heir}] = world.now();
+        if (set.heir.none() && set.record.stopping) handing_over_[{host, set.name()}] = world.now();
         const auto known = before.find(key);
         if (known == before.end() && set.evicts(world.host(host).id())) continue;
         turns_[key] = known == before.end() ? world.now() : known->second;
@@ -113,6 +114,10 @@ class SuccessionChecker final : public Checker {
   void judge_successor(World& world, const SimHost& at, const CopySet& set,
                        const std::string& stop) {
     if (!set.heir.none()) {
+      // A user's choice has replaced the handover between its order to stop and the signal.
+      if (const auto ordered = handing_over_.find({at.index(), set.name()});
+          ordered != handing_over_.end() && world.now() - ordered->second <= kToStop)
+        return;
       // One that is down may have promoted its copy.
       const auto missed = missed_.find({at.index(), set.heir});
       const bool down = at.node().work().hidden(set.heir) ||
@@ -135,6 +140,7 @@ class SuccessionChecker final : public Checker {
   const FakeCopiers& copiers_;
   std::map<std::pair<size_t, NodeId>, Instant> missed_;  ///< when a host last held its heir down
   std::map<TurnKey, Instant> turns_;  ///< since when each has served without a break
+  std::map<std::pair<size_t, std::string>, Instant> handing_over_;  ///< when a host last was
   std::set<size_t> started_alone_;
   std::set<std::tuple<std::string, NodeId, uint64_t>> commands_;
   std::map<std::pair<NodeId, StorageItem>, Instant> chosen_;
