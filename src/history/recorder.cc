@@ -64,6 +64,16 @@ bool has_ended_before(const Outage& outage, int64_t time) {
   return outage.down_ms && outage.began + *outage.down_ms < time;
 }
 
+/// A witness adopts only the open outages of an incident, so its own account may lack that one.
+bool had_outage(const std::vector<Account>& incidents, const Account& own, const std::string& key,
+                int64_t before) {
+  return std::ranges::any_of(incidents, [&](const Account& one) {
+    const auto outage = one.outages.find(key);
+    return one.same_incident(own) && outage != one.outages.end() &&
+           has_ended_before(outage->second, before);
+  });
+}
+
 /// At the end of an outage. Each loss comes from the host that has caused it, so this only looks
 /// for the proof that there was none. `moved`: it runs on another host.
 std::optional<WriteLoss> loss_at_end(const Outage& outage, const Sight::Workload& workload,
@@ -323,7 +333,8 @@ Account* Recorder::cause_of_stop(const NodeId& host, const std::string& key, int
                           ? !has_ended_before(known->second, stopped)
                           : one.operation == operation && one.action == action;
     return one.host == host && one.cause == cause && fits && one.began > stopped - kToMoveMs &&
-           one.ended().value_or(stopped) > stopped - kOneMoveMs;
+           one.ended().value_or(stopped) > stopped - kOneMoveMs &&
+           !had_outage(incidents_, one, key, stopped - kOneMoveMs);
   });
   Account& account = goes_on != own_.end() ? *goes_on : open(host, *cause, stopped, sight);
   account.back = account.back.value_or(stopped);

@@ -403,6 +403,31 @@ TEST_CASE("history: the handover of an agent that stops is a part of that incide
         "lost.");
 }
 
+TEST_CASE("history: a witness that has adopted a move puts no later one in its place") {
+  Hosts hosts(3);
+  hosts.start("blog", 0);
+  hosts.run(1);
+  const int64_t first = hosts.now;
+  for (auto& [name, workload] : hosts.workloads) workload = {.stopping = Cause::kMove};
+  hosts.run(8);
+  hosts.workloads["web"] = {};
+  hosts.start("web", 0);
+  hosts.run(60);
+  hosts.restart(2);
+  hosts.run(60);
+  const int64_t second = hosts.now;
+  hosts.workloads["web"] = {.stopping = Cause::kMove};
+  hosts.run(2);
+  hosts.workloads["web"] = {};
+  hosts.start("web", 2);
+  hosts.run(30);
+  std::set<int64_t> began;
+  for (const Json& entry : hosts.history())
+    for (const Json& outage : entry["outages"])
+      if (outage["name"] == "web") began.insert(outage["began_ms"].get<int64_t>());
+  CHECK_MESSAGE(began == (std::set{first, second}), hosts.history().dump());
+}
+
 TEST_CASE("history: each power cut of all hosts is one incident") {
   Hosts hosts(3);
   for (const size_t cuts : {1U, 2U}) {
