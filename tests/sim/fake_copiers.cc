@@ -402,8 +402,11 @@ void FakeCopiers::keep(size_t host, const StorageItem& item, std::map<StorageIte
   const std::string id = std::to_string(rng_.below(100'000'000));
   disks_[host].kept.push_back({item, id, "/kept", world_.host(host).now().wall, true});
   if (const auto copy = disks_[host].ledger.find(item);
-      copy != disks_[host].ledger.end() && copy->second.root == folder.mapped().root)
+      copy != disks_[host].ledger.end() && copy->second.root == folder.mapped().root) {
     disks_[host].kept.back().branch = copy->second.lineage.branch();
+    // The history tells the loss of a former primary's writes by it.
+    if (unit && copy->second.whole()) disks_[host].kept.back().seed = copy->second.lineage.seed;
+  }
   disks_[host].aside[id] = std::move(folder.mapped());
   storage_changed(host);
 }
