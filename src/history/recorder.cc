@@ -487,7 +487,11 @@ Outage* Recorder::outage_of(const Sight::Loss& loss, bool force, const Sight& si
   };
   if (const auto own = std::find_if(own_.rbegin(), own_.rend(), spans_it); own != own_.rend())
     return &own->outages.at(key);
+  // Those writes are from a time apart from the others, and giving them up stops nothing.
+  const bool given_up =
+      loss.from == self_ && loss.started_by == StartedBy::kNone && loss.operation == 0;
   const auto has_led_to_it = [&](const Account& one) {
+    if (given_up && one.planned() && one.began > loss.at) return false;
     return one.host == loss.from && one.began <= loss.at + kToSeeMs &&
            (restores ? one.operation == loss.operation
                      : !one.planned() || one.ended().value_or(loss.at) >= loss.at) &&
@@ -508,7 +512,7 @@ Outage* Recorder::outage_of(const Sight::Loss& loss, bool force, const Sight& si
   Outage outage{.began = loss.at, .timed = true};
   if (incident != nullptr && incident->outages.contains(key))
     outage = incident->outages.at(key), outage.first_hand = outage.timed = false;
-  else if (is_wanted && workload->second.runs.empty())
+  else if (is_wanted && workload->second.runs.empty() && !given_up)
     outage.at_least = true;
   else
     outage.down_ms = 0;

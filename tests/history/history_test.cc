@@ -428,6 +428,34 @@ TEST_CASE("history: a witness that has adopted a move puts no later one in its p
   CHECK_MESSAGE(began == (std::set{first, second}), hosts.history().dump());
 }
 
+TEST_CASE("history: writes that a host gives up just before a reboot belong to its partition") {
+  Hosts hosts(3);
+  hosts.start("web", 1);
+  hosts.run(5);
+  hosts.all[0].side = 1;
+  hosts.run(20);
+  hosts.all[0].side = 0;
+  hosts.run(2);
+  hosts.all[0].losses.push_back({.workload = "web", .id = 9, .from = id_of(0), .at = hosts.now});
+  hosts.run(5);
+  hosts.all[0].says = Cause::kReboot;
+  hosts.run(2);
+  hosts.power_off(0);
+  hosts.run(40);
+  hosts.workloads["web"].runs.clear();
+  hosts.restart(0, Start::kNewBoot);
+  hosts.run(20);
+  hosts.start("web", 1);
+  hosts.run(20);
+  const Json found = hosts.history();
+  REQUIRE_MESSAGE(found.size() == 2, found.dump());
+  CHECK(found[0]["outages"].empty());
+  CHECK(found[1]["cause"] == "partition");
+  REQUIRE(found[1]["outages"].size() == 1);
+  CHECK(found[1]["outages"][0]["loss"] == "unknown");
+  CHECK(found[1]["outages"][0]["down_ms"] == 0);
+}
+
 TEST_CASE("history: each power cut of all hosts is one incident") {
   Hosts hosts(3);
   for (const size_t cuts : {1U, 2U}) {
