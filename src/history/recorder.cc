@@ -195,6 +195,14 @@ Account* Recorder::account_of(const Account& incident, bool begin) {
 void Recorder::adopt(const Sight& sight) {
   const auto before = std::exchange(heard_, {});
   for (const Account& incident : incidents_) {
+    // What it has adopted from its own records at its start may have ended while it was away.
+    if (Account* const own = account_of(incident, false))
+      std::erase_if(own->outages, [&](const auto& one) {
+        const auto& [key, outage] = one;
+        const auto theirs = incident.outages.find(key);
+        return !outage.down_ms && !outage.timed && !outage.has_loss() && !runs_.contains(key) &&
+               theirs != incident.outages.end() && theirs->second.down_ms;
+      });
     if (incident.ended()) continue;
     const std::pair id(incident.host, incident.episode);
     const int64_t heard = heard_[id] = before.contains(id) ? before.at(id) : sight.now;

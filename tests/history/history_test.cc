@@ -403,6 +403,34 @@ TEST_CASE("history: the handover of an agent that stops is a part of that incide
         "lost.");
 }
 
+TEST_CASE("history: a loss is not put into an outage that ended while its host was off") {
+  Hosts hosts(3);
+  hosts.give_data();
+  hosts.all[0].says = Cause::kReboot;
+  hosts.workloads["web"].runs.clear();
+  hosts.run(2);
+  hosts.power_off(0);
+  hosts.start("web", 1);
+  hosts.run(30);
+  hosts.workloads["web"].runs.clear();
+  hosts.restart(0, Start::kNewBoot);
+  hosts.all[0].side = 1;
+  hosts.run(1);
+  hosts.all[0].side = 0;
+  hosts.run(20);
+  const int64_t failure = hosts.now;
+  hosts.power_off(1);
+  hosts.run(10);
+  hosts.promote("web", 0, 1, WriteLoss::at_most(22'000));
+  hosts.run(30);
+  std::vector<int64_t> began;
+  for (const Json& entry : hosts.history())
+    for (const Json& outage : entry["outages"])
+      if (outage["loss"] == "at_most") began.push_back(outage["began_ms"].get<int64_t>());
+  REQUIRE_MESSAGE(began.size() == 1, hosts.history().dump());
+  CHECK(began[0] >= failure);
+}
+
 TEST_CASE("history: a witness that has adopted a move puts no later one in its place") {
   Hosts hosts(3);
   hosts.start("blog", 0);
