@@ -31,6 +31,11 @@ class MovePlanner {
     if (const Reason& wait = plan_.find(wish_.slot.service)->wait_of(wish_.slot.index);
         wait.code == ReasonCode::kSeveralCopies && !wish_.no_copy)
       return refuse("it " + wait.text());
+    if (const auto lacking = missing_shares(); !lacking.empty() && !wish_.no_copy)
+      return refuse(
+          "it " +
+          Reason{ReasonCode::kOtherShare, wish_.slot, hosts_.name(to_), {}, lacking.front().second}
+              .text());
     std::vector<StorageItem> binds = wish_.binds;
     if (set_ != nullptr) binds.insert(binds.end(), set_->items.begin(), set_->items.end());
     const bool again = set_ != nullptr && set_->transfer && set_->transfer->to == wish_.to;
@@ -119,6 +124,7 @@ class MovePlanner {
       add_flaws(outlook, out);
     else if (*planned || wish_.no_copy)
       add_newer_data(outlook, services, out);
+    add_missing_shares(out);
     add_second_writers(out);
     return out.text.empty() ? std::nullopt : std::optional(out);
   }
@@ -173,6 +179,25 @@ class MovePlanner {
     out.text = "The copy of " + first_few(names) + " on " + hosts_.name(to_) +
                " has a flaw, which `kith status` names, so it can lack writes of any age. This "
                "move starts on that copy, and discards every write that it lacks.";
+  }
+
+  /// The shares that the group has used, and that the target does not have.
+  std::vector<std::pair<const ServiceDoc*, StorageItem>> missing_shares() const {
+    std::vector<std::pair<const ServiceDoc*, StorageItem>> out;
+    for (const StorageUnit& unit : group_)
+      for (const StorageNeed& need : unit.service->needs->items)
+        if (has_other_share(hosts_, *unit.service, need.item, to_))
+          out.emplace_back(&unit.doc(), need.item);
+    return out;
+  }
+
+  void add_missing_shares(DiscardedWrites& out) const {
+    for (const auto& [service, item] : missing_shares()) {
+      out.text += (out.text.empty() ? "" : " ") + hosts_.name(to_) +
+                  " does not have the share of " + item.text() +
+                  ". This move starts on what is there, without the data on the share.";
+      out.services[service->name] = service->shared_writer->host;
+    }
   }
 
   void add_second_writers(DiscardedWrites& out) const {

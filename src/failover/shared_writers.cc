@@ -112,7 +112,7 @@ void accept_local_data(const StorageView& view, const NodeId& node, ServiceDoc& 
   for (const StorageView::Service& service : view.services)
     if (service.doc->name == doc.name && host && doc.shared_writer)
       for (const StorageNeed& need : service.needs->items)
-        if (is_local_data(hosts, service, need.item, *host))
+        if (has_other_share(hosts, service, need.item, *host))
           doc.shared_writer->sources.erase(need.item.name);
 }
 

@@ -125,6 +125,9 @@ def it_starts_on_the_files_under_a_mount_point_only_when_the_owner_says_so(lab: 
     wait_for(lambda: len(shares.writers("folder")) == 2, 90, "a host with the share writes", every=0.5)
     assert leftover.read_text() == "old\n"
 
+    for options, said in (((), "does not have the share"), (("--no-copy",), "--yes")):
+        refused = home.cli("move", *options, "folder.1", home.name, check=False)
+        assert refused.returncode != 0 and said in refused.stderr, refused
     home.cli("move", "--no-copy", "--yes", "folder.1", home.name, timeout=90)
     wait_for(lambda: home.name in leftover.read_text() and "lease" not in home.cli("explain", "folder.1"), 90, "it is local", every=0.5)
     home.docker("kill", *home.docker("ps", "--quiet", "--filter", "name=folder").split())
