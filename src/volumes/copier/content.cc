@@ -180,7 +180,11 @@ class PrimaryPlace {
     // A mere reader of the old folder must not let a writer start on a missing one.
     const bool startable = !starts_ || (!inode_.empty() && disk == Disk::kThere);
     const bool same_kind = !inode_.empty() && identity_of(path_).empty() == copy_.file;
-    const bool successor = disk == Disk::kThere && same_kind;
+    // A protected host's owner starts containers without asking, and what they write must be
+    // copied.
+    const bool chosen = disk == Disk::kUnsure && !starts_ && users && users->writes_new &&
+                        host_.links.is_user(item_, {});
+    const bool successor = (disk == Disk::kThere || chosen) && same_kind;
     // Only a writer can have something in the old one that the next start must get.
     if (users && users->old.found &&
         (users->old.writable || (!users->has_new && startable && !(successor && filled()))))

@@ -149,16 +149,24 @@ def nothing_is_copied_onto_the_mount_point_of_a_missing_disk_and_a_stopped_proje
     while time.monotonic() < until:
         assert running(nas) == {"photos-app-1"} and starts(nas) == before
         time.sleep(1)
-    home.run(nas, f"mount -o loop {nas.dir}/usb.img usb")
+    mount_small_disk(nas, f"{home.folder}/usb", 80)
+    home.write("usb/archive/index.html", "restored")
     wait_fates(home, nas, archive="protected", photos="protected")
+    home.compose("archive", "up -d")
+    store(nas, "archive", "on the new disk")
+    copied = home.file(nuc, "usb/.kith-standby-archive/copy/index.html")
+    wait_for(lambda: copied.read_text() == "on the new disk", 90, "the new disk is copied", every=0.5)
+    home.compose("archive", "stop")
 
     home.run(nas, "umount --lazy tank")
     wait_running(nuc, "photos")
     store(nuc, "photos", "written away")
-    wait_for(lambda: "which is not mounted" in home.projects(nuc)["photos"]["summary"], 90, "status names the disk", every=0.5)
+    home.up("music", {"app": site(8003, volumes=["../tank/music:/data"])}, nuc)
+    for name in ("photos", "music"):
+        wait_for(lambda: "which is not mounted" in home.projects(nuc)[name]["summary"], 90, "status names the disk", every=0.5)
     assert home.run(nas, "ls -A tank") == ""
     home.run(nas, f"mount -o loop {nas.dir}/tank.img tank")
-    wait_running(nas, "photos")
+    wait_running(nas, "photos", "music")
     assert home.file(nuc, "tank/.kith-standby-photos/copy/index.html").read_text() == "written away"
     assert home.run(nas, "cat tank/photos/index.html") == "written away"
 

@@ -51,9 +51,7 @@ class Preparation {
     if (!real) return fail(real.error());
     path_ = own_ ? own_->path : *real;
     if ((in_place_ = record_in_place(host_, item_, *real))) return {};
-    // A copy on the bare mount point would fill another disk, and be hidden by the next mount.
-    if (own_ && lacks_its_disk(item_, *own_) && host_.places.locate(item_, *own_).empty())
-      return lacks_copy("is on " + own_->mount + ", which is not mounted. Mount it");
+    if (Status mounted = check_disks(*real); !mounted) return mounted;
     if (Status made = prepare_parents(); !made) return made;
     if (Status moved = host_.places.make_private(item_); !moved) return moved;
     const std::string standby = standby_path(host_.places.folder(), item_, path_);
@@ -68,7 +66,7 @@ class Preparation {
     // Volumes are on the ledger's disk, but a folder's disk may have failed to mount.
     if (own_ && found.empty() && own_->role == CopyRole::kStandby &&
         item_.kind == StorageItem::Kind::kPath && identity_of(above) != own_->above)
-      return lacks_copy("is gone. Mount its disk");
+      return lacks_copy(item_, "is gone. Mount its disk");
     if (!found.empty())
       if (Status same = host_.places.check_same_place(item_, *own_); !same) return same;
     if (!exact_ || (!found.empty() && found == own_->path))
@@ -156,10 +154,21 @@ class Preparation {
   int64_t growth = 0;
 
  private:
-  [[nodiscard]] Status lacks_copy(const std::string& why) const {
-    return fail(ErrorCode::kInvalid, "the copy of " + item_.name + " there " + why +
+  [[nodiscard]] Status lacks_copy(const StorageItem& item, const std::string& why) const {
+    return fail(ErrorCode::kInvalid, "the copy of " + item.name + " there " + why +
                                          ", or forget it with `kith volume rm --force --node " +
-                                         order_.own_name + " " + shell_word(item_.name) + "`");
+                                         order_.own_name + " " + shell_word(item.name) + "`");
+  }
+
+  /// A copy on a bare mount point would fill another disk, and be hidden by the next mount. The
+  /// records of this host's former primaries say where disks belong.
+  [[nodiscard]] Status check_disks(const std::string& real) const {
+    if (is_volume(item_) || (own_ && !host_.places.locate(item_, *own_).empty())) return {};
+    for (const auto& [item, copy] : host_.ledger.state().copies)
+      if (path_within(real, copy.mount) && lacks_its_disk(item, copy) &&
+          host_.places.locate(item, copy).empty())
+        return lacks_copy(item, "is on " + copy.mount + ", which is not mounted. Mount it");
+    return {};
   }
 
   /// The owner of a unit has deleted it, and has restored it or made another of that name.
@@ -171,10 +180,17 @@ class Preparation {
             }));
   }
 
+  /// Another disk, without the copy, is mounted where this former primary was.
+  [[nodiscard]] bool has_new_disk() const {
+    return !is_volume(item_) && own_->role == CopyRole::kClosed && !own_->at_own_path &&
+           own_->mount.size() > 1 && is_mounted(own_->mount) &&
+           identity_of(own_->mount) != own_->disk && host_.places.locate(item_, *own_).empty();
+  }
+
   /// The owner has removed this host's folder from a disk that is there, and the primary has other
   /// data of that name. Nothing can be put back.
   Status forget_namesake() {
-    if (own_ && has_left_its_unit(item_, *own_, source_.lineage)) {
+    if (own_ && (has_left_its_unit(item_, *own_, source_.lineage) || has_new_disk())) {
       own_.reset();
       return host_.ledger.forget(item_);
     }
