@@ -559,6 +559,7 @@ TEST_CASE("row 9: the task that a user's move has started stays, until the slot 
   TaskRecord& mine = scene.copy(5, 1);
   TaskRecord& other = scene.copy(6, 2);
   mine.exclusive_volumes = other.exclusive_volumes = true;
+  other.created = {20};
   other.side = 1;
   scene.view.peers[0].separation = {2, true};
   CHECK(scene.only(ActionKind::kClaim, 9));

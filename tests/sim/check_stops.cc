@@ -187,6 +187,9 @@ class StopChecker final : public Checker {
     if (completed(doc, container.slot)) return true;
     // Not moved, but ended.
     const SlotTarget* slot = node.work().assignment().find(container.slot);
+    // A single writer of shared storage ends before it starts on the host that it moves to.
+    if (doc.shared_writer && slot != nullptr && !slot->target.none() && slot->target != at.id())
+      return true;
     if (const auto self = find_node(node.work().view(), at.id());
         self && (slot == nullptr || slot->target.none()) &&
         first_unmet(doc.spec.constraints, node.work().nodes()[*self]))

@@ -194,11 +194,14 @@ TEST_CASE_FIXTURE(Parent, "rest: a link that 0.6.0 has left on the standby is no
   CHECK(fs::read_symlink(standby(other) + "/latest") == "db");
 }
 
-TEST_CASE_FIXTURE(Parent, "rest: a shared folder gets its mode unless the host uses it too") {
+TEST_CASE_FIXTURE(
+    Parent, "rest: a shared folder gets its mode, and loses no permission that the host uses") {
   if (!start()) return;
   fs::remove(at(other, "media/own" + kOddName));
   fs::perms top = fs::status(at(other)).permissions();
-  SUBCASE("the host has names in the top folder") {}
+  SUBCASE("the host has names in the top folder") {
+    if (geteuid() == 0) top |= fs::perms(0770);
+  }
   SUBCASE("it has none") fs::remove_all(at(other, "dns")), top = fs::perms(0770);
   for (const char* name : {"", "media"}) fs::permissions(at(home, name), fs::perms(0770));
   hand_over(home, other);
