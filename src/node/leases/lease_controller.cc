@@ -313,7 +313,7 @@ void LeaseController::note_isolation(Now now) {
 const VoterList* LeaseController::stopping_voters(const SlotKey& slot) const {
   const auto service = ctx_.catalog.services().find(slot.service);
   if (service == ctx_.catalog.services().end() || !needs_lease(*service->second) ||
-      ctx_.work.storage().copy_set_of(slot) != nullptr)
+      choice_for(*service->second).kind.freezes)
     return nullptr;
   const auto group = leases_.find(service->second->voters);
   return group == leases_.end() ? nullptr : &group->second.list();
@@ -330,21 +330,13 @@ bool LeaseController::loses_majority(const SlotKey& slot) const {
 }
 
 bool LeaseController::is_cut_off(Now now) const {
-  bool out = false;
-  tasks_.each_task([&](const TaskRecord& task) {
-    const auto service = ctx_.catalog.services().find(task.slot.service);
-    if (task.state != TaskState::kRunning || service == ctx_.catalog.services().end() ||
-        !needs_lease(*service->second) || ctx_.work.storage().copy_set_of(task.slot) == nullptr)
-      return;
-    const auto since = alone_since_.find(service->second->voters);
-    out = out || (since != alone_since_.end() && now.mono >= since->second + kCutOff);
-  });
-  return out;
+  return !alone_since_.empty() && holdings_.freezes_before(now.mono + kLeaseStall);
 }
 
 bool LeaseController::lease_ends(const SlotKey& slot) const {
-  return ctx_.life.ends_by(Leave::kAgentStop) ? stopping_voters(slot) != nullptr
-                                              : loses_majority(slot);
+  if (!ctx_.life.ends_by(Leave::kAgentStop)) return loses_majority(slot);
+  // A set with standby copies is handed over instead.
+  return stopping_voters(slot) != nullptr && ctx_.work.storage().copy_set_of(slot) == nullptr;
 }
 
 void LeaseController::amend(Situation& situation) const {

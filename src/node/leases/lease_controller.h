@@ -31,7 +31,7 @@ class LeaseController final : public Controller, public LocalLeases, private Edi
   /// Whether voters that shut down are about to end the majority for a lease that cannot freeze.
   [[nodiscard]] bool loses_majority(const SlotKey& slot) const;
 
-  /// Whether a task with standby copies runs here, and most of its voters do not answer.
+  /// Whether most voters do not answer, and a task here is about to freeze.
   [[nodiscard]] bool is_cut_off(Now now) const;
 
   /// A task whose lease is known to end stops while that is still renewed, with its whole grace
