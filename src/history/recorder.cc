@@ -490,8 +490,11 @@ Outage* Recorder::outage_of(const Sight::Loss& loss, bool force, const Sight& si
   const bool restores = loss.started_by == StartedBy::kRestore;
   const auto spans_it = [&](const Account& one) {
     const auto outage = one.outages.find(key);
+    // A move just after a restore has not caused its loss.
+    const bool of_another =
+        restores && one.planned() && one.operation != 0 && one.operation != loss.operation;
     return outage != one.outages.end() && outage->second.began <= loss.at + kToSeeMs &&
-           !has_ended_before(outage->second, loss.at);
+           !has_ended_before(outage->second, loss.at) && !of_another;
   };
   if (const auto own = std::find_if(own_.rbegin(), own_.rend(), spans_it); own != own_.rend())
     return &own->outages.at(key);
