@@ -10,6 +10,7 @@
 #include "snapshots/label.h"
 #include "state/host_paths.h"
 #include "state/in_place.h"
+#include "state/parent_rest.h"
 #include "state/protection.h"
 
 namespace kith {
@@ -306,7 +307,7 @@ class SnapshotPlanner {
     std::erase_if(all, [&](const StorageItem& item) {
       const auto is_inside = [&](const StorageItem& one) { return lies_in(one, item); };
       if (covers(copied, item)) return true;
-      if (std::ranges::any_of(copied, is_inside))
+      if (is_rest(item) || std::ranges::any_of(copied, is_inside))
         left_out_[item] = "it holds protected data, and its project stays behind";
       else if (path_within(view_.repository_folder, item.name))
         left_out_[item] = "it holds the repository";
