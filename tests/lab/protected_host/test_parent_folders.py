@@ -149,6 +149,8 @@ def nothing_is_copied_onto_the_mount_point_of_a_missing_disk_and_a_stopped_proje
     while time.monotonic() < until:
         assert running(nas) == {"photos-app-1"} and starts(nas) == before
         time.sleep(1)
+    assert "kith" in home.refused(nas, "docker start archive-app-1")
+    assert running(nas) == {"photos-app-1"}
     mount_small_disk(nas, f"{home.folder}/usb", 80)
     home.write("usb/archive/index.html", "restored")
     wait_fates(home, nas, archive="protected", photos="protected")

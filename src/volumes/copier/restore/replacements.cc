@@ -177,7 +177,10 @@ Result<Swap> plan_swap(const CopyHost& host, const DataJob& job, const DataTree&
   const bool volume = item.kind == StorageItem::Kind::kVolume;
   const auto place = place_of(host, item);
   if (!place) return fail(place.error());
-  Status ready = check_mounted(item, *place, job.expectation(item).unmounted);
+  const auto own = host.ledger.find(item);
+  Status ready = check_mounted(
+      item, *place,
+      own && lacks_its_disk(item, *own) ? own->mount : job.expectation(item).unmounted);
   if (ready && !volume) ready = make_parents(item.name, tree.parents);
   if (ready && !tree.below.empty() &&
       (tree.file || clean_path("/" + tree.below) != "/" + tree.below))
