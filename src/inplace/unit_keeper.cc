@@ -307,9 +307,7 @@ void UnitKeeper::classify(Turn& turn) {
   for (const auto& [name, summary] : turn.unit().projects) {
     Project& project = projects_[name];
     // Its owner must not start a stopped project on data that has been refused since.
-    const auto listed = turn.unit().projects.find(name);
-    const bool refused =
-        order.held.contains(name) && listed != turn.unit().projects.end() && !listed->second.runs;
+    const bool refused = order.held.contains(name) && !summary.runs;
     const bool open = serves && turn.marks[Mark::kOpen].contains(name) && !refused;
     const bool served = turn.memory.served.projects.contains(name);
     if (order.left.contains(name) && (order.left.at(name) || !open)) {
