@@ -199,8 +199,7 @@ def upgrade_busy_projects(lab, version, *diaries):
         project.write(home, "new")
 
     def untouched():
-        """The containers, and the inodes of the large files in all copies. The upgrade adds one to the kept data."""
-        large_files = ("-name", "bulk", "!", "-path", "*/.kith-unchanged/*", "-printf", "%p:%s:%i\\n")
+        """The containers, and the inodes of the large files in all copies."""
         return [(sorted((one["Id"], host.engine.get(f"/containers/{one['Id']}/json")["State"]["StartedAt"])
                         for project in diaries for one in project.containers(host)),
                  sorted(host.run("find", *release_project.STORED, "-name", "bulk", "-printf", "%i\\n", check=False).split()))
