@@ -40,9 +40,16 @@ class DocumentChecker final : public Checker {
     // A later one from elsewhere may have won meanwhile, and need not be on disk yet.
     if (document.version.author != at.id()) return;
     const auto stored = at.disk().version_of(document.key);
-    expect(world, "acknowledged edits on disk", stored && *stored >= document.version, [&] {
-      return at.name() + " acknowledged an edit of " + document.key + " that is not on its disk";
-    });
+    // So may the edit itself, which its host has stamped again to win against a namesake.
+    const std::vector<Ancestor>& past = document.ancestors;
+    const bool restated = stored && past.size() >= 2 && past[0].content_hash == 0 &&
+                          past[1].stamp == stored->stamp &&
+                          past[1].content_hash == stored->content_hash;
+    expect(world, "acknowledged edits on disk", restated || (stored && *stored >= document.version),
+           [&] {
+             return at.name() + " acknowledged an edit of " + document.key +
+                    " that is not on its disk";
+           });
   }
 
   // What was acknowledged there and had come to no other disk is lost with it, and may be.
