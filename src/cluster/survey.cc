@@ -162,6 +162,7 @@ std::string answer_json(const StorageAnswer& answer) {
                 {"modified_ms", facts.modified.ms},
                 {"share_id", facts.share_id},
                 {"content", facts.content},
+                {"inode", facts.inode},
                 {"file_system", facts.disk.type},
                 {"device", facts.disk.device},
                 {"free_bytes", facts.disk.free_bytes},
@@ -210,6 +211,7 @@ Result<StorageAnswer> answer_from(const std::string& body) {
                            text_of(member(one, "inner_mount"))},
                           static_cast<uint64_t>(number_at(one, "share_id", 0))};
       out.items[*item].content = static_cast<uint64_t>(number_at(one, "content", 0));
+      out.items[*item].inode = static_cast<uint64_t>(number_at(one, "inode", 0));
     }
   for (const Json& one : list_at(json, "containers")) {
     const auto text = [&](std::string_view key) { return text_of(member(one, key)); };

@@ -186,7 +186,7 @@ class MovePlanner {
     std::vector<std::pair<const ServiceDoc*, StorageItem>> out;
     for (const StorageUnit& unit : group_)
       for (const StorageNeed& need : unit.service->needs->items)
-        if (has_other_share(hosts_, *unit.service, need.item, to_))
+        if (need.data && has_other_share(hosts_, *unit.service, need.item, to_))
           out.emplace_back(&unit.doc(), need.item);
     return out;
   }
@@ -196,7 +196,11 @@ class MovePlanner {
       out.text += (out.text.empty() ? "" : " ") + hosts_.name(to_) +
                   " does not have the share of " + item.text() +
                   ". This move starts on what is there, without the data on the share.";
-      out.services[service->name] = service->shared_writer->host;
+      if (service->shared_writer)
+        out.services[service->name] = service->shared_writer->host;
+      else if (const auto home = service->homes.find(wish_.slot.index);
+               home != service->homes.end())
+        out.services[service->name] = home->second;
     }
   }
 

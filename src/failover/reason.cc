@@ -64,10 +64,9 @@ constexpr std::array kWordings = {
             "{waits} for {item}: it does not exist on {host}"},
     Wording{Code::kSourceElsewhere, "source_elsewhere",
             "{waits} for {item}: it is on {0}, but {1} on {host}{2}"},
-    Wording{
-        Code::kOtherShare, "other_share",
-        "{waits} for {item}: {host} does not have the share that the service has used. Mount it "
-        "there, or start on what {host} has with `kith move --no-copy {slot} {host}`"},
+    Wording{Code::kOtherShare, "other_share",
+            "{waits} for {item}: {host} does not have the share with the service's data. Mount it "
+            "there, or start on what {host} has with `kith move --no-copy {slot} {host}`"},
     Wording{
         Code::kDataGone, "data_gone",
         "{waits} for {item}: it was on {host} and is gone. Restore it, or start on empty storage "

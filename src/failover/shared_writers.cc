@@ -28,6 +28,27 @@ bool is_local_data(const StorageHosts& hosts, const StorageView::Service& servic
          hosts.reported(service, item, host) != nullptr;
 }
 
+/// The service has never run on the host's own files at that path, and could run on a share with
+/// other files there.
+bool is_left_under_share(const StorageHosts& hosts, const StorageView::Service& service,
+                         const StorageItem& item, uint32_t host) {
+  const StorageReport::Entry* own = hosts.reported(service, item, host);
+  if (own == nullptr || own->inode == 0 || is_global(service.doc->spec) ||
+      !is_local_data(hosts, service, item, host) ||
+      std::ranges::count(service.tasks, hosts[host].id, &StorageView::Task::node) != 0)
+    return false;
+  bool differs = false;
+  for (const uint32_t client : hosts.having(service, item, Presence::kShared)) {
+    const StorageReport::Entry* theirs = hosts.reported(service, item, client);
+    if (theirs == nullptr || theirs->inode == 0) continue;
+    if (theirs->inode == own->inode) return false;  // it is the share's server
+    differs = differs || contains(hosts.allowed(service), client);
+  }
+  for (uint32_t slot = 1; differs && slot <= service.doc->spec.replicas; ++slot)
+    if (hosts.started(*service.doc, slot, host) != 0) return false;
+  return differs;
+}
+
 /// It writes to the volume of a plugin that does not say that all hosts see the same data.
 bool may_be_local(const StorageHosts& hosts, const StorageView::Service& service) {
   return std::ranges::any_of(service.needs->items, [&](const StorageNeed& need) {
@@ -99,7 +120,8 @@ bool gains_by_lease(const StorageHosts& hosts, const StorageView& view, const St
 bool has_other_share(const StorageHosts& hosts, const StorageView::Service& service,
                      const StorageItem& item, uint32_t host) {
   const std::optional<SharedWriter>& writer = service.doc->shared_writer;
-  if (!writer || !writer->sources.contains(item.name)) return false;
+  if (!writer || !writer->sources.contains(item.name))
+    return is_left_under_share(hosts, service, item, host);
   // Its last host may have mounted the share anew, as from a server with another name.
   if (writer->host == hosts[host].id) return is_local_data(hosts, service, item, host);
   return hosts.reported(service, item, host) != nullptr &&

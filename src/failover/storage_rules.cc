@@ -202,7 +202,8 @@ Reason StorageRules::check(const StorageUnit& unit, uint32_t host, Start start) 
     if (found == kOtherOptions && !unit.doc().storage.origin.none())
       return lack(Code::kOtherVolumeOptions);
     if (found == kUnmounted && start != Start::kAccepted) return lack(Code::kDiskNotMounted);
-    if (start != Start::kAccepted && has_other_share(hosts_, *unit.service, need.item, host))
+    if (start != Start::kAccepted && need.data &&
+        has_other_share(hosts_, *unit.service, need.item, host))
       return lack(Code::kOtherShare);
     if (found != kMissing && found != kEmpty) continue;
     const bool data = need.data && !hosts_.shared(*unit.service, need.item);

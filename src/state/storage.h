@@ -77,6 +77,8 @@ struct StorageFacts {
   bool written = false;   ///< it has a file that Docker did not copy from an image at its creation
   /// Of a path, for StorageQuestion::compare: a hash of its files' names and bytes. 0: not known.
   uint64_t content = 0;
+  /// Of a folder with something in it. A share's server has the same as its clients. 0: not known.
+  uint64_t inode = 0;
   bool operator==(const StorageFacts&) const = default;
 };
 
@@ -184,6 +186,7 @@ struct StorageReport {
     bool partial = false;
     uint64_t share_id = 0;
     uint64_t content = 0;
+    uint64_t inode = 0;
     bool operator==(const Entry&) const = default;
   };
   std::string service_id;

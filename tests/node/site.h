@@ -63,7 +63,8 @@ struct Site {
           report.entries.push_back(
               {need.item.hash(), found[host].try_emplace(need.item, kMissing).first->second,
                measures[host][need.item].bytes, measures[host][need.item].modified, false,
-               measures[host][need.item].share_id, measures[host][need.item].content});
+               measures[host][need.item].share_id, measures[host][need.item].content,
+               measures[host][need.item].inode});
         std::ranges::sort(report.entries, {}, &StorageReport::Entry::item);
         view.services.back().reports[node_id(host)] = &report;
       }

@@ -187,6 +187,26 @@ TEST_CASE("storage plan: a task waits for a choice between copies of a folder th
   CHECK(site.where("db") == "n1");
 }
 
+TEST_CASE("storage plan: a new service does not start on the files under a bare mount point") {
+  Site site;
+  ServiceDoc& doc = site.add(mounting("db", folder("/mnt/db")));
+  const StorageItem item{Kind::kPath, "/mnt/db"};
+  doc.storage.origin = node_id(1);
+  doc.spec.constraints = {"node.hostname!=n3"};
+  site.found[1][item] = Presence::kData;
+  site.measures[1][item].inode = 11;
+  site.found[2][item] = Presence::kShared;
+  site.measures[2][item].share_id = 7;
+  site.measures[2][item].inode = 22;
+  const auto is_ruled_out = [&] { return site.plan().find("db")->lacks.contains(node_id(1)); };
+  CHECK(is_ruled_out());
+  CHECK(site.where("db") == "n2");
+  SUBCASE("it is the share's server") site.measures[1][item].inode = 22;
+  SUBCASE("the share is empty") site.measures[2][item].inode = 0;
+  SUBCASE("it may run nowhere else") doc.spec.constraints = {"node.hostname==n1"};
+  CHECK_FALSE(is_ruled_out());
+}
+
 TEST_CASE("storage plan: no replica starts on an old copy, or on one of too many") {
   for (const Kind kind : {Kind::kVolume, Kind::kPath}) {
     const std::string name = kind == Kind::kPath ? "/srv/db" : "rows";

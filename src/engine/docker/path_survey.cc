@@ -336,6 +336,7 @@ StorageFacts survey_path(const std::string& path, Duration budget, bool compare)
     return {Presence::kAssumed};
   out.mount = hosts.point.empty() ? own.point : hosts.point;
   const bool folder = out.presence == Presence::kData || out.presence == Presence::kEmpty;
+  if (out.presence == Presence::kData) out.inode = info.st_ino & INT64_MAX;
   if (folder && std::ranges::find(kNetworkTypes, own.type) != kNetworkTypes.end())
     out.presence = Presence::kShared;
   if ((folder || S_ISREG(info.st_mode)) && network_file_system(own.type))

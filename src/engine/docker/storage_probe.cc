@@ -289,7 +289,7 @@ void StorageProbe::look_at(Job& job, const StorageItem& item, const std::string&
     if (item.kind == Kind::kVolume) {
       // The engine has it. Unless it is seen to be empty, it may hold data.
       facts.mount.clear();
-      facts.share_id = 0;
+      facts.share_id = facts.inode = 0;
       if (found.presence != Presence::kEmpty && found.presence != Presence::kSlow)
         facts.presence = Presence::kData;
     }

@@ -97,8 +97,8 @@ bool unmounted(const StorageFacts& facts, const StorageDoc::Kept* kept) {
 
 StorageReport::Entry report_entry(const StorageNeed& need, const StorageFacts& facts,
                                   const StorageDoc::Kept* kept) {
-  StorageReport::Entry entry{need.item.hash(), facts.presence, facts.bytes,  facts.modified,
-                             facts.partial,    facts.share_id, facts.content};
+  StorageReport::Entry entry{need.item.hash(), facts.presence, facts.bytes,   facts.modified,
+                             facts.partial,    facts.share_id, facts.content, facts.inode};
   const bool exists = facts.presence != Presence::kMissing && facts.presence != Presence::kSlow;
   if (exists && !need.options.empty() && need.options != facts.options)
     entry.presence = Presence::kOtherOptions;
