@@ -206,7 +206,9 @@ void print_conflict(const AgentClient& agent, const ConflictAnswer& conflict,
   print_obstacle(conflict);
   if (conflict.restorable.value_or(false))
     print_detail("Apply that change again with `kith conflicts restore " + id + "`.");
-  print_detail("Keep the current version with `kith conflicts dismiss " + id + "`.");
+  print_detail(conflict.in_use
+                   ? "It is in use: " + *conflict.in_use + "."
+                   : "Keep the current version with `kith conflicts dismiss " + id + "`.");
 }
 
 /// Each node keeps a list of its own. False: no node has listed it.

@@ -321,6 +321,18 @@ std::optional<GoneObject> gone_object(const Context& ctx, const Document& lost) 
   return std::nullopt;
 }
 
+std::vector<std::string> users_of(const Context& ctx, const Document& lost) {
+  const auto is_it = [&](const DataRef& ref) {
+    if (data_key(ref.kind, ref.name) != lost.key || !overwritten_data(ref, ctx)) return false;
+    const auto data = data_from_json(ref.kind, lost.body);
+    return data && data->id == ref.id;
+  };
+  std::vector<std::string> out;
+  for (const auto& [name, service] : ctx.catalog.services())
+    if (std::ranges::any_of(service->spec.data, is_it)) out.push_back(name);
+  return out;
+}
+
 }  // namespace
 
 namespace query {
@@ -639,7 +651,7 @@ std::vector<ConflictEntry> conflicts(const Context& ctx) {
          conflict->won.author.none() ? std::string() : ctx.catalog.name_of(conflict->won.author),
          conflict->lost.body, std::string(to_string(conflict->reason)),
          conflict->reason == ConflictReason::kOlderThanHorizon ? Doubt::kHeldBack : Doubt::kNone,
-         gone_object(ctx, conflict->lost)});
+         gone_object(ctx, conflict->lost), users_of(ctx, conflict->lost)});
   }
   return out;
 }

@@ -9,7 +9,7 @@ KITH_FIELDS(FaultAnswer, key, code, title, host, services, projects, local, urge
 KITH_FIELDS(EventAnswer, at, at_ms, type, action, id, name, text, attributes, summary)
 KITH_FIELDS(EventRow, at, type, action, text, summary)
 KITH_FIELDS(ConflictAnswer, key, reason, lost_at, lost_author, won_at, won_author, lost, id,
-            removal, doubt, restorable, obstacle, current)
+            removal, doubt, restorable, obstacle, in_use, current)
 KITH_FIELDS(KeptCopyAnswer, id, name, path, volume, form, bytes, files, names, partial, power_cut)
 
 template <class Answer>

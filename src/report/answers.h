@@ -72,6 +72,7 @@ struct ConflictAnswer {
   std::optional<std::string> doubt = {};  ///< `held_back` or `kept_here`
   std::optional<bool> restorable = {};
   std::optional<std::string> obstacle = {};  ///< see `restore_obstacle`
+  std::optional<std::string> in_use = {};    ///< why it cannot be dismissed
   std::optional<Json> current = {};          ///< only in GET /kith/v1/conflicts/ID
 };
 

@@ -154,6 +154,8 @@ struct ConflictEntry {
   std::string reason;     ///< `edited on both sides`, `from the far future`, ...
   Doubt doubt = Doubt::kNone;
   std::optional<GoneObject> needs = {};  ///< the overwritten service cannot start without it
+  /// The services whose tasks get this secret or config, and not the one that has its name.
+  std::vector<std::string> used_by = {};
 };
 
 /// One key of the cluster's ring.

@@ -10,6 +10,7 @@
 #include "base/advice.h"
 #include "base/hash.h"
 #include "base/json.h"
+#include "base/listed.h"
 #include "base/shell_word.h"
 #include "cluster/cluster_storage.h"
 #include "state/kinds.h"
@@ -98,6 +99,16 @@ std::string restore_obstacle(const ConflictEntry& conflict) {
          " the service again with the change, and dismiss the conflict";
 }
 
+std::string dismissal_obstacle(const ConflictEntry& conflict) {
+  if (conflict.used_by.empty()) return {};
+  const std::string kind = conflict.key.substr(0, conflict.key.find('/'));
+  return "this conflict has the only copy of the " + kind + " for " + listed(conflict.used_by) +
+         ". Create that " + kind +
+         " under another name, and put it in with `docker service update --" + kind + "-rm " +
+         shell_word(conflict.key.substr(kind.size() + 1)) + " --" + kind + "-add NEW " +
+         shell_word(conflict.used_by.front()) + "`. Then dismiss the conflict";
+}
+
 void show_conflict(const ExchangePtr& exchange, const Cluster& cluster, const std::string& id) {
   const auto conflict = find_conflict(exchange, cluster, id);
   if (!conflict) return;
@@ -139,6 +150,8 @@ void dismiss_conflict(const ExchangePtr& exchange, Cluster& cluster, const std::
     return exchange->send_error(
         409, conflict->key + " exists on this host, and is listed until you keep or remove it. " +
                  "`kith conflicts` shows both commands");
+  if (const std::string why = dismissal_obstacle(*conflict); !why.empty())
+    return exchange->send_error(409, why);
   if (cluster.storage() == nullptr) return exchange->send_error(404, "page not found");
   cluster.storage()->dismiss(*conflict);
   exchange->send_json(200, dump(Json{{"id", conflict_id(*conflict)}}));

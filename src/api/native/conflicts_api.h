@@ -14,6 +14,8 @@ namespace kith {
 
 /// Why a restore would stop the service, and what to do instead. Empty if it would not.
 [[nodiscard]] std::string restore_obstacle(const ConflictEntry& conflict);
+/// Why dismissing it would keep services from starting. Empty: it would not.
+[[nodiscard]] std::string dismissal_obstacle(const ConflictEntry& conflict);
 
 /// The conflict, with the version that is in effect now as `current`.
 void show_conflict(const ExchangePtr& exchange, const Cluster& cluster, const std::string& id);

@@ -77,6 +77,7 @@ ConflictAnswer conflict_answer(const ConflictEntry& one, bool id) {
   if (one.doubt != Doubt::kNone)
     out.doubt = one.doubt == Doubt::kHeldBack ? "held_back" : "kept_here";
   if (one.needs) out.obstacle = restore_obstacle(one);
+  if (!one.used_by.empty()) out.in_use = dismissal_obstacle(one);
   out.restorable = !one.needs && !one.lost_body.empty() && !one.key.starts_with("volume/") &&
                    kind_of(one.key).in_backups;
   return out;

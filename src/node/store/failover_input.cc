@@ -36,7 +36,9 @@ std::vector<GoneObject> gone_objects(const ServiceSpec& spec, const Catalog& cat
 
 std::optional<DataDoc> overwritten_data(const DataRef& ref, const Context& ctx) {
   const std::string key = data_key(ref.kind, ref.name);
-  if (!ctx.catalog.data().contains(key)) return std::nullopt;
+  if (const auto current = ctx.catalog.data().find(key);
+      current != ctx.catalog.data().end() && current->second->id == ref.id)
+    return std::nullopt;
   for (const Conflict* conflict : ctx.store.docs().conflicts())
     if (conflict->lost.key == key && conflict->reason == ConflictReason::kConcurrentEdit)
       if (auto doc = data_from_json(ref.kind, conflict->lost.body); doc && doc->id == ref.id)

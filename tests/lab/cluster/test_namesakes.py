@@ -52,5 +52,17 @@ def a_service_keeps_its_own_secret_when_the_cluster_has_a_secret_and_a_network_o
     assert "cannot start" not in lone.cli("status", check=False).stdout.partition("Services:")[0]
 
     conflict, = (one for one in json.loads(lone.cli("conflicts", "--format", "json")) if one["key"] == "secret/pw")
+    refused = lone.cli("conflicts", "dismiss", "--all", check=False)
+    assert refused.returncode != 0 and "only copy of the secret for on-h3" in refused.stderr, refused
+    first.kith_docker("service", "rm", "on-h1")
+    first.kith_docker("secret", "rm", "pw")
+    wait_for(lambda: not lone.kith.get("/secrets"), 30, "the cluster's secret is gone", every=0.5)
+    before = container(lone, "on-h3")
+    lone.kith_docker("service", "update", "-d", "--force", "on-h3")
+    wait_for(lambda: container(lone, "on-h3") != before, 60, "it starts again", every=0.5)
+    assert lone.docker("exec", container(lone, "on-h3"), "cat", "/run/secrets/pw") == "of h3"
+
+    lone.kith_docker("secret", "create", "own", "-", text="of h3")
+    lone.kith_docker("service", "update", "-d", "--secret-rm", "pw", "--secret-add", "own", "on-h3")
     lone.cli("conflicts", "dismiss", conflict["id"])
-    wait_for(lambda: "its secret pw was replaced" in lone.cli("status", check=False).stdout, 30, "status warns", every=0.5)
+    assert "secret/pw" not in lone.cli("conflicts", "--format", "json")
