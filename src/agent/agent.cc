@@ -455,6 +455,10 @@ std::string Agent::run() {
         [this](UnfitProjects unfit) {
           node_->projects_checked(std::move(unfit), wake());
           soon();
+        },
+        [this](const std::set<std::string>& projects) {
+          node_->stops_later(projects, wake(), effects_);
+          soon();
         });
     storage_->add_facts_with(
         [this](HostFacts& facts, bool plans) { in_place_->describe(facts, plans); });

@@ -147,7 +147,8 @@ void Recorder::look(const Sight& sight) {
     else
       run = {.on = workload.runs,
              .on_trial = workload.on_trial && (run.on_trial || were_down.contains(key)),
-             .data = on_its_data ? workload.data : run.data};
+             .data = on_its_data ? workload.data : run.data,
+             .told_to_stop = workload.answers_for != 0};
   }
 }
 
@@ -375,8 +376,9 @@ void Recorder::note_stop(const std::string& key, Run& run, const Sight& sight) {
     run.stopped = 0;
     for (const auto& [host, name] : run.on)
       run.stopped =
-          std::max(*run.stopped,
-                   silent_.contains(host) ? silent_.at(host) : sight.now + workload.answers_for);
+          std::max(*run.stopped, silent_.contains(host)
+                                     ? silent_.at(host)
+                                     : sight.now + (run.told_to_stop ? 0 : workload.answers_for));
   }
   const int64_t stopped = *run.stopped;
   for (const auto& [host, name] : run.on) {

@@ -38,6 +38,7 @@ class Recorder {
     bool delayed = false;                ///< its next run serves later than it starts
     bool on_trial = false;  ///< it has ended an outage, and has yet to pass a health check
     std::optional<uint64_t> data = {};  ///< as in Outage
+    bool told_to_stop = false;          ///< it has served on since, until its stop signal
   };
   /// A workload that it has never seen run.
   struct Wait {

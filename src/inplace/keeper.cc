@@ -84,6 +84,14 @@ HostReport Keeper::report(const Sight& sight, Instant now) const {
     out.again =
         std::min(out.again, ended ? keeper.next_deadline(sight.docker, now) : now + kAfterFailure);
   }
+  for (auto [unit, marks] : sight.marks) {
+    std::vector<const Inspected*> live;
+    for (const std::string& id : marks[UnitMarks::Kind::kLive])
+      if (const Inspected* seen = sight.docker.find(id); seen != nullptr && seen->active())
+        live.push_back(seen);
+    for (const std::string& project : later_waves(live))
+      out.stops_later.insert(unit + "/" + project);
+  }
   if (gated_ && !*gated_) out.gate_fault = gated_->error().message;
   for (const auto& [unit, memory] : sight.memory) out.served[unit] = memory.served.projects;
   return out;

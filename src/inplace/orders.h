@@ -64,6 +64,8 @@ struct HostReport {
   /// By unit: all projects of this Docker, if the unit is held or served here.
   std::map<std::string, Result<UnitCandidates>> units = {};
   std::map<std::string, std::set<std::string>> served = {};  ///< the projects, by unit
+  /// As `UNIT/PROJECT`: those that would serve on in a handover until slower ones have stopped.
+  std::set<std::string> stops_later = {};
   // As a standby. A project that is in neither has no verdict yet.
   UnfitProjects unfit = {};
   std::set<StorageItem> accepted = {};

@@ -108,6 +108,16 @@ Instant Starter::next_deadline(const DockerView& docker, Instant now) const {
   return next;
 }
 
+std::set<std::string> later_waves(const std::vector<const Inspected*>& containers) {
+  const std::map<std::string, Duration> waves = stop_waves(containers);
+  Duration first{};
+  for (const auto& [project, wave] : waves) first = std::max(first, wave);
+  std::set<std::string> out;
+  for (const auto& [project, wave] : waves)
+    if (wave < first) out.insert(project);
+  return out;
+}
+
 Stop stop_order(std::vector<const Inspected*> containers, bool in_waves) {
   std::map<std::string, Duration> waves = stop_waves(containers);
   Stop out;

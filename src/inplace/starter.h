@@ -41,5 +41,7 @@ class Starter {
 /// Each before those that it needs. `in_waves`: a project serves on until those with a longer grace
 /// period have ended, because none starts on the next host before all have.
 [[nodiscard]] Stop stop_order(std::vector<const Inspected*> containers, bool in_waves = false);
+/// The projects that are not in the first of those waves.
+[[nodiscard]] std::set<std::string> later_waves(const std::vector<const Inspected*>& containers);
 
 }  // namespace kith::inplace

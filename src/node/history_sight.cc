@@ -372,6 +372,7 @@ void HistorySight::see_service(history::Sight& sight, const ServiceDoc& service)
   });
   std::vector<const TaskRecord*> running;
   std::vector<const TaskRecord*> without_docker;
+  const TaskRecord* stopping = nullptr;
   WallTime newest;
   in_.catalog.tasks_by_slot()->each_of(service.name, [&](const TaskIndex::Entry& entry) {
     const TaskRecord& task = *entry.record;
@@ -390,8 +391,10 @@ void HistorySight::see_service(history::Sight& sight, const ServiceDoc& service)
     // No load balancer stops sending clients to a project.
     if (spec.unit && task.state == TaskState::kRunning && task.desired != TaskState::kRunning &&
         !task.frozen)
-      whole.answers_for = ReconcileConfig{}.stop_lead / std::chrono::milliseconds(1);
+      stopping = &task;
   });
+  if (stopping != nullptr)
+    whole.answers_for = ReconcileConfig{}.stop_lead / std::chrono::milliseconds(1);
   const auto add = [&](const std::string& key, const std::string& member,
                        bool needs_docker) -> history::Sight::Workload& {
     history::Sight::Workload& out = sight.workloads[key] = whole;
@@ -423,6 +426,10 @@ void HistorySight::see_service(history::Sight& sight, const ServiceDoc& service)
       if (workload.on_trial || project_runs(*spec.unit, name, task->id))
         workload.runs[task->node] = task->id;
     }
+    if (const NodeInfo* info = stopping != nullptr ? in_.catalog.info(stopping->node) : nullptr;
+        info != nullptr && std::ranges::count(info->stops_later, stable_hash(key)) != 0 &&
+        project_runs(*spec.unit, name, stopping->id))
+      workload.runs[stopping->node] = stopping->id;
     for (const TaskRecord* task : without_docker)
       if (!needs_docker && project_runs(*spec.unit, name, task->id) &&
           !(task->node == in_.self && in_.has_ended && in_.has_ended(spec.unit->name, name)))

@@ -208,6 +208,12 @@ void Node::projects_checked(UnfitProjects unfit, Now now) {
   copies_->handle(std::move(unfit));
 }
 
+void Node::stops_later(const std::set<std::string>& projects, Now now, NodeEffects& out) {
+  core_.now = now;
+  core_.self_record.set_stops_later(projects, now);
+  drain(out);
+}
+
 void Node::copier(const CopierFacts& facts, Now now, NodeEffects& out) {
   core_.now = now;
   leases_->handle(facts);
@@ -356,7 +362,7 @@ Instant told_at(const Lifecycle& life) {
   return life.handover->began + kFarewell;
 }
 
-/// Another host is stopping a task, because it shuts down or this one's shutdown ends its lease. It
+/// Another host is stopping a task, because it shuts down or its lease ends with this agent. It
 /// needs this host's vote until then, or its standby copy for the last writes.
 bool another_host_stops(const Context& ctx, const LeaseController& leases) {
   const bool just_told = ctx.now.mono < ctx.life.handover->began + Lifecycle::kLonely;
@@ -370,9 +376,11 @@ bool another_host_stops(const Context& ctx, const LeaseController& leases) {
         return false;
       const bool stops = task.desired != TaskState::kRunning;
       if (leases.loses_majority(task.slot)) return stops || just_told;
+      // The copier outlasts the agent.
       return stops && info->shuts_down &&
              (needs_lease(*service->second) ||
-              ctx.work.storage().copy_set_of(task.slot) != nullptr);
+              (ctx.life.ends_by(Leave::kShutdown) &&
+               ctx.work.storage().copy_set_of(task.slot) != nullptr));
     });
   });
 }
@@ -436,15 +444,16 @@ void Node::go_on_leaving(Now now) {
       return present(task) || task.state == TaskState::kRunning;  // what stops still answers
     };
     const bool agent_only = core_.life.ends_by(Leave::kAgentStop);
-    const bool needed =
-        core_.life.ends_by(Leave::kShutdown) && another_host_stops(core_.context, *leases_);
+    const bool needed = (agent_only || core_.life.ends_by(Leave::kShutdown)) &&
+                        another_host_stops(core_.context, *leases_);
     if (needed || reconciler().in_grace_period(now.mono))
       core_.life.handover->until =
           std::min(now.mono, core_.life.handover->began + kLongestStop) + kMaxHandover;
     const bool busy =
-        agent_only ? copies_->hands_over() || leases_->hands_over()
-                   : needed || unlisted || std::ranges::any_of(reconciler().tasks(), stays) ||
-                         std::ranges::any_of(core_.controllers, &Controller::hands_over);
+        needed ||
+        (agent_only ? copies_->hands_over() || leases_->hands_over()
+                    : unlisted || std::ranges::any_of(reconciler().tasks(), stays) ||
+                          std::ranges::any_of(core_.controllers, &Controller::hands_over));
     // The agent would kill a slow stop at the end of its lease. The watchdog lets it go on.
     const bool alone = (core_.life.booted && core_.swim.peers().empty()) ||
                        (core_.life.ends_by(Leave::kShutdown) && leases_->is_cut_off(now));

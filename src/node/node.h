@@ -63,6 +63,8 @@ class Node final : private Peers::Listener {
   void copier(const CopierFacts& facts, Now now, NodeEffects& out);
   /// Replaces what this host has found before, as a standby.
   void projects_checked(UnfitProjects unfit, Now now);
+  /// As in NodeInfo, by their names.
+  void stops_later(const std::set<std::string>& projects, Now now, NodeEffects& out);
   /// To an OperationCall. kUnavailable: it may work later.
   void answered(uint64_t call, Result<std::string> answer, Now now);
   void signal_operation(const std::string& id, OperationSignal signal, Now now);

@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <utility>
 
+#include "base/hash.h"
 #include "node/controller.h"
 #include "node/edits/edit_queue.h"
 #include "node/engine_state.h"
@@ -89,6 +90,8 @@ void SelfRecord::publish(Now now) {
   info.held_down = up && !was_ready_;
   info.hands_over = ctx_.life.handover && !ctx_.life.ends_by(Leave::kAgentStop);
   info.shuts_down = ctx_.life.ends_by(Leave::kShutdown);
+  info.agent_stops = ctx_.life.ends_by(Leave::kAgentStop);
+  info.stops_later = stops_later_;
   ctx_.store.publish(node_info_key(ctx_.self()), encode(info), now);
 }
 
@@ -99,6 +102,12 @@ void SelfRecord::publish_if_due(Now now) {
       !listed_ && ctx_.setup.has_engine && now.mono >= ctx_.engine.grace_until();
   if (ready != was_ready_ || silent_engine || (!listed_ && hides_hold_down(ctx_, now)))
     publish(now);
+}
+
+void SelfRecord::set_stops_later(const std::set<std::string>& projects, Now now) {
+  stops_later_.clear();
+  for (const std::string& project : projects) stops_later_.push_back(stable_hash(project));
+  publish(now);
 }
 
 void SelfRecord::housekeep(Now now) {

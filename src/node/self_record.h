@@ -1,6 +1,9 @@
 #pragma once
 
 #include <cstdint>
+#include <set>
+#include <string>
+#include <vector>
 
 #include "node/context.h"
 
@@ -17,6 +20,9 @@ class SelfRecord {
   void housekeep(Now now);
   /// The setup has a higher epoch now: every record is signed again.
   void epoch_raised(Now now);
+
+  /// As in NodeInfo, by their names.
+  void set_stops_later(const std::set<std::string>& projects, Now now);
 
   void enrol(Now now);
   /// The next `enrol` checks the roster entry again.
@@ -36,6 +42,7 @@ class SelfRecord {
   bool enrolled_ = false;        ///< as it should be; asked again when something has changed
   uint64_t enrolling_ = 0;       ///< the edit under way
   Instant enrol_not_before_ = Instant::min();
+  std::vector<uint64_t> stops_later_;
 };
 
 }  // namespace kith

@@ -236,6 +236,7 @@ constexpr auto kInfoFields = [](auto& field, auto& info) {
   field("held_down", info.held_down);
   field("hands_over", info.hands_over);
   field("shuts_down", info.shuts_down);
+  field("agent_stops", info.agent_stops);
   field("labels", info.labels);
   field("nano_cpus", info.nano_cpus);
   field("memory_bytes", info.memory_bytes);
@@ -263,6 +264,7 @@ constexpr auto kInfoFields = [](auto& field, auto& info) {
   field.list("devices", info.devices, kUnfitFields);
   field("invites", info.invites);
   field("stable", info.stable);
+  field("stops_later", info.stops_later);
 };
 
 constexpr auto kSlotFields = [](auto& field, auto& slot) {
@@ -354,6 +356,7 @@ constexpr auto kStorageEntryFields = [](auto& field, auto& entry) {
   field("partial", entry.partial);
   field("share", entry.share_id);
   field("sum", entry.content);
+  field("ino", entry.inode);
 };
 
 constexpr auto kStorageReportFields = [](auto& field, auto& report) {

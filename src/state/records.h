@@ -224,6 +224,7 @@ struct NodeInfo {
   bool held_down = false;    ///< not ready, for it flapped alone
   bool hands_over = false;   ///< is about to leave: counts as drained, whatever the roster says
   bool shuts_down = false;   ///< and is expected back
+  bool agent_stops = false;  ///< only its agent is about to stop, and with it its vote
   std::map<std::string, std::string> labels;  ///< node.labels of its own configuration
   int64_t nano_cpus = 0;
   int64_t memory_bytes = 0;
@@ -255,6 +256,9 @@ struct NodeInfo {
   std::vector<Unfit> devices = {};
   std::vector<uint64_t> invites = {};  ///< as in NodeView
   uint32_t stable = 0;                 ///< as in NodeView; 0 while no service has a wish
+  /// The projects that serve on in a handover until slower ones have stopped, and have had no stop
+  /// signal: the stable_hash of each `UNIT/PROJECT`.
+  std::vector<uint64_t> stops_later = {};
 };
 
 /// Swarm's, in Swarm's order.

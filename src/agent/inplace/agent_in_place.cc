@@ -24,7 +24,7 @@ using UnitGoal = inplace::UnitOrder::Goal;
 
 constexpr const char* kOwnerEvents =
     R"({"event":["create","start","stop","die","destroy","rename","update","health_status","connect",)"
-    R"("disconnect","tag","untag","pull","import","load","delete","reload"]})";
+    R"("disconnect","tag","untag","pull","import","load","delete","reload","kill"]})";
 /// Docker's events come in bursts.
 constexpr Duration kEventsSettle = std::chrono::milliseconds(100);
 /// A temporary file in a parent folder is gone again after this, and needs no copy.
@@ -64,12 +64,13 @@ void keep_container_starts(const inplace::HostReport& before, inplace::HostRepor
 
 AgentInPlace::AgentInPlace(Loop& loop, Cluster& cluster, const Node& node, GuardLink& guard,
                            const Config& config, const std::string& address, UnitTasks::Tell tell,
-                           TellUnfit tell_unfit)
+                           TellUnfit tell_unfit, TellStopsLater tell_stops_later)
     : loop_(loop),
       cluster_(cluster),
       node_(node),
       data_dir_(config.data_dir),
       tell_unfit_(std::move(tell_unfit)),
+      tell_stops_later_(std::move(tell_stops_later)),
       docker_(loop, StreamAddress::local(config.engine.docker_socket)),
       tasks_(loop, guard, std::move(tell), [this] { pass_by(read_now().mono); }),
       editor_(
@@ -289,23 +290,37 @@ void AgentInPlace::follow_events() {
     for (const std::string& line : volumes::take_lines(event_line_, bytes)) {
       const Json event = Json::parse(line, nullptr, false);
       const std::string type = text_at(event, "Type");
-      if (const std::string action = text_at(event, "Action");
-          action == "stop" || action == "start")
+      const std::string action = text_at(event, "Action");
+      if (action == "stop" || action == "start")
         outdated_.stopped[text_of(&field(event, {"Actor", "ID"}))] = action == "stop";
-      if (type == "container" && text_at(event, "Action") == "start")
-        note_container_start(orders_, text_of(&field(event, {"Actor", "Attributes", "name"})),
-                             report_);
+      const std::string name = text_of(&field(event, {"Actor", "Attributes", "name"}));
+      if (type == "container" && action == "start") note_container_start(orders_, name, report_);
+      if (action == "kill") {
+        note_signal(name);
+        continue;
+      }
       outdated_.all = outdated_.all || type == "daemon";
       outdated_.images = outdated_.images || type == "image";
       outdated_.containers.insert(
           text_of(type == "container" ? &field(event, {"Actor", "ID"})
                                       : &field(event, {"Actor", "Attributes", "container"})));
+      pass_by(read_now().mono + kEventsSettle);
     }
-    pass_by(read_now().mono + kEventsSettle);
   };
   callbacks.on_end = [this](const Status&) { following_ = false; };
   events_ = docker_.stream(json_request("GET", "/events?filters=" + percent_encode(kOwnerEvents)),
                            {}, std::move(callbacks));
+}
+
+/// A pass that stops a unit reports only once all its containers have ended.
+void AgentInPlace::note_signal(const std::string& container) {
+  for (const auto& [unit, order] : orders_.units) {
+    if (order.goal != UnitGoal::kStop || !order.unit) continue;
+    for (const auto& [name, project] : order.unit->projects)
+      if (project.containers.contains(container) &&
+          report_.stops_later.erase(unit + "/" + name) != 0)
+        tell_stops_later_(report_.stops_later);
+  }
 }
 
 void AgentInPlace::follow_entries() {
@@ -346,6 +361,7 @@ void AgentInPlace::passed(const inplace::HostOrders& orders, inplace::HostReport
   follow_entries();
   const inplace::HostReport before = std::exchange(report_, std::move(report));
   keep_container_starts(before, report_);
+  if (report_.stops_later != before.stops_later) tell_stops_later_(report_.stops_later);
   std::erase_if(processes_, [&](const auto& one) { return !orders.units.contains(one.first); });
   for (const auto& [unit, found] : report_.units) {
     if (!found) continue;

@@ -19,10 +19,12 @@ namespace kith {
 class AgentInPlace {
  public:
   using TellUnfit = std::function<void(UnfitProjects)>;
+  /// Gets HostReport::stops_later, without the projects that have had their stop signal since.
+  using TellStopsLater = std::function<void(const std::set<std::string>&)>;
 
   AgentInPlace(Loop& loop, Cluster& cluster, const Node& node, GuardLink& guard,
                const Config& config, const std::string& address, UnitTasks::Tell tell,
-               TellUnfit tell_unfit);
+               TellUnfit tell_unfit, TellStopsLater tell_stops_later);
 
   [[nodiscard]] UnitTasks& tasks() { return tasks_; }
   /// An event of the other driver, before the node gets it.
@@ -45,6 +47,7 @@ class AgentInPlace {
  private:
   void guard_converted(const inplace::ConvertedServices& services);
   void follow_events();
+  void note_signal(const std::string& container);
   void follow_entries();
   void pass_by(Instant at);
   void pass();
@@ -62,6 +65,7 @@ class AgentInPlace {
   const Node& node_;
   const std::string data_dir_;
   const TellUnfit tell_unfit_;
+  const TellStopsLater tell_stops_later_;
   HttpClient docker_;
   UnitTasks tasks_;
   UnitEditor editor_;

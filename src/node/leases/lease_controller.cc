@@ -323,7 +323,8 @@ bool LeaseController::loses_majority(const SlotKey& slot) const {
   const VoterList* list = stopping_voters(slot);
   const auto stays = [&](const NodeId& node) {
     const NodeInfo* info = ctx_.catalog.info(node);
-    return present_voter(ctx_, node) && (info == nullptr || !info->shuts_down);
+    return present_voter(ctx_, node) &&
+           (info == nullptr || !(info->shuts_down || info->agent_stops));
   };
   return list != nullptr && can_vote(ctx_, *list) &&
          std::cmp_less(std::ranges::count_if(list->voters, stays), list->majority());

@@ -1,5 +1,6 @@
 """A shutdown gives each container its grace period, and sends its last writes with or without the agent."""
 
+import json
 import time
 from concurrent.futures import ThreadPoolExecutor
 
@@ -45,6 +46,13 @@ def a_slow_stop_ends_before_the_handover_while_the_other_projects_serve(lab: Lab
     nas.power_off()
     wait_running(nuc, "wiki", "game")
     wait_for(lambda: nuc.docker_exec("game-app-1", "cat", "/data/log").split() == ["start", "saved", "start"], 20, "it has the save")
+
+    def outages() -> dict[str, int]:
+        incident, = json.loads(nuc.cli("history", "--format", "json"))
+        return {one["name"]: one["down_ms"] for one in incident["outages"] if one["down_ms"] is not None}
+
+    wait_for(lambda: len(outages()) == 2, 30, "the history has both outages", every=0.5)
+    assert outages()["game"] > (SLOW_S - 2) * 1000 and outages()["wiki"] < outages()["game"] - (SLOW_S - 10) * 1000, outages()
 
 
 @case(**HOME | {"patient": True})

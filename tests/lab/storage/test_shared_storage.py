@@ -87,7 +87,7 @@ def losses(host: Host) -> list[dict[str, str]]:
 
 
 @case(hosts=3, agents=False, needs=(bindfs,), seconds=400, patient=True)
-def it_gets_its_grace_period_when_its_agent_is_stopped_and_when_the_voters_shut_down(lab: Lab) -> None:
+def it_gets_its_grace_period_when_its_agent_is_stopped_and_when_the_voters_stop(lab: Lab) -> None:
     log = Shares(lab).store / "db/log"
     lab.start_agents(timeout=90)
     create(lab["h1"], "db", 1, "sh", "-c", SLOW,
@@ -105,10 +105,18 @@ def it_gets_its_grace_period_when_its_agent_is_stopped_and_when_the_voters_shut_
     assert second is not first and log.read_text().split() == ["start", "saved", "start"]
 
     last_voter, = (host for host in lab if host not in (first, second))
-    last_voter.cli("leave", "--shutdown", timeout=120)
-    last_voter.power_off()
-    wait_for(lambda: not second.engine.running("db"), 60, "it has ended", every=0.5)
+    last_voter.kith.call("POST", "/kith/v1/leave?shutdown=1&agent_only=1", timeout=90)
+    wait_for(lambda: not second.engine.running("db"), 60, "it has ended with the last voter's agent", every=0.5)
     assert log.read_text().split() == ["start", "saved"] * 2
+
+    last_voter.agent.wait(timeout=30)
+    last_voter.start_agent(timeout=60)
+    third = holder()
+    other, = {second, last_voter} - {third}
+    other.cli("leave", "--shutdown", timeout=120)
+    other.power_off()
+    wait_for(lambda: not third.engine.running("db"), 60, "it has ended with the last voter", every=0.5)
+    assert log.read_text().split() == ["start", "saved"] * 3
 
 
 @case(hosts=3, agents=False, needs=(bindfs,), seconds=300)
