@@ -10,8 +10,11 @@ from pathlib import Path
 import outside
 import release
 import suggestions
+import versions
 from cases import case, create
 from downloads import cached, unpack_debian
+from home_projects import HOME
+from homelab import Homelab, site
 from host import Host
 from lab import Lab, wait_for
 from lan import deploy
@@ -117,6 +120,22 @@ def it_gets_its_grace_period_when_its_agent_is_stopped_and_when_the_voters_stop(
     other.power_off()
     wait_for(lambda: not third.engine.running("db"), 60, "it has ended with the last voter", every=0.5)
     assert log.read_text().split() == ["start", "saved"] * 3
+
+
+@case(**HOME | {"needs": (bindfs, versions.compose), "patient": True})
+def a_protected_host_with_a_share_gives_the_grace_period_when_it_shuts_down_last(lab: Lab) -> None:
+    shares, home = Shares(lab), Homelab(lab)
+    nas = home.primary
+    slow = SLOW.replace(str(SLOW_S), "25")  # beyond the longest lease
+    home.up("game", {"app": site(8001) | {"command": ["sh", "-c", slow], "stop_grace_period": "5m"}})
+    home.up("torrent", {"app": site(8002, volumes=[f"{shares.mount}/folder:/data"])})
+    home.protect()
+    home.wait_protected(nas, "game", "torrent")
+    for host in lab.others(nas.name):
+        host.cli("leave", "--shutdown", timeout=120)
+    nas.cli("leave", "--shutdown", timeout=120)
+    nas.docker("stop", "game-app-1", timeout=60)
+    assert home.file(nas, "game/data/log").read_text().split() == ["start", "saved"]
 
 
 @case(hosts=3, agents=False, needs=(bindfs,), seconds=300)
