@@ -145,6 +145,33 @@ TEST_CASE_FIXTURE(Parent, "rest: one that is claimed anew elsewhere leaves the h
   CHECK(home.kept().empty());
 }
 
+TEST_CASE_FIXTURE(Parent,
+                  "rest: one that is only read and claimed elsewhere joins the home's files") {
+  home.at_own_path = {rest};
+  order.only_read = true;
+  if (!start()) return;
+  run(other, {.kind = Job::kDiscard, .items = {}});
+  for (const char* name : {"media/old/film", "media/old/sequel"}) put_file(at(other, name), "away");
+  run(other, {.kind = Job::kClaim, .items = {}, .rank = {1, 1}});
+  run(home, {.kind = Job::kRetire, .items = {}, .winner = {record(other).lineage}});
+  TestLink(other, home).wait_current();
+  CHECK(files_in(at(home)) == with(copied, inner));
+
+  order.used = {"/media/old"};
+  tell(home, true);
+  CHECK(doctest::String(ask(home, promotion(other)).error.c_str()) ==
+        Contains("/media/old exists there too"));
+  order.used.clear();
+  tell(home, true);
+
+  hand_over(other, home);
+  CHECK(files_in(at(home)) == with(with(with(copied, inner), own), {"media/old/sequel"}));
+  CHECK(read_file(at(home, "media/old/film")).value_or("") == "media/old/film");
+  REQUIRE(home.kept().size() == 1);
+  CHECK(files_in(home.kept().front().path) == Names{"media/old/film"});
+  CHECK(read_file(home.kept().front().path + "/media/old/film").value_or("") == "away");
+}
+
 TEST_CASE("rest: a promotion and a withdrawal go on after a crash at any rename") {
   for (int renames = 0; renames < 4; ++renames) {
     CAPTURE(renames);

@@ -212,7 +212,7 @@ Status promote(CopyHost& host, const CopyJob& job, Failed& failed) {
 }
 
 /// The copy that the folder which containers use is, or becomes.
-Result<Copy> in_use(CopyHost& host, const StorageItem& item, bool create,
+Result<Copy> in_use(CopyHost& host, const CopyJob& job, const StorageItem& item, bool create,
                     Places::Why why = Places::Why::kDiverged) {
   Copy fresh{CopyRole::kPrimary};
   if (!create) (void)open_content(host, item);
@@ -249,8 +249,10 @@ Result<Copy> in_use(CopyHost& host, const StorageItem& item, bool create,
     return *known;
   }
   const auto begin = [&]() -> Result<Copy> {
-    const Status laid_out =
-        is_rest(item) ? host.places.rest(item, fresh.path).claim(fresh.path, create) : Status{};
+    const bool home = std::ranges::count(job.at_own_path, item) != 0;
+    const Status laid_out = is_rest(item)
+                                ? host.places.rest(item, fresh.path).claim(fresh.path, create, home)
+                                : Status{};
     return laid_out ? Result<Copy>(fresh) : fail(laid_out.error());
   };
   if (!known || same) return begin();
@@ -271,7 +273,7 @@ Status claim(CopyHost& host, const CopyJob& job) {
   });
   Copies chosen;
   for (const StorageItem& item : job.items) {
-    auto copy = in_use(host, item, is_anchor(item),
+    auto copy = in_use(host, job, item, is_anchor(item),
                        grows ? Places::Why::kReplaced : Places::Why::kDiverged);
     if (!copy) return fail(copy.error());
     chosen[item] = std::move(*copy);
@@ -296,7 +298,7 @@ Status take(CopyHost& host, const CopyJob& job) {
     const auto ready = own && own->whole() ? needs_installing(host, item, *own) : gone(item);
     if (!ready && !is_lasting(ready.error())) return fail(ready.error());
     if (ready.value_or(true)) moving.push_back(item);
-    auto copy = ready ? Result<Copy>(*own) : in_use(host, item, true);
+    auto copy = ready ? Result<Copy>(*own) : in_use(host, job, item, true);
     if (!copy) return fail(copy.error());
     chosen[item] = std::move(*copy);
   }

@@ -268,6 +268,55 @@ Status gather_names(const Root& root, const std::string& top, int from, int to,
   return done ? sync_open(from) : done;
 }
 
+/// When the unit came to this host, which was the last rename of its anchor. Nothing if it has
+/// brought no item into `top`: that folder was then set up here, and all in it is the projects'.
+std::optional<timespec> arrival_in(const LedgerState& state, const StorageItem& rest,
+                                   const std::string& top) {
+  const auto has_come = [&](const auto& one) {
+    return one.second.role == CopyRole::kPrimary && one.second.lineage.branches.size() > 1 &&
+           path_within(one.second.path, top);
+  };
+  if (std::ranges::none_of(state.copies, has_come)) return std::nullopt;
+  for (const auto& [item, copy] : state.copies) {
+    if (!is_anchor(item) || copy.role != CopyRole::kPrimary) continue;
+    const std::string name = split_path(item.name).second;
+    if (struct stat info{};
+        rest_of({.name = name.substr(0, name.size() - 1)}, on_disk(rest.name)) == rest &&
+        stat(copy.path.c_str(), &info) == 0)
+      return info.st_ctim;
+  }
+  return std::nullopt;
+}
+
+/// Whether it was created or moved there after that time. A rename changes only the ctime.
+bool has_appeared_since(const std::string& path, const timespec& time) {
+  const auto is_later = [&](const statx_timestamp& one) {
+    return std::pair<int64_t, int64_t>(one.tv_sec, one.tv_nsec) >
+           std::pair<int64_t, int64_t>(time.tv_sec, time.tv_nsec);
+  };
+  struct statx info {};
+  return statx(AT_FDCWD, path.c_str(), AT_SYMLINK_NOFOLLOW | AT_NO_AUTOMOUNT,
+               STATX_BTIME | STATX_CTIME | STATX_MTIME, &info) != 0 ||
+         (is_later(info.stx_ctime) && ((info.stx_mask & STATX_BTIME) == 0 ||
+                                       is_later(info.stx_btime) || !is_later(info.stx_mtime)));
+}
+
+/// Prepares a name that the copy and the parent folder both have for a merge, in which the parent's
+/// stays as it is. Adds the paths that cannot arrive to `losers`.
+Status yield_name(int copy, int parent, const std::string& path, std::vector<std::string>& losers) {
+  const std::string name = split_path(path).second;
+  if (!name_exists(path_in_open(parent, name)) || is_same_link(parent, copy, name)) return {};
+  const Fd theirs = open_folder(copy, name);
+  const Fd own = open_folder(parent, name);
+  if (!theirs || !own || is_other_mount(parent, name)) return losers.push_back(path), Status{};
+  const auto names = names_of(theirs);
+  if (!names) return fail(names.error());
+  for (const std::string& inner : *names)
+    if (Status done = yield_name(theirs.get(), own.get(), path + "/" + inner, losers); !done)
+      return done;
+  return copy_metadata(own.get(), theirs.get());
+}
+
 }  // namespace
 
 std::string beside_path(const StorageItem& item, const std::string& path) {
@@ -408,9 +457,16 @@ Result<RestPlace::Survey> RestPlace::survey(const std::string& top, const std::s
                               copy.empty() ? Fd() : open_folder(AT_FDCWD, copy), *parent, "");
   if (!done) return fail(done.error());
   const bool alone = rests_beside(state, item_, top).empty();
-  // All in the first home's folder is an earlier state of the same data, and is set aside.
+  // All in the first home's folder belongs to the rest, so `make_way` chooses there.
   if (!out.clashing.empty() && !(own.order.first_home && alone))
     return in_the_way(top + out.clashing.front());
+  // A project must not start on another version of a path that it mounts.
+  for (const std::string& used : own.order.only_read ? own.order.used : std::set<std::string>{})
+    for (const std::string& clash : out.clashing)
+      if (path_within(clash, used) ||
+          (path_within(used, clash) && name_exists(copy + used) && name_exists(top + used) &&
+           !is_vacant_folder(AT_FDCWD, top + used)))
+        return in_the_way(top + std::max(used, clash));
   if (own.order.first_home && alone) out.own.clear();
   if (alone || !own.order.only_read) out.brought.clear();
   if (std::max(out.own.size(), out.brought.size()) > kMaxRestNames)
@@ -448,10 +504,13 @@ Status RestPlace::lay_out(const Survey& found, const std::string& top, RestMovin
   });
 }
 
-Status RestPlace::claim(const std::string& top, bool empty) {
-  const bool alone = ledger_.ask(
-      [&](const LedgerState& state) { return rests_beside(state, item_, top).empty(); });
-  if (record().order.first_home || (alone && !empty))
+Status RestPlace::claim(const std::string& top, bool empty, bool home) {
+  const LedgerState now = ledger_.state();
+  const RestOrder order = record().order;
+  const bool takes_all = !empty && rests_beside(now, item_, top).empty();
+  const auto arrival =
+      takes_all && order.only_read && !home ? arrival_in(now, item_, top) : std::nullopt;
+  if (order.first_home || (takes_all && !arrival))
     return ledger_.change([&](LedgerState& state) {
       RestRecord& own = state.rests[item_];
       own.names.clear();
@@ -460,8 +519,17 @@ Status RestPlace::claim(const std::string& top, bool empty) {
       remember_spared(own);
       return Status{};
     });
-  const auto found = survey(top, {});
-  return found ? lay_out(*found, top, RestMoving::kNo) : fail(found.error());
+  auto found = survey(top, {});
+  if (!found) return fail(found.error());
+  const auto is_the_projects = [&](const std::string& path) {
+    // An item that has left the list has come with them too.
+    const auto was_item = [&](const auto& one) {
+      return one.second.role == CopyRole::kPrimary && one.second.path == top + path;
+    };
+    return has_appeared_since(top + path, *arrival) || std::ranges::any_of(now.copies, was_item);
+  };
+  if (arrival) std::erase_if(found->own, is_the_projects);
+  return lay_out(*found, top, RestMoving::kNo);
 }
 
 void RestPlace::forget_removed_names(const std::string& top) {
@@ -481,7 +549,9 @@ void RestPlace::forget_removed_names(const std::string& top) {
   (void)ledger_.change(forget, Ledger::Write::kIfPossible);
 }
 
-Status RestPlace::keep_names(const std::string& top, const std::vector<std::string>& paths) {
+/// `folder`: the one that has them, which is `top` or the standby copy.
+Status RestPlace::keep_names(const std::string& top, const std::string& folder,
+                             const std::vector<std::string>& paths) {
   if (paths.empty()) return {};
   const std::string id = random_id();
   // Its owner could reach them before, and should find them again.
@@ -490,7 +560,7 @@ Status RestPlace::keep_names(const std::string& top, const std::vector<std::stri
           ledger_.change([&](LedgerState& state) { return state.kept.push_back(kept), Status{}; });
       !noted)
     return noted;
-  const auto parent = open_root(top);
+  const auto parent = open_root(folder);
   const auto aside = parent ? private_folder(kept.path) : fail(parent.error());
   if (!aside) return fail(aside.error());
   for (const std::string& path : paths) {
@@ -501,6 +571,24 @@ Status RestPlace::keep_names(const std::string& top, const std::vector<std::stri
     if (Status moved = rename_name(from.get(), to->get(), name, top + path); !moved) return moved;
   }
   return syncfs(aside->get()) == 0 ? Status{} : errno_fault("sync", kept.path);
+}
+
+/// Of each name that the first home has too, one version becomes a kept copy. Its programs use what
+/// containers only read, so that stays. Anything else there is an earlier state of the same data.
+Status RestPlace::make_way(const std::string& top, const std::vector<std::string>& clashing) {
+  if (!record().order.only_read) return keep_names(top, top, clashing);
+  const auto copy = open_root(standby_);
+  const auto parent = copy ? open_root(top) : fail(copy.error());
+  if (!parent) return fail(parent.error());
+  std::vector<std::string> losers;
+  for (const std::string& path : clashing) {
+    const std::string above = split_path(path.substr(1)).first;
+    const Fd from = open_beneath(copy->get(), above);
+    const Fd to = open_beneath(parent->get(), above);
+    if (!from || !to) return errno_fault("open", top + "/" + above);
+    if (Status done = yield_name(from.get(), to.get(), path, losers); !done) return done;
+  }
+  return keep_names(top, standby_, losers);
 }
 
 /// They have become items of their own since the last round, and those may have no copy yet.
@@ -531,7 +619,7 @@ Status RestPlace::install() {
   if (is_moving()) return finish_moving();
   const std::string top = ledger_.find(item_)->path;
   const auto found = survey(top, standby_);
-  Status done = found ? keep_names(top, found->clashing) : fail(found.error());
+  Status done = found ? make_way(top, found->clashing) : fail(found.error());
   if (done) done = lay_out(*found, top, RestMoving::kIn);
   return done ? finish_moving() : done;
 }

@@ -24,6 +24,12 @@ constexpr size_t kMaxRestNames = 10'000;
 [[nodiscard]] bool has_left_its_unit(const StorageItem& item, const Copy& copy,
                                      const Lineage& winner);
 
+/// Whether that is a rest which has had no other primary than the host that has claimed it. The
+/// files in any other host's parent folder are then no earlier state of it.
+[[nodiscard]] inline bool is_new_rest(const StorageItem& item, const Lineage& primary) {
+  return is_rest(item) && primary.branches.size() == 1;
+}
+
 /// Notes the holes of each rest. The record of one without an order lasts as long as its copy.
 [[nodiscard]] Status note_rest_orders(Ledger& ledger, const std::vector<RestOrder>& orders);
 
@@ -47,8 +53,9 @@ class RestPlace {
   /// Fails if one of the host's own names is in the way of the standby copy.
   [[nodiscard]] Status check_installable() const;
 
-  /// What is in `top` becomes the primary. `empty`: none of that belongs to it.
-  [[nodiscard]] Status claim(const std::string& top, bool empty);
+  /// What is in `top` becomes the primary. `empty`: none of that belongs to it. Unless this host is
+  /// a `home`, a rest that is only read leaves out what was there before the projects came.
+  [[nodiscard]] Status claim(const std::string& top, bool empty, bool home);
   /// Of a primary. What is created under such a name later belongs to the rest.
   void forget_removed_names(const std::string& top);
   /// Renames the standby copy's names into the parent folder.
@@ -64,7 +71,9 @@ class RestPlace {
   [[nodiscard]] Result<Survey> survey(const std::string& top, const std::string& copy) const;
   [[nodiscard]] Status lay_out(const Survey& found, const std::string& top,
                                RestRecord::Moving next);
-  [[nodiscard]] Status keep_names(const std::string& top, const std::vector<std::string>& paths);
+  [[nodiscard]] Status keep_names(const std::string& top, const std::string& folder,
+                                  const std::vector<std::string>& paths);
+  [[nodiscard]] Status make_way(const std::string& top, const std::vector<std::string>& clashing);
   [[nodiscard]] Status keep_leftovers();
   [[nodiscard]] Status arrive(const std::string& at);
 

@@ -201,6 +201,45 @@ def an_app_that_is_not_root_writes_beside_the_standbys_own_files_and_under_a_nam
 
 
 @case(**HOME | {"patient": True})
+def a_reader_of_a_parent_folder_that_is_added_on_the_standby_returns_and_each_host_keeps_its_files(lab):
+    home = Homelab(lab)
+    nas, nuc = home.primary, home.standby
+    for name in ("media/readme", "media/films/old", "media/films/index"):
+        home.write(name, "home ")
+    home.write("media/own/notes", "own ", nuc)
+    home.up("torrent", {"app": site(8001, volumes=["../media/downloads:/data"])})
+    for name in ("song", "album"):
+        home.write(f"media/downloads/{name}", "moved ")
+    home.run(nas, "chown 1000 media/films")
+    home.protect("--return-after 5s")
+    home.wait_protected(nas, "torrent")
+    home.cut_power(nas)
+    wait_running(nuc, "torrent")
+
+    for name in ("media/films/new", "media/films/index"):
+        home.write(name, "away ", nuc)
+    home.run(nuc, "echo -n edited >> media/own/notes; mv media/downloads/song media")
+    home.up("films", {"app": site(8002, volumes=["../media:/media:ro"])}, nuc)
+    wait_for(lambda: ".kith-rest-h1" in items(nuc, "films"), 60, "the rest is listed", every=0.5)
+    home.write("media/later", "later", nuc)
+    home.boot(nas)
+    wait_running(nas, "torrent", "films", timeout=90)
+    reads = "exec", "films-app-1", "sh", "-c", "cd /media; cat readme films/old films/index films/new song later"
+    assert nas.docker(*reads) == "home home home away moved later"
+    assert home.file(nas, "media/films").stat().st_uid == 1000 and not home.file(nas, "media/own").exists()
+    home.wait_protected(nas, "torrent", "films")
+    assert home.run(nuc, "cat media/own/notes") == "own edited"
+    assert [host for _, host in kept(nas)] == ["h1"], kept(nas)
+    assert home.run(nas, "find media/.*.kith-kept-* -type f -printf '%P: ' -exec cat {} +") == "films/index: away "
+
+    home.run(nas, "kith move --all h2")
+    wait_running(nuc, "torrent", "films")
+    assert nuc.docker(*reads) == "home home home away moved later"
+    home.wait_protected(nuc, "torrent", "films")
+    assert home.run(nas, "cat media/readme media/films/new") == "home away "
+
+
+@case(**HOME | {"patient": True})
 def two_hosts_with_a_reader_of_the_same_parent_folder_protect_each_other(lab):
     home = Homelab(lab)
     nas, nuc = home.primary, home.standby

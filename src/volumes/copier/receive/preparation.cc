@@ -50,7 +50,7 @@ class Preparation {
     const auto real = host_.places.real_path(item_);
     if (!real) return fail(real.error());
     path_ = own_ ? own_->path : *real;
-    if ((in_place_ = record_in_place(host_, item_, *real))) return {};
+    if (!stays_beside() && (in_place_ = record_in_place(host_, item_, *real))) return {};
     if (Status mounted = check_disks(*real); !mounted) return mounted;
     if (Status made = prepare_parents(); !made) return made;
     if (Status moved = host_.places.make_private(item_); !moved) return moved;
@@ -187,10 +187,25 @@ class Preparation {
            identity_of(own_->mount) != own_->disk && host_.places.locate(item_, *own_).empty();
   }
 
+  /// An earlier rest of this folder has stayed in place. Its files are this host's own again.
+  [[nodiscard]] bool is_former_rest() const {
+    return is_rest(item_) &&
+           (own_->at_own_path || std::ranges::count(order_.at_own_path, item_) != 0) &&
+           own_->lineage.seed != source_.lineage.seed &&
+           host_.places.locate(item_, *own_) == own_->path;
+  }
+
+  /// A new rest has no image in common with the files here, so only a promotion merges the two.
+  [[nodiscard]] bool stays_beside() const {
+    return is_new_rest(item_, source_.lineage) &&
+           (!own_ || (own_->role == CopyRole::kStandby && !own_->at_own_path));
+  }
+
   /// The owner has removed this host's folder from a disk that is there, and the primary has other
   /// data of that name. Nothing can be put back.
   Status forget_namesake() {
-    if (own_ && (has_left_its_unit(item_, *own_, source_.lineage) || has_new_disk())) {
+    if (own_ &&
+        (has_left_its_unit(item_, *own_, source_.lineage) || is_former_rest() || has_new_disk())) {
       own_.reset();
       return host_.ledger.forget(item_);
     }
@@ -205,7 +220,7 @@ class Preparation {
   /// It has become read-only since it was withdrawn.
   [[nodiscard]] bool returns_to_its_place() const {
     return own_->whole() && std::ranges::count(order_.at_own_path, item_) != 0 &&
-           !is_volume(item_) && (is_rest(item_) || is_standby_marker(path_));
+           !is_volume(item_) && (is_rest(item_) ? !stays_beside() : is_standby_marker(path_));
   }
 
   /// If the folder of a known copy is missing, so is its disk. A user who moves one service by hand
