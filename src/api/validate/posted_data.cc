@@ -68,6 +68,15 @@ const std::vector<DataEntry>& KnownData::of(DataKind kind) {
   return *list;
 }
 
+const DataDoc* KnownData::overwritten(const DataRef& ref, const std::string& service) {
+  for (const ConflictEntry& conflict : cluster_.conflicts())
+    if (conflict.key == data_key(ref.kind, ref.name) &&
+        std::ranges::count(conflict.used_by, service) != 0)
+      if (auto doc = data_from_json(ref.kind, conflict.lost_body); doc && doc->id == ref.id)
+        return &overwritten_.try_emplace(ref.id, std::move(*doc)).first->second;
+  return nullptr;
+}
+
 Answer<void> check_data_of(const std::string& spec_json, KnownData& known,
                            const std::vector<DataDoc>& coming) {
   const auto spec = parse_service_spec(spec_json);
@@ -87,7 +96,7 @@ Answer<void> check_data_of(const std::string& spec_json, KnownData& known,
       if (is_meant(one)) return &one;
     for (const DataEntry& one : known.of(ref.kind))
       if (is_meant(*one.doc)) return one.doc.get();
-    return nullptr;
+    return known.overwritten(ref, spec->name);
   });
   if (!data) return invalid(data.error().message);
   return {};

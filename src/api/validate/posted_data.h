@@ -28,11 +28,14 @@ class KnownData {
  public:
   explicit KnownData(const Cluster& cluster) : cluster_(cluster) {}
   const std::vector<DataEntry>& of(DataKind kind);
+  /// One that has lost against another of its name, and that the service still uses. Else null.
+  const DataDoc* overwritten(const DataRef& ref, const std::string& service);
 
  private:
   const Cluster& cluster_;
   std::optional<std::vector<DataEntry>> secrets_;
   std::optional<std::vector<DataEntry>> configs_;
+  std::map<std::string, DataDoc> overwritten_;  ///< by ID
 };
 
 /// A service's secrets and configs are there, or in `coming`, and templates among them find what
