@@ -32,6 +32,8 @@ std::optional<TransferDoc> failed_move(const CopySet& set, const LocalFacts& fac
           (part == nullptr || !stays_in_move(set, *part)))
         move->refused = "copying to " + facts.target + ": " + link->error;
     }
+    if (!facts.handover_error.empty())
+      move->refused = "copying to " + facts.target + ": " + facts.handover_error;
     if (!facts.target_doubt.empty())
       move->refused = facts.target + " cannot start it: " + facts.target_doubt;
     if (facts.target_removed) move->refused = "its target was removed from the cluster";

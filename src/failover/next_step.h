@@ -39,6 +39,7 @@ struct LocalFacts {
   std::string target_doubt = {};       ///< why any task, or a project of a unit, may fail there
   /// How long it has served while the plan gives it a later term. Nothing: the plan gives it none.
   std::optional<Duration> term_due = {};
+  std::string handover_error = {};  ///< see PrimaryRole::handover_error
 
   [[nodiscard]] const Copy* own(const StorageItem& item) const;
   [[nodiscard]] bool too_old(const CopySet& set) const {

@@ -41,6 +41,8 @@ struct SendOrder {
   Duration max_lag{};   ///< beyond this the standby does not take over; zero: no limit
   /// Only of a unit, whose writers are all containers that mount an item.
   std::vector<LinkPart> parts = {};
+  /// With `hand_over`: it fails, and closes no copy, unless `to` could promote each of these.
+  std::vector<StorageItem> must_follow = {};
   bool operator==(const SendOrder&) const = default;
 };
 

@@ -134,7 +134,7 @@ KITH_JSON(TransferDoc, slot, service_id, from, to, mode, items, decisions, moves
           to_unlinked, leaves, for_wish, chosen)
 KITH_JSON(LinkPart, items, joining, stays)
 KITH_JSON(SendOrder, items, to, address, services, interval, hand_over, verify, idle, frozen,
-          max_lag, parts)
+          max_lag, parts, must_follow)
 KITH_JSON_WITH_KEY(ReceiveOrder, at_own_path, "in_place", items, from, note_every, from_name,
                    project, own_name, parts, expendable)
 KITH_JSON(RestOrder, item, inner, others, superseded, only_read, first_home, spared, used)

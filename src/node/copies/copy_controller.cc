@@ -274,6 +274,7 @@ LocalFacts CopyController::facts_of(const CopySet& set, const Part& part) const 
     out.primary = doc->second.get();
   if (set.transfer) {
     out.target = ctx_.catalog.name_of(set.transfer->to);
+    if (part.role) out.handover_error = part.role->handover_error(set);
     out.target_removed = !ctx_.catalog.roster().contains(set.transfer->to);
     if (const Unfit* doubt = start_doubt(ctx_.catalog.info(set.transfer->to)))
       out.target_doubt = doubt->cause;

@@ -80,6 +80,17 @@ bool completes_kept_data(const CopySet& set, const CopiesDoc& theirs) {
           std::ranges::any_of(theirs.kept, may_be_rewound));
 }
 
+/// The items without which the move is to fail. A host that leaves, or that has lost its link,
+/// would serve nobody, so the other projects must not wait for one that cannot follow.
+std::vector<StorageItem> must_follow(const Context& ctx, const CopySet& set) {
+  std::vector<StorageItem> out;
+  if (!carries(set) || set.transfer->for_link || ctx.life.handover) return out;
+  for (const PartFate& part : set.fates)
+    if (part.state != PartFate::State::kLeft && !stays_in_move(set, part) && !part.users().empty())
+      out.insert(out.end(), part.items.begin(), part.items.end());
+  return out;
+}
+
 }  // namespace
 
 PrimaryRole::PrimaryRole(const Context& ctx, const CopySet& set, bool promoted,
@@ -497,6 +508,11 @@ void PrimaryRole::plan_handover(const CopySet& set, const CopierFacts& facts, co
   const NodeId to = carries(set) ? set.transfer->to : drains ? fit_standby(set) : NodeId{};
   const CopyLink* link = part_link(facts, set, to);
   const CopyLink* whole = link_to(facts, set, to);
+  if (carries(set) && set.has_fates() && hand_over_ == set.transfer->decisions && link != nullptr &&
+      link->lasting && !link->error.empty()) {
+    failed_move_ = hand_over_;
+    handover_error_ = link->error;
+  }
   // A user's move takes every part that runs. Only a standby has a connection for each.
   bool all_work = true;
   bool all_ready = !awaits_image(set, tasks);
@@ -543,6 +559,10 @@ void PrimaryRole::plan_handover(const CopySet& set, const CopierFacts& facts, co
     hand_over_ = carries(set) ? set.transfer->decisions : set.outranks + 1;
 }
 
+std::string PrimaryRole::handover_error(const CopySet& set) const {
+  return carries(set) && set.transfer->decisions == failed_move_ ? handover_error_ : "";
+}
+
 void PrimaryRole::add_orders(const CopySet& set, CopyOrders& orders) const {
   std::set<std::string> services;
   for (const SlotKey& member : set.members) services.insert(member.service);
@@ -571,6 +591,8 @@ void PrimaryRole::add_orders(const CopySet& set, CopyOrders& orders) const {
          frozen_,
          set.policy.max_lag,
          parts});
+    if (orders.sends.back().hand_over != 0)
+      orders.sends.back().must_follow = must_follow(ctx_, set);
   }
 }
 

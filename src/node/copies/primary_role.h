@@ -36,6 +36,9 @@ class PrimaryRole {
 
   [[nodiscard]] bool may_start() const { return heard_ && !catches_up_ && successor_.none(); }
   [[nodiscard]] bool stopping() const { return !successor_.none(); }
+  /// The lasting error of the last round of a unit's move. Its link forgets that when the tasks
+  /// start again.
+  [[nodiscard]] std::string handover_error(const CopySet& set) const;
   /// The standby that it would hand over to; none if no standby could run the set now.
   [[nodiscard]] NodeId fit_standby(const CopySet& set) const;
   /// Whether it hands the set over before its agent ends.
@@ -118,6 +121,8 @@ class PrimaryRole {
   NodeId successor_;                     ///< its tasks stop for a handover to this host
   uint64_t hand_over_ = 0;               ///< see SendOrder
   std::set<StorageItem> staying_;        ///< here, while the others are handed over
+  uint64_t failed_move_ = 0;             ///< by its decisions
+  std::string handover_error_;           ///< of that move
   Instant image_awaited_since_ = kNever;
   Instant handover_not_before_ = Instant::min();
   Duration handover_retry_ = std::chrono::seconds(5);

@@ -3,7 +3,9 @@
 #include <algorithm>
 
 #include "base/json_path.h"
+#include "base/listed.h"
 #include "base/size_text.h"
+#include "projects/hosts/unit_fates.h"
 #include "projects/operations/steps.h"
 #include "projects/places.h"
 
@@ -197,6 +199,18 @@ class Mover {
   Memory& memory_;
 };
 
+/// The projects that the move has stopped and handed over, and that its target could not take. That
+/// happens if the source shuts down meanwhile. A part that the user has let stay is never closed.
+std::vector<std::string> stranded_projects(const Turn& turn, const TransferDoc& move) {
+  std::vector<std::string> out;
+  for (const PartFate& part : turn.project.set->fates)
+    if (const PublishedCopy* source = copies_on(turn.view, move.from).find(part.items.front());
+        part.state == PartFate::State::kLeft && source != nullptr &&
+        source->copy.role == CopyRole::kClosed && source->copy.rank.decisions >= move.decisions)
+      out.insert(out.end(), part.users().begin(), part.users().end());
+  return out;
+}
+
 }  // namespace
 
 Next advance(const Move& /*step*/, Turn& turn) {
@@ -233,6 +247,16 @@ Next advance(const SetHome& /*step*/, Turn& turn) {
   if (!setting) return Fail{"its protection has ended meanwhile", Operation::State::kInterrupted};
   if (std::exchange(setting->home, turn.operation.move.to_name) == turn.operation.move.to_name)
     return Done{};
+  if (const TransferDoc* move = turn.project.unit == nullptr || turn.operation.move.slot.empty()
+                                    ? nullptr
+                                    : turn.view.last_move(turn.project.set->slot()))
+    if (const auto stranded = stranded_projects(turn, *move); !stranded.empty()) {
+      const std::string from = turn.view.name_of(move->from);
+      return Fail{listed(stranded) + " could not follow from " + from +
+                      ", so the home was not changed. " +
+                      turn.project.subject().move_command(from) + " runs all projects there again",
+                  Operation::State::kInterrupted};
+    }
   const auto config =
       std::ranges::find(turn.view.configs, protection_config_name(turn.project.name),
                         [](const DataEntry& one) { return one.doc->name; });

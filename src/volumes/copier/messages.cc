@@ -8,7 +8,8 @@ namespace kith::volumes {
 KITH_JSON_ENUM(Message::Kind, kDone)
 KITH_JSON_WITH_KEY(Message, at_own_path, "in_place", kind, text, items, copies, bytes, round, exact,
                    lasting, bases, last, manifests, digests, patched, kept, parents, parts, set,
-                   keep, behind, apart, stream, no_room, arrivals, names, changed, whiteouts)
+                   keep, behind, apart, stream, no_room, arrivals, names, changed, whiteouts,
+                   must_follow)
 
 std::string encode(const Message& message) {
   return json_text(message);

@@ -76,6 +76,8 @@ struct Message {
   std::vector<int64_t> changed = {};  ///< of a mark: how much of each item the next pass reads
   /// Of kSizes and its answer: Manifest::whiteouts of each item. 0.5.0 gives none.
   std::vector<Hash128> whiteouts = {};
+  /// Of the last commit: the standby refuses unless it could then promote these. 0.6.0 does not.
+  std::vector<StorageItem> must_follow = {};
 };
 
 /// Whether trying again is of no use until a user has changed something.

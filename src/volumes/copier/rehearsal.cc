@@ -42,12 +42,7 @@ Status Rehearsal::run(const std::vector<StorageItem>& items, Instant now) {
   bool measured = false;
   for (const StorageItem& item : items) {
     const auto copy = ledger_.find(item);
-    // The link reports a copy that is unfinished or gone, and makes it again.
-    const auto stands_by = [&](const std::optional<Copy>& own) {
-      return own && own->role == CopyRole::kStandby && own->whole() &&
-             places_.locate(item, *own) == places_.standby(item, *own);
-    };
-    if (!stands_by(copy)) {
+    if (!stands_by(item, copy)) {
       const std::lock_guard lock(mutex_);
       findings_.erase(item);
       continue;
@@ -59,12 +54,29 @@ Status Rehearsal::run(const std::vector<StorageItem>& items, Instant now) {
       if (passed_.contains(item)) continue;
     }
     // A promotion changes the ledger before all else, so this tells one that has begun meanwhile.
-    if (const Status ready = check(item, *copy, now); !ready && stands_by(ledger_.find(item)))
+    if (const Status ready = check(item, *copy, now); !ready && stands_by(item, ledger_.find(item)))
       return fail(ready.error().message);
     const std::lock_guard lock(mutex_);
     passed_[item] = period;
   }
   return {};
+}
+
+Status Rehearsal::confirm(const std::vector<StorageItem>& items, Instant now) {
+  {
+    const std::lock_guard lock(listing_);
+    listed_until_ = Instant::min();
+  }
+  for (const StorageItem& item : items)
+    if (const auto copy = ledger_.find(item); stands_by(item, copy))
+      if (Status ready = check(item, *copy, now); !ready) return ready;
+  return {};
+}
+
+/// The link reports a copy that is unfinished or gone, and makes it again.
+bool Rehearsal::stands_by(const StorageItem& item, const std::optional<Copy>& copy) const {
+  return copy && copy->role == CopyRole::kStandby && copy->whole() &&
+         places_.locate(item, *copy) == places_.standby(item, *copy);
 }
 
 Status Rehearsal::check(const StorageItem& item, const Copy& copy, Instant now) {

@@ -2,6 +2,7 @@
 
 #include <map>
 #include <mutex>
+#include <optional>
 #include <vector>
 
 #include "volumes/copier/places.h"
@@ -20,6 +21,8 @@ class Rehearsal {
 
   /// Fails if a whole standby copy among `items` could not be promoted. The error is never lasting.
   [[nodiscard]] Status run(const std::vector<StorageItem>& items, Instant now);
+  /// The same for the copies as they are now, whatever an earlier run has found.
+  [[nodiscard]] Status confirm(const std::vector<StorageItem>& items, Instant now);
   /// What a promotion would set aside, as of the last runs.
   [[nodiscard]] std::vector<IgnoredData> ignored() const;
 
@@ -32,6 +35,7 @@ class Rehearsal {
     bool settled = false;  ///< it was the same twice
   };
 
+  [[nodiscard]] bool stands_by(const StorageItem& item, const std::optional<Copy>& copy) const;
   [[nodiscard]] Status check(const StorageItem& item, const Copy& copy, Instant now);
   [[nodiscard]] Result<std::vector<Engine::Container>> running(Instant now);
   /// False if it had nothing to measure.

@@ -355,8 +355,18 @@ class Receiver {
     }
   }
 
+  /// The answer to the last commit closes the primary's copies, and nothing can undo a move then.
+  Status apply_and_answer(Round& round, const Items& must_follow) {
+    const Status sent = must_follow.empty() ? wire_.send({kDone, flaw()}) : Status{};
+    if (Status applied = round.apply(); !applied) return applied;
+    if (must_follow.empty()) return sent;
+    const Status fit = host_.rehearsal.confirm(must_follow, read_now().mono);
+    return fit ? wire_.send({kDone, flaw()}) : fail(ErrorCode::kInvalid, fit.error().message);
+  }
+
   Status commit(Round& round, Message message) {
     leave_out_apart(message);
+    const Items must_follow = std::exchange(message.must_follow, {});
     const WallTime taken =
         message.behind ? std::max(current_, own_copies().front().taken) : marked_.wall;
     if (Status durable = round.commit(message, taken); !durable) return durable;
@@ -370,9 +380,7 @@ class Receiver {
     settle_at_ = std::min(settle_at_, read_now().mono + Database::kGatherFor);
     if (!message.behind) is_current(marked_);
     noted_at_ = marked_.mono;
-    const Status sent = wire_.send({kDone, flaw()});
-    if (Status applied = round.apply(); !applied) return applied;
-    if (!sent) return sent;
+    if (Status answered = apply_and_answer(round, must_follow); !answered) return answered;
     if (std::ranges::any_of(bases_.trackers, [](const TrackerHold& one) {
           return one->manifest.database().can_return_to_disk();
         }))

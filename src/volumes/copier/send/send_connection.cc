@@ -209,7 +209,8 @@ Status SendConnection::commit(bool last) {
                                  .copies = copies,
                                  .round = round,
                                  .last = last,
-                                 .behind = items_.behind()});
+                                 .behind = items_.behind(),
+                                 .must_follow = last ? job_.order.must_follow : Items{}});
   state_.refused.commit = !durable && durable.error().code == ErrorCode::kRefused;
   if (!durable) return durable;
   state_.committed = {round, items_.digests()};
