@@ -412,6 +412,12 @@ class RestorePlanner {
                              "containers, remove them first with `docker compose down`");
     }
     if (const std::string stops = stop_note(); !stops.empty()) fitted_.notes.insert(stops);
+    const Selection replaced = source_.selection();
+    for (const auto& [name, project] : present.projects)
+      for (const StorageItem& item : project.items)
+        if (stays_down(name) && project.waits_for(item) && replaces(replaced, item.name))
+          fitted_.notes.insert(name + " is down, and its data in " + item.text() +
+                               " is replaced too");
     for (const auto& [name, project] : unit.behind_data)
       for (const DataTree& tree : source_.parts.front().trees)
         if (project.has_data_in(tree.item) && !covers(unit.items(), tree.item))
@@ -419,6 +425,13 @@ class RestorePlanner {
               name + " was not protected, so only its data is restored. Start it " +
               (project.folder.empty() ? "with `docker run`"
                                       : "with `docker compose up -d` in " + project.folder));
+  }
+
+  /// Of a project that the unit lists now.
+  [[nodiscard]] bool stays_down(const std::string& name) const {
+    const std::string& unit = out_.record.project;
+    return unit_in(site_.definitions, unit).projects.at(name).containers.empty() &&
+           !source_.has_project(unit_in(source_.definitions, unit), name);
   }
 
   /// Empty if no container that runs has to stop.
@@ -431,7 +444,7 @@ class RestorePlanner {
                  : "all projects of " + Subject::of_unit(record.project).name + " restart";
     std::vector<std::string> names;
     for (const std::string& name : record.stops)
-      if (present.projects.contains(name)) names.push_back(name);
+      if (present.projects.contains(name) && !stays_down(name)) names.push_back(name);
     if (names.empty()) return {};
     return "only " + listed(names) + (names.size() == 1 ? " restarts" : " restart");
   }

@@ -111,6 +111,7 @@ Result<Operation> FakeRestores::plan(size_t host, const std::string& project,
   if (!member.empty()) here.survey[here.self] = answer(host, restore_question(source));
   const auto planned = plan_project_restore(wanted, source, here);
   if (!planned) return fail(planned.error());
+  shown = planned->lines;
   Operation out{.project = project, .kind = Operation::Kind::kRestore};
   for (const auto& [name, service] : source.definitions.services) out.services.push_back(name);
   RestoreOrder& order = out.restore;

@@ -56,7 +56,8 @@ class FakeRestores {
   /// Downloads that are neither in place nor deleted.
   [[nodiscard]] size_t stages() const;
 
-  bool refuses = false;  ///< to replace data
+  std::vector<std::string> shown;  ///< the lines of the last plan
+  bool refuses = false;            ///< to replace data
   /// What the host that gets a protected host's data has.
   std::function<StorageAnswer(size_t host, const StorageQuestion&)> answer;
   /// Writes a protected host's data and definitions as its snapshot has them.

@@ -539,6 +539,17 @@ TEST_CASE_FIXTURE(OnTheStandby,
   check_refused("/srv/apps/wiki");
 }
 
+TEST_CASE_FIXTURE(OnTheStandby, "fates: a restore names a successor that is down on its folder") {
+  REQUIRE(unit.rename("wiki", false));
+  const std::string successor = std::ranges::find_if(unit.wishes(), [](const auto& one) {
+                                  return one.first != "wiki" && one.second.app == "wiki";
+                                })->first;
+  within(world, 60s, "it is protected", [&] { return unit.wishes().at(successor).settled; });
+  REQUIRE(unit.set_state(successor, Wish::State::kDown));
+  world.run_for(20s);
+  check_refused(successor + " is down, and its data in /srv/apps/wiki is replaced too");
+}
+
 TEST_CASE_FIXTURE(OnTheStandby,
                   "fates: a restore waits for the Docker of an agent that has just started") {
   world.host(1).kill_agent();

@@ -94,6 +94,8 @@ bool OwnerOperations::restore(size_t at, const std::string& project) {
   };
   if (std::ranges::any_of(wishes_, is_joining)) return false;
   const auto planned = calls_.restores.plan(at, fleet_.names.name, project);
+  if (const std::string loss = planned ? unwanted_loss(project) : ""; !loss.empty())
+    return world_.tell("the owner declines the restore of " + project + ":" + loss), false;
   world_.tell(world_.host(at).name() + ": " + project +
               (planned ? " is restored" : " is not restored: " + planned.error().message));
   if (planned) submit(at, *planned);
@@ -102,6 +104,17 @@ bool OwnerOperations::restore(size_t at, const std::string& project) {
     return false;
   if (!planned && !holds()) checker_.restore_is_refused(project, then_, planned.error().message);
   return planned.has_value();
+}
+
+/// The line of the plan that names data of a newer project, which the owner still wants.
+std::string OwnerOperations::unwanted_loss(const std::string& project) const {
+  const std::set<std::string> writers = writers_with(then_, project);
+  for (const auto& [other, wish] : wishes_)
+    for (const std::string& line : calls_.restores.shown)
+      if (wish.state != Wish::State::kRemoved && !writers.contains(other) &&
+          line.starts_with("  " + other + " is down, and its data in "))
+        return line;
+  return {};
 }
 
 bool OwnerOperations::holds() const {

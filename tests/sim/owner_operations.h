@@ -15,7 +15,7 @@ class OwnerOperations {
   void take_snapshot();
   /// The wishes at the last snapshot. Only a project that it has whole is settled.
   [[nodiscard]] const Wishes& in_snapshot() const { return then_; }
-  /// False if it is refused.
+  /// False if it is refused, or if the owner declines its plan.
   bool restore(size_t at, const std::string& project);
   /// A restore keeps projects stopped.
   [[nodiscard]] bool holds() const;
@@ -27,6 +27,7 @@ class OwnerOperations {
 
  private:
   void submit(size_t at, Operation operation);
+  [[nodiscard]] std::string unwanted_loss(const std::string& project) const;
   void put_back(size_t at, const RestoreRecord& record, const std::vector<StorageItem>& items);
   void return_to(const Wish& then, size_t at);
 
