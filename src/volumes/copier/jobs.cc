@@ -249,7 +249,7 @@ Result<Copy> in_use(CopyHost& host, const CopyJob& job, const StorageItem& item,
     return *known;
   }
   const auto begin = [&]() -> Result<Copy> {
-    const bool home = std::ranges::count(job.at_own_path, item) != 0;
+    const bool home = is_later_home(item, job.host, job.at_own_path);
     const Status laid_out = is_rest(item)
                                 ? host.places.rest(item, fresh.path).claim(fresh.path, create, home)
                                 : Status{};
@@ -471,6 +471,12 @@ Status prepare_job(CopyHost& host, const CopyJob& job) {
   if (Status closed = close_in_place(host, job); !closed) return closed;
   if (job.kind == kPromote || job.kind == kTake)
     for (const StorageItem& item : job.items) {
+      // The home may have changed again since the copy came.
+      if (is_rest(item) && !is_later_home(item, job.host, job.at_own_path))
+        if (Status noted = host.places.rest(item, host.ledger.find(item).value_or(Copy{}).path)
+                               .set_joins(false);
+            !noted)
+          return noted;
       if (Status kept = keep_departed(host, item, job.round != 0); !kept) return kept;
       if (Status intact = check_standby(host, item, job); !intact) return intact;
     }

@@ -11,7 +11,7 @@ KITH_JSON(Swap, item, place, stage, aside, file, inside, has_files, labels, belo
 KITH_JSON_ENUM(Replacement::Phase, kAbandoned)
 KITH_JSON(Replacement, id, phase, boot, swaps, items, kept, project, undoes, replaced)
 KITH_JSON_ENUM(RestRecord::Moving, kOut)
-KITH_JSON(RestRecord, order, ordered, moving, names, layer, absorbs)
+KITH_JSON(RestRecord, order, ordered, moving, names, layer, absorbs, joins)
 KITH_JSON(LedgerState, format, copies, kept, home, replacements, settled, rests)
 
 namespace {

@@ -48,6 +48,9 @@ struct RestRecord {
   Selection names = {};
   uint64_t layer = 0;                  ///< above that of each rest that it has found in the folder
   std::set<std::string> absorbs = {};  ///< superseded entries that may still have copies here
+  /// It came to this host as to a later home, so its first promotion here takes in the host's
+  /// names.
+  bool joins = false;
   bool operator==(const RestRecord&) const = default;
 };
 

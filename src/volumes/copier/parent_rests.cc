@@ -186,7 +186,7 @@ Status rename_name(int from, int to, const std::string& name, const std::string&
 /// first home's always do, because another host's may have come back with the copy.
 bool is_hosts_folder(const RestRecord& record, const std::string& path) {
   const auto is_below = [&](const std::string& one) { return one.starts_with(path + "/"); };
-  return record.order.first_home || record.layer > 1 ||
+  return record.order.first_home || record.joins || record.layer > 1 ||
          std::ranges::any_of(record.order.others, is_below) ||
          std::ranges::any_of(record.names,
                              [&](const auto& one) { return is_below(percent_decode(one.first)); });
@@ -327,6 +327,13 @@ bool has_left_its_unit(const StorageItem& item, const Copy& copy, const Lineage&
   return is_rest(item) && copy.role == CopyRole::kPrimary && copy.lineage.seed != winner.seed;
 }
 
+bool is_later_home(const StorageItem& rest, const std::string& host,
+                   const std::vector<StorageItem>& at_own_path) {
+  // The list is also for the first home, after which the unit is named.
+  return std::ranges::count(at_own_path, rest) != 0 &&
+         rest_of({.name = unit_name_of(host)}, on_disk(rest.name)) != rest;
+}
+
 Status note_rest_orders(Ledger& ledger, const std::vector<RestOrder>& orders) {
   if (orders.empty() && ledger.ask([](const LedgerState& state) { return state.rests.empty(); }))
     return {};
@@ -457,9 +464,9 @@ Result<RestPlace::Survey> RestPlace::survey(const std::string& top, const std::s
                               copy.empty() ? Fd() : open_folder(AT_FDCWD, copy), *parent, "");
   if (!done) return fail(done.error());
   const bool alone = rests_beside(state, item_, top).empty();
-  // All in the first home's folder belongs to the rest, so `make_way` chooses there.
-  if (!out.clashing.empty() && !(own.order.first_home && alone))
-    return in_the_way(top + out.clashing.front());
+  // All in such a home's folder belongs to the rest, so `make_way` chooses there.
+  const bool takes_all = alone && (own.order.first_home || (own.joins && own.order.only_read));
+  if (!out.clashing.empty() && !takes_all) return in_the_way(top + out.clashing.front());
   // A project must not start on another version of a path that it mounts.
   for (const std::string& used : own.order.only_read ? own.order.used : std::set<std::string>{})
     for (const std::string& clash : out.clashing)
@@ -467,7 +474,7 @@ Result<RestPlace::Survey> RestPlace::survey(const std::string& top, const std::s
           (path_within(used, clash) && name_exists(copy + used) && name_exists(top + used) &&
            !is_vacant_folder(AT_FDCWD, top + used)))
         return in_the_way(top + std::max(used, clash));
-  if (own.order.first_home && alone) out.own.clear();
+  if (takes_all) out.own.clear();
   if (alone || !own.order.only_read) out.brought.clear();
   if (std::max(out.own.size(), out.brought.size()) > kMaxRestNames)
     return fail(top + " has over " + std::to_string(kMaxRestNames) +
@@ -504,12 +511,12 @@ Status RestPlace::lay_out(const Survey& found, const std::string& top, RestMovin
   });
 }
 
-Status RestPlace::claim(const std::string& top, bool empty, bool home) {
+Status RestPlace::claim(const std::string& top, bool empty, bool later_home) {
   const LedgerState now = ledger_.state();
   const RestOrder order = record().order;
   const bool takes_all = !empty && rests_beside(now, item_, top).empty();
   const auto arrival =
-      takes_all && order.only_read && !home ? arrival_in(now, item_, top) : std::nullopt;
+      takes_all && order.only_read && !later_home ? arrival_in(now, item_, top) : std::nullopt;
   if (order.first_home || (takes_all && !arrival))
     return ledger_.change([&](LedgerState& state) {
       RestRecord& own = state.rests[item_];
@@ -530,6 +537,12 @@ Status RestPlace::claim(const std::string& top, bool empty, bool home) {
   };
   if (arrival) std::erase_if(found->own, is_the_projects);
   return lay_out(*found, top, RestMoving::kNo);
+}
+
+Status RestPlace::set_joins(bool joins) {
+  if (record().joins == joins) return {};
+  return ledger_.change(
+      [&](LedgerState& state) { return state.rests[item_].joins = joins, Status{}; });
 }
 
 void RestPlace::forget_removed_names(const std::string& top) {
@@ -573,7 +586,7 @@ Status RestPlace::keep_names(const std::string& top, const std::string& folder,
   return syncfs(aside->get()) == 0 ? Status{} : errno_fault("sync", kept.path);
 }
 
-/// Of each name that the first home has too, one version becomes a kept copy. Its programs use what
+/// Of each name that the home has too, one version becomes a kept copy. Its programs use what
 /// containers only read, so that stays. Anything else there is an earlier state of the same data.
 Status RestPlace::make_way(const std::string& top, const std::vector<std::string>& clashing) {
   if (!record().order.only_read) return keep_names(top, top, clashing);
@@ -610,6 +623,7 @@ Status RestPlace::arrive(const std::string& at) {
     copy.root = identity_of(at);
     copy.above = identity_of(at == standby_ ? copy.path : parent_of(at));
     own.moving = RestMoving::kNo;
+    own.joins = false;
     if (at == standby_) own.names.clear(), own.layer = 0;
     return Status{};
   });

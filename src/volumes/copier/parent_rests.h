@@ -30,6 +30,11 @@ constexpr size_t kMaxRestNames = 10'000;
   return is_rest(item) && primary.branches.size() == 1;
 }
 
+/// Whether the rest is only read, and the host has become its unit's home by a command.
+/// `at_own_path`: as in ReceiveOrder.
+[[nodiscard]] bool is_later_home(const StorageItem& rest, const std::string& host,
+                                 const std::vector<StorageItem>& at_own_path);
+
 /// Notes the holes of each rest. The record of one without an order lasts as long as its copy.
 [[nodiscard]] Status note_rest_orders(Ledger& ledger, const std::vector<RestOrder>& orders);
 
@@ -53,9 +58,11 @@ class RestPlace {
   /// Fails if one of the host's own names is in the way of the standby copy.
   [[nodiscard]] Status check_installable() const;
 
-  /// What is in `top` becomes the primary. `empty`: none of that belongs to it. Unless this host is
-  /// a `home`, a rest that is only read leaves out what was there before the projects came.
-  [[nodiscard]] Status claim(const std::string& top, bool empty, bool home);
+  /// What is in `top` becomes the primary. `empty`: none of that belongs to it. Away from the home,
+  /// a rest that is only read leaves out what was there before the projects came.
+  [[nodiscard]] Status claim(const std::string& top, bool empty, bool later_home);
+  /// See RestRecord::joins.
+  [[nodiscard]] Status set_joins(bool joins);
   /// Of a primary. What is created under such a name later belongs to the rest.
   void forget_removed_names(const std::string& top);
   /// Renames the standby copy's names into the parent folder.

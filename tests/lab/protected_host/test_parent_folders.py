@@ -10,7 +10,7 @@ import versions
 from cases import case
 from copies import kept, kill_copier, mount_small_disk, slow_link
 from home_projects import HOME, store, wait_fates, wait_running
-from homelab import UNIT, Homelab, running, service, site, starts
+from homelab import UNIT, Homelab, Json, running, service, site, starts
 from host import Host
 from outside import RestServer
 from polling import wait_for
@@ -19,9 +19,13 @@ from polling import wait_for
 HOUSE = "cd /config; cat saved && rm saved; touch db-wal; trap 'rm db-wal; echo the last state > saved; exit' TERM; sleep 1d & wait"
 
 
-def items(host: Host, project: str) -> list[str]:
+def unit_record(host: Host) -> Json:
     spec = next(one["Spec"] for one in host.kith.get("/services") if one["Spec"]["Name"] == f"{UNIT}_containers")
-    return sorted(name.rpartition("/")[2] for name in json.loads(spec["Labels"]["io.kith.in-place"])["projects"][project]["items"])
+    return dict(json.loads(spec["Labels"]["io.kith.in-place"]))
+
+
+def items(host: Host, project: str) -> list[str]:
+    return sorted(name.rpartition("/")[2] for name in unit_record(host)["projects"][project]["items"])
 
 
 def move(home: Homelab, source: Host, target: Host, *projects: str) -> None:
@@ -200,18 +204,22 @@ def an_app_that_is_not_root_writes_beside_the_standbys_own_files_and_under_a_nam
     assert home.run(nuc, "ls config").split() == ["esphome", "own"]
 
 
-@case(**HOME | {"patient": True})
-def a_reader_of_a_parent_folder_that_is_added_on_the_standby_returns_and_each_host_keeps_its_files(lab):
-    home = Homelab(lab)
+def add_a_reader_away(home: Homelab, changes_home: bool) -> None:
     nas, nuc = home.primary, home.standby
-    for name in ("media/readme", "media/films/old", "media/films/index"):
-        home.write(name, "home ")
-    home.write("media/own/notes", "own ", nuc)
+    home.write("media/own/notes", "own ", nas if changes_home else nuc)
     home.up("torrent", {"app": site(8001, volumes=["../media/downloads:/data"])})
     for name in ("song", "album"):
         home.write(f"media/downloads/{name}", "moved ")
-    home.run(nas, "chown 1000 media/films")
     home.protect("--return-after 5s")
+    if changes_home:
+        home.wait_protected(nas, "torrent")
+        before = unit_record(nas).get("home")
+        home.run(nas, "kith move --all h2 --home --yes")
+        wait_for(lambda: unit_record(nas).get("home") != before, 60, "the new home has recorded itself", every=0.5)
+        nas, nuc = nuc, nas
+    for name in ("media/readme", "media/films/old", "media/films/index"):
+        home.write(name, "home ", nas)
+    home.run(nas, "chown 1000 media media/films")
     home.wait_protected(nas, "torrent")
     home.cut_power(nas)
     wait_running(nuc, "torrent")
@@ -223,20 +231,30 @@ def a_reader_of_a_parent_folder_that_is_added_on_the_standby_returns_and_each_ho
     wait_for(lambda: ".kith-rest-h1" in items(nuc, "films"), 60, "the rest is listed", every=0.5)
     home.write("media/later", "later", nuc)
     home.boot(nas)
-    wait_running(nas, "torrent", "films", timeout=90)
+    wait_running(nas, "torrent", "films", timeout=120)
     reads = "exec", "films-app-1", "sh", "-c", "cd /media; cat readme films/old films/index films/new song later"
     assert nas.docker(*reads) == "home home home away moved later"
-    assert home.file(nas, "media/films").stat().st_uid == 1000 and not home.file(nas, "media/own").exists()
+    assert home.run(nas, "stat -c %u media media/films").split() == ["1000", "1000"]
+    assert not home.file(nas, "media/own").exists()
     home.wait_protected(nas, "torrent", "films")
     assert home.run(nuc, "cat media/own/notes") == "own edited"
-    assert [host for _, host in kept(nas)] == ["h1"], kept(nas)
+    assert [host for _, host in kept(nas)] == [nas.name], kept(nas)
     assert home.run(nas, "find media/.*.kith-kept-* -type f -printf '%P: ' -exec cat {} +") == "films/index: away "
 
-    home.run(nas, "kith move --all h2")
-    wait_running(nuc, "torrent", "films")
+    move(home, nas, nuc, "torrent", "films")
     assert nuc.docker(*reads) == "home home home away moved later"
     home.wait_protected(nuc, "torrent", "films")
     assert home.run(nas, "cat media/readme media/films/new") == "home away "
+
+
+@case(**HOME | {"patient": True})
+def a_reader_of_a_parent_folder_that_is_added_on_the_standby_returns_and_each_host_keeps_its_files(lab):
+    add_a_reader_away(Homelab(lab), changes_home=False)
+
+
+@case(**HOME | {"patient": True})
+def a_reader_of_a_parent_folder_that_is_added_on_the_former_home_returns_and_protects_the_new_homes_files(lab):
+    add_a_reader_away(Homelab(lab), changes_home=True)
 
 
 @case(**HOME | {"patient": True})

@@ -95,6 +95,7 @@ class Preparation {
 
   Status carry_out() {
     if (in_place_) return stay();
+    if (Status noted = note_joining(); !noted) return noted;
     if (reused_) {
       if (Status done = reuse(); !done || !returns_to_its_place()) return done;
       in_place_ = host_.ledger.find(item_);
@@ -199,6 +200,14 @@ class Preparation {
   [[nodiscard]] bool stays_beside() const {
     return is_new_rest(item_, source_.lineage) &&
            (!own_ || (own_->role == CopyRole::kStandby && !own_->at_own_path));
+  }
+
+  /// A host that becomes the home after its first copy keeps its own names out of the rest.
+  Status note_joining() const {
+    if (!is_rest(item_)) return {};
+    const bool home = is_later_home(item_, order_.own_name, order_.at_own_path);
+    if (home && reused_ && own_->whole()) return {};
+    return host_.places.rest(item_, path_).set_joins(home && stays_beside());
   }
 
   /// The owner has removed this host's folder from a disk that is there, and the primary has other
