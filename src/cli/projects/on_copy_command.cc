@@ -58,10 +58,11 @@ int start_project_on_copy(const AgentClient& agent, const StackChoice& choice, b
     return fail_with(up.error());
   for (const std::string& name : names) {
     const Json state = project_state(agent, name).value_or(Json());
-    print(name +
-          (field(state, {"not_up"}).size() == field(state, {"containers"}).size()
-               ? " is on " + node + ". Its containers were stopped in that copy, and stay so.\n"
-               : " runs on " + node + ".\n"));
+    print(name + (field(state, {"not_up"}).size() == field(state, {"containers"}).size()
+                      ? " is on " + node +
+                            ". Its containers were stopped in that copy, and stay so. Start them "
+                            "there with `docker compose up -d`.\n"
+                      : " runs on " + node + ".\n"));
   }
   return 0;
 }

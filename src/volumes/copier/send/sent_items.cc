@@ -162,10 +162,9 @@ Result<std::vector<Source>> SentItems::open(bool checks) {
     if (!follows(i) || job_.order.hand_over != 0 || unused_since_crash(i))
       return fail(content.error());
     if ((held_ = holds_back(i)))
-      return fail(ErrorCode::kInvalid,
-                  content.error().message +
-                      ". Its last writes may be missing there, so the other data stays at the same "
-                      "instant");
+      return fail(ErrorCode::kInvalid, content.error().message +
+                                           ". The copy may lack its last writes, so the data that "
+                                           "is copied with it stays at the same instant");
   }
   if (out.empty()) return fail(left_out_.begin()->second);
   if (replaced()) return fail("its content was replaced");
