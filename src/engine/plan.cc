@@ -78,7 +78,9 @@ class Planner {
 
   bool majority() const { return service_ != nullptr && needs_lease(*service_); }
   // A task ends before the next one starts on another host.
-  bool exclusive() const { return majority() || service_->shared_writer; }
+  bool exclusive() const {
+    return majority() || service_->shared_writer || view_.facts.shares_files;
+  }
 
   // Also while paused: somebody else may have the lease.
   bool lapse() {

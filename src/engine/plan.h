@@ -36,6 +36,7 @@ struct SlotFacts {
   std::string run = {};      ///< of a scheduled service: the id of the one task that may start here
   std::vector<NodeId> unfit = {};  ///< hosts that are up, and say that they cannot run it
   TaskMove moved = {};             ///< what it is if this node starts the slot now
+  bool shares_files = false;       ///< its task on another host may write to the same files
 };
 
 /// A task record of another node, or of an earlier start of this one, with what my view says of its

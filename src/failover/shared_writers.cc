@@ -28,13 +28,20 @@ bool is_local_data(const StorageHosts& hosts, const StorageView::Service& servic
          hosts.reported(service, item, host) != nullptr;
 }
 
-/// The service has never run on the host's own files at that path, and could run on a share with
-/// other files there.
+/// The host has its own files where a task of it has used a share. Or the service has never run on
+/// those files, and could run on a share with others.
 bool is_left_under_share(const StorageHosts& hosts, const StorageView::Service& service,
                          const StorageItem& item, uint32_t host) {
+  // No command could accept those files for a global service.
+  if (item.kind != StorageItem::Kind::kPath || is_global(service.doc->spec) ||
+      !is_local_data(hosts, service, item, host))
+    return false;
+  if (const StorageDoc::Kept* kept =
+          hosts[host].doc == nullptr ? nullptr : hosts[host].doc->find(item);
+      kept != nullptr && kept->presence == Presence::kShared && kept->used != 0)
+    return true;
   const StorageReport::Entry* own = hosts.reported(service, item, host);
-  if (own == nullptr || own->inode == 0 || is_global(service.doc->spec) ||
-      !is_local_data(hosts, service, item, host) ||
+  if (own->inode == 0 ||
       std::ranges::count(service.tasks, hosts[host].id, &StorageView::Task::node) != 0)
     return false;
   bool differs = false;

@@ -369,6 +369,7 @@ bool another_host_stops(const Context& ctx, const LeaseController& leases) {
   return std::ranges::any_of(ctx.catalog.tasks(), [&](const auto& host) {
     const NodeInfo* info = ctx.catalog.info(host.first);
     if (host.first == ctx.self() || ctx.work.hidden(host.first) || info == nullptr) return false;
+    if (!info->engine.up) return false;  // it can stop nothing
     return std::ranges::any_of(host.second, [&](const auto& one) {
       const TaskRecord& task = *one.second.record;
       const auto service = ctx.catalog.services().find(task.slot.service);

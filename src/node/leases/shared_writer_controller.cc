@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <utility>
 
+#include "engine/reconcile.h"
 #include "failover/policy.h"
 #include "failover/shared_writers.h"
 #include "node/edits/edit_queue.h"
@@ -17,17 +18,20 @@ namespace {
 
 constexpr Duration kSharedWriterRetry = std::chrono::seconds(5);
 
-/// Whether it is worth asking `shared_writer_on`.
-bool may_write_to_share(const ServiceDoc& service, const Catalog& catalog) {
+/// Whether it is a single replica, and some host has what it writes to on a share.
+bool may_write_to_share(const ServiceDoc& service, const StorageNeeds& needs,
+                        const Catalog& catalog) {
   if (!is_plain_single(service.spec)) return false;
-  if (service.shared_writer || writes_shared_volume(service.spec)) return true;
+  if (writes_shared_volume(service.spec)) return true;
   const auto reports = catalog.storage_reports().find(service.name);
-  return reports != catalog.storage_reports().end() &&
-         std::ranges::any_of(reports->second, [](const auto& report) {
-           return std::ranges::any_of(report.second.entries, [](const StorageReport::Entry& entry) {
-             return entry.presence == Presence::kShared || entry.share_id != 0;
-           });
-         });
+  if (reports == catalog.storage_reports().end()) return false;
+  for (const StorageNeed& need : needs.items)
+    for (const auto& [node, report] : reports->second)
+      if (const StorageReport::Entry* entry = report.find(need.item);
+          need.data && need.writes && entry != nullptr &&
+          (entry->presence == Presence::kShared || entry->share_id != 0))
+        return true;
+  return false;
 }
 
 }  // namespace
@@ -89,6 +93,17 @@ std::optional<SharedWriter> SharedWriterController::wanted(
   return out;
 }
 
+/// A service is pinned, and has no record, where kith cannot prove that hosts have the same share,
+/// as on its server. A move must not overlap its tasks all the same. One with copies never does.
+void SharedWriterController::amend(Situation& situation) const {
+  for (const auto& [name, needs] : ctx_.catalog.storage_needs())
+    if (const auto slot = situation.slots.find({name, 1, {}});
+        slot != situation.slots.end() &&
+        may_write_to_share(*ctx_.catalog.services().at(name), *needs, ctx_.catalog) &&
+        ctx_.work.storage().copy_set_of(slot->first) == nullptr && all_upgraded())
+      slot->second.shares_files = true;
+}
+
 void SharedWriterController::reconcile(Now) {
   edits_.clear();
   if (!ctx_.life.synced || ctx_.life.leaving || !ctx_.self_record.listed() ||
@@ -97,7 +112,9 @@ void SharedWriterController::reconcile(Now) {
   std::optional<StorageView> view;
   for (const auto& [name, needs] : ctx_.catalog.storage_needs()) {
     const ServiceDoc& doc = *ctx_.catalog.services().at(name);
-    if (!may_write_to_share(doc, ctx_.catalog) || may_go_back(doc, ctx_.catalog)) continue;
+    if (!(doc.shared_writer || may_write_to_share(doc, *needs, ctx_.catalog)) ||
+        may_go_back(doc, ctx_.catalog))
+      continue;
     if (!view && !all_upgraded()) return;
     if (!view) view = storage_view(ctx_.catalog, ctx_.work.nodes());
     const auto service = std::ranges::find(view->services, &doc, &StorageView::Service::doc);

@@ -14,6 +14,7 @@ class SharedWriterController final : public Controller {
  public:
   explicit SharedWriterController(Context& ctx) : ctx_(ctx) {}
 
+  void amend(Situation& situation) const override;
   void reconcile(Now now) override;
   void advance(Now now) override;
   [[nodiscard]] Instant next_deadline() const override;

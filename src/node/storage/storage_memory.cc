@@ -196,8 +196,11 @@ void StorageMemory::add_named(const StorageItem& item, StorageDoc& doc) const {
   // An empty volume in the place of lost data is the first step of a restore, not the data.
   const bool lost =
       found == Presence::kEmpty && now.presence == Presence::kMissing && now.used != 0;
+  // Nor are the files under the mount point of a share that a task has used.
+  const bool unshared = found == Presence::kData && now.presence == Presence::kShared &&
+                        now.used != 0 && facts->second.mount != now.mount;
   if (found >= Presence::kMissing &&
-      (mark != marks_.used.end() || (!lost && !unmounted(facts->second, before)))) {
+      (mark != marks_.used.end() || (!lost && !unshared && !unmounted(facts->second, before)))) {
     // A task has just created it, and the host has yet to look again.
     now.presence =
         found == Presence::kMissing && mark != marks_.used.end() ? Presence::kEmpty : found;

@@ -3,6 +3,7 @@
 import itertools
 import json
 import os
+import signal
 import subprocess
 import sys
 from pathlib import Path
@@ -83,6 +84,35 @@ def a_single_replica_fails_over_under_a_lease(lab: Lab) -> None:
     assert [len(shares.writers(name)) for name in SERVICES] == [2, 2]
 
 
+@case(hosts=2, agents=False, needs=(bindfs,), seconds=240)
+def it_has_one_writer_in_a_move_from_the_server_and_no_replica_takes_a_bare_mount_point(lab: Lab) -> None:
+    shares, (server, client) = Shares(lab), lab
+    server.run("umount", "--lazy", str(shares.mount))
+    server.run("mount", "--bind", str(shares.store), str(shares.mount))
+    (shares.store / "folder/rows").write_text("")
+    lab.start_agents(timeout=90)
+    options = ("--no-resolve-image", "--env", "ON={{.Node.Hostname}}", "--mount", f"type=bind,source={shares.mount}/folder,target=/data")
+    server.kith_docker("node", "update", "--availability", "pause", client.name)
+    deaf = WRITER.replace("trap exit TERM", "trap '' TERM")
+    create(server, "folder", 1, "sh", "-c", deaf, options=(*options, "--stop-grace-period", "4s"))
+    wait_for(lambda: shares.writers("folder") == [server.name], 60, "it writes on the server", every=0.3)
+    server.kith_docker("node", "update", "--availability", "active", client.name)
+    server.cli("move", "folder.1", client.name, timeout=90)
+    wait_for(lambda: client.name in shares.writers("folder") and not server.engine.running("folder"), 60, "it has moved", every=0.3)
+    assert shares.writers("folder") == [server.name, client.name]
+
+    server.kith_docker("service", "rm", "folder")
+    create(client, "pair", 2, "sh", "-c", WRITER, options=(*options, "--constraint", f"node.hostname=={client.name}"))
+    wait_for(lambda: client.engine.running("pair") == 2, 60, "both replicas run", every=0.3)
+    client.run("umount", "--lazy", str(shares.mount))
+    (shares.mount / "folder").mkdir()
+    leftover = shares.mount / "folder/rows"
+    leftover.write_text("old\n")
+    client.docker("kill", *client.docker("ps", "--quiet", "--filter", "name=pair").split())
+    wait_for(lambda: "does not have the share" in client.cli("explain", "pair.1"), 60, "it waits", every=0.5)
+    assert not client.engine.running("pair") and leftover.read_text() == "old\n"
+
+
 def losses(host: Host) -> list[dict[str, str]]:
     """Of each entry of the history, for the outages that are over."""
     return [{one["name"]: one["loss"] for one in entry["outages"] if one["down_ms"] is not None}
@@ -136,6 +166,21 @@ def a_protected_host_with_a_share_gives_the_grace_period_when_it_shuts_down_last
     nas.cli("leave", "--shutdown", timeout=120)
     nas.docker("stop", "game-app-1", timeout=60)
     assert home.file(nas, "game/data/log").read_text().split() == ["start", "saved"]
+
+
+@case(hosts=3, agents=False, needs=(bindfs,), seconds=300, patient=True)
+def a_voter_does_not_wait_for_a_holder_whose_docker_hangs(lab: Lab) -> None:
+    shares, (home, off, voter) = Shares(lab), lab
+    lab.start_agents(timeout=90)
+    shares.start_on(home)
+    await_leases(home)
+    off.cli("leave", "--shutdown", timeout=120)
+    home.dockerd.send_signal(signal.SIGSTOP)
+    try:
+        voter.kith.call("POST", "/kith/v1/leave?shutdown=1&agent_only=1", timeout=150)
+        assert voter.agent.wait(timeout=150) == 0
+    finally:
+        home.dockerd.send_signal(signal.SIGCONT)
 
 
 @case(hosts=3, agents=False, needs=(bindfs,), seconds=300)
