@@ -149,7 +149,10 @@ class Life {
     if (what < 34) return (void)unit_.set_state(project, kUp);
     if (what < 38) return (void)unit_.set_state(project, kRemoved);
     if (what < 41) return (void)unit_.rename(project, rng_.chance(1, 2));
-    if (what < 45) return unit_.prune(rng_.below(2), rng_.chance(1, 3));
+    if (what < 45) {
+      const bool images = rng_.chance(1, 3);
+      return unit_.prune(rng_.below(2), images);
+    }
     if (what < 48) return unit_.toggle_skip(project);
     unit_.try_to_start(project, rng_.below(2));
   }
@@ -363,7 +366,8 @@ class Life {
   /// `last` boots that much later than the others, and perhaps without its disk.
   void all_go_off(size_t last, bool orderly, Duration delay) {
     if (orderly && rng_.chance(1, 2)) {
-      unit_.slow_down(unit_.any_project(rng_), between(30s, 100s));
+      const Duration lasts = between(30s, 100s);
+      unit_.slow_down(unit_.any_project(rng_), lasts);
       pause(1s, 8s);
     }
     for (size_t at = 0; at < kHostsOfALife; ++at)
