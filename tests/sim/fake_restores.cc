@@ -50,19 +50,24 @@ Result<std::vector<StorageItem>> FakeRestores::take_unit_snapshot(size_t host,
                                                                   const std::string& unit) {
   const Node& node = world_.host(host).node();
   const ClusterView view = node.view(world_.host(host).now());
-  const SnapshotPlan planned = plan_snapshot({view.placement->storage,
-                                              view.placement->plan,
-                                              Quorum::kMajority,
-                                              unit,
-                                              {&project_named(view, unit).services.front()->doc},
-                                              view.tasks});
+  const ServiceDoc& doc = project_named(view, unit).services.front()->doc;
+  const SnapshotPlan planned = plan_snapshot(
+      {view.placement->storage, view.placement->plan, Quorum::kMajority, unit, {&doc}, view.tasks});
   if (!planned.obstacle.empty()) return fail(planned.obstacle);
   const PlannedPart& part = planned.parts.front();
   PartContents contents{.read_only = part.read_only};
+  const auto is_missing = [&](const StorageItem& item) {
+    return copiers_.disk(host).in_place(item) == nullptr;
+  };
+  // The copier's checkpoint leaves out all of a part that lacks one item.
+  std::set<StorageItem> left_out;
+  for (const UnitPart& one : doc.spec.unit->parts())
+    if (std::ranges::any_of(one.items, is_missing))
+      left_out.insert(one.items.begin(), one.items.end());
   std::vector<StorageItem> out;
   for (const auto* items : {&part.items, &part.if_small, &part.if_local})
     for (const StorageItem& item : *items)
-      if (copiers_.disk(host).in_place(item) != nullptr)
+      if (!is_missing(item) && !left_out.contains(item))
         contents.trees.push_back({out.emplace_back(item)});
   const auto taken = definitions_of(node.backup(), unit);
   snapshots_[unit] = {*ParsedDefinitions::parse(read_definitions(taken->json)->documents),
