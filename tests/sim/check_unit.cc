@@ -583,7 +583,10 @@ void UnitChecker::follow_rests(size_t host, const HostUnit& before, const HostUn
   } else if (std::exchange(rest_released_, false) && !has_it) {
     Content& content = contents_[kAppsFiles];
     staying_.insert(content.writes.begin(), content.writes.end());
-    content = {{}, host, world_.now()};
+    // A former primary still has its files in place, if the rest has left after a failover.
+    const auto& own = copiers_.disk(host).volumes;
+    content = {own.contains(kAppsFiles) ? own.at(kAppsFiles).writes : std::vector<uint64_t>{}, host,
+               world_.now()};
   }
 }
 
