@@ -381,8 +381,15 @@ void UnitChecker::restores(size_t host, const std::string& project, const Wishes
            [&] { return restore + " rolls back " + other; });
   for (const StorageItem& item : items) {
     if (is_definition(item)) continue;
+    // A failover has come before it joined the unit, so its containers and writes are elsewhere.
+    const auto never_arrived = [&](const Wish& wish) {
+      const auto is_its = [&](uint64_t write) { return writes_.at(write).app == wish.app; };
+      return !wish.has_joined && wish.host != host &&
+             docker(host).ids_of(wish.file.project).empty() &&
+             std::ranges::none_of(contents_[item].writes, is_its);
+    };
     for (const auto& [other, wish] : wishes_)
-      if (wish.state != Wish::State::kRemoved && wish.writes(item))
+      if (wish.state != Wish::State::kRemoved && wish.writes(item) && !never_arrived(wish))
         expect(world_, "restores", writers.contains(other) && then.at(other).writes(item),
                [&, &victim = other] {
                  return restore + " replaces " + item.text() + ", which is " + victim + "'s";
