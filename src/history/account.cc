@@ -139,7 +139,12 @@ std::optional<int64_t> Account::ended() const {
 }
 
 bool Account::same_incident(const Account& other) const {
-  return episode == other.episode && host == other.host &&
+  // A witness that has missed a restart of the agent gives the next incident its number.
+  const auto precedes = [](const Account& one, const Account& later) {
+    return one.epoch != 0 && one.epoch < later.epoch && one.back && *one.back <= later.began;
+  };
+  return episode == other.episode && host == other.host && !precedes(*this, other) &&
+         !precedes(other, *this) &&
          (cause == Cause::kAllDown) == (other.cause == Cause::kAllDown) &&
          std::min(std::abs(began - other.began), std::abs(first_date() - other.first_date())) <=
              kMaxClockErrorMs;

@@ -78,6 +78,10 @@ bool is_silence(const Account& one) {
   return one.cause == Cause::kHostDown || one.cause == Cause::kPartition;
 }
 
+bool coincide(const Account& one, const Account& other) {
+  return one.began < other.back.value_or(INT64_MAX) && other.began < one.back.value_or(INT64_MAX);
+}
+
 /// Whether it was the witness that was cut off.
 bool is_mistaken(const Account& one, const std::vector<Account>& accounts,
                  const std::vector<Account>& incidents) {
@@ -88,8 +92,8 @@ bool is_mistaken(const Account& one, const std::vector<Account>& accounts,
            (!other.back || one.began < *other.back);
   };
   const auto outranks = [&](const Account& other) {
-    return at_once(one, other) && other.reach == one.reach && other.host == one.witness &&
-           other.witness == one.host && is_silence(other) &&
+    return at_once(one, other) && coincide(one, other) && other.reach == one.reach &&
+           other.host == one.witness && other.witness == one.host && is_silence(other) &&
            standing(other, accounts) > standing(one, accounts);
   };
   return std::ranges::any_of(incidents, outnumbers) || std::ranges::any_of(accounts, outranks);

@@ -847,6 +847,46 @@ TEST_CASE("history: a shutdown is one entry, also if only some witnesses saw its
   CHECK(entries().size() == 2);
 }
 
+TEST_CASE("history: a failover just after a restart of the agent is an entry of its own") {
+  const Account restart{.host = id_of(0),
+                        .name = "h0",
+                        .epoch = 1,
+                        .cause = Cause::kAgentDown,
+                        .began = kStart,
+                        .back = kStart + 3000,
+                        .outages = {{"web", {.began = kStart, .down_ms = 0, .ran_on = "h0"}}},
+                        .witness = id_of(2)};
+  // Its witness was booting during the restart.
+  const Account failover{
+      .host = id_of(0),
+      .name = "h0",
+      .epoch = 2,
+      .cause = Cause::kPartition,
+      .began = kStart + 5000,
+      .back = kStart + 45'000,
+      .outages = {{"web", {.began = kStart + 5000, .down_ms = 17'000, .ran_on = "h1"}}},
+      .witness = id_of(1)};
+  const Json entries =
+      Json::parse(history_json(incidents_of({restart, failover}), kStart + 90'000));
+  REQUIRE(entries.size() == 2);
+  CHECK(entries[0]["cause"] == "partition");
+  CHECK(entries[0]["outages"][0]["down_ms"] == 17'000);
+  CHECK(entries[1]["cause"] == "agent_down");
+}
+
+TEST_CASE("history: two hosts that fail one after the other are not the sides of a partition") {
+  const auto failure = [](size_t host, int64_t began) {
+    return Account{.host = id_of(host),
+                   .name = "h" + std::to_string(host),
+                   .began = began,
+                   .back = began + 20'000,
+                   .witness = id_of(1 - host),
+                   .reach = 2};
+  };
+  CHECK(incidents_of({failure(0, kStart), failure(1, kStart + 25'000)}).size() == 2);
+  CHECK(incidents_of({failure(0, kStart), failure(1, kStart + 1000)}).size() == 1);
+}
+
 TEST_CASE("history: a move that gives up writes without an outage is an entry") {
   for (const size_t asked : {0U, 1U}) {
     Hosts hosts(3);
