@@ -426,6 +426,35 @@ struct PatientPair : ProtectedPair {
 };
 
 TEST_CASE_FIXTURE(ProtectedPair,
+                  "fates: a new project runs although a failover has taken the rest from it") {
+  REQUIRE(unit.add({.name = "viewer", .writes_parent = false}));
+  within(world, 60s, "it is protected", [&] { return unit.checker().unfinished().empty(); });
+  world.run_for(30s);
+  world.net().partition({0}, kHostsOfALife);
+  REQUIRE(unit.add({.name = "manager", .writes_parent = true}));
+  const StorageItem definition = unit.names().definition("manager");
+  const auto fate_on = [&](size_t host) { return unit.host(host).set()->fate_of(definition); };
+  for (const Instant until = world.now() + 3s; !fate_on(0) && world.now() < until;)
+    world.run_for(1ms);
+  REQUIRE(fate_on(0) != nullptr);
+  world.run_for(10ms);  // the edit is stored, and the copier has claimed nothing
+  unit.checker().power_fails(0);
+  world.host(0).kill_agent();
+  for (const Instant until = world.now() + 60s;
+       !unit.host(1).docker.has_permit() && world.now() < until;)
+    world.run_for(10ms);
+  world.net().rejoin({0}, kHostsOfALife);
+  world.start(0);
+  within(world, 10s, "the edit of the lost host arrives",
+         [&] { return fate_on(1) != nullptr && fate_on(1)->state == PartFate::State::kLeft; });
+  world.run_for(20s);
+  unit.move_to(0);
+  within(world, 60s, "it runs",
+         [&] { return unit.checker().runs(unit.wishes().at("manager"), 0); });
+  sound(world);
+}
+
+TEST_CASE_FIXTURE(ProtectedPair,
                   "fates: a reader that waits does not stop one that shares its data") {
   REQUIRE(unit.add({.name = "viewer", .reads = "base"}));
   REQUIRE(unit.add({.name = "mate", .shares = "viewer"}));

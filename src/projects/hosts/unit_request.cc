@@ -126,11 +126,15 @@ void refuse_left_data(const CopySet& set, const HostUnit& unit, const std::strin
 void untie_split_parts(HostUnit& unit, const CopySet& set, const ClusterView& view) {
   const auto is_here = [&](const StorageItem& item) {
     const PublishedCopy* own = copies_on(view, view.self).find(item);
+    const CopyRank highest = highest_rank(view.placement->storage, {item});
+    const auto taking = unit.taking.find(item);
+    // No host claims a new item while its part is left.
+    if (taking != unit.taking.end() && highest.generation <= taking->second.after)
+      return taking->second.host == view.self && !taking->second.on_copy;
     if (own == nullptr || own->copy.role == CopyRole::kStandby) return false;
     const CopyRank& rank = own->copy.rank;
-    if (unit.taking.contains(item) && rank.generation <= unit.taking.at(item).after) return false;
-    return rank.generation >= set.record.copy.rank.generation ||
-           !rank.below(highest_rank(view.placement->storage, {item}));
+    if (taking != unit.taking.end() && rank.generation <= taking->second.after) return false;
+    return rank.generation >= set.record.copy.rank.generation || !rank.below(highest);
   };
   for (const PartFate& part : set.fates) {
     if (part.state != PartFate::State::kLeft) continue;
