@@ -461,8 +461,10 @@ void Node::go_on_leaving(Now now) {
     // It may just have heard that its standby copy lacks the primary's last writes.
     const bool saving =
         core_.life.ends_by(Leave::kShutdown) && !core_.disk.flushed() && core_.disk.fault().empty();
-    // Else a host with nothing to hand over would seem to have failed.
-    const bool telling = core_.life.ends_by(Leave::kShutdown) && now.mono < told_at(core_.life);
+    // Else a host with nothing to hand over would seem to have failed, and voters that stop
+    // together would not hear of each other.
+    const bool telling =
+        (agent_only || core_.life.ends_by(Leave::kShutdown)) && now.mono < told_at(core_.life);
     if (now.mono < core_.life.handover->until && ((!alone && (busy || telling)) || saving)) return;
     if (agent_only || core_.life.ends_by(Leave::kShutdown)) {
       // No goodbye: it is expected back, and keeps its standby copies.

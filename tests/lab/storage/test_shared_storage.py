@@ -6,6 +6,7 @@ import os
 import signal
 import subprocess
 import sys
+from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
 import outside
@@ -166,6 +167,21 @@ def a_protected_host_with_a_share_gives_the_grace_period_when_it_shuts_down_last
     nas.cli("leave", "--shutdown", timeout=120)
     nas.docker("stop", "game-app-1", timeout=60)
     assert home.file(nas, "game/data/log").read_text().split() == ["start", "saved"]
+
+
+@case(hosts=3, agents=False, needs=(bindfs,), seconds=300, patient=True)
+def it_gets_its_grace_period_when_two_voters_agents_stop_at_once(lab: Lab) -> None:
+    log, (home, *voters) = Shares(lab).store / "db/log", lab
+    lab.start_agents(timeout=90)
+    for host in voters:
+        home.kith_docker("node", "update", "--availability", "pause", host.name)
+    create(home, "db", 1, "sh", "-c", SLOW,
+           options=("--no-resolve-image", "--stop-grace-period", "60s", "--mount", "source=db,volume-driver=nas,target=/data"))
+    wait_for(lambda: "it has a lease" in home.cli("explain", "db.1") and log.exists(), 90, "it has a lease", every=0.5)
+    with ThreadPoolExecutor() as pool:
+        list(pool.map(lambda host: host.kith.call("POST", "/kith/v1/leave?shutdown=1&agent_only=1", timeout=90), voters))
+    wait_for(lambda: not home.engine.running("db"), 60, "it has ended", every=0.5)
+    assert log.read_text().split() == ["start", "saved"]
 
 
 @case(hosts=3, agents=False, needs=(bindfs,), seconds=300, patient=True)
