@@ -67,6 +67,8 @@ Status Rehearsal::confirm(const std::vector<StorageItem>& items, Instant now) {
     const std::lock_guard lock(listing_);
     listed_until_ = Instant::min();
   }
+  if (!running(now))
+    return fail("Docker does not answer there. Restart it, and run the command again");
   for (const StorageItem& item : items)
     if (const auto copy = ledger_.find(item); stands_by(item, copy))
       if (Status ready = check(item, *copy, now); !ready) return ready;

@@ -1,6 +1,7 @@
 """A move that one project cannot follow at the last moment changes nothing."""
 
 import json
+import signal
 import time
 from concurrent.futures import ThreadPoolExecutor
 
@@ -99,3 +100,19 @@ def a_source_that_shuts_down_meanwhile_leaves_that_project_and_stays_the_home(la
     wait_for(lambda: nas.name in nuc.workers(), 60, "the home is back", every=0.5)
     suggestions.follow(nuc, home.projects(nuc)["files"]["summary"], "kith move")
     wait_running(nas, "wiki", "files")
+
+
+@case(**HOME | {"patient": True})
+def a_target_whose_docker_has_just_hung_undoes_the_move(lab: Lab) -> None:
+    home = Homelab(lab)
+    nas, nuc = home.primary, home.standby
+    home.up("wiki", {"app": site(8001)})
+    home.protect()
+    nuc.dockerd.send_signal(signal.SIGSTOP)
+    try:
+        said = home.refused(nas, f"kith move --all {nuc.name}")
+        assert "Docker" in said, said
+        wait_running(nas, "wiki", timeout=30)
+    finally:
+        nuc.dockerd.send_signal(signal.SIGCONT)
+    assert home_of(nas) == nas.name and not running(nuc)
