@@ -75,12 +75,15 @@ Result<HostUnit> UnitFollower::decide(const Inquiry& inquiry, const SurveyOutcom
   // A standby that has just come back may not have answered yet.
   const bool answered =
       std::ranges::any_of(standbys, [&](auto& node) { return outcome.answers.contains(node); });
-  for (const auto& [name, candidate] : changes.added)
-    if ((next.behind.contains(name) || next.unfit.contains(name)) && (answered || !reached))
-      misfits_[name] = {
-          candidate.summary.items,
-          view.now.mono + (next.unfit.contains(name) && reached ? kUnfitRests : kMisfitRests),
-          reached};
+  for (const auto& [name, candidate] : changes.added) {
+    if (!(next.behind.contains(name) || next.unfit.contains(name)) || (!answered && reached))
+      continue;
+    // This host's own refusal may pass without a standby, and leaves the list outdated meanwhile.
+    const bool soon = next.unfit.contains(name) &&
+                      (reached || next.projects.at(name).items != candidate.summary.items);
+    misfits_[name] = {candidate.summary.items, view.now.mono + (soon ? kUnfitRests : kMisfitRests),
+                      reached};
+  }
   for (auto& [name, state] : rehearsed_)
     if (state == Rehearsed::kFixed && next.behind.contains(name)) state = Rehearsed::kAccepted;
   return next;
