@@ -15,6 +15,7 @@
 #include "report/answers.h"
 #include "state/host_paths.h"
 #include "state/image_pin.h"
+#include "state/old_disk.h"
 
 namespace kith {
 namespace {
@@ -41,8 +42,9 @@ bool is_kept_copy(const ConflictAnswer& conflict) {
 
 /// The owner has replaced or removed it, and no other change was involved.
 bool is_earlier_content(const ConflictAnswer& conflict) {
-  return is_kept_copy(conflict) &&
-         answer_from<KeptCopyAnswer>(conflict.lost).id.starts_with("earlier-");
+  if (!is_kept_copy(conflict)) return false;
+  const std::string id = answer_from<KeptCopyAnswer>(conflict.lost).id;
+  return id.starts_with("earlier-") && !id.starts_with(kOldDiskPrefix);
 }
 
 void print_detail(const std::string& text) {

@@ -11,6 +11,7 @@
 #include "state/data_jobs.h"
 #include "state/deleted_copy.h"
 #include "state/in_place.h"
+#include "state/old_disk.h"
 #include "state/parent_rest.h"
 #include "state/unit_service.h"
 
@@ -47,8 +48,9 @@ class PrunePlanner {
   /// Why the user has to name it, whatever its primary has.
   [[nodiscard]] std::string obstacle(const VolumeCopy& copy) const {
     if (copy.kept)
-      return copy.kept->earlier() ? "its files may exist nowhere else, and it expires by itself"
-                                  : "its files may exist nowhere else";
+      return copy.kept->earlier() && !copy.kept->id.starts_with(kOldDiskPrefix)
+                 ? "its files may exist nowhere else, and it expires by itself"
+                 : "its files may exist nowhere else";
     if (!copy.of_copier() && !is_closed_copy(copy)) return "it may be the only or the newest copy";
     if (!view_.unseen.empty() && !view_.sources.contains(copy.item)) return may_be_last_copy(view_);
     if (!copy.record || copy.facts.bytes < 0) return copy.host + " could not measure it";
@@ -200,6 +202,7 @@ const char* kept_reason(const KeptCopy& kept) {
   if (kept.form == KeptCopy::Form::kGoodFiles)
     return kept.diverged ? "files changed in a power cut of the primary"
                          : "files seem damaged on the primary";
+  if (kept.id.starts_with(kOldDiskPrefix)) return "the primary has another disk now";
   if (kept.earlier()) return "replaced or removed on the primary";
   if (kept.id.starts_with(kMovedFilesPrefix)) return "moved or removed just before a failover";
   if (kept.id.starts_with(kDamagedCopyPrefix)) return "damaged standby copy";

@@ -17,6 +17,7 @@
 #include "state/copy_standing.h"
 #include "state/data_jobs.h"
 #include "state/in_place.h"
+#include "state/old_disk.h"
 #include "state/protection.h"
 
 namespace kith {
@@ -284,8 +285,9 @@ void report_copies(const Context& ctx, const CopierFacts& facts, StatusReport& r
       continue;
     }
     if (one.form != KeptCopy::Form::kGoodFiles) {
-      // The user has caused these two kinds.
-      kept += one.earlier() || one.id.starts_with(kReplacedCopyPrefix) ? 0 : 1;
+      // The user has caused these two kinds, but may not have meant to lose a disk's files.
+      const bool lost = one.id.starts_with(kOldDiskPrefix) && one.files != 0;
+      kept += (one.earlier() && !lost) || one.id.starts_with(kReplacedCopyPrefix) ? 0 : 1;
       continue;
     }
     Symptom& damage = report.warn(

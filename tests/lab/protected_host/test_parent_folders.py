@@ -143,6 +143,7 @@ def nothing_is_copied_onto_the_mount_point_of_a_missing_disk_and_a_stopped_proje
         mount_small_disk(nas, f"{home.folder}/{disk}", 64)
     home.up("photos", {"app": site(8001, volumes=["../tank/photos:/data"])})
     home.up("archive", {"app": site(8002, volumes=["../usb/archive:/data"])})
+    home.write("usb/archive/letters", "only on the old disk")
     home.protect("--return-after 5s")
     home.compose("archive", "stop")
     wait_for(lambda: "is stopped" in home.projects(nuc)["archive"]["summary"], 30, "it counts as stopped", every=0.5)
@@ -162,6 +163,11 @@ def nothing_is_copied_onto_the_mount_point_of_a_missing_disk_and_a_stopped_proje
     store(nas, "archive", "on the new disk")
     copied = home.file(nuc, "usb/.kith-standby-archive/copy/index.html")
     wait_for(lambda: copied.read_text() == "on the new disk", 90, "the new disk is copied", every=0.5)
+    kept, = home.file(nuc, "usb").rglob("*kept-earlier-*")
+    assert "earlier-disk-" in kept.name
+    wait_for(lambda: (kept / "letters").read_text() == "only on the old disk", 30, "the old disk's file is kept")
+    wait_for(lambda: "kith conflicts" in nas.cli("status", check=False).stdout, 30, "status warns of it", every=0.5)
+    assert "another disk" in nas.cli("conflicts")
     home.compose("archive", "stop")
 
     home.run(nas, "umount --lazy tank")

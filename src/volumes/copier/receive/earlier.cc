@@ -4,6 +4,7 @@
 
 #include "io/loop.h"
 #include "state/in_place.h"
+#include "state/old_disk.h"
 #include "volumes/copier/content.h"
 #include "volumes/copier/kept.h"
 #include "volumes/copier/receive/preparation.h"
@@ -14,6 +15,7 @@ namespace {
 
 /// In a standby's manifest: the id and the digest of the last earlier content.
 constexpr const char* kEarlierNote = "earlier";
+constexpr const char* kDiskNote = "primary_disk";
 
 /// Begins the id of content that was in use for less than an hour.
 std::string brief_prefix() {
@@ -28,11 +30,15 @@ std::string new_earlier_id(const CopyHost& host, const StorageItem& item) {
   return (brief ? brief_prefix() : KeptCopy::kEarlierPrefix) + random_id();
 }
 
+bool expires(const KeptCopy& kept) {
+  return kept.earlier() && !kept.id.starts_with(kOldDiskPrefix);
+}
+
 /// The newest stays. So does the first after a calm hour, for as long as there is another to drop:
 /// a series of builds or failed attempts must not push out the content from before it.
 Status thin_out_earlier(CopyHost& host, const StorageItem& item) {
   std::vector<KeptCopy> all = host.ledger.state().kept;
-  std::erase_if(all, [&](const KeptCopy& kept) { return kept.item != item || !kept.earlier(); });
+  std::erase_if(all, [&](const KeptCopy& kept) { return kept.item != item || !expires(kept); });
   if (all.size() <= kMaxEarlier) return {};
   all.pop_back();
   const auto brief = std::ranges::find_if(
@@ -45,12 +51,19 @@ bool completes_diverged_copy(const CopyHost& host, const KeptCopy& kept) {
   std::vector<KeptCopy> chain = host.ledger.state().kept;
   std::erase_if(chain,
                 [&](const KeptCopy& one) { return one.item != kept.item || !one.shares_files(); });
-  return !std::ranges::all_of(chain, &KeptCopy::earlier) && chain.back().id == kept.id;
+  return !std::ranges::all_of(chain, expires) && chain.back().id == kept.id;
 }
 
 }  // namespace
 
-Status keep_earlier(CopyHost& host, const StorageItem& item, Manifest& manifest) {
+void note_primarys_disk(Manifest& manifest, const std::string& disk) {
+  if (disk.empty() || manifest.note(kDiskNote) == disk) return;
+  manifest.set_note(kDiskNote, disk);
+  manifest.commit();
+}
+
+Status keep_earlier(CopyHost& host, const StorageItem& item, Manifest& manifest,
+                    const std::string& disk) {
   const Copy copy = host.ledger.find(item).value_or(Copy{});
   const std::string digest = to_hex(packed({manifest.digest()}));
   const std::string owed = manifest.note(kOwedNote);
@@ -58,7 +71,12 @@ Status keep_earlier(CopyHost& host, const StorageItem& item, Manifest& manifest)
       (manifest.note(kEarlierNote) == owed + digest && find_kept(host.ledger, owed)) ||
       size_of(manifest).files == 0)
     return {};
-  KeptCopy kept = host.places.new_kept(item, copy.path, new_earlier_id(host, item));
+  const std::string before = manifest.note(kDiskNote);
+  const bool other_disk =
+      !is_definition(item) && !before.empty() && !disk.empty() && before != disk;
+  KeptCopy kept = host.places.new_kept(
+      item, copy.path,
+      other_disk ? std::string(kOldDiskPrefix) + random_id() : new_earlier_id(host, item));
   kept.form = KeptCopy::Form::kDifferences;
   kept.bytes = 0;
   kept.seed = copy.lineage.seed;
@@ -80,7 +98,7 @@ Status keep_earlier(CopyHost& host, const StorageItem& item, Manifest& manifest)
 void expire_earlier(CopyHost& host, WallTime now) {
   for (const KeptCopy& kept : host.ledger.state().kept) {
     const auto disk =
-        is_definition(kept.item) || (kept.earlier() && !completes_diverged_copy(host, kept))
+        is_definition(kept.item) || (expires(kept) && !completes_diverged_copy(host, kept))
             ? open_root(parent_of(kept.path))
             : fail("it stays");
     if (disk && (now.ms - kept.since.ms > kEarlierStays / std::chrono::milliseconds(1) ||

@@ -193,8 +193,11 @@ class Receiver {
       const uint64_t content = offer_.copies[i].content;
       if (std::ranges::count(mark.keep, items_[i]) != 0 ||
           (content != 0 && content != host_.ledger.find(items_[i]).value_or(Copy{}).content))
-        if (Status kept = keep_earlier(host_, items_[i], bases_.trackers[i]->manifest); !kept)
+        if (Status kept =
+                keep_earlier(host_, items_[i], bases_.trackers[i]->manifest, offer_.copies[i].disk);
+            !kept)
           return kept;
+      note_primarys_disk(bases_.trackers[i]->manifest, offer_.copies[i].disk);
     }
     return {};
   }
