@@ -4,6 +4,7 @@
 #include <cassert>
 
 #include "volumes/parents.h"
+#include "volumes/tree/files.h"
 
 namespace kith::volumes {
 
@@ -26,10 +27,15 @@ Result<Message> SendConnection::offer(uint64_t round) {
   if (Status connected = wire_.connect(job_.order.address, job_.to); !connected)
     return fail(connected.error());
   const Items set = job_.host.links.send_order(job_.set, job_.to).value_or(SendOrder{}).items;
+  std::vector<Copy> copies = items_.image;
+  // A new primary records its disk only when it first reads the item, and the standby notes it.
+  for (Copy& copy : copies)
+    if (copy.disk.empty())
+      copy.disk = identity_of(mount_above(resolved(copy.path).value_or(copy.path) + "/") + "/");
   return wire_.ask({.kind = Message::Kind::kOffer,
                     .text = job_.host.user_mapping(),
                     .items = job_.items,
-                    .copies = items_.image,
+                    .copies = copies,
                     .round = round,
                     .exact = job_.exact(),
                     .manifests = true,
