@@ -5,6 +5,7 @@
 
 #include "volumes/parents.h"
 #include "volumes/tree/files.h"
+#include "volumes/trusted_path.h"
 
 namespace kith::volumes {
 
