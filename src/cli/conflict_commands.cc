@@ -6,6 +6,7 @@
 #include "base/advice.h"
 #include "base/json_path.h"
 #include "base/listed.h"
+#include "base/old_disk.h"
 #include "base/size_text.h"
 #include "cli/host_view.h"
 #include "cli/report.h"
@@ -15,7 +16,6 @@
 #include "report/answers.h"
 #include "state/host_paths.h"
 #include "state/image_pin.h"
-#include "state/old_disk.h"
 
 namespace kith {
 namespace {

@@ -5,13 +5,13 @@
 #include <utility>
 
 #include "base/listed.h"
+#include "base/old_disk.h"
 #include "base/shell_word.h"
 #include "base/size_text.h"
 #include "state/damaged_copy.h"
 #include "state/data_jobs.h"
 #include "state/deleted_copy.h"
 #include "state/in_place.h"
-#include "state/old_disk.h"
 #include "state/parent_rest.h"
 #include "state/unit_service.h"
 

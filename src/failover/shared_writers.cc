@@ -32,16 +32,15 @@ bool is_local_data(const StorageHosts& hosts, const StorageView::Service& servic
 /// those files, and could run on a share with others.
 bool is_left_under_share(const StorageHosts& hosts, const StorageView::Service& service,
                          const StorageItem& item, uint32_t host) {
-  // No command could accept those files for a global service.
-  if (item.kind != StorageItem::Kind::kPath || is_global(service.doc->spec) ||
-      !is_local_data(hosts, service, item, host))
+  if (item.kind != StorageItem::Kind::kPath || !is_local_data(hosts, service, item, host))
     return false;
   if (const StorageDoc::Kept* kept =
           hosts[host].doc == nullptr ? nullptr : hosts[host].doc->find(item);
       kept != nullptr && kept->presence == Presence::kShared && kept->used != 0)
     return true;
   const StorageReport::Entry* own = hosts.reported(service, item, host);
-  if (own->inode == 0 ||
+  // A global service may well use a disk on one host, and a share on another.
+  if (own->inode == 0 || is_global(service.doc->spec) ||
       std::ranges::count(service.tasks, hosts[host].id, &StorageView::Task::node) != 0)
     return false;
   bool differs = false;

@@ -4,6 +4,7 @@
 #include <array>
 
 #include "base/escape.h"
+#include "base/old_disk.h"
 #include "base/size_text.h"
 #include "failover/copy_sets.h"
 #include "failover/kept_data.h"
@@ -17,7 +18,6 @@
 #include "state/copy_standing.h"
 #include "state/data_jobs.h"
 #include "state/in_place.h"
-#include "state/old_disk.h"
 #include "state/protection.h"
 
 namespace kith {

@@ -2,9 +2,9 @@
 
 #include <algorithm>
 
+#include "base/old_disk.h"
 #include "io/loop.h"
 #include "state/in_place.h"
-#include "state/old_disk.h"
 #include "volumes/copier/content.h"
 #include "volumes/copier/kept.h"
 #include "volumes/copier/receive/preparation.h"
