@@ -1,6 +1,7 @@
 // The rules of src/node/storage/README.md that need no second agent. tests/sim has the rest.
 
 #include "failover/copy_moves.h"
+#include "failover/shared_writers.h"
 #include "node/storage/storage_controller.h"
 #include "node/store/storage_view.h"
 #include "site.h"
@@ -198,7 +199,11 @@ TEST_CASE("storage plan: a new service does not start on the files under a bare 
   site.found[2][item] = Presence::kShared;
   site.measures[2][item].share_id = 7;
   site.measures[2][item].inode = 22;
-  const auto is_ruled_out = [&] { return site.plan().find("db")->lacks.contains(node_id(1)); };
+  const auto is_ruled_out = [&] {
+    const StorageView view = site.view();
+    const StorageView::Service& db = view.services.front();
+    return has_other_share(StorageHosts(view), db, db.needs->items.front().item, 0);
+  };
   CHECK(is_ruled_out());
   CHECK(site.where("db") == "n2");
   SUBCASE("it is the share's server") site.measures[1][item].inode = 22;
