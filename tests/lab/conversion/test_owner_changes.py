@@ -80,10 +80,10 @@ def a_missing_folder_starts_neither_copy_and_both_choices_work(lab):
         assert not home.engine.running("book_db") and not standby.engine.running("book_db")
         return said
 
-    suggestions.follow(home, lose_data(home), "book_db.1 h2")
+    suggestions.follow(home, lose_data(home), "book_db.1 h2", answer="y")
     assert book.inside(standby, "cat /data/rows") == "years"
     book.wait_protected(standby)
-    suggestions.follow(standby, lose_data(standby), "book_db.1 h2")
+    suggestions.follow(standby, lose_data(standby), "book_db.1 h2", answer="y")
     assert book.inside(standby, "ls /data") == ""
     name, = wait_for(lambda: [name for name, host in kept(home) if host == "h1" and "/data@" in name], 60, "the other copy is kept")
     assert book.exported(home, name, "rows") == "years"
@@ -117,7 +117,7 @@ def a_standby_from_before_a_replacement_does_not_take_over(lab):
     said = standby.cli("status")
     assert "To keep the new content" in said and not standby.engine.running("book_db"), said
     assert f"from before {book.folder}/data was replaced" in book.shell(standby, "! kith start --alone")
-    suggestions.follow(standby, said, "book_db.1 h2")
+    suggestions.follow(standby, said, "book_db.1 h2", answer="y")
     assert book.inside(standby, "cat /data/rows") == "broken"
 
 
