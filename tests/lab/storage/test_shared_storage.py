@@ -232,7 +232,8 @@ def on_two_hosts_it_moves_without_a_second_writer_and_waits_for_a_failed_host(la
     first.kith_docker("node", "update", "--availability", "drain", first.name)
     wait_for(lambda: all(second.engine.running(name) for name in SERVICES), 90, "both have moved", every=0.5)
     first.kith_docker("node", "update", "--availability", "active", first.name)
-    lab.wait_running("folder", 1, 30)
+    # Else no surviving host knows that the drain's outage has ended.
+    wait_for(lambda: {name for entry in losses(first) for name in entry} == set(SERVICES), 30, "it has seen both run", every=0.5)
     second.kill_agent()
     said = [waits(first, name, "may still write to its shared storage") for name in SERVICES]
     assert "An automatic failover needs three hosts" in first.cli("status", check=False).stdout
