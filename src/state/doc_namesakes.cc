@@ -51,7 +51,9 @@ bool was_carried_since(const Document& document, Stamp since) {
 /// every host lists that as a conflict.
 Document restated_after(const Document& later, const Document& value) {
   Document next = carried_past(later, value);
-  next.ancestors = {{later.version.stamp, 0}, {value.version.stamp, value.version.content_hash}};
+  // Two hosts can give the same stamp, and a history must be strictly ordered.
+  const Stamp passed = std::max(later.version.stamp, Stamp{value.version.stamp.value + 1});
+  next.ancestors = {{passed, 0}, {value.version.stamp, value.version.content_hash}};
   next.ancestors.insert(next.ancestors.end(), value.ancestors.begin(), value.ancestors.end());
   next = with_short_history(std::move(next));
   next.version.content_hash = content_hash_of(next);

@@ -79,6 +79,23 @@ std::vector<Document> random_history(Rng& rng, size_t edits) {
 
 }  // namespace
 
+TEST_CASE("doc store: the answer to a namesake with the same stamp can be stored") {
+  DocStore cluster({.digest_seed = 7,
+                    .self = node(1),
+                    .reachable = [] { return std::vector{node(2)}; },
+                    .serves = [] { return true; }});
+  DocEffects out;
+  cluster.compared({.node = node(2)}, {}, true, at(0), out);
+  DocStore lone = make();
+  const Document own = put(cluster, "secret/word", R"({"id":"a"})", 5, 1);
+  const Document other = put(lone, "secret/word", R"({"id":"b"})", 5, 3);
+  REQUIRE(other.version.stamp == own.version.stamp);
+  CHECK(merge(cluster, other, 6) == MergeOutcome::kConflict);
+  const Document& answer = *cluster.find("secret/word");
+  CHECK(answer.body == own.body);
+  CHECK(decode_document(encode(answer)));
+}
+
 TEST_CASE("doc store: the later edit wins, in any order of arrival, with any repetition") {
   for (uint64_t seed = 1; seed <= 200; ++seed) {
     CAPTURE(seed);
