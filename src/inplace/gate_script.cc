@@ -35,7 +35,7 @@ needs() {
   projects="$projects $1"
 }
 unit() {
-  files=$run/$1 refusal=$2 projects_of=$3 projects='' shut=''
+  files=$run/$1 lasting=$run/definitions/../fresh/$1 refusal=$2 projects_of=$3 projects='' shut=''
   shift 3
   case $verb in
     create | restore)
@@ -50,6 +50,8 @@ unit() {
         [ -e "$files/live/$id" ] && return 0
         for project in ${projects:-''}; do
           true >"$files/fresh/$id.$project" || shut=$project/
+          # For the next boot. kith has recorded the containers that it starts itself.
+          [ -e "$files/owed/$id" ] || { true >"$lasting/$id.$project" && sync "$lasting/$id.$project"; } 2>/dev/null
         done
         [ -z "$shut" ] && true >"$files/live/$id" && return 0
       fi ;;

@@ -18,6 +18,10 @@ using Goal = UnitOrder::Goal;
 using Mark = UnitMarks::Kind;
 
 constexpr size_t kMaxProjectTrouble = 400;
+constexpr const char* kLostUpdate =
+    "it was updated just before its host stopped, and the new container has been removed since. "
+    "The "
+    "previous version may not fit its data. Run `docker compose up -d`, or `docker run`, again";
 constexpr Duration kPermitPoll = std::chrono::milliseconds(200);
 /// Docker says nothing when a program closes its port, or a share answers again.
 constexpr Duration kUnfitRecheck = std::chrono::seconds(5);
@@ -94,6 +98,11 @@ bool writes_in_rest(const Inspected& container, const Surroundings& around) {
 /// Whether the project has stopped, or has lost a container, since it was listed.
 bool falls_short_of(const UnitProject& listed, const UnitProject& found) {
   return listed.runs && !(found.runs && std::ranges::includes(found.containers, listed.containers));
+}
+
+/// Of a fresh container's mark.
+std::string project_in(const std::string& fresh) {
+  return fresh.substr(fresh.find('.') + 1);
 }
 
 /// kith never removes a running container.
@@ -174,15 +183,24 @@ struct UnitKeeper::Turn {
       return definition(one.first) && std::ranges::any_of(definition(one.first)->containers, is_it);
     });
   }
-  /// Whether a shutdown has removed a fresh container unseen, and it may have replaced a recorded
-  /// one. The data is then newer than the definition.
+  /// Whether a shutdown, or a prune after a boot, has removed a fresh container unseen, and it may
+  /// have replaced a recorded one. The data is then newer than the definition.
   [[nodiscard]] bool is_lost_update(const std::string& fresh) const {
-    const size_t dot = fresh.find('.');
-    const std::string id = fresh.substr(0, dot);
-    const Definition* known = definition(fresh.substr(dot + 1));
-    const auto is_gone = [&](const Container& one) { return one.wanted && !docker.find(one.id); };
-    return known != nullptr && docker.find(id) == nullptr && !has_recorded(id) &&
-           std::ranges::any_of(known->containers, is_gone) && step.shutting_down();
+    const std::string id = fresh.substr(0, fresh.find('.'));
+    const Definition* known = definition(project_in(fresh));
+    if (known == nullptr || docker.find(id) != nullptr || has_recorded(id)) return false;
+    // Otherwise its owner has removed the project.
+    const auto would_return = [&](const Container& one) {
+      return one.wanted && !docker.find(one.id) &&
+             (!marks[Mark::kOpen].contains(project_in(fresh)) ||
+              marks[Mark::kOwed].contains(one.id) || step.shutting_down());
+    };
+    return std::ranges::any_of(known->containers, would_return);
+  }
+  [[nodiscard]] bool has_lost_update(const std::string& project) const {
+    return std::ranges::any_of(marks[Mark::kFresh], [&](const std::string& fresh) {
+      return project_in(fresh) == project && is_lost_update(fresh);
+    });
   }
   [[nodiscard]] std::vector<const Inspected*> running_on(const std::string& project) const {
     std::vector<const Inspected*> out;
@@ -355,6 +373,7 @@ void UnitKeeper::classify(Turn& turn) {
 // --- Recording -----------------------------------------------------------------------------------
 
 void UnitKeeper::clear(Turn& turn, const std::string& name) const {
+  if (turn.has_lost_update(name)) return turn.step.clear(turn.item_of(name), {});
   const Definition& definition = *turn.definition(name);
   Clearance next{0, {}, definition.items};
   // Their first copy has a connection of its own, and no standby takes over before it has ended.
@@ -546,7 +565,11 @@ void UnitKeeper::record(Turn& turn, Stops stops) {
       for (const Container& one : definition->containers) (void)turn.can_run(one);
   // One that stays on the list stops its project's rounds, so that project waits for this host.
   std::set<std::string> recorded = turn.marks[Mark::kFresh];
-  std::erase_if(recorded, [&](const std::string& file) { return turn.is_lost_update(file); });
+  std::erase_if(recorded, [&](const std::string& file) {
+    const bool unread = turn.order.goal < Goal::kServe && projects_.contains(project_in(file)) &&
+                        turn.definition(project_in(file)) == nullptr;
+    return unread || turn.is_lost_update(file);
+  });
   if (turn.step.asks()) return;
   verdict_.trials = turn.step.sight.trials.take_due();
 
@@ -614,6 +637,8 @@ void UnitKeeper::create(Turn& turn) {
   std::map<std::string, std::string> lacking;
   for (auto& [name, project] : projects_) {
     const Definition* definition = turn.definition(name);
+    if (project.phase > ProjectPhase::kArriving && turn.has_lost_update(name))
+      lacking[name] = kLostUpdate;
     if (definition == nullptr || project.phase != ProjectPhase::kArriving) continue;
     lacking[name] = missing_source(turn.step, turn.order, name, *definition);
     // A first home that was replaced has its own files, like any standby.
@@ -691,6 +716,9 @@ void UnitKeeper::adopt(Turn& turn) {
     adopt_provisions(turn.docker, provided_, arrives, next);
     if (arrives) next.hosts_entries = std::move(project.hosts_entries);
     if (arrives) next.disks.clear();
+    // Those are of an earlier turn, whose data has been replaced.
+    for (const std::string& file : std::set(turn.marks[Mark::kFresh]))
+      if (arrives && project_in(file) == name) turn.mark(Mark::kFresh, file, false);
     next.author = turn.author;
     next.address = site_.address;
     turn.step.store(turn.item_of(name), std::move(next));
@@ -875,8 +903,10 @@ void UnitKeeper::serve(Turn& turn) {
 
 void UnitKeeper::stop(Turn& turn) {
   // A later pass can outlast the task, and would write over the definitions of a restore.
+  const auto is_unrecorded = [&](const std::string& file) { return !turn.is_lost_update(file); };
   if (turn.order.unit && !stopped_ &&
-      (stopped_task_ != turn.order.task || !turn.marks[Mark::kFresh].empty())) {
+      (stopped_task_ != turn.order.task ||
+       std::ranges::any_of(turn.marks[Mark::kFresh], is_unrecorded))) {
     classify(turn);
     // It starts nothing now, and lets go of those that the owner has stopped or removed.
     if (!turn.step.over()) start_owed(turn);

@@ -79,9 +79,12 @@ TEST_CASE_FIXTURE(GateBench, "gate: without a permit it refuses just the unit's 
 TEST_CASE_FIXTURE(GateBench, "gate: what passes is registered, and cannot start once it is shut") {
   for (const char* name : {"permit", "open/blog", "live/other", "fresh/other", "../exec-waits"})
     put(std::string("run/host-nas/") + name);
+  for (const char* name : {"data/definitions/other", "data/fresh/host-nas/other"}) put(name);
+  std::filesystem::create_symlink(top + "/data/definitions", top + "/run/definitions");
   REQUIRE(creates(kOfBlog));
   CHECK(has("live/c1"));
   CHECK(has("fresh/c1.blog"));
+  CHECK(std::filesystem::exists(top + "/data/fresh/host-nas/c1.blog"));
   CHECK_FALSE(call("start").empty());
   CHECK(call("exec") == "--log log exec --ignore-paused --bundle b c1\n");
   std::filesystem::remove(top + "/run/host-nas/permit");

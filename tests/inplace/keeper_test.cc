@@ -276,6 +276,27 @@ TEST_CASE_FIXTURE(Home, "keeper: what a prune takes from a waiting host comes ba
   CHECK_FALSE(found("blog").removed);
 }
 
+TEST_CASE_FIXTURE(Home, "keeper: a pruned update that it has never seen starts no older version") {
+  const sim::ComposeFile update{"blog", "/srv/blog", 2, {{folder("/srv/blog"), true}}};
+  REQUIRE(docker.compose_up(update));
+  reboot();
+  docker.prune_containers();
+  pass(Goal::kHold);
+  serve();
+  wait(Starter::kRetry);
+  CHECK(id("blog").empty());
+  CHECK(found("blog").summary.trouble.find("docker compose up -d") != std::string::npos);
+  CHECK_FALSE(docker.clearances.contains(unit.definition("blog")));
+  CHECK(runs("wiki"));
+
+  REQUIRE(docker.compose_up(update));
+  wait(1s);
+  CHECK(runs("blog"));
+  CHECK(found("blog").summary.trouble.empty());
+  CHECK(docker.marks[UnitMarks::Kind::kFresh].empty());
+  CHECK(docker.clearances.contains(unit.definition("blog")));
+}
+
 TEST_CASE_FIXTURE(Home, "keeper: a pruned container starts although the agent ends in its repair") {
   reboot();
   order.task += "t";

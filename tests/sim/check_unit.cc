@@ -21,8 +21,6 @@ constexpr Duration kLagSlack = 15s;
 /// An earlier stop has been recorded before a shutdown begins.
 constexpr Duration kStopIsRecorded = 5s;
 constexpr Duration kRemovalIsRecorded = 1500ms;
-/// No application has migrated its data this soon after its container was created.
-constexpr Duration kTooSoonToMigrate = 500ms;
 /// The failover has followed the removal or the arrival of a witness after this.
 constexpr Duration kToBeSteady = 60s;
 /// A host has acted by then on a port that is taken, or on a project that is left there.
@@ -292,11 +290,6 @@ void UnitChecker::note_disorder(size_t host) {
 
 void UnitChecker::power_fails(size_t host) {
   note_disorder(host);
-  for (const auto& [project, wish] : wishes_)
-    if (wish.host == host && wish.changed_at > world_.now() - kTooSoonToMigrate)
-      for (auto at = writes_.rbegin(); at != writes_.rend() && at->second.at >= wish.changed_at;
-           ++at)
-        if (at->second.app == wish.app) cut_short_[{host, project}].push_back(at->first);
 }
 
 void UnitChecker::shuts_down(size_t host) {
@@ -324,12 +317,6 @@ void UnitChecker::accepts_loss(const std::string& project) {
 void UnitChecker::prunes_images(size_t host) {
   pruned_.insert(docker(host).images.begin(), docker(host).images.end());
   for (auto& [project, one] : progress_) one.must_follow = false, one.healthy_since = kNever;
-}
-
-/// That container may have been the only trace of an update, so kith starts the version before it.
-void UnitChecker::prunes_container(size_t host, const std::string& project) {
-  if (const auto brief = cut_short_.extract({host, project}))
-    for (const uint64_t write : brief.mapped()) writes_.at(write).app.clear();
 }
 
 /// Under plain Docker, the container that is meant to run would run, and keep its volume.

@@ -44,7 +44,6 @@ class UnitChecker final : public Checker {
   /// Before it prunes the images there.
   void prunes_images(size_t host);
   /// Before a prune removes a container of the project there.
-  void prunes_container(size_t host, const std::string& project);
   /// Before a prune deletes the newest copy of its anonymous volume there.
   void prunes_volume(size_t host, const Wish& wish);
   void changes_members(size_t members);
@@ -122,8 +121,6 @@ class UnitChecker final : public Checker {
   std::map<uint64_t, Write> writes_;
   std::map<StorageItem, Content> contents_;
   std::map<std::string, Progress> progress_;
-  /// By host and project: the writes of containers that had just been created at a power cut.
-  std::map<std::pair<size_t, std::string>, std::vector<uint64_t>> cut_short_;
   bool rest_released_ = false;  ///< it has left the unit on the host that has it
   std::set<uint64_t> staying_;
   std::set<StorageItem> deleted_;        ///< by the owner, at some time

@@ -262,7 +262,9 @@ void FakeDocker::start_daemon() {
 
 void FakeDocker::lose_power() {
   stop_daemon(false);
+  std::set<std::string> fresh = marks[GateMark::kFresh];
   marks = {};
+  marks[GateMark::kFresh] = std::move(fresh);
   clearances.clear();
   permitted_ = frozen_ = shutting_down = false;
 }

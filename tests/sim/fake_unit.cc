@@ -429,7 +429,6 @@ void FakeUnit::prune(size_t at, bool images) {
   for (const auto& [id, one] : docker.containers()) {
     if (one.active() || one.project == kOwnProject) continue;
     Wish& wish = wishes_.at(one.project);
-    checker_->prunes_container(at, one.project);
     // kith brings back only what it has recorded as running.
     if (wish.host == at && !wish.settled) wish.doubtful = true;
     // A start on an older copy can have brought back a stop.

@@ -40,6 +40,11 @@ std::string folder_of(const UnitFiles& files, UnitMarks::Kind kind) {
   return folders.at(static_cast<size_t>(kind));
 }
 
+/// The gate's second copy of UnitFiles::fresh, which outlasts a boot.
+std::string lasting_fresh(const Site& site, const std::string& unit) {
+  return site.data_dir + "/fresh/" + unit;
+}
+
 std::string definition_file(const StorageItem& item) {
   return item.name + "/" + kDefinitionFile;
 }
@@ -114,6 +119,10 @@ Status HostKeeper::read() {
     for (const Kind kind :
          {Kind::kOpen, Kind::kLive, Kind::kFresh, Kind::kRefused, Kind::kOwed, Kind::kEarlier})
       marks[kind] = marks_in(folder_of(files, kind), kind == Kind::kLive);
+    std::error_code gate_does_without;
+    if (marks.permit || order.goal == UnitOrder::Goal::kPrepare)
+      std::filesystem::create_directories(lasting_fresh(site_, unit), gate_does_without);
+    marks[Kind::kFresh].merge(marks_in(lasting_fresh(site_, unit), false));
   }
   const Status refreshed = docker_.refresh();
   for (auto& [unit, marks] : sight_.marks)
@@ -181,6 +190,8 @@ Status HostKeeper::read_plugins() {
 Status HostKeeper::perform(const SetMark& effect) {
   const std::string folder = folder_of(UnitFiles(effect.unit), effect.kind);
   if (!effect.present) unmark(folder, effect.name);
+  if (!effect.present && effect.kind == UnitMarks::Kind::kFresh)
+    unmark(lasting_fresh(site_, effect.unit), effect.name);
   if (!effect.present || mark(folder, effect.name)) return {};
   return volumes::errno_fault("write to", folder);
 }
@@ -220,6 +231,7 @@ Status HostKeeper::perform(const RemovePermit& effect) {
 Status HostKeeper::perform(const RemoveMarks& effect) {
   sight_.marks.erase(effect.unit);
   sight_.clearances.clear();
+  (void)volumes::remove_tree(lasting_fresh(site_, effect.unit));
   return volumes::remove_tree(UnitFiles(effect.unit).top);
 }
 

@@ -1,5 +1,6 @@
 """Each project of a protected host has its own fate, and the way home loses and displaces nothing."""
 
+import signal
 import subprocess
 import sys
 from pathlib import Path
@@ -360,6 +361,31 @@ def what_a_prune_takes_from_a_waiting_host_comes_back(lab):
     wait_running(nas, "wiki", "shop", timeout=360)
     assert stored(nas, "shop", "/rows/all") == "an order" and not running(nuc)
     home.wait_protected(nas, "wiki", "shop")
+
+
+@case(**HOME | {"patient": True})
+def an_update_that_a_power_cut_and_a_prune_have_hidden_starts_no_older_version(lab):
+    home = Homelab(lab)
+    nas = home.primary
+    home.release("shop:latest", 1)
+    home.up("wiki", {"app": site(8001)})
+    home.up("shop", {"app": site(8002, image="shop")})
+    home.protect()
+    home.release("shop:latest", 2)
+    nas.agent.send_signal(signal.SIGSTOP)
+    home.compose("shop", "up -d --timeout 0")
+    lab.cut_power(*lab)
+    nas.power_on(mount=mount_own_folder)
+    home.run(nas, "docker container prune -f")
+    lab.on_switch("ip", "neighbour", "flush", "to", nas.address)
+    nas.start_agent(wait=False)
+    lab.each(home.boot, lab.others(nas.name))
+    wait_running(nas, "wiki", timeout=120)
+    wait_for(lambda: "docker compose up -d" in home.projects(nas)["shop"]["summary"], 60, "status asks for the update", every=0.5)
+    assert "shop-app-1" not in inspect_all(nas)
+    home.compose("shop", "up -d")
+    home.wait_protected(nas, "wiki", "shop")
+    assert nas.docker_exec("shop-app-1", "sh", "-c", "echo $VERSION").strip() == "2"
 
 
 @case(**HOME)
