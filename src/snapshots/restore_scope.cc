@@ -88,6 +88,7 @@ class RestoreScope {
   }
 
   Status run() {
+    if (Status known = check_outer_folders(); !known) return known;
     const bool is_new_host = record_.member.empty() && unit_.projects.empty();
     if (record_.path.empty() && !record_.undoes.empty())
       spare_newer_projects();
@@ -110,6 +111,32 @@ class RestoreScope {
     return source_.has_project(old_unit_, name) &&
            !record_.spared.contains(old_unit_.definition(name).name) &&
            (record_.member.empty() || record_.member == name || !record_.undoes.empty());
+  }
+
+  /// Only its containers tell a backup tool from a writer of the whole folder: see `as_mounted`.
+  [[nodiscard]] Status check_outer_folders() const {
+    const std::string& name = record_.member;
+    if (!record_.path.empty() || !record_.undoes.empty() || !then_.contains(name) ||
+        mounted_.contains(name) || (now_.contains(name) && !now_.at(name).containers.empty()))
+      return {};
+    const UnitProject& project = then_.at(name);
+    for (const StorageItem& outer : project.items) {
+      const auto lies_inside = [&](const auto& other) {
+        return other.first != name && other.second.has_data_in(outer) &&
+               !other.second.items.contains(outer);
+      };
+      if (!is_rest(outer) && outer.name != project.folder && project.waits_for(outer) &&
+          (!old_unit_.by_writers || path_within(project.folder, outer.name)) &&
+          !record_.spared.contains(outer.name) && std::ranges::any_of(then_, lies_inside))
+        return fail(ErrorCode::kConflict,
+                    "the snapshot does not say which files in " + outer.name + " belong to " +
+                        name + ". Run `docker compose create` in " + project.folder +
+                        ", and then this command again. If that folder is gone, get it first with "
+                        "`kith snapshot restore " +
+                        name + " " + record_.snapshot + " --path " + shell_word(project.folder) +
+                        " --into FOLDER`");
+    }
+    return {};
   }
 
   /// Its folder, what it writes, and its writable mounts in there. An entry of a parent folder may

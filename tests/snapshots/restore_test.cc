@@ -319,6 +319,21 @@ TEST_CASE_FIXTURE(NestedScene,
   CHECK(outcome("wiki") == "+/app/wiki +/stacks/wiki, stops manager sync wiki");
 }
 
+TEST_CASE_FIXTURE(NestedScene, "restore: a removed project may only have read a parent folder") {
+  now.projects.erase("manager");
+  CHECK(outcome("manager").starts_with("the snapshot does not say which files in /stacks"));
+  StorageUser& created = run("manager", "/stacks/manager/data");
+  created.state = "created";
+  SUBCASE("it has") {
+    created.reads = {folder("/stacks")};
+    CHECK(outcome("manager").starts_with("+/stacks/manager,"));
+  }
+  SUBCASE("it has written there") {
+    created.writes = {folder("/stacks")};
+    CHECK(outcome("manager").starts_with("+/stacks -/stacks/backup"));
+  }
+}
+
 TEST_CASE_FIXTURE(NestedScene, "restore: an undo spares a project that has come since") {
   REQUIRE(outcome("manager").find("shop") == std::string::npos);
   add(now, "shop", "/app/shop");
