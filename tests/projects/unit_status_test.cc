@@ -795,6 +795,26 @@ TEST_CASE_FIXTURE(Home, "unit follower: a project that stays behind has the late
   CHECK(reason_after("Docker does not know the device") == "Docker does not know the device");
 }
 
+TEST_CASE_FIXTURE(Home, "unit follower: without a standby, new data is listed after all") {
+  nodes.back().view.liveness = Liveness::kDead;
+  unit->unfit["mail"] = "No standby has answered";
+  UnitCandidates found = {{"mail", {.summary = unit->projects.at("mail"), .lasts = true}}};
+  found.at("mail").summary.items.insert(data_of("spool"));
+  UnitFollower follower;
+  const auto ask = [&] { return follower.begin(*unit, found, unit->task, {}, view()).value(); };
+  const auto decide = [&] { return follower.decide(ask(), {{{kNas, {}}}, {}}, view()).value(); };
+  SUBCASE("its edit has met another one")(void) decide();
+  SUBCASE("this host has refused it for a moment") {
+    found.at("mail").obstacles = {"It does not answer"};
+    *unit = decide();
+    found.at("mail").obstacles = {};
+    now.mono += 30s;
+  }
+  *unit = decide();
+  CHECK(unit->projects.at("mail").items.contains(data_of("spool")));
+  CHECK(ask().changes.added.empty());
+}
+
 TEST_CASE_FIXTURE(Home, "unit follower: a new home keeps the projects that it had before") {
   using Names = std::set<std::string>;
   unit->origin = kNuc;

@@ -17,6 +17,17 @@ std::set<StorageItem> items_with_copies(const std::vector<NodeId>& nodes, const 
   return out;
 }
 
+std::set<StorageItem> data_of(const UnitProject& project) {
+  std::set<StorageItem> out = project.items;
+  out.insert(project.files.begin(), project.files.end());
+  return out;
+}
+
+bool lists(const HostUnit& unit, const std::string& name, const std::set<StorageItem>& data) {
+  return unit.projects.contains(name) &&
+         std::ranges::includes(data_of(unit.projects.at(name)), data);
+}
+
 }  // namespace
 
 std::optional<UnitFollower::Inquiry> UnitFollower::begin(const HostUnit& unit,
@@ -51,12 +62,14 @@ std::optional<UnitFollower::Inquiry> UnitFollower::begin(const HostUnit& unit,
   out.copies = items_with_copies(out.standbys, view);
   out.reached = std::ranges::any_of(out.standbys, [&](auto& node) { return view.reaches(node); });
   std::erase_if(misfits_, [&](const auto& one) {
-    return view.now.mono >= one.second.until || one.second.reached != out.reached ||
+    const bool edit_lost = one.second.listed && !lists(unit, one.first, one.second.data);
+    return view.now.mono >= one.second.until || one.second.reached != out.reached || edit_lost ||
            is_fixed(one.first);
   });
   std::erase_if(out.changes.added, [&](const auto& one) {
     return (unit.behind.contains(one.first) || unit.unfit.contains(one.first)) &&
-           misfits_.contains(one.first) && misfits_.at(one.first).items == one.second.summary.items;
+           misfits_.contains(one.first) &&
+           misfits_.at(one.first).data == data_of(one.second.summary);
   });
   return out;
 }
@@ -78,11 +91,11 @@ Result<HostUnit> UnitFollower::decide(const Inquiry& inquiry, const SurveyOutcom
   for (const auto& [name, candidate] : changes.added) {
     if (!(next.behind.contains(name) || next.unfit.contains(name)) || (!answered && reached))
       continue;
+    const std::set<StorageItem> data = data_of(candidate.summary);
+    const bool listed = lists(next, name, data);
     // This host's own refusal may pass without a standby, and leaves the list outdated meanwhile.
-    const bool soon = next.unfit.contains(name) &&
-                      (reached || next.projects.at(name).items != candidate.summary.items);
-    misfits_[name] = {candidate.summary.items, view.now.mono + (soon ? kUnfitRests : kMisfitRests),
-                      reached};
+    const bool soon = next.unfit.contains(name) && (reached || !listed);
+    misfits_[name] = {data, view.now.mono + (soon ? kUnfitRests : kMisfitRests), reached, listed};
   }
   for (auto& [name, state] : rehearsed_)
     if (state == Rehearsed::kFixed && next.behind.contains(name)) state = Rehearsed::kAccepted;

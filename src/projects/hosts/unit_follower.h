@@ -39,9 +39,10 @@ class UnitFollower {
 
   /// A project that did not fit, and is not asked about again while it stays the same.
   struct Misfit {
-    std::set<StorageItem> items;
+    std::set<StorageItem> data;
     Instant until;
     bool reached;
+    bool listed;  ///< the edit that followed was to list that data
   };
 
   std::map<std::string, Misfit> misfits_;
