@@ -84,7 +84,12 @@ bool completes_kept_data(const CopySet& set, const CopiesDoc& theirs) {
 /// would serve nobody, so the other projects must not wait for one that cannot follow.
 std::vector<StorageItem> must_follow(const Context& ctx, const CopySet& set) {
   std::vector<StorageItem> out;
-  if (!carries(set) || set.transfer->for_link || ctx.life.handover) return out;
+  if (ctx.life.handover || (carries(set) && set.transfer->for_link) ||
+      set.phase != CopySet::Phase::kHandingOver)
+    return out;
+  if (!set.has_fates()) return set.all_items();
+  // A drain leaves such a project, but needs the target's Docker.
+  if (!carries(set)) return {set.policy.unit->anchor()};
   for (const PartFate& part : set.fates)
     if (part.state != PartFate::State::kLeft && !stays_in_move(set, part) && !part.users().empty())
       out.insert(out.end(), part.items.begin(), part.items.end());
@@ -508,8 +513,8 @@ void PrimaryRole::plan_handover(const CopySet& set, const CopierFacts& facts, co
   const NodeId to = carries(set) ? set.transfer->to : drains ? fit_standby(set) : NodeId{};
   const CopyLink* link = part_link(facts, set, to);
   const CopyLink* whole = link_to(facts, set, to);
-  if (carries(set) && set.has_fates() && hand_over_ == set.transfer->decisions && link != nullptr &&
-      link->lasting && !link->error.empty()) {
+  if (carries(set) && hand_over_ == set.transfer->decisions && link != nullptr && link->lasting &&
+      !link->error.empty()) {
     failed_move_ = hand_over_;
     handover_error_ = link->error;
   }

@@ -36,7 +36,7 @@ class PrimaryRole {
 
   [[nodiscard]] bool may_start() const { return heard_ && !catches_up_ && successor_.none(); }
   [[nodiscard]] bool stopping() const { return !successor_.none(); }
-  /// The lasting error of the last round of a unit's move. Its link forgets that when the tasks
+  /// The lasting error of the last round of a move. Its link forgets that when the tasks
   /// start again.
   [[nodiscard]] std::string handover_error(const CopySet& set) const;
   /// The standby that it would hand over to; none if no standby could run the set now.

@@ -82,9 +82,9 @@ def held_in(phase, agent, source, target):
         if phase == "stopping":
             holds.callback(lambda: source.init and in_task(source, "rm", "/tmp/hold"))
         if phase == "switching":
-            # The target needs its Docker to promote the copy, but not to receive it.
-            target.dockerd.send_signal(signal.SIGSTOP)
-            holds.callback(lambda: target.init and target.dockerd.send_signal(signal.SIGCONT))
+            # The target needs its agent to promote the copy, but not to receive it.
+            target.agent.send_signal(signal.SIGSTOP)
+            holds.callback(lambda: target.init and target.agent.send_signal(signal.SIGCONT))
             in_task(source, "rm", "/tmp/hold")
             command.says(f"waiting for {target.name} to switch to its copy")
         yield command, holds.close
@@ -131,6 +131,20 @@ def a_move_whose_target_dies_waits_for_it(lab):
             boot(target)
             arrives(lab, command, target)
         source, target = target, source
+
+
+@case(hosts=3, seconds=240)
+def a_move_whose_targets_docker_hangs_at_the_end_is_undone(lab):
+    source, target, agent = lab
+    start_app(lab)
+    with held_in("stopping", agent, source, target) as (command, release):
+        target.dockerd.send_signal(signal.SIGSTOP)
+        try:
+            release()
+            command.ends(1, "Docker")
+            assert reads(lab, "app", hosts=[source]) == (source.name, "years")
+        finally:
+            target.dockerd.send_signal(signal.SIGCONT)
 
 
 @case(hosts=3, seconds=400)
