@@ -58,15 +58,14 @@ constexpr std::array kWordings = {
         "remove the service and run `kith volume rm {name}`, which deletes that data and its "
         "anonymous volumes"},
     Wording{Code::kDiskNotMounted, "disk_not_mounted",
-            "{waits} for {item}: its disk is not mounted on {host}. Mount it, or start without its "
-            "data with `kith move --no-copy {slot} {host}`"},
+            "{waits} for {item}: its disk is not mounted on {host}. Mount it, or {instead}"},
     Wording{Code::kSourceMissing, "source_missing",
             "{waits} for {item}: it does not exist on {host}"},
     Wording{Code::kSourceElsewhere, "source_elsewhere",
             "{waits} for {item}: it is on {0}, but {1} on {host}{2}"},
     Wording{Code::kOtherShare, "other_share",
             "{waits} for {item}: {host} does not have the share with the service's data. Mount it "
-            "there, or start on what {host} has with `kith move --no-copy {slot} {host}`"},
+            "there, or {instead}"},
     Wording{
         Code::kDataGone, "data_gone",
         "{waits} for {item}: it was on {host} and is gone. Restore it, or start on empty storage "
@@ -269,6 +268,13 @@ std::optional<std::string> placeholder(const Reason& reason, std::string_view ke
   if (key == "host") return reason.host;
   if (key == "item") return reason.item.text();
   if (key == "name") return shell_word(reason.item.name);
+  // Only the reason for a global service has a detail: its name. No move applies to it.
+  if (key == "instead")
+    return reason.details.empty() ? "start without its data with `kith move --no-copy " +
+                                        reason.subject().name + " " + reason.host + "`"
+                                  : "keep the service off that host with `docker service update "
+                                    "--constraint-add node.hostname!=" +
+                                        reason.host + " " + reason.details[0] + "`";
   if (key.size() == 1) return reason.details.at(static_cast<size_t>(key[0] - '0'));
   return std::nullopt;
 }

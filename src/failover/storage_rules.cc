@@ -201,10 +201,15 @@ Reason StorageRules::check(const StorageUnit& unit, uint32_t host, Start start) 
     if (found == kSlow) return lack(Code::kFileSystemHangs);
     if (found == kOtherOptions && !unit.doc().storage.origin.none())
       return lack(Code::kOtherVolumeOptions);
-    if (found == kUnmounted && start != Start::kAccepted) return lack(Code::kDiskNotMounted);
+    const auto unmounted = [&](Code code) {
+      Reason out = lack(code);
+      if (is_global(unit.doc().spec)) out.details = {unit.doc().name};
+      return out;
+    };
+    if (found == kUnmounted && start != Start::kAccepted) return unmounted(Code::kDiskNotMounted);
     if (start != Start::kAccepted && need.data &&
         has_other_share(hosts_, *unit.service, need.item, host))
-      return lack(Code::kOtherShare);
+      return unmounted(Code::kOtherShare);
     if (found != kMissing && found != kEmpty) continue;
     const bool data = need.data && !hosts_.shared(*unit.service, need.item);
     if (Reason wait = data ? check_data(unit, need, host, start) : check_other(unit, need, host))

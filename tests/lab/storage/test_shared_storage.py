@@ -104,14 +104,18 @@ def it_has_one_writer_in_a_move_from_the_server_and_no_replica_takes_a_bare_moun
 
     server.kith_docker("service", "rm", "folder")
     create(client, "pair", 2, "sh", "-c", WRITER, options=(*options, "--constraint", f"node.hostname=={client.name}"))
-    wait_for(lambda: client.engine.running("pair") == 2, 60, "both replicas run", every=0.3)
+    client.kith_docker("service", "create", "-d", "--name", "each", "--mode", "global", *options, lab.image, "sh", "-c", WRITER)
+    wait_for(lambda: client.engine.running("pair") == 2 and client.engine.running("each"), 60, "all tasks run", every=0.3)
     client.run("umount", "--lazy", str(shares.mount))
     (shares.mount / "folder").mkdir()
     leftover = shares.mount / "folder/rows"
     leftover.write_text("old\n")
-    client.docker("kill", *client.docker("ps", "--quiet", "--filter", "name=pair").split())
+    client.docker("kill", *client.docker("ps", "--quiet", "--filter", "name=pair", "--filter", "name=each").split())
     wait_for(lambda: "does not have the share" in client.cli("explain", "pair.1"), 60, "it waits", every=0.5)
-    assert not client.engine.running("pair") and leftover.read_text() == "old\n"
+    wait_for(lambda: "keep the service off" in client.cli("status", check=False).stdout, 60, "the global task waits", every=0.5)
+    suggestions.follow(client, client.cli("status", check=False).stdout, "--constraint-add")
+    wait_for(lambda: "keep the service off" not in client.cli("status", check=False).stdout, 60, "nothing waits there", every=0.5)
+    assert not client.engine.running("pair") and not client.engine.running("each") and leftover.read_text() == "old\n"
 
 
 def losses(host: Host) -> list[dict[str, str]]:
