@@ -273,7 +273,7 @@ std::optional<std::string> placeholder(const Reason& reason, std::string_view ke
     return reason.details.empty() ? "start without its data with `kith move --no-copy " +
                                         reason.subject().name + " " + reason.host + "`"
                                   : "keep the service off that host with `docker service update "
-                                    "--constraint-add node.hostname!=" +
+                                    "-d --constraint-add node.hostname!=" +
                                         reason.host + " " + reason.details[0] + "`";
   if (key.size() == 1) return reason.details.at(static_cast<size_t>(key[0] - '0'));
   return std::nullopt;

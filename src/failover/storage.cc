@@ -461,9 +461,13 @@ class StoragePlanner {
              !out.lacks.contains(hosts_[host].id);
     };
     if (std::ranges::any_of(hosts, can_run)) out.waits = {};
-    for (const uint32_t host : suiting)
-      if (is_global(unit.doc().spec) && !out.waits && hosts_.usable(host))
-        out.waits = rules.check_restored(unit, host);
+    // A global service skips the hosts that lack something, but must not do so silently for data.
+    for (const uint32_t host : suiting) {
+      if (!is_global(unit.doc().spec) || out.waits || !hosts_.usable(host)) continue;
+      const Reason lack = rules.check(unit, host, Start::kAnyCopy);
+      const bool unmounted = lack.code == Code::kDiskNotMounted || lack.code == Code::kOtherShare;
+      out.waits = unmounted ? lack : rules.check_restored(unit, host);
+    }
     if (!out.limits.unfit.empty()) out.reason = "it has what the service mounts";
     if (!unit.own_copies) {
       const Set best = preferred({unit}, rules, intersect(hosts, suiting), out.reason);
