@@ -82,10 +82,13 @@ def held_in(phase, agent, source, target):
         if phase == "stopping":
             holds.callback(lambda: source.init and in_task(source, "rm", "/tmp/hold"))
         if phase == "switching":
-            # The target needs its agent to promote the copy, but not to receive it.
+            # The target needs its Docker for the last round and the promotion, and its agent only for the promotion.
             target.agent.send_signal(signal.SIGSTOP)
-            holds.callback(lambda: target.init and target.agent.send_signal(signal.SIGCONT))
             in_task(source, "rm", "/tmp/hold")
+            wait_for(lambda: source.kith.get("/kith/v1/move/progress", slot="app.1")["state"] != "stopping", 60, "the handover")
+            target.dockerd.send_signal(signal.SIGSTOP)
+            holds.callback(lambda: target.init and target.dockerd.send_signal(signal.SIGCONT))
+            target.agent.send_signal(signal.SIGCONT)
             command.says(f"waiting for {target.name} to switch to its copy")
         yield command, holds.close
 
@@ -100,7 +103,7 @@ def arrives(lab, command, target):
     assert reads(lab, "app", hosts=[target]) == (target.name, "years")
 
 
-@case(hosts=3, seconds=400)
+@case(hosts=3, seconds=400, patient=True)
 def a_move_whose_source_dies_waits_for_it_until_it_has_handed_over(lab):
     source, target, agent = lab
     start_app(lab)
@@ -115,7 +118,7 @@ def a_move_whose_source_dies_waits_for_it_until_it_has_handed_over(lab):
         source, target = target, source
 
 
-@case(hosts=3, seconds=400)
+@case(hosts=3, seconds=400, patient=True)
 def a_move_whose_target_dies_waits_for_it(lab):
     source, target, agent = lab
     start_app(lab)
@@ -147,7 +150,7 @@ def a_move_whose_targets_docker_hangs_at_the_end_is_undone(lab):
             target.dockerd.send_signal(signal.SIGCONT)
 
 
-@case(hosts=3, seconds=400)
+@case(hosts=3, seconds=400, patient=True)
 def a_move_whose_agent_dies_waits_a_minute_for_it(lab):
     source, target, agent = lab
     start_app(lab)
