@@ -115,9 +115,10 @@ volumes:
 api:
   # Docker's API for the whole cluster: DOCKER_HOST=unix:///run/kith/docker.sock
   socket: /run/kith/docker.sock
-  # The dashboard, which needs a login from `kith ui`, and read-only HTTP without authentication:
-  # metrics, status, nodes, services, tasks and events (docs/reference/http-api.md). off: no listener.
-  listen: 127.0.0.1:7118
+  # The dashboard, which needs a login from `kith ui`. off: no listener. If you set an address, even this
+  # one, it also serves read-only HTTP without a login, as Prometheus needs: metrics, status, nodes,
+  # services, tasks and events (docs/reference/http-api.md).
+  #listen: 127.0.0.1:7118
   # The DNS names under which browsers reach that listener, such as [nas.lan]. Addresses, localhost
   # and the names of nodes always work.
   names: []

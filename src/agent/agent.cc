@@ -292,6 +292,7 @@ Status Agent::start() {
     auto endpoint = parse_host_port(config_.api.listen, 0);
     if (!endpoint) return fail(endpoint.error());
     api.listen = *endpoint;
+    api.public_routes = config_.api.public_routes;
     api.listen_ahead = address_watch_->gone();
   }
   auto server = ApiServer::open(loop_, *this, api);

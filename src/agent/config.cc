@@ -201,6 +201,7 @@ Status apply_listen(const YAML::Node& node, Config& config) {
   if (!parsed || parsed->port == 0 || !is_address(parsed->host))
     return fail(ErrorCode::kInvalid, *text + " is neither `off` nor address:port");
   config.api.listen = *text;
+  config.api.public_routes = true;
   return {};
 }
 

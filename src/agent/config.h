@@ -46,6 +46,7 @@ struct Config {
   struct Api {
     std::string socket = "/run/kith/docker.sock";
     std::string listen = "127.0.0.1:7118";  ///< empty: off
+    bool public_routes = false;  ///< the file sets `listen`, which then answers without a login
     std::vector<std::string> names;
   } api;
 

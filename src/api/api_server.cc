@@ -50,6 +50,11 @@ ApiServer::ApiServer(Loop& loop, Cluster& cluster)
 
 void ApiServer::handle(const ExchangePtr& exchange, Access access) {
   if (mounted_ && mounted_(exchange, access)) return;
+  if (access == Access::kPublic && !public_routes_)
+    return exchange->send_error(
+        403,
+        "this port serves only the dashboard. To serve metrics and status without a login, add the "
+        "line `api.listen: 127.0.0.1:7118` to kith.yaml and restart the agent");
   const std::string& method = exchange->request().method;
   if (access == Access::kPublic && method != "GET" && method != "HEAD")
     return exchange->send_error(405,
@@ -64,6 +69,7 @@ Result<std::unique_ptr<ApiServer>> ApiServer::open(Loop& loop, Cluster& cluster,
                                                    const ApiConfig& config) {
   std::unique_ptr<ApiServer> server(new ApiServer(loop, cluster));
   server->names_ = config.names;
+  server->public_routes_ = config.public_routes;
   server->native_.admission().serve(config.admission);
   if (auto status = server->listen(loop, config); !status) return fail(status.error());
   return server;

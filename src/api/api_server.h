@@ -19,7 +19,8 @@ namespace kith {
 struct ApiConfig {
   std::string socket = "/run/kith/docker.sock";
   std::string group = "docker";    ///< of the socket's file, if the host has such a group
-  std::optional<Endpoint> listen;  ///< reads of the native API over TCP; nothing: off
+  std::optional<Endpoint> listen;  ///< TCP, for what is mounted; nothing: off
+  bool public_routes = false;      ///< `listen` also serves those of the native API
   bool listen_ahead = false;       ///< the host may get the address of `listen` later
   ListenOptions socket_options = {};
   std::vector<std::string> names = {};    ///< further values of Host that `listen` accepts
@@ -56,6 +57,7 @@ class ApiServer {
   void handle(const ExchangePtr& exchange, Access access);
 
   std::vector<std::string> names_;
+  bool public_routes_ = false;
   Mounted mounted_;
   DockerApi docker_;
   NativeApi native_;

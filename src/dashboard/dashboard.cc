@@ -292,8 +292,8 @@ class Dashboard::Server {
     if (!listener)
       return send_refusal(call.exchange,
                           {409,
-                           "the dashboard is off, because api.listen is. Set it to 127.0.0.1:7118 "
-                           "in kith.yaml, and restart the agent"});
+                           "the dashboard is off, because api.listen is. Remove that key from "
+                           "kith.yaml, and restart the agent"});
     if (listener->host == "0.0.0.0" || listener->host == "::")
       for (const NodeEntry& node : cluster_.nodes())
         if (node.self && node.info) listener->host = node.info->host_address;

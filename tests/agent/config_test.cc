@@ -78,6 +78,7 @@ TEST_CASE("config: the reference file reads as the defaults") {
   CHECK(config->data_dir == fallback.data_dir);
   CHECK(config->gossip.port == fallback.gossip.port);
   CHECK(config->api.listen == fallback.api.listen);
+  CHECK_FALSE(config->api.public_routes);
   CHECK(config->engine.docker_socket == fallback.engine.docker_socket);
   CHECK(config->node.weight == fallback.node.weight);
 }

@@ -17,6 +17,7 @@ int main(int argc, char** argv) {
   kith::ApiConfig config;
   config.socket = argv[1];
   if (argc > 3) config.listen = kith::Endpoint{"127.0.0.1", static_cast<uint16_t>(atoi(argv[3]))};
+  config.public_routes = true;
   auto server = kith::ApiServer::open(loop, cluster, config);
   if (!server) {
     std::fprintf(stderr, "%s\n", server.error().message.c_str());

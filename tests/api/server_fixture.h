@@ -98,6 +98,7 @@ struct Bench {
     ApiConfig config;
     config.socket = dir.path("a");
     config.listen = Endpoint{"127.0.0.1", 0};
+    config.public_routes = true;
     auto opened = ApiServer::open(loop, cluster, config);
     REQUIRE_MESSAGE(opened, (opened ? "" : opened.error().message));
     server = std::move(*opened);

@@ -21,11 +21,12 @@ constexpr const char* kPrivateSpec =
 
 /// A dashboard at nas.lan:7118 on a cluster that runs `web`.
 struct Site : Bench {
-  Site() {
+  explicit Site(bool public_routes = true) {
     server.reset();
     ApiConfig config;
     config.socket = dir.path("a");
     config.listen = Endpoint{"127.0.0.1", 0};
+    config.public_routes = public_routes;
     config.names = {"NAS.lan"};
     server = std::move(*ApiServer::open(loop, cluster, config));
     restart();
@@ -137,6 +138,24 @@ TEST_CASE("dashboard: a login opens none of the socket's routes, and public ones
     }
   CHECK(site.browse("GET", "/metrics", "").status == 200);
   CHECK(site.browse("GET", "/kith/v1/status", "").status == 200);
+}
+
+TEST_CASE("dashboard: by default the listener serves the dashboard, and no route of the API") {
+  Site site(ApiConfig{}.public_routes);
+  const std::string token = site.log_in();
+  CHECK(site.browse("GET", "/", "").status == 200);
+  CHECK(site.admits(token));
+  CHECK_FALSE(site.admits(""));
+  for (const auto& table : {Dashboard::socket_routes(), NativeApi::routes(), DockerApi::routes()})
+    for (const Route& route : table) {
+      const std::string method(route.method == "*" ? "POST" : route.method);
+      const std::string target = example_of(route, site);
+      CAPTURE(target);
+      CHECK(site.browse(method, target, "").status == 403);
+    }
+  CHECK(site.browse("GET", "/metrics", "").body.find("`api.listen: 127.0.0.1:7118`") !=
+        std::string::npos);
+  CHECK(site.ask("GET", "/metrics").status == 200);
 }
 
 TEST_CASE("dashboard: it works behind a proxy that passes Host on, and names the missing setting") {

@@ -308,7 +308,7 @@ class Host:
             "data_dir": self.data_dir,
             "node": {"name": self.name, "address": self.address},
             "engine": {"docker": f"unix://{self.docker_socket}"},
-            "api": {"socket": self.kith_socket, "listen": "127.0.0.1:7118"},
+            "api": {"socket": self.kith_socket},
             "log": {"level": os.environ.get("KITH_LOG", "debug")},
             "gossip": {"indirect_timeout_ms": 5000, "suspicion_min_ms": 10_000} if self.lab.patient else None,
         } | overrides

@@ -124,7 +124,7 @@ class SystemdHost(Host):
         self.systemctl("stop", "docker", timeout=timeout)
 
     def config(self, **overrides: Any) -> dict[str, Any]:
-        return dict(super().config(**{"data_dir": None, "engine": None, "api": {"listen": "127.0.0.1:7118"}, **overrides}))
+        return dict(super().config(**{"data_dir": None, "engine": None, "api": None, **overrides}))
 
     def write_config(self, text: str | None = None, **overrides: Any) -> None:
         super().write_config(text, **overrides)

@@ -4,9 +4,11 @@ from cases import case, create
 from lab import wait_for
 
 
-@case(hosts=1)
+@case(hosts=1, agents=False)
 def the_public_port_hides_a_command_that_failed(lab):
     host = lab["h1"]
+    host.start_agent(api={"socket": host.kith_socket, "listen": "127.0.0.1:7118"}, timeout=60)
+    wait_for(host.workers, 60, "the host is ready")
     create(host, "web", 1, "/PRIVATE-command", options=("--env", "PASSWORD=PRIVATE-value"))
     wait_for(lambda: b"PRIVATE" in host.kith.raw("GET", "/kith/v1/events")[1], 30, "the engine's error quotes the command")
     for route in ("status", "services", "tasks", "tasks?service=web", "containers", "explain/web.1", "events"):
