@@ -14,9 +14,9 @@ sys.path.insert(0, str(ROOT / "tests" / "lab"))
 
 from downloads import SOURCES, cached, output_of, unpack_debian  # noqa: E402
 
-# What meson finds through pkg-config. The other libraries are headers or sources, and the machine's own serve every processor.
-SYSROOT_PACKAGES = ("libuv1-dev", "libsodium-dev", "libyaml-cpp-dev", "libc-ares-dev", "libsqlite3-dev", "zlib1g-dev", "libxxhash-dev",
-                    "nlohmann-json3-dev", "libcli11-dev", "libabsl-dev")
+# glibc, and what meson finds through pkg-config. The other libraries are headers or sources, and the machine's own serve every processor.
+SYSROOT_PACKAGES = ("libc6", "libc6-dev", "linux-libc-dev", "libuv1-dev", "libsodium-dev", "libyaml-cpp-dev", "libc-ares-dev",
+                    "libsqlite3-dev", "zlib1g-dev", "libxxhash-dev", "nlohmann-json3-dev", "libcli11-dev", "libabsl-dev")
 
 
 @dataclasses.dataclass(frozen=True)
@@ -51,36 +51,53 @@ def sysroot(target: Target) -> Path:
     suite = platform.freedesktop_os_release()["VERSION_CODENAME"]
     # An update of the machine's own libraries also renews these.
     versions = output_of("dpkg-query", "-W", *SYSROOT_PACKAGES)
-    return Path(cached(f"sysroot-{target.debian}", (suite, versions),
-                       lambda folder: unpack_debian(suite, SYSROOT_PACKAGES, folder, architecture=target.debian, updates=True)))
+
+    def unpack(root: Path) -> None:
+        unpack_debian(suite, SYSROOT_PACKAGES, root, architecture=target.debian, updates=True)
+        for link in (root / "usr/lib" / target.triplet).iterdir():
+            if link.is_symlink() and (place := link.readlink()).is_absolute():
+                link.unlink()
+                link.symlink_to(root / place.relative_to("/"))
+
+    return Path(cached(f"sysroot-{target.debian}", (suite, versions), unpack))
 
 
 def cross_sources(target: Target) -> dict[str, str]:
     """By package, the source of each library that a cross build links in place of the machine's own."""
     sources = dict(line.split(" ", 1) for line in (sysroot(target) / SOURCES).read_text().splitlines())
-    for package, cross, source in (("libc6-dev", "libc6-dev", "glibc"), ("libstdc++6", "libstdc++-12-dev", "gcc-12")):
-        used = output_of("dpkg-query", "-W", "-f", "${Built-Using}", f"{cross}-{target.debian}-cross").split(", ")
-        sources[package] = next(one for one in used if one.startswith(f"{source} "))
-    return sources
+    used = output_of("dpkg-query", "-W", "-f", "${Built-Using}", f"libstdc++-12-dev-{target.debian}-cross").split(", ")
+    return sources | {"libstdc++6": next(one for one in used if one.startswith("gcc-12 "))}
+
+
+def compiler(target: Target, name: str) -> list[str]:
+    """The cross compiler `gcc` or `g++` with the sysroot's glibc. Even with --sysroot it would prefer its own, which gets no updates.
+
+    These options are a part of the command, because meson drops the compiler's own include folders from other options.
+    """
+    root, triplet = sysroot(target), target.triplet
+    cpp = f"/usr/{triplet}/include/c++/12"
+    folders = [cpp, f"{cpp}/{triplet}", f"{cpp}/backward"] if name == "g++" else []
+    folders += [f"/usr/lib/gcc-cross/{triplet}/12/include", f"{root}/usr/include/{triplet}", f"{root}/usr/include", "/usr/include"]
+    return [f"{triplet}-{name}", f"--sysroot={root}", f"-B{root}/usr/lib/{triplet}", f"-L{root}/usr/lib/{triplet}", "-nostdinc",
+            *(f"-isystem{folder}" for folder in folders)]
 
 
 def cross_file(target: Target, draft: bool) -> str:
     root = sysroot(target)
-    flags = ["-isystem", f"{root}/usr/include", "-isystem", f"{root}/usr/include/{target.triplet}", *target.flags]
-    link_flags = [f"-L{root}/usr/lib/{target.triplet}"]
+    link_flags = []
     if draft and target.family == "arm":
         # Beyond 16 MiB of Thumb code, GNU ld drops the Thumb bit of glibc's ifunc resolvers, and the program crashes before main.
         link_flags.append("-fuse-ld=gold")
     return f"""[binaries]
-c = ['ccache', '{target.triplet}-gcc']
-cpp = ['ccache', '{target.triplet}-g++']
+c = {['ccache', *compiler(target, 'gcc')]}
+cpp = {['ccache', *compiler(target, 'g++')]}
 ar = '{target.triplet}-ar'
 strip = '{target.triplet}-strip'
 pkgconfig = 'pkg-config'
 exe_wrapper = {target.emulator}
 [built-in options]
 c_args = {list(target.flags)}
-cpp_args = {flags}
+cpp_args = {list(target.flags)}
 cpp_link_args = {link_flags}
 [properties]
 sys_root = '{root}'

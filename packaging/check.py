@@ -2,10 +2,12 @@
 """The suites of `./run release --check` that need no lab.
 
     check.py files
+    check.py glibc [--draft]
     check.py units [--draft]
     check.py debian-13 [--draft] PACKAGE...
 """
 
+import re
 import shlex
 import subprocess
 import sys
@@ -13,14 +15,29 @@ import tempfile
 from collections.abc import Iterator
 from pathlib import Path
 
-from builds import ROOT, TARGETS, Target, build, cached, unpack_debian
-from packages import output
+from builds import ROOT, TARGETS, Target, build, cached, cross_file, sysroot, unpack_debian
+from packages import output, sources
 
 DIST = ROOT / "dist"
 UNIT_TESTS = ("tests/gossip/test_gossip", "tests/state/test_state", "tests/placement/test_placement", "tests/schedules/test_schedules")
 MACHINES = {"x86-64": "X86-64", "arm64": "AArch64", "armv7": "ARM"}  # as readelf names them
 # What the build needs of a system besides the packages that `./run` installs.
 BASE_SYSTEM = ("base-files", "dash", "coreutils", "sed", "util-linux", "git")
+PROBE_BUILD = """project('probe', 'c', 'cpp')
+executable('probe', 'main.cc', 'root.c', link_args: ['-{link}', '-Wl,-Map=probe.map'], pie: {pie})
+"""
+PROBE_C = """#include <math.h>
+double root(double x) { return cbrt(x); }
+"""
+PROBE_CPP = """#include <cmath>
+#include <cstdlib>
+#include <iostream>
+#include <thread>
+extern "C" double root(double);
+int main(int, char** argv) {
+  std::thread([&] { try { throw std::lround(root(std::atof(argv[1]))); } catch (long n) { std::cout << n; } }).join();
+}
+"""
 
 
 def released() -> Iterator[tuple[Target, Path, Path]]:
@@ -73,6 +90,27 @@ def check_files() -> None:
         print(f"{target.name}: ok")
 
 
+def check_glibc(target: Target, draft: bool) -> None:
+    """A small program that is built as kith is takes all of glibc from the sysroot, whose version is at least this machine's."""
+    with tempfile.TemporaryDirectory() as scratch:
+        source, folder = Path(scratch), Path(scratch, "build")
+        files = {"meson.build": PROBE_BUILD.format(link=target.link, pie=str(target.link == "static-pie").lower()), "root.c": PROBE_C,
+                 "main.cc": PROBE_CPP, "cross.ini": cross_file(target, draft)}
+        for name, text in files.items():
+            (source / name).write_text(text)
+        output("meson", "setup", folder, source, "--cross-file", source / "cross.ini")
+        output("ninja", "-C", folder)
+        assert output(*target.emulator, folder / "probe", "27") == "3"
+        named = (folder / "probe.map").read_text() + output("ninja", "-C", folder, "-t", "deps")
+        used = {Path(folder, path).resolve() for path in re.findall(r"[^\s(]*/[^\s(]+\.[aoh]\b", named)}
+    glibc = {Path(path).resolve() for path in output("dpkg-query", "-L", f"libc6-dev-{target.debian}-cross").splitlines()}
+    assert not used & glibc, f"these are of the cross compiler's glibc: {sorted(map(str, used & glibc))}"
+    assert {"libc.a", "libm.a", "crti.o", "stdlib.h"} <= {path.name for path in used if path.is_relative_to(sysroot(target).resolve())}
+    linked = sources(target)["libc6-dev"].removeprefix("glibc (= ").removesuffix(")")
+    output("dpkg", "--compare-versions", linked, "ge", output("dpkg-query", "-W", "-f", "${source:Version}", "libc6-dev"))
+    print(f"{target.name}: glibc {linked}")
+
+
 def check_units(draft: bool) -> None:
     for target, _, _ in released():
         if not target.native:
@@ -108,6 +146,10 @@ def main(suite: str = "", *words: str) -> None:
     draft = "--draft" in words
     if suite == "files":
         check_files()
+    elif suite == "glibc":
+        for target in TARGETS.values():
+            if not target.native:
+                check_glibc(target, draft)
     elif suite == "units":
         check_units(draft)
     elif suite == "debian-13":
