@@ -5,7 +5,7 @@
 #   docker compose -f kith-witness.yaml up --detach
 #   docker compose -f kith-witness.yaml exec witness kith status
 #
-# The second command asks for the output of `kith invite --once`. To upgrade, repeat the first and the third.
+# The second command asks for the output of `kith invite`. To upgrade, repeat the first and the third.
 name: kith
 services:
   witness:

@@ -1,5 +1,5 @@
 # kith.yaml: every key, with its default and when to change it. All hosts can use the same file.
-# `kith init > kith.yaml` writes a short one with a new cluster key. `kith agent --check` prints what it
+# `kith init > kith.yaml` writes a short, private one with a new cluster key. `kith agent --check` prints what it
 # has read from a file, and names the line of each error.
 
 # The cluster's name. Every packet authenticates it: clusters with different names never mix.

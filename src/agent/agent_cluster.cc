@@ -71,8 +71,7 @@ StatusReport Agent::status() const {
   if (traffic_ && !traffic_->state().fault.empty())
     report.warn_here("ports_failed", {}, traffic_fault(traffic_->state()));
   if (traffic_) traffic_->explain(report.warnings, report.notes);
-  for (const std::string& warning : config_.warnings)
-    report.warn_here("configuration", {}, warning);
+  if (const auto warning = key_warning(config_)) report.warn_here("configuration", {}, *warning);
   return report;
 }
 

@@ -95,6 +95,12 @@ Status set_key(std::string_view text, Config& config) {
   return {};
 }
 
+bool others_can_read(const std::string& path) {
+  struct stat info {};
+  return stat(path.c_str(), &info) == 0 && S_ISREG(info.st_mode) &&
+         (info.st_mode & (S_IRGRP | S_IROTH)) != 0;
+}
+
 Status read_key_file(const std::string& path, Config& config) {
   std::ifstream in(path);
   if (!in) return fail(path + " cannot be read: " + std::strerror(errno));
@@ -103,10 +109,7 @@ Status read_key_file(const std::string& path, Config& config) {
   line.resize(static_cast<size_t>(in.gcount()));
   line.resize(std::min(line.size(), line.find('\n')));
   if (auto set = set_key(line, config); !set) return fail(path + " " + set.error().message);
-  struct stat info {};
-  if (stat(path.c_str(), &info) == 0 && (info.st_mode & S_IROTH) != 0)
-    config.warnings.push_back("key_file: everybody on this host can read " + path +
-                              "; fix it with chmod 600 " + path);
+  if (others_can_read(path)) config.exposed_key_file = path;
   return {};
 }
 
@@ -601,12 +604,16 @@ Result<Config> load_config(const std::string& path) {
                 path +
                     ": key: is the example of config/kith.yaml, which everybody knows; `kith "
                     "init` makes one, the same on every host");
-  struct stat info {};
-  if (with_line_feeds(text).find("\nkey:") != std::string::npos && stat(path.c_str(), &info) == 0 &&
-      (info.st_mode & S_IROTH) != 0)
-    config->warnings.push_back("key: everybody on this host can read " + path +
-                               "; fix it with chmod 600 " + path);
+  if (!config->settings.contains("key_file") && others_can_read(path))
+    config->exposed_key_file = path;
   return config;
+}
+
+std::optional<std::string> key_warning(const Config& config) {
+  const std::string& path = config.exposed_key_file;
+  if (path.empty() || !others_can_read(path)) return {};
+  return "other users of this host can read the cluster key in " + path + "; run `chmod 600 " +
+         path + "`";
 }
 
 Result<Config> parse_config(const std::string& text, const std::string& file) {

@@ -3,6 +3,7 @@
 #include <array>
 #include <cstdint>
 #include <map>
+#include <optional>
 #include <string>
 #include <string_view>
 #include <vector>
@@ -21,6 +22,8 @@ struct Config {
 
   std::string cluster;
   std::array<uint8_t, 32> key{};
+  /// The file with the key, if other users could read it when it was loaded.
+  std::string exposed_key_file;
   std::vector<std::string> join;  ///< host or host:port, as written
   bool discovery = true;
   std::string data_dir = "/var/lib/kith";
@@ -67,8 +70,6 @@ struct Config {
     std::string format = "text";
   } log;
 
-  /// Not faults, but worth a line at the start: a key file that everybody can read.
-  std::vector<std::string> warnings;
   /// Values that cannot work, each as `FILE:LINE: KEY: ...`. Released agents started with them, so
   /// the agent only reports them. `kith agent --check` refuses them.
   std::vector<std::string> mistakes;
@@ -90,6 +91,8 @@ struct ConfigKey {
 /// `FILE:LINE: KEY: VALUE is wrong because; mend`.
 [[nodiscard]] Result<Config> load_config(const std::string& path);
 [[nodiscard]] Result<Config> parse_config(const std::string& text, const std::string& file);
+/// The cause and the fix, for as long as other users can read `exposed_key_file`.
+[[nodiscard]] std::optional<std::string> key_warning(const Config& config);
 
 /// `host`, `host:port`, `[v6]:port`; the port is `fallback_port` where it is not said.
 [[nodiscard]] Result<Endpoint> parse_host_port(std::string_view text, uint16_t fallback_port);

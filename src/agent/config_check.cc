@@ -73,8 +73,8 @@ int check_config(const Config& config) {
               Endpoint{*address, config.gossip.port}.text().c_str(),
               discovery_text(config, *address).c_str(), choice_text(config, *address).c_str());
   std::fflush(stdout);
-  for (const std::string& warning : config.warnings)
-    print_err("%s: warning: %s\n", file, warning.c_str());
+  if (const auto warning = key_warning(config))
+    print_err("%s: warning: %s\n", file, warning->c_str());
   for (const std::string& mistake : config.mistakes) print_err("%s\n", mistake.c_str());
   const std::vector<std::string> faults =
       address ? faults_on_this_host(config, *address) : std::vector{address.error().message};

@@ -20,6 +20,7 @@
 #include "agent/setup/preflight.h"
 #include "cli/import/import_command.h"
 #include "cli/main.h"
+#include "cli/private_output.h"
 #include "cli/terminal.h"
 #include "engine/guard/guard.h"
 #include "gossip/key_ring.h"
@@ -50,8 +51,8 @@ int run_agent(const std::string& path, bool check, bool& start_again) {
   }
   if (check) return kith::check_config(*config);
   kith::open_log(config->log.level, config->log.format == "json");
-  for (const std::string& warning : config->warnings)
-    kith::log_line(kith::LogLevel::kWarn, warning);
+  if (const auto warning = kith::key_warning(*config))
+    kith::log_line(kith::LogLevel::kWarn, *warning);
   for (const std::string& mistake : config->mistakes)
     kith::log_line(kith::LogLevel::kError, mistake);
   if (const auto kept = kith::setup::check_on_disk("data_dir", config->data_dir); !kept)
@@ -82,6 +83,10 @@ int run_agent(const std::string& path, bool check, bool& start_again) {
 }
 
 int print_initial_config(const std::string& cluster) {
+  if (const kith::Status hidden = kith::make_output_private(); !hidden) {
+    kith::print_err("kith: %s\n", hidden.error().message.c_str());
+    return 1;
+  }
   std::fputs(kith::initial_config(cluster, kith::ClusterKey::generate().secret).c_str(), stdout);
   return 0;
 }

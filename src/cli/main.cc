@@ -271,13 +271,17 @@ class CommandLine {
                    "Set aside the state of another cluster, as `kith reset` does")
         ->needs(join);
     CLI::App* invite =
-        add(app_, "invite", "Print the invitation that `kith install --join` needs",
+        add(app_, "invite", "Print a single-use invitation for `kith install --join`",
             [this] { return hooks_.setup.invite(options_.config, options_.invite); });
-    CLI::Option* once = invite->add_flag("--once", options_.invite.once,
-                                         "Admit one host, and leave the cluster key out");
+    CLI::Option* with_key = invite->add_flag(
+        "--with-key", options_.invite.with_key,
+        "Include the cluster key, which admits any number of hosts until it is rotated");
+    invite->add_flag("--once")
+        ->description("Admit one host, and leave the cluster key out (the default)")
+        ->excludes(with_key);
     invite->add_option("--ttl", options_.invite.ttl, "How long it lasts, up to 7d")
         ->capture_default_str()
-        ->needs(once);
+        ->excludes(with_key);
     invite->add_option("--config", options_.config, "The agent's configuration file")
         ->capture_default_str();
     UninstallOptions& leaving = options_.uninstall;

@@ -16,4 +16,4 @@ cli_sources = files('alert_commands.cc', 'backup_commands.cc', 'cause_view.cc', 
   'snapshots/recovery_file.cc',
   'import/import_command.cc', 'import/swarm_plan.cc', 'import/swarm_secrets.cc',
   'history_command.cc', 'host_logs.cc', 'host_view.cc',
-  'node_commands.cc', 'named_network.cc')
+  'node_commands.cc', 'named_network.cc', 'private_output.cc')

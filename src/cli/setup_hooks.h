@@ -22,7 +22,7 @@ struct InstallOptions {
 };
 
 struct InviteOptions {
-  bool once = false;
+  bool with_key = false;
   std::string ttl = "1h";
 };
 

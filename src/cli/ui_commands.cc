@@ -2,6 +2,7 @@
 
 #include "base/json.h"
 #include "base/time_text.h"
+#include "cli/private_output.h"
 #include "cli/seconds_text.h"
 #include "cli/table.h"
 #include "cli/terminal.h"
@@ -38,6 +39,7 @@ int print_login_link(const AgentClient& agent, const UiOptions& options) {
     if (!seconds) return report_ui_error(seconds.error());
     target += "?seconds=" + std::to_string(*seconds);
   }
+  if (const Status hidden = make_output_private(); !hidden) return report_ui_error(hidden.error());
   const auto answer = agent.ask("POST", target);
   if (!answer) return report_ui_error(answer.error());
   const auto link = parse_json(*answer);

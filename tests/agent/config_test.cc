@@ -1,11 +1,14 @@
 #include "agent/config.h"
 
+#include <sys/stat.h>
+
 #include <fstream>
 #include <set>
 #include <sstream>
 
 #include <doctest/doctest.h>
 
+#include "../io/fixture.h"
 #include "agent/host_address.h"
 
 using namespace kith;
@@ -141,6 +144,48 @@ TEST_CASE("config: what `kith init` prints is sound") {
   REQUIRE(config);
   CHECK(config->cluster == "attic");
   CHECK(config->key == key);
+}
+
+TEST_CASE("config: only a file that sets api.listen opens the public routes") {
+  const auto opens = [](const std::string& text) {
+    return parse_config(text, "kith.yaml").value().api.public_routes;
+  };
+  CHECK_FALSE(opens(initial_config("home", {})));
+  for (const char* more :
+       {"", "api: {names: [nas.lan]}", "api:\n  listen:\n", "api: {listen: off}"})
+    CHECK_FALSE_MESSAGE(opens(with(more)), more);
+  for (const char* more : {"api: {listen: '0.0.0.0:7118'}", "api.listen: 127.0.0.1:7118",
+                           "api:\n  names: [nas.lan]\napi.listen: 127.0.0.1:7118"})
+    CHECK_MESSAGE(opens(with(more)), more);
+}
+
+TEST_CASE("config: a key that other users can read is reported wherever it stands, until fixed") {
+  const test::TempDir dir;
+  const std::string file = dir.path("kith.yaml");
+  const std::string key_file = dir.path("key");
+  const std::string key = "B" + std::string(42, 'A') + "=";
+  std::ofstream(key_file) << key << "\n";
+  const std::pair<std::string, std::string> rows[] = {
+      {"cluster: home\nkey: " + key, file},
+      {"key: " + key + "\ncluster: home", file},
+      {"  cluster: home\n  key: " + key, file},
+      {"cluster: home\n'key' : " + key, file},
+      {R"({"cluster": "home", "key": ")" + key + R"("})", file},
+      {"cluster: home\nkey_file: " + key_file, key_file},
+      {"cluster: home\nkey:\nkey_file: " + key_file, key_file},
+  };
+  for (const auto& row : rows)
+    for (const mode_t mode : {0644U, 0640U, 0604U}) {
+      CAPTURE(row.first);
+      CAPTURE(mode);
+      std::ofstream(file) << row.first;
+      for (const std::string& path : {file, key_file}) REQUIRE(chmod(path.c_str(), mode) == 0);
+      const Config config = load_config(file).value();
+      CHECK(key_warning(config).value_or("").ends_with("run `chmod 600 " + row.second + "`"));
+      REQUIRE(chmod(row.second.c_str(), 0600) == 0);
+      CHECK_FALSE(key_warning(config));
+      CHECK_FALSE(key_warning(load_config(file).value()));
+    }
 }
 
 TEST_CASE("config: hosts with and without a port, IPv6 in brackets") {

@@ -96,9 +96,8 @@ class Terminal:
         # No default route tells the LAN from a VPN here.
         install = {host: f"{bare_host.HOME}/kith install" + f" --address {host.address}" * host.traits.vpn for host in self.lab}
         self.run(first, install[first])
-        invitation = self.run(first, "kith invite 2>/dev/null")
-        self.run(second, f"{install[second]} --join -", invitation)
-        self.run(witness, f"{install[witness]} --witness --join -", invitation)
+        self.run(second, f"{install[second]} --join -", self.run(first, "kith invite 2>/dev/null"))
+        self.run(witness, f"{install[witness]} --witness --join -", self.run(first, "kith invite 2>/dev/null"))
         self.installed = True
 
     def boot(self, host: Host) -> None:

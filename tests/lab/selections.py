@@ -5,6 +5,7 @@ WEB_STACK = "applications: a web stack serves"
 # A few tests of each area. CI runs these, so none may depend on a fast machine.
 QUICK = (
     # cluster
+    "admission: plain commands",
     "backup: a backup brings a cluster back",
     "failover: a service on an overlay",
     "keys: the key is rotated",

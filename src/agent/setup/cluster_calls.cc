@@ -117,7 +117,7 @@ Result<Config> take_answer(const Bytes& frame) {
   const auto refused = [](const char* why) { return fail(std::string(why) + kGetAnother); };
   switch (static_cast<InvitationAnswer>(frame.front())) {
     case InvitationAnswer::kUsed:
-      return refused("the invitation was used already");
+      return refused("the invitation was used already, and it admits only one host");
     case InvitationAnswer::kExpired:
       return refused("the invitation has expired");
     case InvitationAnswer::kRevoked:
@@ -198,8 +198,7 @@ Result<Config> redeem(const SingleUse& invitation) {
                 kGetAnother);
   return fail("the host that made the invitation cannot be reached: " + unreachable +
               kOpenPortOrCorrectAddress +
-              "If that host is behind NAT, use "
-              "`kith invite` without --once");
+              "If that host is behind NAT, use `kith invite --with-key`");
 }
 
 bool is_shut_out(const Config& config, const Identity& identity) {

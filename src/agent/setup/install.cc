@@ -1,11 +1,14 @@
 // kith install
 
+#include <sys/stat.h>
 #include <unistd.h>
 
 #include <algorithm>
 #include <array>
+#include <cerrno>
 #include <csignal>
 #include <cstdio>
+#include <cstring>
 #include <filesystem>
 #include <map>
 #include <thread>
@@ -237,6 +240,22 @@ Status make_plan(const InstallOptions& options, Plan& plan) {
 
 // --- Carrying it out ---------------------------------------------------------------------------
 
+/// Not undone after a failure. Where the mode cannot be changed, an upgrade goes on, and the agent
+/// warns.
+Status make_key_private(const Plan& plan) {
+  const std::string& path = plan.config.exposed_key_file;
+  if (path.empty()) return {};
+  const std::string why =
+      chmod(path.c_str(), 0600) == 0 ? "its file system keeps the mode" : std::strerror(errno);
+  if (const auto warning = key_warning(plan.config)) {
+    if (plan.was_running() || plan.before.enabled) return {};
+    return fail(*warning + ", which kith could not do: " + why);
+  }
+  print("Other users of this host could read the cluster key, so kith has run `chmod 600 " + path +
+        "`. If you do not trust them, run `kith key rotate`.\n");
+  return {};
+}
+
 /// The earlier file is kept beside it.
 Status rewrite_config(const Plan& plan, FileChanges& files) {
   const auto before = volumes::read_file(kConfigPath);
@@ -462,7 +481,6 @@ Status settle(const Config& config) {
 }
 
 void print_warnings(const Config& config) {
-  for (const std::string& warning : config.warnings) print_err("warning: %s\n", warning.c_str());
   if (!config.engine.docker_socket.empty() && is_read_only(inplace::kGateFolder))
     print_err(
         "warning: %s is read-only, so kith cannot install %s there. This host can be neither home "
@@ -489,7 +507,7 @@ void report(const Plan& plan, const Members& members) {
           " (TCP and UDP), " + std::to_string(config.overlay.port) + " and " +
           std::to_string(config.overlay.wireguard_port) + " (UDP), and " +
           std::to_string(config.volumes.port) + " (TCP).\n" +
-          "To add a host, run `kith invite --once` here and `kith install --join -` there.\n");
+          "To add a host, run `kith invite` here and `kith install --join -` there.\n");
   if (plan.layout.prefix != plan.old_layout.prefix && plan.layout.prefix != kDefaultPrefix)
     print("Add " + plan.layout.prefix + "/bin to your PATH.\n");
   print_warnings(config);
@@ -497,6 +515,7 @@ void report(const Plan& plan, const Members& members) {
 
 Status install_planned(const InstallOptions& options, Plan& plan) {
   if (Status made = make_plan(options, plan); !made) return made;
+  if (Status hidden = make_key_private(plan); !hidden) return hidden;
   if (plan.was_removed || plan.resets)
     if (Status renewed = become_new_node(plan); !renewed) return renewed;
   const auto members = carry_out(plan);

@@ -54,7 +54,7 @@ class Section {
 
 tl::unexpected<Error> refuse_invitation(const std::string& why) {
   return fail(ErrorCode::kInvalid,
-              why + "; run `kith invite --once` on a host of the cluster and copy the whole line");
+              why + "; run `kith invite` on a host of the cluster and copy the whole line");
 }
 
 Result<Invitation> read_with_key(const std::string& yaml) {

@@ -16,8 +16,7 @@ constexpr std::string_view kSingleUsePrefix = "kith2-";
 constexpr size_t kMaxInvitation = 16 * 1024;
 constexpr size_t kMaxIssuerAddresses = 4;
 /// Ends an error about an invitation.
-constexpr const char* kGetAnother =
-    "; run `kith invite --once` on a host of the cluster for a new one";
+constexpr const char* kGetAnother = "; run `kith invite` on a host of the cluster for a new one";
 
 /// Holds no cluster key: the issuer gives a `kith1-` invitation for the token, once.
 struct SingleUse {

@@ -18,6 +18,7 @@
 #include "agent/setup/file_changes.h"
 #include "agent/setup/preflight.h"
 #include "base/odd_blanks.h"
+#include "cli/private_output.h"
 #include "cli/terminal.h"
 #include "volumes/tree/files.h"
 
@@ -36,7 +37,7 @@ Result<Invitation> ask_for_invitation(const std::string& path) {
       path == "-" ? nullptr : std::fopen(path.c_str(), "re"));
   if (path != "-" && !file)
     return fail(std::string("the file of --join cannot be read: ") + std::strerror(errno));
-  if (typed) print("Paste the output of `kith invite --once`: ", stderr);
+  if (typed) print("Paste the output of `kith invite`: ", stderr);
   std::string text;
   for (int c = 0;
        text.size() <= kMaxInvitation && (c = std::fgetc(file ? file.get() : stdin)) != EOF;) {
@@ -49,7 +50,7 @@ Result<Invitation> ask_for_invitation(const std::string& path) {
 }
 
 Status check_output(const std::string& path) {
-  if (path.empty()) return {};
+  if (path.empty()) return make_output_private();
   if (access(path.c_str(), F_OK) == 0)
     return fail("--output: " + path + " exists; move it away, or name another file");
   const std::string folder = std::filesystem::absolute(path).parent_path();

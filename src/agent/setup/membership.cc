@@ -24,6 +24,7 @@
 #include "agent/setup/stranded_projects.h"
 #include "base/json_path.h"
 #include "cli/client.h"
+#include "cli/private_output.h"
 #include "cli/projects/project.h"
 #include "cli/seconds_text.h"
 #include "cli/terminal.h"
@@ -75,7 +76,7 @@ Result<std::string> single_use_invitation(const Config& config, const Json& node
                                      {"text", write_invitation(config)},
                                      {"seconds", seconds}}));
   if (!answer && unknown_route(answer.error()))
-    return fail("the running agent is too old for --once; upgrade it with `kith install`");
+    return fail("the running agent is too old for this command; upgrade it with `kith install`");
   const auto issued = answer ? parse_json(*answer) : fail(answer.error());
   if (!issued) return fail(issued.error());
   const auto issuer = NodeId::from_hex(text_at(*issued, "issuer"));
@@ -118,17 +119,18 @@ Status print_invitation(const std::string& config_path, const InviteOptions& opt
   if (const auto accepted = reach_cluster(tried); !accepted)
     return fail("cannot make an invitation that the cluster accepts" +
                 (geteuid() == 0 ? ": " + accepted.error().message : "; run this as root"));
-  const auto line = options.once ? single_use_invitation(*config, *nodes, seconds)
-                                 : Result<std::string>(write_invitation(*config));
+  if (Status hidden = make_output_private(); !hidden) return hidden;
+  const auto line = options.with_key ? Result<std::string>(write_invitation(*config))
+                                     : single_use_invitation(*config, *nodes, seconds);
   if (!line) return fail(line.error());
   if (isatty(STDOUT_FILENO) != 0)
-    print(
-        "On the new host, run `kith install --join -` as root and paste the line below.\n" +
-            (options.once
-                 ? "It admits one host within " + options.ttl + ". Keep it private until then.\n\n"
-                 : "Keep it private: it holds the cluster key, which gives root access to every "
-                   "host. `kith invite --once` leaves the key out.\n\n"),
-        stderr);
+    print("On the new host, run `kith install --join -` as root and paste the line below.\n" +
+              (options.with_key
+                   ? "Keep it private: it holds the cluster key, which gives root access to every "
+                     "host.\n\n"
+                   : "It admits one host within " + options.ttl +
+                         ". Keep it private until then.\n\n"),
+          stderr);
   print(*line + "\n");
   return {};
 }

@@ -242,7 +242,7 @@ class Planner {
           "`docker node rm --force " +
           node.id + "`");
     else if (host == nullptr)
-      refuse_node("has no kith. Run `kith invite --once` here, and `kith install --join -` there");
+      refuse_node("has no kith. Run `kith invite` here, and `kith install --join -` there");
     else if (!facts_.containers.contains(node.host_id))
       refuse_node("does not answer through kith. `kith doctor` shows why");
     else if (std::ranges::count(strings_in((*host)["features"]), kSwarmImportFeature) == 0)

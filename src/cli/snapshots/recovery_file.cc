@@ -7,6 +7,7 @@
 #include <filesystem>
 
 #include "base/json_path.h"
+#include "cli/private_output.h"
 #include "cli/report.h"
 #include "cli/snapshots/snapshot_env.h"
 #include "cli/terminal.h"
@@ -80,7 +81,11 @@ Status write_recovery_file(const AgentClient& agent, const std::string& path) {
                           caveat},
                      {"setting", *setting}};
   const std::string text = file.dump(2, ' ', true) + "\n";
-  if (path == "-") return print(text), Status{};
+  if (path == "-") {
+    const Status hidden = make_output_private();
+    if (hidden) print(text);
+    return hidden;
+  }
   if (Status free = check_replaceable_recovery(path, *setting); !free) return free;
   if (Status written = write_private_file(path, text); !written) return written;
   std::error_code unknown;

@@ -188,7 +188,7 @@ void LanDiscovery::report(StatusReport& report) const {
                      announcer.fault.code == ErrorCode::kUnauthentic
                          ? subject +
                                ", but refuses this host: the key was rotated, or this host was "
-                               "banned. Get a new invitation with `kith invite --once` there"
+                               "banned. Get a new invitation with `kith invite` there"
                          : subject + ", but does not answer there (" + announcer.fault.message +
                                "). Open that TCP port, or correct node.address on that host");
   }

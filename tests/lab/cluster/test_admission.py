@@ -29,7 +29,7 @@ def start_init(host, invitation):
 def refusal(host, invitation):
     process = start_init(host, invitation)
     out, error = process.communicate(timeout=60)
-    assert process.returncode == 1 and not out and "kith invite --once" in error and invitation[10:30] not in error, (out, error)
+    assert process.returncode == 1 and not out and "`kith invite`" in error and invitation[10:30] not in error, (out, error)
     return error
 
 
@@ -40,18 +40,57 @@ def start_with(host, text):
     host.start_agent(timeout=60)
 
 
+@case(hosts=1, patient=True)
+def plain_commands_give_other_users_nothing(lab):
+    host, = lab
+    file = Path(host.dir, "output")
+
+    def redirected(words, user=""):
+        file.write_text("")
+        file.chmod(0o644)
+        with file.open("w") as output:
+            process = host.spawn("sh", "-c", f"KITH_SOCKET={host.kith_socket} {user} {host.binary} {words}", stdout=output, stderr=PIPE,
+                                 text=True)
+            return process.communicate(timeout=60)[1], file.read_text(), file.stat().st_mode & 0o777
+
+    def private(words):
+        error, text, mode = redirected(words)
+        assert text and mode == 0o600, (words, error, oct(mode))
+        return text
+
+    def status(route, *options):
+        return host.run("curl", "--noproxy", "*", "-so", "/dev/null", "-w", "%{http_code}", *options, f"http://127.0.0.1:7118{route}")
+
+    assert [status(route) for route in ("/", "/ui/api/state", "/metrics", "/kith/v1/status")] == ["200", "401", "403", "403"]
+    link = private("ui").strip().split("#login=")[1]
+    assert status("/ui/api/login", "-X", "POST", "-H", f"X-Kith-Login: {link}") == "200"
+
+    for option, has_key in (("", False), ("--once", False), ("--with-key", True)):
+        invitation = private(f"invite --config {host.config_path} {option}")
+        payload = base64.b64decode(invitation.split("-", 1)[1])
+        assert (lab.key.encode() in payload or base64.b64decode(lab.key) in payload) == has_key, option
+        Path(host.dir, "invitation").write_text(invitation)
+        assert lab.key in private(f"init --join {host.dir}/invitation")
+    for options in (("--once",), ("--ttl", "1m")):
+        assert host.cli("invite", "--with-key", *options, check=False).returncode == 2
+    assert "key: " in private("init")
+    os.chown(file, 65534, 65534)
+    error, text, _ = redirected("init", user="setpriv --bounding-set -fowner")
+    assert f"`chmod 600 {file}`" in error and not text, error
+
+
 @case(hosts=3, agents=False, patient=True, seconds=200)
 def a_single_use_invitation_admits_one_host(lab):
     first, *others = lab
     first.start_agent(timeout=60, join=[])
     wait_for(first.workers, 60, "the first host is ready")
-    brief, expires = invite(first, "--once", "--ttl", "1s"), time.monotonic() + 1
-    invitation = invite(first, "--once")
+    brief, expires = invite(first, "--ttl", "1s"), time.monotonic() + 1
+    invitation = invite(first)
     payload = base64.b64decode(invitation.removeprefix("kith2-"))
     assert base64.b64decode(lab.key) not in payload and lab.key.encode() not in payload
     assert "damaged" in refusal(others[0], invitation[:20] + ("B" if invitation[20] == "A" else "A") + invitation[21:])
     for ttl in ("0s", "8d", "soon"):
-        assert f"--ttl: '{ttl}'" in first.cli("invite", "--once", "--ttl", ttl, check=False).stderr
+        assert f"--ttl: '{ttl}'" in first.cli("invite", "--ttl", ttl, check=False).stderr
 
     racers = [start_init(host, invitation) for host in others]
     (winner, config, _), (loser, nothing, error) = sorted(((host, *racer.communicate(timeout=60)) for host, racer in zip(others, racers)),
@@ -72,12 +111,12 @@ def a_single_use_invitation_admits_one_host(lab):
     backup = os.path.join(first.dir, "backup")
     first.cli("key", "rotate")
     first.cli("backup", backup)
-    invitation = wait_for(lambda: invite(first, "--once"), 60, "the rotation is over", every=0.5)
+    invitation = wait_for(lambda: invite(first), 60, "the rotation is over", every=0.5)
     first.cli("key", "rotate")
     assert "the cluster's key has changed" in refusal(loser, invitation)
     wait_for(lambda: len(first.kith.get("/kith/v1/keys")) == 1, 60, "the old keys are gone")
     first.cli("restore", "--dry-run", backup)
-    start_with(loser, start_init(loser, invite(first)).communicate(timeout=60)[0])
+    start_with(loser, start_init(loser, invite(first, "--with-key")).communicate(timeout=60)[0])
     wait_for(lambda: len(first.ready_nodes()) == 3, 60, "an invitation with the key works too")
 
 
@@ -121,7 +160,7 @@ def a_removed_or_banned_host_joins_again_as_a_new_node(lab):
     identities = {host.kith.get("/info")["Swarm"]["NodeID"]}
 
     def joins_again():
-        invitation = wait_for(lambda: shell(first, "kith invite --once"), 60, "an invitation", every=0.5)
+        invitation = wait_for(lambda: shell(first, "kith invite"), 60, "an invitation", every=0.5)
         refused(host, f"{JOIN} --name other", "another value for node.name", invitation)
         assert "joins as a new node" in shell(host, JOIN, invitation), "a mistake in the options has not used the invitation up"
         identity = host.kith.get("/info")["Swarm"]["NodeID"]

@@ -158,9 +158,8 @@ def the_install_tells_a_missed_rotation_from_another_cluster(lab):
     shell(first, "./kith install")
     create(first, "web", 0)
     trial()
-    invitation = shell(first, "kith invite")
-    refused(host, join, "`kith install --join - --reset`", invitation)
-    assert "It has joined" in shell(host, f"{join} --reset", invitation)
+    refused(host, join, "`kith install --join - --reset`", shell(first, "kith invite"))
+    assert "It has joined" in shell(host, f"{join} --reset", shell(first, "kith invite"))
     has_joined_empty()
 
     identity = host.kith.get("/info")["Swarm"]["NodeID"]

@@ -4,7 +4,7 @@ import functools
 import time
 
 import images
-from bare_host import shell, strip
+from bare_host import attempt, shell, strip
 from cases import Accusations, case, create, slots
 from lan import container, deploy, on
 from polling import wait_for
@@ -263,7 +263,9 @@ def a_rented_host_is_installed_and_then_called_by_the_home_server(lab):
     Router(lab, [home])
     lab.each(strip)
     shell(home, "./kith install")
-    said = shell(rented, f"./kith install --join - --advertise {rented.address}", shell(home, "kith invite"))
+    join = f"./kith install --join - --advertise {rented.address}"
+    assert "`kith invite --with-key`" in attempt(rented, join, shell(home, "kith invite")).stderr
+    said = shell(rented, join, shell(home, "kith invite --with-key"))
     assert f"add {rented.address} to `join`" in said, said
     shell(home, f"sed -i 's/^join: .*/join: [{rented.address}]/' /etc/kith/kith.yaml && systemctl restart kith")
     wait_for(lambda: all(len(host.ready_nodes()) == 2 for host in lab), 30, "they are one cluster")

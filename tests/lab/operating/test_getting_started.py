@@ -86,7 +86,7 @@ def a_new_user_restores_a_file_and_replaces_a_dead_host(lab):
     nas, = lab.replace(nas)
     home.wait_page(8001, "blog ok")
     strip(nas)
-    shell(nas, f"./kith install --name {nas.name} --join -", home.run(nuc, "kith invite --once 2>/dev/null"))
+    shell(nas, f"./kith install --name {nas.name} --join -", home.run(nuc, "kith invite 2>/dev/null"))
     home.run(nuc, f"kith node rm {nas.name}")
     home.wait_protected(nuc, "blog", timeout=300)
     home.run(nuc, f"kith move --all {nas.name}")

@@ -14,6 +14,7 @@ from lab import wait_for
 from lan import web
 from traffic import Client, ask_once
 
+CONFIG = "/etc/kith/kith.yaml"
 # The order of Debian's wg-quick@.service. eth0 stands in for the tunnel.
 WG_QUICK = """
 [Unit]
@@ -41,6 +42,10 @@ Type=oneshot
 RemainAfterExit=yes
 ExecStart=/bin/sh -c 'until test -e {folder}/usb; do sleep 0.1; done'
 """
+
+
+def mode(host, path):
+    return host.path(path).stat().st_mode & 0o777
 
 
 def unit_files(host, folder):
@@ -86,7 +91,7 @@ def bad_input_gets_one_message_and_changes_nothing(lab):
     first, host = lab
     lab.each(strip)
     shell(first, "./kith install")
-    invitation = shell(first, "kith invite")
+    invitation = shell(first, "kith invite --with-key")
     join = "./kith install --join -"
 
     refused(host, "setpriv --reuid 65534 --regid 65534 --clear-groups ./kith install", "needs root")
@@ -106,11 +111,14 @@ def bad_input_gets_one_message_and_changes_nothing(lab):
     first.cli("key", "rotate")
     wait_for(lambda: len(first.kith.get("/kith/v1/keys")) == 1, 60, "the old key is gone")
     refused(host, join, "may have been rotated", invitation)
-    invitation = shell(first, "kith invite")
+    invitation = shell(first, "kith invite --with-key")
 
+    single_use = shell(first, "kith invite")
     host.drop_in("[Service]\nExecStart=\nExecStart=/bin/false\n")
     refused(host, join, "was undone", invitation)
+    refused(host, join, "was undone. The invitation is used up; run `kith invite` on", single_use)
     host.drop_in("")
+    refused(host, join, "was used already, and it admits only one host; run `kith invite` on", single_use)
 
     shell(host, "./kith install")
     refused(host, join, "belongs to another cluster", invitation)
@@ -125,6 +133,46 @@ def bad_input_gets_one_message_and_changes_nothing(lab):
         done = attempt(host, script, invitation)
         assert done.returncode == 0 and "Docker does not answer" not in done.stderr, done
     assert len(host.ready_nodes()) == 2
+
+
+@case(hosts=1, agents=False, systemd=True, seconds=300)
+def it_installs_no_key_that_other_users_can_read(lab):
+    host, = lab
+    strip(host)
+    shell(host, f"mkdir /etc/kith; ./kith init | grep ^key: > {CONFIG}; echo 'cluster: home' >> {CONFIG}; chmod 644 {CONFIG}")
+    read_only = f"unshare -m sh -c 'mount --bind -o ro {CONFIG} {CONFIG}; ./kith install'"
+    refused(host, read_only, f"can read the cluster key in {CONFIG}; run `chmod 600 {CONFIG}`")
+    assert f"has run `chmod 600 {CONFIG}`" in shell(host, "./kith install") and mode(host, CONFIG) == 0o600
+
+    # A host that runs kith stays up, even if the mode cannot be changed.
+    upgraded = attempt(host, f"chmod 644 {CONFIG}; {read_only}")
+    assert upgraded.returncode == 0 and upgraded.stderr.count(f"run `chmod 600 {CONFIG}`") == 1, upgraded
+    assert f"chmod 600 {CONFIG}" in attempt(host, "kith status").stdout
+    assert "chmod" not in shell(host, f"chmod 600 {CONFIG}; kith status")
+
+    key = "/etc/kith/key"
+    shell(host, f"sed -n 's/^key: //p' {CONFIG} > {key}; sed -i 's|^key: .*|key_file: {key}|' {CONFIG}; chmod 640 {key} {CONFIG}")
+    assert f"has run `chmod 600 {key}`" in shell(host, "./kith install") and (mode(host, key), mode(host, CONFIG)) == (0o600, 0o640)
+
+
+@case(hosts=2, agents=False, systemd=True, needs=(release.last_binary,), seconds=300)
+def an_upgrade_hides_the_key_and_the_public_routes(lab):
+    def status(host, route):
+        return host.run("curl", "--noproxy", "*", "-so", "/dev/null", "-w", "%{http_code}", f"http://127.0.0.1:7118{route}")
+
+    by_init, by_install = lab
+    for host in lab:
+        strip(host)
+        download(host, release.last_binary(), "released")
+    shell(by_init, f"mkdir /etc/kith; ./released init > {CONFIG}; chmod 644 {CONFIG}; ./released install")
+    shell(by_install, "./released install --join -", shell(by_init, "kith invite"))
+    for host in lab:
+        shell(host, "./kith install")
+        assert mode(host, CONFIG) == 0o600
+        assert [status(host, route) for route in ("/", "/metrics", "/kith/v1/nodes")] == ["200", "403", "403"]
+        shell(host, f"echo 'api.listen: 127.0.0.1:7118' >> {CONFIG}; systemctl restart kith")
+        wait_for(lambda: status(host, "/metrics") == "200", 30, "the line of the upgrade notes serves the metrics")
+    wait_for(lambda: all(len(host.workers()) == 2 for host in lab), 30, "both hosts are ready")
 
 
 @case(hosts=2, agents=False, systemd=True, engine="26", client="26", needs=(release.binary,), seconds=300)

@@ -309,6 +309,9 @@ def restore_from_recovery_file_alone(lab, folder, *setup, prepare=lambda host: N
     assert "is no recovery file" in snapshot(host, "setup", "--recovery-file", f"{folder}/env", status=1)
     snapshot(host, "create", "shop")
     snapshot(host, "setup", "--recovery-file", str(recovery))
+    printed = Path(lab.dir, "printed.json")
+    host.run("sh", "-c", f"umask 022; KITH_SOCKET={host.kith_socket} {host.binary} snapshot setup --recovery-file - > {printed}")
+    assert recovery.read_text() in printed.read_text() and printed.stat().st_mode & 0o777 == 0o600
     before = setting(host)
 
     host, = lab.replace(host)

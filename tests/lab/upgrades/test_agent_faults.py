@@ -38,9 +38,8 @@ class Busy(Homelab):
             (provide_binary if self.openrc else strip)(host)
             download(host, release.last_binary(), "released")
         self.run(self.primary, f"{HOME}/released install")
-        invitation = self.run(self.primary, "kith invite 2>/dev/null")
-        self.run(self.standby, f"{HOME}/released install --join -", invitation)
-        self.run(self.witness, f"{HOME}/kith install --witness --join -", invitation)
+        self.run(self.standby, f"{HOME}/released install --join -", self.run(self.primary, "kith invite 2>/dev/null"))
+        self.run(self.witness, f"{HOME}/kith install --witness --join -", self.run(self.primary, "kith invite 2>/dev/null"))
         self.upgrade(self.standby)
 
         self.write("shop/data/cgi-bin/add", ADD)
