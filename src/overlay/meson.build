@@ -22,7 +22,7 @@ shortcut_programs = custom_target('shortcut_programs', input: shortcut_object, o
 overlay_nft_sources = files('nat/docker_rules.cc',  # first: its <net/if.h> must precede every kernel header of a unit
   'bpf/bpf.cc', 'bpf/bpf_hook.cc', 'netlink/bridge_settings.cc', 'nat/conntrack.cc', 'nat/docker_nftables.cc', 'nat/dropping_chains.cc',
   'nat/host_firewall.cc', 'nat/nft_batch.cc',
-  'netlink/host_listeners.cc', 'nat/nft_isolation.cc', 'nat/nft_relay.cc',
+  'netlink/host_listeners.cc', 'nat/nft_binding.cc', 'nat/nft_guard.cc', 'nat/nft_isolation.cc', 'nat/nft_occupied.cc', 'nat/nft_relay.cc',
   'nat/nft_expressions.cc', 'nat/nft_frame.cc', 'nat/nft_ipv6_ports.cc', 'nat/nft_socket.cc', 'nat/nft_table.cc', 'bpf/shortcut.cc',
   'nat/traffic_driver.cc') + [shortcut_programs]
 

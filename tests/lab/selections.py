@@ -56,6 +56,7 @@ WITH_DOCKERS_DEFAULTS = (
     "recipes: ",
     "rehearsal: ",
     "same_container: ",
+    "senders: ",
     "translation: ",
 )
 

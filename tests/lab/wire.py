@@ -18,6 +18,7 @@ from typing import Any
 
 PROGRAM = (sys.executable, os.path.abspath(__file__))
 ETH_P_ALL, SO_RCVBUFFORCE, SOL_PACKET, PACKET_STATISTICS = 3, 33, 263, 6
+OVERLAY_PRIORITY = 0x6b690000  # with it, root's datagrams pass their own host's guard like those of a VXLAN device
 
 
 class Captured:
@@ -41,7 +42,7 @@ def capture(lab: Any, *needles: str) -> Iterator[Captured]:
 
 def inject(host: Any, target: Any, port: int, vni: int, mac: str, source: str, address: str) -> None:
     """Sends a datagram for port 9 of a container, as clear VXLAN from one host's own address to another's."""
-    host.run(*PROGRAM, "inject", target.address, str(port), str(vni), mac, source, address)
+    host.run(*PROGRAM, "inject", target.address, str(port), str(vni), mac, source, address, "device")
 
 
 def handshake_from_the_future(host: Any, peer: Any) -> None:
@@ -63,13 +64,22 @@ def _capture(needles: list[bytes]) -> None:
     print(frames, matches, struct.unpack("II", tap.getsockopt(SOL_PACKET, PACKET_STATISTICS, 8))[1])
 
 
-def _inject(target: str, port: int, vni: int, mac: str, source: str, address: str) -> None:
+def _inject(target: str, port: int, vni: int, mac: str, source: str, address: str, sender: str = "") -> None:
+    """`sender`: `device`, or an address to forge."""
     header = struct.pack("!BBHIBBH4s4s", 0x45, 0, 28, 0, 64, socket.IPPROTO_UDP, 0, socket.inet_aton(source), socket.inet_aton(address))
     total = sum(struct.unpack("!10H", header))
     header = header[:10] + struct.pack("!H", ~(total % 0xFFFF) & 0xFFFF) + header[12:]
     frame = bytes.fromhex(mac.replace(":", "") + "020000000001" + "0800") + header + struct.pack("!4H", 9, 9, 8, 0)
+    peer = socket.socket(socket.AF_INET6 if ":" in target else socket.AF_INET, socket.SOCK_DGRAM)
+    peer.setsockopt(socket.SOL_SOCKET, socket.SO_BROADCAST, 1)
+    if sender == "device":
+        peer.setsockopt(socket.SOL_SOCKET, socket.SO_PRIORITY, OVERLAY_PRIORITY)
+    elif sender:
+        if os.getuid() == 0:  # another user can name only an address of its host
+            peer.setsockopt(socket.SOL_IP, socket.IP_TRANSPARENT, 1)
+        peer.bind((sender, 0))
     with contextlib.suppress(PermissionError):  # the sender's own guard
-        socket.socket(type=socket.SOCK_DGRAM).sendto(struct.pack("!II", 0x08000000, vni << 8) + frame, (target, port))
+        peer.sendto(struct.pack("!II", 0x08000000, vni << 8) + frame, (target, port))
 
 
 def _handshake(private: bytes, theirs: bytes, address: str) -> None:
@@ -116,6 +126,6 @@ if __name__ == "__main__":
     if action == "capture":
         _capture([word.encode() for word in words])
     elif action == "inject":
-        _inject(words[0], int(words[1]), int(words[2]), *words[3:6])
+        _inject(words[0], int(words[1]), int(words[2]), *words[3:7])
     else:
         _handshake(base64.b64decode(words[0]), base64.b64decode(words[1]), words[2])

@@ -247,11 +247,48 @@ TEST_CASE("nft: the port of the tunnels is closed to all but members") {
   running.net.stop_serving();
   sh("ip -n A link del kvx0");  // so that the port can be listened at
   running.net.serve("A", kTunnelPort);
+  running.b.whole({});  // so that a program can stand in for its VXLAN device
   CHECK(ask_udp("B", "10.98.0.1", kTunnelPort) == "A 10.98.0.2");
   CHECK(ask_udp("X", "10.98.0.1", kTunnelPort) == "no answer");
   TrafficFacts more = facts(true);
   more.guard->members.insert(*Ipv4::parse("10.98.0.3"));
   running.a.change(ruleset_of(more));
+  CHECK(ask_udp("X", "10.98.0.1", kTunnelPort) == "A 10.98.0.3");
+}
+
+TEST_CASE("nft: a member's containers and programs do not reach the port of the tunnels") {
+  Running running;
+  running.net.stop_serving();
+  sh("ip -n A link del kvx0 && ip -n A addr add 10.98.0.11/24 dev eth0");
+  for (const char* host : {"A", "X"}) running.net.serve(host, kTunnelPort);
+  for (const char* sender : {"b1", "B"}) {
+    CAPTURE(sender);
+    CHECK(ask_udp(sender, "10.98.0.1", kTunnelPort) == "no answer");
+    CHECK(ask_udp(sender, "10.98.0.3", kTunnelPort) == "X 10.98.0.2");  // no member's port
+  }
+  CHECK(ask_udp("A", "10.98.0.1", kTunnelPort) == "no answer");
+  // The answer from the other address would not fit the socket, so this asks the kernel.
+  sh("ip netns exec A nft 'add table ip seen; add chain ip seen late { type filter hook input "
+     "priority 10; ip daddr 10.98.0.11 counter; }'");
+  (void)ask_udp("B", "10.98.0.11", kTunnelPort);
+  sh("ip netns exec A nft list table ip seen | grep -q 'packets 0 '");
+  running.b.whole({});
+  CHECK(ask_udp("b1", "10.98.0.1", kTunnelPort) == "A 10.98.0.2");
+}
+
+TEST_CASE("nft: a member passes on the tunnels of two others that it is the router of") {
+  Running running;
+  running.net.stop_serving();
+  sh("ip -n A link del kvx0 && ip -n A route add 10.98.0.3 via 10.98.0.2 && "
+     "ip -n X route add 10.98.0.1 via 10.98.0.2 && ip netns exec B iptables -P FORWARD ACCEPT && "
+     "ip netns exec B sysctl -qw net.ipv4.conf.all.send_redirects=0 "
+     "net.ipv4.conf.eth0.send_redirects=0");
+  running.net.serve("A", kTunnelPort);
+  TrafficFacts on_b = facts(false);
+  running.a.whole({});
+  CHECK(ask_udp("X", "10.98.0.1", kTunnelPort) == "no answer");
+  on_b.guard->members.insert(*Ipv4::parse("10.98.0.3"));
+  running.b.change(ruleset_of(on_b));
   CHECK(ask_udp("X", "10.98.0.1", kTunnelPort) == "A 10.98.0.3");
 }
 

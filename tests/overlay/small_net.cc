@@ -183,9 +183,10 @@ void SmallNet::container(const std::string& name, const std::string& host,
      " route add default via " + gateway);
 }
 
-void SmallNet::serve(const std::string& where, uint16_t port) {
+void SmallNet::serve(const std::string& where, uint16_t port, const std::function<void()>& before) {
   Server server{where};
   in_namespace(where, [&] {
+    if (before) before();
     server.tcp = listen_at(SOCK_STREAM, port);
     server.udp = listen_at(SOCK_DGRAM, port);
   });

@@ -27,7 +27,8 @@ class SmallNet {
   SmallNet& operator=(const SmallNet&) = delete;
 
   /// Starts to answer at this port, TCP and UDP, in the namespace: `<name> <address of who asks>`.
-  void serve(const std::string& where, uint16_t port);
+  /// `before`: called on the thread that opens the sockets.
+  void serve(const std::string& where, uint16_t port, const std::function<void()>& before = {});
   void stop_serving();
   /// Connects the namespace to a bridge of the host's.
   void container(const std::string& name, const std::string& host, const std::string& bridge,

@@ -3,6 +3,7 @@
 #include <doctest/doctest.h>
 
 #include <linux/capability.h>
+#include <sys/fsuid.h>
 #include <sys/syscall.h>
 #include <unistd.h>
 
@@ -59,6 +60,18 @@ void administer(bool may) {
   constexpr uint32_t kBit = 1U << CAP_NET_ADMIN;
   data[0].effective = may ? data[0].effective | kBit : data[0].effective & ~kBit;
   REQUIRE(syscall(SYS_capset, &head, data) == 0);
+}
+
+/// On host A. A socket belongs to the file system user of the thread that opens it.
+void serve_as(SmallNet& net, uid_t user, uint16_t port) {
+  net.serve("A", port, [user] { setfsuid(user); });
+}
+
+/// `stored`: the service was known when the agent started.
+Ruleset reserving(Ruleset rules, bool stored) {
+  rules.reserved = {{PortProtocol::kTcp, 8080}, {PortProtocol::kUdp, 8080}};
+  if (stored) rules.reserved_at_start = rules.reserved;
+  return rules;
 }
 
 void settle(Loop& loop, TrafficDriver& driver, Ruleset rules) {
@@ -203,6 +216,103 @@ TEST_CASE("traffic: what a crashed agent left is taken over") {
   CHECK(ask_tcp("X", "10.98.0.1", 8080) == "b1 10.210.1.1");
   CHECK(on_a("test $(iptables -S DOCKER-USER | grep -c KITH-FORWARD) = 1"));
   CHECK(on_a("test $(iptables -S KITH-FORWARD | wc -l) = 4"));
+}
+
+TEST_CASE("traffic: a restart gives a published port to no login user who came later") {
+  SmallNet net;
+  bare(net);
+  std::string holder = "a1";
+  const auto start_agent = [&](bool stored) {
+    run_on_a([&](Loop& loop, TrafficDriver& driver) {
+      settle(loop, driver, reserving(rules({kA1}), stored));
+    });
+  };
+  SUBCASE("after the service") {
+    start_agent(false);
+    serve_as(net, 1000, 8080);
+  }
+  SUBCASE("after a reboot") {
+    serve_as(net, 1000, 8080);
+  }
+  SUBCASE("in place of a system program") {
+    serve_as(net, 0, 8080);
+    start_agent(false);
+    net.stop_serving();
+    net.serve("a1", 80);
+    serve_as(net, 1000, 8080);
+  }
+  SUBCASE("before the service") {
+    serve_as(net, 1000, 8080);
+    start_agent(false);
+    holder = "A";
+  }
+  SUBCASE("a system program") {
+    start_agent(false);
+    serve_as(net, 0, 8080);
+    holder = "A";
+  }
+  start_agent(true);
+  CHECK(ask_tcp("X", "10.98.0.1", 8080) == holder + " 10.98.0.3");
+  CHECK(ask_udp("X", "10.98.0.1", 8080) == holder + " 10.98.0.3");
+}
+
+TEST_CASE("traffic: a login user does not get a published port while the ingress is down") {
+  SmallNet net;
+  bare(net);
+  run_on_a([&](Loop& loop, TrafficDriver& driver) {
+    settle(loop, driver, reserving(rules({kA1}), false));
+    settle(loop, driver, reserving({}, false));
+    serve_as(net, 1000, 8080);
+    settle(loop, driver, reserving(rules({kA1}), false));
+    CHECK(ask_tcp("X", "10.98.0.1", 8080) == "a1 10.98.0.3");
+  });
+}
+
+TEST_CASE("traffic: a container on the ingress sends only with its own addresses") {
+  SmallNet net;
+  bare(net);
+  net.serve("A", 81);
+  const Ipv4 bridge = *Ipv4::parse("10.210.1.1");
+  const Ipv4 unused = *Ipv4::parse("10.210.1.99");
+  sh("ip -n A link set kbr0 address " + Mac::of(bridge).text() +
+     " && ip -n A link set va2 down && ip -n A link set va2 name veth2 up");
+  // Whether the host answers a2 under these addresses.
+  const auto passes = [&](Ipv4 address, const Mac& mac) {
+    sh("ip -n a2 addr flush eth0 && ip -n a2 link set eth0 address " + mac.text() +
+       " && ip -n a2 addr add " + address.text() + "/16 dev eth0 && ip -n A neigh flush dev kbr0");
+    return ask_udp("a2", bridge.text(), 81) == "A " + address.text();
+  };
+  const Ipv4 own = *Ipv4::parse("10.210.1.11");
+  Ruleset wanted = rules({kA1});
+  wanted.bridges[0].address = bridge;
+  wanted.isolation = IngressIsolation{.hosts = {bridge},
+                                      .peers = {},
+                                      .encrypted = {},
+                                      .confined = {},
+                                      .remote = {*Ipv4::parse("10.210.3.10")}};
+  run_on_a([&](Loop& loop, TrafficDriver& driver) {
+    settle(loop, driver, wanted);
+    CHECK(passes(own, Mac::of(own)));  // before the engine has told of it
+    CHECK_FALSE(passes(*Ipv4::parse("10.210.3.10"), Mac::of(own)));
+    CHECK_FALSE(passes(own, Mac::of(*Ipv4::parse("10.210.3.10"))));
+    CHECK(passes(unused, Mac::of(own)));
+    wanted.isolation->confined = {*Ipv4::parse("10.210.1.12")};  // which might be this one
+    wanted.own.insert(own);
+    settle(loop, driver, wanted);
+    CHECK(passes(own, Mac::of(own)));
+    CHECK_FALSE(passes(unused, Mac::of(own)));
+    wanted.isolation->confined.clear();
+    settle(loop, driver, wanted);
+    CHECK(passes(unused, Mac::of(own)));
+
+    wanted.isolation->containers["/run/netns/a2"] = {Mac::of(own), own};
+    settle(loop, driver, wanted);
+    CHECK(passes(own, Mac::of(own)));
+    CHECK_FALSE(passes(unused, Mac::of(own)));
+    CHECK_FALSE(passes(own, Mac::of(unused)));
+    CHECK(on_a("nft list table bridge kith | grep veth2"));
+    CHECK(driver.state().refused.empty());
+  });
 }
 
 TEST_CASE("traffic: a connection that was not answered yet finds another replica if it has to") {

@@ -233,6 +233,7 @@ TEST_CASE("traffic: on the ingress, a task's peers and its way out follow its ow
   const auto on_ingress = [&](uint8_t number) { return records.address("ingress", number); };
   const auto peers = [&] { return isolation().peers.at(stable_hash("app")); };
   CHECK(peers() == std::set{on_ingress(1), on_ingress(2), on_ingress(3)});
+  CHECK(isolation().remote == std::set{on_ingress(2), on_ingress(3)});
   CHECK(isolation().confined.empty());
   records.edit_network("app").options["encrypted"] = "";
   CHECK(peers() == std::set{on_ingress(1)});
@@ -343,15 +344,27 @@ TEST_CASE("traffic: an address that is not of the network leads nowhere, whoever
   CHECK(records.to_service().size() == 3);
 }
 
-TEST_CASE("traffic: the port of the tunnels is closed to all but the roster, while there are any") {
+TEST_CASE("traffic: the port of the tunnels is closed to all but the hosts that can have one") {
   Records records;
   records.view.hosts[node(2)].address = "fd00::2";
+  records.view.hosts[node(3)].index.reset();  // its task still runs
+  records.view.hosts[node(4)] = {"witness", "10.0.0.4", {}, Liveness::kAlive};
   const auto guard = records.facts().guard;
   REQUIRE(guard);
   CHECK(guard->port == 7119);
   CHECK(guard->members == std::set{*Ipv4::parse("10.0.0.1"), *Ipv4::parse("10.0.0.3")});
   CHECK(guard->members6.size() == 1);
+}
+
+TEST_CASE("traffic: a host without a bridge guards the others while the cluster has a network") {
+  Records records;
+  CHECK(traffic_of(records.view, {}, {7117, 7119}, {}).guard);
+  records.view.networks.clear();
   CHECK(ruleset_of(traffic_of(records.view, {}, {7117, 7119}, {})).empty());
+}
+
+TEST_CASE("traffic: published ports are reserved, but for those of the host mode") {
+  CHECK(reserved_ports(Records().view.services) == std::set{PortKey{PortProtocol::kTcp, 8080}});
 }
 
 }  // namespace kith::test

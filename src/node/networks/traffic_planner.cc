@@ -4,6 +4,7 @@
 #include <utility>
 
 #include "base/listed.h"
+#include "overlay/plan/isolation.h"
 #include "overlay/plan/relay_ports.h"
 #include "overlay/plan/traffic.h"
 
@@ -74,6 +75,12 @@ void report_default_routes(const Context& ctx, const HostNetworks& host, StatusR
 
 }  // namespace
 
+TrafficPlanner::TrafficPlanner(Context& ctx, const HostNetworks& host, const HostOverlay& told)
+    : ctx_(ctx),
+      host_(host),
+      overlay_told_(told),
+      reserved_at_start_(reserved_ports(ctx.catalog.services())) {}
+
 /// What is not known to be here yet leads nowhere; what was told before goes on meanwhile.
 void TrafficPlanner::look_at_traffic(const OverlayView& view, const std::set<Ipv4>& confining,
                                      Now now) {
@@ -110,7 +117,14 @@ void TrafficPlanner::look_at_traffic(const OverlayView& view, const std::set<Ipv
   for (const auto& [task, endpoint] : local)
     if (rules.unmasked.contains(endpoint.address))
       rules.on_docker_bridges[endpoint.address] = docker_bridge_of(host_.routes, endpoint.address);
-  if (rules.isolation) rules.isolation->confined.insert(confining.begin(), confining.end());
+  if (rules.isolation) {
+    rules.isolation->confined.insert(confining.begin(), confining.end());
+    rules.isolation->containers = ingress_containers(host_.containers);
+  }
+  rules.reserved = reserved_ports(view.services);
+  std::erase_if(reserved_at_start_,
+                [&](const PortKey& key) { return !rules.reserved.contains(key); });
+  rules.reserved_at_start = reserved_at_start_;
   // Ahead of the network, so that its first container finds the resolver.
   for (const HostNetwork& network : overlay_told_.networks)
     if (const auto doc = network_by_id(view.networks, network.id); doc && network.fault.empty())

@@ -19,8 +19,7 @@ class TrafficPlanner {
   static constexpr Duration kYoung = std::chrono::seconds(1);
 
   /// `told`: the networks that the driver was last asked for.
-  TrafficPlanner(Context& ctx, const HostNetworks& host, const HostOverlay& told)
-      : ctx_(ctx), host_(host), overlay_told_(told) {}
+  TrafficPlanner(Context& ctx, const HostNetworks& host, const HostOverlay& told);
 
   void look_at_paths(const OverlayView& view, Now now);
   /// `confining`: more addresses for IngressIsolation::confined.
@@ -45,6 +44,7 @@ class TrafficPlanner {
   Context& ctx_;
   const HostNetworks& host_;
   const HostOverlay& overlay_told_;
+  std::set<PortKey> reserved_at_start_;
   Instant traffic_due_ = kNever;  ///< after a start
   std::optional<Ruleset> traffic_told_;
   Instant grown_at_ = kNever;  ///< when the next task is young no more

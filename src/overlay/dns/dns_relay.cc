@@ -303,7 +303,8 @@ void DnsRelay::update(const std::vector<HostContainer>& containers,
   faults_.clear();
   for (const HostContainer& container : containers) {
     const auto first = container.dns.empty() ? std::nullopt : Ipv4::parse(container.dns.front());
-    if (!container.running || container.sandbox.empty() || (first && resolvers.contains(*first)))
+    if (!container.running || !container.task_id.empty() || container.sandbox.empty() ||
+        (first && resolvers.contains(*first)))
       continue;
     auto known = before.extract(container.sandbox);
     Result<std::unique_ptr<Site>> site =

@@ -10,6 +10,7 @@
 #include <linux/netlink.h>
 
 #include <algorithm>
+#include <array>
 
 namespace kith {
 
@@ -28,6 +29,18 @@ Bytes big_endian16(uint16_t value) {
 Bytes host_order(uint32_t value) {
   const ByteView bytes = bytes_of(value);
   return {bytes.begin(), bytes.end()};
+}
+
+Bytes device_key(std::string_view name) {
+  Bytes padded(name.begin(), name.end());
+  padded.resize(kNftDeviceBytes);
+  return padded;
+}
+
+std::set<Bytes> device_keys(const std::set<std::string>& names) {
+  std::set<Bytes> out;
+  for (const std::string& name : names) out.insert(device_key(name));
+  return out;
 }
 
 NftBatch::NftBatch(uint8_t family, std::string_view table) : family_(family), table_(table) {
@@ -114,6 +127,9 @@ void NftBatch::add_set(const NftSet& set) {
     number(NFTA_SET_DATA_TYPE, NFT_DATA_VERDICT);
     number(NFTA_SET_DATA_LEN, 0);
   }
+  // Or nft lists the names as empty: NFTNL_UDATA_SET_KEYBYTEORDER, a length, and "host".
+  constexpr std::array<uint8_t, 6> kKeysInHostOrder = {0, 4, 1, 0, 0, 0};
+  if (set.key_type == kNftDeviceType) attribute(NFTA_SET_USERDATA, kKeysInHostOrder);
   number(NFTA_SET_ID, next_set_++);
 }
 
@@ -129,6 +145,18 @@ void NftBatch::change_addresses(std::string_view set, const std::set<Ipv4>& befo
     std::vector<Element> out;
     for (const Ipv4 address : these)
       if (!others.contains(address)) out.emplace_back(big_endian(address.value), "");
+    return out;
+  };
+  delete_elements(set, only_in(before, after));
+  add_elements(set, only_in(after, before));
+}
+
+void NftBatch::change_keys(std::string_view set, const std::set<Bytes>& before,
+                           const std::set<Bytes>& after) {
+  const auto only_in = [](const std::set<Bytes>& these, const std::set<Bytes>& others) {
+    std::vector<Element> out;
+    for (const Bytes& key : these)
+      if (!others.contains(key)) out.emplace_back(key, "");
     return out;
   };
   delete_elements(set, only_in(before, after));

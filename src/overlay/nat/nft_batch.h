@@ -21,6 +21,10 @@ enum class NftRegister : uint32_t { k0 = 8, k1, k2, k3, k4 };
 constexpr uint32_t kIpSource = 12;
 constexpr uint32_t kIpDestination = 16;
 
+// A device's name in a key: see NftSet.
+constexpr uint32_t kNftDeviceType = 41;
+constexpr uint32_t kNftDeviceBytes = 16;  ///< IFNAMSIZ
+
 /// A chain on a hook of the network stack.
 struct NftHook {
   std::string_view type;  ///< filter or nat
@@ -59,14 +63,18 @@ class NftBatch {
   /// Of a set of IPv4 addresses that holds exactly `before`.
   void change_addresses(std::string_view set, const std::set<Ipv4>& before,
                         const std::set<Ipv4>& after);
+  /// The same, of any set.
+  void change_keys(std::string_view set, const std::set<Bytes>& before,
+                   const std::set<Bytes>& after);
   /// Keys, each with the chain to go to if the set is a map; as many as there are.
   using Element = std::pair<Bytes, std::string>;
   void add_elements(std::string_view set, const std::vector<Element>& elements);
   void delete_elements(std::string_view set, const std::vector<Element>& elements);
 
   // --- Rules -----------------------------------------------------------------------------------
-  void begin_rule(std::string_view chain);
-  /// A rule before all others of the chain. `comment` has at most 127 bytes.
+  /// `comment` has at most 127 bytes.
+  void begin_rule(std::string_view chain, std::string_view comment = {});
+  /// A rule before all others of the chain.
   void begin_first_rule(std::string_view chain, std::string_view comment);
   void end_rule();
   template <class Body>
@@ -76,6 +84,8 @@ class NftBatch {
     end_rule();
   }
   void meta(uint32_t key, NftRegister to = NftRegister::k0);
+  /// To the value in the first register.
+  void set_meta(uint32_t key);
   void network_header(uint32_t offset, uint32_t bytes, NftRegister to = NftRegister::k0);
   void transport_header(uint32_t offset, uint32_t bytes, NftRegister to = NftRegister::k0);
   void link_header(uint32_t offset, uint32_t bytes, NftRegister to = NftRegister::k0);
@@ -97,6 +107,11 @@ class NftBatch {
   void address_in(std::string_view set, uint32_t offset);
   /// `side`: NFT_META_IIFNAME or _OIFNAME.
   void only_device(uint32_t side, std::string_view name);
+  /// The same, for all whose names begin with `prefix`.
+  void only_devices(uint32_t side, std::string_view prefix);
+  /// The rule goes on only if the route to the source does not lead to the device that the packet
+  /// came from. For the hook prerouting.
+  void only_without_way_back();
   /// The rule goes on only if the set has the key that begins in the register.
   void in(std::string_view set, NftRegister at = NftRegister::k0);
   /// Goes to the chain that the map has for the key; the rule goes on if it has none.
@@ -134,6 +149,7 @@ class NftBatch {
  private:
   void message(uint16_t type, uint16_t flags);
   void bracket(uint16_t type);
+  void new_rule(uint16_t flags, std::string_view chain, std::string_view comment);
   void attribute(uint16_t type, ByteView value) { out_.attribute(type, value); }
   void text(uint16_t type, std::string_view value) { out_.text(type, value); }
   void number(uint16_t type, uint32_t value) { out_.be32(type, value); }
@@ -170,5 +186,8 @@ class NftBatch {
 [[nodiscard]] Bytes big_endian16(uint16_t value);
 /// As the host holds it: marks, states, types.
 [[nodiscard]] Bytes host_order(uint32_t value);
+/// A device's name as registers and keys hold it.
+[[nodiscard]] Bytes device_key(std::string_view name);
+[[nodiscard]] std::set<Bytes> device_keys(const std::set<std::string>& names);
 
 }  // namespace kith

@@ -28,21 +28,23 @@ constexpr uint8_t kPortUnreachable = 3;  // ICMP_PORT_UNREACH
 
 }  // namespace
 
-void NftBatch::begin_rule(std::string_view chain) {
-  message(NFT_MSG_NEWRULE, NLM_F_CREATE | NLM_F_APPEND);
-  text(NFTA_RULE_TABLE, table_);
-  text(NFTA_RULE_CHAIN, chain);
-  rule_ = open(NFTA_RULE_EXPRESSIONS);
-}
-
-void NftBatch::begin_first_rule(std::string_view chain, std::string_view comment) {
-  message(NFT_MSG_NEWRULE, NLM_F_CREATE);
+void NftBatch::new_rule(uint16_t flags, std::string_view chain, std::string_view comment) {
+  message(NFT_MSG_NEWRULE, flags);
   text(NFTA_RULE_TABLE, table_);
   text(NFTA_RULE_CHAIN, chain);
   // As nft stores a comment: type 0, the length, and the text with its terminator.
-  text(NFTA_RULE_USERDATA,
-       std::string{'\0', static_cast<char>(comment.size() + 1)}.append(comment));
+  if (!comment.empty())
+    text(NFTA_RULE_USERDATA,
+         std::string{'\0', static_cast<char>(comment.size() + 1)}.append(comment));
   rule_ = open(NFTA_RULE_EXPRESSIONS);
+}
+
+void NftBatch::begin_rule(std::string_view chain, std::string_view comment) {
+  new_rule(NLM_F_CREATE | NLM_F_APPEND, chain, comment);
+}
+
+void NftBatch::begin_first_rule(std::string_view chain, std::string_view comment) {
+  new_rule(NLM_F_CREATE, chain, comment);
 }
 
 void NftBatch::only_redirected() {
@@ -70,6 +72,13 @@ void NftBatch::meta(uint32_t key, NftRegister to) {
   const auto nests = open_expression("meta");
   number(NFTA_META_KEY, key);
   number(NFTA_META_DREG, static_cast<uint32_t>(to));
+  close_expression(nests);
+}
+
+void NftBatch::set_meta(uint32_t key) {
+  const auto nests = open_expression("meta");
+  number(NFTA_META_KEY, key);
+  number(NFTA_META_SREG, static_cast<uint32_t>(NftRegister::k0));
   close_expression(nests);
 }
 
@@ -115,11 +124,22 @@ void NftBatch::address_in(std::string_view set, uint32_t offset) {
 }
 
 void NftBatch::only_device(uint32_t side, std::string_view name) {
-  constexpr size_t kNameBytes = 16;  // IFNAMSIZ
-  Bytes padded(name.begin(), name.end());
-  padded.resize(kNameBytes);
   meta(side);
-  equals(padded);
+  equals(device_key(name));
+}
+
+void NftBatch::only_devices(uint32_t side, std::string_view prefix) {
+  meta(side);
+  equals(Bytes(prefix.begin(), prefix.end()));
+}
+
+void NftBatch::only_without_way_back() {
+  const auto nests = open_expression("fib");
+  number(NFTA_FIB_RESULT, NFT_FIB_RESULT_OIF);
+  number(NFTA_FIB_FLAGS, NFTA_FIB_F_SADDR | NFTA_FIB_F_IIF);
+  number(NFTA_FIB_DREG, static_cast<uint32_t>(NftRegister::k0));
+  close_expression(nests);
+  equals(host_order(0));
 }
 
 void NftBatch::mark_connection() {

@@ -10,6 +10,7 @@
 #include <algorithm>
 #include <array>
 
+#include "overlay/nat/nft_guard.h"
 #include "overlay/nat/nft_isolation.h"
 #include "overlay/nat/nft_relay.h"
 #include "overlay/nat/nft_table.h"
@@ -26,13 +27,11 @@ constexpr int32_t kBeforeSource = 95;         // NF_IP_PRI_NAT_SRC - 5
 constexpr int32_t kBeforeFilters = -5;
 
 constexpr uint32_t kAddressType = 7;  // nft's datatype.h, for who lists the table by hand
-constexpr uint32_t kAddress6Type = 8;
 constexpr uint32_t kProtocolAndPort = 12 << 6 | 13;
 constexpr uint32_t kTwoAddresses = kAddressType << 6 | kAddressType;
 
 constexpr uint32_t kSource = 12;  // of the IPv4 header
 constexpr uint32_t kDestination = 16;
-constexpr uint32_t kSource6 = 8;
 constexpr uint32_t kToPort = 2;  // of TCP's, UDP's and SCTP's
 
 // NF_CT_STATE_BIT of linux/netfilter/nf_conntrack_common.h, which is written for C.
@@ -40,27 +39,6 @@ constexpr uint32_t kInvalid = 1;
 constexpr uint32_t kNew = 1U << (IP_CT_NEW + 1);
 constexpr uint32_t kEstablishedOrRelated =
     1U << (IP_CT_ESTABLISHED + 1) | 1U << (IP_CT_RELATED + 1);
-
-/// What comes by a tunnel is decided here, and asked nothing else: of all packets these are most.
-void guard_tunnels(NftBatch& batch, const TunnelGuard& guard, uint32_t source, uint32_t bytes) {
-  batch.add_chain("tunnels");
-  batch.begin_rule("tunnels");
-  batch.network_header(source, bytes);
-  batch.in(kMemberSet);
-  batch.accept();
-  batch.end_rule();
-  batch.begin_rule("tunnels");
-  batch.drop();
-  batch.end_rule();
-  const uint8_t udp = IPPROTO_UDP;
-  batch.begin_rule("input");
-  batch.meta(NFT_META_L4PROTO);
-  batch.equals({&udp, 1});
-  batch.transport_header(kToPort, sizeof(uint16_t));
-  batch.equals(big_endian16(guard.port));
-  batch.go_to("tunnels");
-  batch.end_rule();
-}
 
 class FrameWriter {
  public:
@@ -337,7 +315,7 @@ void FrameWriter::from_port() {
 void FrameWriter::to_this_host() {
   refuse();
   batch_.add_chain("input", {"filter", NF_INET_LOCAL_IN, kBeforeFilters});
-  if (rules_.guard) guard_tunnels(batch_, *rules_.guard, kSource, sizeof(uint32_t));
+  if (rules_.guard) write_tunnel_guard(batch_, rules_.guard->port);
   rule("input", [&] {
     within(kMeshRange, kDestination);
     batch_.accept();
@@ -416,23 +394,6 @@ void write_frame(NftBatch& batch, const Ruleset& rules) {
   writer.before_routing();
   writer.after_routing();
   writer.to_this_host();
-}
-
-NftBatch guard6(const std::optional<TunnelGuard>& guard) {
-  NftBatch batch(NFPROTO_IPV6, kNftTable);
-  batch.add_table();
-  batch.delete_table();
-  if (guard && !guard->members6.empty()) {
-    batch.add_table();
-    batch.add_set({kMemberSet, kAddress6Type, sizeof(Ipv6Bytes)});
-    std::vector<NftBatch::Element> members;
-    for (const Ipv6Bytes& member : guard->members6)
-      members.emplace_back(Bytes(member.begin(), member.end()), "");
-    batch.add_elements(kMemberSet, members);
-    batch.add_chain("input", {"filter", NF_INET_LOCAL_IN, kBeforeFilters});
-    guard_tunnels(batch, *guard, kSource6, sizeof(Ipv6Bytes));
-  }
-  return batch;
 }
 
 }  // namespace kith

@@ -1,6 +1,5 @@
 #pragma once
 
-#include <optional>
 #include <string_view>
 
 #include "overlay/nat/nft_batch.h"
@@ -35,8 +34,5 @@ constexpr std::string_view kOccupiedPorts = "occupied-ports";
 
 /// Into a table that was just made.
 void write_frame(NftBatch& batch, const Ruleset& rules);
-
-/// The whole of the IPv6 table, which carries tunnels only; removes it if no member is of IPv6.
-[[nodiscard]] NftBatch guard6(const std::optional<TunnelGuard>& guard);
 
 }  // namespace kith

@@ -6,6 +6,7 @@
 #include <linux/netfilter/nf_tables.h>
 #include <linux/rtnetlink.h>
 
+#include "overlay/nat/nft_occupied.h"
 #include "overlay/plan/path_port.h"
 
 namespace kith {
@@ -30,16 +31,12 @@ NftBatch ipv6_ports_table(const Ruleset& rules) {
     batch.equals(address);
   };
 
-  batch.add_chain("to-proxy");
-  for (const auto& [listener, port] : rules.occupied) {
-    if (!listener.address6) continue;
-    begin_port_rule("to-proxy", {listener.protocol, listener.port}, *listener.address6);
-    batch.accept();
-    batch.end_rule();
-  }
+  batch.add_chain(kToProxy);
+  for (const auto& [listener, port] : rules.occupied)
+    if (listener.address6) write_occupied(batch, kToProxy, listener, rules);
   for (const uint8_t protocol : {uint8_t{IPPROTO_TCP}, uint8_t{IPPROTO_UDP}}) {
     const uint8_t original = 0;  // not the reply to a request from a port in a published range
-    batch.begin_rule("to-proxy");
+    batch.begin_rule(kToProxy);
     batch.meta(NFT_META_L4PROTO);
     batch.equals({&protocol, 1});
     batch.connection(NFT_CT_DIRECTION);
@@ -56,7 +53,7 @@ NftBatch ipv6_ports_table(const Ruleset& rules) {
   batch.meta(NFT_META_L4PROTO, NftRegister::k0);
   batch.transport_header(2, sizeof(uint16_t), NftRegister::k1);
   batch.in("published");
-  batch.go_to("to-proxy");
+  batch.go_to(kToProxy);
   batch.end_rule();
   std::vector<NftBatch::Element> single;
   for (const auto& [key, address] : rules.ports6) {
@@ -67,7 +64,7 @@ NftBatch ipv6_ports_table(const Ruleset& rules) {
       continue;
     }
     begin_port_rule("prerouting", key, address);
-    batch.go_to("to-proxy");
+    batch.go_to(kToProxy);
     batch.end_rule();
   }
   batch.add_elements("published", single);

@@ -86,6 +86,7 @@ void write_bridge_isolation(NftBatch& batch, const OverlayBridge& ingress) {
   constexpr int32_t kBridgeFilters = -200;
   constexpr uint16_t kEtherIpv4 = 0x0800;
   write_within_ingress(batch);
+  if (ingress.tracked) return;
   batch.add_chain("forward", {"filter", kBridgeForward, kBridgeFilters});
   for (const uint32_t side : {kIpSource, kIpDestination})
     batch.rule("forward", [&] {

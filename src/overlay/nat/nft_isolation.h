@@ -15,7 +15,7 @@ constexpr std::string_view kHostSet = "hosts";
 
 /// Adds empty sets, and appends the rules to a chain of the hook prerouting in the ip family.
 void write_isolation(NftBatch& batch, std::string_view chain, const OverlayBridge& ingress);
-/// The same, into a new table of the bridge family.
+/// The same, into a new table of the bridge family. With br_netfilter no hook leads to them.
 void write_bridge_isolation(NftBatch& batch, const OverlayBridge& ingress);
 /// In either table.
 void change_isolation(NftBatch& batch, const IngressIsolation& before,

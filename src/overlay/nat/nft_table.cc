@@ -7,9 +7,12 @@
 #include <string>
 
 #include "overlay/nat/nft_batch.h"
+#include "overlay/nat/nft_binding.h"
 #include "overlay/nat/nft_frame.h"
+#include "overlay/nat/nft_guard.h"
 #include "overlay/nat/nft_ipv6_ports.h"
 #include "overlay/nat/nft_isolation.h"
+#include "overlay/nat/nft_occupied.h"
 #include "overlay/nat/nft_relay.h"
 
 namespace kith {
@@ -204,9 +207,7 @@ void Writer::occupied(const Ruleset& rules) {
   const auto keep = [&](bool on_all) {
     for (const auto& [listener, port] : rules.occupied) {
       if (listener.address6 || listener.address.none() != on_all) continue;
-      begin_listed_rule(kOccupiedPorts, {listener.protocol, listener.port, 1, listener.address});
-      batch_.accept();
-      batch_.end_rule();
+      write_occupied(batch_, kOccupiedPorts, listener, rules);
     }
   };
   const auto except = [&](const Ipv4Prefix& prefix) {
@@ -223,7 +224,9 @@ void Writer::occupied(const Ruleset& rules) {
 }
 
 void Writer::change(const Ruleset& before, const Ruleset& after) {
-  if (before.occupied != after.occupied || before.floating != after.floating) occupied(after);
+  if (before.occupied != after.occupied || before.occupants != after.occupants ||
+      before.floating != after.floating)
+    occupied(after);
   for_differences(before.services, after.services, [&](Ipv4 address, auto* was, auto* is) {
     chain(chain_of(address), kServices, big_endian(address.value), was, is);
   });
@@ -241,9 +244,7 @@ void Writer::change(const Ruleset& before, const Ruleset& after) {
   change_self(before.own, after.own);
   if (after.isolation && before.isolation != after.isolation)
     change_isolation(batch_, before.isolation.value_or(IngressIsolation{}), *after.isolation);
-  const TunnelGuard none;
-  batch_.change_addresses(kMemberSet, (before.guard ? *before.guard : none).members,
-                          (after.guard ? *after.guard : none).members);
+  if (after.guard) change_tunnel_guard(batch_, before.guard.value_or(TunnelGuard{}), *after.guard);
 }
 
 NftTransaction finished_extra(NftBatch& batch, NftExtra extra, bool removes) {
@@ -264,20 +265,18 @@ NftTransaction relay_replies(const Ruleset& rules) {
   return finished_extra(batch, NftExtra::kRelay, bridges.empty());
 }
 
-bool needs_bridge_table(const Ruleset& rules) {
-  return rules.isolation && !rules.ingress_bridge()->tracked;
-}
-
 NftTransaction bridge_table(const Ruleset& rules) {
   NftBatch batch(NFPROTO_BRIDGE, kNftTable);
   batch.add_table();
   batch.delete_table();
-  if (needs_bridge_table(rules)) {
+  if (rules.isolation) {
     batch.add_table();
     write_bridge_isolation(batch, *rules.ingress_bridge());
+    write_binding(batch, rules);
     change_isolation(batch, {}, *rules.isolation);
+    change_binding(batch, {}, rules);
   }
-  return finished_extra(batch, NftExtra::kBridgeIsolation, !needs_bridge_table(rules));
+  return finished_extra(batch, NftExtra::kBridgeIsolation, !rules.isolation);
 }
 
 NftTransaction six(const std::optional<TunnelGuard>& guard) {
@@ -308,18 +307,22 @@ std::vector<NftTransaction> write_change(const Ruleset& before, const Ruleset& a
       before.isolation.has_value() != after.isolation.has_value())
     return write_whole(after);
   std::vector<NftTransaction> out;
-  if (before.guard && before.guard->members6 != after.guard->members6)
+  if (before.guard && before.guard != after.guard &&
+      !(before.guard->members6.empty() && after.guard->members6.empty()))
     out.push_back(six(after.guard));
   if (relay_bridges(before) != relay_bridges(after)) out.push_back(relay_replies(after));
   Writer writer;
   writer.change(before, after);
   if (!writer.idle()) out.push_back(writer.finish());
-  if (needs_bridge_table(after) && before.isolation != after.isolation) {
+  if (after.isolation && (before.isolation != after.isolation || before.own != after.own)) {
     NftBatch batch(NFPROTO_BRIDGE, kNftTable);
     change_isolation(batch, *before.isolation, *after.isolation);
-    out.push_back(finished_extra(batch, NftExtra::kBridgeIsolation, false));
+    change_binding(batch, before, after);
+    if (batch.last_sequence() != 0)
+      out.push_back(finished_extra(batch, NftExtra::kBridgeIsolation, false));
   }
-  if (before.ports6 != after.ports6 || before.occupied != after.occupied)
+  if (before.ports6 != after.ports6 || before.occupied != after.occupied ||
+      before.occupants != after.occupants)
     out.push_back(ports_of_ipv6(after));
   return out;
 }

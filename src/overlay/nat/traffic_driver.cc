@@ -1,11 +1,15 @@
 #include "overlay/nat/traffic_driver.h"
 
+#include <fcntl.h>
+#include <net/if.h>
+
 #include <algorithm>
 #include <iterator>
 #include <set>
 #include <tuple>
 #include <utility>
 
+#include "io/handover.h"
 #include "overlay/bpf/shortcut.h"
 #include "overlay/nat/conntrack.h"
 #include "overlay/nat/docker_nftables.h"
@@ -75,6 +79,61 @@ bool is_login_user(uint32_t id) {
   return (id >= 1000 && id < 61184) || id > 65535;
 }
 
+bool is_reserved(const std::set<PortKey>& reserved, const HostListener& listener) {
+  return std::ranges::any_of(reserved, [&](const PortKey& key) {
+    return key.protocol == listener.protocol && key.port <= listener.port &&
+           listener.port <= key.last();
+  });
+}
+
+/// The rule for a listener on all addresses names one address if the port is published on that one.
+bool has_kept_port(const Occupants& before, const HostListener& listener, uint32_t user) {
+  const bool on_all =
+      listener.address.none() && listener.address6.value_or(Ipv6Bytes{}) == Ipv6Bytes{};
+  return std::ranges::any_of(before, [&](const auto& one) {
+    const auto& [had, its_user] = one;
+    return had.protocol == listener.protocol && had.port == listener.port &&
+           its_user.value_or(user) == user &&
+           (had == listener ||
+            (on_all && had.address6.has_value() == listener.address6.has_value()));
+  });
+}
+
+/// A container can change its addresses, but not the namespace that its port leads to.
+Status find_ingress_ports(NetlinkSocket& socket, const std::string& ingress,
+                          IngressIsolation& isolation) {
+  const auto ports = bridge_ports(socket);
+  if (!ports) return fail(ports.error());
+  std::map<uint32_t, const IngressContainer*> by_namespace;
+  for (const auto& [path, container] : isolation.containers) {
+    const BoundSocket space(::open(path.c_str(), O_RDONLY | O_CLOEXEC));
+    if (space.fd() < 0) continue;  // it has just ended
+    if (const auto id = namespace_id(socket, space.fd())) by_namespace[*id] = &container;
+  }
+  const auto bridge = static_cast<int>(if_nametoindex(ingress.c_str()));
+  for (const BridgePort& port : *ports) {
+    if (port.kind != "veth") continue;
+    if (port.bridge != bridge)
+      isolation.other_ports.insert(port.name);
+    else if (port.peer_namespace && by_namespace.contains(*port.peer_namespace))
+      isolation.ports[port.name] = *by_namespace.at(*port.peer_namespace);
+  }
+  return {};
+}
+
+/// Adds the devices that the rules name.
+Status find_devices(Ruleset& rules) {
+  if (!rules.guard && !rules.isolation) return {};
+  auto socket = NetlinkSocket::open(NETLINK_ROUTE);
+  if (!socket) return fail(socket.error());
+  if (rules.guard) {
+    auto bridges = container_bridges(*socket);
+    if (!bridges) return fail(bridges.error());
+    rules.guard->container_bridges = std::move(*bridges);
+  }
+  return rules.isolation ? find_ingress_ports(*socket, rules.ingress, *rules.isolation) : Status{};
+}
+
 Passage passage_of(const Ruleset& rules) {
   Passage out;
   for (const OverlayBridge& bridge : rules.bridges) {
@@ -101,12 +160,13 @@ class TrafficDriver::Kernel {
   }
   [[nodiscard]] uint32_t port() const { return socket_ ? socket_->port() : 0; }
 
-  State carry_out(const Ruleset& rules, Todo todo) {
+  State carry_out(Ruleset rules, Todo todo) {
     State out;
     const auto note = [&](const Status& status) {
       if (!status && out.fault.empty()) out.fault = status.error().message;
     };
     const Ruleset before = rules_.value_or(Ruleset{});
+    note(add_devices(rules, before, todo.bridges || todo.whole));
     if (!rules_ || passage_of(before) != passage_of(rules)) todo.firewall = true;
     if (todo.unnoticed && firewall_.changed()) todo.firewall = true;
     const bool newcomer =
@@ -166,6 +226,25 @@ class TrafficDriver::Kernel {
   [[nodiscard]] bool firewall_tells() const { return firewall_.tells(); }
 
  private:
+  /// Those of `before` stay while nothing suggests others, or if they cannot be listed.
+  static Status add_devices(Ruleset& rules, const Ruleset& before, bool may_differ) {
+    const bool same =
+        rules.bridges == before.bridges && rules.guard.has_value() == before.guard.has_value() &&
+        rules.isolation.has_value() == before.isolation.has_value() &&
+        (!rules.isolation || rules.isolation->containers == before.isolation->containers);
+    Status found;
+    if (may_differ || !same) {
+      found = find_devices(rules);
+      if (found) return found;
+    }
+    if (rules.guard && before.guard)
+      rules.guard->container_bridges = before.guard->container_bridges;
+    if (rules.isolation && before.isolation) {
+      rules.isolation->ports = before.isolation->ports;
+      rules.isolation->other_ports = before.isolation->other_ports;
+    }
+    return found;
+  }
   void look_who_is_gone(const Ruleset& before, const Ruleset& after) {
     const auto add = std::inserter(gone_, gone_.end());
     gone_.merge(no_longer_led_to(before, after));
@@ -181,7 +260,7 @@ class TrafficDriver::Kernel {
     for (const OverlayBridge& bridge : rules.bridges)
       if (auto set = set_bridge(bridge.name); !set && set.error().code != ErrorCode::kNotFound)
         return set;
-    return {};
+    return rules.isolation ? filter_lldp(rules.ingress) : Status{};
   }
   static Status set_loopback(const Ruleset& before, const Ruleset& rules, bool on) {
     Status all;
@@ -257,7 +336,9 @@ class TrafficDriver::Kernel {
 void TrafficDriver::explain(std::vector<std::string>& warnings,
                             std::vector<std::string>& notes) const {
   std::map<uint16_t, uint32_t> users;  // by port
-  for (const auto& [listener, user] : latecomers_) users[listener.port] = user;
+  for (const auto& [listener, user] : latecomers_)
+    if (!occupied_ports(*wanted_, {listener}, host_has_address).empty())
+      users[listener.port] = user;
   for (const auto& [port, user] : users)
     warnings.push_back("a program of user " + std::to_string(user) + " listens on port " +
                        std::to_string(port) +
@@ -273,9 +354,13 @@ void TrafficDriver::explain(std::vector<std::string>& warnings,
       warnings.push_back(
           "tasks on this host cannot answer outside clients that connect to another host (" + why +
           "); install the kernel module nft_dup_ipv4, then restart kith");
-    if (table == NftExtra::kBridgeIsolation)
+    if (table == NftExtra::kBridgeIsolation && !sees_bridged_packets())
       warnings.push_back("containers that publish ports can reach each other on this host (" + why +
                          "); run `modprobe br_netfilter`, then restart kith");
+    else if (table == NftExtra::kBridgeIsolation)
+      warnings.push_back("containers that publish ports can forge addresses on this host (" + why +
+                         "); use a kernel with CONFIG_NF_TABLES_BRIDGE, or give them "
+                         "`cap_drop: [NET_RAW]`");
   }
 }
 
@@ -290,7 +375,9 @@ TrafficDriver::TrafficDriver(Loop& loop, bool shortcut, std::function<void(const
                     [this] {
                       if (state_.fault.empty()) go();
                     }),
-      worker_(loop) {}
+      worker_(loop) {
+  if (auto socket = NftSocket::open()) listeners_ = read_occupants(*socket);
+}
 
 TrafficDriver::~TrafficDriver() = default;
 
@@ -298,10 +385,10 @@ void TrafficDriver::want(Ruleset rules) {
   for (OverlayBridge& bridge : rules.bridges)
     bridge.tracked = bridge.tracked && sees_bridged_packets();
   const auto same_port = [](const auto& a, const auto& b) { return a.first == b.first; };
-  if (wanted_ && std::ranges::equal(wanted_->ports, rules.ports, same_port))
-    rules.occupied = occupied_ports(rules, listeners_, host_has_address);
-  else
-    find_occupied(rules);
+  if (!wanted_ || wanted_->reserved != rules.reserved ||
+      !std::ranges::equal(wanted_->ports, rules.ports, same_port))
+    list_listeners(rules);
+  add_occupied(rules);
   if (wanted_ == rules) return;
   wanted_ = std::move(rules);
   watch();
@@ -310,23 +397,36 @@ void TrafficDriver::want(Ruleset rules) {
 
 /// The kernel announces no new listener, so this is polled. A system program may take a port that
 /// is published already, because it restarts and may boot after kith.
-void TrafficDriver::find_occupied(Ruleset& rules) {
-  if (const auto listed = rules.ports.empty() ? Result<ListenerOwners>() : host_listeners()) {
-    const std::set<HostListener> before = std::exchange(listeners_, {});
-    latecomers_.clear();
-    for (const auto& [listener, user] : *listed) {
-      if (!is_login_user(user) || before.contains(listener) || !wanted_ ||
-          occupied_ports(*wanted_, {listener}, host_has_address).empty())
-        listeners_.insert(listener);
-      else if (latecomers_.size() < kMaxOccupied)
-        latecomers_.emplace(listener, user);
-    }
+void TrafficDriver::list_listeners(const Ruleset& rules) {
+  const bool none = rules.ports.empty() && rules.reserved.empty();
+  const auto listed = none ? Result<ListenerOwners>() : host_listeners();
+  if (!listed) return;
+  const std::set<PortKey>& reserved = wanted_ ? wanted_->reserved : rules.reserved_at_start;
+  const Occupants before = std::exchange(listeners_, {});
+  latecomers_.clear();
+  for (const auto& [listener, user] : *listed) {
+    if (!is_login_user(user) || !is_reserved(reserved, listener) ||
+        has_kept_port(before, listener, user))
+      listeners_.emplace(listener, user);
+    else if (latecomers_.size() < kMaxOccupied)
+      latecomers_.emplace(listener, user);
   }
-  rules.occupied = occupied_ports(rules, listeners_, host_has_address);
+}
+
+void TrafficDriver::add_occupied(Ruleset& rules) const {
+  std::map<std::optional<uint32_t>, std::set<HostListener>> by_user;
+  for (const auto& [listener, user] : listeners_) by_user[user].insert(listener);
+  rules.occupied.clear();
+  rules.occupants.clear();
+  for (const auto& [user, listeners] : by_user)
+    for (const auto& [listener, key] : occupied_ports(rules, listeners, host_has_address))
+      if (rules.occupied.size() < kMaxOccupied && rules.occupied.emplace(listener, key).second &&
+          user)
+        rules.occupants.emplace(listener, *user);
 }
 
 void TrafficDriver::look_at_bridges() {
-  if (!wanted_ || wanted_->bridges.empty()) return;
+  if (!wanted_ || wanted_->empty()) return;
   todo_.bridges = true;
   if (!gather_.active()) gather_.start(kGather);
 }
@@ -415,7 +515,8 @@ void TrafficDriver::read_news() {
 
 void TrafficDriver::tick() {
   ++ticks_;
-  find_occupied(*wanted_);
+  list_listeners(*wanted_);
+  add_occupied(*wanted_);
   if (!firewall_tells_) todo_.unnoticed = true;
   if (ticks_ % kTicksToBridges == 0) todo_.bridges = true;
   if (ticks_ % kTicksToFirewall == 0) todo_.firewall = true;

@@ -8,6 +8,7 @@
 #include "io/readable.h"
 #include "io/timer.h"
 #include "io/worker.h"
+#include "overlay/nat/nft_occupied.h"
 #include "overlay/nat/nft_socket.h"
 #include "overlay/nat/nft_table.h"
 #include "overlay/plan/nft_ruleset.h"
@@ -70,7 +71,8 @@ class TrafficDriver {
   void watch();
   void read_news();
   void tick();
-  void find_occupied(Ruleset& rules);
+  void list_listeners(const Ruleset& rules);
+  void add_occupied(Ruleset& rules) const;
 
   Loop& loop_;
   std::function<void(const State&)> on_state_;
@@ -86,7 +88,9 @@ class TrafficDriver {
   std::optional<Ruleset> wanted_;
   std::optional<Ruleset> done_;  ///< none: not known
   Todo todo_;
-  std::set<HostListener> listeners_;  ///< as last listed, without `latecomers_`
+  /// As last listed, without `latecomers_`, with the user's ID. At first, those to which an earlier
+  /// agent has left their ports.
+  Occupants listeners_;
   /// Programs of login users that began to listen on a port that was published already, with the
   /// user's ID.
   std::map<HostListener, uint32_t> latecomers_;

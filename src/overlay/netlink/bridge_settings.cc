@@ -6,18 +6,21 @@
 
 #include <linux/if_bridge.h>
 #include <linux/if_link.h>
+#include <linux/net_namespace.h>
 #include <linux/rtnetlink.h>
 
 #include <algorithm>
 #include <cerrno>
 #include <cstring>
 #include <fstream>
+#include <map>
 #include <string>
 #include <utility>
 #include <vector>
 
 #include "overlay/netlink/netlink_bytes.h"
 #include "overlay/netlink/netlink_socket.h"
+#include "overlay/plan/forwarding.h"
 
 namespace kith {
 namespace {
@@ -34,12 +37,12 @@ NetlinkBytes link_request(uint16_t type, uint8_t family, int index) {
   return out;
 }
 
-int let_firewall_see(NetlinkSocket& socket, int bridge) {
+int set_bridge_option(NetlinkSocket& socket, int bridge, uint16_t option, ByteView value) {
   NetlinkBytes message = link_request(RTM_NEWLINK, AF_UNSPEC, bridge);
   const size_t info = message.open(IFLA_LINKINFO);
   message.text(IFLA_INFO_KIND, "bridge");
   const size_t data = message.open(IFLA_INFO_DATA);
-  message.u8(IFLA_BR_NF_CALL_IPTABLES, 1);
+  message.attribute(option, value);
   message.close(data);
   message.close(info);
   return socket.ask(std::move(message));
@@ -92,7 +95,10 @@ Result<std::vector<BridgePort>> list_bridge_ports(NetlinkSocket& socket, int onl
     const ByteView port = find_attribute(info, IFLA_INFO_SLAVE_DATA);
     const ByteView hairpin = find_attribute(port, IFLA_BRPORT_MODE);
     out.push_back({link.ifi_index, bridge, text_of(find_attribute(info, IFLA_INFO_KIND)),
-                   !hairpin.empty() && hairpin[0] != 0});
+                   !hairpin.empty() && hairpin[0] != 0,
+                   text_of(find_attribute(attributes, IFLA_IFNAME))});
+    if (const ByteView id = find_attribute(attributes, IFLA_LINK_NETNSID); !id.empty())
+      out.back().peer_namespace = u32_of(id);
   };
   NetlinkBytes request = link_request(RTM_GETLINK, AF_UNSPEC, 0);
   if (only_of != 0) request.u32(IFLA_MASTER, static_cast<uint32_t>(only_of));
@@ -110,6 +116,38 @@ Result<std::vector<BridgePort>> bridge_ports(NetlinkSocket& socket) {
   return list_bridge_ports(socket, 0);
 }
 
+Result<std::set<std::string>> container_bridges(NetlinkSocket& socket) {
+  std::map<uint32_t, std::string> bridges;
+  std::set<uint32_t> with_uplink;
+  const auto look = [&](const nlmsghdr&, ByteView message) {
+    if (message.size() < kLinkHeader) return;
+    ifinfomsg link{};
+    std::memcpy(&link, message.data(), sizeof link);
+    const ByteView attributes = message.subspan(kLinkHeader);
+    const std::string name = text_of(find_attribute(attributes, IFLA_IFNAME));
+    const std::string kind =
+        text_of(find_attribute(find_attribute(attributes, IFLA_LINKINFO), IFLA_INFO_KIND));
+    if (kind == "bridge") bridges[static_cast<uint32_t>(link.ifi_index)] = name;
+    if (kind != "veth" && !name.starts_with(kPortPrefix))
+      with_uplink.insert(u32_of(find_attribute(attributes, IFLA_MASTER)));
+  };
+  if (auto listed = socket.dump(link_request(RTM_GETLINK, AF_UNSPEC, 0), look); !listed)
+    return fail(listed.error());
+  std::set<std::string> out;
+  for (const auto& [index, name] : bridges)
+    if (!with_uplink.contains(index)) out.insert(name);
+  return out;
+}
+
+std::optional<uint32_t> namespace_id(NetlinkSocket& socket, int fd) {
+  NetlinkBytes request(RTM_GETNSID, 0);
+  request.body(rtgenmsg{AF_UNSPEC}).u32(NETNSA_FD, static_cast<uint32_t>(fd));
+  const auto answer = socket.get(std::move(request));
+  constexpr size_t kHeader = NLMSG_ALIGN(sizeof(rtgenmsg));
+  if (!answer || answer->size() < kHeader) return std::nullopt;
+  return u32_of(find_attribute(ByteView(*answer).subspan(kHeader), NETNSA_NSID));
+}
+
 Status set_bridge(const std::string& name) {
   const int index = static_cast<int>(if_nametoindex(name.c_str()));
   if (index == 0) return fail(ErrorCode::kNotFound, name + ": there is no such bridge");
@@ -119,7 +157,9 @@ Status set_bridge(const std::string& name) {
     return error != 0 && error != ENODEV && error != ENOENT;
   };
   if (sees_bridged_packets())
-    if (const int error = let_firewall_see(*socket, index); refused(error))
+    if (const int error =
+            set_bridge_option(*socket, index, IFLA_BR_NF_CALL_IPTABLES, bytes_of(uint8_t{1}));
+        refused(error))
       return fail(name + ": nf_call_iptables: " + socket->describe(error));
   const auto ports = list_bridge_ports(*socket, index);
   if (!ports) return fail(ports.error());
@@ -130,6 +170,25 @@ Status set_bridge(const std::string& name) {
       return fail(name + ": hairpin: " + socket->describe(error));
   }
   return accept_from_other_networks(name);
+}
+
+Status filter_lldp(const std::string& bridge) {
+  constexpr uint16_t kLldp = 1U << 0x0e;  // 01:80:c2:00:00:0e
+  const int index = static_cast<int>(if_nametoindex(bridge.c_str()));
+  if (index == 0) return {};
+  auto socket = NetlinkSocket::open(NETLINK_ROUTE);
+  if (!socket) return fail(socket.error());
+  // Each write announces a change of the bridge.
+  if (const auto link = socket->get(link_request(RTM_GETLINK, AF_UNSPEC, index));
+      link && link->size() >= kLinkHeader) {
+    const ByteView info = find_attribute(ByteView(*link).subspan(kLinkHeader), IFLA_LINKINFO);
+    const ByteView mask =
+        find_attribute(find_attribute(info, IFLA_INFO_DATA), IFLA_BR_GROUP_FWD_MASK);
+    if (std::ranges::equal(mask, bytes_of(kLldp))) return {};
+  }
+  const int error = set_bridge_option(*socket, index, IFLA_BR_GROUP_FWD_MASK, bytes_of(kLldp));
+  if (error == 0 || error == ENODEV) return {};
+  return fail(bridge + ": group_fwd_mask: " + socket->describe(error));
 }
 
 Status route_loopback(const std::string& bridge, bool on) {

@@ -52,10 +52,10 @@ struct HostContainer {
   std::vector<Attachment> attachments;
   /// By network: the slice that the engine's network was created with.
   std::map<std::string, Ipv4Prefix> slices = {};
-  // Only of a container of no service:
   std::string endpoints = {};         ///< the engine's ids, which change with each start
-  std::vector<std::string> dns = {};  ///< the servers that it was created with
-  std::string sandbox = {};           ///< path of its network namespace
+  std::vector<std::string> dns = {};  ///< of no service: the servers that it was created with
+  /// Path of its network namespace. Of a task, only while it runs on the ingress.
+  std::string sandbox = {};
   /// Of a task: the one that Docker ranks first for the default route.
   std::optional<LocalEndpoint> local = {};
   bool operator==(const HostContainer&) const = default;

@@ -30,6 +30,7 @@ class IsolationBuilder {
       const auto on = std::ranges::find(task->attachments, ingress_.id, &Attachment::network);
       if (on == task->attachments.end() || !ingress_.subnet.contains(on->address)) continue;
       if (host.old_rules) out_.hosts.insert(on->address);
+      if (node != view_.self) out_.remote.insert(on->address);
       add_task(*task, on->address, node == view_.self);
     }
   }
@@ -78,6 +79,20 @@ IngressIsolation isolation_of(const OverlayView& view, const NetworkDoc& ingress
   IsolationBuilder builder(view, ingress);
   for (const auto& [node, host] : view.hosts) builder.add_host(node, host);
   return builder.finish();
+}
+
+std::map<std::string, IngressContainer> ingress_containers(
+    const std::vector<HostContainer>& containers) {
+  std::map<std::string, IngressContainer> out;
+  for (const HostContainer& container : containers) {
+    const auto on = std::ranges::find(container.attachments, kIngressId, &Attachment::network);
+    if (!container.running || container.sandbox.empty() || on == container.attachments.end())
+      continue;
+    IngressContainer& one = out[container.sandbox] = {on->mac, on->address};
+    for (const Attachment& other : container.attachments)
+      if (other.network != kIngressId) one.other_addresses.insert(other.address);
+  }
+  return out;
 }
 
 bool is_confined(const ServiceSpec& spec, const Networks& networks) {

@@ -111,7 +111,16 @@ struct TunnelGuard {
   uint16_t port = 0;
   std::set<Ipv4> members;
   std::set<Ipv6Bytes> members6;
+  std::set<std::string> container_bridges = {};  ///< those without an uplink; the driver adds them
   bool operator==(const TunnelGuard&) const = default;
+};
+
+/// A running container of this host on the ingress network, as the engine reports it.
+struct IngressContainer {
+  Mac mac;
+  Ipv4 address;
+  std::set<Ipv4> other_addresses = {};  ///< on its other overlay networks
+  bool operator==(const IngressContainer&) const = default;
 };
 
 /// Who may reach whom on the ingress network, which tasks of all projects share.
@@ -125,6 +134,11 @@ struct IngressIsolation {
   std::map<uint64_t, std::set<Ipv4>> peers;
   std::set<Ipv4> encrypted;  ///< local tasks of encrypted networks: other hosts may only ping them
   std::set<Ipv4> confined;   ///< all addresses of tasks whose own networks are all internal
+  std::set<Ipv4> remote = {};                               ///< the tasks of other hosts
+  std::map<std::string, IngressContainer> containers = {};  ///< by the path of their namespace
+  // The driver adds these.
+  std::map<std::string, IngressContainer> ports = {};  ///< `containers`, by their bridge port
+  std::set<std::string> other_ports = {};              ///< veth devices on all other bridges
   bool operator==(const IngressIsolation&) const = default;
 };
 
@@ -176,6 +190,10 @@ struct Ruleset {
       {};                        ///< ports of other hosts' bridges behind which a replica serves
   std::set<Ipv4> unmasked = {};  ///< backends to which those clients are never masqueraded
   std::map<Ipv4, std::string> on_docker_bridges = {};  ///< those on no overlay, with their bridge
+  std::map<HostListener, uint32_t> occupants = {};     ///< the user of each of `occupied`
+  /// The ports that the cluster publishes, also while this host cannot serve them. No addresses.
+  std::set<PortKey> reserved = {};
+  std::set<PortKey> reserved_at_start = {};  ///< those of them that the agent found stored
   bool operator==(const Ruleset&) const = default;
   /// Null if there is none.
   [[nodiscard]] const OverlayBridge* ingress_bridge() const;

@@ -98,6 +98,8 @@ TunnelGuard guard_of(const OverlayView& view, uint16_t port) {
   TunnelGuard out;
   out.port = port;
   for (const auto& [id, host] : view.hosts) {
+    // Such as a witness. It has no VXLAN device, and no guard of its own.
+    if (id != view.self && !host.index && !view.records.contains(id)) continue;
     if (view.ways.tunnelled(id)) out.members.insert(mesh_address(id));
     if (view.ways.of(id) == Way::kApart) continue;  // its own address means nothing here
     if (view.ways.any_tunnelled)                    // see kSourceByRoute
@@ -301,6 +303,15 @@ Ipv4 port_key_address(const std::string& bound) {
   return Ipv4::parse(bound).value_or(loopback_for(UnderlayAddress::parse(bound)));
 }
 
+std::set<PortKey> reserved_ports(const Services& services) {
+  std::set<PortKey> out;
+  for (const auto& [name, service] : services)
+    for (const PortSpec& port : service->spec.ports)
+      if (const auto key = port_key(port); key && key->port != 0 && !port.host_mode)
+        out.insert(*key);
+  return out;
+}
+
 std::vector<LostPort> clashing_ports(const Services& services) {
   std::vector<const ServiceDoc*> by_age;
   for (const auto& [name, service] : services)
@@ -334,8 +345,8 @@ std::vector<LostPort> clashing_ports(const Services& services) {
 TrafficFacts traffic_of(const OverlayView& view, const std::vector<BridgedNetwork>& here,
                         const OwnPorts& own, Instant grown, const LocalEndpoints& local) {
   TrafficFacts out;
+  if (!here.empty() || !view.networks.empty()) out.guard = guard_of(view, own.tunnel);
   if (here.empty()) return out;
-  out.guard = guard_of(view, own.tunnel);
   const Replicas replicas(view, here, grown);
   for (const BridgedNetwork& network : here) {
     out.bridges.push_back(network.bridge);

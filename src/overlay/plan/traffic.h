@@ -25,12 +25,15 @@ struct BridgedNetwork {
 /// By task id: HostContainer::local, where that is on one of Docker's own bridges.
 using LocalEndpoints = std::map<std::string, LocalEndpoint>;
 
-/// The tunnel's port is guarded as long as there is any bridge. What has no health check and is
-/// healthy since after `grown` is young. Ports of `own` are never sent on. Of two services that
-/// publish one port the elder has it.
+/// The tunnel's port is guarded as long as the cluster has any overlay network. What has no health
+/// check and is healthy since after `grown` is young. Ports of `own` are never sent on. Of two
+/// services that publish one port the elder has it.
 [[nodiscard]] TrafficFacts traffic_of(const OverlayView& view,
                                       const std::vector<BridgedNetwork>& here, const OwnPorts& own,
                                       Instant grown, const LocalEndpoints& local = {});
+
+/// Ruleset::reserved.
+[[nodiscard]] std::set<PortKey> reserved_ports(const Services& services);
 
 /// A port that an older service has too: both were published on two sides of a partition.
 struct LostPort {

@@ -4,19 +4,18 @@
 #include <sched.h>
 #include <sys/socket.h>
 
-#include <linux/net_namespace.h>
 #include <linux/rtnetlink.h>
 
 #include <cerrno>
 #include <cstring>
 #include <fstream>
 #include <map>
-#include <optional>
 #include <set>
 #include <sstream>
 #include <thread>
 
 #include "io/handover.h"
+#include "overlay/netlink/bridge_settings.h"
 #include "overlay/netlink/netlink_socket.h"
 #include "overlay/plan/forwarding.h"
 #include "overlay/vxlan/kernel_entries.h"
@@ -42,16 +41,6 @@ Result<std::set<uint32_t>> namespaces_on_bridges(NetlinkSocket& socket) {
   for (const auto& [bridge, id] : by_bridge)
     if (bridges.contains(bridge)) out.insert(id);
   return out;
-}
-
-std::optional<uint32_t> namespace_id(NetlinkSocket& socket, int fd) {
-  NetlinkBytes request(RTM_GETNSID, 0);
-  request.body(rtgenmsg{AF_UNSPEC}).u32(NETNSA_FD, static_cast<uint32_t>(fd));
-  const auto answer = socket.get(std::move(request));
-  if (!answer) return std::nullopt;
-  ByteView attributes = *answer;
-  (void)head_of<rtgenmsg>(attributes);
-  return u32_of(find_attribute(attributes, NETNSA_NSID));
 }
 
 /// Docker mounts each container's network namespace on a file.

@@ -135,7 +135,6 @@ Result<std::vector<HostContainer>> host_containers(const std::string& body,
       if (container.name.empty()) container.name = text(name);
     if (container.name.starts_with('/')) container.name.erase(0, 1);
     container.task_id = text(at(at(one, "Labels"), kTask));
-    if (!container.task_id.empty()) container.endpoints.clear();
     const std::string state = text(at(one, "State"));
     container.running = state == "running" || state == "paused" || state == "restarting";
     out.push_back(std::move(container));
@@ -147,8 +146,9 @@ Result<std::vector<HostContainer>> host_containers(const std::string& body,
 void add_names(const std::string& body, const std::vector<EngineNetwork>& networks,
                HostContainer& container) {
   const Json told = Json::parse(body, nullptr, false);
-  container.hostname = text(at(at(told, "Config"), "Hostname"));
   container.sandbox = text(at(at(told, "NetworkSettings"), "SandboxKey"));
+  if (!container.task_id.empty()) return;  // its names are in its service
+  container.hostname = text(at(at(told, "Config"), "Hostname"));
   for (const Json& server : at(at(told, "HostConfig"), "Dns"))
     container.dns.push_back(text(server));
   HostContainer named;

@@ -8,6 +8,7 @@
 #include "io/http.h"
 #include "overlay/plan/engine_name.h"
 #include "overlay/vxlan/overlay_driver.h"
+#include "state/ingress.h"
 
 namespace kith {
 
@@ -149,11 +150,14 @@ void OverlayDriver::list_containers() {
       });
 }
 
-/// The engine's list tells neither host names nor aliases.
+/// The engine's list tells no host names, aliases or namespaces.
 void OverlayDriver::look_into(std::vector<HostContainer> containers, size_t number) {
   for (; number < containers.size(); ++number) {
     HostContainer& container = containers[number];
-    if (!container.task_id.empty()) continue;
+    const bool on_ingress =
+        container.running &&
+        std::ranges::count(container.attachments, kIngressId, &Attachment::network) != 0;
+    if (!container.task_id.empty() && !on_ingress) continue;
     const auto known = looked_into_.find(container.id);
     if (known == looked_into_.end() || known->second.first != container) break;
     container = known->second.second;

@@ -114,8 +114,7 @@ Status MeshDevice::guard() {
   if (const int error = netlink_.ask(mesh_route(RTM_NEWROUTE, 0)); error != 0 && error != EEXIST)
     return fail("cannot add a route to " + kMeshRange.text() + ": " + netlink_.describe(error));
   if (guard_rules_ == mesh_guard_rules(nft_)) return {};
-  const auto written =
-      write_mesh_guard(nft_, setup_.encrypts_all ? std::optional(setup_.vxlan_port) : std::nullopt);
+  const auto written = write_mesh_guard(nft_, setup_.vxlan_port, setup_.encrypts_all);
   if (!written) return fail(written.error());
   guard_rules_ = *written;
   return {};

@@ -9,6 +9,7 @@
 #include <string_view>
 
 #include "overlay/nat/nft_batch.h"
+#include "overlay/nat/nft_guard.h"
 #include "overlay/plan/mesh.h"
 
 namespace kith {
@@ -26,7 +27,7 @@ class GuardWriter {
     batch_.delete_table();
   }
 
-  void rules(std::optional<uint16_t> closed_port) {
+  void rules(uint16_t plain_port, bool closed) {
     batch_.add_table();
     batch_.add_chain("prerouting", {"filter", NF_INET_PRE_ROUTING, kBeforeConntrack});
     batch_.add_chain("input", {"filter", NF_INET_LOCAL_IN, kBeforeConntrack});
@@ -35,10 +36,13 @@ class GuardWriter {
     addresses_stay_inside("prerouting", kDestinationAt, NFT_META_IIFNAME);
     addresses_stay_inside("postrouting", kDestinationAt, NFT_META_OIFNAME);
     port_stays_inside("input", kEncryptedVxlanPort, NFT_META_IIFNAME);
-    if (!closed_port) return;
+    for (const uint16_t port : {plain_port, kEncryptedVxlanPort}) only_devices_send_to(port);
+    tag_overlay_packets(batch_, "postrouting");
+    ++count_;
+    if (!closed) return;
     batch_.add_chain("output", {"filter", NF_INET_LOCAL_OUT, kBeforeConntrack});
-    port_stays_inside("input", *closed_port, NFT_META_IIFNAME);
-    port_stays_inside("output", *closed_port, NFT_META_OIFNAME);
+    port_stays_inside("input", plain_port, NFT_META_IIFNAME);
+    port_stays_inside("output", plain_port, NFT_META_OIFNAME);
   }
 
   Status send(NftSocket& socket) {
@@ -60,11 +64,14 @@ class GuardWriter {
     batch_.meta(side);
     batch_.differs(name);
   }
-  void addresses_stay_inside(std::string_view chain, uint32_t offset, uint32_t side) {
+  void only_ipv4() {
     const uint8_t ipv4 = NFPROTO_IPV4;
-    batch_.begin_rule(chain);
     batch_.meta(NFT_META_NFPROTO);
     batch_.equals({&ipv4, 1});
+  }
+  void addresses_stay_inside(std::string_view chain, uint32_t offset, uint32_t side) {
+    batch_.begin_rule(chain);
+    only_ipv4();
     batch_.network_header(offset, sizeof(uint32_t));
     batch_.mask(big_endian(kMeshRange.mask()));
     batch_.equals(big_endian(kMeshRange.base.value));
@@ -78,6 +85,15 @@ class GuardWriter {
     not_by(side, kMeshDevice);
     end_with_drop();
   }
+  /// A container's packets do not get into the tunnels at all.
+  void only_devices_send_to(uint16_t port) {
+    batch_.begin_rule("postrouting");
+    batch_.only_ports(IPPROTO_UDP, port, port);
+    only_ipv4();
+    batch_.within(kMeshRange, kDestinationAt);
+    only_from_programs(batch_);
+    end_with_drop();
+  }
 
   NftBatch batch_;
   size_t count_ = 0;
@@ -85,9 +101,9 @@ class GuardWriter {
 
 }  // namespace
 
-Result<size_t> write_mesh_guard(NftSocket& socket, std::optional<uint16_t> closed_port) {
+Result<size_t> write_mesh_guard(NftSocket& socket, uint16_t plain_port, bool closed) {
   GuardWriter writer;
-  writer.rules(closed_port);
+  writer.rules(plain_port, closed);
   if (const Status sent = writer.send(socket); !sent) return fail(sent.error());
   return writer.count();
 }

@@ -227,6 +227,11 @@ def a_port_takes_neither_a_hosts_program_nor_the_other_family(lab):
     late = h2.spawn(sys.executable, "-c", LATE, "1000", stdin=subprocess.PIPE)
     wait_for(lambda: "a program of user 1000 listens on port 23" in faults(h2), 10, "a login user's program is named", every=0.5)
     assert answered(h1, "tcp", h2.address, 23).server == "git"
+    h2.stop_agent()
+    h2.start_agent()
+    wait_for(lambda: "a program of user 1000 listens on port 23" in faults(h2), 30, "the next agent names it too", every=0.5)
+    for address, port, server in ((h2.address, 23, "git"), ("fd77::2", 23, "git"), (h2.address, 22, "sshd")):
+        assert answered(h1, "tcp", address, port).server == server, (address, port)
 
 
 @case(hosts=3, agents=False, patient=True, seconds=240, br_netfilter=True, needs=(release.second_binary,))

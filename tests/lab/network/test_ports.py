@@ -14,6 +14,7 @@ from lab import wait_for
 from lan import answers_everywhere, no_rules_left, nothing_left, own_address, wait_led_to_each, web
 from overlays import SERVER, ours
 from traffic import Client, ask_once, in_container
+from wire import OVERLAY_PRIORITY
 
 
 def containers_of(lab, service):
@@ -399,7 +400,9 @@ def tunnels_are_closed_to_strangers(lab):
     # An ARP question of nobody's, as VXLAN carries it (RFC 7348).
     frame = b"\xff" * 6 + b"\x02\x42\x01\x02\x03\x04" + b"\x08\x06" + b"\0" * 46
     packet = (b"\x08\0\0\0" + vni.to_bytes(3, "big") + b"\0" + frame).hex()
-    send = f"import socket; socket.socket(socket.AF_INET{'6' if ':' in first.address else ''}, socket.SOCK_DGRAM).sendto(bytes.fromhex('{packet}'), ('{first.address}', 7119))"
+    send = (f"import socket; peer = socket.socket(socket.AF_INET{'6' if ':' in first.address else ''}, socket.SOCK_DGRAM); "
+            f"peer.setsockopt(socket.SOL_SOCKET, socket.SO_PRIORITY, {OVERLAY_PRIORITY}); "
+            f"peer.sendto(bytes.fromhex('{packet}'), ('{first.address}', 7119))")
     taken_in = lambda: json.loads(first.run("ip", "-j", "-s", "link", "show", device))[0]["stats64"]["rx"]["packets"]
 
     def gets_in(host):
@@ -408,5 +411,5 @@ def tunnels_are_closed_to_strangers(lab):
         host.run(sys.executable, "-c", f"for _ in range(20): {send}")
         return taken_in() - before >= 20
 
-    assert gets_in(member), "what a member sends is taken in"
+    assert gets_in(member), "what a member's device sends is taken in"
     assert not gets_in(stranger), "what a stranger sends is not"
