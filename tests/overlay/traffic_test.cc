@@ -358,9 +358,15 @@ TEST_CASE("traffic: the port of the tunnels is closed to all but the hosts that 
 
 TEST_CASE("traffic: a host without a bridge guards the others while the cluster has a network") {
   Records records;
-  CHECK(traffic_of(records.view, {}, {7117, 7119}, {}).guard);
-  records.view.networks.clear();
-  CHECK(ruleset_of(traffic_of(records.view, {}, {7117, 7119}, {})).empty());
+  const auto rules = [](Seen seen) {
+    return ruleset_of(traffic_of(seen.at({}), {}, {7117, 7119}, {}));
+  };
+  Seen idle = records.view;
+  idle.tasks.clear();
+  CHECK(rules(idle).guard);
+  for (Seen* seen : {&idle, &records.view}) seen->networks.erase("app");
+  CHECK(rules(records.view).guard);  // its tasks are on the ingress
+  CHECK(rules(idle).empty());
 }
 
 TEST_CASE("traffic: published ports are reserved, but for those of the host mode") {

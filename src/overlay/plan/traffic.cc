@@ -94,6 +94,14 @@ class Replicas {
   std::unordered_map<uint64_t, std::vector<std::vector<Backend>>> by_service_;
 };
 
+/// The ingress remains after the last published port, so it counts only with a container.
+bool has_overlay(const OverlayView& view) {
+  return std::ranges::any_of(view.networks,
+                             [](const auto& one) { return one.second->id != kIngressId; }) ||
+         std::ranges::any_of(view.records,
+                             [](const auto& one) { return !one.second->attached.empty(); });
+}
+
 TunnelGuard guard_of(const OverlayView& view, uint16_t port) {
   TunnelGuard out;
   out.port = port;
@@ -345,7 +353,7 @@ std::vector<LostPort> clashing_ports(const Services& services) {
 TrafficFacts traffic_of(const OverlayView& view, const std::vector<BridgedNetwork>& here,
                         const OwnPorts& own, Instant grown, const LocalEndpoints& local) {
   TrafficFacts out;
-  if (!here.empty() || !view.networks.empty()) out.guard = guard_of(view, own.tunnel);
+  if (!here.empty() || has_overlay(view)) out.guard = guard_of(view, own.tunnel);
   if (here.empty()) return out;
   const Replicas replicas(view, here, grown);
   for (const BridgedNetwork& network : here) {
