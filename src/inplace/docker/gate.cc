@@ -184,12 +184,14 @@ Status install_gate(const std::string& script) {
     return !is_there(kGatePath) || unlink(kGatePath) == 0
                ? Status{}
                : volumes::errno_fault("remove", kGatePath);
-  if (volumes::read_file(kGatePath).value_or("") == script && access(kGatePath, X_OK) == 0)
+  // It names projects and paths. Another user's search of the PATH passes over it.
+  constexpr mode_t kGateMode = S_IRWXU;
+  if (struct stat info{}; volumes::read_file(kGatePath).value_or("") == script &&
+                          stat(kGatePath, &info) == 0 && (info.st_mode & ALLPERMS) == kGateMode)
     return {};
   const std::string draft = kGateFolder + std::string("/.kith-gate");
   if (Status written = volumes::replace_file(draft, script); !written) return written;
-  // Others may run it: rootless engines find it on their PATH too.
-  if (chmod(draft.c_str(), 0755) != 0 ||
+  if (chmod(draft.c_str(), kGateMode) != 0 ||
       fsync(volumes::Fd(open(draft.c_str(), O_RDONLY | O_CLOEXEC)).get()) != 0 ||
       rename(draft.c_str(), kGatePath) != 0)
     return volumes::errno_fault("install", kGatePath);
