@@ -2,6 +2,7 @@
 
 #include <sys/stat.h>
 
+#include <set>
 #include <sstream>
 #include <vector>
 
@@ -26,25 +27,28 @@ Result<Entry> entry_of_open(int fd) {
   return read_entry({fd}, info);
 }
 
-/// The first four columns of the row with that ID. A static program cannot ask the host's NSS.
-std::vector<std::string> account_row(const char* table, uint32_t id) {
+/// The first four columns of each row. A static program cannot ask the host's NSS.
+std::vector<std::vector<std::string>> account_rows(const char* table) {
+  std::vector<std::vector<std::string>> out;
   std::istringstream lines(read_file(table).value_or(""));
   for (std::string line; std::getline(lines, line);) {
     std::istringstream fields(line);
-    std::vector<std::string> row(4);
-    for (std::string& field : row) std::getline(fields, field, ':');
-    if (row[2] == std::to_string(id)) return row;
+    for (std::string& field : out.emplace_back(4)) std::getline(fields, field, ':');
   }
-  return {};
+  return out;
 }
 
-bool in_group(uid_t user, gid_t group) {
-  const std::vector<std::string> account = account_row("/etc/passwd", user);
-  if (account.empty()) return false;
-  const std::vector<std::string> members = account_row("/etc/group", group);
-  return account[3] == std::to_string(group) ||
-         (!members.empty() &&
-          ("," + members[3] + ",").find("," + account[0] + ",") != std::string::npos);
+/// Their user IDs.
+std::set<std::string> members_of(gid_t group) {
+  std::string names;
+  for (const auto& row : account_rows("/etc/group"))
+    if (row[2] == std::to_string(group)) names += "," + row[3] + ",";
+  std::set<std::string> out;
+  for (const auto& row : account_rows("/etc/passwd"))
+    if (row[3] == std::to_string(group) ||
+        (!row[0].empty() && names.find("," + row[0] + ",") != std::string::npos))
+      out.insert(row[2]);
+  return out;
 }
 
 }  // namespace
@@ -70,7 +74,14 @@ bool may_write(uid_t user, const std::string& path) {
   if (info.st_uid == user) return true;
   return (info.st_mode & S_ISVTX) == 0 &&
          ((info.st_mode & S_IWOTH) != 0 ||
-          ((info.st_mode & S_IWGRP) != 0 && in_group(user, info.st_gid)));
+          ((info.st_mode & S_IWGRP) != 0 &&
+           members_of(info.st_gid).contains(std::to_string(user))));
+}
+
+bool has_other_members(gid_t group, uid_t owner) {
+  std::set<std::string> members = members_of(group);
+  for (const uid_t user : {uid_t{0}, owner}) members.erase(std::to_string(user));
+  return !members.empty();
 }
 
 }  // namespace kith::volumes

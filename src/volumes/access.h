@@ -17,5 +17,7 @@ namespace kith::volumes {
 
 /// As the owner, by /etc/group, or as anyone. A folder like /tmp counts only for its owner.
 [[nodiscard]] bool may_write(uid_t user, const std::string& path);
+/// By /etc/passwd and /etc/group. Neither root nor `owner` counts.
+[[nodiscard]] bool has_other_members(gid_t group, uid_t owner);
 
 }  // namespace kith::volumes

@@ -11,9 +11,11 @@
 #include <sstream>
 
 #include "base/shell_word.h"
+#include "io/standby_marker.h"
 #include "state/host_paths.h"
 #include "volumes/access.h"
 #include "volumes/tree/files.h"
+#include "volumes/tree/root.h"
 
 namespace kith::volumes {
 namespace {
@@ -48,7 +50,7 @@ std::vector<std::string> folders_above(const std::string& path) {
 }
 
 /// The permission bits of those whom a folder with that mode keeps out.
-mode_t shut_out_by(mode_t mode) {
+mode_t shut_out_by_mode(mode_t mode) {
   if ((mode & S_IXOTH) != 0) return 0;
   return (mode & S_IXGRP) == 0 ? S_IRWXG | S_IRWXO : S_IRWXO;
 }
@@ -58,27 +60,59 @@ mode_t shut_out(const std::string& path, const ParentFolders& source) {
   folders.push_back(path + "/..");
   mode_t bits = 0;
   for (const std::string& folder : folders)
-    if (source.contains(folder)) bits |= shut_out_by(source.at(folder).mode);
-  return bits;
-}
-
-/// By the folders that really hold it on this host.
-mode_t shut_out_here(const std::string& path) {
-  mode_t bits = 0;
-  for (const std::string& folder : folders_above(resolved(path).value_or(path)))
-    if (struct stat info{}; stat(folder.c_str(), &info) == 0) bits |= shut_out_by(info.st_mode);
+    if (source.contains(folder)) bits |= shut_out_by_mode(source.at(folder).mode);
   return bits;
 }
 
 /// A new folder makes up for the protection that this host's existing ones lack.
 ParentFolder guarding(const std::string& folder, const ParentFolders& source) {
-  ParentFolder like = source.at(folder);
-  if (shut_out_here(folder) != 0) return like;
-  like.mode &= ~shut_out(folder, source);
+  mode_t bits = shut_out(folder, source);
   for (const auto& [key, hidden] : source)
     if (key.ends_with("/..") && parent_of(parent_of(key)) == folder)
-      like.mode &= ~shut_out_by(hidden.mode);
+      bits |= shut_out_by_mode(hidden.mode);
+  ParentFolder like = source.at(folder);
+  like.mode &= ~(bits & ~shut_out_here(folder));
   return like;
+}
+
+/// It has only the copier's own names and folders, and belongs to no other user than the source's.
+bool is_unused_parent(const std::string& folder, const ParentFolders& source, int depth = 8) {
+  const Fd opened = open_folder(AT_FDCWD, folder);
+  struct stat info {};
+  const auto is_owner = [&](const auto& one) { return one.second.uid == info.st_uid; };
+  if (!opened || depth == 0 || fstat(opened.get(), &info) != 0 ||
+      (info.st_uid != geteuid() && std::ranges::none_of(source, is_owner)))
+    return false;
+  const auto check = [&](std::string_view name) -> Status {
+    const std::string path = folder + "/" + std::string(name);
+    return is_work_folder(name) || name.ends_with(".kith-copy-stage") || is_standby_marker(path) ||
+                   is_unused_parent(path, source, depth - 1)
+               ? Status{}
+               : fail("it has files");
+  };
+  return each_name(opened.get(), check).has_value();
+}
+
+/// The outermost one that is not above the source's private folder; empty if there is none.
+std::string closable_parent(const std::string& path, const ParentFolders& source) {
+  const std::vector<std::string> named = folders_above(path);
+  const auto closed = std::ranges::find_if(named, [&](const std::string& folder) {
+    return source.contains(folder) && shut_out_by_mode(source.at(folder).mode) != 0;
+  });
+  const std::string real = resolved(path).value_or(path);
+  const std::string limit =
+      closed == named.end() ? parent_of(real) : resolved(*closed).value_or(*closed);
+  for (const std::string& folder : folders_above(real))
+    if ((path_within(folder, limit) || folder == parent_of(real)) && !broad_folder(folder) &&
+        is_unused_parent(folder, source))
+      return folder;
+  return {};
+}
+
+/// False, with errno.
+bool make_like(const Fd& folder, const ParentFolder& like) {
+  return folder && fchown(folder.get(), like.uid, like.gid) == 0 &&
+         write_acl(folder.get(), like.acl) && fchmod(folder.get(), like.mode) == 0;
 }
 
 /// It gets its name last, so that a power cut leaves no folder with the wrong owner.
@@ -89,9 +123,8 @@ Status make_parent(const std::string& folder, const ParentFolder& like) {
   const int at = above->get();
   unlinkat(at, kDraft, AT_REMOVEDIR);
   const Fd made = mkdirat(at, kDraft, 0700) == 0 ? open_folder(at, kDraft) : Fd();
-  if (made && fchown(made.get(), like.uid, like.gid) == 0 && write_acl(made.get(), like.acl) &&
-      fchmod(made.get(), like.mode) == 0 &&
-      renameat(at, kDraft, at, split_path(folder).second.c_str()) == 0 && fsync(at) == 0)
+  if (make_like(made, like) && renameat(at, kDraft, at, split_path(folder).second.c_str()) == 0 &&
+      fsync(at) == 0)
     return {};
   return errno_fault("create", folder);
 }
@@ -137,10 +170,16 @@ ParentFolders parents_of(const std::string& path) {
   return out;
 }
 
-ParentFolders parents_of(const std::vector<StorageItem>& items) {
+ParentFolders parents_of(const std::vector<StorageItem>& items, bool tops) {
   ParentFolders out;
-  for (const StorageItem& item : items)
-    if (item.kind == StorageItem::Kind::kPath) out.merge(parents_of(item.name));
+  for (const StorageItem& item : items) {
+    if (item.kind != StorageItem::Kind::kPath) continue;
+    out.merge(parents_of(item.name));
+    struct stat info {};
+    if (tops && stat(item.name.c_str(), &info) == 0)
+      if (const mode_t own = shut_out_by(info); own != 0)
+        out[item.name + "/."] = {ACCESSPERMS & ~own};
+  }
   return out;
 }
 
@@ -176,12 +215,56 @@ Status make_parents(const std::string& path, const ParentFolders& source) {
   for (const std::string& folder : folders_above(path))
     if (source.contains(folder) && identity_of(folder).empty())
       if (Status made = make_parent(folder, guarding(folder, source)); !made) return made;
+  close_parents(path, source);
   return {};
 }
 
+void close_parents(const std::string& path, const ParentFolders& source) {
+  const mode_t users = exposed_to(path, source);
+  const std::string folder = users == 0 ? "" : closable_parent(path, source);
+  const auto opened = folder.empty() ? fail("there is none") : open_trusted_folder(folder);
+  struct stat info {};
+  if (!opened || fstat(opened->get(), &info) != 0) return;
+  // Closed as it is, a folder of root's would keep out the data's owner too.
+  if (info.st_uid != geteuid() || !source.contains(folder) ||
+      !make_like(*opened, guarding(folder, source)) || exposed_to(path, source) != 0)
+    (void)fchmod(opened->get(), info.st_mode & ALLPERMS & ~users);
+  (void)fsync(opened->get());
+}
+
+mode_t shut_out_by(const struct stat& info) {
+  const mode_t needed = S_ISDIR(info.st_mode) ? S_IXGRP | S_IXOTH : S_IRWXG | S_IRWXO;
+  if ((info.st_mode & needed & S_IRWXO) != 0) return 0;
+  return (info.st_mode & needed) != 0 && has_other_members(info.st_gid, info.st_uid)
+             ? S_IRWXO
+             : S_IRWXG | S_IRWXO;
+}
+
+mode_t shut_out_here(const std::string& path) {
+  mode_t bits = 0;
+  for (const std::string& folder : folders_above(resolved(path).value_or(path)))
+    if (struct stat info{}; stat(folder.c_str(), &info) == 0) bits |= shut_out_by(info);
+  return bits;
+}
+
+mode_t exposed_to(const std::string& path, const ParentFolders& source) {
+  mode_t users = shut_out(path, source);
+  if (const auto own = source.find(path + "/."); own != source.end())
+    users &= ~shut_out_by_mode(own->second.mode);
+  return users == 0 ? 0 : users & ~shut_out_here(path);
+}
+
 bool is_exposed(const std::string& path, const ParentFolders& source) {
-  return shut_out(path, source) != 0 && !identity_of(parent_of(path)).empty() &&
-         shut_out_here(path) == 0;
+  return (exposed_to(path, source) & S_IRWXO) != 0 && !identity_of(parent_of(path)).empty() &&
+         closable_parent(path, source).empty();
+}
+
+std::string closing_command(const std::string& path, mode_t users) {
+  const std::string folder = parent_of(resolved(path).value_or(path));
+  struct stat info {};
+  const bool group = (users & S_IRWXG) != 0 && stat(folder.c_str(), &info) == 0 &&
+                     has_other_members(info.st_gid, info.st_uid);
+  return (group ? "chmod go-rwx " : "chmod o-rwx ") + shell_word(folder);
 }
 
 }  // namespace kith::volumes

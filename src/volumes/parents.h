@@ -2,6 +2,8 @@
 
 // The folders and mounts above a copy or a project file.
 
+#include <sys/stat.h>
+
 #include <string>
 
 #include "state/file_bundle.h"
@@ -20,15 +22,29 @@ namespace kith::volumes {
 [[nodiscard]] Status check_fstab(const std::string& path);
 
 [[nodiscard]] ParentFolders parents_of(const std::string& path);
-[[nodiscard]] ParentFolders parents_of(const std::vector<StorageItem>& items);
+/// With `tops`, `PATH/.` stands for an item that itself keeps other users out, and has only a mode.
+[[nodiscard]] ParentFolders parents_of(const std::vector<StorageItem>& items, bool tops);
 
 /// Fails if the folder for `path` seems to be on a disk that is not mounted.
 [[nodiscard]] Status check_parents(const std::string& path, const ParentFolders& source);
 /// Creates the missing folders above `path` as `source` has them. If only the source's outer
-/// folders keep other users out, the first new one does. Durable when it returns.
+/// folders keep other users out, the first new one does, or else one of `close_parents`. Durable
+/// when it returns.
 [[nodiscard]] Status make_parents(const std::string& path, const ParentFolders& source);
-/// Whether other users would reach `path` on this host, even after `make_parents`, and not on the
-/// source.
+/// If `path` is exposed, closes a folder above it in which this host has no files of its own.
+void close_parents(const std::string& path, const ParentFolders& source);
+
+// These give S_IRWXO for other users, and S_IRWXG for the group.
+/// Those whom that file or folder of this host keeps out.
+[[nodiscard]] mode_t shut_out_by(const struct stat& info);
+/// Those whom the folders keep out that really hold `path` on this host.
+[[nodiscard]] mode_t shut_out_here(const std::string& path);
+/// Those who would reach `path` on this host, and not on the source.
+[[nodiscard]] mode_t exposed_to(const std::string& path, const ParentFolders& source);
+
+/// Whether it stays exposed to other users than the group after `make_parents`.
 [[nodiscard]] bool is_exposed(const std::string& path, const ParentFolders& source);
+/// The `chmod` that ends that. `users`: as from `exposed_to`.
+[[nodiscard]] std::string closing_command(const std::string& path, mode_t users);
 
 }  // namespace kith::volumes

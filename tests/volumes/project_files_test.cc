@@ -242,13 +242,19 @@ TEST_CASE_FIXTURE(Host, "project files: ACLs arrive and leave, unless 0.3.0 has 
   CHECK_FALSE(arrived());
 }
 
-TEST_CASE_FIXTURE(Host, "project files: private ones close a new folder, and never an old one") {
+TEST_CASE_FIXTURE(Host, "project files: private ones close a folder, unless it has files") {
   for (const std::string& path : {top, copy}) fs::permissions(path, fs::perms(0755));
   bundle.parents[folder].mode = 0755;
   bundle.parents[copy] = {0700};
-  if (!is_exposed(folder, bundle.parents)) return test::skipped("this needs a public TMPDIR");
+  if (shut_out_here(folder) != 0) return test::skipped("this needs a public TMPDIR");
   mode_t expected = 0700;
+  put_file(copy + "/notes", "of this host");
   SUBCASE("a new folder") {}
+  SUBCASE("an empty folder") {
+    fs::create_directory(folder);
+    fs::permissions(folder, fs::perms(0755));
+    CHECK(check_files(outside, node('1'), bundle).exposed.empty());
+  }
   SUBCASE("a link on the source") {
     fs::permissions(source, fs::perms(0700));
     fs::create_directory(folder);
@@ -257,8 +263,8 @@ TEST_CASE_FIXTURE(Host, "project files: private ones close a new folder, and nev
     bundle.parents = parents_of(sites);
     fs::remove_all(folder);
   }
-  SUBCASE("an old folder") {
-    fs::create_directory(folder);
+  SUBCASE("a folder with a file") {
+    put_file(folder + "/notes", "of this host");
     fs::permissions(folder, fs::perms(expected = 0755));
     CHECK(check_files(outside, node('1'), bundle).exposed == Texts{sites});
     CHECK(sync().state.trouble.starts_with("other users could read " + sites));
@@ -268,6 +274,20 @@ TEST_CASE_FIXTURE(Host, "project files: private ones close a new folder, and nev
   CHECK(sync().state.ready);
   CHECK((info_of(folder).st_mode & 0777) == expected);
   CHECK((info_of(copy).st_mode & 0777) == 0755);
+}
+
+TEST_CASE_FIXTURE(Host, "project files: what is kept beside a link is as private as its target") {
+  for (const std::string& path : {top, copy}) fs::permissions(path, fs::perms(0755));
+  fs::permissions(source, fs::perms(0700));
+  if (shut_out_here(folder) != 0) return test::skipped("this needs a public TMPDIR");
+  put_file(source + "/env", "A=1");
+  fs::create_symlink(source + "/env", copy + "/.env");
+  must(keep_project_file(copy + "/.env", copy + "/.env",
+                         file("A=1", ProjectFile::Kind::kFile, 0644)));
+  std::vector<unsigned> modes;
+  for (const auto& entry : fs::directory_iterator(copy))
+    if (!entry.is_symlink()) modes.push_back(info_of(entry.path()).st_mode & 0777);
+  CHECK(modes == std::vector<unsigned>{0600});
 }
 
 TEST_CASE_FIXTURE(Host, "project files: nothing is created on a bare mount point") {

@@ -12,6 +12,7 @@
 #include "cli/projects/project_mounts.h"
 #include "cli/terminal.h"
 #include "io/http.h"
+#include "volumes/parents.h"
 #include "volumes/tree/files.h"
 #include "volumes/trusted_path.h"
 
@@ -147,21 +148,16 @@ Status await_data_hosts(const AgentClient& agent, const std::string& name) {
   return {};
 }
 
-/// Project files would be readable at once, and data only while the project runs there.
-void judge_exposure(const std::string& host, const FileBundle& bundle, const FileCheck& check,
+void judge_exposure(const std::string& host, const FileCheck& check,
                     std::vector<std::string>& refusals) {
   std::map<std::string, std::vector<std::string>> by_folder;
-  for (const std::string& path : check.exposed) by_folder[volumes::parent_of(path)].push_back(path);
-  for (const auto& [folder, paths] : by_folder) {
-    const std::string text =
-        "other users of " + host + " could reach " + listed(paths) +
-        ", unlike here. To keep them out of that whole folder, run `chmod o-rwx " +
-        shell_word(folder) + "` there";
-    if (std::ranges::any_of(paths, [&](const auto& path) { return bundle.files.contains(path); }))
-      refusals.push_back(text + ", or accept that with --force");
-    else
-      print_err("warning: after a failover, %s\n", text.c_str());
-  }
+  for (const std::string& path : check.exposed)
+    if (struct stat own{}; stat(path.c_str(), &own) != 0 || volumes::shut_out_by(own) == 0)
+      by_folder[volumes::parent_of(path)].push_back(path);
+  for (const auto& [folder, paths] : by_folder)
+    refusals.push_back("other users of " + host + " could reach " + listed(paths) +
+                       ", unlike here. To keep them out of that whole folder, run `chmod o-rwx " +
+                       shell_word(folder) + "` there, or accept that with --force");
 }
 
 }  // namespace
@@ -195,7 +191,7 @@ std::vector<std::string> check_project_files(const AgentClient& agent, const Pro
       continue;
     }
     for (const std::string& fault : check->faults) out.push_back(host + ": " + fault);
-    if (!force) judge_exposure(host, files.bundle, *check, out);
+    if (!force) judge_exposure(host, *check, out);
     if (!force && !check->foreign.empty())
       out.push_back(host + " has other content in " + listed(check->foreign) +
                     ". Move that away, or add --force, which keeps it as NAME.kith-kept-ID");

@@ -7,8 +7,30 @@
 #include "node/store/storage_needs.h"
 #include "node/store/storage_view.h"
 #include "projects/promotions.h"
+#include "state/exposed_copy.h"
 
 namespace kith {
+
+namespace {
+
+/// Fails if the target would show the data to its other users. The way home does not wait for that.
+Status check_private(const CopySet& set, const TransferDoc& move, const Catalog& catalog) {
+  const auto source = catalog.copies().find(move.from);
+  const auto& unit = set.policy.unit;
+  if (move.mode != TransferDoc::Mode::kCarry || source == catalog.copies().end() ||
+      (unit && move.to == (unit->home.none() ? unit->origin : unit->home)))
+    return {};
+  const std::string target = "copying to " + catalog.name_of(move.to) + ": ";
+  for (const auto& [name, trouble] : source->second->troubles)
+    if (trouble.starts_with(target + std::string(kExposedCopy)) &&
+        (name == set.name() || std::ranges::count(move.items, name, &StorageItem::name) != 0))
+      return fail(ErrorCode::kConflict, "nothing was moved to " + catalog.name_of(move.to) + ": " +
+                                            trouble.substr(target.size()) +
+                                            ". kith notices that within 30 s");
+  return {};
+}
+
+}  // namespace
 
 Result<std::optional<Drafted>> draft_transfer(const MoveSlot& edit, const Catalog& catalog,
                                               const Work& work,
@@ -46,6 +68,9 @@ Result<std::optional<Drafted>> draft_transfer(const MoveSlot& edit, const Catalo
     return fail(ErrorCode::kConflict,
                 Subject::of(edit.slot).text() + " cannot move with all its writes now");
   if (!*transfer) return std::nullopt;
+  if (set != nullptr && !edit.for_link)
+    if (Status hidden = check_private(*set, **transfer, catalog); !hidden)
+      return fail(hidden.error());
   (*transfer)->for_link = edit.for_link;
   (*transfer)->for_wish = edit.for_wish;
   (*transfer)->to_unlinked = !by_kith && set != nullptr && set->unlinked.contains(edit.to);

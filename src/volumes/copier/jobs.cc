@@ -22,6 +22,7 @@
 #include "volumes/copier/kept.h"
 #include "volumes/copier/kept_tree.h"
 #include "volumes/copier/left_volumes.h"
+#include "volumes/copier/privacy.h"
 #include "volumes/copier/receive/departures.h"
 #include "volumes/copier/receive/former_entries.h"
 #include "volumes/copier/receive/read_only.h"
@@ -50,6 +51,13 @@ Status install_all(CopyHost& host, const Items& items) {
   for (const StorageItem& item : items)
     if (Status installed = host.places.install(item); !installed) return installed;
   return {};
+}
+
+/// `chosen`: as they were before the promotion. One that was in use keeps its owner's modes.
+void adjust_tops(const CopyHost& host, const Copies& chosen, const Items& moving) {
+  CopyTops tops(host);
+  for (const auto& [item, copy] : chosen)
+    if (copy.role != CopyRole::kPrimary || std::ranges::count(moving, item) != 0) tops.adjust(item);
 }
 
 /// Sets a whole standby copy aside, and fails, unless its files are those that it received.
@@ -204,6 +212,7 @@ Status promote(CopyHost& host, const CopyJob& job, Failed& failed) {
     return found;
   if (Status noted = make_primaries(host, chosen, job.rank); !noted) return noted;
   unmark_dropped(host, job);
+  adjust_tops(host, chosen, moving);
   return each_part(job, failed, [&](const CopyJob& part) {
     Items own = part.items;
     std::erase_if(own, [&](const auto& item) { return std::ranges::count(moving, item) == 0; });
@@ -304,6 +313,7 @@ Status take(CopyHost& host, const CopyJob& job) {
   }
   if (Status noted = make_primaries(host, chosen, job.rank); !noted) return noted;
   unmark_dropped(host, job);
+  adjust_tops(host, chosen, moving);
   return install_all(host, moving);
 }
 

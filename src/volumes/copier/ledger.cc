@@ -7,12 +7,13 @@
 namespace kith::volumes {
 
 KITH_JSON(Swap, item, place, stage, aside, file, inside, has_files, labels, below, at, stored,
-          compared_ns, kept, undoes, returns, excluded, pieces)
+          compared_ns, kept, undoes, returns, excluded, pieces, parents)
 KITH_JSON_ENUM(Replacement::Phase, kAbandoned)
 KITH_JSON(Replacement, id, phase, boot, swaps, items, kept, project, undoes, replaced)
 KITH_JSON_ENUM(RestRecord::Moving, kOut)
 KITH_JSON(RestRecord, order, ordered, moving, names, layer, absorbs, joins)
-KITH_JSON(LedgerState, format, copies, kept, home, replacements, settled, rests)
+KITH_JSON(PrivacyRecord, original, source)
+KITH_JSON(LedgerState, format, copies, kept, home, replacements, settled, rests, privacy)
 
 namespace {
 constexpr const char* kFile = "/ledger.json";

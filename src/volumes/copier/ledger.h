@@ -54,6 +54,13 @@ struct RestRecord {
   bool operator==(const RestRecord&) const = default;
 };
 
+/// Of a path that another host has offered: privacy.h.
+struct PrivacyRecord {
+  bool original = false;      ///< this host had it first, so its own folders say who may read it
+  ParentFolders source = {};  ///< the primary's, while this host's are more open
+  bool operator==(const PrivacyRecord&) const = default;
+};
+
 struct LedgerState {
   int format = 1;
   Copies copies = {};
@@ -63,6 +70,7 @@ struct LedgerState {
   /// Of the standbys whose later rounds are durable only in the log: the round that was synced.
   std::map<StorageItem, uint64_t> settled = {};
   std::map<StorageItem, RestRecord> rests = {};
+  std::map<StorageItem, PrivacyRecord> privacy = {};
   bool operator==(const LedgerState&) const = default;
 
   /// kUnavailable while the item's set may be part old and part restored.

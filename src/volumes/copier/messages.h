@@ -49,7 +49,7 @@ struct Message {
   std::vector<Hash128> digests = {};
   int64_t patched = 0;              ///< at least this much of existing files has changed
   std::vector<KeptCopy> kept = {};  ///< only in a journal: those that the round adds files to
-  ParentFolders parents = {};       ///< of an offer
+  ParentFolders parents = {};       ///< of an offer, and now and then of a mark
   Duration quiet{};
   /// Of a greeting: this end knows the following fields, and its greeting and the answer to kSizes
   /// have its own `copies`. 0.3.0 does not.
@@ -78,6 +78,8 @@ struct Message {
   std::vector<Hash128> whiteouts = {};
   /// Of the last commit: the standby refuses unless it could then promote these. 0.6.0 does not.
   std::vector<StorageItem> must_follow = {};
+  /// Of the answer to a mark or a commit: a promotion would show a copy to other users.
+  std::string exposure = {};
 };
 
 /// Whether trying again is of no use until a user has changed something.

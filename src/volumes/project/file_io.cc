@@ -11,6 +11,7 @@
 #include "base/size_text.h"
 #include "io/standby_marker.h"
 #include "volumes/access.h"
+#include "volumes/parents.h"
 #include "volumes/tree/files.h"
 #include "volumes/trusted_path.h"
 
@@ -175,7 +176,10 @@ Status keep_project_file(const std::string& root, const std::string& path,
   const auto [folder, name] = split_path(top->name + path.substr(root.size()));
   const auto parent = make_beneath(top->parent.get(), folder);
   if (!parent) return fail(parent.error());
-  return place_file(parent->get(), name, file, Inode::kNew) ? Status{}
+  // It lies beside a link, whose target may be in a private folder.
+  ProjectFile kept = file;
+  kept.mode &= ~(shut_out_here(root) & ~shut_out_here(parent_of(root) + "/" + top->name));
+  return place_file(parent->get(), name, kept, Inode::kNew) ? Status{}
                                                             : errno_fault("keep a copy of", path);
 }
 

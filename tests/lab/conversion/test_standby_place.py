@@ -44,8 +44,13 @@ def a_linked_private_folder_moves_beside_readers_and_a_writer_is_reported(lab):
     refused = suggestions.attempt(first, "kith protect --dry-run", shop)
     assert refused.status, refused.output
     run(first, command_in(refused.output, "chown"))
-    assert "after a failover, other users of h2" in run(first, "kith protect --yes", shop)
-    assert run(second, "stat -c %a shop disk", top).split() == ["755", "755"]
+    run(second, "touch disk/notes", top)
+    refused = suggestions.attempt(first, "kith protect --dry-run", shop)
+    assert refused.status and "other users of h2 could reach" in refused.output, refused.output
+    assert command_in(refused.output, "chmod") == f"chmod o-rwx {top}/disk", refused.output
+    run(second, "rm disk/notes", top)
+    run(first, "kith protect --yes", shop)
+    assert run(second, "stat -c %a shop disk", top).split() == ["755", "700"]
     assert run(second, "grep -rl sesame disk", top)
     assert not run(second, "setpriv --reuid=4321 --regid=4321 --clear-groups grep -rls sesame disk || true", top)
 

@@ -66,6 +66,28 @@ def a_move_takes_volumes_and_named_folders_and_overwrites_nothing(lab):
     assert reads(lab, "app") == ("h1", "years")
 
 
+@case(hosts=2, seconds=180, patient=True)
+def a_moved_folder_stays_private(lab):
+    source, target = lab
+    srv = own_folders(lab)
+    put(source, f"{srv}/home/uploads/photo", "cat")
+    put(target, f"{srv}/home/notes", "its own")
+    for host in lab:
+        host.run("chmod", "-R", "a+rX", srv)
+    source.run("chmod", "700", f"{srv}/home")
+    fill(source, "site")
+    with_mount(source, "app", "source=site", "--mount", f"type=bind,source={srv}/home/uploads,target=/uploads")
+    assert reads(lab, "app") == ("h1", "years")
+    wait_known(lab, "app")
+    assert f"`chmod o-rwx {srv}/home`" in " ".join(refused(target, "--bind", "/uploads", "app.1", "h2").split())
+    assert reads(lab, "app") == ("h1", "years")
+
+    target.run("rm", f"{srv}/home/notes")
+    target.cli("move", "--bind", "/uploads", "app.1", "h2", timeout=60)
+    assert reads(lab, "app", "/uploads/photo") == ("h2", "cat")
+    assert target.run("stat", "-c", "%a", f"{srv}/home", f"{srv}/home/uploads").split() == ["700", "755"]
+
+
 def move_and_write(lab, *options):
     """Leaves an outdated volume on h1, and the latest on h2."""
     source, target = lab

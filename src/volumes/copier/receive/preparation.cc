@@ -7,6 +7,7 @@
 #include "state/host_paths.h"
 #include "volumes/copier/kept.h"
 #include "volumes/copier/left_volumes.h"
+#include "volumes/copier/privacy.h"
 #include "volumes/copier/receive/read_only.h"
 #include "volumes/copier/receive/standby.h"
 #include "volumes/parents.h"
@@ -53,6 +54,10 @@ class Preparation {
     if (!stays_beside() && (in_place_ = record_in_place(host_, item_, *real))) return {};
     if (Status mounted = check_disks(*real); !mounted) return mounted;
     if (Status made = prepare_parents(); !made) return made;
+    note_parents(host_, item_, parents_);
+    // A move can wait for its user. A standby is needed in any case.
+    if (const std::string why = exact_ ? "" : CopyTops(host_).exposure(item_); !why.empty())
+      return fail(ErrorCode::kInvalid, why);
     if (Status moved = host_.places.make_private(item_); !moved) return moved;
     const std::string standby = standby_path(host_.places.folder(), item_, path_);
     const std::string found = own_ ? host_.places.locate(item_, *own_) : "";

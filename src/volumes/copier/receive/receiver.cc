@@ -7,6 +7,7 @@
 #include "base/listed.h"
 #include "base/shell_word.h"
 #include "io/loop.h"
+#include "volumes/copier/privacy.h"
 #include "volumes/copier/receive/departures.h"
 #include "volumes/copier/receive/earlier.h"
 #include "volumes/copier/receive/round.h"
@@ -306,6 +307,20 @@ class Receiver {
     return offer_.exact ? disputed_ : "";
   }
 
+  /// The answer to a mark or a commit.
+  Status answer() {
+    if (const Instant now = read_now().mono; offer_.exact && all_whole() && now >= privacy_at_) {
+      CopyTops tops(host_);
+      exposure_.clear();
+      for (const StorageItem& item : items_) {
+        note_parents(host_, item, offer_.parents);
+        if (exposure_.empty()) exposure_ = tops.exposure(item);
+      }
+      privacy_at_ = now + (exposure_.empty() ? kStillnessLasts : kCheckEvery);
+    }
+    return wire_.send({.kind = kDone, .text = flaw(), .exposure = exposure_});
+  }
+
   Status round() {
     if (Status waited = idle(); !waited) return waited;
     Round round(host_, items_, bases_, round_);
@@ -331,13 +346,16 @@ class Receiver {
         return intact;
       if (Status kept = round.empty() ? keep_replaced(*message) : Status{}; !kept) return kept;
       if (round.empty()) changed_ = message->changed;
+      if (!message->parents.empty() &&
+          (std::exchange(offer_.parents, message->parents) != message->parents || message->last))
+        privacy_at_ = Instant::min();
       if (Status fits = round.check_room(*message); !fits) return fits;
       // A move must not leave the write-back of all that it has copied to the time when the service
       // is down.
       if (Status synced = offer_.exact ? Status{} : round.checkpoint(); !synced) return synced;
       if (!offer_.exact && !flaw().empty()) return fail(ErrorCode::kInvalid, flaw());
       marked_ = read_now();
-      if (Status sent = wire_.send({kDone, flaw()}); !sent) return sent;
+      if (Status sent = answer(); !sent) return sent;
     }
   }
 
@@ -360,11 +378,11 @@ class Receiver {
 
   /// The answer to the last commit closes the primary's copies, and nothing can undo a move then.
   Status apply_and_answer(Round& round, const Items& must_follow) {
-    const Status sent = must_follow.empty() ? wire_.send({kDone, flaw()}) : Status{};
+    const Status sent = must_follow.empty() ? answer() : Status{};
     if (Status applied = round.apply(); !applied) return applied;
     if (must_follow.empty()) return sent;
     const Status fit = host_.rehearsal.confirm(must_follow, read_now().mono);
-    return fit ? wire_.send({kDone, flaw()}) : fail(ErrorCode::kInvalid, fit.error().message);
+    return fit ? answer() : fail(ErrorCode::kInvalid, fit.error().message);
   }
 
   Status commit(Round& round, Message message) {
@@ -458,6 +476,8 @@ class Receiver {
   Scrubs scrubs_{host_, items_, bases_.trackers};
   uint64_t round_ = 0;  ///< the last one that was committed
   WallTime current_;
+  std::string exposure_;  ///< as in Message
+  Instant privacy_at_ = Instant::min();
   std::string disputed_;  ///< a flaw: the primary has changes of an item that is apart
   Instant check_at_ = read_now().mono + kCheckEvery;
   Instant release_at_ = check_at_;

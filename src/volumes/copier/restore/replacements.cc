@@ -15,6 +15,7 @@
 #include "volumes/copier/installation.h"
 #include "volumes/copier/kept.h"
 #include "volumes/copier/left_volumes.h"
+#include "volumes/copier/privacy.h"
 #include "volumes/copier/receive/standby.h"
 #include "volumes/copier/restore/linked_trees.h"
 #include "volumes/copier/restore/rest_swap.h"
@@ -199,7 +200,8 @@ Result<Swap> plan_swap(const CopyHost& host, const DataJob& job, const DataTree&
             .below = tree.below,
             .stored = tree.stored,
             .excluded = tree.excluded,
-            .pieces = tree.pieces};
+            .pieces = tree.pieces,
+            .parents = parents_to_match(item, tree.parents)};
   if (Status fitted = fit_rest_swap(host.ledger, job, swap); !fitted) return fail(fitted.error());
   if (Status spared = spare_repositories(swap); !spared) return fail(spared.error());
   if (swap.file && (swap.inside || volume))
@@ -379,6 +381,26 @@ Status check_journals(const Replacement& one) {
   return {};
 }
 
+/// Data that is in its place already has been as readable as the restored data will be.
+Status keep_private(const CopyHost& host, const Replacement& one) {
+  std::vector<std::string> definitions;
+  for (const Swap& swap : one.swaps)
+    if (is_definition(swap.item)) definitions.push_back(swap.tree());
+  CopyTops tops(host, std::move(definitions));
+  for (const Swap& swap : one.swaps) {
+    if (swap.undoes || !swap.below.empty()) continue;
+    tops.adjust(swap.item, swap.tree(), swap.file, swap.parents);
+    const bool is_there =
+        is_rest(swap.item) ? host.ledger.find(swap.item).value_or(Copy{}).role == CopyRole::kPrimary
+                           : has_entries(swap.place);
+    if (const std::string why =
+            is_there ? "" : tops.exposure(swap.item, swap.tree(), swap.file, swap.parents);
+        !why.empty())
+      return fail(ErrorCode::kInvalid, why + ", and restore again");
+  }
+  return {};
+}
+
 /// Chooses `swap.aside`. Only a marker and an empty folder are not kept.
 Status prepare_swap(CopyHost& host, Swap& swap, std::vector<KeptCopy>& kept) {
   const StorageItem& item = swap.item;
@@ -457,6 +479,7 @@ Status swap_all(CopyHost& host, const DataJob& job, Replacement one) {
     if (Status filled = check_filled(swap, name_exists(notes.lost(swap))); !filled) return filled;
     if (Status marked = disown_definition(swap, one.id); !marked) return marked;
   }
+  if (Status hidden = keep_private(host, one); !hidden) return hidden;
   std::vector<KeptCopy> kept;
   for (Swap& swap : one.swaps)
     if (Status ready = prepare_swap(host, swap, kept); !ready) return ready;

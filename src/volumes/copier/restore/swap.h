@@ -3,6 +3,7 @@
 #include <map>
 #include <string>
 
+#include "state/file_bundle.h"
 #include "state/lineage.h"
 #include "state/selection.h"
 
@@ -31,6 +32,7 @@ struct Swap {
   std::string returns = {};  ///< the kept copy of the swap that it undoes; empty: there was nothing
   std::vector<std::string> excluded = {};  ///< as in DataTree: these paths stay as they are
   Selection pieces = {};  ///< as in DataTree: what stays is never renamed, nor is a folder above it
+  ParentFolders parents = {};  ///< as in DataTree, if this host's are more open
   bool operator==(const Swap&) const = default;
 
   [[nodiscard]] Selection selection() const { return selection_of(item.name, below, pieces); }

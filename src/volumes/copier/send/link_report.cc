@@ -149,6 +149,7 @@ void LinkReport::imaged(Sources sources, Instant marked) {
     if (whole_reads.empty()) whole_reads = source.changes.ranges().obstacle();
     ranges = ranges || source.changes.ranges().in_use();
   }
+  if (disk_fault.empty()) disk_fault = exposure;
   update([&](CopyLink& link) {
     if (job_.share.has_all() && !items_.behind()) link.current_at = marked;
     link.flaw = flaw + (flaw.empty() || disk_fault.empty() ? "" : ". ") + disk_fault;

@@ -56,6 +56,7 @@ class LinkReport {
   [[nodiscard]] Status verified(const std::string& differing);
 
   std::string standby_flaw;  ///< from its last answer
+  std::string exposure;      ///< the same; it keeps no standby from taking over
 
  private:
   void update(const std::function<void(CopyLink&)>& change);

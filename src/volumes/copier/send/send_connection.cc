@@ -40,7 +40,7 @@ Result<Message> SendConnection::offer(uint64_t round) {
                     .round = round,
                     .exact = job_.exact(),
                     .manifests = true,
-                    .parents = parents_of(job_.items),
+                    .parents = parents_of(job_.items, !job_.exact()),
                     .set = job_.items == set ? Items{} : set},
                    Message::Kind::kGreeting);
 }
@@ -149,10 +149,20 @@ Status SendConnection::ask_for_flaw(const Message& question) {
   const auto answer = wire_.ask(question, Message::Kind::kDone);
   if (!answer) return fail(answer.error());
   state_.report.standby_flaw = answer->text;
+  state_.report.exposure = answer->exposure;
   return {};
 }
 
-Status SendConnection::mark(const Message& message) {
+Status SendConnection::mark(Message message) {
+  constexpr Duration kParentsEvery = std::chrono::seconds(20);
+  if (const Instant now = read_now().mono; message.last || now >= parents_at_) {
+    parents_at_ = now + kParentsEvery;
+    const bool is_private = std::ranges::any_of(user_items(job_.items), [](const auto& item) {
+      return !is_volume(item) && shut_out_here(item.name) != 0;
+    });
+    if (std::exchange(was_private_, is_private) || is_private)
+      message.parents = parents_of(job_.items, false);
+  }
   Status answered = ask_for_flaw(message);
   answered_at_ = read_now().mono;
   return answered;
@@ -253,12 +263,12 @@ Status SendConnection::send_quiet(Instant looked) {
 }
 
 Result<bool> SendConnection::renew_mark() {
-  const std::string flaw = state_.report.standby_flaw;
+  const std::string news = state_.report.standby_flaw + state_.report.exposure;
   Status asked = mark({.kind = Message::Kind::kMark});
   // No look has followed that answer yet.
   if (asked) asked = wire_.send({.kind = Message::Kind::kCurrent, .behind = true});
   if (!asked) return fail(asked.error());
-  return state_.report.standby_flaw == flaw;
+  return state_.report.standby_flaw + state_.report.exposure == news;
 }
 
 Lookout::Post SendConnection::post(const Stillness& still) {

@@ -26,7 +26,7 @@ class SendConnection {
   /// Whether they still have those clearances.
   [[nodiscard]] bool still_cleared() const;
 
-  [[nodiscard]] Status mark(const Message& message);
+  [[nodiscard]] Status mark(Message message);
   [[nodiscard]] Status put(const Op& op);
   /// Commits the image, or tells the standby that it has it already. `last`: of a handover.
   [[nodiscard]] Status end_image(bool last);
@@ -82,6 +82,8 @@ class SendConnection {
   std::vector<Copy> acknowledged_;        ///< SentItems::image at the last commit
   Instant answered_at_;                   ///< the last mark
   std::optional<SendOrder> quiet_under_;  ///< the last round, if that found no change
+  Instant parents_at_ = Instant::min();   ///< when a mark is next to have Message::parents
+  bool was_private_ = true;               ///< an item's parent folders, at the last such time
   bool worked_ = false;
   bool reopens_ = false;
 };
