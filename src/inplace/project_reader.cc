@@ -121,8 +121,11 @@ class ProjectReader {
   bool is_gone(const std::string& path) {
     const PathFacts& found = look(path);
     const auto known = before_.disks.find(path);
+    // An item that has just arrived has no disk on record yet.
     return found.kind == PathKind::kMissing && !found.unmounted &&
-           (known == before_.disks.end() || known->second == found.mount);
+           (known == before_.disks.end()
+                ? !before_.items.contains(path_item(path)) || !covers(placed_, path_item(path))
+                : known->second == found.mount);
   }
 
   /// A path that is missing with its disk may come back.

@@ -669,6 +669,18 @@ TEST_CASE_FIXTURE(Home, "keeper: a project that is down outlasts its missing dis
   CHECK(found("blog").removed);
 }
 
+TEST_CASE_FIXTURE(Home, "keeper: a folder that goes right after its arrival was not deleted") {
+  docker.compose_down("blog");
+  wait(kStopCountsAfter);
+  disk.files.at(unit.definition("blog")).author = "standby";
+  reboot();
+  disk.paths.erase("/srv/blog");
+  serve();
+  wait(1s);
+  CHECK_FALSE(found("blog").removed);
+  CHECK(found("blog").deleted.empty());
+}
+
 TEST_CASE_FIXTURE(Home,
                   "keeper: a recorded removal counts after a reboot, which holds the project") {
   docker.compose_down("blog");
