@@ -277,7 +277,16 @@ class StoragePlanner {
     }
     for (const StorageUnit& unit : group) {
       if (unit.pinned()) continue;
-      if (chosen_failover(unit.doc().spec) == Failover::kEager && host && !hosts_.usable(*host))
+      // Members that began on two sides of a partition have different homes.
+      const auto partner = std::ranges::find_if(group, [&](const StorageUnit& other) {
+        return std::ranges::count(unit.service->needs->partners, other.doc().name) != 0;
+      });
+      const NodeId beside = partner == group.end() ? NodeId{} : settled[partner - group.begin()];
+      if (!beside.none() && beside != lead.home)
+        follow(unit, hosts_.find(beside), rules, {},
+               "it shares a namespace with " + partner->text());
+      else if (chosen_failover(unit.doc().spec) == Failover::kEager && host &&
+               !hosts_.usable(*host))
         plan_alone(unit, StorageRules(hosts_, {&unit, 1}));  // the user has asked for a failover
       else
         follow(unit, host, rules, follower_waits, together);

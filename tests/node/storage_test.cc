@@ -212,6 +212,16 @@ TEST_CASE("storage plan: a new service does not start on the files under a bare 
   CHECK_FALSE(is_ruled_out());
 }
 
+TEST_CASE("storage plan: a sidecar follows its partner if a partition has split their group") {
+  Site site;
+  for (const auto& [name, host] : {std::pair("backup", 1U), {"db", 2U}}) {
+    site.add(mounting(name, volume("rows"))).homes[1] = node_id(host);
+    site.has(host, Kind::kVolume, "rows");
+  }
+  site.add(spec_of("sidecar", "", R"(,"Labels":{"io.kith.network-mode":"service:db"})"));
+  CHECK(site.where("sidecar") == "n2");
+}
+
 TEST_CASE("storage plan: no replica starts on an old copy, or on one of too many") {
   for (const Kind kind : {Kind::kVolume, Kind::kPath}) {
     const std::string name = kind == Kind::kPath ? "/srv/db" : "rows";
