@@ -38,7 +38,7 @@ class NodeWatcher {
  public:
   virtual ~NodeWatcher() = default;
   virtual void document_stored(const Document& document) = 0;
-  /// Nothing was known of it until now.
+  /// Nothing was known of it, or of its term, until now.
   virtual void task_heard(const TaskRecord& task) = 0;
 };
 

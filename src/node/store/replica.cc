@@ -207,7 +207,8 @@ void Replica::apply(const ObservedEffects& effects, Now now) {
     const auto before = catalog_.task(change.node, change.key);
     catalog_.observed_changed(observed_, change.node, change.key);
     if (const auto after = catalog_.task(change.node, change.key)) {
-      if (ctx_.setup.watcher && !before) ctx_.setup.watcher->task_heard(*after);
+      if (ctx_.setup.watcher && (!before || before->term != after->term))
+        ctx_.setup.watcher->task_heard(*after);
       note_task(before.get(), *after, now);
       continue;
     }
