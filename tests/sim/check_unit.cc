@@ -368,12 +368,11 @@ void UnitChecker::restores(size_t host, const std::string& project, const Wishes
            [&] { return restore + " rolls back " + other; });
   for (const StorageItem& item : items) {
     if (is_definition(item)) continue;
-    // A failover has come before it joined the unit, so its containers and writes are elsewhere.
+    // It has never joined the unit, and its containers are elsewhere. So nothing on this host shows
+    // that it shares the restored project's own folder.
     const auto never_arrived = [&](const Wish& wish) {
-      const auto is_its = [&](uint64_t write) { return writes_.at(write).app == wish.app; };
-      return !wish.has_joined && wish.host != host &&
-             docker(host).ids_of(wish.file.project).empty() &&
-             std::ranges::none_of(contents_[item].writes, is_its);
+      return !wish.has_joined && wish.host != host && wish.file.folder != item.name &&
+             docker(host).ids_of(wish.file.project).empty();
     };
     for (const auto& [other, wish] : wishes_)
       if (wish.state != Wish::State::kRemoved && wish.writes(item) && !never_arrived(wish))
