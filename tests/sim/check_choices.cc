@@ -64,8 +64,10 @@ class ChoiceChecker final : public Checker {
     for (size_t host = 0; host < 2; ++host) {
       const FakeCopiers::Disk& disk = copiers_.disk(host);
       const CopySet* set = fleet_.hosts[host]->set();
-      for (const auto& [item, copy] : disk.ledger)
+      for (const auto& [item, copy] : disk.ledger) {
         if (copied_.contains(item)) known_roots_.insert(copy.root);
+        generations_[{host, item}] = copy.rank.generation;
+      }
       if (set == nullptr || set->primary != world.host(host).id()) continue;
       for (const auto& [project, wish] : wishes_)
         for (const StorageItem& item : wish.deleted)
@@ -90,7 +92,13 @@ class ChoiceChecker final : public Checker {
         // An empty one may remain of an earlier turn, until the project arrives.
         const Folder* found = copiers_.disk(serving).in_place(item);
         // A host keeps one that it had made and written just before it failed, and never listed.
-        if (found != nullptr && !found->writes.empty() && !known_roots_.contains(found->root))
+        const bool unlisted =
+            found != nullptr && !found->writes.empty() && !known_roots_.contains(found->root);
+        // It also keeps one that it has started on while it was cut off, and the other has removed.
+        const Copies& others = copiers_.disk(1 - serving).ledger;
+        const bool chosen = others.contains(item) && others.at(item).role == CopyRole::kPrimary &&
+                            others.at(item).rank.generation > generations_[{serving, item}];
+        if (unlisted || chosen)
           copied_.erase(item);
         else if (wish.settled)
           expect(world, "removed volumes",
@@ -110,7 +118,8 @@ class ChoiceChecker final : public Checker {
   const UnitChecker& unit_;
   std::set<StorageItem> copied_;   ///< volumes that have been protected since they were last made
   std::set<StorageItem> removed_;  ///< of those
-  std::set<std::string> known_roots_;  ///< of their copies
+  std::set<std::string> known_roots_;                               ///< of their copies
+  std::map<std::pair<size_t, StorageItem>, uint64_t> generations_;  ///< by host, as last seen
   bool has_own_project_ = false;
   bool was_home_ = false;  ///< the second host
   Instant next_look_ = Instant::min();

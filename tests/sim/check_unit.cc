@@ -519,7 +519,14 @@ void UnitChecker::check_content(size_t host, const StorageItem& item) {
   content.writes = found;
   if (content.given_up_at >= content.changed_at || (!knows_faults && world_.was_disturbed()))
     return count("accepted losses");
-  expect(world_, "losses", disorder_at_[from] >= content.changed_at - kUnitLook,
+  // The standby keeps a part as of one instant, so none of it is copied after its disk has failed.
+  const CopySet* set = fleet_.hosts[host]->set();
+  const PartFate* part = set == nullptr ? nullptr : set->fate_of(item);
+  const bool disk_failed =
+      part != nullptr && std::ranges::any_of(part->items, [&](const auto& one) {
+        return copiers_.disk(from).lacks_disk_of(one);
+      });
+  expect(world_, "losses", disk_failed || disorder_at_[from] >= content.changed_at - kUnitLook,
          [&] { return loss + ", after an orderly switch"; });
   expect(world_, "losses", !undoes_restore, [&] { return loss + ", from before its restore"; });
   expect(world_, "losses", !left, [&] { return loss + ", although it was left there"; });
