@@ -50,8 +50,10 @@ unit() {
         [ -e "$files/live/$id" ] && return 0
         for project in ${projects:-''}; do
           true >"$files/fresh/$id.$project" || shut=$project/
-          # For the next boot. kith has recorded the containers that it starts itself.
-          [ -e "$files/owed/$id" ] || { true >"$lasting/$id.$project" && sync "$lasting/$id.$project"; } 2>/dev/null
+          # For the next boot, if it may be an update of its own project.
+          case $found in *"project\":\"$project\""* | *"Name\":\"/$project\""*)
+            [ -e "$files/owed/$id" ] || { true >"$lasting/$id.$project" && sync "$lasting/$id.$project"; } 2>/dev/null ;;
+          esac
         done
         [ -z "$shut" ] && true >"$files/live/$id" && return 0
       fi ;;

@@ -84,7 +84,10 @@ TEST_CASE_FIXTURE(GateBench, "gate: what passes is registered, and cannot start 
   REQUIRE(creates(kOfBlog));
   CHECK(has("live/c1"));
   CHECK(has("fresh/c1.blog"));
-  CHECK(std::filesystem::exists(top + "/data/fresh/host-nas/c1.blog"));
+  CHECK(std::filesystem::remove(top + "/data/fresh/host-nas/c1.blog"));
+  std::filesystem::remove(top + "/run/host-nas/live/c1");
+  REQUIRE(creates(R"({"Source":"/volumes/blog_db/_data"})"));
+  CHECK_FALSE(std::filesystem::exists(top + "/data/fresh/host-nas/c1.blog"));
   CHECK_FALSE(call("start").empty());
   CHECK(call("exec") == "--log log exec --ignore-paused --bundle b c1\n");
   std::filesystem::remove(top + "/run/host-nas/permit");

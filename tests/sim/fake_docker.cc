@@ -263,6 +263,12 @@ void FakeDocker::start_daemon() {
 void FakeDocker::lose_power() {
   stop_daemon(false);
   std::set<std::string> fresh = marks[GateMark::kFresh];
+  // The gate syncs only the mark for a container's own project, unless kith has started it.
+  std::erase_if(fresh, [&](const std::string& file) {
+    const Inspected* seen = view_.find(file.substr(0, file.find('.')));
+    return seen != nullptr &&
+           (file != seen->id + "." + seen->project || marks[GateMark::kOwed].contains(seen->id));
+  });
   marks = {};
   marks[GateMark::kFresh] = std::move(fresh);
   clearances.clear();
