@@ -741,9 +741,13 @@ void UnitKeeper::shut_for_restore(Turn& turn, const std::string& name) {
 /// Gives each project that is ready its part of the permit, and takes it from the others.
 void UnitKeeper::open(Turn& turn) {
   const bool one_held = defective(Defect::kOneHoldsAll) && !turn.order.held.empty();
+  // A restore would undo a stop that has yet to count, or cut a restart in half.
+  const bool restore_waits = std::ranges::any_of(projects_, [&](const auto& one) {
+    return turn.restoring.contains(one.first) && one.second.stopping_since != kNever;
+  });
   for (auto& [name, project] : projects_) {
     if (turn.restoring.contains(name)) {
-      shut_for_restore(turn, name);
+      if (!restore_waits) shut_for_restore(turn, name);
       continue;
     }
     if (project.phase < ProjectPhase::kReady || one_held) {

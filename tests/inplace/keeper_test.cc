@@ -613,6 +613,28 @@ TEST_CASE_FIXTURE(Home, "keeper: a restore stops only its project, and leaves it
   CHECK(docker.containers().at(id("wiki")).started == wiki_started);
 }
 
+TEST_CASE_FIXTURE(Home, "keeper: a restore starts nothing that was stopped just before it") {
+  docker.compose_stop("wiki");
+  wait(1s);
+  order.restoring = {"blog", "wiki"};
+  wait(1s);
+  bool restarted = false;
+  SUBCASE("for good") {}
+  SUBCASE("as half of a restart") {
+    REQUIRE(docker.start(id("wiki")));
+    restarted = true;
+  }
+  wait(kStopCountsAfter);
+  wait(1s);
+  REQUIRE(phase("wiki") == ProjectPhase::kRestoring);
+  REQUIRE_FALSE(runs("blog"));
+  REQUIRE_FALSE(runs("wiki"));
+  order.restoring.clear();
+  wait(1s);
+  CHECK(runs("blog"));
+  CHECK(runs("wiki") == restarted);
+}
+
 TEST_CASE_FIXTURE(Home, "keeper: a project stays stopped for its restore through a reboot") {
   order.restoring = {"blog"};
   wait(1s);
