@@ -383,6 +383,15 @@ class ProjectReader {
     }
   }
 
+  /// Two projects that are removed together must not each leave their shared data to the other. The
+  /// first by name keeps it.
+  bool leaves_too(const std::string& other) {
+    const std::string& folder = unit_.projects.at(other).folder;
+    return other > project_ && covers(placed_, unit_.definition(other)) &&
+           !docker_.projects().contains(other) &&
+           (folder.empty() || look(folder).kind == PathKind::kMissing);
+  }
+
   /// Another project writes the item, and this one was renamed or removed. One that is only down
   /// still has its folder to itself.
   bool has_passed_on(const StorageItem& item) {
@@ -391,16 +400,18 @@ class ProjectReader {
       const auto& [name, other] = entry;
       return name != project_ && !other.containers.empty() && other.items.contains(item) &&
              other.waits_for(item) &&
-             (now_.folder.empty() || other.folder == now_.folder || is_deleted(now_.folder));
+             (now_.folder.empty() || other.folder == now_.folder || is_deleted(now_.folder)) &&
+             !leaves_too(name);
     });
   }
 
   /// It only reads the item, or has it with a parent folder. Away from home, an item that
   /// no other project lists has yet to be taken back there.
-  [[nodiscard]] bool is_borrowed(const StorageItem& item) const {
+  [[nodiscard]] bool is_borrowed(const StorageItem& item) {
     const auto holds_it = [&](const auto& parent) { return path_within(item.name, parent.first); };
     const auto lists_it = [&](const auto& other) {
-      return other.first != project_ && other.second.writes(item);
+      return other.first != project_ && other.second.writes(item) &&
+             !(std::ranges::any_of(other.second.parents, holds_it) && leaves_too(other.first));
     };
     return (listed_.read_only.contains(item) ||
             (item.name != now_.folder && std::ranges::any_of(listed_.parents, holds_it))) &&

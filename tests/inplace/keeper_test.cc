@@ -904,6 +904,24 @@ TEST_CASE_FIXTURE(Parent, "keeper: the rest of a removed project is listed until
   CHECK(found("tool").removed);
 }
 
+TEST_CASE_FIXTURE(Parent, "keeper: one of two writers that are removed together keeps the rest") {
+  for (const std::string name : {"tool", "old"}) {
+    up(name, {{folder("/srv/a"), true}});
+    REQUIRE(list(name).writes(rest));
+  }
+  order.at_home = false;
+  for (const char* name : {"tool", "old"}) docker.compose_down(name);
+  SUBCASE("the list still has their containers") {}
+  SUBCASE("it shows them as down") {
+    wait(5s);
+    for (const char* name : {"tool", "old"}) REQUIRE(list(name).containers.empty());
+  }
+  disk.paths.erase("/srv/a/tool");
+  disk.paths.erase("/srv/a/old");
+  wait(5s);
+  CHECK(found("tool").removed != found("old").removed);
+}
+
 TEST_CASE_FIXTURE(Parent, "keeper: beside 0.6.0, an entry that is removed counts as deleted") {
   unit.has_rests = false;
   SUBCASE("on the first home") {}
