@@ -105,6 +105,15 @@ std::string project_in(const std::string& fresh) {
   return fresh.substr(fresh.find('.') + 1);
 }
 
+/// Whether the project has left the list to go on here, unprotected. Only the home skips one.
+bool stays_here(const UnitOrder& order, const std::string& project) {
+  const HostUnit& unit = *order.unit;
+  const bool is_home = order.at_home || order.new_home;
+  if (unit.projects.contains(project) || order.outdated.contains(project)) return false;
+  return unit.behind.contains(project) ? is_home != unit.behind_on.contains(project)
+                                       : is_home && unit.skipped.contains(project);
+}
+
 /// kith never removes a running container.
 [[maybe_unused]] bool runs_any(const DockerView& docker, const std::set<std::string>& ids) {
   return std::ranges::any_of(ids, [&](const std::string& id) {
@@ -240,6 +249,7 @@ void UnitKeeper::advance(Step& step, const HostOrders& orders, const CommitMemor
     starter_.forget();
     ailments_ = {};
   }
+  if (order.unit && order.goal != Goal::kServe && !turn.marks.permit) hold_unlisted(turn);
   if (order.goal == Goal::kStop) return stop(turn);
   remove_deleted(turn);
   if (step.over()) return;
@@ -279,6 +289,7 @@ Instant UnitKeeper::next_deadline(const DockerView& docker, Instant now) const {
 
 void UnitKeeper::stand_by(Turn& turn) {
   projects_.clear();
+  meant_to_run_.clear();
   for (const auto& [item, clearance] : std::map(turn.step.sight.clearances))
     if (clearance && item.name.starts_with(turn.item_of("").name)) turn.step.clear(item, {});
   if (turn.order.coming)
@@ -615,11 +626,27 @@ void UnitKeeper::record(Turn& turn, Stops stops) {
     else
       found_[name] = std::move(reading.candidate);
   }
+  meant_to_run_.clear();
+  for (const auto& [name, project] : projects_)
+    if (const Definition* definition = turn.definition(name);
+        definition != nullptr && project.phase >= ProjectPhase::kReady)
+      for (const Container& one : definition->containers)
+        if (one.wanted) meant_to_run_.insert(one.id);
   for (const std::string& file : recorded) turn.mark(Mark::kFresh, file, false);
   std::erase_if(examined_, [&](const auto& one) { return turn.docker.find(one.first) == nullptr; });
 }
 
 // --- Taking over ---------------------------------------------------------------------------------
+
+/// The list can lose a project between two tasks, and no definition would then start it again.
+void UnitKeeper::hold_unlisted(Turn& turn) const {
+  const size_t before = turn.memory.held.size();
+  for (const std::string& id : meant_to_run_)
+    if (const Inspected* seen = turn.docker.find(id);
+        seen != nullptr && !seen->active() && stays_here(turn.order, seen->project))
+      turn.memory.held.insert(id);
+  if (turn.memory.held.size() != before) turn.commit(turn.memory);
+}
 
 void UnitKeeper::begin_task(Turn& turn) {
   if (std::exchange(prepared_task_, turn.order.task) == turn.order.task) return;
@@ -812,7 +839,8 @@ void UnitKeeper::owe_refused(Turn& turn) const {
   const auto may_start = [&](const Inspected& seen) {
     if (!seen.recordable()) return false;
     if (!projects_.contains(seen.project))
-      return !turn.memory.served.projects.contains(seen.project);
+      return !turn.memory.served.projects.contains(seen.project) ||
+             turn.marks[Mark::kOpen].contains(seen.project);
     const Definition* definition = turn.definition(seen.project);
     return definition == nullptr ? phase_of(seen.project) >= ProjectPhase::kReady
                                  : definition->author == turn.author && definition->find(seen.id);
@@ -921,14 +949,21 @@ void UnitKeeper::stop(Turn& turn) {
   found_.clear();
   if (std::exchange(stopped_, true)) return;
   turn.step.add(RemovePermit{name_});
+  const auto hold_if_outside = [&](const Inspected& seen) {
+    if (seen.recordable() && (!turn.memory.served.projects.contains(seen.project) ||
+                              (turn.order.unit && (turn.unit().skipped.contains(seen.project) ||
+                                                   stays_here(turn.order, seen.project)))))
+      turn.memory.held.insert(seen.id);
+  };
   std::vector<const Inspected*> running;
   for (const std::string& id : turn.marks[Mark::kLive])
     if (const Inspected* seen = turn.docker.find(id); seen != nullptr && seen->active()) {
       running.push_back(seen);
-      if (seen->recordable() && (!turn.memory.served.projects.contains(seen->project) ||
-                                 (turn.order.unit && turn.unit().skipped.contains(seen->project))))
-        turn.memory.held.insert(id);
+      hold_if_outside(*seen);
     }
+  // The next task begins without these marks.
+  for (const std::string& id : turn.marks[Mark::kOwed])
+    if (const Inspected* seen = turn.docker.find(id)) hold_if_outside(*seen);
   turn.commit(turn.memory);
   if (!running.empty()) turn.step.add(stop_order(running, turn.order.hands_over));
 }

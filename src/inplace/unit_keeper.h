@@ -56,6 +56,7 @@ class UnitKeeper {
   void stand_by(Turn& turn);
   void remove_deleted(Turn& turn);
   void classify(Turn& turn);
+  void hold_unlisted(Turn& turn) const;
   void begin_task(Turn& turn);
   void create(Turn& turn);
   void adopt(Turn& turn);
@@ -85,6 +86,8 @@ class UnitKeeper {
   std::string stopped_task_;  ///< whose last state is recorded
   /// By container: the start after which its injected files were recorded.
   std::map<std::string, WallTime> examined_;
+  /// As last recorded: the wanted containers of the projects that are ready here.
+  std::set<std::string> meant_to_run_;
   std::set<std::string> creating_;  ///< the projects of the last step's Create
   Create provided_;                 ///< the networks and tags of that
   UnitCandidates found_;

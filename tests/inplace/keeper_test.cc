@@ -176,6 +176,72 @@ TEST_CASE_FIXTURE(Home, "keeper: a skipped project stays behind the gate until t
   }
 }
 
+TEST_CASE_FIXTURE(Home, "keeper: a project that leaves the list between two tasks starts again") {
+  order.at_home = true;
+  docker.compose_stop("wiki");
+  pass(Goal::kStop);
+  REQUIRE_FALSE(runs("blog"));
+  bool starts = true;
+  const auto skip = [&] {
+    unit.projects.erase("blog");
+    unit.projects.erase("wiki");
+    unit.skipped = {"blog", "wiki"};
+  };
+  SUBCASE("it is skipped") skip();
+  SUBCASE("the standby has refused it") {
+    unit.projects.erase("blog");
+    unit.behind["blog"] = "its port is taken";
+  }
+  SUBCASE("it is skipped after a reboot") {
+    reboot();
+    pass(Goal::kHold);
+    skip();
+  }
+  SUBCASE("it is skipped, and the host reboots") {
+    skip();
+    pass(Goal::kHold);
+    reboot();
+  }
+  SUBCASE("but not if another host has run it") {
+    skip();
+    order.outdated = {"blog"};
+    starts = false;
+  }
+  SUBCASE("nor if a new home has skipped it") {
+    skip();
+    order.at_home = starts = false;
+  }
+  serve();
+  CHECK(runs("blog") == starts);
+  CHECK_FALSE(runs("wiki"));
+}
+
+TEST_CASE_FIXTURE(Home, "keeper: a skipped project starts although its first attempt fails") {
+  REQUIRE(docker.compose_up({"blog", "/srv/blog", 1, {{folder("/srv/blog"), true}}, 8001}));
+  wait(1s);
+  const auto running = [&] {
+    return std::ranges::count_if(docker.ids_of("blog"), [&](const std::string& id) {
+      return docker.containers().at(id).active();
+    });
+  };
+  REQUIRE(running() == 2);
+  pass(Goal::kStop);
+  docker.taken_ports.insert(8001);
+  serve();
+  unit.projects.erase("blog");
+  unit.skipped = order.leaving = {"blog"};
+  wait(1s);
+  REQUIRE(running() == 1);
+  SUBCASE("under the same task") {}
+  SUBCASE("under the next one") {
+    pass(Goal::kStop);
+    serve();
+  }
+  docker.taken_ports.clear();
+  wait(Starter::kRetry);
+  CHECK(running() == 2);
+}
+
 TEST_CASE_FIXTURE(Home, "keeper: a container that runs is never removed or replaced") {
   const std::string before = id("blog");
   docker.remove_permit();
