@@ -38,6 +38,15 @@ def site(port: int, **keys: Any) -> Json:
     return service(f"httpd -p {port} -h /data", **{"volumes": ["./data:/data"], **place, **keys})
 
 
+def unit_record(host: Host) -> Json:
+    spec = next(one["Spec"] for one in host.kith.get("/services") if one["Spec"]["Name"] == f"{UNIT}_containers")
+    return dict(json.loads(spec["Labels"]["io.kith.in-place"]))
+
+
+def items(host: Host, project: str) -> list[str]:
+    return sorted(name.rpartition("/")[2] for name in unit_record(host)["projects"][project]["items"])
+
+
 class Homelab(Terminal):
     def __init__(self, lab: Lab, agents: bool = True) -> None:
         super().__init__(lab, "stacks")

@@ -1,6 +1,5 @@
 """The rest of a folder that holds other projects' data is one item, whatever comes and goes in it."""
 
-import json
 import re
 import time
 
@@ -10,22 +9,13 @@ import versions
 from cases import case
 from copies import kept, kill_copier, mount_small_disk, slow_link
 from home_projects import HOME, store, wait_fates, wait_running
-from homelab import UNIT, Homelab, Json, running, service, site, starts
+from homelab import Homelab, items, running, service, site, starts, unit_record
 from host import Host
 from outside import RestServer
 from polling import wait_for
 
 # As SQLite does, it has a log only while it runs. It also saves a file when it stops.
 HOUSE = "cd /config; cat saved && rm saved; touch db-wal; trap 'rm db-wal; echo the last state > saved; exit' TERM; sleep 1d & wait"
-
-
-def unit_record(host: Host) -> Json:
-    spec = next(one["Spec"] for one in host.kith.get("/services") if one["Spec"]["Name"] == f"{UNIT}_containers")
-    return dict(json.loads(spec["Labels"]["io.kith.in-place"]))
-
-
-def items(host: Host, project: str) -> list[str]:
-    return sorted(name.rpartition("/")[2] for name in unit_record(host)["projects"][project]["items"])
 
 
 def move(home: Homelab, source: Host, target: Host, *projects: str) -> None:
@@ -261,6 +251,32 @@ def a_reader_of_a_parent_folder_that_is_added_on_the_standby_returns_and_each_ho
 @case(**HOME | {"patient": True})
 def a_reader_of_a_parent_folder_that_is_added_on_the_former_home_returns_and_protects_the_new_homes_files(lab):
     add_a_reader_away(Homelab(lab), changes_home=True)
+
+
+@case(**HOME | {"patient": True})
+def a_file_manager_that_is_removed_while_the_home_is_down_is_forgotten_once_its_files_are_home(lab):
+    home = Homelab(lab)
+    nas, nuc = home.primary, home.standby
+    home.up("git", {"app": site(8001)})
+    home.up("mail", {"app": site(8002)})
+    home.protect("--return-after 5s")
+    home.wait_protected(nas, "git", "mail")
+    home.cut_power(nas)
+    wait_running(nuc, "git", "mail")
+
+    home.run(nuc, "cd git; docker compose down -v; cd ..; mv git chat; cd chat; docker compose up -d")
+    wait_for(lambda: set(home.projects(nuc)) == {"chat", "mail"}, 60, "the old name is forgotten", every=0.5)
+    home.up("git", {"app": site(8003, volumes=["./data:/data", "..:/other"])}, nuc)
+    wait_for(lambda: items(nuc, "git") == [".kith-rest-h1", "git"], 60, "the rest is listed", every=0.5)
+    wait_for(lambda: not unit_record(nuc)["taking"], 60, "the standby has claimed it", every=0.5)
+    nuc.docker("exec", "git-app-1", "sh", "-c", "echo -n uploaded > /other/letter")
+    home.run(nuc, "cd git; docker compose down -v; cd ..; rm -r git")
+    wait_for(lambda: items(nuc, "git") == [".kith-rest-h1"], 60, "only the rest keeps it listed", every=0.5)
+
+    home.boot(nas)
+    wait_running(nas, "chat", "mail", timeout=120)
+    wait_for(lambda: set(home.projects(nas)) == {"chat", "mail"}, 60, "kith forgets it", every=0.5)
+    assert home.run(nas, "cat letter") == "uploaded" and not home.file(nas, "git").exists()
 
 
 @case(**HOME | {"patient": True})

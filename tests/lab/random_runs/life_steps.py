@@ -154,6 +154,7 @@ def rename(world: World) -> bool:
             world.remnants[old] = Project(old, 0, runs=False)
         project.name = new
         world.owned[new] = world.owned.pop(old)
+        world.note_removal(project, old)
         up(world, project)
     return bool(project)
 
@@ -189,6 +190,7 @@ def delete(world: World, project: Project) -> None:
         world.run(world.primary, f"systemctl disable --now {project.name}; rm /etc/systemd/system/{project.name}.service")
     world.type(f"cd {project.name}; docker compose down -v; cd ..; rm -r {' '.join(project.folders)}")
     del world.owned[project.name]
+    world.note_removal(project, project.name)
     forget_loose_files(world, project)
     world.broken.pop(project.name, None)
     world.snapshot.pop(project.number, None)

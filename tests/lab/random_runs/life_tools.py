@@ -79,7 +79,7 @@ def remove_tool(world: World) -> bool:
         with sparing_the_others(world, tool):
             delete(world, tool)
             name = tool.name
-            world.until(lambda: name not in world.listed(), f"kith forgets {name}")
+            world.until(lambda: world.is_forgotten(name), f"kith forgets {name}")
             if world.idle.init:
                 world.wait_copied()
     return bool(tool)

@@ -15,13 +15,13 @@ import stored_names
 import suggestions
 import versions
 from docker_http import ApiError
-from homelab import UNIT, Homelab, Json, fenced, running, starts
+from homelab import UNIT, Homelab, Json, fenced, items, running, starts
 from host import CommandFailed, Host
 from lab import Lab
 from outside import RestServer
 from polling import wait_for
 from random_runs.chaos_events import COPIER_PORT
-from random_runs.life_twin import Project, State, containers_of, named_volumes, state_of
+from random_runs.life_twin import Project, Role, State, containers_of, named_volumes, state_of
 
 PATIENCE_S = int(os.environ.get("KITH_LIFE_PATIENCE", 240))  # several runs may share two cores
 LEASE_S = 10  # longer than the default, because a busy machine must not cause a failover of its own
@@ -52,6 +52,7 @@ class World(Homelab):
         self.serving: Host = self.primary
         self.owned: dict[str, Project] = {}
         self.remnants: dict[str, Project] = {}  # old names of renamed projects, whose volume still exists
+        self.lingering: set[str] = set()  # removed away from home, and listed until the rest of the parent is back there
         self.left: set[str] = set()  # on the other host
         self.pruned_while_left: set[str] = set()  # the host that serves has lost their images
         self.occupied: dict[str, Any] = {}  # a program on the standby has the port of these projects
@@ -96,6 +97,17 @@ class World(Homelab):
         """Whether the parent of the projects' folders is protected, and here."""
         tools = [project for project in self.owned.values() if project.mounts_parent]
         return bool(tools) and all(tool in self.here() for tool in tools)
+
+    def note_removal(self, project: Project, name: str) -> None:
+        """The owner has removed or renamed the project of that name. The rest of its parent goes home with it, or with a manager."""
+        has_manager = any(one.role == Role.MANAGER for one in self.here())
+        if project.mounts_parent and self.serving is self.standby and not has_manager:
+            self.lingering.add(name)
+
+    def is_forgotten(self, name: str) -> bool:
+        """One that lingers has nothing but that rest."""
+        one = self.listed().get(name)
+        return one is None or name in self.lingering and not one["containers"] and items(self.serving, name) == [".kith-rest-h1"]
 
     def awaited_by(self, project: Project) -> list[str]:
         """The projects that were left, and whose data it mounts."""
@@ -382,6 +394,7 @@ class World(Homelab):
     def check(self) -> None:
         """The host that serves is as the twin, apart from the projects that it lists as left on the other host."""
         assert not self.faults, self.faults
+        self.lingering = {name for name in self.lingering - set(self.owned) if self.serving is self.standby or name in self.left}
         theirs = containers_of(self.twin)
         projects = [*self.here(), *(one for name, one in self.remnants.items() if name not in self.left)]
         expected = {project.name: state_of(self, self.twin, project, theirs.get(project.name, {})) for project in projects}
@@ -398,7 +411,9 @@ class World(Homelab):
 
         def all_listed() -> bool:
             listed = self.listed()
-            assert set(self.owned) <= set(listed) <= {*self.owned, *self.remnants}, f"it lists {sorted(listed)} for {sorted(self.owned)}"
+            assert set(self.owned) <= set(listed), f"it lists {sorted(listed)} for {sorted(self.owned)}"
+            for name in set(listed) - {*self.owned, *self.remnants}:
+                assert self.is_forgotten(name), f"it lists {name}, which was removed"
             for project in self.here():
                 one = listed[project.name]
                 assert not one["behind"], one["behind"]
