@@ -9,11 +9,13 @@
 #include <cerrno>
 #include <mutex>
 #include <sstream>
+#include <utility>
 
 #include "base/shell_word.h"
 #include "io/standby_marker.h"
 #include "state/host_paths.h"
 #include "volumes/access.h"
+#include "volumes/private_link.h"
 #include "volumes/tree/files.h"
 #include "volumes/tree/root.h"
 
@@ -55,6 +57,19 @@ mode_t shut_out_by_mode(mode_t mode) {
   return (mode & S_IXGRP) == 0 ? S_IRWXG | S_IRWXO : S_IRWXO;
 }
 
+/// Adds a folder further in. A group passes only if it passes all of them.
+void add_guard(std::optional<ParentFolder>& guard, ParentFolder inner) {
+  if (shut_out_by_mode(inner.mode) == 0) return;
+  if (guard) {
+    if (inner.uid == 0) inner.uid = guard->uid;
+    if (inner.gid != guard->gid || (guard->mode & S_IXGRP) == 0) inner.mode &= ~S_IRWXG;
+    if (inner.acl != guard->acl) inner.acl.clear();
+  }
+  inner.mode &= ~shut_out_by_mode(inner.mode);
+  inner.mount = false;
+  guard = std::move(inner);
+}
+
 mode_t shut_out(const std::string& path, const ParentFolders& source) {
   std::vector<std::string> folders = folders_above(path);
   folders.push_back(path + "/..");
@@ -66,13 +81,28 @@ mode_t shut_out(const std::string& path, const ParentFolders& source) {
 
 /// A new folder makes up for the protection that this host's existing ones lack.
 ParentFolder guarding(const std::string& folder, const ParentFolders& source) {
-  mode_t bits = shut_out(folder, source);
+  std::optional<ParentFolder> guard = guard_of(folder, source);
   for (const auto& [key, hidden] : source)
-    if (key.ends_with("/..") && parent_of(parent_of(key)) == folder)
-      bits |= shut_out_by_mode(hidden.mode);
-  ParentFolder like = source.at(folder);
-  like.mode &= ~(bits & ~shut_out_here(folder));
-  return like;
+    if (key.ends_with("/..") && parent_of(parent_of(key)) == folder) add_guard(guard, hidden);
+  const ParentFolder& like = source.at(folder);
+  const mode_t kept_out = shut_out_here(folder) | shut_out_by_mode(like.mode);
+  return guard && (shut_out_by_mode(guard->mode) & ~kept_out) != 0 ? closed_like(like, *guard)
+                                                                   : like;
+}
+
+/// Without the folders that links hide.
+ParentFolders named_parents(const std::string& path) {
+  const std::vector<std::string> mounts = mount_points("/proc/self/mounts");
+  const auto acl_of = [](const std::string& folder) {
+    const auto opened = open_root(folder);
+    return opened ? read_acl(opened->get()).value_or("") : "";
+  };
+  ParentFolders out;
+  for (const std::string& folder : folders_above(path))
+    if (struct stat info{}; stat(folder.c_str(), &info) == 0)
+      out[folder] = {info.st_mode & ALLPERMS, info.st_uid, info.st_gid,
+                     std::ranges::count(mounts, folder) != 0, acl_of(folder)};
+  return out;
 }
 
 /// It has only the copier's own names and folders, and belongs to no other user than the source's.
@@ -107,12 +137,6 @@ std::string closable_parent(const std::string& path, const ParentFolders& source
         is_unused_parent(folder, source))
       return folder;
   return {};
-}
-
-/// False, with errno.
-bool make_like(const Fd& folder, const ParentFolder& like) {
-  return folder && fchown(folder.get(), like.uid, like.gid) == 0 &&
-         write_acl(folder.get(), like.acl) && fchmod(folder.get(), like.mode) == 0;
 }
 
 /// It gets its name last, so that a power cut leaves no folder with the wrong owner.
@@ -155,18 +179,13 @@ Status check_fstab(const std::string& path) {
 }
 
 ParentFolders parents_of(const std::string& path) {
-  const std::vector<std::string> mounts = mount_points("/proc/self/mounts");
-  const auto acl_of = [](const std::string& folder) {
-    const auto opened = open_root(folder);
-    return opened ? read_acl(opened->get()).value_or("") : "";
-  };
-  ParentFolders out;
-  for (const std::string& folder : folders_above(path))
-    if (struct stat info{}; stat(folder.c_str(), &info) == 0)
-      out[folder] = {info.st_mode & ALLPERMS, info.st_uid, info.st_gid,
-                     std::ranges::count(mounts, folder) != 0, acl_of(folder)};
-  if (const mode_t hidden = shut_out(path, out) == 0 ? shut_out_here(path) : 0; hidden != 0)
-    out[path + "/.."] = {ACCESSPERMS & ~hidden};
+  ParentFolders out = named_parents(path);
+  if (const mode_t hidden = shut_out(path, out) == 0 ? shut_out_here(path) : 0; hidden != 0) {
+    const std::string real = resolved(path).value_or(path);
+    ParentFolder& guard = out[path + "/.."];
+    guard = guard_of(real, named_parents(real)).value_or(ParentFolder{ACCESSPERMS});
+    guard.mode &= ~hidden;
+  }
   return out;
 }
 
@@ -189,7 +208,8 @@ Status check_parents(const std::string& path, const ParentFolders& source) {
   const std::vector<std::string> folders = folders_above(path);
   const auto missing = std::ranges::find(folders, std::string(), identity_of);
   if (missing == folders.end()) {
-    if (broken_link_in(path).empty() || !is_bare(parent_of(*real))) return {};
+    if (broken_link_in(path).empty() || is_private_path(*real) || !is_bare(parent_of(*real)))
+      return {};
     return fail(ErrorCode::kInvalid,
                 path + " is a broken link there. Mount its disk, or run `mkdir -p " +
                     shell_word(*real) + "`");
@@ -230,6 +250,31 @@ void close_parents(const std::string& path, const ParentFolders& source) {
       !make_like(*opened, guarding(folder, source)) || exposed_to(path, source) != 0)
     (void)fchmod(opened->get(), info.st_mode & ALLPERMS & ~users);
   (void)fsync(opened->get());
+}
+
+std::optional<ParentFolder> guard_of(const std::string& path, const ParentFolders& source) {
+  std::vector<std::string> folders = folders_above(path);
+  folders.push_back(path + "/..");
+  std::optional<ParentFolder> guard;
+  for (const std::string& folder : folders)
+    if (source.contains(folder)) add_guard(guard, source.at(folder));
+  return guard;
+}
+
+ParentFolder closed_like(ParentFolder folder, const ParentFolder& guard) {
+  constexpr int kOtherToGroup = 3;
+  const bool group_passes = (guard.mode & S_IXGRP) != 0;
+  // Any other owner may be in that group.
+  if (guard.uid != 0 && (folder.uid == 0 || !group_passes)) folder.uid = guard.uid;
+  if (group_passes && std::exchange(folder.gid, guard.gid) != guard.gid)
+    folder.mode = (folder.mode & ~S_IRWXG) | (folder.mode & S_IRWXO) << kOtherToGroup;
+  folder.mode &= ~shut_out_by_mode(guard.mode);
+  return folder;
+}
+
+bool make_like(const Fd& folder, const ParentFolder& like) {
+  return folder && fchown(folder.get(), like.uid, like.gid) == 0 &&
+         write_acl(folder.get(), like.acl) && fchmod(folder.get(), like.mode) == 0;
 }
 
 mode_t shut_out_by(const struct stat& info) {

@@ -4,6 +4,7 @@
 
 #include <sys/stat.h>
 
+#include <optional>
 #include <string>
 
 #include "state/file_bundle.h"
@@ -33,6 +34,15 @@ namespace kith::volumes {
 [[nodiscard]] Status make_parents(const std::string& path, const ParentFolders& source);
 /// If `path` is exposed, closes a folder above it in which this host has no files of its own.
 void close_parents(const std::string& path, const ParentFolders& source);
+
+/// Stands for all the folders above `path` that keep other users out on the source. None: all may
+/// pass.
+[[nodiscard]] std::optional<ParentFolder> guard_of(const std::string& path,
+                                                   const ParentFolders& source);
+/// A folder or file that keeps out whom `guard` does, and stays open to its owner and its group.
+[[nodiscard]] ParentFolder closed_like(ParentFolder folder, const ParentFolder& guard);
+/// Sets the owner, the ACLs and the mode. False, with errno.
+[[nodiscard]] bool make_like(const Fd& folder, const ParentFolder& like);
 
 // These give S_IRWXO for other users, and S_IRWXG for the group.
 /// Those whom that file or folder of this host keeps out.

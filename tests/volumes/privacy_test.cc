@@ -7,11 +7,14 @@
 
 #include "../skip.h"
 #include "copiers.h"
+#include "io/standby_marker.h"
 #include "state/in_place.h"
+#include "volumes/access.h"
 #include "volumes/copier/jobs.h"
 #include "volumes/copier/privacy.h"
 #include "volumes/copier/receive/preparation.h"
 #include "volumes/parents.h"
+#include "volumes/private_link.h"
 
 namespace kith::volumes::privacy_test {
 
@@ -19,6 +22,10 @@ namespace fs = std::filesystem;
 
 unsigned mode_at(const std::string& path) {
   return static_cast<unsigned>(fs::status(path).permissions());
+}
+
+ParentFolder access_at(const std::string& path) {
+  return parents_of(path + "/name").at(path);
 }
 
 /// `parent` is open here, and private on the source.
@@ -91,6 +98,7 @@ struct OpenHost : Trees {
   CopyHost& copier = *host.copier;
   const std::string parent = copy + "/stacks";
   const StorageItem item{StorageItem::Kind::kPath, parent + "/vault"};
+  const std::string hidden = parent + "/.kith-private/vault";
   const std::string fix = "`chmod o-rwx " + parent + "` there";
   const Copy primary{.role = CopyRole::kPrimary, .lineage = {7, {{1}}, 1}};
   ParentFolders parents;
@@ -130,7 +138,7 @@ TEST_CASE_FIXTURE(OpenHost, "privacy: a project's folder is closed in a shared o
   CHECK(mode_at(item.name) == 0700);
   CHECK(mode_at(parent) == 0755);
 
-  const auto arrive = [&] { CopyTops(copier).adjust(item, item.name, false, {}); };
+  const auto arrive = [&] { CHECK_FALSE(CopyTops(copier).adjust(item, item.name, false, {})); };
   arrive();
   CHECK(mode_at(item.name) == 0700);
   fs::permissions(parent, fs::perms(0700));
@@ -138,19 +146,110 @@ TEST_CASE_FIXTURE(OpenHost, "privacy: a project's folder is closed in a shared o
   CHECK(mode_at(item.name) == 0755);
 }
 
-TEST_CASE_FIXTURE(OpenHost, "privacy: what a container may need stays open, and is reported") {
+TEST_CASE_FIXTURE(OpenHost, "privacy: a closed folder stays open to the private one's users") {
   if (!usable()) return;
-  SUBCASE("a service's folder") {
-    share_parent();
+  share_parent();
+  ParentFolder closed{0700, 1234, 0};
+  SUBCASE("its owner") {
+    parents[parent] = {0700, 1234, 1234};
   }
+  SUBCASE("its group") {
+    parents[parent] = {0750, 0, 2345};
+    closed = {0750, 0, 2345};
+  }
+  const std::string made = parent + "/apps";
+  parents[made] = {0755, 0, 0};
+  must(make_parents(made + "/wiki", parents));
+  CHECK(access_at(made) == closed);
+
+  receive();
+  define(item.name + "/data");
+  CHECK(promote() == "");
+  CHECK(access_at(item.name) == closed);
+  fs::permissions(parent, fs::perms(0700));
+  CHECK_FALSE(CopyTops(copier).adjust(item, item.name, false, {}));
+  CHECK(access_at(item.name) == ParentFolder{0755, 0, 0});
+}
+
+TEST_CASE_FIXTURE(OpenHost, "privacy: a mounted folder keeps its mode behind a link") {
+  if (!usable()) return;
+  parents[parent] = {0750, 1234, 2345};
+  share_parent();
+  receive();
+  size_t kept = 0;
+  SUBCASE("a service's folder") {}
   SUBCASE("a project's folder that is mounted") {
-    share_parent();
     define(item.name);
   }
-  SUBCASE("a reader that is in the private folder's group") {
+  SUBCASE("a crash has followed the link") {
+    remove_standby_marker(item.name);
+    must(make_private_link(item.name, parents.at(parent)));
+  }
+  SUBCASE("this host has files in both places") {
+    remove_standby_marker(item.name);
+    for (const std::string& place : {item.name, hidden}) put_file(place + "/own", "of this host");
+    kept = 2;
+  }
+  CHECK(exposure() == "");
+  CHECK(promote() == "");
+  CHECK(host.kept().size() == kept);
+  CHECK(fs::canonical(item.name) == hidden);
+  CHECK(fs::exists(item.name + "/.env"));
+  CHECK(copier.ledger.find(item)->path == hidden);
+  CHECK(mode_at(item.name) == 0755);
+  CHECK(mode_at(parent) == 0755);
+  if (kept == 0) CHECK(access_at(parent_of(hidden)) == parents.at(parent));
+
+  // The next host learns whom that folder admits.
+  const ParentFolder told = parents_of(item.name).at(item.name + "/..");
+  CHECK((told.uid == 1234 && told.gid == 2345 && (told.mode & S_IRWXO) == 0));
+}
+
+TEST_CASE_FIXTURE(OpenHost, "privacy: a folder's own group may not have passed the private one") {
+  if (!usable()) return;
+  constexpr gid_t kNoGroup = 65534;
+  if (!has_other_members(kNoGroup, 0)) return test::skipped("this needs a user in group 65534");
+  share_parent();
+  const std::string tree = outside + "/tree";
+  fs::create_directories(tree);
+  fs::permissions(tree, fs::perms(0750));
+  REQUIRE(chown(tree.c_str(), 0, kNoGroup) == 0);
+  parents[parent] = {0750, 1234, 1234};
+  CHECK(CopyTops(copier).adjust(item, tree, false, parents) == parents.at(parent));
+  parents[parent].gid = kNoGroup;
+  CHECK_FALSE(CopyTops(copier).adjust(item, tree, false, parents));
+}
+
+TEST_CASE_FIXTURE(OpenHost, "privacy: a new home puts what is only read behind a link too") {
+  if (!usable()) return;
+  share_parent();
+  receive();
+  copier.links.set_orders({{}, {{.items = {item}, .from = {}, .at_own_path = {item}}}},
+                          {host.identity, KeyRing{ClusterKey::generate()}});
+  REQUIRE(connect() == "");
+  REQUIRE(copier.ledger.find(item)->at_own_path);
+  CHECK(fs::canonical(item.name + "/.env") == hidden + "/.env");
+  CHECK(promote() == "");
+  CHECK(copier.ledger.find(item)->path == hidden);
+}
+
+TEST_CASE_FIXTURE(OpenHost, "privacy: a link goes with its last copy") {
+  if (!usable()) return;
+  share_parent();
+  must(make_private_link(item.name, parents.at(parent)));
+  receive();
+  REQUIRE(is_standby_marker(hidden));
+  CHECK(promote(CopyJob::Kind::kDiscard) == "");
+  CHECK_FALSE(fs::is_symlink(item.name));
+  CHECK_FALSE(fs::exists(parent_of(hidden)));
+}
+
+TEST_CASE_FIXTURE(OpenHost, "privacy: what a container sees from above stays, and is reported") {
+  if (!usable()) return;
+  parents[parent].mode = 0750;
+  define(parent);
+  SUBCASE("the parent has files") {
     share_parent();
-    parents[parent].mode = 0750;
-    define(parent);
   }
   SUBCASE("the parent is another user's") {
     REQUIRE(chown(parent.c_str(), 4321, 4321) == 0);
@@ -177,6 +276,7 @@ TEST_CASE_FIXTURE(OpenHost, "privacy: the host that had the data first keeps its
 TEST_CASE_FIXTURE(OpenHost, "privacy: a move is refused before it copies what it would expose") {
   if (!usable()) return;
   share_parent();
+  define(copy);
   CHECK(connect(false).ends_with(fix));
   CHECK_FALSE(copier.ledger.find(item));
   SUBCASE("the command") {
@@ -190,7 +290,7 @@ TEST_CASE_FIXTURE(OpenHost, "privacy: a move is refused before it copies what it
   CHECK(connect(false) == "");
 }
 
-TEST_CASE_FIXTURE(OpenHost, "privacy: a restore closes a folder, or is refused") {
+TEST_CASE_FIXTURE(OpenHost, "privacy: a restore closes or links a folder, or is refused") {
   if (!usable()) return;
   SUBCASE("the parent has no files") {
     CHECK(restore() == "");
@@ -207,6 +307,16 @@ TEST_CASE_FIXTURE(OpenHost, "privacy: a restore closes a folder, or is refused")
   }
   SUBCASE("a mounted folder") {
     share_parent();
+    for (int i = 0; i < 2; ++i) CHECK(restore() == "");
+    CHECK(fs::canonical(item.name + "/.env") == hidden + "/.env");
+    CHECK(mode_at(item.name) == 0755);
+    CHECK(mode_at(parent_of(hidden)) == 0700);
+    CHECK(host.kept().at(0).path.starts_with(parent_of(hidden)));
+  }
+  SUBCASE("a folder that a container sees from above") {
+    share_parent();
+    parents[parent].mode = 0750;
+    define(copy);
     CHECK(restore().ends_with(fix + ", and restore again"));
     CHECK_FALSE(fs::exists(item.name));
     CHECK(restore(0700) == "");

@@ -12,7 +12,6 @@
 #include "cli/projects/project_mounts.h"
 #include "cli/terminal.h"
 #include "io/http.h"
-#include "volumes/parents.h"
 #include "volumes/tree/files.h"
 #include "volumes/trusted_path.h"
 
@@ -151,9 +150,7 @@ Status await_data_hosts(const AgentClient& agent, const std::string& name) {
 void judge_exposure(const std::string& host, const FileCheck& check,
                     std::vector<std::string>& refusals) {
   std::map<std::string, std::vector<std::string>> by_folder;
-  for (const std::string& path : check.exposed)
-    if (struct stat own{}; stat(path.c_str(), &own) != 0 || volumes::shut_out_by(own) == 0)
-      by_folder[volumes::parent_of(path)].push_back(path);
+  for (const std::string& path : check.exposed) by_folder[volumes::parent_of(path)].push_back(path);
   for (const auto& [folder, paths] : by_folder)
     refusals.push_back("other users of " + host + " could reach " + listed(paths) +
                        ", unlike here. To keep them out of that whole folder, run `chmod o-rwx " +

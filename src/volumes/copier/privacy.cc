@@ -4,10 +4,11 @@
 #include <unistd.h>
 
 #include <algorithm>
+#include <array>
+#include <sstream>
 
 #include "io/standby_marker.h"
 #include "state/copies_json.h"
-#include "state/exposed_copy.h"
 #include "state/host_paths.h"
 #include "state/in_place.h"
 #include "volumes/parents.h"
@@ -15,7 +16,8 @@
 namespace kith::volumes {
 namespace {
 
-/// One byte: the permissions that a top has given up. It travels with the data.
+/// The mode, the owner and the group that a closed top has had, in decimal. It travels with the
+/// data.
 constexpr const char* kClosedAttribute = "trusted.kith.closed";
 /// Above this, those without a copy are forgotten.
 constexpr size_t kMaxPrivacyRecords = 2 * kMaxInPlaceItems;
@@ -78,6 +80,38 @@ Fd open_top(const std::string& path, bool file, struct stat& info) {
   return top && fstat(top.get(), &info) == 0 ? std::move(top) : Fd();
 }
 
+/// None unless the top is closed.
+std::optional<ParentFolder> before_closing(const Fd& top) {
+  std::array<char, 64> text{};
+  if (fgetxattr(top.get(), kClosedAttribute, text.data(), text.size() - 1) <= 0)
+    return std::nullopt;
+  ParentFolder out;
+  std::istringstream fields(text.data());
+  return fields >> out.mode >> out.uid >> out.gid ? std::optional(out) : std::nullopt;
+}
+
+bool set_access(const Fd& top, const ParentFolder& like) {
+  return fchown(top.get(), like.uid, like.gid) == 0 &&
+         fchmod(top.get(), like.mode & ALLPERMS) == 0 && fsync(top.get()) == 0;
+}
+
+void close_top(const Fd& top, const struct stat& info, const ParentFolder& guard) {
+  const ParentFolder now{info.st_mode & ALLPERMS, info.st_uid, info.st_gid};
+  const std::string text =
+      std::to_string(now.mode) + " " + std::to_string(now.uid) + " " + std::to_string(now.gid);
+  if (!before_closing(top))
+    (void)fsetxattr(top.get(), kClosedAttribute, text.data(), text.size(), 0);
+  (void)set_access(top, closed_like(now, guard));
+}
+
+/// `shut_out`: those whom this host's parent folders keep out.
+void reopen_top(const Fd& top, const struct stat& info, mode_t shut_out) {
+  const auto before = before_closing(top);
+  if (before && (before->mode & ~info.st_mode & (S_IRWXG | S_IRWXO) & ~shut_out) == 0 &&
+      set_access(top, *before))
+    (void)fremovexattr(top.get(), kClosedAttribute);
+}
+
 }  // namespace
 
 ParentFolders parents_to_match(const StorageItem& item, const ParentFolders& source) {
@@ -137,21 +171,28 @@ void CopyTops::read_definitions() {
 
 /// Docker reaches a path in the item as root. But a container that mounts the top, or a folder
 /// above it, may run as any user.
-bool CopyTops::may_close(const StorageItem& item, const struct stat& top,
-                         const ParentFolders& source) {
+bool CopyTops::may_close(const StorageItem& item, const ParentFolders& source) {
   read_definitions();
   const auto needs_top = [&](const std::string& mount) {
     // Whoever gets through that folder also gets through the closed top.
     const auto has_to_pass = [&](const auto& one) {
       const auto& [key, folder] = one;
       return path_within(key, mount) && path_within(item.name, key) &&
-             (folder.mode & (S_IXGRP | S_IXOTH)) == 0 &&
-             (folder.uid == 0 || folder.uid == top.st_uid);
+             (folder.mode & (S_IXGRP | S_IXOTH)) == 0;
     };
     return mount.size() > 1 && path_within(item.name, mount) &&
            std::ranges::none_of(source, has_to_pass);
   };
   return compose_paths_.contains(item.name) && std::ranges::none_of(mounted_, needs_top);
+}
+
+/// A container that mounts a folder above it would see the link. A backup or a sync tool would then
+/// take the data for deleted.
+bool CopyTops::may_link(const StorageItem& item) {
+  read_definitions();
+  return !is_rest(item) && std::ranges::none_of(mounted_, [&](const std::string& mount) {
+    return mount.size() > 1 && mount != item.name && path_within(item.name, mount);
+  });
 }
 
 std::string CopyTops::exposure(const StorageItem& item) {
@@ -168,38 +209,34 @@ std::string CopyTops::exposure(const StorageItem& item, const std::string& path,
                                const ParentFolders& source) {
   const std::string guarded = guarded_path(item, source);
   mode_t users = exposed_to(guarded, source);
-  if (struct stat top{}; users != 0 && !is_rest(item) && open_top(path, file, top))
-    users = may_close(item, top, source) ? 0 : users & ~shut_out_by(top);
+  if (users == 0 || may_link(item)) return {};
+  if (struct stat top{}; !is_rest(item) && open_top(path, file, top))
+    users = may_close(item, source) ? 0 : users & ~shut_out_by(top);
   if (users == 0) return {};
-  return std::string(kExposedCopy) + on_disk(item.name) +
+  return "other users could read " + on_disk(item.name) +
          " there, because the folder above it is more open than the original's. Run `" +
          closing_command(guarded, users) + "` there";
 }
 
-void CopyTops::adjust(const StorageItem& item) {
-  if (const auto copy = is_users_path(item) ? host_.ledger.find(item) : std::nullopt)
-    adjust(item, host_.places.locate(item, *copy), copy->file, noted(item));
+std::optional<ParentFolder> CopyTops::adjust(const StorageItem& item) {
+  const auto copy = is_users_path(item) ? host_.ledger.find(item) : std::nullopt;
+  return copy ? adjust(item, host_.places.locate(item, *copy), copy->file, noted(item))
+              : std::nullopt;
 }
 
-void CopyTops::adjust(const StorageItem& item, const std::string& path, bool file,
-                      const ParentFolders& source) {
+std::optional<ParentFolder> CopyTops::adjust(const StorageItem& item, const std::string& path,
+                                             bool file, const ParentFolders& source) {
   struct stat info {};
   const Fd top = is_users_path(item) && !is_rest(item) ? open_top(path, file, info) : Fd();
-  if (!top) return;
-  const mode_t mode = info.st_mode & ALLPERMS;
-  uint8_t closed = 0;
-  (void)fgetxattr(top.get(), kClosedAttribute, &closed, 1);
-  if (const mode_t users = exposed_to(item.name, source); users != 0) {
-    if ((users & ~shut_out_by(info)) == 0 || !may_close(item, info, source)) return;
-    closed |= static_cast<uint8_t>(mode & users);
-    (void)fsetxattr(top.get(), kClosedAttribute, &closed, 1, 0);
-    (void)fchmod(top.get(), mode & ~users);
-  } else if (closed != 0 && (closed & ~shut_out_here(item.name)) == 0) {
-    if (fchmod(top.get(), mode | closed) == 0) (void)fremovexattr(top.get(), kClosedAttribute);
-  } else {
-    return;
-  }
-  (void)fsync(top.get());
+  if (!top) return std::nullopt;
+  const mode_t users = exposed_to(item.name, source);
+  const auto guard = guard_of(item.name, source);
+  if (users == 0 || !guard) return reopen_top(top, info, shut_out_here(item.name)), std::nullopt;
+  // The members of another group could not pass the source's folder.
+  const mode_t strangers = info.st_gid == guard->gid ? users : users | S_IRWXG;
+  if ((strangers & ~shut_out_by(info)) == 0) return std::nullopt;
+  if (may_close(item, source)) return close_top(top, info, *guard), std::nullopt;
+  return may_link(item) ? guard : std::nullopt;
 }
 
 }  // namespace kith::volumes

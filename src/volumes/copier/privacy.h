@@ -4,6 +4,7 @@
 
 #include <sys/stat.h>
 
+#include <optional>
 #include <set>
 #include <string>
 #include <vector>
@@ -30,15 +31,16 @@ class CopyTops {
   [[nodiscard]] std::string exposure(const StorageItem& item, const std::string& path, bool file,
                                      const ParentFolders& source);
   /// Closes the top if that is needed and no container can notice, and opens one again whose
-  /// parent folders keep those users out. A failure must not hold up a promotion.
-  void adjust(const StorageItem& item);
-  void adjust(const StorageItem& item, const std::string& path, bool file,
-              const ParentFolders& source);
+  /// parent folders keep those users out. A failure must not hold up a promotion. For a top that
+  /// has to lie behind a link instead, it returns what the private folder is to be like.
+  [[nodiscard]] std::optional<ParentFolder> adjust(const StorageItem& item);
+  [[nodiscard]] std::optional<ParentFolder> adjust(const StorageItem& item, const std::string& path,
+                                                   bool file, const ParentFolders& source);
 
  private:
   [[nodiscard]] ParentFolders noted(const StorageItem& item) const;
-  [[nodiscard]] bool may_close(const StorageItem& item, const struct stat& top,
-                               const ParentFolders& source);
+  [[nodiscard]] bool may_close(const StorageItem& item, const ParentFolders& source);
+  [[nodiscard]] bool may_link(const StorageItem& item);
   void read_definitions();
 
   const CopyHost& host_;

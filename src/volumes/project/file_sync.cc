@@ -92,7 +92,6 @@ class FileSync {
       if (const Status possible = real ? check_parents(path, bundle_.parents) : fail(real.error());
           !possible)
         faults.insert(possible.error().message);
-      if (is_exposed(path, bundle_.parents)) out.exposed.push_back(real.value_or(path));
     }
     out.faults = {faults.begin(), faults.end()};
     return out;

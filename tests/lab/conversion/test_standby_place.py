@@ -45,12 +45,8 @@ def a_linked_private_folder_moves_beside_readers_and_a_writer_is_reported(lab):
     assert refused.status, refused.output
     run(first, command_in(refused.output, "chown"))
     run(second, "touch disk/notes", top)
-    refused = suggestions.attempt(first, "kith protect --dry-run", shop)
-    assert refused.status and "other users of h2 could reach" in refused.output, refused.output
-    assert command_in(refused.output, "chmod") == f"chmod o-rwx {top}/disk", refused.output
-    run(second, "rm disk/notes", top)
     run(first, "kith protect --yes", shop)
-    assert run(second, "stat -c %a shop disk", top).split() == ["755", "700"]
+    assert run(second, "stat -c %a shop disk", top).split() == ["755", "755"]
     assert run(second, "grep -rl sesame disk", top)
     assert not run(second, "setpriv --reuid=4321 --regid=4321 --clear-groups grep -rls sesame disk || true", top)
 
@@ -61,6 +57,7 @@ def a_linked_private_folder_moves_beside_readers_and_a_writer_is_reported(lab):
     for host in (second, first):
         wait_ready(host)
         run(host, f"kith move --stack shop {host.name}; kith exec app sh -c 'echo {host.name} >> /data/rows'", shop)
+        assert not run(second, "setpriv --reuid=4321 --regid=4321 --clear-groups grep -Rls sesame . || true", top)
     assert first.docker("exec", "reader", "cat", "/data/rows").split() == ["sesame", "h2", "h1"]
 
 

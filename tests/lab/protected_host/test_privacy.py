@@ -3,11 +3,13 @@
 import re
 
 from cases import case
+from folders import mount_own_folder
 from homelab import GATE, Homelab, service, site
 from polling import wait_for
 from versions import compose
 
 NOBODY = ("setpriv", "--reuid=65534", "--regid=65534", "--clear-groups")
+OWNER = ("setpriv", "--reuid=1000", "--regid=1000", "--clear-groups")
 
 
 def read_by_nobody(host, folder):
@@ -29,12 +31,13 @@ def private_projects_stay_private_on_the_standby_and_its_own_files_stay_open(lab
                   "echo KEY=sesame | tee unused/vault/.env > shared/safe/.env")
     home.up("unused/vault", {"app": site(8001, env_file=[".env"], user="4321")})
     home.up("shared/safe", {"app": site(8002, env_file=[".env"], user="4321")})
-    home.run(nas, "chmod -R a+rX .; chmod 700 unused shared")
+    home.run(nas, "chmod -R a+rX .; chmod 700 unused shared; chown 1000 shared")
     nuc.run("install", "-d", "-m", "755", top, f"{top}/unused", f"{top}/shared", f"{top}/media")
     home.run(nuc, "echo sesame | tee shared/own > media/own; chmod 644 */own")
     home.up("player", {"app": service(user="4321", volumes=[f"{top}/media/films:/films"])})
+    home.up("browser", {"app": service(volumes=[f"{top}/media:/media:ro"])})
     home.protect()
-    home.wait_protected(nas, "vault", "safe", "player")
+    home.wait_protected(nas, "vault", "safe", "player", "browser")
 
     # The gate of an earlier release was readable.
     nuc.stop_agent()
@@ -46,13 +49,14 @@ def private_projects_stay_private_on_the_standby_and_its_own_files_stay_open(lab
     assert "the next one" in nuc.run(*NOBODY, "env", f"PATH=/usr/local/sbin:{top}", "runc")
     nuc.run("rm", f"{top}/runc")
 
-    # The container may need the mode of the folder that it mounts, and the standby has a file beside that.
+    # A container mounts the parent folder itself, and the standby has a file in that.
     nas.run("chmod", "700", f"{top}/media")
 
     def warning():
         return next((one for one in nas.kith.get("/kith/v1/status")["warnings"] if "other users could read" in one), None)
 
-    assert f"{top}/media/films" in wait_for(warning, 90, "status warns", every=1)
+    assert f"{top}/media" in wait_for(warning, 90, "status warns", every=1)
+    assert "other users" not in home.run(nas, f"kith volume verify {top}/media/films")
     said = home.refused(nas, "kith move --all h2 --yes")
     nuc.run("sh", "-c", re.search("`(chmod [^`]*)`", " ".join(said.split()))[1])
     wait_for(lambda: not warning(), 90, "the warning ends", every=1)
@@ -63,27 +67,51 @@ def private_projects_stay_private_on_the_standby_and_its_own_files_stay_open(lab
     home.wait_page(8002, "safe ok")
     assert nuc.docker("exec", "player-app-1", "cat", "/films/list").strip() == "sesame"
     assert read_by_nobody(nuc, top) == ["./shared/own"]
+    assert "sesame" in nuc.run(*OWNER, "cat", f"{top}/shared/safe/.env")
 
     home.wait_protected(nuc)
     home.run(nuc, "kith move --all h1 --yes")
     home.wait_page(8002, "safe ok")
-    assert mode(nas, f"{top}/shared/safe") == "755" and not read_by_nobody(nas, top)
+    assert nas.run("stat", "-c", "%a %u", f"{top}/shared/safe").split() == ["755", "0"] and not read_by_nobody(nas, top)
 
 
-@case(hosts=3, witness=True, agents=False, needs=(compose,), seconds=400)
-def a_failover_goes_on_where_a_mounted_folder_cannot_be_kept_private(lab):
+@case(hosts=3, witness=True, agents=False, needs=(compose,), seconds=500)
+def a_mounted_folder_stays_private_after_a_failover_and_on_a_reinstalled_home(lab):
     home = Homelab(lab)
     nas, nuc = home.primary, home.standby
     top = home.folder
-    home.write("vault/.env", "KEY=sesame\n")
-    home.write("pages/index.html", "pages ok")
-    home.up("vault", {"app": site(8001, env_file=[".env"], user="4321", volumes=[f"{top}/pages:/data"])})
-    home.run(nas, "chmod -R a+rX .; chmod 700 .")
-    nuc.run("install", "-d", "-m", "755", top)
-    home.run(nuc, "echo sesame > own; chmod 644 own")
-    home.protect()
-    wait_for(lambda: f"other users could read {top}/pages" in home.run(nas, "kith status || true"), 90, "status warns", every=1)
 
-    home.cut_power(nas)
-    home.wait_page(8001, "pages ok")
+    def share_folder(host):
+        host.run("install", "-d", "-m", "755", top)
+        home.run(host, "echo sesame > own; chmod 644 own")
+
+    def check(host, text):
+        home.wait_page(8001, text)
+        assert host.docker("exec", "vault-app-1", "cat", "/vault.conf").strip() == "sesame"
+        assert read_by_nobody(host, top) == ["./own"]
+        assert not host.run(*NOBODY, "cat", f"{top}/pages/index.html", f"{top}/vault.conf", check=False)
+        assert host.run(*OWNER, "cat", f"{top}/pages/index.html", f"{top}/vault/.env").count("sesame") == 2
+
+    home.write("vault/.env", "KEY=sesame\n")
+    home.write("vault.conf", "sesame")
+    home.write("pages/index.html", "sesame one")
+    mounts = [f"{top}/pages:/data", f"{top}/vault.conf:/vault.conf"]
+    home.up("vault", {"app": site(8001, env_file=[".env"], user="4321", volumes=mounts)})
+    home.run(nas, "chmod -R a+rX .; chmod 700 .; chown 1000 .")
+    share_folder(nuc)
+    home.protect("--return-after 5s")
+    home.wait_protected(nas, "vault")
+    assert "other users" not in home.run(nas, "kith status")
+
+    nas, = lab.replace(nas)
+    check(nuc, "sesame one")
+    home.write("pages/index.html", "sesame two", nuc)
+
+    home.furnish(nas)
+    mount_own_folder(nas)
+    share_folder(nas)
+    nas.start_agent()
+    home.run(nuc, "kith node rm h1")
+    home.wait_protected(nas, "vault", timeout=300)
+    check(nas, "sesame two")
     assert read_by_nobody(nuc, top) == ["./own"]

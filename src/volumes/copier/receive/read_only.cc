@@ -9,6 +9,7 @@
 #include "base/shell_word.h"
 #include "io/standby_marker.h"
 #include "volumes/copier/kept.h"
+#include "volumes/copier/privacy.h"
 #include "volumes/copier/receive/standby.h"
 #include "volumes/parents.h"
 #include "volumes/tree/file_moves.h"
@@ -217,7 +218,8 @@ Result<InPlace> stand_by_in_place(CopyHost& host, const StorageItem& item, Copy 
     if (!only_read) return fail(ErrorCode::kInvalid, why);
     return InPlace{host.trackers.acquire(item, own), true, why};
   }
-  if (Status moved = withdrawn ? host.places.install(item) : Status{}; !moved)
+  if (Status moved = withdrawn ? host.places.install(item, CopyTops(host).adjust(item)) : Status{};
+      !moved)
     return fail(moved.error());
   own = *host.ledger.find(item);
   const auto root = host.places.open(item, own.path, own);

@@ -22,6 +22,7 @@
 #include "volumes/copier/restore/reuse.h"
 #include "volumes/copier/room.h"
 #include "volumes/parents.h"
+#include "volumes/private_link.h"
 #include "volumes/tree/file_moves.h"
 
 namespace kith::volumes {
@@ -381,15 +382,26 @@ Status check_journals(const Replacement& one) {
   return {};
 }
 
+/// For a place without data.
+Status move_behind_link(Swap& swap, const ParentFolder& guard) {
+  if (!remove_standby_marker(swap.place)) rmdir(swap.place.c_str());
+  if (Status linked = make_private_link(swap.place, guard); !linked) return linked;
+  if (!is_private_path(swap.place)) swap.place = private_path(swap.place);
+  // A restore that fails must leave no broken link.
+  if (!swap.file) (void)mkdir(swap.place.c_str(), 0755);
+  return {};
+}
+
 /// Data that is in its place already has been as readable as the restored data will be.
-Status keep_private(const CopyHost& host, const Replacement& one) {
+Status keep_private(const CopyHost& host, Replacement& one) {
   std::vector<std::string> definitions;
   for (const Swap& swap : one.swaps)
     if (is_definition(swap.item)) definitions.push_back(swap.tree());
   CopyTops tops(host, std::move(definitions));
-  for (const Swap& swap : one.swaps) {
+  std::vector<std::pair<Swap*, ParentFolder>> to_link;
+  for (Swap& swap : one.swaps) {
     if (swap.undoes || !swap.below.empty()) continue;
-    tops.adjust(swap.item, swap.tree(), swap.file, swap.parents);
+    const auto guard = tops.adjust(swap.item, swap.tree(), swap.file, swap.parents);
     const bool is_there =
         is_rest(swap.item) ? host.ledger.find(swap.item).value_or(Copy{}).role == CopyRole::kPrimary
                            : has_entries(swap.place);
@@ -397,7 +409,15 @@ Status keep_private(const CopyHost& host, const Replacement& one) {
             is_there ? "" : tops.exposure(swap.item, swap.tree(), swap.file, swap.parents);
         !why.empty())
       return fail(ErrorCode::kInvalid, why + ", and restore again");
+    if (guard && !is_there && swap.inside)
+      return fail(ErrorCode::kInvalid,
+                  "other users could read " + swap.item.name + " there. Run `" +
+                      closing_command(swap.item.name, exposed_to(swap.item.name, swap.parents)) +
+                      "` there, and restore again");
+    if (guard && !is_there) to_link.emplace_back(&swap, *guard);
   }
+  for (const auto& [swap, guard] : to_link)
+    if (Status linked = move_behind_link(*swap, guard); !linked) return linked;
   return {};
 }
 
