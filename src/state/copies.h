@@ -25,6 +25,7 @@ constexpr std::string_view kCopiesLabel = "io.kith.volume-copies";
 constexpr size_t kMaxCopiedItems = 64;
 constexpr size_t kMaxKeptListed = 32;
 constexpr size_t kMaxBacklogs = 64;
+constexpr size_t kMaxExposedListed = 16;
 
 /// How a primary sees one of its standbys.
 enum class StandbyState : uint8_t {
@@ -71,6 +72,14 @@ struct PublishedBacklog {
   bool operator==(const PublishedBacklog&) const = default;
 };
 
+/// Of one connection of a primary: a promotion would show a copy to other users of that standby.
+struct ExposedCopy {
+  StorageItem item;  ///< the first that the connection carries
+  NodeId standby;
+  std::string why = {};  ///< with the fix
+  bool operator==(const ExposedCopy&) const = default;
+};
+
 /// A user's `kith start --alone` of one service on one host.
 struct AloneStart {
   uint64_t decisions = 0;  ///< of the rank that the host's copy got for it
@@ -97,6 +106,7 @@ struct CopiesDoc {
   std::vector<IgnoredData> ignored = {};
   UnfitProjects unfit = {};
   std::vector<PublishedBacklog> backlogs = {};  ///< only for people; no decision rests on them
+  std::vector<ExposedCopy> exposed = {};
   bool operator==(const CopiesDoc&) const = default;
 
   [[nodiscard]] const PublishedCopy* find(const StorageItem& item) const;

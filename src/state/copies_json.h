@@ -126,9 +126,10 @@ KITH_JSON(PublishedCopy, copy, since, standbys, stopping, unheard, stale, sent_a
           trouble, wants_room, edited, flawed)
 KITH_JSON(Backlog, cause, bytes_left, bytes_per_second)
 KITH_JSON(PublishedBacklog, item, standby, backlog, current_at)
+KITH_JSON(ExposedCopy, item, standby, why)
 KITH_JSON(AloneStart, decisions, ended)
 KITH_JSON(CopiesDoc, node, name, port, copies, kept, troubles, files, ignored, alone, lost_branches,
-          unfit, backlogs)
+          unfit, backlogs, exposed)
 KITH_JSON(ChosenHost, node, decisions, unlinked)
 KITH_JSON(TransferDoc, slot, service_id, from, to, mode, items, decisions, moves, refused, for_link,
           to_unlinked, leaves, for_wish, chosen)
@@ -143,7 +144,7 @@ KITH_JSON_WITH_KEY(CopyJob, at_own_path, "in_place", id, kind, items, rank, roun
                    host, parts, elsewhere)
 KITH_JSON(CopyLink, items, peer, sends, greeted, current_at, caught_up, total_bytes, read_bytes,
           sent_bytes, pauses, last_pause, error, lasting, verified, difference, flaw, slowed,
-          longest_pause, part, ranges, whole_reads, held, backlog, wants_room, flawed)
+          longest_pause, part, ranges, whole_reads, held, backlog, wants_room, flawed, exposure)
 KITH_JSON(CopyJobEnd, id, error, lasting, differs, failed)
 KITH_JSON(CopierFacts, up, fault, port, copies, kept, links, done, files, checked, replaced,
           ignored)

@@ -16,6 +16,22 @@ constexpr Duration kCopiesWritePause = std::chrono::milliseconds(10);
 constexpr Duration kCopiesWriteRetry = std::chrono::seconds(5);
 constexpr size_t kMaxTrouble = 400;
 
+/// JSON would store other bytes, and the document would never seem written.
+std::string as_trouble(const std::string& text) {
+  std::string out = text.substr(0, kMaxTrouble);
+  std::ranges::replace_if(
+      out, [](char c) { return static_cast<uint8_t>(c) > 126; }, '?');
+  return out;
+}
+
+std::vector<ExposedCopy> exposed_copies(const CopierFacts& facts) {
+  std::vector<ExposedCopy> out;
+  for (const CopyLink& link : facts.links)
+    if (!link.exposure.empty() && !link.items.empty() && out.size() < kMaxExposedListed)
+      out.push_back({link.items.front(), link.peer, as_trouble(link.exposure)});
+  return out;
+}
+
 /// `rounds`: those seen so far. Copies of one round get one number, which stays the same.
 Copy steady(Copy copy, std::vector<uint64_t>& rounds) {
   copy.root.clear();
@@ -46,6 +62,7 @@ void fit_copies(CopiesDoc& doc) {
   for (auto& [item, record] : doc.copies)
     if (record.copy.lineage.branches.size() > 2) record.copy.lineage.branches.resize(2);
   while (too_large() && !doc.troubles.empty()) doc.troubles.erase(doc.troubles.begin());
+  while (too_large() && !doc.exposed.empty()) doc.exposed.pop_back();
   while (too_large() && !doc.ignored.empty()) doc.ignored.pop_back();
   while (too_large() && !doc.kept.empty()) doc.kept.pop_back();
 }
@@ -72,6 +89,7 @@ CopiesDoc CopiesRecord::draft(const CopierFacts& facts) const {
   if (facts.up) {
     doc.port = facts.port;
     doc.ignored = facts.ignored;
+    doc.exposed = exposed_copies(facts);
     // Moves wait for the first kind. Good versions of damaged files must not hide behind old
     // failovers.
     const auto rank_of = [](const KeptCopy& kept) {
@@ -117,12 +135,7 @@ void CopiesRecord::calm_troubles(CopiesDoc& doc) {
   for (const auto& [name, text] : std::exchange(doc.troubles, {})) {
     Trouble& trouble =
         troubles_.try_emplace(name, Trouble{ctx_.now.mono + kTroubleSettles}).first->second;
-    if (ctx_.now.mono >= trouble.due) {
-      trouble = {ctx_.now.mono + kTroubleStays, text.substr(0, kMaxTrouble)};
-      // JSON would store other bytes, and the document would never seem written.
-      std::ranges::replace_if(
-          trouble.shown, [](char c) { return static_cast<uint8_t>(c) > 126; }, '?');
-    }
+    if (ctx_.now.mono >= trouble.due) trouble = {ctx_.now.mono + kTroubleStays, as_trouble(text)};
     if (!trouble.shown.empty()) doc.troubles[name] = trouble.shown;
   }
 }

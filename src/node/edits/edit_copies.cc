@@ -7,7 +7,6 @@
 #include "node/store/storage_needs.h"
 #include "node/store/storage_view.h"
 #include "projects/promotions.h"
-#include "state/exposed_copy.h"
 
 namespace kith {
 
@@ -20,13 +19,10 @@ Status check_private(const CopySet& set, const TransferDoc& move, const Catalog&
   if (move.mode != TransferDoc::Mode::kCarry || source == catalog.copies().end() ||
       (unit && move.to == (unit->home.none() ? unit->origin : unit->home)))
     return {};
-  const std::string target = "copying to " + catalog.name_of(move.to) + ": ";
-  for (const auto& [name, trouble] : source->second->troubles)
-    if (trouble.starts_with(target + std::string(kExposedCopy)) &&
-        (name == set.name() || std::ranges::count(move.items, name, &StorageItem::name) != 0))
+  for (const ExposedCopy& copy : source->second->exposed)
+    if (copy.standby == move.to && std::ranges::count(move.items, copy.item) != 0)
       return fail(ErrorCode::kConflict, "nothing was moved to " + catalog.name_of(move.to) + ": " +
-                                            trouble.substr(target.size()) +
-                                            ". kith notices that within 30 s");
+                                            copy.why + ". kith notices that within 30 s");
   return {};
 }
 
