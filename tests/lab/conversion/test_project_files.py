@@ -104,9 +104,9 @@ def compose_cannot_start_on_a_standby_and_kith_can(lab):
                | {name: {"volumes": [mount], "profiles": ["never"], "network_mode": "none"} for name, mount in mounts.items()},
                {"app.db": "", "web.conf": "one"}, volumes={"store": {}})
     app.run(first, "chmod 700 ..")
-    second.run("mkdir", "-p", app.folder)
+    put(second, f"{app.folder}/notes", "its own")
     refusal = app.run(first, "kith protect --yes", fails=True)
-    assert app.run(second, "stat -c %a .; ls -A") == "755", "kith has changed a folder of the user's"
+    assert app.run(second, "stat -c %a .; ls -A").split() == ["755", "notes"], "kith has changed a folder of the user's"
     app.run(second, re.search("`(chmod [^`]+)`", refusal)[1])
     app.run(first, "kith protect --yes")
 
