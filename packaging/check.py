@@ -52,7 +52,8 @@ def files_in(root: Path) -> set[str]:
 
 def check_meson_install(target: Target, package: Path) -> None:
     folder = build(target, ["src/kith", "packaging/kith", "packaging/_kith", "packaging/kith.fish", "packaging/kith.service",
-                            "packaging/kith-copier.service", "packaging/kith-handover.service", "packaging/kith-last-round.service"])
+                            "packaging/kith-copier.service", "packaging/kith-handover.service", "packaging/kith-last-round.service",
+                            "packaging/kith-wireguard.service"])
     with tempfile.TemporaryDirectory() as root:
         output("meson", "install", "-C", folder, "--no-rebuild", "--destdir", root)
         assert files_in(Path(root)) == files_in(package) - {"usr/share/doc/kith/copyright"}, files_in(Path(root))

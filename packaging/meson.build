@@ -3,14 +3,14 @@ prefix = get_option('prefix')
 share = get_option('datadir')
 foreach unit : unit_files
   custom_target(input: unit, output: '@PLAINNAME@', capture: true,
-    command: ['sed', 's|/usr/local/bin/|@0@/|'.format(prefix / get_option('bindir')), '@INPUT@'],
+    command: ['sed', 's|/usr/local/bin/kith|@0@/kith|'.format(prefix / get_option('bindir')), '@INPUT@'],
     install: true, install_dir: 'lib/systemd/system')
 endforeach
 foreach folder : ['mount.d', 'wg-quick@.service.d', 'openvpn@.service.d', 'openvpn-client@.service.d']
   install_data(handover_drop_in, install_dir: 'lib/systemd/system' / folder)
 endforeach
 install_man('../docs/kith.1')
-install_data('../config/kith.yaml', '../config/kith-wireguard.service', install_dir: share / 'doc/kith')
+install_data('../config/kith.yaml', install_dir: share / 'doc/kith')
 
 if meson.can_run_host_binaries()
   foreach shell, place : {'bash': ['bash-completion/completions', 'kith'],

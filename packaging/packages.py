@@ -9,11 +9,11 @@ from pathlib import Path
 
 from builds import ROOT, Target, cross_sources
 
-UNITS = ("kith.service", "kith-copier.service", "kith-handover.service", "kith-last-round.service")
+UNITS = ("kith.service", "kith-copier.service", "kith-handover.service", "kith-last-round.service", "kith-wireguard.service")
 DROP_IN = "kith-handover.conf"
 DROP_IN_FOLDERS = ("mount.d", "wg-quick@.service.d", "openvpn@.service.d", "openvpn-client@.service.d")
-OPENRC_SCRIPTS = ("kith.openrc", "kith-copier.openrc")
-EXAMPLES = ("kith.yaml", "kith-wireguard.service")
+OPENRC_SCRIPTS = ("kith.openrc", "kith-copier.openrc", "kith-wireguard.openrc")
+EXAMPLES = ("kith.yaml",)
 COMPLETIONS = {"bash": "bash-completion/completions/kith", "zsh": "zsh/vendor-completions/_kith",
                "fish": "fish/vendor_completions.d/kith.fish"}
 # The Debian packages whose code is in the binary.
@@ -29,7 +29,7 @@ Architecture: {architecture}
 Maintainer: The kith project
 Installed-Size: {size}
 Recommends: ca-certificates, curl, tzdata
-Suggests: docker-ce | docker.io
+Suggests: docker-ce | docker.io, wireguard-go
 Built-Using: {sources}
 Section: admin
 Priority: optional
@@ -116,7 +116,7 @@ def deb(program: Program, into: Path) -> Path:
         share = root / "usr/share"
         put(root / "usr/bin/kith", program.path.read_bytes(), 0o755)
         for unit in UNITS:
-            put(root / "usr/lib/systemd/system" / unit, (ROOT / "config" / unit).read_text().replace("/usr/local/bin/", "/usr/bin/"))
+            put(root / "usr/lib/systemd/system" / unit, (ROOT / "config" / unit).read_text().replace("/usr/local/bin/kith", "/usr/bin/kith"))
         for folder in DROP_IN_FOLDERS:
             put(root / "usr/lib/systemd/system" / folder / DROP_IN, (ROOT / "config" / DROP_IN).read_text())
         put(share / "man/man1/kith.1", program.says("man"))

@@ -22,7 +22,7 @@ SYSTEMD = "/lib/systemd/systemd"
 DEFAULT_SOCKET = "/run/kith/docker.sock"
 DATA_FOLDER = DRIVE_FOLDERS["srv"]  # for bind mounts: the unit has a private /tmp, so the agent does not see the lab's folder
 TARGETS = ("sysinit", "basic", "sockets", "network-online", "multi-user", "shutdown")
-UNITS = ("kith.service", "kith-copier.service", "kith-handover.service", "kith-last-round.service")
+UNITS = ("kith.service", "kith-copier.service", "kith-handover.service", "kith-last-round.service", "kith-wireguard.service")
 DROP_IN_FOLDERS = ("mount.d", "wg-quick@.service.d", "openvpn@.service.d", "openvpn-client@.service.d")
 MODPROBE_UNIT = "[Unit]\nDefaultDependencies=no\n[Service]\nType=oneshot\nExecStart=-/usr/sbin/modprobe -abq %i\n"
 # Unlike host_init.py, systemd does not exit when the lab is killed. This program ends it when the lab's end of a pipe closes.
@@ -98,7 +98,7 @@ class SystemdHost(Host):
             self.watchdog = None
 
     def start_wireguard(self) -> None:
-        """Only where a test has enabled config/kith-wireguard.service."""
+        """kith.service starts config/kith-wireguard.service."""
 
     def freeze(self) -> None:
         raise NotImplementedError("a systemd host cannot be frozen")

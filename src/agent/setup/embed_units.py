@@ -9,7 +9,8 @@ The files come in the order of CONSTANTS.
 import sys
 from pathlib import Path
 
-CONSTANTS = ("kAgentUnit", "kCopierUnit", "kHandoverUnit", "kLastRoundUnit", "kHandoverDropIn", "kOpenRcScript", "kOpenRcCopierScript")
+CONSTANTS = ("kAgentUnit", "kCopierUnit", "kHandoverUnit", "kLastRoundUnit", "kWireguardUnit", "kHandoverDropIn",
+             "kOpenRcScript", "kOpenRcCopierScript", "kOpenRcWireguardScript")
 
 
 def main(files: list[str], output: str) -> None:

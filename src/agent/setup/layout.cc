@@ -17,9 +17,11 @@ extern const char* const kAgentUnit;
 extern const char* const kCopierUnit;
 extern const char* const kHandoverUnit;
 extern const char* const kLastRoundUnit;
+extern const char* const kWireguardUnit;
 extern const char* const kHandoverDropIn;
 extern const char* const kOpenRcScript;
 extern const char* const kOpenRcCopierScript;
+extern const char* const kOpenRcWireguardScript;
 
 namespace {
 
@@ -29,7 +31,9 @@ constexpr std::string_view kOpenRcSeal =
     "# Written by `kith install`. Make changes in /etc/conf.d/kith. ";
 constexpr std::string_view kPrefixLine = "\n# Installed with --prefix ";
 constexpr size_t kMaxPrefix = 200;
-constexpr uint64_t kUnitOfFirstRelease = 0x15c1e69d1b97d4b8;
+/// Hashes of units that users copied by hand: kith.service of 0.1.0, and kith-wireguard.service.
+constexpr std::array<uint64_t, 3> kReleasedUnits = {0x15c1e69d1b97d4b8, 0xd139c17ddf97967e,
+                                                    0x419052622a71b9de};
 /// `After=` cannot name every mount, or every instance of a template, so these get a drop-in.
 constexpr std::array kDropInFolders = {
     "/etc/systemd/system/mount.d", "/etc/systemd/system/wg-quick@.service.d",
@@ -67,12 +71,14 @@ std::vector<Unit> Layout::units(const std::string& packaged) const {
   };
   if (init == Init::kOpenRc)
     return {{"/etc/init.d/kith", sealed(adapted(kOpenRcScript), kOpenRcSeal), 0755},
-            {"/etc/init.d/kith-copier", sealed(adapted(kOpenRcCopierScript), kOpenRcSeal), 0755}};
+            {"/etc/init.d/kith-copier", sealed(adapted(kOpenRcCopierScript), kOpenRcSeal), 0755},
+            {"/etc/init.d/kith-wireguard", sealed(kOpenRcWireguardScript, kOpenRcSeal), 0755}};
   std::vector<Unit> all = {
       {"/etc/systemd/system/kith.service", sealed(adapted(kAgentUnit))},
       {"/etc/systemd/system/kith-copier.service", sealed(adapted(kCopierUnit))},
       {"/etc/systemd/system/kith-handover.service", sealed(adapted(kHandoverUnit))},
-      {"/etc/systemd/system/kith-last-round.service", sealed(kLastRoundUnit)}};
+      {"/etc/systemd/system/kith-last-round.service", sealed(kLastRoundUnit)},
+      {"/etc/systemd/system/kith-wireguard.service", sealed(kWireguardUnit)}};
   for (const char* folder : kDropInFolders)
     all.push_back({std::string(folder) + "/kith-handover.conf", sealed(kHandoverDropIn)});
   return all;
@@ -81,7 +87,8 @@ std::vector<Unit> Layout::units(const std::string& packaged) const {
 bool is_unedited_unit(std::string_view text) {
   return text == kAgentUnit || text == kCopierUnit || text == kHandoverUnit ||
          text == kLastRoundUnit || text == kHandoverDropIn || text == kOpenRcScript ||
-         text == kOpenRcCopierScript || stable_hash(text) == kUnitOfFirstRelease ||
+         text == kOpenRcCopierScript || text == kWireguardUnit || text == kOpenRcWireguardScript ||
+         std::ranges::count(kReleasedUnits, stable_hash(text)) != 0 ||
          text == sealed(text.substr(0, text.rfind(kSeal))) ||
          text == sealed(text.substr(0, text.rfind(kOpenRcSeal)), kOpenRcSeal);
 }

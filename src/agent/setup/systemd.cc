@@ -60,6 +60,9 @@ class Systemd final : public InitSystem {
     for (const char* unit :
          {"kith-copier.service", "kith-handover.service", "kith-last-round.service"})
       (void)systemctl("stop", unit);
+    // One that the user has enabled may be needed by an agent that does not start it.
+    if (!systemctl("is-enabled", "kith-wireguard.service"))
+      (void)systemctl("stop", "kith-wireguard.service");
     const Status disabled = systemctl("disable");
     (void)systemctl("reset-failed");
     return stopped ? disabled : stopped;
