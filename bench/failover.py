@@ -1,7 +1,8 @@
 """A host's link is cut: seconds until all 10 replicas run on the others, Swarm and kith on the same five hosts.
 
-    ./run bench failover [swarm] [kith] [--cuts N] [--image-mb N] [--health] [--against BINARY]
+    ./run bench failover [swarm] [kith] [--cuts N] [--image-mb N] [--health] [--overlay] [--against BINARY]
 
+`--overlay` puts the replicas on an overlay network.
 `--against` adds a run of that binary of kith.
 `--image-mb` adds a second measurement, in which one of the replicas has an image of that size that only the lost host pulled to run it.
 `--health` adds one in which a single replica loses its host's link: seconds until its published port answers again, in turn without a
@@ -14,7 +15,7 @@ import statistics
 import sys
 import time
 
-from sides import Lab, balance, create, number, ratio, remove, sides, summary, wait_for
+from sides import Lab, balance, create, number, overlay_options, ratio, remove, sides, summary, wait_for
 from registry import AT, Registry, big_image
 
 REPLICAS = 10
@@ -27,9 +28,9 @@ def spread(lab, service, hosts=None):
     return [host.engine.running(service) for host in (hosts or lab)]
 
 
-def measure(side, cuts):
+def measure(side, cuts, options):
     lab, times = side.lab, []
-    create(side, "web", REPLICAS)
+    create(side, "web", REPLICAS, options=options)
     lab.wait_running("web", REPLICAS, 60)
     for round_ in range(cuts):
         victim = side.victims()[round_ % len(side.victims())]
@@ -121,7 +122,7 @@ def main(argv):
     for kind in sides(argv):
         with Lab(5) as lab:
             side = kind(lab)
-            results[kind.name] = measure(side, cuts)
+            results[kind.name] = measure(side, cuts, overlay_options(side, argv))
             if megabytes:
                 large[kind.name] = measure_large(side, cuts, megabytes)
             if "--health" in argv:

@@ -1,7 +1,8 @@
 """What five idle agents cost: resident and anonymous memory, share of a core, bytes to disk and on the wire.
 
-    ./run bench idle [--seconds N] [--against BINARY]
+    ./run bench idle [--seconds N] [--overlay] [--against BINARY]
 
+With --overlay, the service has an overlay network, and so the hosts have tunnels. wireguard-go's processor time is listed apart.
 With --against, a second cluster runs that binary during the same seconds.
 """
 
@@ -12,7 +13,7 @@ import sys
 import time
 from pathlib import Path
 
-from sides import Kith, Lab, create, number
+from sides import Kith, Lab, create, number, overlay_options
 from host import Host, kith_binary
 from linux import cpu_seconds, io_counters, wakeups
 from memory import memory_of
@@ -27,10 +28,15 @@ def sent_bytes(host):
     return 0
 
 
+def descendants(pid: int) -> list[int]:
+    children = [int(child) for child in Path(f"/proc/{pid}/task/{pid}/children").read_text().split()]
+    return children + [one for child in children for one in descendants(child)]
+
+
 def counters(host: Host) -> dict[str, float]:
     pid = host.agent.pid
     return {"% of a core": 100 * cpu_seconds(pid), "wake-ups/s": wakeups(pid), "bytes/s to disk": io_counters(pid)["write_bytes"],
-            "bytes/s sent": sent_bytes(host)}
+            "bytes/s sent": sent_bytes(host), "% in wireguard-go": 100 * sum(map(cpu_seconds, descendants(host.wireguard.pid)))}
 
 
 def gauges(host: Host) -> dict[str, float]:
@@ -46,7 +52,8 @@ def main(argv):
         for lab, binary in zip(labs, binaries):
             for host in lab:
                 host.binary = binary
-            create(Kith(lab), "web", 10)
+            side = Kith(lab)
+            create(side, "web", 10, options=overlay_options(side, argv))
             lab.wait_running("web", 10, 60)
         time.sleep(10)  # let the burst of starting settle: this is the idle state
         before = {host: counters(host) for lab in labs for host in lab}

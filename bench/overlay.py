@@ -2,6 +2,8 @@
 
     ./run bench overlay [--seconds N] [--long-way]
 
+All paths are clear text, but for one more of kith with its default encryption, whose throughput is measured too.
+
 Beside it in the same run: a VXLAN set up by hand between the same two containers, each of which has a second interface for
 it, and Swarm's overlay between two containers of two other hosts. One program asks all of them by turns, so that whatever
 else this machine does meets each alike. Then the agent of one host is ended, and thousands of replicas that do not exist
@@ -34,6 +36,7 @@ REPLICAS, CHANGES = 5_000, 1_000
 NOISE = 0.03  # by which a path may differ from itself before this machine is too busy to tell
 
 KITH, HAND, AGAIN, BARE, ADDRESS, SWARM = "kith", "by hand", "by hand again", "bare namespaces", "service address", "swarm"
+ENCRYPTED = "kith encrypted"
 
 
 def space(host, path):
@@ -154,6 +157,7 @@ def show_paths(table, kind, title, got):
         ratio("kith / Swarm", KITH, SWARM, 1.0 if more else None)
         if more:
             ratio("by hand / Swarm", HAND, SWARM, None)
+            ratio("kith encrypted / Swarm", ENCRYPTED, SWARM, None)
     return abs(got[AGAIN] / got[HAND] - 1) <= NOISE
 
 
@@ -212,8 +216,11 @@ def main(argv):
         sys.exit("bench overlay: wants two processors, one to send and one to receive")
     print(f"load on this machine {os.getloadavg()[0]:.1f}", flush=True)
     with ExitStack() as labs:
-        ours = Ours(labs.enter_context(Lab(2)), "--long-way" not in argv)
+        ours = Ours(labs.enter_context(Lab(2, clear_text=True)), "--long-way" not in argv)
         paths = ours.paths()
+        encrypted = Ours(labs.enter_context(Lab(2)), "--long-way" not in argv)
+        serve(container_space(encrypted.second, encrypted.replica))
+        paths[ENCRYPTED] = (container_space(encrypted.first, "box"), encrypted.replicas()[encrypted.replica])
         try:
             paths[SWARM] = swarm_path(labs.enter_context(Lab(2)))
         except (AssertionError, RuntimeError, OSError) as fault:

@@ -89,6 +89,14 @@ def create(side, service, replicas, *command, host=None, options=()):
                 side.lab.image, *command, host=host)
 
 
+def overlay_options(side: Kith | Swarm, argv: list[str]) -> tuple[str, ...]:
+    """With `--overlay`, creates a network, and returns the options that put a service on it."""
+    if "--overlay" not in argv:
+        return ()
+    side.client("network", "create", "-d", "overlay", "app")
+    return "--network", "app"
+
+
 def remove(side, service):
     side.client("service", "rm", service)
     side.lab.wait_running(service, 0, 60)

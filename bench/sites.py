@@ -21,7 +21,7 @@ from routers import Router
 from traffic import Client
 from tunnels import add_network, add_web, links, outage, start_sites, wait_answer, wait_route
 
-THROUGHPUT_GOAL, RECOVERY_GOAL_S = 0.95, 10
+THROUGHPUT_GOAL, RECOVERY_GOAL_S = 1.0, 10
 
 
 def by_hand(boxes: dict[Host, str]) -> None:
@@ -49,7 +49,7 @@ def throughput(seconds: int) -> float:
     with Lab(2) as lab:
         Kith(lab)
         first, second = lab
-        add_network(lab, "secret", "--opt", "encrypted")
+        add_network(lab, "secret")
         boxes = {host: add_web(host, f"web-{host.name}", "secret") for host in lab}
         by_hand(boxes)
         for name in ("web-h2", "10.66.0.2"):
