@@ -131,7 +131,7 @@ overlay:
   # hosts, and 253 containers of a network on each host. For more networks: 18 and 26.
   network_prefix: 16
   node_prefix: 24
-  # UDP port of the packets between the hosts' containers (VXLAN). Open it between them. Some
+  # UDP port of the packets between the hosts' containers (VXLAN). Without encryption, open it between them. Some
   # hypervisors drop the usual 4789 and 8472.
   port: 7119
   # The MTU of the network between the hosts, in bytes. auto: the smallest MTU of the hosts' node.address
@@ -141,9 +141,10 @@ overlay:
   # different hosts bypass the firewall, for more throughput. A new firewall rule then affects only new
   # connections. off: the firewall sees every packet. Turning it off ends some open connections.
   shortcut: on
-  # per-network: only networks with `--opt encrypted`, and whatever crosses NAT. all: every network, ingress included.
-  encrypt: per-network
-  # UDP port of the WireGuard tunnels, on hosts that encrypt. Open it between them. Hosts may differ.
+  # auto: encrypt every network, ingress included; a cluster that still sends clear text proves its tunnels first. all: without that proof.
+  # per-network: only networks with `--opt encrypted`, and whatever crosses NAT.
+  encrypt: auto
+  # UDP port of the WireGuard tunnels. Open it between them. Hosts may differ.
   wireguard_port: 7121
 
 log:

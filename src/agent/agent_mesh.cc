@@ -32,7 +32,7 @@ AgentMesh::AgentMesh(Loop& loop, const Config& config, const Identity& identity,
       retry_(loop, [this] { listen(); }),
       driver_(loop,
               {identity.id(), wireguard_private_key(identity), config.overlay.wireguard_port,
-               config.overlay.port, config.overlay.encrypt_all, address.find(':') != address.npos},
+               config.overlay.port, address.find(':') != address.npos},
               rng, [this](const MeshFacts& facts) {
                 if (facts.addressed) listen();
                 handlers_.facts(facts);

@@ -386,8 +386,10 @@ std::vector<Entry> schema() {
   all.push_back(
       toggle("overlay.shortcut", [](Config& config, bool on) { config.overlay.shortcut = on; }));
   all.push_back(choice(
-      "overlay.encrypt", {"per-network", "all"},
-      [](Config& config, const std::string& v) { config.overlay.encrypt_all = v == "all"; }));
+      "overlay.encrypt", {"auto", "all", "per-network"}, [](Config& config, const std::string& v) {
+        using enum EncryptSetting;
+        config.overlay.encrypt = v == "auto" ? kAuto : v == "all" ? kAll : kPerNetwork;
+      }));
   all.push_back(numeric("overlay.wireguard_port", overlay.wireguard_port, 1, 65535,
                         [](Config& config, uint64_t value) {
                           config.overlay.wireguard_port = static_cast<uint16_t>(value);

@@ -55,8 +55,9 @@ void print_detail(const std::string& text) {
 Json users_part(Json document) {
   if (document.contains("spec")) document = Json(document["spec"]);
   if (!document.is_object()) return Json::object();
-  for (const char* key : {"id", "created", "updated", "requires", "node", "address", "admission",
-                          "enrolled", "vni", "slice_bits", "bridges", "max_link_mtu"})
+  for (const char* key :
+       {"id", "created", "updated", "requires", "node", "address", "admission", "enrolled", "vni",
+        "slice_bits", "bridges", "max_link_mtu", "fits_tunnels"})
     document.erase(key);
   document.erase(std::string(kImagePinField));
   return document;

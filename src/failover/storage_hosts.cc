@@ -87,7 +87,7 @@ const StorageHosts::Set& StorageHosts::allowed(const Service& service) const {
 std::string StorageHosts::unable(const ServiceSpec& spec, const Set& hosts) const {
   for (const uint32_t host : hosts)
     if (const NodeView* node = view_.hosts[host].node; node && !fits_networks(spec.overlay, *node))
-      return node->name + " cannot encrypt its network: " + node->cannot_encrypt;
+      return node->name + " " + why_not_encrypted(spec.overlay, *node);
   return {};
 }
 

@@ -3,7 +3,7 @@ overlay_plan_sources = files('plan/address_plan.cc', 'plan/addresses.cc', 'plan/
   'plan/path_peers.cc', 'plan/path_probe.cc', 'bpf/shortcut_ends.cc', 'plan/traffic.cc', 'plan/echo_probe.cc',
   'plan/isolation.cc', 'plan/occupied_ports.cc', 'plan/relay_ports.cc',
   'plan/lost_containers.cc', 'plan/floating.cc', 'plan/floating_claim.cc', 'plan/reserved_addresses.cc',
-  'plan/small_subnet.cc', 'plan/mesh.cc', 'plan/mesh_paths.cc', 'plan/wireguard_peers.cc')
+  'plan/small_subnet.cc', 'plan/encryption_switch.cc', 'plan/mesh.cc', 'plan/mesh_paths.cc', 'plan/wireguard_peers.cc')
 
 netlink_sources = files('netlink/default_route.cc', 'netlink/netlink_bytes.cc', 'netlink/netlink_socket.cc')
 
@@ -39,4 +39,4 @@ overlay_edge_sources = files('dns/dns_relay.cc', 'lan/floating_driver.cc', 'lan/
   'reset/container_namespaces.cc', 'reset/reset_driver.cc', 'reset/tcp_resetter.cc', 'reset/tcp_sockets.cc')
 
 overlay_wireguard_sources = files('wireguard/mesh_device.cc', 'wireguard/mesh_driver.cc', 'wireguard/mesh_firewall.cc', 'wireguard/mesh_guard.cc',
-  'wireguard/mesh_pinger.cc', 'wireguard/wireguard_kernel.cc', 'wireguard/wireguard_socket.cc')
+  'wireguard/mesh_pinger.cc', 'wireguard/mesh_proof.cc', 'wireguard/mesh_sizes.cc', 'wireguard/wireguard_kernel.cc', 'wireguard/wireguard_socket.cc')

@@ -11,6 +11,8 @@
 #include "base/listed.h"
 #include "base/shell_word.h"
 
+#include "state/mesh_record.h"
+
 namespace kith {
 namespace {
 
@@ -269,6 +271,11 @@ bool fits_platform(const std::vector<Platform>& platforms, const NodeView& node)
 bool fits_networks(OverlayUse use, const NodeView& node) {
   return node.cannot_encrypt.empty() || use == OverlayUse::kNone ||
          (use == OverlayUse::kPlain && !node.encrypts_all);
+}
+
+std::string why_not_encrypted(OverlayUse use, const NodeView& node) {
+  return "cannot encrypt its network: " + node.cannot_encrypt +
+         (use == OverlayUse::kPlain ? std::string(". ") + kEncryptionOptOut : "");
 }
 
 std::string spread_value(std::string_view descriptor, const NodeView& node) {

@@ -57,6 +57,8 @@ constexpr size_t kMaxConstraints = 256;  ///< of one service
 /// The node is of one of these platforms, as far as both say; any node, if there are none.
 [[nodiscard]] bool fits_platform(const std::vector<Platform>& platforms, const NodeView& node);
 
+/// Why `fits_networks` is false, with the fixes.
+[[nodiscard]] std::string why_not_encrypted(OverlayUse use, const NodeView& node);
 /// False if the node would have to encrypt such a service's traffic, and cannot.
 [[nodiscard]] bool fits_networks(OverlayUse use, const NodeView& node);
 

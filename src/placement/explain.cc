@@ -150,7 +150,7 @@ std::optional<Objection> Explainer::barred(uint32_t node) const {
   if (!fits_platform(doc_.spec.platforms, view))
     return same("image is not for " + view.engine.os + "/" + view.engine.architecture);
   if (!fits_networks(doc_.spec.overlay, view))
-    return same("cannot encrypt its network: " + view.cannot_encrypt);
+    return same(why_not_encrypted(doc_.spec.overlay, view));
   return same("constraint does not match");
 }
 

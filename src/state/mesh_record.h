@@ -21,6 +21,22 @@ constexpr std::string_view kNoInbound = "none";
 constexpr size_t kMaxMeshPeers = 1024;
 constexpr size_t kMaxMeshText = 512;
 
+/// For a host that cannot encrypt the networks without the option `encrypted`.
+constexpr const char* kEncryptionOptOut =
+    "To send clear text instead, set `overlay.encrypt: per-network` on every host";
+
+/// How far a host is with encrypting every overlay network: overlay/plan/encryption_switch.h.
+enum class EncryptionStage : uint8_t {
+  kUnstated,      ///< by 0.6.0 or earlier
+  kUndecided,     ///< it has not seen an overlay network yet
+  kOff,           ///< `overlay.encrypt: per-network`
+  kClear,         ///< it sends clear text, and tests its tunnels
+  kProven,        ///< they work, and it waits for the other hosts
+  kSending,       ///< it sends through them, and still accepts clear text
+  kClosed,        ///< it refuses clear text
+  kAlwaysClosed,  ///< it did so under 0.6.0 too, so the networks of that time fit the tunnels
+};
+
 /// `node/<node>/wireguard`: how other hosts reach this one through WireGuard. They are named by
 /// their short ids, so that the record usually fits a datagram.
 struct MeshRecord {
@@ -44,7 +60,7 @@ struct MeshRecord {
   uint16_t port = 0;
   std::string advertise = {};
   bool witness = false;
-  bool encrypts_all = false;
+  bool encrypts_all = false;  ///< its stage is kSending or later
   bool behind_nat = false;
   bool cut_off = false;                ///< it needs a tunnel to every other host, and none works
   std::string fault = {};              ///< why it cannot encrypt; empty: it can
@@ -52,6 +68,7 @@ struct MeshRecord {
   std::vector<uint64_t> foreign = {};  ///< hosts whose packets arrive from another address
   std::vector<Link> links = {};
   std::vector<Relay> relays = {};
+  EncryptionStage stage = EncryptionStage::kUnstated;
 
   bool operator==(const MeshRecord&) const = default;
 };

@@ -14,9 +14,9 @@ using json_read::Fault;
 using json_read::Json;
 using json_read::Value;
 
-constexpr std::array kFields = {"id",      "name",   "attachable", "internal",    "labels",
-                                "options", "subnet", "slice_bits", "gateway",     "vni",
-                                "created", "lan",    "bridges",    "max_link_mtu"};
+constexpr std::array kFields = {"id",      "name",   "attachable", "internal",     "labels",
+                                "options", "subnet", "slice_bits", "gateway",      "vni",
+                                "created", "lan",    "bridges",    "max_link_mtu", "fits_tunnels"};
 
 template <class T>
 void read_as(const Value& from, T& out, const char* what) {
@@ -66,6 +66,7 @@ std::string to_json(const NetworkDoc& doc) {
     json["slice_bits"] = doc.slice_bits;
   if (doc.bridges) json["bridges"] = doc.bridges->text();
   if (doc.max_link_mtu != 0) json["max_link_mtu"] = doc.max_link_mtu;
+  if (doc.fits_tunnels) json["fits_tunnels"] = *doc.fits_tunnels;
   json["gateway"] = doc.gateway.text();
   json["vni"] = doc.vni;
   json["created"] = doc.created.ms;
@@ -96,6 +97,7 @@ Result<NetworkDoc> network_from_json(std::string_view text) {
     root["slice_bits"].refuse("must be 2 more than the subnet's bits at least, 30 at most");
   read_as(root["gateway"], doc.gateway, "an address");
   root["max_link_mtu"].read_number(doc.max_link_mtu, kEthernetMtu, 65535);
+  if (root["fits_tunnels"].present()) root["fits_tunnels"].read(doc.fits_tunnels.emplace());
   root["vni"].read_number(doc.vni, 0, kMostVni);
   root["created"].read_number(doc.created.ms, -kMost, kMost);
   if (fault.any()) return fail(ErrorCode::kInvalid, "network record: " + fault.message);

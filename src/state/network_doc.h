@@ -63,6 +63,9 @@ struct NetworkDoc {
   /// The automatic MTU takes a larger link for one of this size, so that any host can join later.
   /// 0: no limit, as for a network of 0.5.0, which must keep its size.
   uint32_t max_link_mtu = 0;
+  /// Whether the automatic MTU leaves room for WireGuard. A bridge drops larger frames, so hosts
+  /// that create the network later must give it the same. Unset: see Ways::older_fit_tunnels.
+  std::optional<bool> fits_tunnels = {};
   std::string unknown;  ///< JSON object of fields this version does not know
 
   [[nodiscard]] bool small() const { return bridges.has_value(); }

@@ -389,6 +389,7 @@ constexpr auto kMeshFields = [](auto& field, auto& mesh) {
   field("foreign", mesh.foreign);
   field.list("links", mesh.links, kMeshLinkFields);
   field.list("relays", mesh.relays, kMeshRelayFields);
+  field.choice("stage", mesh.stage, EncryptionStage::kAlwaysClosed);
 };
 
 bool valid(const HostRoute& route) {

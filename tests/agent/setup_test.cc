@@ -77,6 +77,11 @@ TEST_CASE("invitation: it carries what all hosts share, and nothing of the invit
   CHECK(got->node.address == "auto");
   CHECK(got->data_dir == "/var/lib/kith");
   CHECK_FALSE(got->engine.docker_socket.empty());
+  using enum EncryptSetting;
+  for (const EncryptSetting setting : {kAuto, kAll, kPerNetwork}) {
+    from.overlay.encrypt = setting;
+    CHECK(read_config(write_invitation(from))->overlay.encrypt == setting);
+  }
   from.node.address = "10.0.0.0/24";
   CHECK(read_config(write_invitation(from))->node.address == "10.0.0.0/24");
 }

@@ -312,6 +312,8 @@ class Host:
             "log": {"level": os.environ.get("KITH_LOG", "debug")},
             "gossip": {"indirect_timeout_ms": 5000, "suspicion_min_ms": 10_000} if self.lab.patient else None,
         } | overrides
+        if self.lab.clear_text:
+            config["overlay"] = {"encrypt": "per-network"} | (config.get("overlay") or {})
         return {key: value for key, value in config.items() if value is not None}
 
     def write_config(self, text=None, **overrides):

@@ -100,7 +100,7 @@ def end_in_order_on_signals():
 class Lab(Faults):
     def __init__(self, hosts=5, names=None, subnet="10.77.0", ipv6=False, engine=None, client=None, br_netfilter=False,
                  images=(), systemd=False, patient=False, disk_mb=0, data_disk_mb=0, cgroup_driver="cgroupfs", openrc=(),
-                 traits=(), file_system="ext4", lean=False, witness=False):
+                 traits=(), file_system="ext4", lean=False, witness=False, clear_text=False):
         """`ipv6`: the hosts have IPv6 addresses only. `br_netfilter`: the module is loaded at boot.
 
         `engine`, `client`: exactly these versions (versions.py) instead of the run's. Raises Unavailable if a download fails.
@@ -114,7 +114,9 @@ class Lab(Faults):
         `traits`: how the first hosts differ (unlike.py), or a function that returns that.
         `lean`: Docker has no seccomp profile and no IPv6 rules, which makes each boot and each container's start cheaper.
         `witness`: the third host has no Docker.
+        `clear_text`: hosts have `overlay.encrypt: per-network`, unless their configuration sets that key.
         """
+        self.clear_text = clear_text
         self.traits = traits() if callable(traits) else traits
         unlike.prepare(self.traits)
         self.cgroup_driver = cgroup_driver

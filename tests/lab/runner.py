@@ -22,6 +22,7 @@ import traceback
 from pathlib import Path
 
 import areas
+import release
 import selections
 import versions
 from cases import Case, Skip
@@ -103,7 +104,9 @@ def run(one, long):
     """None if it passed, else what was wrong."""
     for prepare in one.needs:
         prepare()
-    lab = Lab(one.hosts, **one.lab)
+    # Encryption in user space takes processor time from the labs beside this one. 0.1.0 does not know the setting.
+    clear_text = not os.environ.get("KITH_LAB_ENCRYPT") and release.binary not in one.needs
+    lab = Lab(one.hosts, **{"clear_text": clear_text} | one.lab)
     signal.signal(signal.SIGALRM, _alarm)
     signal.alarm(one.limit(long))
     trouble = None

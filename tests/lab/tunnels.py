@@ -14,6 +14,7 @@ from lab import Lab
 from lan import container
 from polling import wait_for
 from traffic import Client, ask_once
+from wire import inject
 
 MARKER = "clear-text-marker"
 NEEDLES = (MARKER, "GET / HTTP")  # of an answer, and of a request
@@ -97,6 +98,24 @@ def transfer_is_whole(sender: Host, source: str, receiver: Host, target: str, na
     sent = sender.docker("exec", source, "sh", "-c", f"head -c {megabytes << 20} /dev/urandom > /tmp/big; md5sum < /tmp/big")
     sender.docker("exec", "-d", source, "nc", "-ll", "-p", "5000", "-e", "cat", "/tmp/big")
     wait_for(lambda: receiver.docker("exec", target, "sh", "-c", f"timeout 25 nc {name} 5000 | md5sum") == sent, 40, "it arrives whole")
+
+
+def mtu(host: Host, inside: str) -> int:
+    return int(host.docker("exec", inside, "cat", "/sys/class/net/eth0/mtu"))
+
+
+def accepts_clear_text(sender: Host, host: Host, inside: str, network: str, asking: Host | None = None) -> bool:
+    """Whether a container gets VXLAN that another member sends outside the tunnel, to either port. `asking`: a host whose agent runs."""
+    def received() -> int:
+        names, counts = (line.split() for line in host.docker("exec", inside, "grep", "Udp:", "/proc/net/snmp").splitlines())
+        return int(counts[names.index("NoPorts")])
+
+    vni = int((asking or host).kith.get(f"/networks/{network}")["Options"]["com.docker.network.driver.overlay.vxlanid_list"])
+    endpoint = host.engine.get(f"/containers/{inside}/json")["NetworkSettings"]["Networks"][network]
+    before = received()
+    for port in (7119, 7122):
+        inject(sender, host, port, vni, endpoint["MacAddress"], endpoint["Gateway"][:-1] + "9", endpoint["IPAddress"])
+    return received() > before
 
 
 def require_no_kernel_wireguard(lab: Lab) -> None:

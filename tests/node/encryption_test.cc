@@ -40,6 +40,7 @@ TEST_CASE("encryption: a record survives its encoding, and one that is too long 
   record.foreign = {3};
   record.links = {{2, {"203.0.113.7", 4000}}, {3}};
   record.relays = {{3, 2}};
+  record.stage = EncryptionStage::kSending;
   CHECK(decode_mesh_record(encode(record)).value() == record);
   record.apart.resize(kMaxMeshPeers + 1);
   CHECK_FALSE(decode_mesh_record(encode(record)));
@@ -58,6 +59,13 @@ TEST_CASE("encryption: a host that cannot encrypt gets no task that needs it") {
   publish_mesh(bench, record);
   CHECK(is_placed(bench, "open"));
   CHECK_FALSE(is_placed(bench, "closed"));
+
+  record.stage = EncryptionStage::kUndecided;
+  publish_mesh(bench, record);
+  CHECK_FALSE(is_placed(bench, "open"));
+  record.stage = EncryptionStage::kClear;
+  publish_mesh(bench, record);
+  CHECK(is_placed(bench, "open"));
 
   record.encrypts_all = true;
   publish_mesh(bench, record);

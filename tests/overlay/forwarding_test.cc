@@ -188,12 +188,25 @@ TEST_CASE(
   CHECK(made(seen).source.empty());
   CHECK(made(seen).mtu == 1450);
   seen.ways.to[node(3)] = Way::kApart;
-  seen.ways.any_tunnelled = true;
+  seen.ways.any_tunnelled = seen.ways.older_fit_tunnels = true;
   CHECK(flood(made(seen)) == std::vector<std::string>{"10.0.0.2", mesh_address(node(3)).text()});
   CHECK(made(seen).source == kSourceByRoute);
   CHECK(made(seen).mtu == 1370);
   seen.ways.all_tunnelled = true;
   CHECK(std::ranges::all_of(flood(made(seen)), in_mesh));
+}
+
+TEST_CASE("forwarding: a network has the size that it was created with, whatever its ways are") {
+  Seen seen = view();
+  seen.ways.any_tunnelled = seen.ways.all_tunnelled = true;
+  CHECK(made(seen).mtu == 1450);
+  for (const bool fits : {false, true}) {
+    NetworkDoc app = *seen.networks.at("app");
+    app.fits_tunnels = fits;
+    seen.networks["app"] = std::make_shared<NetworkDoc>(network_from_json(to_json(app)).value());
+    seen.ways.older_fit_tunnels = !fits;
+    CHECK(made(seen).mtu == (fits ? 1370 : 1450));
+  }
 }
 
 TEST_CASE("forwarding: a node's address in the tunnels is the same in every version") {

@@ -1,6 +1,6 @@
 test('overlay', executable('test_overlay',
-  files('address_plan_test.cc', 'engine_networks_test.cc', 'floating_test.cc', 'forwarding_test.cc', 'index_claim_test.cc', 'lost_containers_test.cc',
-        'mesh_paths_test.cc', 'netlink_socket_test.cc', 'path_peers_test.cc', 'path_probe_test.cc', 'small_subnet_test.cc',
+  files('address_plan_test.cc', 'engine_networks_test.cc', 'encryption_switch_test.cc', 'floating_test.cc', 'forwarding_test.cc',
+        'index_claim_test.cc', 'lost_containers_test.cc', 'mesh_paths_test.cc', 'netlink_socket_test.cc', 'path_peers_test.cc', 'path_probe_test.cc', 'small_subnet_test.cc',
         'traffic_test.cc', 'unreadable_network_test.cc'),
   dependencies: [node, plans, overlay_drivers, test_deps], link_args: exe_link_args, override_options: quick), suite: 'unit')
 

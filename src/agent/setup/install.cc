@@ -30,6 +30,7 @@
 #include "cli/client.h"
 #include "cli/terminal.h"
 #include "inplace/gate_script.h"
+#include "overlay/wireguard/mesh_device.h"
 #include "state/mesh_record.h"
 
 namespace kith::setup {
@@ -480,7 +481,22 @@ Status settle(const Config& config) {
   return {};
 }
 
+/// The agent warns only once there is an overlay network.
+void warn_without_wireguard(const Config& config) {
+  if (config.engine.docker_socket.empty() || config.overlay.encrypt == EncryptSetting::kPerNetwork)
+    return;
+  const auto symptoms = symptoms_of(AgentClient(config.api.socket));
+  if (symptoms.contains("cannot_encrypt") || symptoms.contains("not_encrypted_yet")) return;
+  const auto device = MeshDevice::open({.self = {}, .vxlan_port = config.overlay.port});
+  if (const std::string lack = device ? (*device)->lack(read_now().mono) : ""; !lack.empty())
+    print_err(
+        "warning: this host cannot encrypt: %s. Until then it can run no service that has an "
+        "overlay network or a published port. %s. `kith protect --all` needs neither.\n",
+        lack.c_str(), kEncryptionOptOut);
+}
+
 void print_warnings(const Config& config) {
+  warn_without_wireguard(config);
   if (!config.engine.docker_socket.empty() && is_read_only(inplace::kGateFolder))
     print_err(
         "warning: %s is read-only, so kith cannot install %s there. This host can be neither home "

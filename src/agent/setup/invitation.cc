@@ -113,7 +113,8 @@ std::string config_text(const Config& config) {
   overlay.add("network_prefix", config.overlay.network_prefix, defaults.overlay.network_prefix);
   overlay.add("node_prefix", config.overlay.node_prefix, defaults.overlay.node_prefix);
   overlay.add("port", config.overlay.port, defaults.overlay.port);
-  overlay.add("encrypt", config.overlay.encrypt_all ? "all" : "", "");
+  constexpr std::array kEncrypt = {"auto", "all", "per-network"};
+  overlay.add("encrypt", kEncrypt.at(static_cast<size_t>(config.overlay.encrypt)), "auto");
   overlay.add("wireguard_port", config.overlay.wireguard_port, defaults.overlay.wireguard_port);
   return "cluster: " + yaml_string(config.cluster) + "\nkey: " + to_base64(config.key) +
          "\njoin: [" + seeds + "]\n" + (config.discovery ? "" : "discovery: off\n") + node.text() +

@@ -391,7 +391,8 @@ Status divide_subnet(NetworkDoc& doc, const Catalog& catalog, const OverlayConfi
 }
 
 Result<Drafted> make(const CreateNetwork& edit, const Catalog& catalog, const DocStore& docs,
-                     const OverlayConfig& config, WallTime now) {
+                     const Drafting& host, WallTime now) {
+  const OverlayConfig& config = host.overlay;
   const NewNetwork& asked = edit.network;
   if (catalog.networks().contains(asked.name) || catalog.lans().contains(asked.name))
     return fail(ErrorCode::kConflict, "network with name " + asked.name + " already exists");
@@ -415,6 +416,7 @@ Result<Drafted> make(const CreateNetwork& edit, const Catalog& catalog, const Do
                std::ranges::count(info->capabilities.features, kMtuLimitFeature) == 0;
       }))
     doc.max_link_mtu = kEthernetMtu;
+  doc.fits_tunnels = host.fits_tunnels;
   if (asked.subnet) {
     doc.subnet = *asked.subnet;
   } else {
@@ -681,7 +683,7 @@ Result<Drafted> draft(const Edit& edit, const Catalog& catalog, const DocStore& 
   if (const auto* update = std::get_if<UpdateData>(&edit)) return make(*update, catalog, docs, now);
   if (const auto* remove = std::get_if<RemoveData>(&edit)) return make(*remove, catalog);
   if (const auto* create = std::get_if<CreateNetwork>(&edit))
-    return make(*create, catalog, docs, host.overlay, now);
+    return make(*create, catalog, docs, host, now);
   if (const auto* remove = std::get_if<RemoveNetwork>(&edit)) return make(*remove, catalog, host);
   if (const auto* move = std::get_if<MoveNetwork>(&edit)) return make(*move, catalog, host.overlay);
   if (const auto* claim = std::get_if<ClaimIndex>(&edit))

@@ -221,9 +221,10 @@ struct Drafting {
   /// The homes that the last preview of each service has shown to the user.
   const PlannedHomes* planned = nullptr;
   const FormerAddresses* former = nullptr;
-  Duration round_trip{};      ///< to a majority of the voters
-  Duration shortest_lease{};  ///< that this round trip allows
-  uint64_t boot = 0;          ///< see NodeSetup
+  Duration round_trip{};                  ///< to a majority of the voters
+  Duration shortest_lease{};              ///< that this round trip allows
+  uint64_t boot = 0;                      ///< see NodeSetup
+  std::optional<bool> fits_tunnels = {};  ///< for a new network
 };
 
 /// Checks an edit of one document against what is known and drafts its document. Writes nothing.

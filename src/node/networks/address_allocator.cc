@@ -35,10 +35,11 @@ bool has(const std::vector<Attachment>& attachments, const std::string& network,
 }
 
 Status may_carry(const Context& ctx, const NetworkDoc& network) {
-  const std::string& fault = ctx.peers->ways().fault;
-  if (fault.empty() || !(network.encrypted() || ctx.setup.overlay.encrypt_all)) return {};
+  const Ways& ways = ctx.peers->ways();
+  if (ways.fault.empty() || !(network.encrypted() || ways.encrypts_all)) return {};
   return fail(ErrorCode::kInvalid,
-              "network " + network.name + ": " + ctx.setup.name + " cannot encrypt it: " + fault);
+              "network " + network.name + ": " + ctx.setup.name + " cannot encrypt it: " +
+                  ways.fault + (network.encrypted() ? "" : std::string(". ") + kEncryptionOptOut));
 }
 
 /// `networks`: ids of those that this host has containers on, or is to have.

@@ -34,12 +34,13 @@ void take_reported_macs(const std::vector<HostContainer>& containers, LocalTasks
 /// The VXLAN port of an encrypted network must not open before the guard that keeps clear text out.
 void hold_unguarded(const Ways& ways, const HostOverlay& told, HostOverlay& overlay) {
   if (ways.guarded) return;
+  const auto encrypted = [&](const HostNetwork& one) { return one.encrypted || ways.encrypts_all; };
   std::erase_if(overlay.networks, [&](const HostNetwork& network) {
-    return network.encrypted && ways.fault.empty() && !told.local.empty() &&
+    return encrypted(network) && ways.fault.empty() && !told.local.empty() &&
            std::ranges::count(told.networks, network.id, &HostNetwork::id) == 0;
   });
   for (HostNetwork& network : overlay.networks)
-    if (network.encrypted)
+    if (encrypted(network))
       network.fault = "network " + network.name + ": this host cannot encrypt" +
                       (ways.fault.empty() ? " yet" : ": " + ways.fault);
 }
@@ -152,6 +153,7 @@ void NetworkController::describe(NodeInfo& info) {
 
 void NetworkController::describe_drafting(Drafting& host) const {
   host.former = &former_;
+  host.fits_tunnels = ctx_.peers->ways().new_fit_tunnels;
   host.containers_known = !ctx_.setup.has_engine || host_.containers_listed;
 }
 

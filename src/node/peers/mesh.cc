@@ -6,6 +6,7 @@
 #include <utility>
 
 #include "node/store/replica.h"
+#include "state/ingress.h"
 
 namespace kith {
 namespace {
@@ -68,6 +69,8 @@ void Mesh::advance(Now now) {
   any_apart_ = !own.apart.empty() || std::ranges::any_of(others, [](const Host& host) {
     return host.record != nullptr && !host.record->apart.empty();
   });
+  overlay_ = any_overlay();
+  advance_switch(others, own, now);
   Ways ways = choose_ways(others, own);
   describe_tunnels(others, own);
   needed_.clear();
@@ -78,9 +81,10 @@ void Mesh::advance(Now now) {
   if (const Instant limit = ctx_.life.started + kSettleAtMost; now.mono >= limit)
     ways.settled = true;
   else if (!ways.settled)
-    due_ = limit;
+    due_ = std::min(due_, limit);
   if (std::exchange(ways_, std::move(ways)) != ways_) ctx_.pass.request();
   own.cut_off = is_cut_off(others, now);
+  proving_since_ = wanted.proves ? std::min(proving_since_, now.mono) : kNever;
   set_detours();
   if (told_ != wanted) ctx_.out.mesh = told_ = std::move(wanted);
   ctx_.store.publish(mesh_key(ctx_.self()), encode(own), now);
@@ -100,6 +104,14 @@ bool Mesh::any_encrypted_network() const {
                              [](const auto& one) { return one.second->encrypted(); });
 }
 
+/// The ingress remains after the last published port, and then does not count.
+bool Mesh::any_overlay() const {
+  const auto is_users = [](const auto& one) { return one.second->id != kIngressId; };
+  const auto publishes = [](const auto& one) { return uses_ingress(one.second->spec); };
+  return std::ranges::any_of(ctx_.catalog.networks(), is_users) ||
+         std::ranges::any_of(ctx_.catalog.services(), publishes);
+}
+
 const MeshLink* Mesh::link(const NodeId& node) const {
   if (!facts_) return nullptr;
   const auto at = facts_->links.find(node);
@@ -113,7 +125,6 @@ MeshRecord Mesh::describe(std::vector<Host>& hosts) const {
   MeshRecord own{ctx_.self(), *ctx_.setup.wireguard_key, ctx_.setup.overlay.wireguard_port,
                  ctx_.setup.advertise};
   own.witness = !ctx_.setup.has_engine;
-  own.encrypts_all = ctx_.setup.overlay.encrypt_all;
   own.behind_nat = sites_.behind_nat();
   if (const MeshRecord* before = ctx_.catalog.mesh(ctx_.self()); facts_ || before != nullptr)
     own.fault = (facts_ ? facts_->fault : before->fault).substr(0, kMaxMeshText);
@@ -127,6 +138,30 @@ MeshRecord Mesh::describe(std::vector<Host>& hosts) const {
       host.apart = true;
   }
   return own;
+}
+
+/// This host would get that host's VXLAN through their tunnel, or needs to already.
+bool Mesh::is_proven(const Host& host) const {
+  return host.witness() || host.apart.value_or(false) ||
+         (host.record != nullptr && host.record->encrypts_all) ||
+         (facts_ && facts_->heard.contains(host.member->id));
+}
+
+void Mesh::advance_switch(const std::vector<Host>& hosts, MeshRecord& own, Now now) {
+  if (own.witness) return;
+  if (!switch_) switch_.emplace(ctx_.setup.overlay.encrypt, ctx_.catalog.mesh(ctx_.self()));
+  std::vector<EncryptionStage> others;
+  for (const Host& host : hosts)
+    if (!host.witness())
+      others.push_back(host.record != nullptr ? stage_of(*host.record)
+                                              : EncryptionStage::kUndecided);
+  const bool proven = overlay_ && facts_ && facts_->addressed && facts_->fault.empty() &&
+                      std::ranges::all_of(hosts, [&](const Host& host) { return is_proven(host); });
+  switch_->advance({overlay_, ctx_.life.synced && ctx_.life.others_known, proven, others},
+                   now.mono);
+  due_ = std::min(due_, switch_->next_deadline());
+  own.stage = switch_->stage();
+  own.encrypts_all = own.stage >= EncryptionStage::kSending;
 }
 
 /// What was published before a restart stands until each tunnel has been tested again.
@@ -162,9 +197,10 @@ bool Mesh::is_cut_off(const std::vector<Host>& hosts, Now now) {
     if (!ways_.tunnelled(id) || (link(id) != nullptr && link(id)->up))
       any_reached = any_reached || host.record == nullptr || !host.record->witness ||
                     ways_.of(id) == Way::kApart;
+    else if (host.needs_tunnel && !ways_.fault.empty())  // placement may keep overlay tasks off
+      any_down = any_down || !ways_.encrypts_all || ways_.of(id) == Way::kApart;
     else if (host.needs_tunnel)  // one that cannot encrypt says nothing about this host
-      any_down = any_down || (host.record != nullptr && host.record->fault.empty()) ||
-                 (facts_ && !facts_->fault.empty());
+      any_down = any_down || (host.record != nullptr && host.record->fault.empty());
   }
   alone_since_ = any_down && !any_reached ? std::min(alone_since_, now.mono) : kNever;
   const MeshRecord* published = ctx_.catalog.mesh(ctx_.self());
@@ -193,7 +229,22 @@ Ways Mesh::choose_ways(std::vector<Host>& hosts, const MeshRecord& own) const {
     out.guarded = facts_->guarded;
     out.fault = facts_->fault;
   }
-  const bool encrypted = any_encrypted_network();
+  const auto any_record = [&](const auto& test) {
+    return (!own.witness && test(own)) || std::ranges::any_of(hosts, [&](const Host& host) {
+             return host.record != nullptr && !host.witness() && test(*host.record);
+           });
+  };
+  using enum EncryptionStage;
+  out.encrypts_all = own.encrypts_all;
+  const bool changes_over = overlay_ && own.stage >= kClear && own.stage <= kSending;
+  out.expects_tunnels = changes_over && out.guarded;
+  out.older_fit_tunnels = any_apart_ || any_record([](const MeshRecord& one) {
+                            return stage_of(one) == kAlwaysClosed;
+                          });
+  if (!any_record([](const MeshRecord& one) { return one.stage == kUnstated; }))
+    out.new_fit_tunnels =
+        any_apart_ || any_record([](const MeshRecord& one) { return one.stage != kOff; });
+  const bool encrypted = any_encrypted_network() || changes_over;
   for (Host& host : hosts) {
     const NodeId& id = host.member->id;
     Way way = Way::kPlain;
@@ -205,9 +256,9 @@ Ways Mesh::choose_ways(std::vector<Host>& hosts, const MeshRecord& own) const {
       way = Way::kUnknown;
     if (way != Way::kPlain) out.to[id] = way;
     if (way == Way::kUnknown && ctx_.catalog.info(id) != nullptr) out.settled = false;
-    const bool both_run_tasks = !own.witness && (host.record == nullptr || !host.record->witness);
-    host.needs_tunnel =
-        way == Way::kApart || (both_run_tasks && (encrypted || way == Way::kEncrypted));
+    const bool both_run_tasks = !own.witness && !host.witness();
+    host.needs_tunnel = way == Way::kApart ||
+                        (both_run_tasks && (encrypted || (overlay_ && way == Way::kEncrypted)));
     if (const MeshLink* tunnel = link(id); tunnel != nullptr && tunnel->tested && !tunnel->up)
       out.down.insert(id);
   }
@@ -265,7 +316,15 @@ MeshPlan Mesh::plan(const std::vector<Host>& hosts, const MeshRecord& own) const
         peers.size() < kMaxMeshPeers && addresses.insert(mesh_address(host.member->id)).second &&
         keys.insert(host.record->key).second)
       peers.push_back(&host);
-  out.wanted = !peers.empty() || (!own.witness && (own.encrypts_all || any_encrypted_network()));
+  const bool for_all = overlay_ && own.stage >= EncryptionStage::kClear;
+  out.wanted = !peers.empty() || for_all || (!own.witness && any_encrypted_network());
+  out.closed = own.stage >= EncryptionStage::kClosed;
+  out.proves = for_all && !own.encrypts_all;
+  out.carries_plain =
+      !own.witness && (for_all || std::ranges::any_of(hosts, [](const Host& host) {
+                         return host.apart.value_or(false) ||
+                                (host.record != nullptr && host.record->encrypts_all);
+                       }));
   if (!out.wanted) return out;
 
   uint32_t smallest = 0;

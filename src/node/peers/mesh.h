@@ -10,6 +10,7 @@
 #include "node/context.h"
 #include "node/peers/sites.h"
 #include "node/peers/streams.h"
+#include "overlay/plan/encryption_switch.h"
 
 namespace kith {
 
@@ -39,12 +40,17 @@ class Mesh {
     const MeshRecord* record;  ///< null: its agent is too old, or the record has not arrived
     std::optional<bool> apart = {};
     bool needs_tunnel = false;
+
+    [[nodiscard]] bool witness() const { return record != nullptr && record->witness; }
   };
   using Inputs = std::array<uint64_t, 5>;
 
   [[nodiscard]] Inputs inputs() const;
   [[nodiscard]] std::vector<Host> hosts() const;
   [[nodiscard]] bool any_encrypted_network() const;
+  [[nodiscard]] bool any_overlay() const;
+  [[nodiscard]] bool is_proven(const Host& host) const;
+  void advance_switch(const std::vector<Host>& hosts, MeshRecord& own, Now now);
   [[nodiscard]] const MeshLink* link(const NodeId& node) const;
   [[nodiscard]] MeshRecord describe(std::vector<Host>& hosts) const;
   void describe_tunnels(const std::vector<Host>& hosts, MeshRecord& own) const;
@@ -57,6 +63,8 @@ class Mesh {
   void note_change(const NodeId& node, const MeshLink& link, Now now);
   // mesh_report.cc
   [[nodiscard]] std::string why_down(const Host& host) const;
+  [[nodiscard]] std::string why_not_proven(const Host& host) const;
+  void report_clear_text(const std::vector<Host>& hosts, StatusReport& report) const;
   void report_own(const std::vector<Host>& hosts, StatusReport& report) const;
 
   Context& ctx_;
@@ -67,6 +75,9 @@ class Mesh {
   std::optional<Inputs> seen_;
   Instant due_ = kNever;
   Instant alone_since_ = kNever;
+  std::optional<EncryptionSwitch> switch_;
+  bool overlay_ = false;  ///< see any_overlay
+  Instant proving_since_ = kNever;
   bool any_apart_ = false;   ///< NAT is between some two hosts of the cluster
   std::set<NodeId> needed_;  ///< hosts that this one needs a tunnel to
   std::optional<MeshPlan> told_;

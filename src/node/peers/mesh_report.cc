@@ -10,6 +10,9 @@
 namespace kith {
 namespace {
 
+/// Tunnels that work are proven well within this.
+constexpr Duration kProofTime = std::chrono::seconds(10);
+
 using RecordsByShortId = std::map<uint64_t, const MeshRecord*>;
 
 /// By relay, the hosts that would lose a path with it, because no other host reaches both ends.
@@ -75,14 +78,52 @@ std::string Mesh::why_down(const Host& host) const {
          name + " and set node.advertise there, or add a host with a public address";
 }
 
+/// Empty if nothing is known against it.
+std::string Mesh::why_not_proven(const Host& host) const {
+  const std::string name = ctx_.catalog.name_of(host.member->id);
+  if (!host.member->present())
+    return name + " is down. Start it, or remove it with `kith node rm " + name + "`";
+  if (host.record == nullptr || stage_of(*host.record) == EncryptionStage::kUnstated)
+    return name + " has an older kith. Upgrade it";
+  if (host.record->stage == EncryptionStage::kOff)
+    return name + " has `overlay.encrypt: per-network`. Remove that line, or set it on every host";
+  if (is_proven(host) && host.record->stage >= EncryptionStage::kProven) return {};
+  if (const MeshLink* tunnel = link(host.member->id); tunnel == nullptr || !tunnel->up)
+    return "the WireGuard tunnel to " + name + " is down: " + why_down(host);
+  if (is_proven(host)) return name + " has not proven its tunnels. `kith status` there says why";
+  return "VXLAN from " + name + " does not arrive through the tunnel. Let the firewalls of both " +
+         "hosts accept all from and to the interface " + kMeshDevice;
+}
+
+void Mesh::report_clear_text(const std::vector<Host>& hosts, StatusReport& report) const {
+  const std::string still = "container traffic is not encrypted yet, because ";
+  if (!ways_.fault.empty())
+    return report.warn_here(
+        "not_encrypted_yet", {},
+        still + "this host cannot encrypt: " + ways_.fault + ". " + kEncryptionOptOut);
+  if (proving_since_ > ctx_.now.mono - kProofTime) {
+    report.notes.push_back(still + "the hosts are testing their tunnels");
+    return;
+  }
+  for (const Host& host : hosts)
+    if (const std::string why = host.witness() ? "" : why_not_proven(host); !why.empty())
+      report.warn_here("not_encrypted_yet", ctx_.catalog.name_of(host.member->id), still + why,
+                       ctx_.catalog.name_of(host.member->id));
+}
+
 void Mesh::report_own(const std::vector<Host>& hosts, StatusReport& report) const {
   if (!facts_ || !told_ || !told_->wanted) return;
-  if (!facts_->fault.empty())
-    report.warn_here("cannot_encrypt", {},
-                     "this host cannot encrypt: " + facts_->fault +
-                         ". It runs no task that needs encryption, and its containers reach no "
-                         "host behind NAT. See "
-                         "docs/guides/networking.md#encrypted-networks");
+  if (told_->proves) report_clear_text(hosts, report);
+  if (!facts_->fault.empty() && (!told_->proves || any_apart_ || any_encrypted_network()))
+    report.warn_here(
+        "cannot_encrypt", {},
+        "this host cannot encrypt: " + facts_->fault +
+            (overlay_ && ways_.encrypts_all
+                 ? std::string(". Until then it runs no task that has an overlay network "
+                               "or a published port. ") +
+                       kEncryptionOptOut
+                 : ". Until then it runs no task of an encrypted network, and its "
+                   "containers reach no host that needs a tunnel"));
   if (!facts_->firewall.empty())
     report.warn_here("firewall_blocks_tunnels", {},
                      "the firewall may block the tunnels: " + facts_->firewall);
@@ -111,23 +152,32 @@ void Mesh::report(StatusReport& report) const {
   if (!ctx_.setup.wireguard_key) return;
   const std::vector<Host> others = hosts();
   report_own(others, report);
-  std::array<std::vector<std::string>, 2> by_setting;  // hosts without and with encrypt: all
-  if (ctx_.setup.has_engine)
-    by_setting[ctx_.setup.overlay.encrypt_all ? 1 : 0].push_back(ctx_.setup.name);
+  std::vector<std::string> opted_out;
+  std::vector<std::string> encrypting;
+  const auto note_setting = [&](const MeshRecord& record) {
+    if (record.witness || !overlay_) return;
+    if (record.encrypts_all) encrypting.push_back(ctx_.catalog.name_of(record.node));
+    if (record.stage == EncryptionStage::kOff)
+      opted_out.push_back(ctx_.catalog.name_of(record.node));
+  };
   RecordsByShortId present;
-  if (const MeshRecord* own = ctx_.catalog.mesh(ctx_.self())) present[ctx_.self().short_id()] = own;
+  if (const MeshRecord* own = ctx_.catalog.mesh(ctx_.self())) {
+    present[ctx_.self().short_id()] = own;
+    note_setting(*own);
+  }
+  const bool encrypted = any_encrypted_network();
   for (const Host& host : others) {
     const NodeId& id = host.member->id;
     const std::string name = ctx_.catalog.name_of(id);
-    if (host.record != nullptr && !host.record->witness && host.member->state != MemberState::kLeft)
-      by_setting[host.record->encrypts_all ? 1 : 0].push_back(name);
+    if (host.record != nullptr && host.member->state != MemberState::kLeft)
+      note_setting(*host.record);
     if (!host.member->present()) continue;
     if (host.record != nullptr) present[id.short_id()] = host.record;
     LinkEntry& entry = report.links.emplace_back(LinkEntry{id, name});
     entry.round_trip = host.member->rtt;
     entry.crosses_nat = ways_.of(id) == Way::kApart;
     if (ways_.of(id) == Way::kUnknown) entry.route = LinkEntry::Route::kUntested;
-    if (!needed_.contains(id)) continue;
+    if (!needed_.contains(id) || !(encrypted || ways_.tunnelled(id))) continue;
     entry.encrypts = ways_.tunnelled(id) ? LinkEntry::Encrypts::kEverything
                                          : LinkEntry::Encrypts::kEncryptedNetworks;
     const MeshLink* tunnel = link(id);
@@ -157,13 +207,14 @@ void Mesh::report(StatusReport& report) const {
   }
   report_only_relays(ctx_.catalog, present, report);
   std::ranges::sort(report.links, {}, &LinkEntry::node);
-  for (std::vector<std::string>& names : by_setting) std::ranges::sort(names);
-  if (!by_setting[0].empty() && !by_setting[1].empty())
+  std::ranges::sort(opted_out);
+  std::ranges::sort(encrypting);
+  if (!opted_out.empty() && !encrypting.empty())
     report.warn("mixed_encryption", {},
-                "overlay.encrypt is `all` on " + listed(by_setting[1]) + ", but not on " +
-                    listed(by_setting[0]) +
-                    ". Traffic is encrypted if either of its two hosts says `all`; use "
-                    "the same setting on every host");
+                "overlay.encrypt is `per-network` on " + listed(opted_out) + ", but not on " +
+                    listed(encrypting) +
+                    ". Traffic is clear text only if both of its hosts have that setting; use "
+                    "the same on every host");
 }
 
 }  // namespace kith

@@ -27,7 +27,7 @@ bool may_keep(const NodeView& node, const ServiceSpec& spec) {
 
 void add_tunnels(const MeshRecord& mesh, NodeView& node) {
   node.cannot_encrypt = mesh.fault;
-  node.encrypts_all = mesh.encrypts_all;
+  node.encrypts_all = mesh.encrypts_all || mesh.stage == EncryptionStage::kUndecided;
   node.cut_off = mesh.cut_off && node.ready;
   if (!node.cut_off) return;
   node.ready = false;

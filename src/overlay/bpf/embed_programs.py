@@ -39,7 +39,8 @@ def main(source, target):
                 assert info & 0xffffffff == MAP_ADDRESS, f"{name}: what is relocation {info & 0xffffffff}?"
                 symbol, = struct.unpack_from("<I", content(symbols), (info >> 32) * 24)
                 uses.append(f'{{{offset // 8}, "{text(content(sections[symbols[6]]), symbol)}"}}')
-        lines.append(f"constexpr BpfMapUse k{name}Maps[] = {{{', '.join(uses)}}};")
+        if uses:
+            lines.append(f"constexpr BpfMapUse k{name}Maps[] = {{{', '.join(uses)}}};")
     with open(target, "w") as header:
         print(*lines, "}", sep="\n", file=header)
 

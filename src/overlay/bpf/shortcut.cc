@@ -73,8 +73,9 @@ Result<std::vector<ShortcutEntry>> read_shortcuts(const BpfObject& map) {
 
 }  // namespace
 
-Status Shortcut::open(const std::vector<std::string>& bridges) {
-  if (bridges.empty()) return {};
+Status Shortcut::open(const std::vector<std::string>& bridges,
+                      const std::vector<std::string>& others) {
+  if (bridges.empty() && others.empty()) return {};
   if (!refused_.empty()) return fail(refused_);
   auto socket = NetlinkSocket::open(NETLINK_ROUTE);
   if (!socket) return fail(socket.error());
@@ -89,13 +90,14 @@ Status Shortcut::open(const std::vector<std::string>& bridges) {
     }
     programs_ = std::move(*loaded);
   }
-  std::set<int> among;
-  for (const std::string& bridge : bridges)
-    among.insert(static_cast<int>(if_nametoindex(bridge.c_str())));
+  std::map<int, bool> long_way;  // by bridge
+  for (const auto* names : {&bridges, &others})
+    for (const std::string& name : *names)
+      long_way[static_cast<int>(if_nametoindex(name.c_str()))] = names == &others;
   Status all;
   for (const BridgePort& port : *ports)
-    if (among.contains(port.bridge))
-      if (auto done = attach(*socket, port); !done) all = done;
+    if (const auto at = long_way.find(port.bridge); at != long_way.end())
+      if (auto done = attach(*socket, port, at->second); !done) all = done;
   if (auto done = look_after_connections(*ports); !done) return done;
   return all;
 }
@@ -172,13 +174,17 @@ Result<Shortcut::Programs> Shortcut::load(NetlinkSocket& socket,
   if (!to_tunnel) return fail(to_tunnel.error());
   auto from_tunnel = BpfObject::load("kith_tunnel", kFromTunnel, kFromTunnelMaps, maps);
   if (!from_tunnel) return fail(from_tunnel.error());
+  auto long_way = BpfObject::load("kith_long_way", kLongWay, {}, maps);
+  if (!long_way) return fail(long_way.error());
   return Programs{std::move(*connections),    std::move(*devices),   std::move(*in_hand),
-                  std::move(*from_container), std::move(*to_tunnel), std::move(*from_tunnel)};
+                  std::move(*from_container), std::move(*to_tunnel), std::move(*from_tunnel),
+                  std::move(*long_way)};
 }
 
-Status Shortcut::attach(NetlinkSocket& socket, const BridgePort& port) const {
+Status Shortcut::attach(NetlinkSocket& socket, const BridgePort& port, bool long_way) const {
   const bool tunnel = port.kind == kTunnel;
-  if (!tunnel && port.kind != "veth") return {};  // a virtual machine's, say, has no other end
+  // A virtual machine's port, say, has no other end.
+  if (!tunnel && (long_way || port.kind != "veth")) return {};
   const auto index = static_cast<uint32_t>(port.index);
   int error = programs_->devices.set(bytes_of(index), bytes_of(index));
   if (error == EINVAL) return {};  // it went meanwhile
@@ -186,9 +192,9 @@ Status Shortcut::attach(NetlinkSocket& socket, const BridgePort& port) const {
     const BpfHook hook(socket, port.index, side);
     if (error == 0 && hook.program_id() != program.program_id()) error = hook.attach(program);
   };
-  put(BpfSide::kIn, tunnel ? programs_->from_tunnel : programs_->from_container);
+  if (!long_way) put(BpfSide::kIn, tunnel ? programs_->from_tunnel : programs_->from_container);
   // Last, and only where answers will be understood: with it connections begin to go by it.
-  if (tunnel) put(BpfSide::kOut, programs_->to_tunnel);
+  if (tunnel) put(BpfSide::kOut, long_way ? programs_->long_way : programs_->to_tunnel);
   if (error == 0 || error == ENODEV) return {};
   return fail(std::string("cannot attach eBPF programs, which needs the kernel module cls_bpf: ") +
               std::strerror(error));

@@ -22,7 +22,9 @@ class Shortcut {
  public:
   /// Opens it for all containers that are on these bridges and have none yet, and forgets
   /// connections that are over. What fails leaves all with the long way, or with what they had.
-  [[nodiscard]] Status open(const std::vector<std::string>& bridges);
+  /// On `others`, datagrams are only allowed to be fragmented.
+  [[nodiscard]] Status open(const std::vector<std::string>& bridges,
+                            const std::vector<std::string>& others = {});
   /// All packets go the long way from now on. Of the connections that knew the short one, those to
   /// a service with several replicas may end: the host has forgotten where it led them.
   [[nodiscard]] static Status close();
@@ -34,12 +36,12 @@ class Shortcut {
  private:
   struct Programs {
     BpfObject connections, devices, in_hand;
-    BpfObject from_container, to_tunnel, from_tunnel;
+    BpfObject from_container, to_tunnel, from_tunnel, long_way;
   };
 
   [[nodiscard]] static Result<Programs> load(NetlinkSocket& socket,
                                              const std::vector<BridgePort>& ports);
-  [[nodiscard]] Status attach(NetlinkSocket& socket, const BridgePort& port) const;
+  [[nodiscard]] Status attach(NetlinkSocket& socket, const BridgePort& port, bool long_way) const;
   [[nodiscard]] Status look_after_connections(const std::vector<BridgePort>& ports) const;
 
   std::optional<Programs> programs_;

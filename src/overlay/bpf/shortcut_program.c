@@ -174,8 +174,30 @@ INLINE int datagram_from_container(struct __sk_buff* skb) {
   return LONG_WAY;
 }
 
+#define DONT_FRAGMENT BIG_ENDIAN_16(0x4000)
+#define ALWAYS_FITS 576
+
+// A network from before the encryption is larger than WireGuard's tunnels. Instead of dropping a
+// datagram with an ICMP error, the kernel then sends it in fragments. Recent kernels do not let
+// nftables change this field.
+INLINE void let_fragment(struct __sk_buff* skb) {
+  struct headers at;
+  const __u16 none = 0;
+  if (skb->len <= ALWAYS_FITS || !read_datagram(skb, &at) || at.ip->frag_off != DONT_FRAGMENT)
+    return;
+  ip_sum(skb, IP_AT(check), DONT_FRAGMENT, none, sizeof none);
+  store(skb, IP_AT(frag_off), &none, sizeof none, 0);
+}
+
+// At the tunnel of a network that has no short way.
+ENTRY(long_way)(struct __sk_buff* skb) {
+  let_fragment(skb);
+  return LONG_WAY;
+}
+
 INLINE int datagram_to_tunnel(struct __sk_buff* skb) {
   struct headers at;
+  let_fragment(skb);
   if (!read_datagram(skb, &at) || (at.ethernet->h_dest[0] & 1)) return LONG_WAY;
   const __u32 only = 0;
   struct shortcut_syn* first = lookup(&in_hand, &only);

@@ -89,6 +89,8 @@ class NftBatch {
   void network_header(uint32_t offset, uint32_t bytes, NftRegister to = NftRegister::k0);
   void transport_header(uint32_t offset, uint32_t bytes, NftRegister to = NftRegister::k0);
   void link_header(uint32_t offset, uint32_t bytes, NftRegister to = NftRegister::k0);
+  /// Lowers the maximum segment size of a TCP SYN to this.
+  void limit_segments(uint16_t bytes);
   /// Of the packet's connection; `original`: of its first direction.
   void connection(uint32_t key, bool original = false, NftRegister to = NftRegister::k0);
   /// The rule goes on only if the destination of the connection was translated.

@@ -103,6 +103,19 @@ void NftBatch::link_header(uint32_t offset, uint32_t bytes, NftRegister to) {
   payload(NFT_PAYLOAD_LL_HEADER, offset, bytes, to);
 }
 
+void NftBatch::limit_segments(uint16_t bytes) {
+  constexpr uint8_t kMssOption = 2;
+  constexpr uint32_t kAfterKindAndLength = 2;
+  load(big_endian16(bytes));
+  const auto nests = open_expression("exthdr");
+  number(NFTA_EXTHDR_SREG, static_cast<uint32_t>(NftRegister::k0));
+  attribute(NFTA_EXTHDR_TYPE, {&kMssOption, 1});
+  number(NFTA_EXTHDR_OFFSET, kAfterKindAndLength);
+  number(NFTA_EXTHDR_LEN, sizeof bytes);
+  number(NFTA_EXTHDR_OP, NFT_EXTHDR_OP_TCPOPT);
+  close_expression(nests);
+}
+
 void NftBatch::only_ports(uint8_t protocol, uint16_t first, uint16_t last) {
   meta(NFT_META_L4PROTO);
   equals({&protocol, 1});

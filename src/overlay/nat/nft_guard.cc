@@ -15,11 +15,6 @@ namespace {
 
 constexpr std::string_view kContainerBridgeSet = "container-bridges";
 
-/// An encapsulated packet keeps the socket and the priority of the one inside it. A priority above
-/// 6 takes CAP_NET_ADMIN or CAP_NET_RAW. Unlike a mark, it changes no route, and this one selects
-/// the default band of a queue.
-constexpr uint32_t kOverlayPriority = 0x6b690000;
-
 /// Where a family's header has its addresses.
 struct AddressLayout {
   uint32_t source;

@@ -12,6 +12,11 @@ namespace kith {
 // The rules for TunnelGuard. A receiver sees only addresses, so each host also keeps its own
 // containers and programs from sending to another's VXLAN port.
 
+/// An encapsulated packet keeps the socket and the priority of the one inside it. A priority above
+/// 6 takes CAP_NET_ADMIN or CAP_NET_RAW. Unlike a mark, it changes no route, and this one selects
+/// the default band of a queue.
+constexpr uint32_t kOverlayPriority = 0x6b690000;
+
 /// Into the IPv4 table, which has the set of members and the chain `input`.
 void write_tunnel_guard(NftBatch& batch, uint16_t port);
 /// In that table.

@@ -281,10 +281,11 @@ class TrafficDriver::Kernel {
   void cut_short(const Ruleset& rules) {
     if (!shortcut_) return;
     std::vector<std::string> names;
+    std::vector<std::string> others;
     for (const OverlayBridge& bridge : rules.bridges)
-      if (bridge.tracked && bridge.name != rules.ingress) names.push_back(bridge.name);
-    const Status opened = shortcut_->open(names);
-    not_as_set_ = opened
+      (bridge.tracked && bridge.name != rules.ingress ? names : others).push_back(bridge.name);
+    const Status opened = shortcut_->open(names, others);
+    not_as_set_ = opened || names.empty()
                       ? ""
                       : "packets between containers pass this host's firewall, which is slower: " +
                             opened.error().message;

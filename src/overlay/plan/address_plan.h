@@ -128,6 +128,12 @@ struct OverlayConfig;
 /// says less of its link is not believed.
 constexpr uint32_t kLeastMtu = 576 + 70;
 
+enum class EncryptSetting : uint8_t {
+  kAuto,  ///< like kAll, but a cluster that sends clear text proves its tunnels first
+  kAll,
+  kPerNetwork,
+};
+
 /// `overlay` of the configuration: the same on every host.
 struct OverlayConfig {
   Ipv4Prefix pool{{0x0AC00000}, 10};  ///< 10.192.0.0/10
@@ -136,7 +142,7 @@ struct OverlayConfig {
   uint16_t port = 7119;
   uint32_t mtu = 0;      ///< of the underlay; 0: as found
   bool shortcut = true;  ///< overlay/shortcut.h
-  bool encrypt_all = false;
+  EncryptSetting encrypt = EncryptSetting::kAuto;
   uint16_t wireguard_port = 7121;  ///< hosts may differ
 };
 /// Of the pool, what overlaps nothing; which one follows from the id, so that two halves of a split

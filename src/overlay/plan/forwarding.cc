@@ -243,8 +243,9 @@ HostOverlay host_overlay(const OverlayView& view, const OverlayConfig& config,
     network.internal = doc.internal;
     network.encrypted = doc.encrypted();
     network.source = source_of(view, network.encrypted);
-    network.mtu = network_mtu(doc, config, underlay_mtu, out.local,
-                              network.encrypted || view.ways.any_tunnelled);
+    network.mtu =
+        network_mtu(doc, config, underlay_mtu, out.local,
+                    network.encrypted || doc.fits_tunnels.value_or(view.ways.older_fit_tunnels));
     auto& cached = known_peers[network.encrypted ? 1 : 0];
     if (!cached)
       cached = peers_of(view,

@@ -5,6 +5,7 @@
 
 #include <cstdint>
 #include <map>
+#include <optional>
 #include <set>
 #include <string>
 #include <vector>
@@ -50,6 +51,9 @@ struct MeshPlan {
   uint32_t mtu = 0;       ///< of the tunnel device; 0: not known yet
   std::vector<MeshPeer> peers = {};
   std::set<std::string> names = {};  ///< to resolve
+  bool closed = false;         ///< the plain VXLAN port takes and sends nothing outside the tunnels
+  bool proves = false;         ///< see MeshProof
+  bool carries_plain = false;  ///< networks without the option `encrypted` use them, or will
 
   bool operator==(const MeshPlan&) const = default;
 };
@@ -74,6 +78,7 @@ struct MeshFacts {
   std::string firewall = {};  ///< why iptables was not opened for the tunnels
   std::map<NodeId, MeshLink> links = {};
   std::map<std::string, std::string> names = {};  ///< their addresses
+  std::set<NodeId> heard = {};  ///< while the plan `proves`: VXLAN from these would arrive
 
   bool operator==(const MeshFacts&) const = default;
 };
@@ -82,7 +87,7 @@ struct MeshFacts {
 enum class Way : uint8_t {
   kPlain,
   kUnknown,    ///< not at all, until it is known that no NAT is in between
-  kEncrypted,  ///< through the tunnel, because of `overlay.encrypt: all`
+  kEncrypted,  ///< through the tunnel, because one of the two hosts encrypts every network
   kApart,      ///< through the tunnel, because of NAT
 };
 
@@ -94,6 +99,11 @@ struct Ways {
   bool all_tunnelled = false;     ///< every way of this host is, now and for hosts that join
   bool guarded = false;           ///< as in MeshFacts
   std::string fault = {};         ///< likewise
+  bool encrypts_all = false;      ///< as in this host's MeshRecord
+  bool expects_tunnels = false;   ///< any plain way may turn into a tunnel, at either end first
+  /// The MTU of a network without NetworkDoc::fits_tunnels leaves room for them, as 0.6.0 decides.
+  bool older_fit_tunnels = false;
+  std::optional<bool> new_fit_tunnels = {};  ///< unset while a host would ignore that field
 
   bool operator==(const Ways&) const = default;
   [[nodiscard]] Way of(const NodeId& node) const {

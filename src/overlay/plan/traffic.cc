@@ -73,8 +73,10 @@ class Replicas {
         continue;
       const auto service = by_service_.find(attached.service);
       if (service == by_service_.end()) return;
-      if (ways.down.contains(node) && (networks_[i].doc->encrypted() || ways.tunnelled(node)))
-        backend.suspect = true;
+      if (!backend.local && (networks_[i].doc->encrypted() || ways.tunnelled(node))) {
+        if (!ways.fault.empty()) return;  // a client is refused, and does not hang
+        backend.suspect = backend.suspect || ways.down.contains(node);
+      }
       backend.address = attached.address;
       backend.healthy = attached.healthy;
       backend.stopping = attached.stopping;
@@ -108,7 +110,8 @@ TunnelGuard guard_of(const OverlayView& view, uint16_t port) {
   for (const auto& [id, host] : view.hosts) {
     // Such as a witness. It has no VXLAN device, and no guard of its own.
     if (id != view.self && !host.index && !view.records.contains(id)) continue;
-    if (view.ways.tunnelled(id)) out.members.insert(mesh_address(id));
+    if (view.ways.tunnelled(id) || view.ways.expects_tunnels) out.members.insert(mesh_address(id));
+    if (view.ways.expects_tunnels) out.members.insert(direct_address(id));  // see MeshProof
     if (view.ways.of(id) == Way::kApart) continue;  // its own address means nothing here
     if (view.ways.any_tunnelled)                    // see kSourceByRoute
       out.members.insert(host.other_addresses.begin(), host.other_addresses.end());

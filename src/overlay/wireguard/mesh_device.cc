@@ -18,6 +18,7 @@
 #include "overlay/vxlan/kernel.h"
 #include "overlay/vxlan/kernel_entries.h"
 #include "overlay/wireguard/mesh_guard.h"
+#include "overlay/wireguard/mesh_sizes.h"
 
 namespace kith {
 namespace {
@@ -27,7 +28,8 @@ constexpr uint16_t kExclusive = NLM_F_CREATE | NLM_F_EXCL;
 constexpr Duration kAskKernelAgain = std::chrono::seconds(30);
 constexpr uint32_t kUnreachableMetric = 4000;
 constexpr const char* kNoWireguard =
-    "its kernel has no WireGuard, and wireguard-go does not run there";
+    "its kernel has no WireGuard, and wireguard-go does not run there. Install a kernel with the "
+    "module `wireguard`, or install the package wireguard-go and run `kith install`";
 
 NetlinkBytes mesh_link(uint16_t type, uint16_t flags, int index, bool up = false) {
   ifinfomsg info{};
@@ -110,26 +112,28 @@ bool MeshDevice::left_over() {
          mesh_guard_rules(nft_) != 0;
 }
 
-Status MeshDevice::guard() {
+Status MeshDevice::guard(const Wish& wish) {
   if (const int error = netlink_.ask(mesh_route(RTM_NEWROUTE, 0)); error != 0 && error != EEXIST)
     return fail("cannot add a route to " + kMeshRange.text() + ": " + netlink_.describe(error));
-  if (guard_rules_ == mesh_guard_rules(nft_)) return {};
-  const auto written = write_mesh_guard(nft_, setup_.vxlan_port, setup_.encrypts_all);
+  if (wish == guarded_for_ && guard_rules_ == mesh_guard_rules(nft_)) return {};
+  const auto written = write_mesh_guard(nft_, setup_.vxlan_port, wish.closed);
   if (!written) return fail(written.error());
+  if (wish.mtu != 0) fit_segments_to_tunnels(nft_, wish.carries_plain ? wish.mtu : 0);
+  guarded_for_ = wish;
   guard_rules_ = *written;
   return {};
 }
 
-MeshDevice::State MeshDevice::keep(uint32_t mtu, const std::vector<WireguardPeer>& peers,
-                                   bool prune, Instant now) {
+MeshDevice::State MeshDevice::keep(const Wish& wish, const std::vector<WireguardPeer>& peers,
+                                   Instant now) {
   State out;
-  if (setup_.vxlan_port == kEncryptedVxlanPort && !setup_.encrypts_all) {
+  if (setup_.vxlan_port == kEncryptedVxlanPort && !wish.closed) {
     out.fault = lack(now);  // the guard would close the plain networks
     return out;
   }
-  Status done = guard();
+  Status done = guard(wish);
   out.guarded = done.has_value();
-  if (done) done = set_up(mtu, peers, prune, now, out);
+  if (done) done = set_up(wish.mtu, peers, wish.complete, now, out);
   if (!done) out.fault = done.error().message;
   return out;
 }
@@ -250,6 +254,7 @@ bool MeshDevice::remove(bool any_port) {
   }
   (void)netlink_.ask(mesh_route(RTM_DELROUTE, 0));
   guard_rules_.reset();
+  fit_segments_to_tunnels(nft_, 0);
   return remove_mesh_guard(nft_).has_value();
 }
 

@@ -19,14 +19,22 @@ struct MeshSetup {
   WireguardKey private_key = {};  ///< clamped, as a device reports it
   uint16_t port = 0;
   uint16_t vxlan_port = 0;  ///< of plain networks
-  bool encrypts_all = false;
-  bool ipv6 = false;  ///< of the host's own address
+  bool ipv6 = false;        ///< of the host's own address
 };
 
 /// This host's WireGuard device with its addresses, routes and guard. What is right already is not
 /// touched, and all of it stays when this is destroyed. Calls may block.
 class MeshDevice {
  public:
+  /// As in MeshPlan.
+  struct Wish {
+    uint32_t mtu = 0;
+    bool complete = false;
+    bool closed = false;
+    bool carries_plain = false;
+
+    bool operator==(const Wish&) const = default;
+  };
   struct State {
     bool guarded = false;
     bool addressed = false;
@@ -41,9 +49,7 @@ class MeshDevice {
   [[nodiscard]] std::string lack(Instant now);
   /// An earlier agent has left something behind.
   [[nodiscard]] bool left_over();
-  /// `mtu` 0: as it is. `prune`: see wireguard_changes.
-  [[nodiscard]] State keep(uint32_t mtu, const std::vector<WireguardPeer>& peers, bool prune,
-                           Instant now);
+  [[nodiscard]] State keep(const Wish& wish, const std::vector<WireguardPeer>& peers, Instant now);
   /// Does nothing, and is false, while a VXLAN port may need it: one of an encrypted network, or
   /// with `any_port` one of any network.
   [[nodiscard]] bool remove(bool any_port);
@@ -51,7 +57,7 @@ class MeshDevice {
  private:
   MeshDevice(const MeshSetup& setup, NetlinkSocket netlink, NftSocket nft);
 
-  [[nodiscard]] Status guard();
+  [[nodiscard]] Status guard(const Wish& wish);
   [[nodiscard]] Status set_up(uint32_t mtu, const std::vector<WireguardPeer>& peers, bool prune,
                               Instant now, State& out);
   [[nodiscard]] Status raise(int index, uint32_t mtu);
@@ -66,7 +72,8 @@ class MeshDevice {
   std::unique_ptr<Wireguard> userspace_;
   Instant ask_kernel_at_ = Instant::min();
   std::optional<size_t> guard_rules_;  ///< as written
-  int prepared_ = 0;                   ///< the index of the device whose settings were made
+  Wish guarded_for_;
+  int prepared_ = 0;  ///< the index of the device whose settings were made
 };
 
 }  // namespace kith

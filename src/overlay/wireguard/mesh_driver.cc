@@ -67,6 +67,7 @@ void MeshDriver::tick() {
   if (!running_) running_ = std::make_unique<Running>(*this);
   left_over_ = true;
   tick_.start(kTick);
+  prove();
   apply();
   if (plan_.wanted) open_firewall();
 }
@@ -87,10 +88,11 @@ void MeshDriver::apply() {
   handed_ = paths_.wanted();
   paths_.resets_taken();
   busy_ = running_->device.submit(
-      [device = device_->get(), peers = handed_, mtu = plan_.mtu, prune = plan_.complete,
-       wanted = plan_.wanted]() -> std::optional<MeshDevice::State> {
-        if (wanted || !prune || !device->remove(false))
-          return device->keep(mtu, peers, prune, read_now().mono);
+      [device = device_->get(), peers = handed_, wanted = plan_.wanted,
+       wish = MeshDevice::Wish{plan_.mtu, plan_.complete, plan_.closed,
+                               plan_.carries_plain}]() -> std::optional<MeshDevice::State> {
+        if (wanted || !wish.complete || !device->remove(false))
+          return device->keep(wish, peers, read_now().mono);
         close_mesh_firewall();
         return std::nullopt;
       },
@@ -124,6 +126,15 @@ void MeshDriver::advance() {
   if (const Instant next = paths_.next_deadline(); next != kNever) pings_.start(next - now);
   if (!std::ranges::equal(paths_.wanted(), handed_, same_settings)) apply();
   report();
+}
+
+void MeshDriver::prove() {
+  std::optional<MeshProof>& proof = running_->proof;
+  facts_.heard.clear();
+  if (!plan_.proves || !facts_.addressed) return proof.reset();
+  if (!proof) proof.emplace(loop_, setup_.self, setup_.vxlan_port);
+  proof->send(plan_);
+  facts_.heard = proof->heard(plan_, read_now().mono);
 }
 
 void MeshDriver::open_firewall() {

@@ -12,6 +12,7 @@
 #include "overlay/plan/mesh_paths.h"
 #include "overlay/wireguard/mesh_device.h"
 #include "overlay/wireguard/mesh_pinger.h"
+#include "overlay/wireguard/mesh_proof.h"
 
 namespace kith {
 
@@ -43,6 +44,7 @@ class MeshDriver {
   struct Running {
     explicit Running(MeshDriver& driver);
     MeshPinger pinger;
+    std::optional<MeshProof> proof;
     std::optional<NftNews> news;
     std::optional<Readable> news_watch;
     Worker firewall;
@@ -54,6 +56,7 @@ class MeshDriver {
   void apply();
   void applied(const MeshDevice::State& state);
   void advance();
+  void prove();
   void open_firewall();
   void read_news();
   void resolve();

@@ -15,14 +15,13 @@
 namespace kith {
 namespace {
 
-constexpr std::string_view kGuardTable = "kith-wireguard";
 constexpr int32_t kBeforeConntrack = -250;
 constexpr uint32_t kSourceAt = 12;  // of the IPv4 header
 constexpr uint32_t kDestinationAt = 16;
 
 class GuardWriter {
  public:
-  GuardWriter() : batch_(NFPROTO_INET, kGuardTable) {
+  GuardWriter() : batch_(NFPROTO_INET, kMeshTable) {
     batch_.add_table();  // so that there is one to delete
     batch_.delete_table();
   }
@@ -115,7 +114,7 @@ Status remove_mesh_guard(NftSocket& socket) {
 size_t mesh_guard_rules(NftSocket& socket) {
   size_t count = 0;
   for (const char* chain : {"prerouting", "input", "output", "postrouting"})
-    if (const auto rules = socket.rules(NFPROTO_INET, kGuardTable, chain)) count += rules->size();
+    if (const auto rules = socket.rules(NFPROTO_INET, kMeshTable, chain)) count += rules->size();
   return count;
 }
 

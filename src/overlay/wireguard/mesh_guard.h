@@ -7,6 +7,8 @@
 
 namespace kith {
 
+constexpr const char* kMeshTable = "kith-wireguard";
+
 // The nftables table that keeps the tunnels' traffic inside them, and programs from sending VXLAN
 // through them. Its rules name no host and no network, so they are right before either is known,
 // and while the agent is down.

@@ -9,6 +9,8 @@ from cases import Watch, case, create, each_once, slots, wait_each_once, wait_se
 from lab import wait_for
 from lan import answers_everywhere, web
 from traffic import ask_once
+from tunnels import wireguard_go
+from wire import capture
 
 REPLICAS = 10
 
@@ -21,16 +23,19 @@ def cut_and_count(lab, victim):
     return time.monotonic() - begun
 
 
-@case(hosts=3, seconds=240)
+@case(hosts=3, seconds=240, clear_text=False, needs=(wireguard_go,))
 def a_service_on_an_overlay_answers_again_after_a_cut_cable(lab):
     def serves(hosts):
         replicas = {one["Id"][:12]: host for host in hosts for one in host.engine.containers("web")}
         assert len(replicas) == 3, replicas
-        for replica, host in replicas.items():
-            assert {ask_once(host, "tasks.web", 80, replica, patience=1) for _ in range(40)} == replicas.keys(), host.name
-            assert ask_once(host, "web", 80, replica, patience=1) in replicas
+        with capture(lab, "GET / HTTP") as seen:
+            captures.append(seen)
+            for replica, host in replicas.items():
+                assert {ask_once(host, "tasks.web", 80, replica, patience=1) for _ in range(40)} == replicas.keys(), host.name
+                assert ask_once(host, "web", 80, replica, patience=1) in replicas
         return answers_everywhere(lab, 8080, hosts)
 
+    captures = []
     lab["h1"].kith_docker("network", "create", "-d", "overlay", "app")
     web(lab["h1"], "web", 3, "--network", "app", "-p", "8080:80")
     wait_settled(lab, "web", 3, 60)
@@ -39,6 +44,7 @@ def a_service_on_an_overlay_answers_again_after_a_cut_cable(lab):
     wait_for(lambda: serves(lab.others("h1")), 30, "three replicas answer on two hosts", every=0.2)
     lab.heal("h1")
     wait_for(lambda: lab["h1"].engine.running("web") == 1 and serves(list(lab)), 60, "the host has its replica back", every=0.2)
+    assert captures[-1].frames and not any(seen.matches for seen in captures), "the overlay is encrypted"
 
 
 @case(hosts=5, seconds=300)

@@ -1,42 +1,21 @@
 """Encrypted networks, as a capture on the switch sees them."""
 
 import contextlib
-import shutil
 
 import probes
-import release
 from cases import Accusations, case, containers, create
 from held_connections import HOLD, answered, hold, tcp_dropped
-from host import REPO
 from lan import container, deploy, on
 from overlays import SERVER, address_of
 from polling import wait_for
 from service_data import waits
 from traffic import Client, ask_once
-from tunnels import (MARKER, NEEDLES, add_network, add_web, faults, links, require_no_kernel_wireguard, transfer_is_whole, wait_answer,
-                     wait_fault, wait_healthy, wait_route, wireguard_go)
-from wire import capture, inject
+from tunnels import (MARKER, NEEDLES, accepts_clear_text, add_network, add_web, faults, links, mtu, require_no_kernel_wireguard,
+                     transfer_is_whole, wait_answer, wait_fault, wait_healthy, wait_route, wireguard_go)
+from wire import capture
 
 NEEDS = (wireguard_go,)
 ECHOED = "still there?"  # what HOLD sends
-
-
-def mtu(host, inside):
-    return int(host.docker("exec", inside, "cat", "/sys/class/net/eth0/mtu"))
-
-
-def accepts_clear_text(sender, host, inside, network, asking=None):
-    """Whether a container gets VXLAN that another member sends outside the tunnel, to either port. `asking`: a host whose agent runs."""
-    def received():
-        names, counts = (line.split() for line in host.docker("exec", inside, "grep", "Udp:", "/proc/net/snmp").splitlines())
-        return int(counts[names.index("NoPorts")])
-
-    vni = int((asking or host).kith.get(f"/networks/{network}")["Options"]["com.docker.network.driver.overlay.vxlanid_list"])
-    endpoint = host.engine.get(f"/containers/{inside}/json")["NetworkSettings"]["Networks"][network]
-    before = received()
-    for port in (7119, 7122):
-        inject(sender, host, port, vni, endpoint["MacAddress"], endpoint["Gateway"][:-1] + "9", endpoint["IPAddress"])
-    return received() > before
 
 
 def takes_the_fast_path(lab, inside, address):
@@ -136,7 +115,7 @@ def encrypt_all_is_turned_on_host_by_host_under_running_containers(lab):
     assert seen.frames and not seen.matches, vars(seen)
     assert not accepts_clear_text(h2, h1, boxes[h1], "app")
     all_answer([h2, h3])
-    wait_fault(h3, "overlay.encrypt is `all` on h1, but not on h2 and h3")
+    wait_fault(h3, "overlay.encrypt is `per-network` on h2 and h3, but not on h1")
     assert (links(h2)["h1"]["encrypted"], links(h2)["h3"]["encrypted"]) == ("all", "none")
 
     encrypt_all(h2)
@@ -229,29 +208,6 @@ def a_banned_host_can_neither_send_nor_read(lab):
     assert key not in h1.run("wg", "show", "kith-wg", "peers")
 
 
-@case(hosts=2, agents=False, needs=(*NEEDS, release.binary), seconds=180)
-def nothing_is_sent_in_clear_text_to_the_released_version(lab):
-    h1, h2 = lab
-    h2.binary = release.binary()
-    lab.start_agents()
-    refused = h1.kith_docker("network", "create", "-d", "overlay", "--opt", "encrypted", "secret", check=False)
-    assert refused.returncode and "Upgrade kith on h2" in refused.stderr, refused
-    add_network(lab, "app")
-    box = add_web(h1, "box", "app")
-    add_web(h2, "web", "app")
-    wait_answer(h1, box, "web")
-    h1.stop_agent()
-    h1.start_agent(overlay={"encrypt": "all"})
-    wait_fault(h1, "the WireGuard tunnel to h2 is down: its kith is too old")
-    with capture(lab, *NEEDLES) as seen, Client(h1, "web", 80, box, patience=1):
-        assert not ask_once(h1, "web", 80, box, patience=1)
-        h2.stop_agent()
-        h2.binary = None
-        h2.start_agent()
-        wait_answer(h1, box, "web")
-    assert not seen.matches
-
-
 @case(hosts=2, agents=False, ipv6=True, needs=NEEDS)
 def hosts_with_ipv6_addresses_encrypt_too(lab):
     h1, h2 = lab
@@ -270,14 +226,9 @@ def hosts_with_ipv6_addresses_encrypt_too(lab):
     assert seen.frames and not seen.matches
 
 
-@case(hosts=2, agents=False, systemd=True, needs=NEEDS, seconds=240)
+@case(hosts=2, agents=False, systemd=True, clear_text=False, needs=NEEDS, seconds=240)
 def the_tunnels_work_under_the_units_and_after_a_reboot(lab):
     h1, h2 = lab
-    for host in lab:
-        shutil.copy(f"{REPO}/config/kith-wireguard.service", host.units)
-        host.systemctl("daemon-reload")
-        host.systemctl("enable", "--now", "kith-wireguard")
-        host.write_config(overlay={"encrypt": "all"})
     h1.run("sh", "-ec", "echo 1 > /proc/sys/net/ipv4/icmp_echo_ignore_all; iptables -P INPUT DROP; iptables -A INPUT -i eth0 -j ACCEPT")
     lab.start_agents()
     add_network(lab, "app")
@@ -288,7 +239,6 @@ def the_tunnels_work_under_the_units_and_after_a_reboot(lab):
         wait_route(h2, h1, "direct")
         h2.power_off()
         h2.power_on()
-        h2.systemctl("start", "kith-wireguard")
         h2.start_agent()
         wait_answer(h1, box, "web", timeout=60)
     assert not seen.matches and "tunnel" not in faults(h2)

@@ -219,7 +219,7 @@ while True:
 """
 
 
-@case(hosts=2, agents=False, patient=True, seconds=240, br_netfilter=True, needs=(wireguard_go, release.last_binary))
+@case(hosts=2, agents=False, patient=True, seconds=240, br_netfilter=True, clear_text=False, needs=(wireguard_go, release.last_binary))
 def an_upgrade_breaks_no_connection_and_moves_no_port(lab):
     h1, h2 = lab
 
