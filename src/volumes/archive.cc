@@ -317,7 +317,7 @@ Status import_tree(const std::string& agent_socket, const std::string& name, int
   if (!opened) return fail(opened.error());
   const Site& site = **opened;
   const bool folder = site.item.kind == StorageItem::Kind::kPath;
-  auto real = site.places.real_path(site.item);
+  const auto real = site.places.real_path(site.item);
   if (!real) return fail(real.error());
   const auto check_free = [&]() -> Status {
     const auto volume = folder ? fail(ErrorCode::kNotFound, "") : site.engine.volume(name);
@@ -334,8 +334,6 @@ Status import_tree(const std::string& agent_socket, const std::string& name, int
   if (Status read = extract(in, scratch); !read) return read;
   if (Status free = check_free(); !free) return free;
   site.places.remove_marker(site.item);
-  real = site.places.real_path(site.item);  // a link of kith's may have gone with the marker
-  if (!real) return fail(real.error());
   if (folder && is_single_file(scratch.tree())) {
     rmdir(real->c_str());  // Docker makes a folder for a source that is missing
     return move_folder(scratch.tree() + "/" + kSingleName, *real);

@@ -26,4 +26,4 @@ copier_sources = files('archive.cc', 'copier/control.cc', 'copier/copier.cc', 'c
   'copier/send/send_connection.cc', 'copier/send/send_round.cc', 'copier/send/send_state.cc', 'copier/send/sent_items.cc',
   'copier/send/backlog_meter.cc', 'copier/send/lag_cause.cc', 'copier/receive/round_log.cc', 'copier/receive/shortage.cc',
   'copier/checkpoint/busy_files.cc', 'copier/checkpoint/checkpoint_source.cc', 'copier/checkpoint/checkpoint_store.cc', 'copier/checkpoint/checkpoint_tally.cc', 'copier/checkpoint/checkpoint_view.cc', 'copier/work_space.cc',
-  'copier/unattended.cc', 'copier/privacy.cc', 'private_link.cc')
+  'copier/unattended.cc', 'copier/privacy.cc')

@@ -7,6 +7,8 @@
 #include <algorithm>
 #include <array>
 #include <cerrno>
+#include <cstdio>
+#include <cstring>
 #include <mutex>
 #include <sstream>
 #include <utility>
@@ -15,7 +17,6 @@
 #include "io/standby_marker.h"
 #include "state/host_paths.h"
 #include "volumes/access.h"
-#include "volumes/private_link.h"
 #include "volumes/tree/files.h"
 #include "volumes/tree/root.h"
 
@@ -55,6 +56,15 @@ std::vector<std::string> folders_above(const std::string& path) {
 mode_t shut_out_by_mode(mode_t mode) {
   if ((mode & S_IXOTH) != 0) return 0;
   return (mode & S_IXGRP) == 0 ? S_IRWXG | S_IRWXO : S_IRWXO;
+}
+
+/// The same for a file or folder of this host, whose group may have no other member.
+mode_t shut_out_by(const struct stat& info) {
+  const mode_t needed = S_ISDIR(info.st_mode) ? S_IXGRP | S_IXOTH : S_IRWXG | S_IRWXO;
+  if ((info.st_mode & needed & S_IRWXO) != 0) return 0;
+  return (info.st_mode & needed) != 0 && has_other_members(info.st_gid, info.st_uid)
+             ? S_IRWXO
+             : S_IRWXG | S_IRWXO;
 }
 
 /// Adds a folder further in. A group passes only if it passes all of them.
@@ -105,6 +115,48 @@ ParentFolders named_parents(const std::string& path) {
   return out;
 }
 
+/// The system or all users depend on it, so it is never closed.
+bool is_shared_folder(const std::string& folder) {
+  constexpr std::array<std::string_view, 15> kOthers = {"/",
+                                                        "/usr/include",
+                                                        "/usr/libexec",
+                                                        "/usr/local",
+                                                        "/usr/local/bin",
+                                                        "/usr/local/etc",
+                                                        "/usr/local/lib",
+                                                        "/usr/local/sbin",
+                                                        "/usr/local/share",
+                                                        "/usr/sbin",
+                                                        "/usr/src",
+                                                        "/var/cache",
+                                                        "/var/local",
+                                                        "/var/mail",
+                                                        "/var/spool"};
+  // Some systems have /home and the like in /var.
+  const std::string usual = folder.starts_with("/var/") ? folder.substr(4) : folder;
+  struct stat info {};
+  return (broad_folder(usual) && folder != "/root") || system_path(folder) ||
+         std::ranges::count(kOthers, folder) != 0 ||
+         (stat(folder.c_str(), &info) == 0 && (info.st_mode & S_ISVTX) != 0);
+}
+
+/// This host's folder for the source's folder `named`, as in Opening. If links lead the data out of
+/// that one, it is the data's real parent. `real`: the data's path without links.
+std::string counterpart(const std::string& named, const std::string& real) {
+  const std::string same = named.ends_with("/..") ? real : resolved(named).value_or(named);
+  const std::string limit = path_within(parent_of(real), same) ? same : parent_of(real);
+  for (const std::string& folder : folders_above(real))
+    if (path_within(folder, limit) && !is_shared_folder(folder) &&
+        !(folder == same && is_shared_folder(named)))
+      return folder;
+  return {};
+}
+
+bool stands_in(const ParentFolders& folders, const ParentFolder& original) {
+  return std::ranges::any_of(
+      folders, [&](const auto& one) { return strangers_in(one.second, original) == 0; });
+}
+
 /// It has only the copier's own names and folders, and belongs to no other user than the source's.
 bool is_unused_parent(const std::string& folder, const ParentFolders& source, int depth = 8) {
   const Fd opened = open_folder(AT_FDCWD, folder);
@@ -133,10 +185,16 @@ std::string closable_parent(const std::string& path, const ParentFolders& source
   const std::string limit =
       closed == named.end() ? parent_of(real) : resolved(*closed).value_or(*closed);
   for (const std::string& folder : folders_above(real))
-    if ((path_within(folder, limit) || folder == parent_of(real)) && !broad_folder(folder) &&
+    if ((path_within(folder, limit) || folder == parent_of(real)) && !is_shared_folder(folder) &&
         is_unused_parent(folder, source))
       return folder;
   return {};
+}
+
+/// False, with errno.
+bool make_like(const Fd& folder, const ParentFolder& like) {
+  return folder && fchown(folder.get(), like.uid, like.gid) == 0 &&
+         write_acl(folder.get(), like.acl) && fchmod(folder.get(), like.mode) == 0;
 }
 
 /// It gets its name last, so that a power cut leaves no folder with the wrong owner.
@@ -180,11 +238,12 @@ Status check_fstab(const std::string& path) {
 
 ParentFolders parents_of(const std::string& path) {
   ParentFolders out = named_parents(path);
-  if (const mode_t hidden = shut_out(path, out) == 0 ? shut_out_here(path) : 0; hidden != 0) {
-    const std::string real = resolved(path).value_or(path);
-    ParentFolder& guard = out[path + "/.."];
-    guard = guard_of(real, named_parents(real)).value_or(ParentFolder{ACCESSPERMS});
-    guard.mode &= ~hidden;
+  const std::string real = resolved(path).value_or(path);
+  if (real == path) return out;
+  if (const ParentFolders hidden = named_parents(real);
+      (shut_out(real, hidden) & ~shut_out(path, out)) != 0) {
+    ParentFolder& guard = out[path + "/.."] = *guard_of(real, hidden);
+    guard.mode &= ~shut_out_here(path);
   }
   return out;
 }
@@ -194,10 +253,9 @@ ParentFolders parents_of(const std::vector<StorageItem>& items, bool tops) {
   for (const StorageItem& item : items) {
     if (item.kind != StorageItem::Kind::kPath) continue;
     out.merge(parents_of(item.name));
-    struct stat info {};
-    if (tops && stat(item.name.c_str(), &info) == 0)
-      if (const mode_t own = shut_out_by(info); own != 0)
-        out[item.name + "/."] = {ACCESSPERMS & ~own};
+    const Fd top(tops ? open(item.name.c_str(), O_RDONLY | O_NONBLOCK | O_CLOEXEC) : -1);
+    if (const ParentFolder own = access_of(top.get()); shut_out_by_mode(own.mode) != 0)
+      out[item.name + "/."] = own;
   }
   return out;
 }
@@ -208,8 +266,7 @@ Status check_parents(const std::string& path, const ParentFolders& source) {
   const std::vector<std::string> folders = folders_above(path);
   const auto missing = std::ranges::find(folders, std::string(), identity_of);
   if (missing == folders.end()) {
-    if (broken_link_in(path).empty() || is_private_path(*real) || !is_bare(parent_of(*real)))
-      return {};
+    if (broken_link_in(path).empty() || !is_bare(parent_of(*real))) return {};
     return fail(ErrorCode::kInvalid,
                 path + " is a broken link there. Mount its disk, or run `mkdir -p " +
                     shell_word(*real) + "`");
@@ -240,16 +297,16 @@ Status make_parents(const std::string& path, const ParentFolders& source) {
 }
 
 void close_parents(const std::string& path, const ParentFolders& source) {
-  const mode_t users = exposed_to(path, source);
-  const std::string folder = users == 0 ? "" : closable_parent(path, source);
+  const std::string folder = openings(path, source).empty() ? "" : closable_parent(path, source);
   const auto opened = folder.empty() ? fail("there is none") : open_trusted_folder(folder);
-  struct stat info {};
-  if (!opened || fstat(opened->get(), &info) != 0) return;
+  if (!opened) return;
   // Closed as it is, a folder of root's would keep out the data's owner too.
-  if (info.st_uid != geteuid() || !source.contains(folder) ||
-      !make_like(*opened, guarding(folder, source)) || exposed_to(path, source) != 0)
-    (void)fchmod(opened->get(), info.st_mode & ALLPERMS & ~users);
-  (void)fsync(opened->get());
+  if (const ParentFolder before = access_of(opened->get());
+      before.uid == geteuid() && source.contains(folder) &&
+      make_like(*opened, guarding(folder, source)) && fsync(opened->get()) == 0 &&
+      access_of(opened->get()) != before)
+    log_closing(folder, path, before, 0);
+  for (const Opening& left : openings(path, source)) close_opening(path, {left.original, folder});
 }
 
 std::optional<ParentFolder> guard_of(const std::string& path, const ParentFolders& source) {
@@ -272,19 +329,6 @@ ParentFolder closed_like(ParentFolder folder, const ParentFolder& guard) {
   return folder;
 }
 
-bool make_like(const Fd& folder, const ParentFolder& like) {
-  return folder && fchown(folder.get(), like.uid, like.gid) == 0 &&
-         write_acl(folder.get(), like.acl) && fchmod(folder.get(), like.mode) == 0;
-}
-
-mode_t shut_out_by(const struct stat& info) {
-  const mode_t needed = S_ISDIR(info.st_mode) ? S_IXGRP | S_IXOTH : S_IRWXG | S_IRWXO;
-  if ((info.st_mode & needed & S_IRWXO) != 0) return 0;
-  return (info.st_mode & needed) != 0 && has_other_members(info.st_gid, info.st_uid)
-             ? S_IRWXO
-             : S_IRWXG | S_IRWXO;
-}
-
 mode_t shut_out_here(const std::string& path) {
   mode_t bits = 0;
   for (const std::string& folder : folders_above(resolved(path).value_or(path)))
@@ -292,24 +336,69 @@ mode_t shut_out_here(const std::string& path) {
   return bits;
 }
 
-mode_t exposed_to(const std::string& path, const ParentFolders& source) {
-  mode_t users = shut_out(path, source);
-  if (const auto own = source.find(path + "/."); own != source.end())
-    users &= ~shut_out_by_mode(own->second.mode);
-  return users == 0 ? 0 : users & ~shut_out_here(path);
+std::string Opening::command(const std::string& path) const {
+  return ((users & S_IRWXG) != 0 ? "chmod go-rwx " : "chmod o-rwx ") +
+         shell_word(folder.empty() ? path : folder);
 }
 
-bool is_exposed(const std::string& path, const ParentFolders& source) {
-  return (exposed_to(path, source) & S_IRWXO) != 0 && !identity_of(parent_of(path)).empty() &&
-         closable_parent(path, source).empty();
+std::vector<Opening> openings(const std::string& path, const ParentFolders& source,
+                              std::optional<ParentFolder> top) {
+  std::vector<std::string> named = folders_above(path);
+  std::ranges::reverse(named);
+  named.push_back(path + "/..");
+  std::erase_if(named, [&](const std::string& folder) {
+    return !source.contains(folder) || shut_out_by_mode(source.at(folder).mode) == 0;
+  });
+  std::vector<Opening> out;
+  if (named.empty()) return out;
+  const std::string real = resolved(path).value_or(path);
+  ParentFolders here = named_parents(real);
+  if (!top && source.contains(path + "/.")) top = source.at(path + "/.");
+  if (top) here[real] = *top;
+  for (const std::string& name : named) {
+    const ParentFolder& original = source.at(name);
+    if (stands_in(here, original)) continue;
+    const std::string folder = counterpart(name, real);
+    const auto open = here.find(folder.empty() ? real : folder);
+    out.push_back(
+        {original, folder, open == here.end() ? S_IRWXO : strangers_in(open->second, original)});
+  }
+  return out;
 }
 
-std::string closing_command(const std::string& path, mode_t users) {
-  const std::string folder = parent_of(resolved(path).value_or(path));
-  struct stat info {};
-  const bool group = (users & S_IRWXG) != 0 && stat(folder.c_str(), &info) == 0 &&
-                     has_other_members(info.st_gid, info.st_uid);
-  return (group ? "chmod go-rwx " : "chmod o-rwx ") + shell_word(folder);
+std::vector<Opening> lasting_openings(const std::string& path, const ParentFolders& source,
+                                      const ParentFolder& top) {
+  std::vector<Opening> out = openings(path, source, top);
+  if (!out.empty() &&
+      (identity_of(parent_of(path)).empty() || !closable_parent(path, source).empty()))
+    out.clear();
+  return out;
+}
+
+void close_opening(const std::string& path, const Opening& opening, bool mounted) {
+  const ParentFolder& original = opening.original;
+  if (opening.folder.empty() || stands_in(named_parents(resolved(path).value_or(path)), original))
+    return;
+  const auto opened = open_trusted_folder(opening.folder);
+  if (!opened) return log_closing(opening.folder, path, {}, errno);
+  const ParentFolder before = access_of(opened->get());
+  // If another user owns it here, the original's IDs may well be those of other people.
+  const bool admits = mounted || before.uid == 0 || before.uid == original.uid;
+  const bool closed = shut_out_strangers(opened->get(), original, admits);
+  log_closing(opening.folder, path, before, closed ? 0 : errno);
+}
+
+void log_closing(const std::string& closed, const std::string& path, const ParentFolder& before,
+                 int error) {
+  if (error != 0)
+    (void)std::fprintf(stderr, "kith: other users can read %s, because %s cannot be closed: %s\n",
+                       path.c_str(), closed.c_str(), std::strerror(error));
+  else
+    (void)std::fprintf(stderr,
+                       "kith: closed %s to other users, because the original of %s is private. It "
+                       "had mode %o, owner %u and group %u%s\n",
+                       closed.c_str(), path.c_str(), before.mode, before.uid, before.gid,
+                       before.acl.empty() ? "" : ", and an ACL");
 }
 
 }  // namespace kith::volumes

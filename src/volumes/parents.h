@@ -6,6 +6,7 @@
 
 #include <optional>
 #include <string>
+#include <vector>
 
 #include "state/file_bundle.h"
 #include "state/storage.h"
@@ -23,7 +24,7 @@ namespace kith::volumes {
 [[nodiscard]] Status check_fstab(const std::string& path);
 
 [[nodiscard]] ParentFolders parents_of(const std::string& path);
-/// With `tops`, `PATH/.` stands for an item that itself keeps other users out, and has only a mode.
+/// With `tops`, `PATH/.` stands for an item that itself keeps other users out.
 [[nodiscard]] ParentFolders parents_of(const std::vector<StorageItem>& items, bool tops);
 
 /// Fails if the folder for `path` seems to be on a disk that is not mounted.
@@ -41,20 +42,35 @@ void close_parents(const std::string& path, const ParentFolders& source);
                                                    const ParentFolders& source);
 /// A folder or file that keeps out whom `guard` does, and stays open to its owner and its group.
 [[nodiscard]] ParentFolder closed_like(ParentFolder folder, const ParentFolder& guard);
-/// Sets the owner, the ACLs and the mode. False, with errno.
-[[nodiscard]] bool make_like(const Fd& folder, const ParentFolder& like);
 
-// These give S_IRWXO for other users, and S_IRWXG for the group.
-/// Those whom that file or folder of this host keeps out.
-[[nodiscard]] mode_t shut_out_by(const struct stat& info);
-/// Those whom the folders keep out that really hold `path` on this host.
+/// Those whom the folders keep out that really hold `path` on this host: S_IRWXO for other users,
+/// and S_IRWXG for the group.
 [[nodiscard]] mode_t shut_out_here(const std::string& path);
-/// Those who would reach `path` on this host, and not on the source.
-[[nodiscard]] mode_t exposed_to(const std::string& path, const ParentFolders& source);
 
-/// Whether it stays exposed to other users than the group after `make_parents`.
-[[nodiscard]] bool is_exposed(const std::string& path, const ParentFolders& source);
-/// The `chmod` that ends that. `users`: as from `exposed_to`.
-[[nodiscard]] std::string closing_command(const std::string& path, mode_t users);
+/// A private folder of the source that nothing on this host stands in for.
+struct Opening {
+  ParentFolder original;
+  /// The one to close, without links. Empty: all that could be are shared ones like /srv, so only
+  /// the data itself is left.
+  std::string folder;
+  mode_t users = 0;  ///< as from `strangers_in`
+
+  /// The `chmod` that closes it. `path`: of the data.
+  [[nodiscard]] std::string command(const std::string& path) const;
+};
+/// Lists what lets users reach `path` on this host, and not on the source; the innermost first.
+/// `top`: the data's own access, if it is known.
+[[nodiscard]] std::vector<Opening> openings(const std::string& path, const ParentFolders& source,
+                                            std::optional<ParentFolder> top = std::nullopt);
+/// Those that `make_parents` would leave.
+[[nodiscard]] std::vector<Opening> lasting_openings(const std::string& path,
+                                                    const ParentFolders& source,
+                                                    const ParentFolder& top);
+/// Closes the opening's folder unless that is no longer needed, and logs the change or the failure.
+/// `mounted`: a container has to pass that folder.
+void close_opening(const std::string& path, const Opening& opening, bool mounted = false);
+/// `error`: an errno, or 0.
+void log_closing(const std::string& closed, const std::string& path, const ParentFolder& before,
+                 int error);
 
 }  // namespace kith::volumes

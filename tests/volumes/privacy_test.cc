@@ -1,6 +1,10 @@
 // A copy keeps out the users whom the folders above its original keep out.
 
 #include <doctest/doctest.h>
+#include <grp.h>
+#include <linux/fs.h>
+#include <sys/ioctl.h>
+#include <sys/wait.h>
 #include <unistd.h>
 
 #include <filesystem>
@@ -14,7 +18,6 @@
 #include "volumes/copier/privacy.h"
 #include "volumes/copier/receive/preparation.h"
 #include "volumes/parents.h"
-#include "volumes/private_link.h"
 
 namespace kith::volumes::privacy_test {
 
@@ -27,6 +30,21 @@ unsigned mode_at(const std::string& path) {
 ParentFolder access_at(const std::string& path) {
   return parents_of(path + "/name").at(path);
 }
+
+/// Asks the kernel.
+bool reads(uid_t user, gid_t group, const std::string& path) {
+  const pid_t child = fork();
+  if (child == 0)
+    _exit(setgroups(0, nullptr) != 0 || setgid(group) != 0 || setuid(user) != 0 ? 2
+          : access(path.c_str(), R_OK) == 0                                     ? 0
+                                                                                : 1);
+  int status = 0;
+  REQUIRE((waitpid(child, &status, 0) == child && WIFEXITED(status) && WEXITSTATUS(status) < 2));
+  return WEXITSTATUS(status) == 0;
+}
+
+/// The user nobody, and the group in which /etc/passwd has it.
+constexpr uint32_t kNobody = 65534;
 
 /// `parent` is open here, and private on the source.
 struct OpenHost : Trees {
@@ -59,6 +77,7 @@ struct OpenHost : Trees {
     REQUIRE(connect() == "");
     const std::string path = copier.places.standby(item, *copier.ledger.find(item));
     put_file(path + "/.env", "secret");
+    fs::permissions(path + "/.env", fs::perms(0644));
     fs::permissions(path, fs::perms(0755));
     REQUIRE(connect() == "");
     Copy whole = *copier.ledger.find(item);
@@ -78,7 +97,7 @@ struct OpenHost : Trees {
   std::string promote(CopyJob::Kind kind = CopyJob::Kind::kPromote) {
     return answer_job(copier, {.kind = kind, .items = {item}}).error;
   }
-  std::string exposure() { return CopyTops(copier).exposure(item); }
+  std::string exposure() { return CopyTops(copier).exposure(item, true); }
   /// The error.
   std::string restore(unsigned mode = 0755) {
     DataJob job{.kind = DataJob::Kind::kStage,
@@ -98,7 +117,7 @@ struct OpenHost : Trees {
   CopyHost& copier = *host.copier;
   const std::string parent = copy + "/stacks";
   const StorageItem item{StorageItem::Kind::kPath, parent + "/vault"};
-  const std::string hidden = parent + "/.kith-private/vault";
+  const std::string env = item.name + "/.env";
   const std::string fix = "`chmod o-rwx " + parent + "` there";
   const Copy primary{.role = CopyRole::kPrimary, .lineage = {7, {{1}}, 1}};
   ParentFolders parents;
@@ -127,18 +146,13 @@ TEST_CASE_FIXTURE(OpenHost, "privacy: a project's folder is closed in a shared o
   if (!usable()) return;
   share_parent();
   receive();
-  SUBCASE("a container mounts a folder in it") {
-    define(item.name + "/data");
-  }
-  SUBCASE("a container has to pass the private folder") {
-    define(parent);
-  }
+  define(item.name + "/data");
   CHECK(exposure() == "");
   CHECK(promote(CopyJob::Kind::kTake) == "");
   CHECK(mode_at(item.name) == 0700);
   CHECK(mode_at(parent) == 0755);
 
-  const auto arrive = [&] { CHECK_FALSE(CopyTops(copier).adjust(item, item.name, false, {})); };
+  const auto arrive = [&] { CopyTops(copier).adjust(item, item.name, false, {}); };
   arrive();
   CHECK(mode_at(item.name) == 0700);
   fs::permissions(parent, fs::perms(0700));
@@ -167,60 +181,158 @@ TEST_CASE_FIXTURE(OpenHost, "privacy: a closed folder stays open to the private 
   CHECK(promote() == "");
   CHECK(access_at(item.name) == closed);
   fs::permissions(parent, fs::perms(0700));
-  CHECK_FALSE(CopyTops(copier).adjust(item, item.name, false, {}));
+  CopyTops(copier).adjust(item, item.name, false, {});
   CHECK(access_at(item.name) == ParentFolder{0755, 0, 0});
 }
 
-TEST_CASE_FIXTURE(OpenHost, "privacy: a mounted folder keeps its mode behind a link") {
+TEST_CASE_FIXTURE(OpenHost,
+                  "privacy: a failover closes the folder that is private on the primary") {
   if (!usable()) return;
   parents[parent] = {0750, 1234, 2345};
   share_parent();
-  receive();
-  size_t kept = 0;
+  REQUIRE(chown(parent.c_str(), 1234, 2345) == 0);
   SUBCASE("a service's folder") {}
   SUBCASE("a project's folder that is mounted") {
     define(item.name);
   }
-  SUBCASE("a crash has followed the link") {
-    remove_standby_marker(item.name);
-    must(make_private_link(item.name, parents.at(parent)));
+  SUBCASE("a container mounts the parent") {
+    define(parent);
   }
-  SUBCASE("this host has files in both places") {
-    remove_standby_marker(item.name);
-    for (const std::string& place : {item.name, hidden}) put_file(place + "/own", "of this host");
-    kept = 2;
-  }
-  CHECK(exposure() == "");
-  CHECK(promote() == "");
-  CHECK(host.kept().size() == kept);
-  CHECK(fs::canonical(item.name) == hidden);
-  CHECK(fs::exists(item.name + "/.env"));
-  CHECK(copier.ledger.find(item)->path == hidden);
-  CHECK(mode_at(item.name) == 0755);
+  receive();
+  CHECK(exposure().ends_with("A failover will close " + parent + " to them. To do that now, run " +
+                             fix));
   CHECK(mode_at(parent) == 0755);
-  if (kept == 0) CHECK(access_at(parent_of(hidden)) == parents.at(parent));
+  CHECK(promote() == "");
+  CHECK(access_at(parent) == ParentFolder{0750, 1234, 2345});
+  CHECK((mode_at(item.name) == 0755 && !fs::is_symlink(item.name) && mode_at(copy) == 0755));
+  CHECK((reads(1234, 1234, env) && reads(4321, 2345, env) && !reads(4321, 4321, env)));
+}
 
-  // The next host learns whom that folder admits.
-  const ParentFolder told = parents_of(item.name).at(item.name + "/..");
-  CHECK((told.uid == 1234 && told.gid == 2345 && (told.mode & S_IRWXO) == 0));
+TEST_CASE_FIXTURE(OpenHost, "privacy: a closed parent keeps its owner, and admits the original's") {
+  if (!usable()) return;
+  parents[parent] = {0750, 1234, 2345};
+  share_parent();
+  uid_t owner = 4321;
+  bool admitted = true;
+  SUBCASE("it is root's") {
+    owner = 0;
+  }
+  SUBCASE("it is another user's, and a container mounts it") {
+    define(parent);
+  }
+  SUBCASE("it is another user's") {
+    admitted = false;
+  }
+  REQUIRE(chown(parent.c_str(), owner, owner) == 0);
+  receive();
+  CHECK(promote() == "");
+  CHECK((access_at(parent).uid == owner && access_at(parent).gid == owner));
+  CHECK((reads(owner, owner, env) && !reads(kNobody, kNobody, env)));
+  CHECK(reads(1234, 1234, env) == admitted);
+  CHECK(reads(5678, 2345, env) == admitted);
+  CHECK(openings(item.name, parents).empty());
+}
+
+TEST_CASE_FIXTURE(OpenHost, "privacy: a group or an ACL admits only whom the original does") {
+  if (!usable()) return;
+  if (!has_other_members(kNobody, 0)) return test::skipped("this needs a user in group 65534");
+  parents[parent] = {0750, 1234, 1234};
+  share_parent();
+  SUBCASE("the parent's group") {
+    REQUIRE(chown(parent.c_str(), 1234, kNobody) == 0);
+    fs::permissions(parent, fs::perms(0750));
+  }
+  SUBCASE("the parent's ACL") {
+    REQUIRE(shut_out_strangers(open_root(parent)->get(), {0700, kNobody}, true));
+    REQUIRE(chown(parent.c_str(), 1234, 1234) == 0);
+  }
+  REQUIRE(reads(kNobody, kNobody, parent));
+  receive();
+  CHECK(exposure().ends_with("`chmod go-rwx " + parent + "` there"));
+  CHECK(openings(item.name, {{parent, access_at(parent)}}).empty());
+  CHECK(promote() == "");
+  CHECK((reads(1234, 1234, env) && !reads(kNobody, kNobody, env)));
 }
 
 TEST_CASE_FIXTURE(OpenHost, "privacy: a folder's own group may not have passed the private one") {
   if (!usable()) return;
-  constexpr gid_t kNoGroup = 65534;
-  if (!has_other_members(kNoGroup, 0)) return test::skipped("this needs a user in group 65534");
-  share_parent();
-  const std::string tree = outside + "/tree";
-  fs::create_directories(tree);
-  fs::permissions(tree, fs::perms(0750));
-  REQUIRE(chown(tree.c_str(), 0, kNoGroup) == 0);
+  if (!has_other_members(kNobody, 0)) return test::skipped("this needs a user in group 65534");
+  const ParentFolder own{0750, 0, kNobody};
   parents[parent] = {0750, 1234, 1234};
-  CHECK(CopyTops(copier).adjust(item, tree, false, parents) == parents.at(parent));
-  parents[parent].gid = kNoGroup;
-  CHECK_FALSE(CopyTops(copier).adjust(item, tree, false, parents));
+  CHECK(openings(item.name, parents, own).size() == 1);
+  parents[parent].gid = kNobody;
+  CHECK(openings(item.name, parents, own).empty());
 }
 
-TEST_CASE_FIXTURE(OpenHost, "privacy: a new home puts what is only read behind a link too") {
+TEST_CASE_FIXTURE(OpenHost, "privacy: the innermost private folder is closed, or a link's parent") {
+  if (!usable()) return;
+  share_parent();
+  std::string closed = parent;
+  parents[copy] = {0700};
+  SUBCASE("two are private") {}
+  SUBCASE("only the outer one is") {
+    parents[parent].mode = 0755;
+    closed = copy;
+  }
+  SUBCASE("a link leads out of them") {
+    closed = top + "/disk";
+    put_file(closed + "/notes", "of this host");
+    fs::permissions(closed, fs::perms(0755));
+    fs::create_symlink(closed + "/vault", item.name);
+  }
+  receive();
+  CHECK(promote() == "");
+  CHECK((fs::exists(env) && !reads(kNobody, kNobody, env)));
+  for (const std::string& folder : {top, copy, parent})
+    CHECK(mode_at(folder) == (folder == closed ? 0750U : 0755U));
+}
+
+TEST_CASE("privacy: no folder of the system is closed") {
+  for (const std::string folder :
+       {"/etc", "/home", "/srv", "/tmp", "/usr", "/usr/local", "/var/lib"}) {
+    CAPTURE(folder);
+    CHECK(openings(folder + "/kith-none", {{folder, {0700}}}).at(0).folder == "");
+    CHECK(openings(folder + "/kith-none/data", {{folder, {0700}}}).at(0).folder ==
+          resolved(folder + "/kith-none").value());
+  }
+  CHECK(openings("/kith-none", {{"/kith-none/..", {0700}}}).at(0).folder == "");
+}
+
+TEST_CASE_FIXTURE(OpenHost, "privacy: below a shared folder, the next one is closed") {
+  if (!usable()) return;
+  share_parent();
+  std::string shared = parent;
+  std::string closed = item.name;
+  SUBCASE("the data's own") {}
+  SUBCASE("a folder above the data") {
+    parents = {{copy, {0700}}};
+    shared = copy, closed = parent;
+  }
+  fs::permissions(shared, fs::perms(01777));
+  receive();
+  CHECK(exposure().find("`chmod o-rwx " + closed + "`") != std::string::npos);
+  CHECK(promote() == "");
+  CHECK((mode_at(shared) == 01777 && (mode_at(closed) & S_IRWXO) == 0));
+  CHECK((fs::exists(env) && !reads(kNobody, kNobody, env)));
+}
+
+TEST_CASE_FIXTURE(OpenHost, "privacy: a failover goes on if the folder cannot be closed") {
+  if (!usable()) return;
+  parents = {{copy, {0700}}};
+  share_parent();
+  receive();
+  const Fd folder = std::move(*open_root(copy));
+  int flags = 0;
+  REQUIRE(ioctl(folder.get(), FS_IOC_GETFLAGS, &flags) == 0);
+  if (int immutable = flags | FS_IMMUTABLE_FL;
+      ioctl(folder.get(), FS_IOC_SETFLAGS, &immutable) != 0)
+    return test::skipped("this needs CAP_LINUX_IMMUTABLE");
+  CHECK(promote() == "");
+  CHECK(ioctl(folder.get(), FS_IOC_SETFLAGS, &flags) == 0);
+  CHECK((fs::exists(env) && mode_at(copy) == 0755 && mode_at(item.name) == 0755));
+}
+
+TEST_CASE_FIXTURE(OpenHost, "privacy: a new home closes the parent of what is only read") {
   if (!usable()) return;
   share_parent();
   receive();
@@ -228,39 +340,8 @@ TEST_CASE_FIXTURE(OpenHost, "privacy: a new home puts what is only read behind a
                           {host.identity, KeyRing{ClusterKey::generate()}});
   REQUIRE(connect() == "");
   REQUIRE(copier.ledger.find(item)->at_own_path);
-  CHECK(fs::canonical(item.name + "/.env") == hidden + "/.env");
-  CHECK(promote() == "");
-  CHECK(copier.ledger.find(item)->path == hidden);
-}
-
-TEST_CASE_FIXTURE(OpenHost, "privacy: a link goes with its last copy") {
-  if (!usable()) return;
-  share_parent();
-  must(make_private_link(item.name, parents.at(parent)));
-  receive();
-  REQUIRE(is_standby_marker(hidden));
-  CHECK(promote(CopyJob::Kind::kDiscard) == "");
-  CHECK_FALSE(fs::is_symlink(item.name));
-  CHECK_FALSE(fs::exists(parent_of(hidden)));
-}
-
-TEST_CASE_FIXTURE(OpenHost, "privacy: what a container sees from above stays, and is reported") {
-  if (!usable()) return;
-  parents[parent].mode = 0750;
-  define(parent);
-  SUBCASE("the parent has files") {
-    share_parent();
-  }
-  SUBCASE("the parent is another user's") {
-    REQUIRE(chown(parent.c_str(), 4321, 4321) == 0);
-  }
-  receive();
-  CHECK(exposure().ends_with(fix));
-  CHECK(promote() == "");
+  CHECK((fs::exists(env) && !reads(kNobody, kNobody, env)));
   CHECK(mode_at(item.name) == 0755);
-  CHECK(mode_at(parent) == 0755);
-  fs::permissions(parent, fs::perms(0750));
-  CHECK(exposure() == "");
 }
 
 TEST_CASE_FIXTURE(OpenHost, "privacy: the host that had the data first keeps its folders") {
@@ -276,7 +357,6 @@ TEST_CASE_FIXTURE(OpenHost, "privacy: the host that had the data first keeps its
 TEST_CASE_FIXTURE(OpenHost, "privacy: a move is refused before it copies what it would expose") {
   if (!usable()) return;
   share_parent();
-  define(copy);
   CHECK(connect(false).ends_with(fix));
   CHECK_FALSE(copier.ledger.find(item));
   SUBCASE("the command") {
@@ -290,7 +370,7 @@ TEST_CASE_FIXTURE(OpenHost, "privacy: a move is refused before it copies what it
   CHECK(connect(false) == "");
 }
 
-TEST_CASE_FIXTURE(OpenHost, "privacy: a restore closes or links a folder, or is refused") {
+TEST_CASE_FIXTURE(OpenHost, "privacy: a restore closes a folder, or is refused") {
   if (!usable()) return;
   SUBCASE("the parent has no files") {
     CHECK(restore() == "");
@@ -305,18 +385,14 @@ TEST_CASE_FIXTURE(OpenHost, "privacy: a restore closes or links a folder, or is 
     CHECK(mode_at(item.name) == 0700);
     CHECK(mode_at(host.kept().at(0).path) == 0700);
   }
+  SUBCASE("a mounted folder in a shared system folder") {
+    share_parent();
+    fs::permissions(parent, fs::perms(01777));
+    CHECK(restore() == "");
+    CHECK((mode_at(parent) == 01777 && mode_at(item.name) == 0700));
+  }
   SUBCASE("a mounted folder") {
     share_parent();
-    for (int i = 0; i < 2; ++i) CHECK(restore() == "");
-    CHECK(fs::canonical(item.name + "/.env") == hidden + "/.env");
-    CHECK(mode_at(item.name) == 0755);
-    CHECK(mode_at(parent_of(hidden)) == 0700);
-    CHECK(host.kept().at(0).path.starts_with(parent_of(hidden)));
-  }
-  SUBCASE("a folder that a container sees from above") {
-    share_parent();
-    parents[parent].mode = 0750;
-    define(copy);
     CHECK(restore().ends_with(fix + ", and restore again"));
     CHECK_FALSE(fs::exists(item.name));
     CHECK(restore(0700) == "");

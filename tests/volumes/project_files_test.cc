@@ -276,6 +276,25 @@ TEST_CASE_FIXTURE(Host, "project files: private ones close a folder, unless it h
   CHECK((info_of(copy).st_mode & 0777) == 0755);
 }
 
+TEST_CASE_FIXTURE(Host, "project files: a start closes the folder that is private on the source") {
+  for (const std::string& path : {top, copy}) fs::permissions(path, fs::perms(0755));
+  put_file(folder + "/notes", "of this host");
+  fs::permissions(folder, fs::perms(0755));
+  bundle.parents[folder] = {0750, geteuid(), getegid()};
+  if (shut_out_here(sites) != 0) return test::skipped("this needs a public TMPDIR");
+  std::string closed = folder;
+  SUBCASE("an ordinary folder") {}
+  SUBCASE("a shared one") {
+    fs::permissions(folder, fs::perms(01777));
+    closed = sites;
+  }
+  CHECK(sync().state.trouble.find("`chmod o-rwx " + closed + "`") != std::string::npos);
+  CHECK(sync(true).state.ready);
+  CHECK((info_of(closed).st_mode & S_IRWXO) == 0);
+  CHECK(((info_of(folder).st_mode & S_IRWXO) == 0) == (closed == folder));
+  CHECK(sync(true).edits.empty());
+}
+
 TEST_CASE_FIXTURE(Host, "project files: what is kept beside a link is as private as its target") {
   for (const std::string& path : {top, copy}) fs::permissions(path, fs::perms(0755));
   fs::permissions(source, fs::perms(0700));

@@ -128,6 +128,14 @@ void report_set(const Context& ctx, const CopySet& set, const CopierFacts& facts
             "data_ignored", data.item.name,
             ignored_data_text(data, doc->name, projects_of(ctx, set), subject, ctx.now.wall),
             doc->name);
+  if (const CopiesDoc* primary = with_copies(ctx, set.primary).copies)
+    for (const ExposedCopy& copy : primary->exposed)
+      if (set.record.standbys.contains(copy.standby) &&
+          std::ranges::count(set.items, copy.item) != 0) {
+        const std::string host = ctx.catalog.name_of(copy.standby);
+        report.warn("copy_exposed", copy.item.name, about + "copying to " + host + ": " + copy.why,
+                    host);
+      }
   if (const auto unfit = set.unfit.find(set.owner()); unfit != set.unfit.end())
     warn({ReasonCode::kPrimaryUnfit,
           set.slot(),

@@ -13,11 +13,11 @@ namespace kith {
 namespace {
 
 /// Fails if the target would show the data to its other users. The way home does not wait for that.
+/// A reinstalled home has only its name in common with the first.
 Status check_private(const CopySet& set, const TransferDoc& move, const Catalog& catalog) {
   const auto source = catalog.copies().find(move.from);
-  const auto& unit = set.policy.unit;
   if (move.mode != TransferDoc::Mode::kCarry || source == catalog.copies().end() ||
-      (unit && move.to == (unit->home.none() ? unit->origin : unit->home)))
+      catalog.name_of(move.to) == set.home)
     return {};
   for (const ExposedCopy& copy : source->second->exposed)
     if (copy.standby == move.to && std::ranges::count(move.items, copy.item) != 0)
@@ -64,7 +64,7 @@ Result<std::optional<Drafted>> draft_transfer(const MoveSlot& edit, const Catalo
     return fail(ErrorCode::kConflict,
                 Subject::of(edit.slot).text() + " cannot move with all its writes now");
   if (!*transfer) return std::nullopt;
-  if (set != nullptr && !edit.for_link)
+  if (set != nullptr && !by_kith)
     if (Status hidden = check_private(*set, **transfer, catalog); !hidden)
       return fail(hidden.error());
   (*transfer)->for_link = edit.for_link;

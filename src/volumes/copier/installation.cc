@@ -15,7 +15,6 @@
 #include "state/host_paths.h"
 #include "state/in_place.h"
 #include "volumes/parents.h"
-#include "volumes/private_link.h"
 #include "volumes/tree/file_moves.h"
 #include "volumes/tree/files.h"
 
@@ -292,29 +291,10 @@ void Places::remove_marker(const StorageItem& item) const {
   std::string path = marker_path(item);
   if (path.empty()) path = resolved(item.name).value_or("");  // 0.4.0 has copied it
   if (remove_standby_marker(path)) drop_volume(item, path);
-  if (is_volume(item) || path.empty()) return;
-  rmdir(shelter_of(path).c_str());
-  if (std::error_code unknown; !is_private_path(path) || std::filesystem::exists(path, unknown))
-    return;
-  // Docker cannot create a folder through a broken link.
-  if (const auto copy = ledger_.find(item); !copy)
-    remove_private_link(path);
-  else if (!copy->file)
-    (void)mkdir(path.c_str(), 0755);
+  if (!is_volume(item) && !path.empty()) rmdir(shelter_of(path).c_str());
 }
 
-Status Places::vacate(const StorageItem& item, const std::string& place) {
-  if (has_entries(place)) {
-    // Its owner could reach it before, and should find it again.
-    KeptCopy kept = new_kept(item, place, random_id());
-    if (!is_volume(item)) kept.path = place + kKeptSuffix + kept.id;
-    if (Status cleared = keep(kept, place); !cleared) return cleared;
-  }
-  remove_standby_marker(place);
-  return {};
-}
-
-Status Places::install(const StorageItem& item, const std::optional<ParentFolder>& guard) {
+Status Places::install(const StorageItem& item) {
   Copy copy = *ledger_.find(item);
   const std::string from = locate(item, copy);
   if (from.empty()) return gone(item);
@@ -331,29 +311,19 @@ Status Places::install(const StorageItem& item, const std::optional<ParentFolder
         !noted)
       return noted;
   }
-  if (!has_private_link(copy.path))
-    if (Status vacant = vacate(item, copy.path); !vacant) return vacant;
-  // Docker makes a folder for a source that is missing.
-  if (copy.file || guard) rmdir(copy.path.c_str());
-  // Where that fails, the project still has to run.
-  if (guard) (void)make_private_link(copy.path, *guard);
-  const bool linked = has_private_link(copy.path);
-  const std::string to = linked ? private_path(copy.path) : copy.path;
-  if (linked) {
-    if (Status vacant = vacate(item, to); !vacant) return vacant;
-    rmdir(to.c_str());
+  if (has_entries(copy.path)) {
+    // Its owner could reach it before, and should find it again.
+    KeptCopy kept = new_kept(item, copy.path, random_id());
+    if (!is_volume(item)) kept.path = copy.path + kKeptSuffix + kept.id;
+    if (Status cleared = keep(kept, copy.path); !cleared) return cleared;
   }
-  if (Status moved = move_folder(copy.file ? from + "/" + kSingleName : from, to); !moved)
+  remove_standby_marker(copy.path);
+  if (copy.file) rmdir(copy.path.c_str());  // Docker makes a folder for a source that is missing
+  if (Status moved = move_folder(copy.file ? from + "/" + kSingleName : from, copy.path); !moved)
     return moved;
   if (copy.file) rmdir(from.c_str());
   if (!is_volume(item)) rmdir(shelter_of(copy.path).c_str());
-  if (!linked) return {};
-  return ledger_.change([&](LedgerState& state) {
-    Copy& moved = state.copies.at(item);
-    moved.path = to;
-    moved.above = identity_of(parent_of(to));
-    return Status{};
-  });
+  return {};
 }
 
 Status Places::withdraw(const StorageItem& item) {

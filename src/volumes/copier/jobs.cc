@@ -47,23 +47,19 @@ Result<Hash128> digest_at_rest(CopyHost& host, const StorageItem& item, const Co
   return scanned ? Result<Hash128>(tracker->manifest.digest()) : fail(scanned.error());
 }
 
-/// For those that are to lie behind a link: as from CopyTops::adjust.
-using Guards = std::map<StorageItem, std::optional<ParentFolder>>;
-
-Status install_all(CopyHost& host, const Items& items, const Guards& guards) {
+Status install_all(CopyHost& host, const Items& items) {
   for (const StorageItem& item : items)
-    if (Status installed = host.places.install(item, guards.at(item)); !installed) return installed;
+    if (Status installed = install_copy(host, item); !installed) return installed;
   return {};
 }
 
 /// `chosen`: as they were before the promotion. One that was in use keeps its owner's modes.
-Guards adjust_tops(const CopyHost& host, const Copies& chosen, const Items& moving) {
-  CopyTops tops(host);
-  Guards out;
+void keep_arrivals_private(const CopyHost& host, const Copies& chosen, const Items& moving) {
+  Items arriving;
   for (const auto& [item, copy] : chosen)
     if (copy.role != CopyRole::kPrimary || std::ranges::count(moving, item) != 0)
-      out[item] = tops.adjust(item);
-  return out;
+      arriving.push_back(item);
+  CopyTops(host).keep_private(arriving);
 }
 
 /// Sets a whole standby copy aside, and fails, unless its files are those that it received.
@@ -218,11 +214,11 @@ Status promote(CopyHost& host, const CopyJob& job, Failed& failed) {
     return found;
   if (Status noted = make_primaries(host, chosen, job.rank); !noted) return noted;
   unmark_dropped(host, job);
-  const Guards guards = adjust_tops(host, chosen, moving);
+  keep_arrivals_private(host, chosen, moving);
   return each_part(job, failed, [&](const CopyJob& part) {
     Items own = part.items;
     std::erase_if(own, [&](const auto& item) { return std::ranges::count(moving, item) == 0; });
-    return install_all(host, own, guards);
+    return install_all(host, own);
   });
 }
 
@@ -232,10 +228,10 @@ Result<Copy> in_use(CopyHost& host, const CopyJob& job, const StorageItem& item,
   Copy fresh{CopyRole::kPrimary};
   if (!create) (void)open_content(host, item);
   auto known = host.ledger.find(item);
-  if (create) host.places.remove_marker(item);
   const auto real = host.places.real_path(item);
   if (!real) return fail(real.error());
   fresh.path = *real;
+  if (create) host.places.remove_marker(item);
   // The owner may have removed or renamed a folder above it.
   if (std::error_code later; create && known && known->role == CopyRole::kPrimary && !real->empty())
     std::filesystem::create_directories(parent_of(*real), later);
@@ -319,7 +315,8 @@ Status take(CopyHost& host, const CopyJob& job) {
   }
   if (Status noted = make_primaries(host, chosen, job.rank); !noted) return noted;
   unmark_dropped(host, job);
-  return install_all(host, moving, adjust_tops(host, chosen, moving));
+  keep_arrivals_private(host, chosen, moving);
+  return install_all(host, moving);
 }
 
 Status retire(CopyHost& host, const StorageItem& item, const Lineage& winner) {

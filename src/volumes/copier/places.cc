@@ -16,7 +16,6 @@
 #include "state/data_jobs.h"
 #include "state/deleted_copy.h"
 #include "volumes/parents.h"
-#include "volumes/private_link.h"
 #include "volumes/tree/files.h"
 
 namespace kith::volumes {
@@ -88,9 +87,7 @@ std::string Places::locate(const StorageItem& item, const Copy& copy) const {
 Status Places::check_same_place(const StorageItem& item, const Copy& copy) const {
   const auto real = real_path(item);
   if (!real) return fail(real.error());
-  // An installation may have been interrupted after it made the link.
-  if (is_volume(item) || *real == copy.path || *real == private_path(copy.path) ||
-      (copy.at_own_path && *real == locate(item, copy)))
+  if (is_volume(item) || *real == copy.path || (copy.at_own_path && *real == locate(item, copy)))
     return {};
   return fail(ErrorCode::kInvalid,
               item.name + " now leads to " + *real + " there, but its copy is of " + copy.path +

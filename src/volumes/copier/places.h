@@ -1,6 +1,5 @@
 #pragma once
 
-#include <optional>
 #include <string>
 
 #include "volumes/copier/engine.h"
@@ -89,10 +88,8 @@ class Places {
   /// Fails if a copy could not be renamed to where containers find it.
   [[nodiscard]] Status check_replaceable(const StorageItem& item, const std::string& path) const;
 
-  /// Renames a primary to where containers find it. What is there is set aside. With `guard`, a
-  /// folder like that one holds it, behind a link.
-  [[nodiscard]] Status install(const StorageItem& item,
-                               const std::optional<ParentFolder>& guard = std::nullopt);
+  /// Renames a primary to where containers find it. What is there is set aside.
+  [[nodiscard]] Status install(const StorageItem& item);
   /// Renames a standby out of the containers' reach.
   [[nodiscard]] Status withdraw(const StorageItem& item);
   enum class Why : uint8_t {
@@ -125,8 +122,6 @@ class Places {
 
  private:
   [[nodiscard]] Status keep(KeptCopy kept, const std::string& from);
-  /// Leaves nothing at a place where containers would find the item.
-  [[nodiscard]] Status vacate(const StorageItem& item, const std::string& place);
   /// Sets aside what is at `path`, if anything.
   [[nodiscard]] Status clear(const StorageItem& item, const Copy& copy, const std::string& path);
   void drop_volume(const StorageItem& item, const std::string& mountpoint) const;

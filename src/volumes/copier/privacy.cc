@@ -1,17 +1,19 @@
 #include "volumes/copier/privacy.h"
 
+#include <sys/stat.h>
 #include <sys/xattr.h>
 #include <unistd.h>
 
 #include <algorithm>
 #include <array>
+#include <cerrno>
 #include <sstream>
 
 #include "io/standby_marker.h"
 #include "state/copies_json.h"
 #include "state/host_paths.h"
 #include "state/in_place.h"
-#include "volumes/parents.h"
+#include "volumes/access.h"
 
 namespace kith::volumes {
 namespace {
@@ -63,6 +65,19 @@ std::string guarded_path(const StorageItem& item, const ParentFolders& source) {
   return opens ? folder : item.name;
 }
 
+std::string exposure_text(const StorageItem& item, const Opening& opening, bool fails_over) {
+  const std::string data = on_disk(item.name);
+  const bool own = opening.folder.empty();
+  const std::string result =
+      !fails_over ? ". Run `"
+      : own
+          ? ". A failover will close it to them, and to containers that run as one of them. To do "
+            "that now, run `"
+          : ". A failover will close " + opening.folder + " to them. To do that now, run `";
+  return "other users could read " + data + " there, unlike its original" + result +
+         opening.command(data) + (own ? "` where it is in use" : "` there");
+}
+
 /// For a copy that no offer has been noted for.
 bool is_original(const CopyHost& host, const StorageItem& item, const Copy& own) {
   const ReceiveOrder order = host.links.source_of(item);
@@ -95,13 +110,18 @@ bool set_access(const Fd& top, const ParentFolder& like) {
          fchmod(top.get(), like.mode & ALLPERMS) == 0 && fsync(top.get()) == 0;
 }
 
-void close_top(const Fd& top, const struct stat& info, const ParentFolder& guard) {
-  const ParentFolder now{info.st_mode & ALLPERMS, info.st_uid, info.st_gid};
+/// `mounted`: its containers may run as its owner. False, with errno.
+bool close_top(const Fd& top, const ParentFolder& now, const ParentFolder& guard, bool mounted) {
   const std::string text =
       std::to_string(now.mode) + " " + std::to_string(now.uid) + " " + std::to_string(now.gid);
   if (!before_closing(top))
     (void)fsetxattr(top.get(), kClosedAttribute, text.data(), text.size(), 0);
-  (void)set_access(top, closed_like(now, guard));
+  ParentFolder closed = closed_like(now, guard);
+  if (mounted && now.uid != 0) closed.uid = now.uid;
+  if (!set_access(top, closed)) return false;
+  // Its ACL stays as it is, and may name anyone.
+  closed.mode &= ~S_IRWXG;
+  return strangers_in(access_of(top.get()), guard) == 0 || set_access(top, closed);
 }
 
 /// `shut_out`: those whom this host's parent folders keep out.
@@ -116,7 +136,7 @@ void reopen_top(const Fd& top, const struct stat& info, mode_t shut_out) {
 
 ParentFolders parents_to_match(const StorageItem& item, const ParentFolders& source) {
   ParentFolders out;
-  if (!is_users_path(item) || exposed_to(guarded_path(item, source), source) == 0) return out;
+  if (!is_users_path(item) || openings(guarded_path(item, source), source).empty()) return out;
   for (const auto& [key, folder] : source)
     if (path_within(item.name, key) || path_within(key, item.name)) out[key] = folder;
   return out;
@@ -144,6 +164,13 @@ void note_parents(CopyHost& host, const StorageItem& item, const ParentFolders& 
   (void)host.ledger.change(note, own ? Ledger::Write::kIfPossible : Ledger::Write::kLater);
 }
 
+Status install_copy(CopyHost& host, const StorageItem& item) {
+  Status installed = host.places.install(item);
+  // A rest gives its owner and permissions to the folder that it joins.
+  if (is_rest(item)) CopyTops(host).keep_private({item});
+  return installed;
+}
+
 ParentFolders CopyTops::noted(const StorageItem& item) const {
   return host_.ledger.ask([&](const LedgerState& state) {
     return state.privacy.contains(item) ? state.privacy.at(item).source : ParentFolders{};
@@ -169,74 +196,77 @@ void CopyTops::read_definitions() {
   }
 }
 
-/// Docker reaches a path in the item as root. But a container that mounts the top, or a folder
-/// above it, may run as any user.
-bool CopyTops::may_close(const StorageItem& item, const ParentFolders& source) {
+/// Docker reaches a mount's source as root. A container may run as any user.
+bool CopyTops::container_passes(const std::string& folder) {
   read_definitions();
-  const auto needs_top = [&](const std::string& mount) {
-    // Whoever gets through that folder also gets through the closed top.
-    const auto has_to_pass = [&](const auto& one) {
-      const auto& [key, folder] = one;
-      return path_within(key, mount) && path_within(item.name, key) &&
-             (folder.mode & (S_IXGRP | S_IXOTH)) == 0;
-    };
-    return mount.size() > 1 && path_within(item.name, mount) &&
-           std::ranges::none_of(source, has_to_pass);
-  };
-  return compose_paths_.contains(item.name) && std::ranges::none_of(mounted_, needs_top);
-}
-
-/// A container that mounts a folder above it would see the link. A backup or a sync tool would then
-/// take the data for deleted.
-bool CopyTops::may_link(const StorageItem& item) {
-  read_definitions();
-  return !is_rest(item) && std::ranges::none_of(mounted_, [&](const std::string& mount) {
-    return mount.size() > 1 && mount != item.name && path_within(item.name, mount);
+  return std::ranges::any_of(mounted_, [&](const std::string& mount) {
+    return mount.size() > 1 &&
+           (path_within(folder, mount) || path_within(folder, resolved(mount).value_or(mount)));
   });
 }
 
-std::string CopyTops::exposure(const StorageItem& item) {
-  const ParentFolders source = noted(item);
+bool CopyTops::may_close(const StorageItem& item) {
+  return !container_passes(item.name) && compose_paths_.contains(item.name);
+}
+
+std::vector<Opening> CopyTops::left_open(const StorageItem& item, const std::string& path,
+                                         bool file, const ParentFolders& source) {
   if (source.empty()) return {};
-  const auto copy = host_.ledger.find(item);
+  struct stat info {};
+  const Fd top = is_rest(item) ? Fd() : open_top(path, file, info);
+  std::vector<Opening> out = openings(guarded_path(item, source), source,
+                                      top ? std::optional(access_of(top.get())) : std::nullopt);
+  if (!out.empty() && top && may_close(item)) out.clear();
+  return out;
+}
+
+std::vector<Opening> CopyTops::left_open(const StorageItem& item) {
+  const ParentFolders source = noted(item);
+  const auto copy = source.empty() ? std::nullopt : host_.ledger.find(item);
   // The offer has said what the top of a move is like.
   return copy && copy->whole()
-             ? exposure(item, host_.places.locate(item, *copy), copy->file, source)
-             : exposure(item, {}, false, source);
+             ? left_open(item, host_.places.locate(item, *copy), copy->file, source)
+             : left_open(item, {}, false, source);
+}
+
+std::string CopyTops::exposure(const StorageItem& item, bool fails_over) {
+  const std::vector<Opening> all = left_open(item);
+  return all.empty() ? "" : exposure_text(item, all.front(), fails_over);
 }
 
 std::string CopyTops::exposure(const StorageItem& item, const std::string& path, bool file,
                                const ParentFolders& source) {
-  const std::string guarded = guarded_path(item, source);
-  mode_t users = exposed_to(guarded, source);
-  if (users == 0 || may_link(item)) return {};
-  if (struct stat top{}; !is_rest(item) && open_top(path, file, top))
-    users = may_close(item, source) ? 0 : users & ~shut_out_by(top);
-  if (users == 0) return {};
-  return "other users could read " + on_disk(item.name) +
-         " there, because the folder above it is more open than the original's. Run `" +
-         closing_command(guarded, users) + "` there";
+  for (const Opening& opening : left_open(item, path, file, source))
+    if (!opening.folder.empty()) return exposure_text(item, opening, false);
+  return {};
 }
 
-std::optional<ParentFolder> CopyTops::adjust(const StorageItem& item) {
-  const auto copy = is_users_path(item) ? host_.ledger.find(item) : std::nullopt;
-  return copy ? adjust(item, host_.places.locate(item, *copy), copy->file, noted(item))
-              : std::nullopt;
+void CopyTops::keep_private(const Items& items) {
+  // The parents first, since a folder that is closed for one item spares the tops of the others.
+  for (const StorageItem& item : items)
+    for (const Opening& opening : left_open(item))
+      close_opening(guarded_path(item, noted(item)), opening, container_passes(opening.folder));
+  for (const StorageItem& item : items)
+    if (const auto copy = is_users_path(item) ? host_.ledger.find(item) : std::nullopt)
+      adjust(item, host_.places.locate(item, *copy), copy->file, noted(item));
 }
 
-std::optional<ParentFolder> CopyTops::adjust(const StorageItem& item, const std::string& path,
-                                             bool file, const ParentFolders& source) {
+void CopyTops::adjust(const StorageItem& item, const std::string& path, bool file,
+                      const ParentFolders& source, bool is_new) {
   struct stat info {};
   const Fd top = is_users_path(item) && !is_rest(item) ? open_top(path, file, info) : Fd();
-  if (!top) return std::nullopt;
-  const mode_t users = exposed_to(item.name, source);
-  const auto guard = guard_of(item.name, source);
-  if (users == 0 || !guard) return reopen_top(top, info, shut_out_here(item.name)), std::nullopt;
-  // The members of another group could not pass the source's folder.
-  const mode_t strangers = info.st_gid == guard->gid ? users : users | S_IRWXG;
-  if ((strangers & ~shut_out_by(info)) == 0) return std::nullopt;
-  if (may_close(item, source)) return close_top(top, info, *guard), std::nullopt;
-  return may_link(item) ? guard : std::nullopt;
+  if (!top) return;
+  if (openings(item.name, source, ParentFolder{ACCESSPERMS}).empty())
+    return reopen_top(top, info, shut_out_here(item.name));
+  const std::vector<Opening> all = openings(item.name, source, access_of(top.get()));
+  if (all.empty()) return;
+  // A parent folder that could not be closed is no reason to keep a container out.
+  const bool unnoticed = may_close(item);
+  if (!unnoticed && (!is_new || std::ranges::none_of(all, &std::string::empty, &Opening::folder)))
+    return;
+  const ParentFolder before{info.st_mode & ALLPERMS, info.st_uid, info.st_gid};
+  const bool closed = close_top(top, before, *guard_of(item.name, source), !unnoticed);
+  log_closing(item.name, item.name, before, closed ? 0 : errno);
 }
 
 }  // namespace kith::volumes

@@ -4,8 +4,8 @@
 #include <set>
 
 #include "base/listed.h"
-#include "base/shell_word.h"
 #include "state/copies_json.h"
+#include "volumes/access.h"
 #include "volumes/parents.h"
 #include "volumes/project/file_io.h"
 #include "volumes/tree/files.h"
@@ -80,7 +80,10 @@ class FileSync {
       if (standing == Standing::kEdited) out.edited.push_back(path);
       if (standing >= Standing::kOutdated) out.behind.push_back(path);
       if (standing == Standing::kConflict) out.foreign.push_back(path);
-      if (standing == Standing::kOutdated && exposes(path)) out.exposed.push_back(path);
+      // The command that asks suggests `chmod o-rwx` for the parent. `sync` reports the rest.
+      if (const auto open = standing == Standing::kOutdated ? exposure(path) : std::nullopt;
+          open && !open->folder.empty() && (open->users & S_IRWXO) != 0)
+        out.exposed.push_back(path);
     }
     std::set<std::string> faults;
     for (const auto& [root, fault] : faults_) {
@@ -106,10 +109,11 @@ class FileSync {
     // A new primary first gets what it lost as a standby.
     if (std::exchange(memory_.primary, primary) && primary && !forced) note_deletions();
     for (const std::string& root : roots_)
-      if (!runs && !forced && exposes(root))
-        faults_.try_emplace(root, "other users could read " + root + " there. Run `chmod o-rwx " +
-                                      shell_word(parent_of(root)) +
-                                      "` there, or accept that with `kith deploy --force`");
+      if (const auto open = runs || forced ? std::nullopt : exposure(root))
+        faults_.try_emplace(
+            root, "other users could read " + root + " there. Run `" + open->command(root) +
+                      (open->folder.empty() ? "` where it is in use and deploy it" : "` there") +
+                      ", or accept that with `kith deploy --force`");
     std::vector<std::string> due;
     for (const auto& [path, standing] : standings_) {
       if (foreign_.contains(root_of(path)) || faults_.contains(root_of(path))) continue;
@@ -121,7 +125,8 @@ class FileSync {
         note_base(path);
     }
     for (const std::string& path : due)
-      if (const Status written = update(path); !written) failed(root_of(path), written.error());
+      if (const Status written = update(path, forced); !written)
+        failed(root_of(path), written.error());
     if (faults_.empty()) memory_.forced = bundle_.forced;
     for (const std::string& root : roots_)
       if (!faults_.contains(root) && !foreign_.contains(root)) {
@@ -186,10 +191,31 @@ class FileSync {
     memory_.acls = bundle_.acls;
   }
 
-  /// Creating this root would show it to users who cannot reach it on its source.
-  [[nodiscard]] bool exposes(const std::string& path) const {
-    return path == root_of(path) && !local_.contains(path) && seen(path).published == 0 &&
-           (file_at(bundle_.files, path).mode & S_IRWXO) != 0 && is_exposed(path, bundle_.parents);
+  /// Why creating this root would show it to users who cannot reach it on its source.
+  [[nodiscard]] std::optional<Opening> exposure(const std::string& path) const {
+    if (!is_new_root(path)) return std::nullopt;
+    const std::vector<Opening> all = lasting_openings(path, bundle_.parents, access_to(path));
+    return all.empty() ? std::nullopt : std::optional(all.front());
+  }
+  [[nodiscard]] bool is_new_root(const std::string& path) const {
+    return path == root_of(path) && !local_.contains(path) && seen(path).published == 0;
+  }
+  [[nodiscard]] ParentFolder access_to(const std::string& path) const {
+    const ProjectFile& file = file_at(bundle_.files, path);
+    const ParentFolder own{file.mode, file.uid, file.gid, false, file.acl};
+    return file.kind == ProjectFile::Kind::kFolder ? own : as_folder(own);
+  }
+
+  /// Closes the folders that would show a new root to other users. Returns the permissions that the
+  /// root itself has to lack, for want of such a folder.
+  [[nodiscard]] mode_t keep_private(const std::string& root) const {
+    const bool was_closed = (file_at(local_, root).mode & S_IRWXO) == 0;
+    mode_t users = 0;
+    for (const Opening& opening : openings(root, bundle_.parents, access_to(root))) {
+      if (is_new_root(root)) close_opening(root, opening);
+      if (opening.folder.empty() && was_closed) users |= opening.users;
+    }
+    return users;
   }
 
   /// Of the roots that were in place and are gone, unless another host has deployed them since.
@@ -252,12 +278,14 @@ class FileSync {
     return file;
   }
 
-  Status update(const std::string& path) {
+  Status update(const std::string& path, bool forced) {
     const std::string& root = root_of(path);
     const ProjectFile& wanted = file_at(bundle_.files, path);
     const ProjectFile& local = file_at(local_, path);
     if (path == root)
       if (Status made = make_parents(root, bundle_.parents); !made) return made;
+    ProjectFile closed = wanted;
+    if (path == root && !forced && !wanted.absent()) closed.mode &= ~keep_private(root);
     const auto with_own_acl = [&](ProjectFile file) {
       if (own_acls_.contains(path) && file.kind == local.kind) file.acl = own_acls_.at(path);
       return file;
@@ -274,10 +302,12 @@ class FileSync {
       memory_.files[path].writing = false;
       return fail(path + " is being edited there");
     }
-    if (Status written = write_project_file(root, path, with_own_acl(wanted),
+    if (Status written = write_project_file(root, path, with_own_acl(closed),
                                             in_place ? Inode::kSame : Inode::kNew);
         !written)
       return written;
+    if (closed.mode != wanted.mode && local.absent())
+      log_closing(path, path, {wanted.mode, wanted.uid, wanted.gid}, 0);
     const ProjectFile found = file_now(path);
     memory_.files[path] = {wanted.digest(), (found.same_content(wanted) ? found : wanted).digest()};
     standings_[path] = Standing::kCurrent;

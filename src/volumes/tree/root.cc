@@ -30,7 +30,7 @@ bool is_work_folder(std::string_view name) {
 }
 
 bool is_beside_data(std::string_view name) {
-  return is_work_folder(name) || name == kPrivateFolder || name.ends_with(".kith-copy") ||
+  return is_work_folder(name) || name.ends_with(".kith-copy") ||
          name.ends_with(".kith-copy-stage") || name.find(".kith-kept-") != std::string_view::npos;
 }
 

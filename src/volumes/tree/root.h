@@ -18,9 +18,7 @@ constexpr const char* kCheckpointMark = ".kith-checkpoint-";
 /// Of a checkpoint or a stage. It is no part of the tree that it lies in.
 [[nodiscard]] bool is_work_folder(std::string_view name);
 
-/// Holds data behind links: volumes/private_link.h.
-constexpr const char* kPrivateFolder = ".kith-private";
-/// Of these folders, of a stage or of a kept copy: the copier puts it beside the data.
+/// Of those, of a stage or of a kept copy: the copier puts it beside the data.
 [[nodiscard]] bool is_beside_data(std::string_view name);
 
 /// The modification time of a folder that has holes, in every image. Names come and go in it that

@@ -54,6 +54,10 @@ def a_linked_private_folder_moves_beside_readers_and_a_writer_is_reported(lab):
     said = wait_for(lambda: warning(first, "container writer uses"), 30, "the rehearsal fails", every=0.5)
     assert first.kith.get("/kith/v1/projects")[0]["protection"] == "at_risk"
     suggestions.follow(second, said, "docker stop")
+    said = wait_for(lambda: warning(first, "other users could read"), 60, "status names the folder to close", every=0.5)
+    assert command_in(said, "chmod") == f"chmod o-rwx {top}/disk", said
+    run(second, command_in(said, "chmod"))
+    wait_for(lambda: not warning(first, "other users could read"), 60, "the warning ends", every=0.5)
     for host in (second, first):
         wait_ready(host)
         run(host, f"kith move --stack shop {host.name}; kith exec app sh -c 'echo {host.name} >> /data/rows'", shop)

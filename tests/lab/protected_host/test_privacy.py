@@ -4,7 +4,7 @@ import re
 
 from cases import case
 from folders import mount_own_folder
-from homelab import GATE, Homelab, service, site
+from homelab import GATE, Homelab, running, service, site
 from polling import wait_for
 from versions import compose
 
@@ -19,6 +19,11 @@ def read_by_nobody(host, folder):
 
 def mode(host, path):
     return host.run("stat", "-c", "%a", path).strip()
+
+
+def wait_announced(host, folder):
+    wait_for(lambda: f"A failover will close {folder} to them" in " ".join(host.cli("status", check=False).stdout.split()), 90,
+             "status says what a failover will close", every=1)
 
 
 @case(hosts=2, agents=False, needs=(compose,), patient=True, seconds=400)
@@ -55,7 +60,7 @@ def private_projects_stay_private_on_the_standby_and_its_own_files_stay_open(lab
     def warning():
         return next((one for one in nas.kith.get("/kith/v1/status")["warnings"] if "other users could read" in one), None)
 
-    assert f"{top}/media" in wait_for(warning, 90, "status warns", every=1)
+    assert f"A failover will close {top}/media to them" in wait_for(warning, 90, "status warns", every=1)
     assert "other users" not in home.run(nas, f"kith volume verify {top}/media/films")
     said = home.refused(nas, "kith move --all h2 --yes")
     nuc.run("sh", "-c", re.search("`(chmod [^`]*)`", " ".join(said.split()))[1])
@@ -81,16 +86,17 @@ def a_mounted_folder_stays_private_after_a_failover_and_on_a_reinstalled_home(la
     nas, nuc = home.primary, home.standby
     top = home.folder
 
-    def share_folder(host):
-        host.run("install", "-d", "-m", "755", top)
+    def share_folder(host, owner):
+        host.run("install", "-d", "-m", "755", "-o", owner, "-g", owner, top)
         home.run(host, "echo sesame > own; chmod 644 own")
 
-    def check(host, text):
+    def check(host, text, owner):
         home.wait_page(8001, text)
         assert host.docker("exec", "vault-app-1", "cat", "/vault.conf").strip() == "sesame"
-        assert read_by_nobody(host, top) == ["./own"]
-        assert not host.run(*NOBODY, "cat", f"{top}/pages/index.html", f"{top}/vault.conf", check=False)
-        assert host.run(*OWNER, "cat", f"{top}/pages/index.html", f"{top}/vault/.env").count("sesame") == 2
+        assert not host.run(*NOBODY, "cat", f"{top}/pages/index.html", f"{top}/vault.conf", f"{top}/vault/.env", check=False)
+        assert host.run(*OWNER, "cat", f"{top}/pages/index.html", f"{top}/vault/.env", f"{top}/own").count("sesame") == 3
+        assert host.run("stat", "-c", "%a %u", top, f"{top}/pages").split() == ["750", owner, "755", "0"]
+        assert f"closed {top} to other users" in host.log() and "It had mode 755" in host.log()
 
     home.write("vault/.env", "KEY=sesame\n")
     home.write("vault.conf", "sesame")
@@ -98,20 +104,48 @@ def a_mounted_folder_stays_private_after_a_failover_and_on_a_reinstalled_home(la
     mounts = [f"{top}/pages:/data", f"{top}/vault.conf:/vault.conf"]
     home.up("vault", {"app": site(8001, env_file=[".env"], user="4321", volumes=mounts)})
     home.run(nas, "chmod -R a+rX .; chmod 700 .; chown 1000 .")
-    share_folder(nuc)
+    share_folder(nuc, "1000")
     home.protect("--return-after 5s")
+    wait_announced(nas, top)
     home.wait_protected(nas, "vault")
-    assert "other users" not in home.run(nas, "kith status")
+    assert read_by_nobody(nuc, top) == ["./own"]
 
     nas, = lab.replace(nas)
-    check(nuc, "sesame one")
+    check(nuc, "sesame one", "1000")
     home.write("pages/index.html", "sesame two", nuc)
 
     home.furnish(nas)
     mount_own_folder(nas)
-    share_folder(nas)
+    share_folder(nas, "0")
     nas.start_agent()
     home.run(nuc, "kith node rm h1")
     home.wait_protected(nas, "vault", timeout=300)
-    check(nas, "sesame two")
+    check(nas, "sesame two", "0")
+
+
+@case(hosts=3, witness=True, agents=False, needs=(compose,), seconds=400)
+def a_stack_manager_sees_its_private_folder_after_a_failover(lab):
+    home = Homelab(lab)
+    nas, nuc = home.primary, home.standby
+    top = home.folder
+    stacks = f"{top}/stacks"
+    home.write("stacks/notes", "sesame")
+    home.write("stacks/vault/.env", "KEY=sesame\n")
+    home.up("stacks/vault", {"app": site(8001, env_file=[".env"], user="4321")})
+    home.run(nas, "chmod -R a+rX .; chown 1000:1000 stacks; chmod 750 stacks")
+    home.up("manager", {"app": service(user="1000:1000", volumes=[f"{stacks}:{stacks}"])})
+    nuc.run("install", "-d", "-m", "755", top, stacks)
+    home.run(nuc, "echo sesame | tee own > stacks/own; chmod 644 own stacks/own")
+    home.protect()
+    wait_announced(nas, stacks)
+    home.wait_protected(nas, "vault", "manager")
+    assert read_by_nobody(nuc, top) == ["./own", "./stacks/own"]
+
+    lab.replace(nas)
+    home.wait_page(8001, "vault ok")
+    wait_for(lambda: "manager-app-1" in running(nuc), 90, "the manager runs", every=0.5)
+    assert nuc.docker("exec", "manager-app-1", "cat", f"{stacks}/notes", f"{stacks}/vault/.env").count("sesame") == 2
+    nuc.docker("exec", "manager-app-1", "mkdir", f"{stacks}/new")
     assert read_by_nobody(nuc, top) == ["./own"]
+    assert not nuc.run(*NOBODY, "cat", f"{stacks}/notes", f"{stacks}/vault/.env", check=False)
+    assert nuc.run("stat", "-c", "%a %F", f"{stacks}/vault").split() == ["755", "directory"]

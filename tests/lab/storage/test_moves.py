@@ -79,11 +79,13 @@ def a_moved_folder_stays_private(lab):
     with_mount(source, "app", "source=site", "--mount", f"type=bind,source={srv}/home/uploads,target=/uploads")
     assert reads(lab, "app") == ("h1", "years")
     wait_known(lab, "app")
+    assert f"`chmod o-rwx {srv}/home`" in " ".join(refused(target, "--bind", "/uploads", "app.1", "h2").split())
+    assert reads(lab, "app") == ("h1", "years")
+
+    target.run("rm", f"{srv}/home/notes")
     target.cli("move", "--bind", "/uploads", "app.1", "h2", timeout=60)
     assert reads(lab, "app", "/uploads/photo") == ("h2", "cat")
-    assert target.run("stat", "-c", "%a", "-L", f"{srv}/home", f"{srv}/home/uploads").split() == ["755", "755"]
-    nobody = ("setpriv", "--reuid=65534", "--regid=65534", "--clear-groups")
-    assert target.run(*nobody, "cat", f"{srv}/home/uploads/photo", f"{srv}/home/notes", check=False) == "its own"
+    assert target.run("stat", "-c", "%a", f"{srv}/home", f"{srv}/home/uploads").split() == ["700", "755"]
 
 
 def move_and_write(lab, *options):

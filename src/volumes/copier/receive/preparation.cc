@@ -56,7 +56,7 @@ class Preparation {
     if (Status made = prepare_parents(); !made) return made;
     note_parents(host_, item_, parents_);
     // A move can wait for its user. A standby is needed in any case.
-    if (const std::string why = exact_ ? "" : CopyTops(host_).exposure(item_); !why.empty())
+    if (const std::string why = exact_ ? "" : CopyTops(host_).exposure(item_, false); !why.empty())
       return fail(ErrorCode::kInvalid, why);
     if (Status moved = host_.places.make_private(item_); !moved) return moved;
     const std::string standby = standby_path(host_.places.folder(), item_, path_);

@@ -218,8 +218,8 @@ Result<InPlace> stand_by_in_place(CopyHost& host, const StorageItem& item, Copy 
     if (!only_read) return fail(ErrorCode::kInvalid, why);
     return InPlace{host.trackers.acquire(item, own), true, why};
   }
-  if (Status moved = withdrawn ? host.places.install(item, CopyTops(host).adjust(item)) : Status{};
-      !moved)
+  if (withdrawn) CopyTops(host).keep_private({item});
+  if (Status moved = withdrawn ? install_copy(host, item) : Status{}; !moved)
     return fail(moved.error());
   own = *host.ledger.find(item);
   const auto root = host.places.open(item, own.path, own);

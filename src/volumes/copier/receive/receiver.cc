@@ -314,7 +314,7 @@ class Receiver {
       exposure_.clear();
       for (const StorageItem& item : items_) {
         note_parents(host_, item, offer_.parents);
-        if (exposure_.empty()) exposure_ = tops.exposure(item);
+        if (exposure_.empty()) exposure_ = tops.exposure(item, true);
       }
       privacy_at_ = now + (exposure_.empty() ? kStillnessLasts : kCheckEvery);
     }

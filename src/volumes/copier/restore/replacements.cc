@@ -22,7 +22,6 @@
 #include "volumes/copier/restore/reuse.h"
 #include "volumes/copier/room.h"
 #include "volumes/parents.h"
-#include "volumes/private_link.h"
 #include "volumes/tree/file_moves.h"
 
 namespace kith::volumes {
@@ -382,26 +381,15 @@ Status check_journals(const Replacement& one) {
   return {};
 }
 
-/// For a place without data.
-Status move_behind_link(Swap& swap, const ParentFolder& guard) {
-  if (!remove_standby_marker(swap.place)) rmdir(swap.place.c_str());
-  if (Status linked = make_private_link(swap.place, guard); !linked) return linked;
-  if (!is_private_path(swap.place)) swap.place = private_path(swap.place);
-  // A restore that fails must leave no broken link.
-  if (!swap.file) (void)mkdir(swap.place.c_str(), 0755);
-  return {};
-}
-
 /// Data that is in its place already has been as readable as the restored data will be.
-Status keep_private(const CopyHost& host, Replacement& one) {
+/// `new_rests`: gets the swaps that may open their parent folders.
+Status keep_private(const CopyHost& host, const Replacement& one, std::vector<Swap>& new_rests) {
   std::vector<std::string> definitions;
   for (const Swap& swap : one.swaps)
     if (is_definition(swap.item)) definitions.push_back(swap.tree());
   CopyTops tops(host, std::move(definitions));
-  std::vector<std::pair<Swap*, ParentFolder>> to_link;
-  for (Swap& swap : one.swaps) {
+  for (const Swap& swap : one.swaps) {
     if (swap.undoes || !swap.below.empty()) continue;
-    const auto guard = tops.adjust(swap.item, swap.tree(), swap.file, swap.parents);
     const bool is_there =
         is_rest(swap.item) ? host.ledger.find(swap.item).value_or(Copy{}).role == CopyRole::kPrimary
                            : has_entries(swap.place);
@@ -409,15 +397,9 @@ Status keep_private(const CopyHost& host, Replacement& one) {
             is_there ? "" : tops.exposure(swap.item, swap.tree(), swap.file, swap.parents);
         !why.empty())
       return fail(ErrorCode::kInvalid, why + ", and restore again");
-    if (guard && !is_there && swap.inside)
-      return fail(ErrorCode::kInvalid,
-                  "other users could read " + swap.item.name + " there. Run `" +
-                      closing_command(swap.item.name, exposed_to(swap.item.name, swap.parents)) +
-                      "` there, and restore again");
-    if (guard && !is_there) to_link.emplace_back(&swap, *guard);
+    tops.adjust(swap.item, swap.tree(), swap.file, swap.parents, !is_there);
+    if (!is_there && is_rest(swap.item)) new_rests.push_back(swap);
   }
-  for (const auto& [swap, guard] : to_link)
-    if (Status linked = move_behind_link(*swap, guard); !linked) return linked;
   return {};
 }
 
@@ -499,7 +481,8 @@ Status swap_all(CopyHost& host, const DataJob& job, Replacement one) {
     if (Status filled = check_filled(swap, name_exists(notes.lost(swap))); !filled) return filled;
     if (Status marked = disown_definition(swap, one.id); !marked) return marked;
   }
-  if (Status hidden = keep_private(host, one); !hidden) return hidden;
+  std::vector<Swap> new_rests;
+  if (Status hidden = keep_private(host, one, new_rests); !hidden) return hidden;
   std::vector<KeptCopy> kept;
   for (Swap& swap : one.swaps)
     if (Status ready = prepare_swap(host, swap, kept); !ready) return ready;
@@ -508,6 +491,9 @@ Status swap_all(CopyHost& host, const DataJob& job, Replacement one) {
   if (done) done = each_swap(one, &Swap::clear);
   if (done) done = enter_phase(host, one, SwapPhase::kFilling);
   if (done) done = each_swap(one, &Swap::fill);
+  for (const Swap& swap : new_rests)
+    for (const Opening& opening : openings(swap.item.name, swap.parents))
+      close_opening(swap.item.name, opening, true);
   if (done)
     done = host.ledger.change([&](LedgerState& state) {
       // To the standbys, a path in an item is a write like any other.

@@ -149,13 +149,9 @@ void LinkReport::imaged(Sources sources, Instant marked) {
     if (whole_reads.empty()) whole_reads = source.changes.ranges().obstacle();
     ranges = ranges || source.changes.ranges().in_use();
   }
-  const auto joined = [](const std::string& one, const std::string& other) {
-    return one + (one.empty() || other.empty() ? "" : ". ") + other;
-  };
-  data_flaw_ = joined(flaw, disk_fault);
   update([&](CopyLink& link) {
     if (job_.share.has_all() && !items_.behind()) link.current_at = marked;
-    link.flaw = joined(data_flaw_, exposure);
+    link.flaw = flaw + (flaw.empty() || disk_fault.empty() ? "" : ". ") + disk_fault;
     link.exposure = exposure;
     link.flawed = !flaw.empty();
     link.slowed = walks;
@@ -211,7 +207,7 @@ Status LinkReport::verified(const std::string& differing) {
   damage_ = false;
   verified_ = job_.order.verify;
   update([&](CopyLink& link) {
-    link.verified = verified_, link.difference = found.empty() ? data_flaw_ : found;
+    link.verified = verified_, link.difference = found.empty() ? link.flaw : found;
   });
   return differing.empty() ? Status{} : fail(found);
 }

@@ -70,8 +70,7 @@ class LinkReport {
   const Assignment& job_;
   const SentItems& items_;
   BacklogMeter meter_;
-  std::string data_flaw_;  ///< CopyLink::flaw without `exposure`
-  std::string shown_;      ///< the last error that it gave the link
+  std::string shown_;  ///< the last error that it gave the link
   Instant current_at_ = read_now().mono;
   int64_t error_ends_at_ = 0;
   uint64_t verified_ = 0;
