@@ -85,6 +85,19 @@ TEST_CASE_FIXTURE(Tunnels, "mesh paths: a working tunnel is left alone") {
   CHECK(device.front().keepalive == MeshPaths::kKeepaliveSeconds);
 }
 
+TEST_CASE_FIXTURE(Tunnels, "mesh paths: a peer on the LAN is pinged rarely, but at once on news") {
+  peers = {{kFar, {3}, {kRight}, false, true}};
+  run(61s);
+  CHECK(device.front().received == 700);
+  device.clear();
+  run(500ms);
+  CHECK(device.front().received != 0);
+  unreachable = {{3}};
+  peers.front().present = false;
+  run(2500ms);
+  CHECK_FALSE(far().up);
+}
+
 TEST_CASE_FIXTURE(Tunnels, "mesh paths: a stalled agent takes no tunnel for down") {
   run(5s);
   now += 60s;

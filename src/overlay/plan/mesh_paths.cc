@@ -28,23 +28,25 @@ bool MeshPaths::Probe::advance(Instant now) {
   return true;
 }
 
-void MeshPaths::Probe::answered(Duration took, Instant now) {
+void MeshPaths::Probe::answered(Duration took, Duration pause, Instant now) {
   round_trip = up ? (3 * round_trip + took) / 4 : took;
   if (!up) since = now;
   tested = up = true;
   misses = 0;
-  due = sent + kPingPause;
+  due = sent + pause;
 }
 
 void MeshPaths::set_peers(const std::vector<MeshPeer>& peers, Instant now) {
   std::map<NodeId, Path> before = std::exchange(paths_, {});
   by_address_.clear();
+  pause_ = std::ranges::any_of(peers, &MeshPeer::apart) ? kPingPause : kLanPingPause;
   for (const MeshPeer& peer : peers) {
     const auto known = before.find(peer.node);
     const bool fresh = known == before.end() || known->second.peer.key != peer.key;
     Path& path = paths_[peer.node];
     if (!fresh) path = std::move(known->second);
     const bool other_endpoints = path.peer.endpoints != peer.endpoints;
+    if (path.peer != peer && path.direct.up) path.direct.due = std::min(path.direct.due, now);
     path.peer = peer;
     by_address_[mesh_address(peer.node)] = peer.node;
     if (other_endpoints) path.attempts = 0;
@@ -68,12 +70,12 @@ void MeshPaths::answered(Ipv4 from, Duration round_trip, Instant now) {
   if (node == by_address_.end()) return;
   Path& path = paths_.at(node->second);
   if (from != node->first) {
-    path.direct.answered(round_trip, now);
+    path.direct.answered(round_trip, pause_, now);
     path.attempts = 0;
     path.reset = false;
     path.quiet_since = now;
   } else if (!path.relay.none()) {
-    path.relayed.answered(round_trip, now);
+    path.relayed.answered(round_trip, pause_, now);
   }
 }
 
@@ -82,6 +84,9 @@ void MeshPaths::observe(const std::vector<WireguardPeer>& there, Instant now) {
   for (const WireguardPeer& peer : there) by_key[peer.key] = &peer;
   for (auto& [node, path] : paths_) {
     const auto found = by_key.find(path.peer.key);
+    // A new device has no sessions, and the peer sends into the old one until it hears of that.
+    if (path.direct.up && (found == by_key.end() || found->second->received < path.received))
+      path.direct.due = std::min(path.direct.due, now);
     if (found == by_key.end()) continue;
     const WireguardPeer& peer = *found->second;
     if (std::exchange(path.received, peer.received) >= peer.received) continue;

@@ -19,6 +19,8 @@ namespace kith {
 class MeshPaths {
  public:
   static constexpr Duration kPingPause = std::chrono::seconds(1);
+  /// Without NAT there is no other path to choose, and the overlay has its own heartbeats.
+  static constexpr Duration kLanPingPause = std::chrono::seconds(10);
   static constexpr Duration kQuickPingPause = std::chrono::milliseconds(400);
   /// Unanswered pings after which a path is down. A count, so that a stalled agent blames nobody.
   static constexpr unsigned kMisses = 5;
@@ -68,7 +70,7 @@ class MeshPaths {
 
     /// True if a ping is to be sent.
     bool advance(Instant now);
-    void answered(Duration took, Instant now);
+    void answered(Duration took, Duration pause, Instant now);
   };
   struct Path {
     MeshPeer peer;
@@ -99,6 +101,7 @@ class MeshPaths {
 
   NodeId self_;
   Rng rng_;
+  Duration pause_ = kPingPause;
   std::map<NodeId, Path> paths_;
   std::map<Ipv4, NodeId> by_address_;
 };

@@ -167,6 +167,7 @@ Status MeshDevice::set_up(uint32_t mtu, const std::vector<WireguardPeer>& peers,
     return fail(device.error());
   }
   out.peers = device->peers;
+  out.index = static_cast<unsigned>(index);
 
   Wireguard& wireguard = out.userspace ? *userspace_ : *kernel_;
   Wireguard::Update update;

@@ -39,6 +39,7 @@ class MeshDevice {
     bool guarded = false;
     bool addressed = false;
     bool userspace = false;
+    unsigned index = 0;
     std::string fault = {};
     std::vector<WireguardPeer> peers = {};  ///< as they were before this call's changes
   };

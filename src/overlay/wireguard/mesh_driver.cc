@@ -1,5 +1,7 @@
 #include "overlay/wireguard/mesh_driver.h"
 
+#include <net/if.h>
+
 #include <algorithm>
 #include <utility>
 
@@ -45,6 +47,7 @@ MeshDriver::MeshDriver(Loop& loop, const MeshSetup& setup, Rng rng, OnFacts on_f
 void MeshDriver::want(MeshPlan plan) {
   if (plan.names != plan_.names) resolve_.start(Duration::zero());
   plan_ = std::move(plan);
+  compared_at_ = Instant::min();
   paths_.set_peers(plan_.peers, read_now().mono);
   tick_.start(Duration::zero());
 }
@@ -68,8 +71,16 @@ void MeshDriver::tick() {
   left_over_ = true;
   tick_.start(kTick);
   prove();
-  apply();
+  if (!is_quiet()) apply();
   if (plan_.wanted) open_firewall();
+}
+
+/// While all works, a look at the device's index stands in for most comparisons.
+bool MeshDriver::is_quiet() const {
+  const auto is_up = [](const auto& link) { return link.second.up && link.second.direct; };
+  return plan_.wanted && !again_ && compared_at_ > read_now().mono - kIdleTick &&
+         std::ranges::none_of(plan_.peers, &MeshPeer::apart) &&
+         std::ranges::all_of(facts_.links, is_up) && if_nametoindex(kMeshDevice) == compared_index_;
 }
 
 void MeshDriver::idle() {
@@ -107,6 +118,8 @@ void MeshDriver::apply() {
 void MeshDriver::applied(const MeshDevice::State& state) {
   const Instant now = read_now().mono;
   paths_.observe(state.peers, now);
+  compared_at_ = state.fault.empty() ? now : Instant::min();
+  compared_index_ = state.index;
   facts_.tried = true;
   facts_.guarded = state.guarded;
   facts_.addressed = state.addressed;

@@ -52,6 +52,7 @@ class MeshDriver {
   };
 
   void tick();
+  [[nodiscard]] bool is_quiet() const;
   void idle();
   void apply();
   void applied(const MeshDevice::State& state);
@@ -76,6 +77,8 @@ class MeshDriver {
   bool again_ = false;
   bool left_over_ = false;  ///< something may have to be removed
   Instant worked_at_ = Instant::min();
+  Instant compared_at_ = Instant::min();  ///< the device with `plan_`
+  unsigned compared_index_ = 0;           ///< of that device
   bool firewall_busy_ = false;
   Instant firewall_at_ = Instant::min();
   Timer tick_;
