@@ -8,6 +8,7 @@
 #include "base/json.h"
 #include "failover/input.h"
 #include "failover/policy.h"
+#include "placement/constraint.h"
 #include "projects/protection_checks.h"
 
 namespace kith {
@@ -218,7 +219,14 @@ DataHost ProtectionPlan::choose_standby(const NodeView& primary, const SurveyOut
                                node.name + "`");
       for (ServiceSpec spec : specs_) {
         spec.platforms.clear();
-        if (is_project_member(spec) && !contains(hosts.suiting(spec), hosts.find(node.id)))
+        // The draft of a spec lacks the networks that are yet to be created.
+        if (spec.networks.empty()) spec.overlay = OverlayUse::kPlain;
+        if (!is_project_member(spec)) continue;
+        if (!fits_networks(spec.overlay, node)) {
+          one.refusals.push_back("Host " + node.name + " " + why_not_encrypted(spec.overlay, node));
+          break;
+        }
+        if (!contains(hosts.suiting(spec), hosts.find(node.id)))
           one.refusals.push_back("The constraints of " + spec.name + " rule out " + node.name +
                                  ". Change them");
       }

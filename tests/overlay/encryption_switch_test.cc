@@ -4,7 +4,7 @@
 
 #include <vector>
 
-namespace kith {
+namespace kith::encryption_switch_test {
 namespace {
 
 using enum EncryptionStage;
@@ -80,4 +80,4 @@ TEST_CASE("encryption switch: only the opt-out leads back to clear text") {
   CHECK(EncryptionSwitch(EncryptSetting::kAuto, &older).stage() == kAlwaysClosed);
 }
 
-}  // namespace kith
+}  // namespace kith::encryption_switch_test

@@ -9,6 +9,7 @@
 #include "api/words.h"
 #include "base/json.h"
 #include "base/time_text.h"
+#include "placement/constraint.h"
 #include "projects/protection.h"
 #include "projects/readiness.h"
 #include "projects/service_view.h"
@@ -186,6 +187,9 @@ std::string native_nodes_json(std::span<const NodeEntry> nodes) {
                    {"engine", node.view.engine.version},
                    {"engine_error", node.view.engine.error},
                    {"selinux", node.view.engine.selinux},
+                   {"cannot_encrypt", fits_networks(OverlayUse::kPlain, node.view)
+                                          ? ""
+                                          : why_not_encrypted(OverlayUse::kPlain, node.view)},
                    {"labels", map_of(node.view.labels)},
                    {"weight", node.view.weight},
                    {"nano_cpus", node.view.nano_cpus},

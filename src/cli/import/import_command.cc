@@ -27,6 +27,7 @@ namespace {
 
 using Clock = std::chrono::steady_clock;
 constexpr auto kImportPoll = std::chrono::milliseconds(100);
+constexpr const char* kTestNetwork = "kith-import-test";
 constexpr auto kQuietWait = std::chrono::seconds(10);  ///< before a wait says what it is for
 
 void announce(const std::string& line) {
@@ -92,6 +93,8 @@ class Importer {
       return fail_with(allowed.error().message + "\nNothing was changed.");
     if (choice_.dry_run) return announce("Nothing was changed: this was a dry run."), 0;
     if (isatty(STDIN_FILENO) != 0 && !confirm("Continue?", choice_.yes)) return 1;
+    if (!choice_.undo && !plan_.begun && plan_.needs_overlay && plan_.nodes.size() > 1)
+      if (const Status tested = test_tunnels(); !tested) return fail_with(tested.error());
     const Status done = choice_.undo ? go_back() : take_over();
     if (done) return 0;
     return fail_with(done.error().message +
@@ -310,6 +313,41 @@ class Importer {
           !made)
         return fail(object.kind + " " + object.name() + ": " + made.error().message);
     return {};
+  }
+
+  /// A line for each tunnel from this host to another Swarm node that is untested or down.
+  Result<std::string> tunnel_faults() const {
+    const auto status = ask_json(kith_, "/kith/v1/status");
+    if (!status) return fail(status.error());
+    std::string faults;
+    for (const Json& link : field(*status, {"links"}))
+      if (const std::string route = text_at(link, "route"), host = text_at(link, "node");
+          (route == "down" || route == "untested") &&
+          std::ranges::count(plan_.nodes, host, &Node::host) != 0)
+        faults +=
+            "\n  The WireGuard tunnel to " + host +
+            " does not work. Open overlay.wireguard_port, UDP 7121 by default, between all hosts.";
+    return faults;
+  }
+
+  /// Swarm does not use their port, and they exist only while kith has an overlay network.
+  Status test_tunnels() const {
+    const std::string network = std::string("/networks/") + kTestNetwork;
+    (void)kith_.ask("DELETE", network);  // of an interrupted import
+    const auto made = kith_.ask("POST", "/networks/create",
+                                dump(Json{{"Name", kTestNetwork}, {"Driver", "overlay"}}));
+    if (!made) return fail(made.error());
+    Result<std::string> faults;
+    const auto until = Clock::now() + kQuietWait;
+    do {
+      std::this_thread::sleep_for(kImportPoll);
+      faults = tunnel_faults();
+    } while (faults && !faults->empty() && Clock::now() < until);
+    (void)kith_.ask("DELETE", network);
+    if (!faults) return fail(faults.error());
+    if (faults->empty()) return {};
+    return fail("the services could not reach each other under kith:" + *faults +
+                "\nNothing was changed.");
   }
 
   /// A tag means the image that the host of its last task has. This host's may be older.

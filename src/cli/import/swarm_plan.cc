@@ -141,6 +141,7 @@ class Planner {
     for (const Json& task : facts_.tasks)
       if (!field(task, {"Spec", "NetworkAttachmentSpec"}).is_null() && is_live(task))
         note_attachment(task);
+    check_encryption();
     return std::move(plan_);
   }
 
@@ -331,6 +332,25 @@ class Planner {
         plan_.refusals.push_back(
             "node " + node.name + " takes no tasks in kith. Run `docker -H unix://" +
             facts_.kith_socket + " node update --availability active " + node.host + "`");
+  }
+
+  void check_encryption() {
+    const auto is_overlay = [&](const Json& attachment) {
+      return std::ranges::any_of(facts_.swarm.networks, [&](const Json& one) {
+        return text_at(one, "Id") == text_at(attachment, "Target") &&
+               text_at(one, "Driver") == "overlay";
+      });
+    };
+    const auto on_ingress = [](const Json& port) { return text_at(port, "PublishMode") != "host"; };
+    plan_.needs_overlay = std::ranges::any_of(plan_.services, [&](const Service& one) {
+      return std::ranges::any_of(field(one.original, {"TaskTemplate", "Networks"}), is_overlay) ||
+             std::ranges::any_of(field(one.original, {"EndpointSpec", "Ports"}), on_ingress);
+    });
+    for (const Json& host : facts_.hosts)
+      if (const std::string why = text_at(host, "cannot_encrypt");
+          plan_.needs_overlay && !why.empty() &&
+          std::ranges::count(plan_.nodes, text_at(host, "id"), &Node::host_id) != 0)
+        plan_.refusals.push_back("host " + text_at(host, "name") + " " + why);
   }
 
   /// Swarm does not say whether a user has named the subnet.

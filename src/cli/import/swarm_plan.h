@@ -93,6 +93,7 @@ struct Object {
 struct Plan {
   bool begun = false;
   bool done = false;
+  bool needs_overlay = false;  ///< a service has an overlay network, or a port on the ingress
   std::vector<Node> nodes = {};
   std::vector<Service> services = {};
   std::vector<Object> objects = {};

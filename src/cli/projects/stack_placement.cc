@@ -224,7 +224,27 @@ Result<StackPlacement> place_stack(const AgentClient& agent, const compose::Stac
   if (field(answer, {"services"}).size() != specs.size() || !answer.contains("containers") ||
       !answer.contains("unchecked"))
     return fail("the agent's placement cannot be read: is it of another version?");
-  return PlacementReader(stack, plan, std::move(answer)).read(replaced);
+  const bool needs_overlay = std::ranges::any_of(plan.changes,
+                                                 [](const Change& one) {
+                                                   return one.what == "network" &&
+                                                          field(one.body, {"Driver"}) == "overlay";
+                                                 }) ||
+                             std::ranges::any_of(answer["services"], [](const Json& one) {
+                               return field(one, {"nodes"}).empty();
+                             });
+  StackPlacement placement = PlacementReader(stack, plan, std::move(answer)).read(replaced);
+  if (!needs_overlay || (replaced.empty() && placement.faults.empty())) return placement;
+  const auto hosts = ask_list(agent, "/kith/v1/nodes");
+  if (!hosts) return fail(hosts.error());
+  for (const Json& host : *hosts) {
+    const std::string why = text_at(host, "cannot_encrypt");
+    if (why.empty()) continue;
+    const std::string line = "host " + text_at(host, "name") + " " + why;
+    // The project's containers would be stopped for services that cannot start beside their data.
+    if (field(host, {"self"}) == true && !replaced.empty()) return StackPlacement{{}, {line}, {}};
+    placement.warnings.push_back(line);
+  }
+  return placement;
 }
 
 }  // namespace kith

@@ -153,7 +153,10 @@ std::vector<FloatingCandidate> FloatingAddresses::candidates(
     const auto served = std::ranges::count_if(
         floating.second,
         [&, host = node](const ServiceDoc* service) { return usable && serves(host, *service); });
-    const bool draining = info->hands_over || entry.availability == Availability::kDrain || !usable;
+    const MeshRecord* mesh = ctx_.catalog.mesh(node);
+    const bool passes_nothing_on = mesh != nullptr && mesh->encrypts_all && !mesh->fault.empty();
+    const bool draining = info->hands_over || entry.availability == Availability::kDrain ||
+                          !usable || passes_nothing_on;
     out.push_back({node, link->address, static_cast<size_t>(served), draining, ready, term});
   }
   return out;

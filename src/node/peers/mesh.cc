@@ -96,6 +96,17 @@ std::vector<Mesh::Host> Mesh::hosts() const {
   for (const auto& [id, entry] : ctx_.catalog.roster())
     if (const Member* member = ctx_.members.find(id); member != nullptr && id != ctx_.self())
       out.push_back({member, ctx_.catalog.mesh(id)});
+  for (Host& host : out) {
+    const auto replaces = [&](const std::string& name, const Endpoint& address) {
+      return name == host.member->name && address == host.member->address;
+    };
+    host.replaced =
+        !host.member->present() && (replaces(ctx_.setup.name, ctx_.setup.address) ||
+                                    std::ranges::any_of(out, [&](const Host& other) {
+                                      return other.member->present() &&
+                                             replaces(other.member->name, other.member->address);
+                                    }));
+  }
   return out;
 }
 
@@ -142,7 +153,7 @@ MeshRecord Mesh::describe(std::vector<Host>& hosts) const {
 
 /// This host would get that host's VXLAN through their tunnel, or needs to already.
 bool Mesh::is_proven(const Host& host) const {
-  return host.witness() || host.apart.value_or(false) ||
+  return !host.may_have_containers() || host.apart.value_or(false) ||
          (host.record != nullptr && host.record->encrypts_all) ||
          (facts_ && facts_->heard.contains(host.member->id));
 }
@@ -152,7 +163,7 @@ void Mesh::advance_switch(const std::vector<Host>& hosts, MeshRecord& own, Now n
   if (!switch_) switch_.emplace(ctx_.setup.overlay.encrypt, ctx_.catalog.mesh(ctx_.self()));
   std::vector<EncryptionStage> others;
   for (const Host& host : hosts)
-    if (!host.witness())
+    if (host.may_have_containers())
       others.push_back(host.record != nullptr ? stage_of(*host.record)
                                               : EncryptionStage::kUndecided);
   const bool proven = overlay_ && facts_ && facts_->addressed && facts_->fault.empty() &&
@@ -231,7 +242,7 @@ Ways Mesh::choose_ways(std::vector<Host>& hosts, const MeshRecord& own) const {
   }
   const auto any_record = [&](const auto& test) {
     return (!own.witness && test(own)) || std::ranges::any_of(hosts, [&](const Host& host) {
-             return host.record != nullptr && !host.witness() && test(*host.record);
+             return host.record != nullptr && host.may_have_containers() && test(*host.record);
            });
   };
   using enum EncryptionStage;

@@ -40,8 +40,10 @@ class Mesh {
     const MeshRecord* record;  ///< null: its agent is too old, or the record has not arrived
     std::optional<bool> apart = {};
     bool needs_tunnel = false;
+    bool replaced = false;  ///< it is gone, and a host that is up has its name and address
 
     [[nodiscard]] bool witness() const { return record != nullptr && record->witness; }
+    [[nodiscard]] bool may_have_containers() const { return !witness() && !replaced; }
   };
   using Inputs = std::array<uint64_t, 5>;
 

@@ -106,7 +106,8 @@ void Mesh::report_clear_text(const std::vector<Host>& hosts, StatusReport& repor
     return;
   }
   for (const Host& host : hosts)
-    if (const std::string why = host.witness() ? "" : why_not_proven(host); !why.empty())
+    if (const std::string why = host.may_have_containers() ? why_not_proven(host) : "";
+        !why.empty())
       report.warn_here("not_encrypted_yet", ctx_.catalog.name_of(host.member->id), still + why,
                        ctx_.catalog.name_of(host.member->id));
 }
@@ -201,7 +202,8 @@ void Mesh::report(StatusReport& report) const {
     const bool awaited = planned ? tunnel == nullptr || !tunnel->tested
                                  : host.record == nullptr && sites_.takes_part(id);
     entry.route = awaited ? LinkEntry::Route::kUntested : LinkEntry::Route::kDown;
-    if (!awaited && ways_.fault.empty())
+    if (!awaited && ways_.fault.empty() &&
+        (host.member->state != MemberState::kSuspect || entry.crosses_nat))
       report.warn_here("tunnel_down", name,
                        "the WireGuard tunnel to " + name + " is down: " + why_down(host), name);
   }

@@ -5,21 +5,21 @@
 namespace kith {
 namespace {
 
-using enum EncryptionStage;
-
 EncryptionStage first_stage(EncryptSetting setting, const MeshRecord* stored) {
+  using enum EncryptionStage;
   const EncryptionStage before = stored != nullptr ? stage_of(*stored) : kUndecided;
   if (setting == EncryptSetting::kPerNetwork) return kOff;
   return setting == EncryptSetting::kAll ? std::max(before, kClosed) : before;
 }
 
 bool sends_clear_text(EncryptionStage stage) {
-  return stage != kUndecided && stage < kSending;
+  return stage != EncryptionStage::kUndecided && stage < EncryptionStage::kSending;
 }
 
 }  // namespace
 
 EncryptionStage stage_of(const MeshRecord& record) {
+  using enum EncryptionStage;
   return record.stage == kUnstated && record.encrypts_all ? kAlwaysClosed : record.stage;
 }
 
@@ -27,6 +27,7 @@ EncryptionSwitch::EncryptionSwitch(EncryptSetting setting, const MeshRecord* sto
     : stage_(first_stage(setting, stored)), opted_out_(setting == EncryptSetting::kPerNetwork) {}
 
 void EncryptionSwitch::advance(const Facts& facts, Instant now) {
+  using enum EncryptionStage;
   if (opted_out_) return;
   const auto all_at_least = [&](EncryptionStage least) {
     return std::ranges::all_of(facts.others, [&](EncryptionStage one) { return one >= least; });

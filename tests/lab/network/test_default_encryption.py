@@ -1,16 +1,20 @@
 """Encryption of every overlay network without a setting: in a new cluster, and in one that is upgraded."""
 
 import contextlib
+import shutil
 import subprocess
 import sys
 import time
 
 import release
+import swarms
+import versions
 from bare_host import attempt, installed, provide_binary, shell, strip
 from cases import case, containers, create
 from held_connections import HOLD, answered, hold
 from installation import form_cluster
 from lan import container
+from notebook import Notebook
 from openrc_host import openrc
 from overlays import SERVER, address_of
 from polling import wait_for
@@ -75,6 +79,9 @@ def a_host_without_wireguard_runs_only_what_needs_no_overlay(lab):
 
     with capture(lab, *NEEDLES) as seen:
         add_network(lab, "app")
+        for last in range(60, 66):
+            create(h1, f"none{last}", 0, options=("-p", f"80{last}:80", "--label", f"io.kith.floating-ip={lab.subnet}.{last}"))
+        wait_for(lambda: h1.run("ip", "-o", "address").count(f" {lab.subnet}.6") == 6, 30, "h1 holds every floating address")
         create(h1, "web", 4, "/lab/web", options=("--network", "app", "--hostname", MARKER, "-p", "8080:80"))
         create(h1, "tied", 1, "/lab/web", options=("--network", "app", "--hostname", MARKER, "--constraint", "node.hostname==h2"))
         wait_for(lambda: h1.engine.running("web") == 4, 30, "every replica runs on the host that can encrypt")
@@ -90,6 +97,7 @@ def a_host_without_wireguard_runs_only_what_needs_no_overlay(lab):
         assert client.attempts == client.failures and max(one.seconds for one in client.attempts) < client.patience, "refused at once"
     assert not seen.matches
 
+    h1.kith_docker("service", "rm", *(f"none{last}" for last in range(60, 66)))
     for host in lab:
         host.stop_agent()
         host.start_agent(overlay={"encrypt": "per-network"})
@@ -232,3 +240,67 @@ def install_starts_wireguard_go_or_names_the_fixes(lab):
     for host in lab:
         shell(host, "kith uninstall")
         assert not [name for name in installed(host) if "wireguard" in name] and not host.run("sh", "-c", "ip link | grep kith-wg || true")
+
+
+@case(hosts=2, agents=False, patient=True, clear_text=False, needs=(wireguard_go,), seconds=240)
+def an_import_from_swarm_stops_nothing_until_the_tunnels_work(lab):
+    require_no_kernel_wireguard(lab)
+    h1, h2 = lab
+    wait_for(lambda: h2.run("ls", "/run/wireguard"), 10)
+    h2.stop_wireguard()
+    swarms.form(lab)
+    h1.docker("network", "create", "-d", "overlay", "app")
+    for name, host in (("box", h1), ("web", h2)):
+        swarms.create(h1, name, "--network", "app", "--endpoint-mode", "dnsrr", "--stop-grace-period", "1s", "--hostname", MARKER,
+                      "--constraint", f"node.hostname=={host.name}", command=("/lab/web",))
+    swarms.wait_settled(h1)
+    lab.start_agents()
+    before = [host.docker("ps", "-q") for host in lab]
+    wait_for(lambda: any(node["cannot_encrypt"] for node in h1.kith.get("/kith/v1/nodes")), 20, "h1 knows that h2 cannot encrypt")
+    refusal = swarms.run(h1, "--yes", status=1)
+    assert "host h2 cannot encrypt" in refusal and all(fix in refusal for fix in FIXES), refusal
+    lab.on_switch("nft", BLOCK_TUNNELS)
+    h2.start_wireguard()
+    wait_for(lambda: not any(node["cannot_encrypt"] for node in h1.kith.get("/kith/v1/nodes")), 30, "h2 can encrypt")
+    assert "The WireGuard tunnel to h2 does not work" in swarms.run(h1, "--yes", status=1)
+    assert [host.docker("ps", "-q") for host in lab] == before and "kith-import" not in h1.kith_docker("network", "ls")
+    lab.on_switch("nft", "delete table bridge port")
+    swarms.run(h1, "--yes")
+    wait_answer(h1, container(h1, "box"), "web")
+
+
+@case(hosts=2, agents=False, patient=True, clear_text=False, needs=(wireguard_go, versions.compose), seconds=180)
+def a_compose_project_is_not_stopped_for_a_host_that_cannot_encrypt(lab):
+    require_no_kernel_wireguard(lab)
+    h1, h2 = lab
+    for host in lab:
+        wait_for(lambda: host.run("ls", "/run/wireguard"), 10)
+        host.stop_wireguard()
+    book = Notebook(lab)
+    book.run(h1, "compose up -d")
+    before = h1.docker("ps", "-q")
+
+    def refused(command, words):
+        process = book.start(h1, command)
+        said = process.communicate(timeout=60)[0]
+        assert process.returncode == 1 and words in said and all(fix in said for fix in FIXES), said
+        assert "constraints" not in said and "--no-copy" not in said and h1.docker("ps", "-q") == before, said
+
+    refused("kith deploy --adopt --yes --timeout 5", "host h1 cannot encrypt")
+    refused("kith protect --yes", "host h1 cannot encrypt")
+    h1.start_wireguard()
+    wait_for(lambda: sum(bool(node["cannot_encrypt"]) for node in h1.kith.get("/kith/v1/nodes")) == 1, 30, "h1 can encrypt")
+    refused("kith protect --yes", "Host h2 cannot encrypt")
+
+
+@case(hosts=2, agents=False, clear_text=True, needs=(wireguard_go,), seconds=180)
+def a_reinstalled_host_does_not_hold_the_change_up(lab):
+    h1, h2 = lab
+    lab.start_agents()
+    add_network(lab, "app")
+    h2.kill_agent()
+    shutil.rmtree(h2.data_dir)
+    h1.stop_agent()
+    for host in lab:
+        host.start_agent(overlay={"encrypt": "auto"})
+    wait_closed(lab)
