@@ -155,7 +155,7 @@ struct CopyLink {
   bool wants_room = false;
   /// Of the end that sends: `flaw` is the standby's copy's, and not only the primary's disk's.
   bool flawed = false;
-  /// Of the end that sends: why a promotion would show a copy to other users. `flaw` repeats it.
+  /// Of the end that sends: why a promotion would show a copy to other users.
   std::string exposure = {};
   bool operator==(const CopyLink&) const = default;
 };

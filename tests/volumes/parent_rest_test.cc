@@ -135,6 +135,15 @@ TEST_CASE_FIXTURE(Parent, "rest: it goes there and back, and each host keeps all
   CHECK(other.kept().empty());
 }
 
+TEST_CASE_FIXTURE(Parent, "rest: a private folder closes the host's own that it joins") {
+  if (!start()) return;
+  fs::permissions(at(home, "media"), fs::perms(0700));
+  fs::permissions(at(other, "media"), fs::perms(0755));
+  hand_over(home, other);
+  CHECK(files_in(at(other)) == with(copied, own));
+  CHECK((fs::status(at(other, "media")).permissions() & fs::perms::others_all) == fs::perms::none);
+}
+
 TEST_CASE_FIXTURE(Parent, "rest: one that is claimed anew elsewhere leaves the home its files") {
   if (!start()) return;
   run(other, {.kind = Job::kDiscard, .items = {}});

@@ -14,7 +14,9 @@
 #include "io/loop.h"
 #include "io/standby_marker.h"
 #include "state/host_paths.h"
+#include "volumes/access.h"
 #include "volumes/copier/places.h"
+#include "volumes/parents.h"
 #include "volumes/tree/file_moves.h"
 #include "volumes/tree/metadata.h"
 
@@ -207,6 +209,14 @@ Status take_metadata(const RestRecord& record, const std::string& path, int from
              : errno_fault("change the owner of", "a folder");
 }
 
+/// Before the names of a private folder join the host's folder at `path`.
+void keep_strangers_out(const Fd& copy, const Fd& own, const std::string& path) {
+  const ParentFolder original = access_of(copy.get());
+  const ParentFolder before = access_of(own.get());
+  if ((original.mode & S_IXOTH) != 0 || strangers_in(before, original) == 0) return;
+  log_closing(path, path, before, shut_out_strangers(own.get(), original, true) ? 0 : errno);
+}
+
 /// From the copy into the parent folder. What lies in a hole stays behind. `path`: of both folders.
 Status spread_names(const RestRecord& record, const Selection& selection, const std::string& top,
                     const Fd& from, const Fd& to, const std::string& path) {
@@ -233,6 +243,7 @@ Status spread_names(const RestRecord& record, const Selection& selection, const 
                                      : take_metadata(record, inner, source.get(), target.get());
         !set)
       return set;
+    if (!record.order.first_home) keep_strangers_out(source, target, top + inner);
     if (Status moved = spread_names(record, selection, top, source, target, inner); !moved)
       return moved;
     (void)unlinkat(from.get(), name.c_str(), AT_REMOVEDIR);
