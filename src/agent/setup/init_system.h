@@ -37,6 +37,10 @@ class InitSystem {
   /// Also if it is stopped.
   [[nodiscard]] virtual Status restart() const = 0;
   [[nodiscard]] virtual Status stop_and_disable() const = 0;
+  /// The agent's service starts wireguard-go. This keeps it for an older one after a downgrade.
+  virtual void enable_wireguard() const {}
+  /// It carries the containers' traffic without the agent, so it stops only when kith goes.
+  virtual void stop_wireguard() const = 0;
 
   // For messages.
   /// The command that does `verb` to the service, in backquotes.

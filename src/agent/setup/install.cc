@@ -431,6 +431,7 @@ Status undo(const Plan& plan, FileChanges& files, bool started) {
   if (discard)  // removes the agent's networks and rules
     (void)AgentClient(plan.config.api.socket).ask("POST", "/kith/v1/leave?clean=1&force=1");
   (void)plan.init.stop_and_disable();
+  if (!plan.before.exists) plan.init.stop_wireguard();
   if (discard && plan.init.process().empty())
     (void)(plan.had_folder ? empty_data_dir(plan.config.data_dir)
                            : volumes::remove_tree(plan.config.data_dir));
@@ -449,6 +450,7 @@ Result<Members> carry_out(const Plan& plan) {
       written ? start_agent(plan, interruptions) : Result<Members>(fail(written.error()));
   if (members) {
     files.keep();
+    plan.init.enable_wireguard();
     remove_empty_drop_in_folders();  // after a package has taken over
     return members;
   }
@@ -520,7 +522,10 @@ void report(const Plan& plan, const Members& members) {
           config.node.advertise + " to `join` in " + kConfigPath + " and restart kith.\n");
   if (plan.write_config)
     print("Between the hosts, open ports " + std::to_string(config.gossip.port) +
-          " (TCP and UDP), " + std::to_string(config.overlay.port) + " and " +
+          " (TCP and UDP), " +
+          (config.overlay.encrypt == EncryptSetting::kPerNetwork
+               ? std::to_string(config.overlay.port) + " and "
+               : "") +
           std::to_string(config.overlay.wireguard_port) + " (UDP), and " +
           std::to_string(config.volumes.port) + " (TCP).\n" +
           "To add a host, run `kith invite` here and `kith install --join -` there.\n");

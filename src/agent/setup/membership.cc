@@ -200,6 +200,7 @@ Status remove_installation(const UninstallOptions& options) {
     if (Status left = leave(init, config.api.socket); !left) return left;
   if (has_unit)
     if (Status stopped = init.stop_and_disable(); !stopped) return stopped;
+  init.stop_wireguard();
   dismiss_own_copier(config.api.socket);
   if (Status removed = remove_gate(config); !removed) return removed;
   if (Status removed = remove_gate_path(); !removed) return removed;

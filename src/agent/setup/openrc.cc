@@ -71,9 +71,12 @@ class OpenRc final : public InitSystem {
     const Status asked = run_to_end({"rc-service", "--ifstarted", "kith", "stop"});
     if (!comes_true([] { return !service_is("started") && !service_is("stopping"); }))
       return asked ? fail("the service kith does not stop; see " + log()) : asked;
-    for (const char* service : {"kith-copier", "kith-wireguard"})
-      (void)run_to_end({"rc-service", "--ifstarted", service, "stop"});
+    (void)run_to_end({"rc-service", "--ifstarted", "kith-copier", "stop"});
     return state().enabled ? run_to_end({"rc-update", "del", "kith", "default"}) : Status{};
+  }
+
+  void stop_wireguard() const override {
+    (void)run_to_end({"rc-service", "--ifstarted", "kith-wireguard", "stop"});
   }
 
   [[nodiscard]] std::string command(const std::string& verb) const override {

@@ -60,12 +60,14 @@ class Systemd final : public InitSystem {
     for (const char* unit :
          {"kith-copier.service", "kith-handover.service", "kith-last-round.service"})
       (void)systemctl("stop", unit);
-    // One that the user has enabled may be needed by an agent that does not start it.
-    if (!systemctl("is-enabled", "kith-wireguard.service"))
-      (void)systemctl("stop", "kith-wireguard.service");
     const Status disabled = systemctl("disable");
     (void)systemctl("reset-failed");
     return stopped ? disabled : stopped;
+  }
+
+  void enable_wireguard() const override { (void)systemctl("reenable", "kith-wireguard.service"); }
+  void stop_wireguard() const override {
+    for (const char* verb : {"stop", "disable"}) (void)systemctl(verb, "kith-wireguard.service");
   }
 
   [[nodiscard]] std::string command(const std::string& verb) const override {

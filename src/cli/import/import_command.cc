@@ -84,6 +84,7 @@ class Importer {
     if (const Status read = replan(); !read) return fail_with(read.error());
     if (choice_.undo && !plan_.begun) {
       remove_reader(docker_);
+      remove_test_network();
       return announce("Nothing was imported from this swarm, so there is nothing to undo."), 0;
     }
     if (const Status checked = choice_.undo ? Status{} : rehearse(); !checked)
@@ -330,10 +331,13 @@ class Importer {
     return faults;
   }
 
+  void remove_test_network() const {
+    (void)kith_.ask("DELETE", std::string("/networks/") + kTestNetwork);
+  }
+
   /// Swarm does not use their port, and they exist only while kith has an overlay network.
   Status test_tunnels() const {
-    const std::string network = std::string("/networks/") + kTestNetwork;
-    (void)kith_.ask("DELETE", network);  // of an interrupted import
+    remove_test_network();  // of an interrupted import
     const auto made = kith_.ask("POST", "/networks/create",
                                 dump(Json{{"Name", kTestNetwork}, {"Driver", "overlay"}}));
     if (!made) return fail(made.error());
@@ -343,7 +347,7 @@ class Importer {
       std::this_thread::sleep_for(kImportPoll);
       faults = tunnel_faults();
     } while (faults && !faults->empty() && Clock::now() < until);
-    (void)kith_.ask("DELETE", network);
+    remove_test_network();
     if (!faults) return fail(faults.error());
     if (faults->empty()) return {};
     return fail("the services could not reach each other under kith:" + *faults +

@@ -154,7 +154,8 @@ std::vector<FloatingCandidate> FloatingAddresses::candidates(
         floating.second,
         [&, host = node](const ServiceDoc* service) { return usable && serves(host, *service); });
     const MeshRecord* mesh = ctx_.catalog.mesh(node);
-    const bool passes_nothing_on = mesh != nullptr && mesh->encrypts_all && !mesh->fault.empty();
+    const bool passes_nothing_on =
+        mesh != nullptr && mesh->encrypts_all && (mesh->cut_off || !mesh->fault.empty());
     const bool draining = info->hands_over || entry.availability == Availability::kDrain ||
                           !usable || passes_nothing_on;
     out.push_back({node, link->address, static_cast<size_t>(served), draining, ready, term});

@@ -40,6 +40,7 @@ void Mesh::handle(const MeshFacts& facts, Now now) {
 }
 
 void Mesh::note_change(const NodeId& node, const MeshLink& link, Now now) {
+  if (link.up && proving_since_ != kNever) proving_since_ = now.mono;
   const std::string name = ctx_.catalog.name_of(node);
   const std::string state = !link.up            ? "down"
                             : link.relay.none() ? "direct"
@@ -168,10 +169,14 @@ void Mesh::advance_switch(const std::vector<Host>& hosts, MeshRecord& own, Now n
                                               : EncryptionStage::kUndecided);
   const bool proven = overlay_ && facts_ && facts_->addressed && facts_->fault.empty() &&
                       std::ranges::all_of(hosts, [&](const Host& host) { return is_proven(host); });
+  const EncryptionStage before = switch_->stage();
   switch_->advance({overlay_, ctx_.life.synced && ctx_.life.others_known, proven, others},
                    now.mono);
   due_ = std::min(due_, switch_->next_deadline());
   own.stage = switch_->stage();
+  if (before != own.stage && own.stage == EncryptionStage::kSending)
+    ctx_.events.note("cluster", "tunnel", ctx_.self().docker_id(), ctx_.setup.name,
+                     ctx_.setup.name + " now encrypts all container traffic", now);
   own.encrypts_all = own.stage >= EncryptionStage::kSending;
 }
 

@@ -13,6 +13,10 @@ namespace {
 /// Tunnels that work are proven well within this.
 constexpr Duration kProofTime = std::chrono::seconds(10);
 
+bool is_older(const MeshRecord* record) {
+  return record != nullptr && stage_of(*record) == EncryptionStage::kUnstated;
+}
+
 using RecordsByShortId = std::map<uint64_t, const MeshRecord*>;
 
 /// By relay, the hosts that would lose a path with it, because no other host reaches both ends.
@@ -81,18 +85,24 @@ std::string Mesh::why_down(const Host& host) const {
 /// Empty if nothing is known against it.
 std::string Mesh::why_not_proven(const Host& host) const {
   const std::string name = ctx_.catalog.name_of(host.member->id);
+  if (host.member->present() && host.record != nullptr) {
+    if (is_older(host.record)) return name + " has an older kith. Upgrade it";
+    if (host.record->stage == EncryptionStage::kOff)
+      return name +
+             " has `overlay.encrypt: per-network`. Remove that line, or set it on every host";
+  }
+  if (proving_since_ > ctx_.now.mono - kProofTime) return {};
   if (!host.member->present())
     return name + " is down. Start it, or remove it with `kith node rm " + name + "`";
-  if (host.record == nullptr || stage_of(*host.record) == EncryptionStage::kUnstated)
-    return name + " has an older kith. Upgrade it";
-  if (host.record->stage == EncryptionStage::kOff)
-    return name + " has `overlay.encrypt: per-network`. Remove that line, or set it on every host";
+  if (host.record == nullptr) return "the WireGuard key of " + name + " has not arrived";
   if (is_proven(host) && host.record->stage >= EncryptionStage::kProven) return {};
   if (const MeshLink* tunnel = link(host.member->id); tunnel == nullptr || !tunnel->up)
     return "the WireGuard tunnel to " + name + " is down: " + why_down(host);
   if (is_proven(host)) return name + " has not proven its tunnels. `kith status` there says why";
-  return "VXLAN from " + name + " does not arrive through the tunnel. Let the firewalls of both " +
-         "hosts accept all from and to the interface " + kMeshDevice;
+  return "that of " + name + " does not arrive through the tunnel. Let the firewalls of both " +
+         "hosts accept all from and to the interface " + kMeshDevice +
+         ". If the path between them carries smaller packets than their links, set overlay.mtu on "
+         "every host";
 }
 
 void Mesh::report_clear_text(const std::vector<Host>& hosts, StatusReport& report) const {
@@ -101,15 +111,18 @@ void Mesh::report_clear_text(const std::vector<Host>& hosts, StatusReport& repor
     return report.warn_here(
         "not_encrypted_yet", {},
         still + "this host cannot encrypt: " + ways_.fault + ". " + kEncryptionOptOut);
-  if (proving_since_ > ctx_.now.mono - kProofTime) {
-    report.notes.push_back(still + "the hosts are testing their tunnels");
-    return;
+  bool explained = false;
+  for (const Host& host : hosts) {
+    const std::string why = host.may_have_containers() ? why_not_proven(host) : "";
+    if (why.empty()) continue;
+    const std::string name = ctx_.catalog.name_of(host.member->id);
+    if (is_older(host.record) && host.member->present())  // as during every upgrade
+      report.notes.push_back(still + why);
+    else
+      report.warn_here("not_encrypted_yet", name, still + why, name);
+    explained = true;
   }
-  for (const Host& host : hosts)
-    if (const std::string why = host.may_have_containers() ? why_not_proven(host) : "";
-        !why.empty())
-      report.warn_here("not_encrypted_yet", ctx_.catalog.name_of(host.member->id), still + why,
-                       ctx_.catalog.name_of(host.member->id));
+  if (!explained) report.notes.push_back(still + "the hosts are testing their tunnels");
 }
 
 void Mesh::report_own(const std::vector<Host>& hosts, StatusReport& report) const {

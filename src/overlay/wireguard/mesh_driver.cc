@@ -71,7 +71,10 @@ void MeshDriver::tick() {
   left_over_ = true;
   tick_.start(kTick);
   prove();
-  if (!is_quiet()) apply();
+  if (is_quiet())
+    report();
+  else
+    apply();
   if (plan_.wanted) open_firewall();
 }
 

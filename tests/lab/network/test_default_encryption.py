@@ -150,7 +150,7 @@ def an_upgraded_cluster_proves_its_tunnels_and_then_encrypts_without_losing_a_pa
         clients = [stack.enter_context(Client(*way, every=0.05)) for way in ways]
         lab.on_switch("nft", BLOCK_TUNNELS)
         upgrade(h1)
-        wait_fault(h1, "container traffic is not encrypted yet, because h2 has an older kith")
+        wait_for(lambda: "not encrypted yet, because h2 has an older kith" in h1.cli("doctor"), 30, "doctor notes that, and finds no fault")
         upgrade(h2)
         upgrade(h3)
         for fix in FIXES:
@@ -162,7 +162,7 @@ def an_upgraded_cluster_proves_its_tunnels_and_then_encrypts_without_losing_a_pa
         lab.on_switch("nft", "delete table bridge port")
         h3.start_wireguard()
         for other in ("h1", "h3"):
-            wait_fault(h2, f"VXLAN from {other} does not arrive through the tunnel")
+            wait_fault(h2, f"that of {other} does not arrive through the tunnel")
         wait_fault(h1, "h2 has not proven its tunnels")
         assert "held down" not in h1.cli("node", "ls") and links(h1)["h2"]["encrypted"] == "none"
         h2.run("nft", "delete table inet own")
@@ -174,6 +174,7 @@ def an_upgraded_cluster_proves_its_tunnels_and_then_encrypts_without_losing_a_pa
     for client in clients:
         assert client.answers and not client.failures, client.summary()
     assert all(answered(one) for one in held)
+    assert "h1 now encrypts all container traffic" in h1.cli("events")
     assert [containers(lab, name) for name in ("box", "web", "far")] == before
     assert not accepts_clear_text(h1, h2, web, "app")
     wait_healthy(lab)
@@ -237,6 +238,7 @@ def install_starts_wireguard_go_or_names_the_fixes(lab):
         box, _ = add_web(h1, "box", "app"), add_web(h2, "web", "app")
         wait_answer(h1, box, "web")
     assert seen.frames and not seen.matches
+    assert h1.unit_property("UnitFileState", "kith-wireguard") == "enabled", "an older agent does not start it"
     for host in lab:
         shell(host, "kith uninstall")
         assert not [name for name in installed(host) if "wireguard" in name] and not host.run("sh", "-c", "ip link | grep kith-wg || true")
@@ -304,3 +306,16 @@ def a_reinstalled_host_does_not_hold_the_change_up(lab):
     for host in lab:
         host.start_agent(overlay={"encrypt": "auto"})
     wait_closed(lab)
+
+
+@case(hosts=3, clear_text=False, needs=(wireguard_go,), seconds=180)
+def a_floating_address_leaves_a_host_whose_tunnels_are_down(lab):
+    address = f"{lab.subnet}.60"
+
+    def holders():
+        return [host for host in lab if f" {address}/" in host.run("ip", "-o", "address")]
+
+    create(lab[0], "none", 0, options=("-p", "8080:80", "--label", f"io.kith.floating-ip={address}"))
+    first = wait_for(holders, 30, "a host holds the address")[0]
+    first.run("nft", "add table inet own; add chain inet own input { type filter hook input priority 0; udp dport 7121 drop; }")
+    wait_for(lambda: holders() and first not in holders(), 60, "another host has taken it", every=0.5)
