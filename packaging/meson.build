@@ -3,7 +3,7 @@ prefix = get_option('prefix')
 share = get_option('datadir')
 foreach unit : unit_files
   custom_target(input: unit, output: '@PLAINNAME@', capture: true,
-    command: ['sed', 's|/usr/local/bin/kith|@0@/kith|'.format(prefix / get_option('bindir')), '@INPUT@'],
+    command: ['sed', 's|/usr/local/bin/|@0@/|'.format(prefix / get_option('bindir')), '@INPUT@'],
     install: true, install_dir: 'lib/systemd/system')
 endforeach
 foreach folder : ['mount.d', 'wg-quick@.service.d', 'openvpn@.service.d', 'openvpn-client@.service.d']

@@ -116,7 +116,7 @@ def deb(program: Program, into: Path) -> Path:
         share = root / "usr/share"
         put(root / "usr/bin/kith", program.path.read_bytes(), 0o755)
         for unit in UNITS:
-            put(root / "usr/lib/systemd/system" / unit, (ROOT / "config" / unit).read_text().replace("/usr/local/bin/kith", "/usr/bin/kith"))
+            put(root / "usr/lib/systemd/system" / unit, (ROOT / "config" / unit).read_text().replace("/usr/local/bin/", "/usr/bin/"))
         for folder in DROP_IN_FOLDERS:
             put(root / "usr/lib/systemd/system" / folder / DROP_IN, (ROOT / "config" / DROP_IN).read_text())
         put(share / "man/man1/kith.1", program.says("man"))

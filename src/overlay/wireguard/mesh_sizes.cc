@@ -1,5 +1,6 @@
 #include "overlay/wireguard/mesh_sizes.h"
 
+#include <net/if.h>
 #include <netinet/in.h>
 #include <netinet/ip.h>
 #include <netinet/tcp.h>
