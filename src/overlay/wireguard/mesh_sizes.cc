@@ -1,13 +1,11 @@
 #include "overlay/wireguard/mesh_sizes.h"
 
-#include <net/if.h>
 #include <netinet/in.h>
 #include <netinet/ip.h>
 #include <netinet/tcp.h>
 
 #include <linux/netfilter.h>
 #include <linux/netfilter/nf_tables.h>
-#include <linux/netfilter_bridge.h>
 
 #include "overlay/nat/nft_batch.h"
 #include "overlay/plan/forwarding.h"
@@ -16,6 +14,7 @@
 namespace kith {
 
 void fit_segments_to_tunnels(NftSocket& socket, uint32_t mtu) {
+  constexpr uint32_t kBridgePostrouting = 4;  // NF_BR_POST_ROUTING, whose header clashes with libc
   constexpr uint32_t kFlagsAt = 13;
   constexpr uint8_t kTcp = IPPROTO_TCP;
   constexpr uint8_t kSyn = TH_SYN;
@@ -24,7 +23,7 @@ void fit_segments_to_tunnels(NftSocket& socket, uint32_t mtu) {
   batch.delete_table();
   if (mtu != 0) {
     batch.add_table();
-    batch.add_chain("leaving", {"filter", NF_BR_POST_ROUTING, 0});
+    batch.add_chain("leaving", {"filter", kBridgePostrouting, 0});
     batch.rule("leaving", [&] {
       batch.only_devices(NFT_META_OIFNAME, kPortPrefix);
       batch.meta(NFT_META_L4PROTO);
