@@ -21,6 +21,13 @@ constexpr const char* kManagerSocketLabel = "kith.manager-socket";
 /// imported as stopped, and its unchanged file does not run it again.
 constexpr const char* kEndedLabel = "kith.ended";
 
+/// Of a host or a service: the ID that it had under Swarm. Constraints and templates see that one.
+constexpr const char* kSwarmIdLabel = "kith.swarm.id";
+/// Of a host: likewise its host name.
+constexpr const char* kSwarmHostnameLabel = "kith.swarm.hostname";
+/// Of a host: `manager` or `worker`, for `node.role`. Once any host has it, the others are workers.
+constexpr const char* kSwarmRoleLabel = "kith.swarm.role";
+
 [[nodiscard]] inline bool is_engine_socket(std::string_view path) {
   return path == "/var/run/docker.sock" || path == "/run/docker.sock";
 }
