@@ -202,6 +202,7 @@ checks() {
   noted suite 'demo: its recording, without a lab' python3 tests/test_recording.py
   noted suite 'chaos: its checks, without a lab' python3 tests/test_chaos_checks.py
   noted suite 'file oracle: its comparison, without a lab' as_root python3 tests/test_oracle_checks.py
+  noted suite 'import oracle: its fields and comparison' python3 tests/test_import_checks.py
   needs build_binary build/src/kith
   noted suite 'names in unity builds' python3 tests/unity_names.py build
   noted suite 'lint' python3 tests/lint.py build

@@ -3,6 +3,7 @@
     ./run chaos [--seed N] [--events N] [--hosts 2 | --in-place] [--busy-file] [--alerts] [--only KIND,...] [--skip KIND,...] [--plan]
     ./run chaos --in-place --life [--seed N] [--steps N] [--alerts] [--only KIND,...] [--skip KIND,...]
     ./run chaos --in-place --options [--seed N] [--seeds N] [--only OPTION,...] [--skip OPTION,...] [--plan]
+    ./run chaos --import [--seed N] [--seeds N] [--jobs N] [--plan]
 
 A seed also picks how the hosts differ, unless --equal-hosts is given.
 """
@@ -11,6 +12,7 @@ import argparse
 import contextlib
 import dataclasses
 import json
+import os
 import random
 import shutil
 import sys
@@ -26,7 +28,7 @@ import versions
 from downloads import Unavailable
 from host import REPO
 from lab import Lab
-from random_runs import life, option_run
+from random_runs import import_draw, import_run, life, option_run
 from random_runs.alert_watch import AlertWatch
 from random_runs.chaos_checks import CHECKS
 from random_runs.chaos_client import Users
@@ -193,7 +195,9 @@ def main() -> int:
     parser.add_argument("--in-place", action="store_true", help="Compose runs the projects, under `kith protect --all`")
     parser.add_argument("--life", action="store_true", help="with --in-place: a long life of one host, compared with a plain twin")
     parser.add_argument("--options", action="store_true", help="with --in-place: 20 projects with Docker's options fail over and return")
-    parser.add_argument("--seeds", type=positive, default=1, metavar="N", help="with --options: so many seeds from --seed on, side by side")
+    parser.add_argument("--import", dest="swarm", action="store_true", help="a random Swarm is imported, and must behave as before")
+    parser.add_argument("--seeds", type=positive, default=1, metavar="N", help="with --options or --import: so many seeds from --seed on")
+    parser.add_argument("--jobs", type=positive, metavar="N", help="with --import: so many seeds side by side; default: one for each core")
     parser.add_argument("--equal-hosts", action="store_true", help="by default, the seed picks how the hosts differ")
     parser.add_argument("--busy-file", action="store_true", help="the main project also keeps writing to a file of 24 MB")
     parser.add_argument("--alerts", action="store_true", help="a real receiver gets the alerts; they and the history are checked too")
@@ -201,19 +205,29 @@ def main() -> int:
     parser.add_argument("--skip", type=kinds, default=[], metavar="KIND,...", help="do not draw these kinds")
     parser.add_argument("--plan", action="store_true", help="print the events and end")
     asked = parser.parse_args()
+    seeds = range(asked.seed, asked.seed + asked.seeds)
+    if asked.swarm:
+        if any(value != parser.get_default(name) for name, value in vars(asked).items()
+               if name not in ("swarm", "seed", "seeds", "jobs", "plan")):
+            parser.error("--import takes only --seed, --seeds, --jobs and --plan")
+        if asked.plan:
+            print("\n".join(f"seed {seed}\n{import_draw.draw(seed).describe()}" for seed in seeds))
+            return 0
+        return conclude(lambda: import_run.run(seeds, asked.jobs or len(os.sched_getaffinity(0)), LOGS))
+    if asked.jobs:
+        parser.error("--jobs needs --import")
     if asked.in_place and asked.hosts == 2:
         parser.error("--in-place needs three hosts, because two do not fail over by themselves")
     if asked.options:
         if not asked.in_place or asked.life or asked.busy_file or asked.alerts or asked.events:
             parser.error("--options needs --in-place, and takes none of --life, --busy-file, --alerts and --events")
         wish = option_run.Wish(choose(parser, asked, option_run.option_names(), "option"), bool(asked.only), asked.equal_hosts)
-        seeds = range(asked.seed, asked.seed + asked.seeds)
         if asked.plan:
             print("\n".join(option_run.describe(seed, wish) for seed in seeds))
             return 0
         return conclude(lambda: option_run.run(seeds, wish, LOGS))
     if asked.seeds > 1:
-        parser.error("--seeds needs --options")
+        parser.error("--seeds needs --options or --import")
     if asked.life:
         if not asked.in_place or asked.busy_file or asked.plan:
             parser.error("--life needs --in-place, and takes neither --busy-file nor --plan")
