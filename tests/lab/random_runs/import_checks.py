@@ -128,7 +128,7 @@ def _of_task(record: Record, stage: Stage, task: Task) -> Iterator[Difference]:
         if (value := task.settings.get(field)) not in (known := record.settings.get(field, set())):
             by_slot = record.slots_have_gaps and field.startswith(("variable", "host name", "file"))
             text = f"has the {field} {value!r}; Swarm's had {sorted(known)}"
-            yield final(What.SLOTS if by_slot else What.SETTING, text, field.split()[-1])
+            yield final(What.SLOTS if by_slot else What.SETTING, text, re.sub(r"^variable |.*/", "", field))
     for place, marks in record.marks.items():
         if place != ANONYMOUS and task.data.get(place) not in marks:
             yield final(What.DATA, f"has {task.data.get(place) or 'nothing'} in {place}, instead of {' or '.join(sorted(marks))}")
@@ -173,7 +173,7 @@ def open_ports(record: Record, stage: Stage, tasks: list[Task]) -> list[tuple[st
 def stated(value: Any) -> Any:
     """Without empty values, and without the labels that kith adds."""
     if isinstance(value, dict):
-        return {key: inner for key, one in value.items() if not key.startswith("kith.") and (inner := stated(one))}
+        return {key: inner for key, one in value.items() if not key.startswith(("kith.", "io.kith.")) and (inner := stated(one))}
     return [stated(one) for one in value] if isinstance(value, list) else value
 
 

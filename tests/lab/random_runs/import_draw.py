@@ -203,7 +203,9 @@ class Draw:
             name = f"{kind.lower()}-{len(known) + 1}"
             known[name] = {"Name": name, "Labels": {"rotated": "no"}, "Data": encoded(f"{self.random.getrandbits(64):x}\n\0\r\n")}
             if self.chance(percent):
-                text = " ".join([*self.random.sample(templates, 2), '{{env "APP"}}'])
+                # Docker expands a file without the node's description, so those fields are empty there.
+                usable = [one for one in templates if ".Node.Hostname" not in one and ".Node.Platform" not in one]
+                text = " ".join([*self.random.sample(usable, 2), '{{env "APP"}}'])
                 known[name] |= {"Data": encoded(text), "Templating": {"Name": "golang", "Options": {}}}
             uid, mode = self.random.choice((("0", 0o444), ("1000", 0o400)))
             file = {"Name": self.random.choice((name, f"/etc/app/{name}")), "UID": uid, "GID": uid, "Mode": mode}
