@@ -118,8 +118,8 @@ class Comparison(unittest.TestCase):
 class Plan(unittest.TestCase):
     def test_a_note_must_name_the_subject_and_the_consequence(self):
         waits = Difference("service db", What.WAITS, "")
-        self.assertTrue(checks.is_named(waits, "Note: service db: if nas fails, it waits for it.\n"))
-        for plan in ("", "Note: service db2: it waits.", "Note: service db: its data is on nas.\nNote: service web: it waits."):
+        self.assertTrue(checks.is_named(waits, "Note: service db: it waits for that host.\n"))
+        for plan in ("", "Note: service db2: it waits for its host.", "Note: service db: it waits for its restart delay."):
             self.assertFalse(checks.is_named(waits, plan), plan)
 
     def test_no_note_is_enough_for_data_hosts_ports_or_runs(self):

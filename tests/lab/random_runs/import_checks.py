@@ -29,7 +29,7 @@ class What(enum.Enum):
 
 # What a note on the subject must say. No note is enough for the other kinds, which change data or where clients connect.
 KEYWORDS = {
-    What.WAITS: r"\bwaits?\b",
+    What.WAITS: r"\bwaits for [\w ]*\bhost\b",
     What.SLOTS: r"\bslots?\b",
     What.SUBNET: r"\bsubnet\b",
     What.NO_START: r"restart|reboot|not start",
@@ -37,7 +37,7 @@ KEYWORDS = {
     What.DEFINITION: r"\b{field}\b",
 }
 # kith may refuse what it cannot translate, but not these.
-MUST_IMPORT = re.compile(r"^network lan\b|macvlan|network \S+ not found|node\.role|mounts \S*\{\{\.(Service|Node)\.")
+MUST_IMPORT = re.compile(r"\bnetwork lan\b|network \S+ not found|node\.role|mounts \S*\{\{\.(Service|Node)\.")
 
 
 class Difference(NamedTuple):

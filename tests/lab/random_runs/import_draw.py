@@ -148,8 +148,8 @@ class Draw:
     def spare_networks(self) -> None:
         """No service uses them, because the lab's kernel may lack IPsec and IPv6."""
         ranges = {"Subnet": "172.28.0.0/24", "IPRange": "172.28.0.128/25", "AuxiliaryAddresses": {"router": "172.28.0.9"}}
-        spare: Json = {"sealed": {"Options": {"encrypted": ""}}, "six": {"EnableIPv6": True, "IPAM": {"Config": [{"Subnet": "fd28::/64"}]}},
-                       "ranged": {"IPAM": {"Driver": "default", "Config": [ranges], "Options": {"purpose": "none"}}},
+        spare: Json = {"sealed": {"Options": {"encrypted": ""}}, "six": {"EnableIPv6": True},
+                       "ranged": {"IPAM": {"Config": [ranges]}}, "tuned": {"IPAM": {"Options": {"purpose": "none"}}},
                        "entrance": {"Ingress": True, "IPAM": {"Config": [{"Subnet": "172.29.0.0/24"}]}}}
         self.networks |= {name: {"Name": name, "Driver": "overlay", **body} for name, body in spare.items() if self.chance(10)}
 

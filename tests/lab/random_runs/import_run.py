@@ -176,7 +176,7 @@ class Run:
             status, output = suggestions.attempt(self.manager, complete[0].replace("docker ", "command docker ", 1))
             if status != 0:
                 self.fault("the plan", subject, f"the suggested `{complete[0]}` exits with {status}: {output}")
-        elif kind in ("service", "network", "secret", "config"):
+        elif kind in ("service", "network", "secret", "config", "container"):
             self.swarm.remove(subject)
         else:
             raise Ended(f"the plan refuses what cannot be fixed: {refusal}")

@@ -94,7 +94,7 @@ class Container:
         found = {**self._process(), **self._files(), **{name: config.get(name) or None for name in CONFIG},
                  **{name: host_config.get(name) or None for name in HOST_CONFIG},
                  "DNSConfig": [one for name in ("Dns", "DnsSearch", "DnsOptions") for one in host_config.get(name) or []
-                               if not one.startswith("10.")],  # kith's own resolver stands in for Swarm's
+                               if not one.endswith(".254")],  # kith's own resolver, which stands in for Swarm's
                  "LogDriver": log if "tag" in log["Config"] else log["Type"],  # kith limits a log that has no options
                  "socket": self._socket(node["Spec"]["Role"] == "manager"),
                  "Labels": sorted(one for one in self.labels.items() if not one[0].startswith(("com.docker.", "io.kith.", "kith."))),

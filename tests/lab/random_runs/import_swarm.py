@@ -212,7 +212,7 @@ class Swarm:
         for service in list(self.services.values()):
             if service.name == name or (kind != "service" and f'"{name}"' in json.dumps(service.spec)):
                 self.api.call("DELETE", f"/services/{self.services.pop(service.name).name}")
-        if self.world.plain_container and self.world.plain_container[1] == name:
+        if self.world.plain_container and name in (PLAIN_CONTAINER, self.world.plain_container[1]):
             self.lab[self.world.plain_container[0]].docker("rm", "-f", PLAIN_CONTAINER)
             self.world.plain_container = None
 
