@@ -175,7 +175,7 @@ std::vector<StorageItem> AgentStorage::items_of(std::span<const std::string> spe
 std::map<StorageItem, std::set<std::string>> AgentStorage::users() const {
   std::map<StorageItem, std::set<std::string>> out;
   for (const auto& [service, needs] : node_.catalog().storage_needs())
-    for (const auto* list : {&needs->items, &needs->anonymous})
+    for (const auto* list : {&needs->items, &needs->anonymous, &needs->of_hosts})
       for (const StorageNeed& need : *list) out[need.item].insert(service);
   return out;
 }

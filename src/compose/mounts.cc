@@ -6,8 +6,9 @@
 #include <set>
 #include <sstream>
 
+#include "base/spec_templates.h"
 #include "compose/parts.h"
-#include "compose/scalars.h"
+#include "compose/templates.h"
 
 namespace kith::compose {
 namespace {
@@ -308,20 +309,19 @@ std::vector<Json> read_volumes(const Field& service, const Field& services, Surr
   for (const Field& one : service["volumes_from"].list())
     inherit_volumes(one, services, around, visits_left, mounts);
   for (const Field& one : service["volumes"].list()) {
+    Json mount;
     if (one.is(Node::Kind::kMap))
-      mounts.put(read_long_mount(one, around));
+      mount = read_long_mount(one, around);
     else if (one.is(Node::Kind::kScalar))
-      mounts.put(read_short_mount(one, around));
+      mount = read_short_mount(one, around);
     else
       one.refuse_value(kShortMount);
+    each_mount_template(mount, [&](const std::string& text) {
+      check_swarm_template(text, one, "the mount or its volume", around);
+    });
+    mounts.put(std::move(mount));
   }
   return mounts.take();
-}
-
-void escape_braces(Json& value) {
-  if (value.is_string()) value = with_braces_escaped(value.get<std::string>());
-  if (value.is_object())
-    for (Json& inner : value) escape_braces(inner);
 }
 
 }  // namespace
@@ -333,8 +333,10 @@ void read_mounts(const std::string& key, const Field& services, Surroundings& ar
   for (Json& mount : read_volumes(from, services, around, visits_left))
     mounts.put(std::move(mount));
   Mounts in_memory;
-  for (const std::string& text : from["tmpfs"].texts())
+  for (const std::string& text : from["tmpfs"].texts()) {
+    check_swarm_template(text, from["tmpfs"], "it", around);
     in_memory.put(read_tmpfs(from["tmpfs"], text, around));
+  }
   for (Json& mount : in_memory.take()) {
     if (mounts.occupied(mount))
       from["tmpfs"].refuse("something else is mounted at " + mount["Target"].get<std::string>() +
@@ -364,7 +366,7 @@ void read_mounts(const std::string& key, const Field& services, Surroundings& ar
       mount["BindOptions"]["CreateMountpoint"] = true;  // the engine relabels only such binds
     }
     mount.erase(kRelabel);
-    escape_braces(mount);
+    each_mount_template(mount, [&](std::string& text) { text = spec_text(text, around); });
     spec["TaskTemplate"]["ContainerSpec"]["Mounts"].push_back(std::move(mount));
   }
   put_json_label("io.kith.relabel", relabels, spec);

@@ -41,6 +41,7 @@ struct Surroundings {
   std::map<std::string, Declared> secrets;
   std::map<std::string, Declared> configs;
   std::set<std::string> used_networks;  ///< named by a service
+  bool protects = false;                ///< by `x-kith`
 
   /// `shop_web`
   [[nodiscard]] std::string scoped(const std::string& key) const { return stack + "_" + key; }

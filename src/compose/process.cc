@@ -6,6 +6,7 @@
 #include "compose/env_file.h"
 #include "compose/parts.h"
 #include "compose/scalars.h"
+#include "compose/templates.h"
 
 namespace kith::compose {
 namespace {
@@ -50,6 +51,14 @@ Values read_env_files(const Field& files, const Variables& outer, const Surround
   return values;
 }
 
+/// Its entry of the map or the list.
+Field variable_at(const Field& environment, const std::string& name) {
+  if (environment.is(Node::Kind::kList))
+    for (const Field& one : environment.list())
+      if (one.present() && one.node()->text.starts_with(name + "=")) return one;
+  return environment[name].present() ? environment[name] : environment;
+}
+
 void read_environment(const Field& from, Surroundings& around, Json& container) {
   const Field environment = from["environment"];
   auto all = environment.pairs();
@@ -62,8 +71,13 @@ void read_environment(const Field& from, Surroundings& around, Json& container) 
   const Values of_files = read_env_files(from["env_file"], {*around.variables, own}, around);
   all.insert(of_files.begin(), of_files.end());
   // A name alone takes the variable away from what the image sets.
-  for (const auto& [name, value] : all)
-    container["Env"].push_back(with_braces_escaped(value ? name + "=" + *value : name));
+  for (const auto& [name, value] : all) {
+    if (value && value->find("{{") != std::string::npos)
+      check_swarm_template(*value,
+                           own.contains(name) ? variable_at(environment, name) : from["env_file"],
+                           name, around);
+    container["Env"].push_back(value ? name + "=" + spec_text(*value, around) : name);
+  }
 }
 
 Values read_labels(const Field& from, const Surroundings& around) {
@@ -217,7 +231,10 @@ void read_image_and_process(const std::string& key, const Field& from, Surroundi
   if (from["entrypoint"].present() && from["entrypoint"].words().empty())
     container["Command"] = Json::array({""});  // the image's does not count either
   put_texts(from["command"].words(), "Args", container);
-  if (auto name = from["hostname"].text()) container["Hostname"] = with_braces_escaped(*name);
+  if (auto name = from["hostname"].text()) {
+    check_swarm_template(*name, from["hostname"], "it", around);
+    container["Hostname"] = spec_text(*name, around);
+  }
   for (const auto& [name, address] : read_extra_hosts(from["extra_hosts"]))
     container["Hosts"].push_back(address + " " + name);  // as in /etc/hosts
   read_dns(from, container);

@@ -7,6 +7,8 @@
 #include <optional>
 #include <utility>
 
+#include "base/text_template.h"
+
 namespace kith::compose {
 namespace {
 
@@ -181,7 +183,7 @@ std::string respelled(const std::string& text) {
 }
 
 std::string with_braces_escaped(const std::string& text) {
-  if (is_swarm_template(text)) return text;
+  if (is_swarm_template(text) && !has_template_logic(text)) return text;
   std::string out;
   size_t from = 0;
   for (size_t at = 0; (at = text.find("{{", from)) != text.npos; from = at + 2)

@@ -26,8 +26,7 @@ struct CommandLine {
 /// them again, so `010` becomes `8`, `1.10` becomes `1.1` and `True` becomes `true`.
 [[nodiscard]] std::string respelled(const std::string& text);
 
-/// Agents expand Swarm's templates, such as `{{.Task.Slot}}`, in variables, host names and mounts.
-/// Any other `{{` belongs to the program in the container, and is escaped here.
+/// Escapes every `{{`, unless all of them are Swarm's plain fields, such as `{{.Task.Slot}}`.
 [[nodiscard]] std::string with_braces_escaped(const std::string& text);
 
 }  // namespace kith::compose

@@ -45,6 +45,7 @@ class Loader {
       if (top[group].present()) top[group].only(names_in(top[group]));
     read_top(top, around_);
     read_extension(top["x-kith"]);
+    around_.protects = stack_.extension.protect;
     const auto services = top["services"].members();
     if (services.empty() && !faults_.any())
       faults_.add(top.place(), "services",

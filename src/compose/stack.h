@@ -119,6 +119,9 @@ struct StackInput {
   std::set<std::string> without_relabel = {};
   /// Whether a stack of this name has services or volumes. May be empty.
   std::function<bool(const std::string& name)> stack_exists = {};
+  /// Whether the project of this name is protected, or is about to be. Its braces are then the
+  /// containers', but for Swarm's plain fields. May be empty.
+  std::function<bool(const std::string& name)> is_compose_project = {};
 };
 
 /// StackService::name

@@ -1,31 +1,37 @@
 #pragma once
 
-#include <functional>
+// What templates see of a task. Whatever expands one takes its scope from here.
+
+#include <cstdint>
 #include <map>
 #include <optional>
 #include <string>
-#include <string_view>
 
-#include "base/result.h"
+#include "base/ids.h"
+#include "base/spec_templates.h"
+#include "base/text_template.h"
+#include "state/service_spec.h"
 
 namespace kith {
 
-/// What a template may name.
-struct TemplateScope {
-  std::map<std::string, std::string> fields = {};  ///< by `.Service.Name` and so on
-  /// The service's; none: it is not known yet which there will be.
-  std::optional<std::map<std::string, std::string>> labels = {};
-  /// What `env`, `config` or `secret` gives for a name; none: there are no such functions.
-  std::function<Result<std::string>(std::string_view function, const std::string& name)> look_up =
-      {};
+struct TemplateHost {
+  NodeId node;
+  std::string name;
+  Platform platform = {};
+  std::map<std::string, std::string> labels = {};
 };
 
-/// Go's text/template as far as it names things: fields, texts, `index .Service.Labels`, `join` and
-/// the functions above, trim markers and comments; no pipes, conditions or loops. So whatever is
-/// wrong with a template shows at any expansion of it, whatever the scope's values are.
-/// kInvalid, with the line: what is not known, or that more than `limit` bytes come of it. It
-/// repeats names, never a value.
-[[nodiscard]] Result<std::string> expand_template(std::string_view text, const TemplateScope& scope,
-                                                  size_t limit);
+/// What is empty here is not known yet, and is left out of the scope.
+struct TemplateTask {
+  std::string service_id = {};
+  std::string service_name = {};
+  std::map<std::string, std::string> service_labels = {};
+  const TemplateHost* host = nullptr;
+  std::optional<uint32_t> slot = {};  ///< 0 in a global service
+  std::string task_id = {};
+};
+
+/// A service or host that was imported keeps the ID and host name that it had under Swarm.
+[[nodiscard]] TemplateScope template_scope(const TemplateTask& task);
 
 }  // namespace kith

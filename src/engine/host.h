@@ -64,6 +64,7 @@ struct StartTask {
   bool takes_over = false;            ///< it continues on data that another host has used
   bool freezes = false;               ///< at `run_until`, instead of being killed
   std::string moved = {};             ///< TaskMove::text, kept as a label
+  std::map<std::string, std::string> node_labels = {};
 };
 
 /// Gets the image as StartTask would, and creates no container. Answered by TaskProgress while it

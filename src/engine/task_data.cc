@@ -19,14 +19,16 @@ Result<Bytes> content_of(const DataRef& ref, const FindData& find) {
 }
 
 /// With what templates of secrets and configs have beyond others. It looks into its arguments.
-TemplateScope data_scope(const StartTask& task, const ServiceSpec& spec, const FindData& find) {
-  TemplateScope out = template_scope(task);
-  out.labels = spec.labels;
-  out.look_up = [variables = variables_of(task.spec_json), &spec, &find](
+TemplateScope data_scope(TemplateScope out, const std::string& spec_json, const ServiceSpec& spec,
+                         const FindData& find) {
+  out.look_up = [variables = variables_of(spec_json), of_spec = out, &spec, &find](
                     std::string_view function, const std::string& name) -> Result<std::string> {
     if (function == "env") {
       const auto variable = variables.find(name);
-      return variable == variables.end() ? "" : variable->second;
+      if (variable == variables.end()) return "";
+      auto value = expand_template(variable->second, of_spec, kMaxExpandedText);
+      if (!value) return fail(value.error().code, "env " + name + ": " + value.error().message);
+      return value;
     }
     const auto ref = std::ranges::find_if(spec.data, [&](const DataRef& one) {
       return to_string(one.kind) == function &&
@@ -42,30 +44,11 @@ TemplateScope data_scope(const StartTask& task, const ServiceSpec& spec, const F
   return out;
 }
 
-}  // namespace
-
-std::string container_name(const StartTask& task) {
-  return task.slot.text() + "." + task.task_id;
-}
-
-TemplateScope template_scope(const StartTask& task) {
-  TemplateScope out;
-  out.fields = {{".Service.ID", task.service_id},
-                {".Service.Name", task.slot.service},
-                {".Node.ID", task.node.docker_id()},
-                {".Node.Hostname", task.node_name},
-                {".Node.Platform.Architecture", task.platform.architecture},
-                {".Node.Platform.OS", task.platform.os},
-                {".Task.ID", task.task_id},
-                {".Task.Name", container_name(task)},
-                {".Task.Slot", task.slot.text().substr(task.slot.service.size() + 1)}};
-  return out;
-}
-
-Result<std::vector<TaskFile>> task_data(const StartTask& task, const ServiceSpec& spec,
-                                        const FindData& find) {
+/// `expand(text, room)` gives what a template becomes.
+template <class Expand>
+Result<std::vector<TaskFile>> files_of(const ServiceSpec& spec, const FindData& find,
+                                       const Expand& expand) {
   std::vector<TaskFile> out;
-  std::optional<TemplateScope> scope;
   size_t room = kMaxExpandedData;
   for (const DataRef& ref : spec.data) {
     auto content = content_of(ref, find);
@@ -74,8 +57,7 @@ Result<std::vector<TaskFile>> task_data(const StartTask& task, const ServiceSpec
       const std::string what = std::string(to_string(ref.kind)) + " " + ref.name + ": ";
       if (driver != kGoTemplates)
         return fail(ErrorCode::kInvalid, what + "unrecognized template type " + driver);
-      if (!scope) scope = data_scope(task, spec, find);
-      const auto text = expand_template(as_text(*content), *scope, room);
+      const Result<std::string> text = expand(as_text(*content), room);
       if (!text) return fail(ErrorCode::kInvalid, what + text.error().message);
       room -= text->size();
       content->assign(text->begin(), text->end());
@@ -83,6 +65,38 @@ Result<std::vector<TaskFile>> task_data(const StartTask& task, const ServiceSpec
     out.push_back({path_of(ref.kind, ref.target), ref.uid, ref.gid, ref.mode, std::move(*content)});
   }
   return out;
+}
+
+}  // namespace
+
+std::string container_name(const StartTask& task) {
+  return task.slot.text() + "." + task.task_id;
+}
+
+TemplateScope start_scope(const StartTask& task, const std::map<std::string, std::string>& labels) {
+  const TemplateHost host{task.node, task.node_name, task.platform, task.node_labels};
+  return template_scope(
+      {task.service_id, task.slot.service, labels, &host, task.slot.index, task.task_id});
+}
+
+Result<std::vector<TaskFile>> task_data(const StartTask& task, const ServiceSpec& spec,
+                                        const FindData& find) {
+  return files_of(spec, find, [&](std::string_view text, size_t room) {
+    return expand_template(
+        text, data_scope(start_scope(task, spec.labels), task.spec_json, spec, find), room);
+  });
+}
+
+Status check_task_data(const std::string& spec_json, const ServiceSpec& spec,
+                       const FindData& find) {
+  const TemplateScope scope =
+      data_scope(template_scope({.service_name = spec.name, .service_labels = spec.labels}),
+                 spec_json, spec, find);
+  const auto files = files_of(spec, find, [&](std::string_view text, size_t room) {
+    return check_template(text, scope, room);
+  });
+  if (!files) return fail(files.error());
+  return {};
 }
 
 }  // namespace kith

@@ -13,16 +13,15 @@ namespace kith {
 
 /// The one driver that fills templates in, as `Templating` names it.
 constexpr std::string_view kGoTemplates = "golang";
-/// What a text of a spec may come to: the kernel takes no longer argument (execve(2)).
-constexpr size_t kMaxExpandedText = 128 * 1024;
 /// What the templates among one task's secrets and configs may come to, all together.
 constexpr size_t kMaxExpandedData = 1024 * 1024;
 
 /// `web.2.<task id>`, as Swarm names containers.
 [[nodiscard]] std::string container_name(const StartTask& task);
 
-/// What templates may say of a task. The service's labels and functions are not in it yet.
-[[nodiscard]] TemplateScope template_scope(const StartTask& task);
+/// What templates see of a task that starts. `labels` are its service's.
+[[nodiscard]] TemplateScope start_scope(const StartTask& task,
+                                        const std::map<std::string, std::string>& labels);
 
 /// Null: there is none.
 using FindData = std::function<const DataDoc*(const DataRef&)>;
@@ -33,5 +32,9 @@ using FindData = std::function<const DataDoc*(const DataRef&)>;
 [[nodiscard]] Result<std::vector<TaskFile>> task_data(const StartTask& task,
                                                       const ServiceSpec& spec,
                                                       const FindData& find);
+
+/// The faults that `task_data` would find for every task of the service.
+[[nodiscard]] Status check_task_data(const std::string& spec_json, const ServiceSpec& spec,
+                                     const FindData& find);
 
 }  // namespace kith

@@ -36,6 +36,11 @@ class MovePlanner {
           "it " +
           Reason{ReasonCode::kOtherShare, wish_.slot, hosts_.name(to_), {}, lacking.front().second}
               .text());
+    if (const StorageNeed* need = wish_.no_copy ? nullptr : host_data_left())
+      return refuse("a template names " + need->item.text() + " after " +
+                    hosts_.name(*hosts_.find(need->host)) +
+                    ", so a copy would not be mounted. Bring the data there under that host's name,"
+                    " and add --no-copy");
     std::vector<StorageItem> binds = wish_.binds;
     if (set_ != nullptr) binds.insert(binds.end(), set_->items.begin(), set_->items.end());
     const bool again = set_ != nullptr && set_->transfer && set_->transfer->to == wish_.to;
@@ -287,6 +292,17 @@ class MovePlanner {
           return true;
         }
     return false;
+  }
+
+  /// Data that only the present host's tasks mount; null if there is none.
+  const StorageNeed* host_data_left() const {
+    const auto from = starts_on();
+    for (const StorageUnit& unit : group_)
+      for (const StorageNeed& need : unit.service->needs->of_hosts)
+        if (need.data && unit.uses(need) && need.host != wish_.to &&
+            hosts_.find(need.host) == from && hosts_.has_own(*unit.service, need))
+          return &need;
+    return nullptr;
   }
 
   /// A service without replicas is in no group, so it would come back without its other volumes.

@@ -212,6 +212,11 @@ StorageHosts::Set StorageHosts::holders(const Service& service, const StorageIte
   });
 }
 
+bool StorageHosts::has_own(const Service& service, const StorageNeed& need) const {
+  const auto host = find(need.host);
+  return host && holds(service, need.item, *host) && !shared(service, need.item);
+}
+
 StorageHosts::Set StorageHosts::last_home(const StorageItem& item, const Set& holders) const {
   uint64_t latest = 0;
   for (const uint32_t host : holders) latest = std::max(latest, used(item, host));

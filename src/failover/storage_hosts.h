@@ -79,6 +79,8 @@ class StorageHosts {
   [[nodiscard]] Set of_others(const Service& service, const StorageItem& item) const;
   /// The hosts that have the service's data in it, or had when they were last heard of.
   [[nodiscard]] Set holders(const Service& service, const StorageItem& item) const;
+  /// Whether the need's one host has data in it on its own disks.
+  [[nodiscard]] bool has_own(const Service& service, const StorageNeed& need) const;
   [[nodiscard]] Set having(const Service& service, const StorageItem& item,
                            Presence presence) const;
   [[nodiscard]] bool shared(const Service& service, const StorageItem& item) const;

@@ -126,7 +126,7 @@ StorageRules::StorageRules(const StorageHosts& hosts, std::span<const StorageUni
 
 /// Data of which there is to be one copy, on one host.
 bool StorageRules::local_data(const StorageUnit& unit, const StorageNeed& need) const {
-  return need.data && !(unit.own_copies && need.slot == 0) &&
+  return need.data && need.host.none() && !(unit.own_copies && need.slot == 0) &&
          !hosts_.shared(*unit.service, need.item);
 }
 
@@ -193,11 +193,13 @@ std::string StorageRules::or_labels(const Set& hosts) const {
 
 Reason StorageRules::check(const StorageUnit& unit, uint32_t host, Start start) const {
   const std::string& name = hosts_.name(host);
-  for (const StorageNeed& need : unit.service->needs->items) {
+  for (const StorageNeed* each : unit.service->needs->on(hosts_[host].id)) {
+    const StorageNeed& need = *each;
     if (!unit.uses(need) || covers(copied_, need.item)) continue;
     const Presence found = hosts_.presence(*unit.service, need.item, host);
     const auto lack = [&](Code code) { return Reason{code, unit.key(), name, {}, need.item}; };
-    if (found == kUnknown) return lack(Code::kChecking);
+    // An agent of 0.6.0 never reports a host's own item. A later one looks before each start.
+    if (found == kUnknown && need.host.none()) return lack(Code::kChecking);
     if (found == kSlow) return lack(Code::kFileSystemHangs);
     if (found == kOtherOptions && !unit.doc().storage.origin.none())
       return lack(Code::kOtherVolumeOptions);
@@ -427,6 +429,7 @@ StorageRules::Location StorageRules::locate(const Set& claimed) const {
   }
   if (!defective(Defect::kDataIgnored)) follow_data(out);
   if (!out.waits && !out.by_data) follow_own_copy(claimed, out);
+  if (!out.waits && !out.by_data) follow_host_data(claimed, out);
   if (!out.by_data) std::erase_if(out.best, std::not_fn(rostered));
   if (!out.waits) keep_startable(out);
   if (out.waits) return out;
@@ -615,6 +618,25 @@ void StorageRules::follow_own_copy(const Set& claimed, Location& out) const {
     out.waits = {Code::kRestoredReplica, unit.key(), {}, {unit.text(), moves}, need.item};
     return;
   }
+}
+
+/// Data that is named by its host draws a slot there. Each host has its own, so none is outdated.
+void StorageRules::follow_host_data(const Set& claimed, Location& out) const {
+  const Set allowed = out.best;
+  std::tuple<bool, bool, bool> best;
+  for (const StorageUnit& unit : group_)
+    for (const StorageNeed& need : unit.service->needs->of_hosts) {
+      const auto host = hosts_.find(need.host);
+      if (!host || !need.data || !unit.uses(need) || !contains(allowed, host) ||
+          (need.slot == 0 && contains(claimed, host)) || !hosts_.has_own(*unit.service, need))
+        continue;
+      const auto home = unit.doc().homes.find(unit.slot);
+      const std::tuple rank(home != unit.doc().homes.end() && home->second == need.host,
+                            hosts_.used(need.item, *host) != 0, hosts_.present(*host));
+      if (out.by_data && rank <= best) continue;
+      best = rank;
+      out = {{*host}, true, {}, need.item.text() + " is there"};
+    }
 }
 
 void StorageRules::keep_startable(Location& out) const {

@@ -84,6 +84,7 @@ class StorageRules {
                                     const std::vector<uint32_t>& copies) const;
   void follow_data(Location& out) const;
   void follow_own_copy(const Set& claimed, Location& out) const;
+  void follow_host_data(const Set& claimed, Location& out) const;
   void keep_startable(Location& out) const;
   void prefer_restored_home(Location& out) const;
   void prefer_existing(Location& out) const;

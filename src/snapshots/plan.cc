@@ -37,25 +37,10 @@ SnapshotModes modes_of(const ServiceDoc& doc) {
   return snapshot_modes(doc.spec_json).value_or(SnapshotModes{});
 }
 
-/// The paths at which the service's containers have the item.
-std::vector<std::string> targets_of(const ServiceDoc& doc, const StorageNeed& need) {
-  std::vector<std::string> out;
-  for (const MountSpec& mount : doc.spec.mounts) {
-    const auto device = mount.driver_options.find("device");
-    const std::string& source =
-        device == mount.driver_options.end() ? mount.source : device->second;
-    const size_t variable = source.find("{{");
-    if (variable == std::string::npos ? clean_path(source) == clean_path(need.item.name)
-                                      : need.item.name.starts_with(source.substr(0, variable)))
-      out.push_back(mount.target);
-  }
-  return out;
-}
-
 SnapshotMode mode_of(const ServiceDoc& doc, const StorageNeed& need) {
   const SnapshotModes modes = modes_of(doc);
   std::optional<SnapshotMode> out;
-  for (const std::string& target : targets_of(doc, need))
+  for (const std::string& target : need.targets)
     out = std::max(out.value_or(SnapshotMode::kOff), modes.of(target));
   return out.value_or(modes.others);
 }
@@ -113,8 +98,12 @@ class SnapshotPlanner {
       if (mount.type == "volume" && shared_volume(mount.driver, mount.driver_options))
         left_out_[{StorageItem::Kind::kVolume, mount.source}] = "it is on a network share";
     for (const StorageView::Service& service : view_.storage.services)
-      if (service.doc->id == doc.id)
+      if (service.doc->id == doc.id) {
         for (const StorageNeed& need : service.needs->items) add_need(service, need);
+        for (const StorageNeed& need : service.needs->of_hosts)
+          if (hosts_.has_own(service, need) || hosts_.shared(service, need.item))
+            add_need(service, need);
+      }
     add_anonymous(doc);
     if (doc.spec.unit) add_unit(doc, *doc.spec.unit);
   }
@@ -144,8 +133,7 @@ class SnapshotPlanner {
       left_out_[item] = std::move(why);
       return;
     }
-    for (const std::string& target : targets_of(*service.doc, need))
-      add_use(*service.doc, item, target, need.writes);
+    for (const std::string& target : need.targets) add_use(*service.doc, item, target, need.writes);
     const bool decides = need.writes || mode != SnapshotMode::kInstant;
     const bool needed = mode != SnapshotMode::kOff && (need.data || decides);
     const std::set<NodeId> holders = holders_of(service, need, needed);
@@ -155,7 +143,7 @@ class SnapshotPlanner {
     if (holders.empty()) left_out_.try_emplace(item, "no host has it");
     for (const NodeId& host : holders) {
       // A host that is gone for good must not end the snapshots of all others.
-      if (needed && is_global(spec) && !up(host))
+      if (needed && (is_global(spec) || !need.host.none()) && !up(host))
         add_gap(item.text() + " of " + name(host) + ": that host is down");
       else
         wish(host, item, {decides ? std::optional(mode) : std::nullopt, true, need.writes});
@@ -229,6 +217,7 @@ class SnapshotPlanner {
   std::set<NodeId> holders_of(const StorageView::Service& service, const StorageNeed& need,
                               bool needed) {
     const ServiceDoc& doc = *service.doc;
+    if (!need.host.none()) return {need.host};
     const auto uses = [&](uint32_t slot) { return need.slot == 0 || need.slot == slot; };
     std::set<NodeId> out;
     std::set<uint32_t> homed;

@@ -25,6 +25,7 @@
 #include "state/shared_writer.h"
 #include "state/storage.h"
 #include "state/swarm_import.h"
+#include "state/template_use.h"
 
 namespace kith {
 namespace {
@@ -210,6 +211,9 @@ constexpr std::array kFeatures = {
     Feature{kNetworkFeature, "service/", sets_network_options},
     Feature{kNetworkFeature, kNetworkPrefix, [](const Value& doc) { return doc["lan"].present(); }},
     Feature{"endpoint-options", "service/", sets_endpoint_options},
+    Feature{"template-logic", "service/", service_has_template_logic},
+    Feature{"template-logic", "secret/", data_has_template_logic},
+    Feature{"template-logic", "config/", data_has_template_logic},
     Feature{"named-resources", "service/", reserves_by_name},
     Feature{"placement-wishes", "service/", has_placement_wishes},
     Feature{"failover-change", "service/", changes_policy},

@@ -91,6 +91,15 @@ bool shared_volume(std::string_view driver, const std::map<std::string, std::str
                                    type->second.starts_with("smb") || type->second == "ceph");
 }
 
+std::vector<const StorageNeed*> StorageNeeds::on(const NodeId& host) const {
+  std::vector<const StorageNeed*> out;
+  out.reserve(items.size());
+  for (const StorageNeed& need : items) out.push_back(&need);
+  for (const StorageNeed& need : of_hosts)
+    if (need.host == host) out.push_back(&need);
+  return out;
+}
+
 const StorageReport::Entry* StorageReport::find(const StorageItem& item) const {
   const uint64_t hash = item.hash();
   const auto at = std::ranges::lower_bound(entries, hash, {}, &Entry::item);

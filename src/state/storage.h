@@ -140,6 +140,8 @@ struct StorageNeed {
   bool creatable = false;    ///< Docker creates it where it is missing
   bool system = false;       ///< every host has its own, such as /etc/localtime or a device
   std::string options = {};  ///< of a volume that the spec defines: `volume_options`
+  NodeId host = {};          ///< the one host that uses it, as by `{{.Node.ID}}`; none: any host
+  std::vector<std::string> targets = {};  ///< where it is mounted, as the spec writes that
   bool operator==(const StorageNeed&) const = default;
 };
 
@@ -165,10 +167,14 @@ struct StorageNeeds {
   /// The listed anonymous volumes, or the items of a unit. Hosts do not report them: only their
   /// copies place a slot.
   std::vector<StorageNeed> anonymous = {};
+  /// Those with a `host`, which alone reports them. They are never copied to another.
+  std::vector<StorageNeed> of_hosts = {};
   [[nodiscard]] bool empty() const {
     return items.empty() && previous.empty() && partners.empty() && anonymous.empty() &&
-           copies.count < 2;
+           of_hosts.empty() && copies.count < 2;
   }
+  /// `items`, and those of `of_hosts` that are this host's.
+  [[nodiscard]] std::vector<const StorageNeed*> on(const NodeId& host) const;
 };
 /// Of one service, counting each slot's own. Its report must fit a record, with the previous
 /// spec's.

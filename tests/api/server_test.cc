@@ -248,7 +248,7 @@ TEST_CASE("api: the lives of a secret and a config") {
              {R"({"Name":"a","Data":"eA==","Templating":{"Name":"golang","Options":{"a":"b"}}})",
               "golang has no options"},
              {R"({"Name":"a","Data":"CnsgeyB7e2lmfX0=","Templating":{"Name":"golang"}})",
-              "template: line 2: if is not known"},
+              "template: line 2: a value is missing"},
              {"{", "invalid JSON"}}) {
       const HttpResponse refused = make(kind, row.body);
       CAPTURE(refused.body);

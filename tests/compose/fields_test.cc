@@ -35,9 +35,9 @@ TEST_CASE("compose: process, environment and rights stand in the ContainerSpec")
           {"    environment: {A: 1.10, B: '1.10', C: 010, D: True}\n", CONTAINER "/Env",
            R"(["A=1.1","B=1.10","C=8","D=true"])"},
           {"    environment: ['A={{ year }}', 'B={{ .Task.Slot }}{{\"{{\"}}', "
-           "'C={{.Task.Slot}}{{x}}']\n",
+           "'C={{.Name}}{{.Pod.Node}}', 'D={{if eq .Task.Slot `1`}}a{{end}}']\n",
            CONTAINER "/Env",
-           R"(["A={{\"{{\"}} year }}","B={{ .Task.Slot }}{{\"{{\"}}","C={{\"{{\"}}.Task.Slot}}{{\"{{\"}}x}}"])"},
+           R"(["A={{\"{{\"}} year }}","B={{ .Task.Slot }}{{\"{{\"}}","C={{\"{{\"}}.Name}}{{\"{{\"}}.Pod.Node}}","D={{if eq .Task.Slot `1`}}a{{end}}"])"},
           {"    volumes: ['/a:/b', '/c:/b/']\n", CONTAINER "/Mounts/0/Source", R"("/c")"},
           {"    entrypoint: /bin/sh -c\n", CONTAINER "/Command", R"(["/bin/sh","-c"])"},
           {"    entrypoint: \"\"\n", CONTAINER "/Command", R"([""])"},
@@ -315,6 +315,32 @@ TEST_CASE("compose: networks of a stack, and the default one") {
   CHECK(stack.services[0].spec["TaskTemplate"]["Networks"].dump() == R"([{"Target":"host"}])");
   stack = stack_of(web("    networks: [n]\n") + "networks: {n: {driver: bridge}}\n");
   CHECK(stack.networks[0].body["Driver"] == "overlay");
+}
+
+TEST_CASE("compose: a Swarm template that cannot be expanded is refused at its line") {
+  for (const char* lines : {"    environment:\n      A: b\n      B: '{{.Task.Slot}}{{ user }}'\n",
+                            "    environment:\n      - A=b\n      - B={{eq .Task.Slot 1}}\n",
+                            "    user: a\n    tty: true\n    hostname: '{{.Node.Name}}'\n",
+                            "    volumes:\n      - /a:/a\n      - /b/{{$.Task.Slot}:/b\n"}) {
+    const std::string said = Folder(web(lines)).wrong();
+    CAPTURE(said);
+    CHECK(has(said, "compose.yaml:6: "));
+    CHECK(has(said, R"(Correct it, or write {{"{{"}})"));
+  }
+}
+
+TEST_CASE("compose: a protected project's containers get templates with logic as they are") {
+  Folder folder(
+      web("    environment: ['A={{.Node.Name}}', 'B={{.Task.Slot | len}}', 'C={{.Task.Slot}}']\n"));
+  SUBCASE("in the cluster") {
+    folder.input.is_compose_project = [](const std::string& name) { return name == "s"; };
+  }
+  SUBCASE("by its file") {
+    folder.files["/s/compose.yaml"] += "x-kith: {protect: true}\n";
+  }
+  CHECK(folder.good().services.at(0).spec["TaskTemplate"]["ContainerSpec"]["Env"] ==
+        Json::array(
+            {R"(A={{"{{"}}.Node.Name}})", R"(B={{"{{"}}.Task.Slot | len}})", "C={{.Task.Slot}}"}));
 }
 
 }  // namespace

@@ -44,6 +44,16 @@ TEST_CASE("container spec: the first replica has the stable host name, unless it
   CHECK(body_of(spec)["Hostname"] != "stable");
 }
 
+TEST_CASE("container spec: a template that fails for one task gives that task no container") {
+  const Json spec =
+      service({"x"}, {{"Env", {"A={{if eq .Task.Slot `2`}}{{.Service.Labels.no}}{{end}}"}}});
+  CHECK(container_spec(start_of("task1", spec, 1)));
+  const auto second = container_spec(start_of("task2", spec, 2));
+  REQUIRE_FALSE(second);
+  CHECK(second.error().message ==
+        "expanding env A failed: line 1: .Service.Labels.no: the service has no such label");
+}
+
 TEST_CASE("container spec: each field stands where Swarm's executor puts it") {
   struct Row {
     const char* in;  ///< of the ContainerSpec
@@ -59,7 +69,8 @@ TEST_CASE("container spec: each field stands where Swarm's executor puts it") {
       {R"({"Hostname":"{{.Task.Name}}"})", "/Hostname", R"("web.2.task1")"},
       {R"({"Env":["A={{ .Task.ID }} {{.Service.ID}} {{index .Service.Labels \"l\"}}"]})", "/Env",
        R"(["A=task1 service1 of-service"])"},
-      {R"({"Env":["A={{ .Task.ID }} {{.No}}"]})", "/Env", R"(["A={{ .Task.ID }} {{.No}}"])"},
+      {R"({"Env":["{{.Task.Slot}}={{if 1}}{{.Task.Slot}}{{end}}"]})", "/Env",
+       R"(["{{.Task.Slot}}=2"])"},
       {R"({"User":"1:2"})", "/User", R"("1:2")"},
       {R"({"Dir":"/w"})", "/WorkingDir", R"("/w")"},
       {R"({"TTY":true})", "/Tty", "true"},

@@ -1,5 +1,5 @@
 test('engine', executable('test_engine',
-  files('go_template_test.cc', 'plan_test.cc', 'reconcile_adopt_test.cc', 'reconcile_rollout_test.cc', 'reconcile_test.cc', 'rollout_test.cc', 'task_data_test.cc',
+  files('plan_test.cc', 'reconcile_adopt_test.cc', 'reconcile_rollout_test.cc', 'reconcile_test.cc', 'rollout_test.cc', 'task_data_test.cc',
         'reconcile_data_test.cc', 'reconcile_start_test.cc', 'sides_test.cc', 'volume_retention_test.cc', 'world.cc', 'world_test.cc'),
   dependencies: [plans, test_deps], link_args: exe_link_args, override_options: sanitized ? quick : computing),
   env: sanitized ? ['KITH_SEEDS=30'] : [], suite: 'unit', timeout: 300)

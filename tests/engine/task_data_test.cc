@@ -70,13 +70,40 @@ TEST_CASE("task data: secrets and configs stand where the spec says, only templa
 TEST_CASE("task data: a template sees the service's labels, environment, secrets and configs") {
   Held held;
   held.page(R"({{.Service.Labels.tier}} {{env "WHO"}} {{env "RAW"}} {{env "NO"}}{{env "BARE"}})");
-  CHECK(held.text() == "front you {{.Node.ID}} ");
+  CHECK(held.text() == "front you " + held.task.node.docker_id() + " ");
   // As they were made, by their targets: a template in a template is none.
   held.page(R"({{secret "/run/secrets/door"}} {{config "/plain"}})");
   CHECK(held.text() == "sesame {{.Service.Name}}");
   held.page(R"({{secret "door"}} {{config "plain"}} {{config "/etc/page"}})");
   CHECK(held.text() ==
         R"(sesame {{.Service.Name}} {{secret "door"}} {{config "plain"}} {{config "/etc/page"}})");
+}
+
+TEST_CASE("task data: an imported service and host keep Swarm's identities") {
+  Held held;
+  held.task.service_id = "own";
+  held.task.slot = {"web", 0, held.task.node};
+  held.page("{{.Service}} {{.Node}} {{.Task}}");
+  const std::string id = held.task.node.docker_id();
+  CHECK(held.text() == "{own web map[tier:front]} {" + id + " attic {x86_64 linux}} {t1 web." + id +
+                           ".t1 " + id + "}");
+  held.task.node_labels = {{"kith.swarm.id", "n0"}, {"kith.swarm.hostname", "loft"}};
+  held.task.spec_json.insert(held.task.spec_json.find(R"("tier")"),
+                             R"("kith.swarm.id":"s0","kith.ended":"","kith.manager-socket":"/s",)");
+  CHECK(held.text() == "{s0 web map[tier:front]} {n0 loft {x86_64 linux}} {t1 web.n0.t1 n0}");
+}
+
+TEST_CASE("task data: a service is refused only for what all of its tasks would lack") {
+  Held held;
+  const auto accepted = [&](const std::string& text) {
+    held.page(text);
+    return check_task_data(kSpec, *parse_service_spec(kSpec),
+                           [&](const DataRef& ref) { return &held.docs.at(ref.name); })
+        .has_value();
+  };
+  CHECK(accepted(R"({{secret (printf "key-%s" .Node.Hostname)}})"));
+  CHECK(held.text().ends_with("the service has no secret with target key-attic"));
+  CHECK_FALSE(accepted(R"({{.Node.Hostname}}{{secret "key"}})"));
 }
 
 TEST_CASE("task data: what cannot be is refused by name, without a word of any secret") {

@@ -55,16 +55,18 @@ struct Site {
     for (uint32_t host = 1; host <= nodes.size(); ++host)
       view.hosts.push_back({node_id(host), &nodes[host - 1], nullptr, true,
                             copies.contains(host) ? &copies.at(host) : nullptr});
+    std::vector<TemplateHost> hosts;
+    for (const NodeView& one : nodes) hosts.push_back({one.id, one.name, {}, one.labels});
     for (const ServiceDoc& doc : docs) {
-      view.services.push_back({&doc, &needs.emplace_back(storage_needs(doc))});
+      view.services.push_back({&doc, &needs.emplace_back(storage_needs(doc, hosts))});
       for (uint32_t host = 1; host <= nodes.size(); ++host) {
         StorageReport& report = reports.emplace_back(StorageReport{doc.id, {}});
-        for (const StorageNeed& need : needs.back().items)
+        for (const StorageNeed* need : needs.back().on(node_id(host))) {
+          const StorageFacts& facts = measures[host][need->item];
           report.entries.push_back(
-              {need.item.hash(), found[host].try_emplace(need.item, kMissing).first->second,
-               measures[host][need.item].bytes, measures[host][need.item].modified, false,
-               measures[host][need.item].share_id, measures[host][need.item].content,
-               measures[host][need.item].inode});
+              {need->item.hash(), found[host].try_emplace(need->item, kMissing).first->second,
+               facts.bytes, facts.modified, false, facts.share_id, facts.content, facts.inode});
+        }
         std::ranges::sort(report.entries, {}, &StorageReport::Entry::item);
         view.services.back().reports[node_id(host)] = &report;
       }

@@ -62,6 +62,42 @@ TEST_CASE("storage plan: each replica follows its own volume") {
   CHECK(site.plan().groups.empty());
 }
 
+TEST_CASE("storage plan: data that is named by its host draws the replica, and is not moved") {
+  Site site;
+  site.nodes[2].labels["kith.swarm.hostname"] = "loft";
+  site.add(mounting("db", volume("db-{{.Node.Hostname}}")));
+  site.has(2, Kind::kVolume, "db-loft");
+  CHECK(site.where("db") == "n1 n2 n3");
+  site.has(3, Kind::kVolume, "db-loft");
+  CHECK(site.where("db") == "n3");
+  const StorageView view = site.view();
+  const auto move =
+      plan_transfer(view, plan_storage(view), {.slot = {"db", 1, {}}, .to = node_id(1)});
+  REQUIRE_FALSE(move);
+  CHECK(move.error().message.find("a template names volume db-loft after n3") != std::string::npos);
+}
+
+TEST_CASE("storage plan: a global service needs each host's own folder only there") {
+  Site site;
+  site.nodes[0].labels["kith.swarm.id"] = "old";
+  site.add(mounting("db", folder("/srv/{{.Task.Slot}}"), R"(,"Mode":{"Global":{}})"));
+  site.has(1, Kind::kPath, "/srv/old");
+  site.has(2, Kind::kPath, "/srv/" + node_id(2).docker_id());
+  CHECK(site.where("db", 0) == "n1 n2");
+}
+
+TEST_CASE("storage needs: a template is expanded for each slot, and keeps its mount's target") {
+  const ServiceDoc doc = doc_of(mounting(
+      "db", volume("{{if eq .Task.Slot `2`}}{{.Node.Hostname}}{{else}}v{{.Task.Slot}}{{end}}"),
+      kThree));
+  const std::vector<TemplateHost> hosts = {{node_id(1), "n1"}, {node_id(2), "n2"}};
+  const StorageNeeds needs = storage_needs(doc, hosts);
+  std::string listed;
+  for (const StorageNeed* need : needs.on(node_id(2)))
+    listed += need->item.name + ":" + std::to_string(need->slot) + need->targets.at(0) + " ";
+  CHECK(listed == "v1:1/v v3:3/v n2:2/v ");
+}
+
 TEST_CASE("storage plan: a move during the first start takes the data that it starts on") {
   Site site;
   site.add(mounting("db", folder("/srv/rows")));

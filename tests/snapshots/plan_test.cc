@@ -37,6 +37,7 @@ struct Project {
     for (const std::string& path : paths) {
       doc.spec.mounts.push_back({"bind", path, path, !writes, false, {}, {}});
       needs.back().items.push_back({{StorageItem::Kind::kPath, path}, 0, writes, writes});
+      needs.back().items.back().targets = {path};
     }
     places.services[name].slots[1].home = nodes[0].id;
     view.services.push_back(&doc);
@@ -55,6 +56,19 @@ struct Project {
     return out;
   }
 };
+
+TEST_CASE_FIXTURE(Project,
+                  "plan: data that is named by its host is taken from the hosts that have it") {
+  add("db", {});
+  for (const NodeView& node : nodes)
+    needs.back().of_hosts.push_back({.item = {StorageItem::Kind::kPath, "/data/" + node.name},
+                                     .data = true,
+                                     .writes = true,
+                                     .host = node.id});
+  const StorageDoc kept{nodes[1].id, "h2", {{needs.back().of_hosts[1].item, {}}}, {}};
+  storage.hosts[1].doc = &kept;
+  CHECK(parts() == "h2: /data/h2");
+}
 
 TEST_CASE_FIXTURE(Project, "plan: the strictest writer decides, and what is left out is named") {
   view.repository_folder = "/nas/restic";

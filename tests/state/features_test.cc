@@ -43,6 +43,28 @@ TEST_CASE("features: driver options and named resources need agents that apply t
                        "") == Features{"named-resources"});
 }
 
+TEST_CASE("features: templates with logic need agents that expand them") {
+  const auto of_container = [](const std::string& spec, const std::string& members) {
+    return required_after(
+        ("{\"" + spec + R"(":{"TaskTemplate":{"ContainerSpec":{)" + members + "}}}}").c_str(), "");
+  };
+  const Features logic = {"template-logic"};
+  CHECK(of_container("spec", R"("Env":["A={{.Task.Slot}}"],"Args":["{{len `a`}}"])").empty());
+  CHECK(of_container("spec", R"("Env":["A={{len `a`}}"])") == logic);
+  CHECK(of_container("previous", R"("Hostname":"{{$.Task.Slot}}")") == logic);
+  CHECK(of_container("spec", R"("Mounts":[{"VolumeOptions":{"Labels":{"a":"{{.Node}}"}}}])") ==
+        logic);
+  for (const char* key : {"secret/a", "config/a"}) {
+    const auto of_data = [&](const std::string& members, std::string_view text) {
+      return required_features(with_required_features(
+          key, "{" + members + R"("data":")" + to_base64(as_bytes(text)) + "\"}", ""));
+    };
+    CHECK(of_data(R"("templating":"golang",)", "{{if 1}}{{end}}") == logic);
+    CHECK(of_data(R"("templating":"golang",)", "{{env `A`}}").empty());
+    CHECK(of_data("", "{{if 1}}{{end}}").empty());
+  }
+}
+
 TEST_CASE("features: a use that kith 0.1.0 stored stays editable beside its agents") {
   CHECK(required_after(kSwap, kSwap).empty());
 }

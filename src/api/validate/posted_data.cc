@@ -85,10 +85,7 @@ Answer<void> check_data_of(const std::string& spec_json, KnownData& known,
     if (ref.kind == DataKind::kSecret &&
         (ref.name.starts_with(kReceiverPrefix) || ref.name.starts_with(kSnapshotSecretPrefix)))
       return invalid("secret " + ref.name + " holds a setting of kith, so no service may mount it");
-  StartTask task;
-  task.slot.service = spec->name;
-  task.spec_json = spec_json;
-  const auto data = task_data(task, *spec, [&](const DataRef& ref) -> const DataDoc* {
+  const Status data = check_task_data(spec_json, *spec, [&](const DataRef& ref) -> const DataDoc* {
     const auto is_meant = [&](const DataDoc& one) {
       return one.kind == ref.kind && one.id == ref.id && one.name == ref.name;
     };

@@ -73,10 +73,11 @@ Refused check_mounts(const Json& mounts) {
       return not_yet("ContainerSpec.Mounts.Type",
                      "'" + type + "' is not one of bind, volume, tmpfs");
     if (target.empty()) return invalid("invalid mount target, must not be empty");
-    if (!target.starts_with('/'))
+    // Docker judges what a template makes of a path.
+    if (!target.starts_with('/') && !target.starts_with("{{"))
       return invalid("invalid mount target, must be an absolute path: " + target);
     const std::string source = text_of(member(mount, "Source"));
-    if (type == "bind" && !source.starts_with('/'))
+    if (type == "bind" && !source.starts_with('/') && !source.starts_with("{{"))
       return invalid("invalid bind mount source, must be an absolute path: " + source);
     const std::string propagation = text_of(member(at(mount, "BindOptions"), "Propagation"));
     if (!kPropagations.contains(propagation))

@@ -53,7 +53,9 @@ void set_variable(const std::string& given, Json& container) {
   for (const Json& one : field(container, {"Env"}))
     if (one != name && !text_of(&one).starts_with(name + "=")) all.push_back(one);
   if (const char* own = std::getenv(name.c_str()); name != given || own != nullptr)
-    all.push_back(compose::with_braces_escaped(name != given ? given : name + "=" + own));
+    all.push_back(
+        name + "=" +
+        compose::with_braces_escaped(name != given ? given.substr(name.size() + 1) : own));
   container["Env"] = std::move(all);
 }
 

@@ -9,7 +9,9 @@
 
 #include "base/json.h"
 #include "base/json_path.h"
+#include "cli/projects/host_commands.h"
 #include "io/http.h"
+#include "state/protection.h"
 
 extern "C" char** environ;
 
@@ -63,6 +65,15 @@ bool stack_exists(const AgentClient& agent, const std::string& name) {
   const auto answer = ask_json(agent, "/volumes" + query);
   const Json* volumes = answer ? member(*answer, "Volumes") : nullptr;
   return volumes != nullptr && !volumes->empty();
+}
+
+/// Converted, or protected in place.
+bool is_protected_project(const AgentClient& agent, const std::string& name) {
+  for (const Json& service : ask_list(agent, "/services").value_or(Json()))
+    if (const Json& labels = field(service, {"Spec", "Labels"});
+        labels.contains(kProtectedLabel) && field(labels, {compose::kNamespaceLabel}) == name)
+      return true;
+  return !check_not_in_place(agent, name, {});
 }
 
 /// A path that ends in `/-` is standard input.
@@ -125,6 +136,9 @@ Result<compose::Stack> read_stack(const AgentClient& agent, const StackChoice& c
   input->selinux = uses_selinux(agent);
   input->without_relabel = services_without_relabel(agent);
   input->stack_exists = [&](const std::string& name) { return stack_exists(agent, name); };
+  input->is_compose_project = [&](const std::string& name) {
+    return choice.protect.asked || is_protected_project(agent, name);
+  };
   return compose::load_stack(*input);
 }
 

@@ -31,21 +31,21 @@ void copy(const Json& from, const char* key, Json& to, const char* as) {
   if (const Json& value = at(from, key); filled(value)) to[as] = value;
 }
 
-/// Those of a task; and how they fill in a text.
-struct Templates {
-  TemplateScope scope;
-
-  /// What cannot be filled in stays as it is: it was taken before that was checked.
-  [[nodiscard]] std::string expand(std::string in) const {
-    return expand_template(in, scope, kMaxExpandedText).value_or(std::move(in));
-  }
-};
-
-Templates templates_of(const StartTask& task, const Json& spec) {
-  Templates out{template_scope(task)};
-  out.scope.labels.emplace();
+std::map<std::string, std::string> service_labels(const Json& spec) {
+  std::map<std::string, std::string> out;
   if (const Json& labels = at(spec, "Labels"); labels.is_object())
-    for (const auto& [key, value] : labels.items()) (*out.scope.labels)[key] = text(value);
+    for (const auto& [key, value] : labels.items()) out[key] = text(value);
+  return out;
+}
+
+Status expand_templates(Json& container, const TemplateScope& scope) {
+  Status out;
+  each_template(container, [&](const std::string& what, std::string& written) {
+    if (auto expanded = expand_template(written, scope, kMaxExpandedText))
+      written = std::move(*expanded);
+    else if (out)
+      out = fail(ErrorCode::kInvalid, "expanding " + what + " failed: " + expanded.error().message);
+  });
   return out;
 }
 
@@ -66,32 +66,6 @@ Json labels_of(const StartTask& task, const Json& container) {
   labels[kTermLabel] = std::to_string(task.term);
   if (!task.moved.empty()) labels[kMovedLabel] = task.moved;
   return labels;
-}
-
-void expand_values(Json& object, const char* key, const Templates& templates) {
-  if (!object.is_object() || !object.contains(key)) return;
-  Json& value = object[key];
-  if (value.is_string()) value = templates.expand(text(value));
-  if (!value.is_object()) return;
-  for (auto& [name, of_name] : value.items())
-    if (of_name.is_string()) of_name = templates.expand(text(of_name));
-}
-
-Json mounts_of(const Json& container, const Templates& templates) {
-  Json mounts = Json::array();
-  for (Json mount : at(container, "Mounts")) {
-    if (!mount.is_object()) continue;
-    expand_values(mount, "Source", templates);
-    expand_values(mount, "Target", templates);
-    if (mount.contains("VolumeOptions")) {
-      Json& options = mount["VolumeOptions"];
-      expand_values(options, "Labels", templates);
-      if (options.is_object() && options.contains("DriverConfig"))
-        expand_values(options["DriverConfig"], "Options", templates);
-    }
-    mounts.push_back(std::move(mount));
-  }
-  return mounts;
 }
 
 /// A bind mount whose directory is made where it is missing: engines before 25 do that only for
@@ -223,10 +197,7 @@ void add_privileges(const Json& privileges, Json& host) {
 
 /// What Docker's ServiceSpec has no word for.
 Status add_run_options(const StartTask& task, const Json& spec, Json& host) {
-  std::map<std::string, std::string> labels;
-  if (const Json& all = at(spec, "Labels"); all.is_object())
-    for (const auto& [key, value] : all.items()) labels[key] = text(value);
-  const auto options = parse_run_options(labels);
+  const auto options = parse_run_options(service_labels(spec));
   if (!options) return fail(options.error());
   if (options->privileged) host["Privileged"] = true;
   for (const RunOptions::Device& device : options->devices)
@@ -295,14 +266,15 @@ void add_resolver(const StartTask& task, Json& host) {
   host["Dns"] = std::move(servers);
 }
 
-Json host_config(const Json& spec, const Json& container, const Templates& templates) {
+Json host_config(const Json& spec, const Json& container) {
   const Json& task = at(spec, "TaskTemplate");
   Json host = {{"RestartPolicy", {{"Name", "no"}}}};
-  for (Json& mount : mounts_of(container, templates)) {
+  for (const Json& mount : at(container, "Mounts")) {
+    if (!mount.is_object()) continue;
     if (const std::string bind = bind_of(mount); !bind.empty())
       host["Binds"].push_back(bind);
     else
-      host["Mounts"].push_back(std::move(mount));
+      host["Mounts"].push_back(mount);
   }
   copy(container, "ReadOnly", host, "ReadonlyRootfs");
   copy(container, "Groups", host, "GroupAdd");
@@ -362,19 +334,20 @@ Result<ContainerSpec> container_spec(const StartTask& task, const std::vector<Pl
                                      const GenericResources& given, ApiVersion api) {
   const Json spec = Json::parse(task.spec_json, nullptr, false);
   if (!spec.is_object()) return fail(ErrorCode::kInvalid, "the service's spec is not JSON");
-  const Json& container = at(at(spec, "TaskTemplate"), "ContainerSpec");
+  Json container = at(at(spec, "TaskTemplate"), "ContainerSpec");
   ContainerSpec out = image_fields(spec);
   if (out.image.empty()) return fail(ErrorCode::kInvalid, "the service's spec names no image");
 
-  const Templates templates = templates_of(task, spec);
+  const auto labels = service_labels(spec);
+  if (auto expanded = expand_templates(container, start_scope(task, labels)); !expanded)
+    return fail(expanded.error());
   Json body = {{"Image", out.image}, {"Labels", labels_of(task, container)}};
   copy(container, "Command", body, "Entrypoint");
   copy(container, "Args", body, "Cmd");
-  for (const Json& variable : at(container, "Env"))
-    body["Env"].push_back(templates.expand(text(variable)));
+  for (const Json& variable : at(container, "Env")) body["Env"].push_back(text(variable));
   add_generic(given, body);
   if (const std::string name = text(at(container, "Hostname")); !name.empty())
-    body["Hostname"] = templates.expand(name);
+    body["Hostname"] = name;
   copy(container, "User", body, "User");
   copy(container, "Dir", body, "WorkingDir");
   copy(container, "TTY", body, "Tty");
@@ -383,7 +356,7 @@ Result<ContainerSpec> container_spec(const StartTask& task, const std::vector<Pl
   copy(container, "Healthcheck", body, "Healthcheck");
   if (const Json& grace = at(container, "StopGracePeriod"); grace.is_number_integer())
     body["StopTimeout"] = (grace.get<int64_t>() + 999'999'999) / 1'000'000'000;
-  body["HostConfig"] = host_config(spec, container, templates);
+  body["HostConfig"] = host_config(spec, container);
   // Docker refuses a limit above its host's cores, and all of them is what such a limit allows.
   if (const Json& cpus = at(body["HostConfig"], "NanoCpus");
       task.host_nano_cpus > 0 && cpus.is_number() && cpus > task.host_nano_cpus)
@@ -394,22 +367,20 @@ Result<ContainerSpec> container_spec(const StartTask& task, const std::vector<Pl
     body["HostConfig"]["Mounts"].push_back(
         {{"Type", "bind"}, {"Source", file.source}, {"Target", file.target}, {"ReadOnly", true}});
   Result<ServiceSpec> bound;
-  if (templates.scope.labels->contains(kPortAddressesLabel) ||
-      templates.scope.labels->contains(kPortFamiliesLabel))
+  if (labels.contains(kPortAddressesLabel) || labels.contains(kPortFamiliesLabel))
     bound = parse_service_spec(task.spec_json);
   if (!bound) return fail(bound.error());
   add_ports(spec, bound->ports, body, body["HostConfig"]);
   add_networks(spec, task, api, body, out);
   add_resolver(task, body["HostConfig"]);
-  out.one_off = templates.scope.labels->contains(kOneOffLabel);
+  out.one_off = labels.contains(kOneOffLabel);
   if (out.one_off) add_one_off(at(spec, "Labels"), body);
-  if (auto set = apply_engine_options(*templates.scope.labels, body); !set)
-    return fail(set.error());
+  if (auto set = apply_engine_options(labels, body); !set) return fail(set.error());
   add_stable_host_name(task, at(spec, "Labels"), body);
   out.sole_writer =
       !out.one_off && body["Labels"].contains(kStackNameLabel) && filled(at(container, "Mounts"));
-  out.excluded = coverage_of(*templates.scope.labels).value_or(Coverage{}).excluded;
-  out.copied = templates.scope.labels->contains(std::string(kCopiesLabel));
+  out.excluded = coverage_of(labels).value_or(Coverage{}).excluded;
+  out.copied = labels.contains(std::string(kCopiesLabel));
   out.body = body.dump(-1, ' ', false, Json::error_handler_t::replace);
   return out;
 }

@@ -2,7 +2,7 @@
 
 #include <utility>
 
-#include "engine/task_data.h"
+#include "node/store/template_hosts.h"
 #include "overlay/plan/address_plan.h"
 #include "state/host_name.h"
 
@@ -31,16 +31,9 @@ std::vector<std::string> NameService::names_of(const TaskRecord& task) const {
   if (task.slot.index == 1 && spec.labels.contains(kHostNameLabel))
     names.push_back(spec.labels.at(kHostNameLabel));
   if (spec.hostname.empty()) return names;
-  StartTask start;
-  start.task_id = task.id;
-  start.slot = task.slot;
-  start.service_id = task.service_id;
-  start.node = task.node;
-  start.node_name = ctx_.catalog.name_of(task.node);
-  if (const NodeInfo* info = ctx_.catalog.info(task.node))
-    start.platform = {info->engine.os, info->engine.architecture};
-  TemplateScope scope = template_scope(start);
-  scope.labels = spec.labels;
+  const TemplateHost host = template_host(ctx_.catalog, task.node);
+  const TemplateScope scope = template_scope(
+      {task.service_id, task.slot.service, spec.labels, &host, task.slot.index, task.id});
   constexpr size_t kLongestName = 253;
   if (auto hostname = expand_template(spec.hostname, scope, kLongestName))
     names.push_back(std::move(*hostname));

@@ -52,9 +52,10 @@ Result<std::vector<ServicePreview>> StorageController::preview(std::span<const s
 std::vector<const StorageNeed*> StorageController::needs_of(const std::string& service) const {
   std::vector<const StorageNeed*> out;
   if (const auto at = ctx_.catalog.storage_needs().find(service);
-      at != ctx_.catalog.storage_needs().end())
-    for (const auto* needs : {&at->second->items, &at->second->previous})
-      for (const StorageNeed& need : *needs) out.push_back(&need);
+      at != ctx_.catalog.storage_needs().end()) {
+    out = at->second->on(ctx_.self());
+    for (const StorageNeed& need : at->second->previous) out.push_back(&need);
+  }
   return out;
 }
 

@@ -102,12 +102,12 @@ void StorageMemory::task_runs(const ServiceDoc& service, uint32_t slot) {
   };
   if (const auto needs = ctx_.catalog.storage_needs().find(service.name);
       needs != ctx_.catalog.storage_needs().end())
-    for (const StorageNeed& need : needs->second->items)
-      if ((need.data || excluded(need)) && (need.slot == 0 || need.slot == slot)) {
+    for (const StorageNeed* need : needs->second->on(ctx_.self()))
+      if ((need->data || excluded(*need)) && (need->slot == 0 || need->slot == slot)) {
         const ServiceStorage& storage = *ctx_.work.storage().find(service.name);
-        const auto others = storage.of_others.find(need.item);
-        marks_.used[need.item] =
-            next_use(need.item, need.slot != 0 || !storage.own_copies,
+        const auto others = storage.of_others.find(need->item);
+        marks_.used[need->item] =
+            next_use(need->item, need->host.none() && (need->slot != 0 || !storage.own_copies),
                      others == storage.of_others.end() ? std::set<NodeId>{} : others->second);
       }
   dirty_ = true;
@@ -224,9 +224,9 @@ StorageDoc StorageMemory::wanted() const {
   }
   std::set<StorageItem> named;
   for (const auto& [name, needs] : ctx_.catalog.storage_needs())
-    for (const StorageNeed& need : needs->items)
-      if (need.item.kind != Kind::kNetwork && (!need.system || facts_.contains(need.item)))
-        named.insert(need.item);
+    for (const StorageNeed* need : needs->on(ctx_.self()))
+      if (need->item.kind != Kind::kNetwork && (!need->system || facts_.contains(need->item)))
+        named.insert(need->item);
   for (const StorageItem& item : named) add_named(item, doc);
   if (const StorageDoc* before = written()) {
     for (const auto& [item, was] : before->items)

@@ -7,6 +7,7 @@
 #include "engine/plan.h"
 #include "engine/rollout.h"
 #include "node/store/storage_needs.h"
+#include "node/store/template_hosts.h"
 #include "state/action_record.h"
 #include "state/image_pin.h"
 #include "state/removed_node.h"
@@ -104,6 +105,7 @@ void Catalog::document_changed(const DocStore& docs, const std::string& key) {
   const bool read =
       node ? hidden_.contains(*node) || roster_changed(*node, document, missing.empty())
            : decode_changed(key, missing.empty() ? document : nullptr);
+  if (node) follow_hosts();
   if (document == nullptr || read)
     unreadable_.erase(key);
   else
@@ -123,8 +125,7 @@ bool Catalog::decode_changed(const std::string& key, const Document* document) {
     if (auto doc = decoded(pool_, service_from_json, document->body); doc && doc->name == name) {
       if (before) service_differs(*before.mapped(), *doc);
       track_spec(before ? before.mapped().get() : nullptr, *doc, version_index(document->version));
-      if (StorageNeeds needs = kith::storage_needs(*doc); !needs.empty())
-        storage_needs_[name] = std::make_shared<const StorageNeeds>(std::move(needs));
+      set_needs(*doc);
       services_[name] = std::move(doc);
       follow_run(name);
       follow_encryption(name);
@@ -219,6 +220,19 @@ bool Catalog::roster_changed(const NodeId& node, const Document* document, bool 
   return read;
 }
 
+void Catalog::set_needs(const ServiceDoc& doc) {
+  StorageNeeds needs = kith::storage_needs(doc, hosts_in_mounts(*this, doc.spec));
+  if (needs.empty())
+    storage_needs_.erase(doc.name);
+  else
+    storage_needs_[doc.name] = std::make_shared<const StorageNeeds>(std::move(needs));
+}
+
+void Catalog::follow_hosts() {
+  for (const auto& [name, doc] : services_)
+    if (!hosts_in_mounts(*this, doc->spec).empty()) set_needs(*doc);
+}
+
 /// A job's document carries what is known of its present run.
 void Catalog::follow_run(const std::string& service) {
   const auto at = services_.find(service);
@@ -292,6 +306,7 @@ void Catalog::info_changed(const NodeId& node, const Observed* record) {
     infos_[node] = std::move(info);
   else
     infos_.erase(node);
+  follow_hosts();
 }
 
 void Catalog::task_changed(const NodeId& node, const std::string& id, const Observed* record) {

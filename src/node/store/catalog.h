@@ -163,6 +163,9 @@ class Catalog {
   void differ(const std::string& what, std::string before, std::string after);
   void service_differs(const ServiceDoc& before, const ServiceDoc& after);
   void track_spec(const ServiceDoc* before, const ServiceDoc& after, uint64_t index);
+  void set_needs(const ServiceDoc& doc);
+  /// Storage may be named by a host's ID, name or platform.
+  void follow_hosts();
   void follow_run(const std::string& service);
   void follow_encryption(const std::string& service);
   /// Returns the required features that this agent lacks.

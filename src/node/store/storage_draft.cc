@@ -6,6 +6,7 @@
 
 #include "node/store/storage_needs.h"
 #include "node/store/storage_view.h"
+#include "node/store/template_hosts.h"
 
 namespace kith {
 namespace {
@@ -33,7 +34,8 @@ StorageDraft::StorageDraft(const Catalog& catalog, const Work& work, std::vector
                            const StorageSurvey& survey)
     : catalog_(catalog), work_(work), docs_(std::move(docs)) {
   for (const ServiceDoc& doc : docs_) {
-    const StorageNeeds& needs = needs_.emplace_back(storage_needs(doc));
+    const StorageNeeds& needs =
+        needs_.emplace_back(storage_needs(doc, hosts_in_mounts(catalog, doc.spec)));
     auto& reports = reports_.emplace_back();
     for (const auto& [node, answer] : survey) {
       const auto remembered = catalog.storage().find(node);

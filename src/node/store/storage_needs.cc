@@ -1,9 +1,10 @@
 #include "node/store/storage_needs.h"
 
 #include <algorithm>
+#include <iterator>
 #include <tuple>
+#include <utility>
 
-#include "engine/task_data.h"
 #include "failover/policy.h"
 #include "failover/storage_groups.h"
 #include "node/store/copy_policy.h"
@@ -19,20 +20,11 @@ using Kind = StorageItem::Kind;
 class NeedsReader {
  public:
   NeedsReader(const ServiceDoc& doc, const ServiceSpec& spec)
-      : spec_(spec), coverage_(coverage_of(spec.labels)) {
-    scope_.fields = {{".Service.ID", doc.id}, {".Service.Name", doc.name}};
-    scope_.labels = spec.labels;
-  }
+      : spec_(spec), coverage_(coverage_of(spec.labels)), task_{doc.id, doc.name, spec.labels} {}
 
+  /// Those that are the same on every host.
   std::vector<StorageNeed> read() {
-    for (const MountSpec& mount : spec_.mounts) {
-      if (add_mount(mount, 0) || spec_.mode != ServiceMode::kReplicated) continue;
-      for (uint32_t slot = 1; slot <= spec_.replicas && needs_.size() < kMaxStorageNeeds; ++slot) {
-        scope_.fields[".Task.Slot"] = std::to_string(slot);
-        if (!add_mount(mount, slot)) break;
-      }
-      scope_.fields.erase(".Task.Slot");
-    }
+    for (const MountSpec& mount : spec_.mounts) add_for_slots(mount);
     if (const auto options = parse_run_options(spec_.labels))
       for (const RunOptions::Device& device : options->devices)
         add({.item = {Kind::kPath, clean_path(device.host)}, .system = true});
@@ -42,21 +34,56 @@ class NeedsReader {
       if (!is_docker_id(name) && name != "host" && name != "bridge" && name != "none")
         add({.item = {Kind::kNetwork, name}, .system = true});
     }
-    std::ranges::sort(needs_, {},
-                      [](const StorageNeed& need) { return std::tie(need.item, need.slot); });
-    return std::move(needs_);
+    return take_needs();
+  }
+
+  /// After `read`: what the mounts that it has left out are on this host.
+  std::vector<StorageNeed> read_on(const TemplateHost& host) {
+    task_.host = &host;
+    for (const auto& [mount, slot] : left_out_) {
+      if (slot == 0)
+        add_for_slots(*mount);
+      else
+        add_mount(*mount, slot);
+    }
+    return take_needs();
   }
 
  private:
-  /// False: a template in it names something that is not in the scope.
+  std::vector<StorageNeed> take_needs() {
+    std::ranges::sort(needs_, {},
+                      [](const StorageNeed& need) { return std::tie(need.item, need.slot); });
+    return std::exchange(needs_, {});
+  }
+
+  void add_for_slots(const MountSpec& mount) {
+    if (add_mount(mount, 0)) return;
+    std::vector<uint32_t> failed;
+    const uint32_t slots = spec_.mode == ServiceMode::kReplicated
+                               ? std::min<uint32_t>(spec_.replicas, kMaxStorageNeeds)
+                               : 0;
+    for (uint32_t slot = 1; slot <= slots; ++slot)
+      if (!add_mount(mount, slot)) failed.push_back(slot);
+    if (task_.host != nullptr) return;
+    if (failed.size() == slots) failed = {0};
+    for (const uint32_t slot : failed) left_out_.emplace_back(&mount, slot);
+  }
+
+  /// False: a template in it fails, or names something that is not known.
   bool add_mount(const MountSpec& mount, uint32_t slot) {
-    const auto source = expand_template(mount.source, scope_, kMaxExpandedText);
+    task_.slot = slot != 0 || is_global(spec_) ? std::optional(slot) : std::nullopt;
+    const auto expand = [&](const std::string& text) {
+      return text.find("{{") == text.npos
+                 ? Result<std::string>(text)
+                 : expand_template(text, template_scope(task_), kMaxExpandedText);
+    };
+    const auto source = expand(mount.source);
     if (!source) return false;
-    if (mount.type == "bind") add_path(*source, slot, !mount.read_only, mount.create);
+    if (mount.type == "bind") add_path(*source, slot, mount);
     if (mount.type != "volume" || source->empty()) return true;
     std::map<std::string, std::string> options;
     for (const auto& [key, value] : mount.driver_options) {
-      const auto expanded = expand_template(value, scope_, kMaxExpandedText);
+      const auto expanded = expand(value);
       if (!expanded) return false;
       options[key] = *expanded;
     }
@@ -66,17 +93,28 @@ class NeedsReader {
     const auto device = options.find("device");
     const bool shared = shared_volume(mount.driver, options);
     need.data = !shared && device == options.end();
+    if (device == options.end()) need.targets = {mount.target};
     add(std::move(need));
-    if (!shared && device != options.end()) add_path(device->second, slot, !mount.read_only, false);
+    if (!shared && device != options.end()) add_path(device->second, slot, mount);
     return true;
   }
 
-  void add_path(std::string_view source, uint32_t slot, bool writes, bool creatable) {
+  void add_path(std::string_view source, uint32_t slot, const MountSpec& mount) {
     const std::string path = clean_path(source);
     // Docker's socket is on every host, if only under another path.
     if (!source.starts_with('/') || path.empty() || path.ends_with("/docker.sock")) return;
     const bool system = system_path(path);
-    add({{Kind::kPath, path}, slot, writes && !system, writes, creatable, system});
+    const bool writes = !mount.read_only;
+    const bool creatable = mount.create && mount.type == "bind";
+    add({{Kind::kPath, path},
+         slot,
+         writes && !system,
+         writes,
+         creatable,
+         system,
+         {},
+         {},
+         {mount.target}});
   }
 
   /// The runtime adds this device. Only a host that lacks what another has is ruled out.
@@ -112,6 +150,7 @@ class NeedsReader {
 
   void add(StorageNeed need) {
     if (coverage_ && !apply(*coverage_, need)) return;
+    if (task_.host != nullptr) need.host = task_.host->node;
     const auto same = std::ranges::find_if(needs_, [&](const StorageNeed& other) {
       return other.slot == need.slot && other.item == need.item;
     });
@@ -122,18 +161,23 @@ class NeedsReader {
     same->data = same->data || need.data;
     same->writes = same->writes || need.writes;
     same->creatable = same->creatable || need.creatable;
+    same->targets.insert(same->targets.end(), need.targets.begin(), need.targets.end());
   }
 
   const ServiceSpec& spec_;
   std::optional<Coverage> coverage_;
-  TemplateScope scope_;
+  TemplateTask task_;
+  std::vector<std::pair<const MountSpec*, uint32_t>> left_out_;  ///< with the slot; 0: all
   std::vector<StorageNeed> needs_;
 };
 
 }  // namespace
 
-StorageNeeds storage_needs(const ServiceDoc& doc) {
-  StorageNeeds out{NeedsReader(doc, doc.spec).read(), {}, {}};
+StorageNeeds storage_needs(const ServiceDoc& doc, std::span<const TemplateHost> hosts) {
+  NeedsReader reader(doc, doc.spec);
+  StorageNeeds out{reader.read(), {}, {}};
+  for (const TemplateHost& host : hosts)
+    std::ranges::move(reader.read_on(host), std::back_inserter(out.of_hosts));
   if (const auto options = parse_run_options(doc.spec.labels))
     for (const std::string* owner : {&options->network_of, &options->pid_of, &options->ipc_of})
       if (!owner->empty()) out.partners.push_back(*owner);
@@ -178,6 +222,7 @@ bool needs_differ(const StorageNeeds& needs, const ServiceDoc* before) {
   // Scaling adds the new slots' own items, and says nothing of where the files are.
   const auto of_first_slot = [](std::vector<StorageNeed> items) {
     std::erase_if(items, [](const StorageNeed& need) { return need.slot > 1; });
+    for (StorageNeed& need : items) need.targets.clear();
     return items;
   };
   const StorageNeeds was = storage_needs(*before);

@@ -8,6 +8,7 @@
 #include "node/controller.h"
 #include "node/engine_state.h"
 #include "node/store/failover_input.h"
+#include "node/store/template_hosts.h"
 #include "node/store/work.h"
 
 namespace kith {
@@ -18,8 +19,9 @@ bool StartQueue::add_files(StartTask& start) const {
   start.files.clear();
   start.fault.clear();
   if (!spec) return true;
-  if (const NodeInfo* info = ctx_.catalog.info(ctx_.self()))
-    start.platform = {info->engine.os, info->engine.architecture};
+  TemplateHost host = template_host(ctx_.catalog, ctx_.self());
+  start.platform = std::move(host.platform);
+  start.node_labels = std::move(host.labels);
   start.host_nano_cpus = ctx_.engine.facts().nano_cpus;
   std::deque<DataDoc> overwritten;
   auto files = task_data(start, *spec, [&](const DataRef& ref) -> const DataDoc* {

@@ -94,7 +94,7 @@ def templates_are_filled_in_where_a_task_runs(lab):
     names = first.kith_docker("service", "ps", "web", "--format", "{{.Name}} {{.Node}}").split("\n")
     assert said == {f"I am {name[4:]} of web on {node}: hi" for name, node in (line.split() for line in names if line)}, said
     assert not in_clear(lab, WORD), in_clear(lab, WORD)
-    for driver, text, words in (("golang", "a\n{{ if .Service.Name }}b{{ end }}", "template: line 2: if is not known"),
+    for driver, text, words in (("golang", "a\n{{ if false }}{{ upper 1 }}{{ end }}", "template: line 2: upper is not known"),
                                 ("jinja", "a", "unrecognized template type 'jinja'")):
         refused = first.kith_docker("config", "create", "--template-driver", driver, "bad", "-", text=text, check=False)
         assert refused.returncode == 1 and words in refused.stderr, refused
