@@ -246,8 +246,9 @@ class Run:
 
     def wait_members(self) -> None:
         up = [host for host in self.lab if host.init]
+        states = ["down"] * (len(self.lab.names) - len(up)) + ["ready"] * len(up)
         for host in up:
-            wait_for(lambda: len(host.ready_nodes()) == len(up), SETUP_S, f"{host.name} sees {len(up)} hosts", every=0.5)
+            wait_for(lambda: sorted(host.nodes().values()) == states, SETUP_S, f"{host.name} sees the hosts as {states}", every=0.5)
 
     def boot(self, host: Host) -> None:
         host.power_on(self.swarm.mount)
