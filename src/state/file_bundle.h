@@ -26,10 +26,12 @@ struct ParentFolder {
   uint32_t gid = 0;
   bool mount = false;    ///< it is a mount point
   std::string acl = {};  ///< as in ProjectFile
+  /// Of a private folder: the user IDs in each group that it names, on its host. See
+  /// `volumes::with_members`.
+  std::map<uint32_t, std::vector<uint32_t>> members = {};
   bool operator==(const ParentFolder&) const = default;
 };
-/// By path. `PATH/..` stands for the private folders that links hide above PATH, and has only a
-/// mode.
+/// By path. `PATH/..` stands for the private folders that links hide above PATH.
 using ParentFolders = std::map<std::string, ParentFolder>;
 
 struct ProjectFile {
@@ -103,7 +105,8 @@ struct FileOrder {
 
 struct FileReport {
   ProjectFilesState state;
-  FileTree edits = {};  ///< of mounted files where the project runs, to be published
+  FileTree edits = {};         ///< of mounted files where the project runs, to be published
+  ParentFolders parents = {};  ///< those that have changed on the primary, to be published
   bool operator==(const FileReport&) const = default;
 };
 

@@ -8,12 +8,14 @@
 
 #include <algorithm>
 #include <bit>
+#include <charconv>
 #include <cstring>
 #include <map>
 #include <set>
 #include <sstream>
 #include <vector>
 
+#include "base/shell_word.h"
 #include "volumes/tree/files.h"
 #include "volumes/tree/metadata.h"
 
@@ -46,17 +48,41 @@ std::vector<std::vector<std::string>> account_rows(const char* table) {
   return out;
 }
 
-/// Their user IDs.
-std::set<std::string> members_of(gid_t group) {
+/// Whether the host has accounts that those tables lack, as from LDAP or systemd-homed.
+bool has_other_accounts() {
+  std::istringstream lines(read_file("/etc/nsswitch.conf").value_or(""));
+  for (std::string line; std::getline(lines, line);) {
+    std::ranges::replace(line, ':', ' ');
+    std::istringstream words(line.substr(0, line.find('#')));
+    std::string word;
+    if (!(words >> word) || (word != "passwd" && word != "group" && word != "initgroups")) continue;
+    while (words >> word)
+      if (word != "files" && word != "systemd" && !word.starts_with('[')) return true;
+  }
+  return has_entries("/var/lib/systemd/home") || has_entries("/etc/userdb");
+}
+
+/// Among the members of a group: it may have more than those. As a user: one whom no list names.
+constexpr uint32_t kUnlisted = UINT32_MAX;
+/// Of one group, in a ParentFolder.
+constexpr size_t kMaxMembers = 256;
+
+/// Their user IDs, in ascending order.
+std::vector<uint32_t> members_of(gid_t group) {
   std::string names;
   for (const auto& row : account_rows("/etc/group"))
     if (row[2] == std::to_string(group)) names += "," + row[3] + ",";
-  std::set<std::string> out;
-  for (const auto& row : account_rows("/etc/passwd"))
-    if (row[3] == std::to_string(group) ||
-        (!row[0].empty() && names.find("," + row[0] + ",") != std::string::npos))
-      out.insert(row[2]);
-  return out;
+  std::set<uint32_t> out;
+  if (names.empty() || has_other_accounts()) out.insert(kUnlisted);
+  for (const auto& row : account_rows("/etc/passwd")) {
+    if (row[3] != std::to_string(group) &&
+        (row[0].empty() || names.find("," + row[0] + ",") == std::string::npos))
+      continue;
+    uint32_t user = kUnlisted;
+    std::from_chars(row[2].data(), row[2].data() + row[2].size(), user);
+    out.insert(user);
+  }
+  return {out.begin(), out.end()};
 }
 
 constexpr const char* kAccessAcl = "system.posix_acl_access";
@@ -74,7 +100,8 @@ Grants grants_of(const ParentFolder& folder) {
   const Bytes all = from_base64(folder.acl).value_or(Bytes{});
   Grants out;
   std::string name;
-  for (std::string_view rest = as_text(all), value; next_xattr(rest, name, value);) {
+  // The kernel ignores an ACL whose mask is empty.
+  for (std::string_view rest = as_text(all), value; mask != 0 && next_xattr(rest, name, value);) {
     posix_acl_xattr_entry entry{};
     for (size_t at = sizeof(posix_acl_xattr_header);
          name == kAccessAcl && at + sizeof entry <= value.size(); at += sizeof entry) {
@@ -88,37 +115,8 @@ Grants grants_of(const ParentFolder& folder) {
   return out;
 }
 
-/// Who passes a private folder.
-std::set<Grantee> admitted_by(const ParentFolder& folder) {
-  std::set<Grantee> out = {{ACL_USER, 0}, {ACL_USER, folder.uid}};
-  for (const auto& [who, permissions] : grants_of(folder))
-    if ((permissions & ACL_EXECUTE) != 0) out.insert(who);
-  return out;
-}
-
-/// By their user IDs.
-std::set<std::string> users_of(const Grantee& who) {
-  return who.first == ACL_GROUP ? members_of(who.second) : std::set{std::to_string(who.second)};
-}
-
-/// The grants of `folder` that let a user pass whom `original` keeps out.
-Grants grants_to_strangers(const ParentFolder& folder, const ParentFolder& original) {
-  const std::set<Grantee> admitted = admitted_by(original);
-  Grants out = grants_of(folder);
-  std::erase_if(out, [&](const auto& grant) {
-    if ((grant.second & ACL_EXECUTE) == 0 || admitted.contains(grant.first)) return true;
-    std::set<std::string> users = users_of(grant.first);
-    users.erase(std::to_string(folder.uid));
-    for (const Grantee& who : admitted)
-      for (const std::string& user : users_of(who)) users.erase(user);
-    return users.empty();
-  });
-  return out;
-}
-
-/// Other users get nothing. The kernel sets the mode from it, and stores no ACL that a mode can
-/// express.
-std::string closed_acl(const ParentFolder& folder, Grants grants) {
+/// The kernel sets the mode from it, and stores no ACL that a mode can express.
+std::string acl_for(const ParentFolder& folder, Grants grants) {
   const posix_acl_xattr_header header{POSIX_ACL_XATTR_VERSION};
   std::string out(reinterpret_cast<const char*>(&header), sizeof header);
   const auto add = [&](int tag, mode_t permissions,
@@ -136,10 +134,162 @@ std::string closed_acl(const ParentFolder& folder, Grants grants) {
     for (const auto& [who, permissions] : grants)
       if (who.first == tag) add(tag, permissions, who.second), mask |= permissions;
   }
-  if (!grants.empty()) add(ACL_MASK, mask);
-  add(ACL_OTHER, 0);
+  if (!grants.empty()) add(ACL_MASK, mask | (folder.mode & S_IRWXO));
+  add(ACL_OTHER, folder.mode & S_IRWXO);
   return out;
 }
+
+/// The folder with those grants as its access ACL, and no other ACL.
+ParentFolder with_grants(ParentFolder folder, const Grants& grants) {
+  mode_t mask = grants.size() > 1 ? folder.mode & S_IRWXO : 0;
+  for (const auto& [who, permissions] : grants) mask |= permissions;
+  folder.mode = (folder.mode & ~S_IRWXG) | mask << kGroupShift;
+  std::string xattrs;
+  if (grants.size() > 1) add_xattr(xattrs, kAccessAcl, acl_for(folder, grants));
+  folder.acl = to_base64(as_bytes(xattrs));
+  return folder;
+}
+
+bool passes(mode_t permissions) {
+  return (permissions & ACL_EXECUTE) != 0;
+}
+
+struct Person {
+  uint32_t user = kUnlisted;
+  /// The groups that it is in without being listed, on a host where they may have such members.
+  std::set<uint32_t> groups = {};
+};
+
+/// Decides as the kernel of the folder's host would.
+struct Rules {
+  explicit Rules(const ParentFolder& like) : folder(like), grants(grants_of(like)) {}
+
+  const std::vector<uint32_t>& members(uint32_t group) {
+    const auto [at, is_new] = folder.members.try_emplace(group);
+    return is_new ? at->second = members_of(group) : at->second;
+  }
+  bool lists(uint32_t group, uint32_t user) {
+    return std::ranges::count(members(group), user) != 0;
+  }
+  [[nodiscard]] bool admits(const Grantee& who) const {
+    return grants.contains(who) && passes(grants.at(who));
+  }
+
+  /// Empty: the permissions of other users apply.
+  Grants matching(const Person& person) {
+    if (const auto own = grants.find({ACL_USER, person.user}); own != grants.end()) return {*own};
+    Grants out = grants;
+    std::erase_if(out, [&](const auto& grant) {
+      const auto [tag, id] = grant.first;
+      return tag != ACL_GROUP || !((person.user != kUnlisted && lists(id, person.user)) ||
+                                   (person.groups.contains(id) && lists(id, kUnlisted)));
+    });
+    return out;
+  }
+
+  mode_t permissions(const Person& person) {
+    if (person.user == 0 || person.user == folder.uid) return S_IRWXO;
+    const Grants all = matching(person);
+    mode_t out = all.empty() ? folder.mode & S_IRWXO : 0;
+    for (const auto& [who, granted] : all) out |= granted;
+    return out;
+  }
+
+  ParentFolder folder;  ///< `grants` replaces its ACL and its group's permissions
+  Grants grants;
+};
+
+/// A folder of this host, and one of the source that it has to stand in for.
+class Comparison {
+ public:
+  Comparison(const ParentFolder& folder, const ParentFolder& original)
+      : here_(folder), there_(original) {
+    for (Rules* rules : {&here_, &there_})
+      for (const auto& [who, permissions] : rules->grants) {
+        if (who.first == ACL_USER) users_.insert(who.second);
+        if (who.first != ACL_GROUP) continue;
+        for (Rules* host : {&here_, &there_})
+          users_.insert(host->members(who.second).begin(), host->members(who.second).end());
+        // Such a member there is one here too, if it has an account here at all.
+        if (there_.lists(who.second, kUnlisted) && !here_.lists(who.second, kUnlisted))
+          here_.folder.members[who.second].push_back(kUnlisted);
+        if (here_.lists(who.second, kUnlisted)) unlisted_.insert(who.second);
+      }
+  }
+
+  /// As in `strangers_in`.
+  mode_t strangers() {
+    mode_t out = 0;
+    for (const uint32_t user : users_)
+      for (const Person& person : strangers(user))
+        out |= here_.matching(person).empty() ? S_IRWXO : S_IRWXG;
+    return out;
+  }
+
+  /// The folder without them.
+  ParentFolder narrowed(bool admits) {
+    Rules before = here_;
+    const bool open = passes(there_.folder.mode);
+    if (!open) here_.folder.mode &= ~S_IRWXO;
+    for (const auto& [who, permissions] : there_.grants) {
+      const mode_t had = before.permissions(who.first == ACL_USER ? Person{who.second} : Person{});
+      if (open && !passes(permissions)) here_.grants[who] = 0;
+      if (admits && passes(permissions) && passes(had) && who.second != 0 &&
+          who != Grantee{ACL_USER, here_.folder.uid})
+        here_.grants.try_emplace(who, had);
+    }
+    while (strangers() != 0)
+      for (const uint32_t user : users_)
+        if (const auto all = strangers(user); !all.empty()) shut_out(all.front());
+    if (admits) users_.insert(there_.folder.uid);
+    for (const uint32_t user : admits ? users_ : std::set<uint32_t>{}) {
+      if (user == kUnlisted || passes(here_.permissions({user}))) continue;
+      const Grants closed = here_.grants;
+      here_.grants[{ACL_USER, user}] = before.permissions({user});
+      if (!here_.admits({ACL_USER, user}) || !strangers(user).empty()) here_.grants = closed;
+    }
+    return with_grants(here_.folder, here_.grants);
+  }
+
+ private:
+  /// One group may admit the user here while another keeps it out there, so two are enough.
+  std::vector<Person> strangers(uint32_t user) {
+    std::vector<Person> out = {{user}};
+    for (auto one = unlisted_.begin(); one != unlisted_.end(); ++one)
+      for (auto other = one; other != unlisted_.end(); ++other)
+        out.push_back({user, {*one, *other}});
+    std::erase_if(out, [&](const Person& person) {
+      return user == here_.folder.uid || !passes(here_.permissions(person)) ||
+             passes(there_.permissions(person));
+    });
+    return out;
+  }
+
+  /// Denies a known user by name, unless the entry that admits it has no use for anybody else.
+  void shut_out(const Person& person) {
+    const bool known = person.user != kUnlisted && !passes(there_.permissions({person.user}));
+    const Grants entries = here_.matching(person);
+    if (entries.empty()) here_.grants[{ACL_USER, person.user}] = 0;
+    for (const auto& [who, permissions] : entries) {
+      if (!passes(permissions)) continue;
+      if (known && (passes(there_.folder.mode) || there_.admits(who))) {
+        here_.grants[{ACL_USER, person.user}] = 0;
+        continue;
+      }
+      here_.grants.erase(who);
+      // The entry of the folder's group can only be emptied, which would keep all its members out.
+      if (who == Grantee{ACL_GROUP, here_.folder.gid} && passes(here_.folder.mode))
+        here_.folder.gid = there_.folder.gid;
+      here_.grants.try_emplace({ACL_GROUP, here_.folder.gid},
+                               who.second == here_.folder.gid ? 0 : here_.folder.mode & S_IRWXO);
+    }
+  }
+
+  Rules here_;
+  Rules there_;
+  std::set<uint32_t> users_ = {kUnlisted};
+  std::set<uint32_t> unlisted_;  ///< the groups that may have such members
+};
 
 }  // namespace
 
@@ -165,26 +315,36 @@ bool may_write(uid_t user, const std::string& path) {
   return (info.st_mode & S_ISVTX) == 0 &&
          ((info.st_mode & S_IWOTH) != 0 ||
           ((info.st_mode & S_IWGRP) != 0 &&
-           members_of(info.st_gid).contains(std::to_string(user))));
+           std::ranges::count(members_of(info.st_gid), user) != 0));
 }
 
 bool has_other_members(gid_t group, uid_t owner) {
-  std::set<std::string> members = members_of(group);
-  for (const uid_t user : {uid_t{0}, owner}) members.erase(std::to_string(user));
-  return !members.empty();
+  return std::ranges::any_of(members_of(group),
+                             [&](uint32_t user) { return user != 0 && user != owner; });
+}
+
+bool is_private(const ParentFolder& folder) {
+  return !passes(folder.mode) || std::ranges::any_of(grants_of(folder), [](const auto& grant) {
+    return !passes(grant.second);
+  });
+}
+
+ParentFolder with_members(ParentFolder folder) {
+  folder.members.clear();
+  for (const auto& [who, permissions] : is_private(folder) ? grants_of(folder) : Grants{}) {
+    if (who.first != ACL_GROUP) continue;
+    std::vector<uint32_t>& members = folder.members[who.second] = members_of(who.second);
+    if (members.size() > kMaxMembers) members.resize(kMaxMembers), members.back() = kUnlisted;
+  }
+  return folder;
 }
 
 ParentFolder as_folder(ParentFolder file) {
-  if ((file.mode & S_IRWXG) != 0) file.mode |= S_IXGRP;
-  if ((file.mode & S_IRWXO) != 0) file.mode |= S_IXOTH;
-  if (file.acl.empty()) return file;
   Grants grants = grants_of(file);
   for (auto& [who, permissions] : grants)
     if (permissions != 0) permissions |= ACL_EXECUTE;
-  std::string xattrs;
-  add_xattr(xattrs, kAccessAcl, closed_acl(file, std::move(grants)));
-  file.acl = to_base64(as_bytes(xattrs));
-  return file;
+  if ((file.mode & S_IRWXO) != 0) file.mode |= S_IXOTH;
+  return with_grants(std::move(file), grants);
 }
 
 ParentFolder access_of(int fd) {
@@ -196,27 +356,66 @@ ParentFolder access_of(int fd) {
 }
 
 mode_t strangers_in(const ParentFolder& folder, const ParentFolder& original) {
-  return ((folder.mode & S_IXOTH) != 0 ? S_IRWXO : 0) |
-         (grants_to_strangers(folder, original).empty() ? 0 : S_IRWXG);
+  return is_private(original) ? Comparison(folder, original).strangers() : 0;
 }
 
-bool shut_out_strangers(int fd, const ParentFolder& original, bool admits) {
-  const ParentFolder folder = access_of(fd);
-  const Grants removed = grants_to_strangers(folder, original);
-  Grants grants = grants_of(folder);
-  for (const auto& [who, permissions] : removed) grants.erase(who);
-  for (const Grantee& who : admits ? admitted_by(original) : std::set<Grantee>{}) {
-    if (who.second == 0 || who == Grantee{ACL_USER, folder.uid}) continue;
-    mode_t had = folder.mode & S_IRWXO;
-    for (const auto& [group, permissions] : removed)
-      if (who.first == ACL_USER && users_of(group).contains(std::to_string(who.second)))
-        had |= permissions;
-    if ((had & ACL_EXECUTE) != 0) grants.try_emplace(who, had);
+bool stands_in(const ParentFolder& folder, const ParentFolder& original) {
+  return strangers_in(folder, original) == 0 &&
+         (!passes(original.mode) || passes(Rules(original).permissions({folder.uid})));
+}
+
+ParentFolder without_strangers(const ParentFolder& folder, const ParentFolder& original,
+                               bool admits) {
+  ParentFolder out = Comparison(folder, original).narrowed(admits);
+  out.members.clear();
+  return out;
+}
+
+bool shut_out_strangers(int fd, const std::vector<ParentFolder>& originals, bool admits,
+                        const std::optional<ParentFolder>& like) {
+  struct stat info {};
+  if (fstat(fd, &info) != 0) return false;
+  const ParentFolder before = like.value_or(access_of(fd));
+  ParentFolder closed = before;
+  mode_t strangers = 0;
+  for (const ParentFolder& original : originals) {
+    strangers |= strangers_in(before, original);
+    closed = without_strangers(closed, original, admits);
   }
-  const std::string acl = closed_acl(folder, std::move(grants));
-  return (fsetxattr(fd, kAccessAcl, acl.data(), acl.size(), 0) == 0 ||
-          fchmod(fd, folder.mode & ~strangers_in(folder, original)) == 0) &&
-         fsync(fd) == 0;
+  const bool executes = S_ISDIR(info.st_mode) || (info.st_mode & S_IXUSR) != 0;
+  const mode_t kept = executes ? ALLPERMS : ALLPERMS & ~(S_IXGRP | S_IXOTH);
+  Grants grants = grants_of(closed);
+  for (auto& [who, permissions] : grants) permissions &= kept;
+  closed.mode &= kept;
+  const std::string acl = acl_for(closed, grants);
+  // Without ACLs, only a whole class of users can be kept out.
+  if (fsetxattr(fd, kAccessAcl, acl.data(), acl.size(), 0) != 0 && grants.size() > 1)
+    closed = before, closed.mode &= kept & ~strangers;
+  return ((closed.uid == info.st_uid && closed.gid == info.st_gid) ||
+          fchown(fd, closed.uid, closed.gid) == 0) &&
+         fchmod(fd, closed.mode) == 0 && fsync(fd) == 0;
+}
+
+std::string closing_command(const std::string& path, const ParentFolder& folder,
+                            const ParentFolder& original) {
+  const std::string name = " " + shell_word(path);
+  if (!passes(original.mode))
+    return ((strangers_in(folder, original) & S_IRWXG) != 0 ? "chmod go-rwx" : "chmod o-rwx") +
+           name;
+  const auto letters = [](mode_t permissions) {
+    return std::string((permissions & ACL_READ) != 0 ? "r" : "-") +
+           ((permissions & ACL_WRITE) != 0 ? "w" : "-") + (passes(permissions) ? "X" : "-");
+  };
+  const ParentFolder closed = without_strangers(folder, original, true);
+  std::string out =
+      closed.gid == folder.gid ? "" : "chgrp " + std::to_string(closed.gid) + name + " && ";
+  if (closed.acl.empty() && folder.acl.empty()) return out + "chmod g-rwx" + name;
+  out += "setfacl --set u::" + letters(closed.mode >> kOwnerShift);
+  for (const auto& [who, permissions] : grants_of(closed))
+    out += (who.first == ACL_USER ? ",u:" : ",g:") +
+           (who == Grantee{ACL_GROUP, closed.gid} ? "" : std::to_string(who.second)) + ":" +
+           letters(permissions);
+  return out + ",o::" + letters(closed.mode) + ",m::" + letters(closed.mode >> kGroupShift) + name;
 }
 
 }  // namespace kith::volumes

@@ -4,7 +4,9 @@
 
 #include <sys/types.h>
 
+#include <optional>
 #include <string>
+#include <vector>
 
 #include "base/result.h"
 #include "state/file_bundle.h"
@@ -18,19 +20,37 @@ namespace kith::volumes {
 
 /// As the owner, by /etc/group, or as anyone. A folder like /tmp counts only for its owner.
 [[nodiscard]] bool may_write(uid_t user, const std::string& path);
-/// By /etc/passwd and /etc/group. Neither root nor `owner` counts.
+/// Neither root nor `owner` counts. It may have some if /etc/group lacks it, or if the host has
+/// other sources of accounts.
 [[nodiscard]] bool has_other_members(gid_t group, uid_t owner);
+
+/// Whether it keeps anybody out: other users, its group, or a user or group that its ACL names.
+[[nodiscard]] bool is_private(const ParentFolder& folder);
+/// For another host: with this host's members of its groups, if it is private. The highest ID
+/// stands for members that are not listed. A group without an entry has the members of the reading
+/// host.
+[[nodiscard]] ParentFolder with_members(ParentFolder folder);
 
 /// The access to a file as that to a folder: whoever may do anything with it passes.
 [[nodiscard]] ParentFolder as_folder(ParentFolder file);
 /// Of an open folder, or of an open file `as_folder`.
 [[nodiscard]] ParentFolder access_of(int fd);
-/// Those who pass this host's `folder`, and not the private `original`: S_IRWXO for other users,
-/// and S_IRWXG for the group or an entry of the ACL. Root and the folder's owner never count.
+/// Those who may pass this host's `folder`, and not `original`: S_IRWXO as other users, and S_IRWXG
+/// by the group or an entry of the ACL. Root and the folder's owner never count.
 [[nodiscard]] mode_t strangers_in(const ParentFolder& folder, const ParentFolder& original);
-/// Takes their permissions from an open folder, and keeps its owner and group. With `admits`, those
-/// who pass `original` keep what they had, in an ACL if the file system has those. Durable when it
-/// returns. False, with errno.
-[[nodiscard]] bool shut_out_strangers(int fd, const ParentFolder& original, bool admits);
+/// It has none, and `original` does not single out its owner.
+[[nodiscard]] bool stands_in(const ParentFolder& folder, const ParentFolder& original);
+/// The folder without their permissions, and without a default ACL. With `admits`, those who pass
+/// `original` keep what they had. It keeps its owner, and its group unless that is the way by which
+/// the members of a denied group could pass.
+[[nodiscard]] ParentFolder without_strangers(const ParentFolder& folder,
+                                             const ParentFolder& original, bool admits);
+/// The same for an open file or folder, which keeps its default ACL. `like`: the access to begin
+/// with instead of its own, as from `access_of`. Durable when it returns. False, with errno.
+[[nodiscard]] bool shut_out_strangers(int fd, const std::vector<ParentFolder>& originals,
+                                      bool admits, const std::optional<ParentFolder>& like = {});
+/// A shell command that keeps them out of the `folder` at `path`.
+[[nodiscard]] std::string closing_command(const std::string& path, const ParentFolder& folder,
+                                          const ParentFolder& original);
 
 }  // namespace kith::volumes

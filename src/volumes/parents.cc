@@ -80,15 +80,6 @@ void add_guard(std::optional<ParentFolder>& guard, ParentFolder inner) {
   guard = std::move(inner);
 }
 
-mode_t shut_out(const std::string& path, const ParentFolders& source) {
-  std::vector<std::string> folders = folders_above(path);
-  folders.push_back(path + "/..");
-  mode_t bits = 0;
-  for (const std::string& folder : folders)
-    if (source.contains(folder)) bits |= shut_out_by_mode(source.at(folder).mode);
-  return bits;
-}
-
 /// A new folder makes up for the protection that this host's existing ones lack.
 ParentFolder guarding(const std::string& folder, const ParentFolders& source) {
   std::optional<ParentFolder> guard = guard_of(folder, source);
@@ -152,13 +143,21 @@ std::string counterpart(const std::string& named, const std::string& real) {
   return {};
 }
 
-bool stands_in(const ParentFolders& folders, const ParentFolder& original) {
-  return std::ranges::any_of(
-      folders, [&](const auto& one) { return strangers_in(one.second, original) == 0; });
+bool has_stand_in(const ParentFolders& folders, const ParentFolder& original) {
+  return std::ranges::any_of(folders,
+                             [&](const auto& one) { return stands_in(one.second, original); });
 }
 
-/// It has only the copier's own names and folders, and belongs to no other user than the source's.
-bool is_unused_parent(const std::string& folder, const ParentFolders& source, int depth = 8) {
+/// The folders that really hold `path` on this host, with those of `instead` in their places.
+ParentFolders real_parents(const std::string& path, ParentFolders instead = {}) {
+  instead.merge(named_parents(resolved(path).value_or(path)));
+  return instead;
+}
+
+/// It has only `copies` and the copier's own names and folders, and belongs to no other user than
+/// the source's.
+bool is_unused_parent(const std::string& folder, const ParentFolders& source,
+                      const std::vector<std::string>& copies, int depth = 8) {
   const Fd opened = open_folder(AT_FDCWD, folder);
   struct stat info {};
   const auto is_owner = [&](const auto& one) { return one.second.uid == info.st_uid; };
@@ -168,7 +167,8 @@ bool is_unused_parent(const std::string& folder, const ParentFolders& source, in
   const auto check = [&](std::string_view name) -> Status {
     const std::string path = folder + "/" + std::string(name);
     return is_work_folder(name) || name.ends_with(".kith-copy-stage") || is_standby_marker(path) ||
-                   is_unused_parent(path, source, depth - 1)
+                   root_above(copies, path.substr(0, path.find(".kith-kept-"))) != nullptr ||
+                   is_unused_parent(path, source, copies, depth - 1)
                ? Status{}
                : fail("it has files");
   };
@@ -176,19 +176,53 @@ bool is_unused_parent(const std::string& folder, const ParentFolders& source, in
 }
 
 /// The outermost one that is not above the source's private folder; empty if there is none.
-std::string closable_parent(const std::string& path, const ParentFolders& source) {
+std::string closable_parent(const std::string& path, const ParentFolders& source,
+                            const std::vector<std::string>& copies = {}) {
   const std::vector<std::string> named = folders_above(path);
   const auto closed = std::ranges::find_if(named, [&](const std::string& folder) {
-    return source.contains(folder) && shut_out_by_mode(source.at(folder).mode) != 0;
+    return source.contains(folder) && is_private(source.at(folder));
   });
   const std::string real = resolved(path).value_or(path);
   const std::string limit =
       closed == named.end() ? parent_of(real) : resolved(*closed).value_or(*closed);
   for (const std::string& folder : folders_above(real))
     if ((path_within(folder, limit) || folder == parent_of(real)) && !is_shared_folder(folder) &&
-        is_unused_parent(folder, source))
+        is_unused_parent(folder, source, copies))
       return folder;
   return {};
+}
+
+/// `instead`: as for `real_parents`.
+std::vector<Opening> openings_with(const std::string& path, const ParentFolders& source,
+                                   const ParentFolders& instead) {
+  std::vector<std::string> named = folders_above(path);
+  std::ranges::reverse(named);
+  named.push_back(path + "/..");
+  std::erase_if(named, [&](const std::string& folder) {
+    return !source.contains(folder) || !is_private(source.at(folder));
+  });
+  std::vector<Opening> out;
+  if (named.empty()) return out;
+  const std::string real = resolved(path).value_or(path);
+  const ParentFolders here = real_parents(path, instead);
+  for (const std::string& name : named) {
+    Opening one{source.at(name), counterpart(name, real)};
+    if (const auto open = here.find(one.folder.empty() ? real : one.folder); open != here.end())
+      one.access = open->second;
+    if (!has_stand_in(here, one.original) && one.users() != 0) out.push_back(std::move(one));
+  }
+  return out;
+}
+
+void close_folder(const std::string& path, const Opening& opening, bool mounted) {
+  const auto opened = open_trusted_folder(opening.folder);
+  if (!opened) return log_closing(opening.folder, path, {}, errno);
+  const ParentFolder before = access_of(opened->get());
+  if (strangers_in(before, opening.original) == 0) return;
+  // If another user owns it here, the original's IDs may well be those of other people.
+  const bool admits = mounted || before.uid == 0 || before.uid == opening.original.uid;
+  const bool closed = shut_out_strangers(opened->get(), {opening.original}, admits);
+  log_closing(opening.folder, path, before, closed ? 0 : errno);
 }
 
 /// False, with errno.
@@ -238,14 +272,26 @@ Status check_fstab(const std::string& path) {
 
 ParentFolders parents_of(const std::string& path) {
   ParentFolders out = named_parents(path);
-  const std::string real = resolved(path).value_or(path);
-  if (real == path) return out;
-  if (const ParentFolders hidden = named_parents(real);
-      (shut_out(real, hidden) & ~shut_out(path, out)) != 0) {
-    ParentFolder& guard = out[path + "/.."] = *guard_of(real, hidden);
-    guard.mode &= ~shut_out_here(path);
+  if (const std::string real = resolved(path).value_or(path); real != path) {
+    const ParentFolders hidden = named_parents(real);
+    std::optional<ParentFolder> guard;
+    for (const auto& [name, folder] : hidden) {
+      if (!is_private(folder) || has_stand_in(out, folder)) continue;
+      guard =
+          without_strangers(guard.value_or(guard_of(real, hidden).value_or(folder)), folder, false);
+      guard->mount = false;
+    }
+    if (guard) out[path + "/.."] = *guard;
   }
+  for (auto& [name, folder] : out) folder = with_members(folder);
   return out;
+}
+
+bool has_private_parent(const std::string& path) {
+  return std::ranges::any_of(folders_above(resolved(path).value_or(path)), [](const auto& folder) {
+    const auto opened = open_root(folder);
+    return opened && is_private(access_of(opened->get()));
+  });
 }
 
 ParentFolders parents_of(const std::vector<StorageItem>& items, bool tops) {
@@ -254,8 +300,7 @@ ParentFolders parents_of(const std::vector<StorageItem>& items, bool tops) {
     if (item.kind != StorageItem::Kind::kPath) continue;
     out.merge(parents_of(item.name));
     const Fd top(tops ? open(item.name.c_str(), O_RDONLY | O_NONBLOCK | O_CLOEXEC) : -1);
-    if (const ParentFolder own = access_of(top.get()); shut_out_by_mode(own.mode) != 0)
-      out[item.name + "/."] = own;
+    if (const ParentFolder own = access_of(top.get()); is_private(own)) out[item.name + "/."] = own;
   }
   return out;
 }
@@ -309,6 +354,27 @@ void close_parents(const std::string& path, const ParentFolders& source) {
   for (const Opening& left : openings(path, source)) close_opening(path, {left.original, folder});
 }
 
+void close_copies(const std::string& path, const ParentFolders& source,
+                  const std::vector<std::string>& copies) {
+  const std::vector<Opening> all = openings(path, source);
+  const std::string own = all.empty() ? "" : closable_parent(path, source, copies);
+  for (const Opening& one : all)
+    close_opening(path, {one.original, own.empty() ? one.folder : own}, !own.empty());
+}
+
+std::vector<ParentFolder> close_ahead(const std::string& path, const ParentFolders& source,
+                                      const ParentFolder& next) {
+  const std::string parent = parent_of(resolved(path).value_or(path));
+  std::vector<ParentFolder> left;
+  for (const Opening& one : openings_with(path, source, {{parent, next}}))
+    if (one.folder == parent)
+      left.push_back(one.original);
+    else if (!one.folder.empty() &&
+             !has_stand_in(real_parents(path, {{parent, next}}), one.original))
+      close_folder(path, one, true);
+  return left;
+}
+
 std::optional<ParentFolder> guard_of(const std::string& path, const ParentFolders& source) {
   std::vector<std::string> folders = folders_above(path);
   folders.push_back(path + "/..");
@@ -336,34 +402,23 @@ mode_t shut_out_here(const std::string& path) {
   return bits;
 }
 
+bool is_guarded(const std::string& path, const ParentFolder& original) {
+  return has_stand_in(real_parents(path), original);
+}
+
+mode_t Opening::users() const {
+  return strangers_in(access, original);
+}
+
 std::string Opening::command(const std::string& path) const {
-  return ((users & S_IRWXG) != 0 ? "chmod go-rwx " : "chmod o-rwx ") +
-         shell_word(folder.empty() ? path : folder);
+  return closing_command(folder.empty() ? path : folder, access, original);
 }
 
 std::vector<Opening> openings(const std::string& path, const ParentFolders& source,
                               std::optional<ParentFolder> top) {
-  std::vector<std::string> named = folders_above(path);
-  std::ranges::reverse(named);
-  named.push_back(path + "/..");
-  std::erase_if(named, [&](const std::string& folder) {
-    return !source.contains(folder) || shut_out_by_mode(source.at(folder).mode) == 0;
-  });
-  std::vector<Opening> out;
-  if (named.empty()) return out;
-  const std::string real = resolved(path).value_or(path);
-  ParentFolders here = named_parents(real);
   if (!top && source.contains(path + "/.")) top = source.at(path + "/.");
-  if (top) here[real] = *top;
-  for (const std::string& name : named) {
-    const ParentFolder& original = source.at(name);
-    if (stands_in(here, original)) continue;
-    const std::string folder = counterpart(name, real);
-    const auto open = here.find(folder.empty() ? real : folder);
-    out.push_back(
-        {original, folder, open == here.end() ? S_IRWXO : strangers_in(open->second, original)});
-  }
-  return out;
+  return openings_with(
+      path, source, top ? ParentFolders{{resolved(path).value_or(path), *top}} : ParentFolders{});
 }
 
 std::vector<Opening> lasting_openings(const std::string& path, const ParentFolders& source,
@@ -376,16 +431,8 @@ std::vector<Opening> lasting_openings(const std::string& path, const ParentFolde
 }
 
 void close_opening(const std::string& path, const Opening& opening, bool mounted) {
-  const ParentFolder& original = opening.original;
-  if (opening.folder.empty() || stands_in(named_parents(resolved(path).value_or(path)), original))
-    return;
-  const auto opened = open_trusted_folder(opening.folder);
-  if (!opened) return log_closing(opening.folder, path, {}, errno);
-  const ParentFolder before = access_of(opened->get());
-  // If another user owns it here, the original's IDs may well be those of other people.
-  const bool admits = mounted || before.uid == 0 || before.uid == original.uid;
-  const bool closed = shut_out_strangers(opened->get(), original, admits);
-  log_closing(opening.folder, path, before, closed ? 0 : errno);
+  if (!opening.folder.empty() && !is_guarded(path, opening.original))
+    close_folder(path, opening, mounted);
 }
 
 void log_closing(const std::string& closed, const std::string& path, const ParentFolder& before,

@@ -26,6 +26,8 @@ namespace kith::volumes {
 [[nodiscard]] ParentFolders parents_of(const std::string& path);
 /// With `tops`, `PATH/.` stands for an item that itself keeps other users out.
 [[nodiscard]] ParentFolders parents_of(const std::vector<StorageItem>& items, bool tops);
+/// Whether a folder that really holds `path` keeps anybody out.
+[[nodiscard]] bool has_private_parent(const std::string& path);
 
 /// Fails if the folder for `path` seems to be on a disk that is not mounted.
 [[nodiscard]] Status check_parents(const std::string& path, const ParentFolders& source);
@@ -35,9 +37,17 @@ namespace kith::volumes {
 [[nodiscard]] Status make_parents(const std::string& path, const ParentFolders& source);
 /// If `path` is exposed, closes a folder above it in which this host has no files of its own.
 void close_parents(const std::string& path, const ParentFolders& source);
+/// For an exposed `path` that is in its place already: closes a folder that has only `copies`,
+/// which are paths without links, or else that of each opening.
+void close_copies(const std::string& path, const ParentFolders& source,
+                  const std::vector<std::string>& copies);
+/// Before the parent of `path` gets the access `next`: closes the folders further out that then
+/// have to stand in for the source's. Returns those that only the parent itself can stand in for.
+[[nodiscard]] std::vector<ParentFolder> close_ahead(const std::string& path,
+                                                    const ParentFolders& source,
+                                                    const ParentFolder& next);
 
-/// Stands for all the folders above `path` that keep other users out on the source. None: all may
-/// pass.
+/// Stands for all the folders above `path` whose modes keep other users out on the source.
 [[nodiscard]] std::optional<ParentFolder> guard_of(const std::string& path,
                                                    const ParentFolders& source);
 /// A folder or file that keeps out whom `guard` does, and stays open to its owner and its group.
@@ -46,6 +56,8 @@ void close_parents(const std::string& path, const ParentFolders& source);
 /// Those whom the folders keep out that really hold `path` on this host: S_IRWXO for other users,
 /// and S_IRWXG for the group.
 [[nodiscard]] mode_t shut_out_here(const std::string& path);
+/// Whether one of those folders stands in for `original`.
+[[nodiscard]] bool is_guarded(const std::string& path, const ParentFolder& original);
 
 /// A private folder of the source that nothing on this host stands in for.
 struct Opening {
@@ -53,9 +65,11 @@ struct Opening {
   /// The one to close, without links. Empty: all that could be are shared ones like /srv, so only
   /// the data itself is left.
   std::string folder;
-  mode_t users = 0;  ///< as from `strangers_in`
+  ParentFolder access = {S_IRWXU | S_IROTH | S_IXOTH | S_IRGRP | S_IXGRP};  ///< of that one now
 
-  /// The `chmod` that closes it. `path`: of the data.
+  /// As from `strangers_in`.
+  [[nodiscard]] mode_t users() const;
+  /// The command that closes it. `path`: of the data.
   [[nodiscard]] std::string command(const std::string& path) const;
 };
 /// Lists what lets users reach `path` on this host, and not on the source; the innermost first.

@@ -144,6 +144,25 @@ TEST_CASE_FIXTURE(Parent, "rest: a private folder closes the host's own that it 
   CHECK((fs::status(at(other, "media")).permissions() & fs::perms::others_all) == fs::perms::none);
 }
 
+TEST_CASE_FIXTURE(Parent, "rest: its folder is never more open than the one above the original") {
+  if (!start()) return;
+  const auto is_open = [](const std::string& path) {
+    return (fs::status(path).permissions() & fs::perms::others_exec) != fs::perms::none;
+  };
+  for (const std::string& name : {std::string("dns"), "media/own" + kOddName})
+    fs::remove_all(at(other, name));
+  for (const std::string& path : {trees.top, other.own_folder, at(home)})
+    fs::permissions(path, fs::perms(0755));
+  for (const std::string& path : {home.own_folder, at(other)})
+    fs::permissions(path, fs::perms(0700));
+  if (!is_open(parent_of(trees.top))) return test::skipped("this needs a public TMPDIR");
+  close(home, other);
+  renames_until_failure = 1;
+  CHECK(ask(other, promotion(home)).error != "");
+  REQUIRE(files_in(at(other)).size() == 1);
+  CHECK_FALSE((is_open(at(other)) && is_open(other.own_folder)));
+}
+
 TEST_CASE_FIXTURE(Parent, "rest: one that is claimed anew elsewhere leaves the home its files") {
   if (!start()) return;
   run(other, {.kind = Job::kDiscard, .items = {}});

@@ -3,11 +3,14 @@
 #include <doctest/doctest.h>
 #include <grp.h>
 #include <linux/fs.h>
+#include <linux/posix_acl.h>
 #include <sys/ioctl.h>
 #include <sys/wait.h>
+#include <sys/xattr.h>
 #include <unistd.h>
 
 #include <filesystem>
+#include <random>
 
 #include "../skip.h"
 #include "copiers.h"
@@ -28,19 +31,38 @@ unsigned mode_at(const std::string& path) {
 }
 
 ParentFolder access_at(const std::string& path) {
-  return parents_of(path + "/name").at(path);
+  return access_of(open_root(path)->get());
 }
 
 /// Asks the kernel.
-bool reads(uid_t user, gid_t group, const std::string& path) {
+bool reads(uid_t user, gid_t group, const std::string& path, const std::vector<gid_t>& more = {}) {
   const pid_t child = fork();
   if (child == 0)
-    _exit(setgroups(0, nullptr) != 0 || setgid(group) != 0 || setuid(user) != 0 ? 2
-          : access(path.c_str(), R_OK) == 0                                     ? 0
-                                                                                : 1);
+    _exit(setgroups(more.size(), more.data()) != 0 || setgid(group) != 0 || setuid(user) != 0 ? 2
+          : access(path.c_str(), R_OK) == 0                                                   ? 0
+                                                                                              : 1);
   int status = 0;
   REQUIRE((waitpid(child, &status, 0) == child && WIFEXITED(status) && WEXITSTATUS(status) < 2));
   return WEXITSTATUS(status) == 0;
+}
+
+/// The permissions of users and groups, by their IDs.
+using Named = std::map<uint32_t, unsigned>;
+
+/// As setfacl would.
+void set_acl(const std::string& path, unsigned mode, const Named& users, const Named& groups = {}) {
+  std::vector<uint32_t> words = {2};
+  const auto add = [&](unsigned tag, unsigned permissions, uint32_t id = UINT32_MAX) {
+    words.insert(words.end(), {tag | (permissions & 7) << 16, id});
+  };
+  add(ACL_USER_OBJ, mode >> 6);
+  for (const auto& [id, permissions] : users) add(ACL_USER, permissions, id);
+  add(ACL_GROUP_OBJ, mode >> 3);
+  for (const auto& [id, permissions] : groups) add(ACL_GROUP, permissions, id);
+  if (!users.empty() || !groups.empty()) add(ACL_MASK, 5);
+  add(ACL_OTHER, mode);
+  REQUIRE(setxattr(path.c_str(), "system.posix_acl_access", words.data(), words.size() * 4, 0) ==
+          0);
 }
 
 /// The user nobody, and the group in which /etc/passwd has it.
@@ -59,6 +81,12 @@ struct OpenHost : Trees {
            (test::skipped("this needs root, and a public TMPDIR on ext4, XFS or Btrfs"), false);
   }
   void share_parent() const { put_file(parent + "/notes", "of this host"); }
+  /// The source's parent is a folder like that.
+  void guard_source(unsigned mode, gid_t group, const Named& users, const Named& groups = {}) {
+    REQUIRE(chown(source.c_str(), 1234, group) == 0);
+    set_acl(source, mode, users, groups);
+    parents[parent] = parents_of(source + "/name").at(source);
+  }
   /// The error.
   std::string connect(bool exact = true) {
     OpCallback unheard;
@@ -137,7 +165,7 @@ TEST_CASE_FIXTURE(OpenHost, "privacy: a parent folder without files becomes like
   receive();
   CHECK(exposure() == "");
   CHECK(promote() == "");
-  CHECK(parents_of(item.name).at(parent) == parents.at(parent));
+  CHECK(access_at(parent) == parents.at(parent));
   CHECK(mode_at(copy) == 0755);
   CHECK(mode_at(item.name) == 0755);
 }
@@ -243,7 +271,7 @@ TEST_CASE_FIXTURE(OpenHost, "privacy: a group or an ACL admits only whom the ori
     fs::permissions(parent, fs::perms(0750));
   }
   SUBCASE("the parent's ACL") {
-    REQUIRE(shut_out_strangers(open_root(parent)->get(), {0700, kNobody}, true));
+    REQUIRE(shut_out_strangers(open_root(parent)->get(), {{0700, kNobody}}, true));
     REQUIRE(chown(parent.c_str(), 1234, 1234) == 0);
   }
   REQUIRE(reads(kNobody, kNobody, parent));
@@ -285,6 +313,145 @@ TEST_CASE_FIXTURE(OpenHost, "privacy: the innermost private folder is closed, or
   CHECK((fs::exists(env) && !reads(kNobody, kNobody, env)));
   for (const std::string& folder : {top, copy, parent})
     CHECK(mode_at(folder) == (folder == closed ? 0750U : 0755U));
+}
+
+TEST_CASE_FIXTURE(OpenHost, "privacy: whom the original singles out stays out, and nobody else") {
+  if (!usable()) return;
+  const auto check = [&] {
+    receive();
+    CHECK(promote() == "");
+    CHECK_FALSE(reads(4321, 2345, env));
+    CHECK((reads(1234, 1234, env) && reads(5678, 5678, env) && reads(5678, 0, env)));
+    CHECK(exposure() == "");
+  };
+  const auto in_each_place = [&] {
+    SUBCASE("the parent has no files") {}
+    SUBCASE("the parent is missing") {
+      fs::remove(parent);
+    }
+    SUBCASE("the parent has files, and is mounted") {
+      share_parent();
+      define(parent);
+    }
+    SUBCASE("a project's folder") {
+      share_parent();
+      define(item.name + "/data");
+    }
+    SUBCASE("a mounted folder in a shared one") {
+      share_parent();
+      fs::permissions(parent, fs::perms(01777));
+    }
+    check();
+  };
+  SUBCASE("a user's entry") {
+    guard_source(0755, 0, {{4321, 0}});
+    in_each_place();
+  }
+  SUBCASE("a group's entry") {
+    guard_source(0755, 0, {}, {{2345, 0}});
+    in_each_place();
+  }
+  SUBCASE("mode 705") {
+    guard_source(0705, 2345, {});
+    in_each_place();
+  }
+}
+
+TEST_CASE_FIXTURE(OpenHost, "privacy: a denial is announced, and refuses a move") {
+  if (!usable()) return;
+  share_parent();
+  guard_source(0755, 0, {{4321, 0}});
+  CHECK(has_private_parent(source + "/name"));
+  CHECK(connect(false).ends_with("`setfacl --set u::rwX,u:4321:---,g::r-X,o::r-X,m::r-X " + parent +
+                                 "` there"));
+  set_acl(parent, 0755, {{4321, 0}});
+  CHECK(connect(false) == "");
+}
+
+TEST_CASE_FIXTURE(OpenHost, "privacy: a project's folder loses a denial where a parent has it") {
+  if (!usable()) return;
+  share_parent();
+  guard_source(0755, 0, {{4321, 0}});
+  receive();
+  define(item.name + "/data");
+  CHECK(promote() == "");
+  CopyTops(copier).adjust(item, item.name, false, {});
+  CHECK_FALSE(reads(4321, 4321, env));
+  set_acl(parent, 0755, {{4321, 0}});
+  CopyTops(copier).adjust(item, item.name, false, {});
+  CHECK(access_at(item.name) == ParentFolder{0755, 0, 0});
+}
+
+TEST_CASE_FIXTURE(OpenHost, "privacy: a denial behind a link is sent too") {
+  if (!usable()) return;
+  guard_source(0755, 0, {{4321, 0}});
+  fs::create_symlink(source + "/vault", item.name);
+  parents = parents_of(item.name);
+  fs::remove(item.name);
+  receive();
+  CHECK(promote() == "");
+  CHECK((!reads(4321, 4321, env) && reads(5678, 5678, env)));
+}
+
+TEST_CASE_FIXTURE(OpenHost, "privacy: a group that /etc/group lacks may have members") {
+  if (!usable()) return;
+  guard_source(0750, 2345, {});
+  share_parent();
+  REQUIRE(chown(parent.c_str(), 1234, 3456) == 0);
+  fs::permissions(parent, fs::perms(0750));
+  receive();
+  CHECK(exposure().ends_with("`chmod go-rwx " + parent + "` there"));
+  CHECK(promote() == "");
+  CHECK((reads(1234, 1234, env) && !reads(4321, 3456, env)));
+}
+
+TEST_CASE_FIXTURE(OpenHost,
+                  "privacy: a group admits only those who are its members on the source") {
+  if (!usable()) return;
+  if (!has_other_members(kNobody, 0)) return test::skipped("this needs a user in group 65534");
+  guard_source(0750, kNobody, {});
+  std::vector<uint32_t>& members = parents[parent].members.at(kNobody);
+  REQUIRE(std::erase(members, kNobody) == 1);
+  members.insert(members.begin(), 4321);
+  SUBCASE("the parent has no files") {}
+  SUBCASE("it has some") {
+    share_parent();
+    REQUIRE(chown(parent.c_str(), 1234, kNobody) == 0);
+    fs::permissions(parent, fs::perms(0750));
+  }
+  receive();
+  CHECK(promote() == "");
+  CHECK((reads(1234, 1234, env) && reads(4321, kNobody, env) && !reads(kNobody, kNobody, env)));
+}
+
+TEST_CASE_FIXTURE(OpenHost, "privacy: the kernel admits no stranger to a closed folder") {
+  if (!usable()) return;
+  std::mt19937 random(1);  // NOLINT(cert-msc32-c,cert-msc51-cpp)
+  const auto either = [&](unsigned one, unsigned other) { return random() % 2 == 0 ? one : other; };
+  const auto shuffle = [&](const std::string& path) {
+    Named users;
+    Named groups;
+    for (const uint32_t id : {4001, 4002})
+      for (Named* named : {&users, &groups})
+        if (random() % 4 == 0) (*named)[id] = either(0, 5);
+    REQUIRE(chown(path.c_str(), 0, either(4001, 4003)) == 0);
+    set_acl(path, 0700 | either(0, 050) | either(0, 5), users, groups);
+  };
+  for (int trial = 0; trial < 40; ++trial) {
+    CAPTURE(trial);
+    shuffle(source);
+    shuffle(parent);
+    const ParentFolder original = with_members(access_at(source));
+    const bool was_open = reads(4009, 4009, parent) && reads(4009, 4009, source);
+    if (strangers_in(access_at(parent), original) != 0)
+      REQUIRE(shut_out_strangers(open_root(parent)->get(), {original}, true));
+    CHECK(strangers_in(access_at(parent), original) == 0);
+    CHECK(reads(4009, 4009, parent) == was_open);
+    for (const uid_t user : {4001, 4002, 4009})
+      for (const std::vector<gid_t>& groups : std::vector<std::vector<gid_t>>{
+               {}, {4001}, {4002}, {4003}, {4001, 4002}, {4001, 4003}, {4002, 4003}})
+        CHECK((!reads(user, 4009, parent, groups) || reads(user, 4009, source, groups)));
+  }
 }
 
 TEST_CASE("privacy: no folder of the system is closed") {
@@ -413,7 +580,17 @@ TEST_CASE_FIXTURE(OpenHost, "privacy: a closed folder does not count if a rest w
   REQUIRE(mode_at(item.name) == 0700);
   CHECK(CopyTops(copier).exposure(rest, {}, false, parents_to_match(rest, parents)).ends_with(fix));
   put_file(item.name + "/notes", "of this host");
-  CHECK(parents_to_match(rest, parents).empty());
+  CHECK(CopyTops(copier).exposure(rest, {}, false, parents_to_match(rest, parents)) == "");
+}
+
+TEST_CASE_FIXTURE(OpenHost, "privacy: the folder above is closed before a rest opens its parent") {
+  if (!usable()) return;
+  put_file(item.name + "/notes", "of this host");
+  fs::permissions(item.name, fs::perms(0700));
+  const StorageItem rest{StorageItem::Kind::kPath, item.name + "/.kith-rest-nas"};
+  const ParentFolders noted = parents_to_match(rest, parents);
+  CHECK((close_ahead(rest.name, noted, {0700}).empty() && mode_at(parent) == 0755));
+  CHECK((close_ahead(rest.name, noted, {0755}).empty() && mode_at(parent) == 0750));
 }
 
 }  // namespace kith::volumes::privacy_test

@@ -295,6 +295,50 @@ TEST_CASE_FIXTURE(Host, "project files: a start closes the folder that is privat
   CHECK(sync(true).edits.empty());
 }
 
+TEST_CASE_FIXTURE(Host, "project files: they are closed when the primary closes a folder later") {
+  for (const std::string& path : {top, copy}) fs::permissions(path, fs::perms(0755));
+  if (shut_out_here(folder) != 0) return test::skipped("this needs a public TMPDIR");
+  bundle.parents[folder].mode = 0755;
+  put_file(copy + "/notes", "of this host");
+  REQUIRE(sync().state.ready);
+  std::string closed = folder;
+  std::string guard = copy;
+  SUBCASE("their folder has nothing else") {}
+  SUBCASE("it has a file of this host") {
+    put_file(folder + "/notes", "of this host");
+    closed = copy;
+  }
+  SUBCASE("it is a shared one") {
+    fs::permissions(folder, fs::perms(01777));
+    closed = sites, guard = folder;
+  }
+  bundle.parents[guard] = {0700, getuid(), getgid()};
+  ++bundle.version;
+  for (int pass = 0; pass < 2; ++pass)
+    CHECK(sync().state == ProjectFilesState{.version = 2, .joined = true, .ready = true});
+  for (const std::string& path : {copy, folder, sites})
+    CHECK(((info_of(path).st_mode & S_IRWXO) == 0) == (path == closed));
+  CHECK(sync(true).parents.empty());
+}
+
+TEST_CASE_FIXTURE(Host, "project files: only the primary reports a changed parent folder") {
+  fs::permissions(copy, fs::perms(0755));
+  bundle.parents.merge(parents_of(folder));
+  CHECK(sync(true).parents.empty());
+  fs::permissions(copy, fs::perms(0700));
+  SUBCASE("a standby") {
+    CHECK(sync().parents.empty());
+  }
+  SUBCASE("the primary, until it is published") {
+    for (int pass = 0; pass < 2; ++pass) {
+      const ParentFolders changed = sync(true).parents;
+      REQUIRE((changed.size() == 1 && changed.at(copy).mode == 0700));
+    }
+    bundle.parents[copy] = sync(true).parents.at(copy);
+  }
+  CHECK(sync(true).parents.empty());
+}
+
 TEST_CASE_FIXTURE(Host, "project files: what is kept beside a link is as private as its target") {
   for (const std::string& path : {top, copy}) fs::permissions(path, fs::perms(0755));
   fs::permissions(source, fs::perms(0700));

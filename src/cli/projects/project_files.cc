@@ -102,6 +102,8 @@ Result<FileBundle> rebased(const ProjectFiles& files, const FileBundle& latest, 
              file.digest() != file_at(next.files, path).digest())
       return fail(ErrorCode::kConflict, path + " was changed during this command. Run it again");
   }
+  for (auto& [path, folder] : next.parents)
+    if (latest.parents.contains(path)) folder = latest.parents.at(path);
   return revise(latest, std::move(next), {});
 }
 

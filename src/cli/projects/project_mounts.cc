@@ -202,7 +202,7 @@ class Gatherer {
     return {};
   }
 
-  /// As on the host that first had each.
+  /// As on the host that first had each. The primary publishes later changes by itself.
   void add_parents() {
     for (const auto* paths : {&out_.read, &out_.mounted, &out_.data})
       for (const std::string& path : *paths) {

@@ -172,21 +172,24 @@ void FilesController::reconcile(Now now) {
     const Duration lingers = part == Part::kHandsOver ? Duration{} : kFilesSpread;
     project.publishes_until =
         part == Part::kRuns ? kNever : std::min(project.publishes_until, now.mono + lingers);
-    if (part == Part::kHandsOver || now.mono < project.publishes_until) publish_edits(project);
+    publish_edits(project, part == Part::kHandsOver || now.mono < project.publishes_until);
   }
 }
 
 /// In a minority its version could overwrite one that a user deploys on the other side.
-void FilesController::publish_edits(Project& project) {
+void FilesController::publish_edits(Project& project, bool with_files) {
   const auto report = reports_.find(project.bundle.project);
-  if (report == reports_.end() || report->second.edits.empty() ||
+  if (report == reports_.end() ||
+      (report->second.parents.empty() && (!with_files || report->second.edits.empty())) ||
       report->second.state.version != project.bundle.version ||
       quorum_of(ctx_.work.nodes()) == Quorum::kMinority)
     return;
   if (ctx_.now.mono >= project.publish_at) {
     project.publish_at = ctx_.now.mono + kPublishPause;
     PublishFiles edit{project.bundle};
-    for (const auto& [path, file] : report->second.edits) edit.bundle.files[path] = file;
+    if (with_files)
+      for (const auto& [path, file] : report->second.edits) edit.bundle.files[path] = file;
+    for (const auto& [path, folder] : report->second.parents) edit.bundle.parents[path] = folder;
     (void)ctx_.edits.submit(std::move(edit));
   }
   wake_at_ = std::min(wake_at_, project.publish_at);

@@ -61,7 +61,8 @@ class FilesController final : public Controller {
   [[nodiscard]] const ProjectFilesState* state_on(const NodeId& host,
                                                   const std::string& project) const;
   [[nodiscard]] Parts parts() const;
-  void publish_edits(Project& project);
+  /// Without `with_files`, only the changes of parent folders.
+  void publish_edits(Project& project, bool with_files);
   [[nodiscard]] Reason doubt(const SlotKey& slot, const NodeId& host) const;
 
   Context& ctx_;

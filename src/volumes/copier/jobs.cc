@@ -49,7 +49,7 @@ Result<Hash128> digest_at_rest(CopyHost& host, const StorageItem& item, const Co
 
 Status install_all(CopyHost& host, const Items& items) {
   for (const StorageItem& item : items)
-    if (Status installed = install_copy(host, item); !installed) return installed;
+    if (Status installed = host.places.install(item); !installed) return installed;
   return {};
 }
 

@@ -196,15 +196,31 @@ bool is_hosts_folder(const RestRecord& record, const std::string& path) {
 
 /// For a folder with holes, whose containers expect its copy's owner and mode. Root can share its
 /// own folder with them, and nobody loses access.
-Status take_metadata(const RestRecord& record, const std::string& path, int from, int to) {
-  if (!is_hosts_folder(record, path)) return copy_metadata(from, to);
-  struct stat copy {};
-  struct stat own {};
-  if (fstat(from, &copy) != 0 || fstat(to, &own) != 0) return errno_fault("examine", "a folder");
-  if (record.order.first_home || record.order.only_read || own.st_uid != 0) return {};
-  const mode_t added = (own.st_mode & S_IXOTH) != 0 ? copy.st_mode : copy.st_mode & ~S_IRWXO;
-  const gid_t group = own.st_gid == 0 ? copy.st_gid : own.st_gid;
-  return fchown(to, copy.st_uid, group) == 0 && fchmod(to, (own.st_mode | added) & ALLPERMS) == 0
+ParentFolder next_access(const RestRecord& record, const std::string& path, int from, int to) {
+  ParentFolder copy = access_of(from);
+  ParentFolder own = access_of(to);
+  if (!is_hosts_folder(record, path)) return copy;
+  if (record.order.first_home || record.order.only_read || own.uid != 0) return own;
+  own.mode |= (own.mode & S_IXOTH) != 0 ? copy.mode : copy.mode & ~S_IRWXO;
+  own.uid = copy.uid;
+  if (own.gid == 0) own.gid = copy.gid;
+  return own;
+}
+
+/// Gives `to` that access. At no time does it admit somebody whom one of `originals` keeps out.
+Status take_metadata(const RestRecord& record, const std::string& path, int from, int to,
+                     const std::vector<ParentFolder>& originals = {}) {
+  const bool copies = !is_hosts_folder(record, path);
+  const ParentFolder next = next_access(record, path, from, to);
+  if (!originals.empty()) {
+    const std::string folder = on_disk(record.order.item.name);
+    const bool closed = shut_out_strangers(copies ? from : to, originals, true, next);
+    log_closing(folder, folder, next, closed ? 0 : errno);
+    if (!copies) return {};
+  }
+  if (copies) return copy_metadata(from, to);
+  return next == access_of(to) ||
+                 (fchown(to, next.uid, next.gid) == 0 && fchmod(to, next.mode) == 0)
              ? Status{}
              : errno_fault("change the owner of", "a folder");
 }
@@ -213,8 +229,8 @@ Status take_metadata(const RestRecord& record, const std::string& path, int from
 void keep_strangers_out(const Fd& copy, const Fd& own, const std::string& path) {
   const ParentFolder original = access_of(copy.get());
   const ParentFolder before = access_of(own.get());
-  if ((original.mode & S_IXOTH) != 0 || strangers_in(before, original) == 0) return;
-  log_closing(path, path, before, shut_out_strangers(own.get(), original, true) ? 0 : errno);
+  if (strangers_in(before, original) == 0) return;
+  log_closing(path, path, before, shut_out_strangers(own.get(), {original}, true) ? 0 : errno);
 }
 
 /// From the copy into the parent folder. What lies in a hole stays behind. `path`: of both folders.
@@ -677,7 +693,14 @@ Status RestPlace::finish_moving() {
     return done ? arrive(standby_) : done;
   }
   Status done = folder || errno == ENOENT ? Status{} : errno_fault("open", standby_);
-  if (folder) done = take_metadata(record(), "", folder.get(), root->fd.get());
+  if (folder) {
+    const ParentFolders source = ledger_.ask([&](const LedgerState& state) {
+      return state.privacy.contains(item_) ? state.privacy.at(item_).source : ParentFolders{};
+    });
+    const ParentFolder next = next_access(record(), "", folder.get(), root->fd.get());
+    done = take_metadata(record(), "", folder.get(), root->fd.get(),
+                         close_ahead(item_.name, source, next));
+  }
   if (folder && done) done = spread_names(record(), root->selection, top, folder, root->fd, "");
   if (done) done = keep_leftovers();
   if (done) rmdir(parent_of(standby_).c_str());

@@ -18,9 +18,10 @@
 namespace kith::volumes {
 namespace {
 
-/// The mode, the owner and the group that a closed top has had, in decimal. It travels with the
-/// data.
+/// The mode, the owner and the group that a closed top has had, in decimal, and its ACLs in base64.
+/// It travels with the data.
 constexpr const char* kClosedAttribute = "trusted.kith.closed";
+constexpr size_t kMaxClosedBytes = 2048;
 /// Above this, those without a copy are forgotten.
 constexpr size_t kMaxPrivacyRecords = 2 * kMaxInPlaceItems;
 
@@ -97,38 +98,42 @@ Fd open_top(const std::string& path, bool file, struct stat& info) {
 
 /// None unless the top is closed.
 std::optional<ParentFolder> before_closing(const Fd& top) {
-  std::array<char, 64> text{};
-  if (fgetxattr(top.get(), kClosedAttribute, text.data(), text.size() - 1) <= 0)
+  std::array<char, kMaxClosedBytes + 1> text{};
+  if (fgetxattr(top.get(), kClosedAttribute, text.data(), kMaxClosedBytes) <= 0)
     return std::nullopt;
   ParentFolder out;
   std::istringstream fields(text.data());
-  return fields >> out.mode >> out.uid >> out.gid ? std::optional(out) : std::nullopt;
+  if (!(fields >> out.mode >> out.uid >> out.gid)) return std::nullopt;
+  fields >> out.acl;
+  return out;
 }
 
 bool set_access(const Fd& top, const ParentFolder& like) {
-  return fchown(top.get(), like.uid, like.gid) == 0 &&
+  return fchown(top.get(), like.uid, like.gid) == 0 && write_acl(top.get(), like.acl) &&
          fchmod(top.get(), like.mode & ALLPERMS) == 0 && fsync(top.get()) == 0;
 }
 
 /// `mounted`: its containers may run as its owner. False, with errno.
-bool close_top(const Fd& top, const ParentFolder& now, const ParentFolder& guard, bool mounted) {
-  const std::string text =
-      std::to_string(now.mode) + " " + std::to_string(now.uid) + " " + std::to_string(now.gid);
-  if (!before_closing(top))
+bool close_top(const Fd& top, const std::string& path, const ParentFolder& now,
+               const ParentFolders& source, bool mounted) {
+  const std::string text = std::to_string(now.mode) + " " + std::to_string(now.uid) + " " +
+                           std::to_string(now.gid) + " " + now.acl;
+  if (!before_closing(top) && text.size() <= kMaxClosedBytes)
     (void)fsetxattr(top.get(), kClosedAttribute, text.data(), text.size(), 0);
-  ParentFolder closed = closed_like(now, guard);
-  if (mounted && now.uid != 0) closed.uid = now.uid;
-  if (!set_access(top, closed)) return false;
-  // Its ACL stays as it is, and may name anyone.
-  closed.mode &= ~S_IRWXG;
-  return strangers_in(access_of(top.get()), guard) == 0 || set_access(top, closed);
+  if (const auto guard = guard_of(path, source)) {
+    ParentFolder closed = closed_like(now, *guard);
+    if (mounted && now.uid != 0) closed.uid = now.uid;
+    if (!set_access(top, closed)) return false;
+  }
+  std::vector<ParentFolder> left;
+  for (const Opening& one : openings(path, source, access_of(top.get())))
+    left.push_back(one.original);
+  return left.empty() || shut_out_strangers(top.get(), left, true);
 }
 
-/// `shut_out`: those whom this host's parent folders keep out.
-void reopen_top(const Fd& top, const struct stat& info, mode_t shut_out) {
+void reopen_top(const Fd& top, const std::string& path) {
   const auto before = before_closing(top);
-  if (before && (before->mode & ~info.st_mode & (S_IRWXG | S_IRWXO) & ~shut_out) == 0 &&
-      set_access(top, *before))
+  if (before && is_guarded(path, access_of(top.get())) && set_access(top, *before))
     (void)fremovexattr(top.get(), kClosedAttribute);
 }
 
@@ -136,7 +141,11 @@ void reopen_top(const Fd& top, const struct stat& info, mode_t shut_out) {
 
 ParentFolders parents_to_match(const StorageItem& item, const ParentFolders& source) {
   ParentFolders out;
-  if (!is_users_path(item) || openings(guarded_path(item, source), source).empty()) return out;
+  // A rest may give its permissions to the folder that stands in now.
+  const auto is_closed = [](const auto& one) { return is_private(one.second); };
+  if (!is_users_path(item) || (is_rest(item) ? std::ranges::none_of(source, is_closed)
+                                             : openings(item.name, source).empty()))
+    return out;
   for (const auto& [key, folder] : source)
     if (path_within(item.name, key) || path_within(key, item.name)) out[key] = folder;
   return out;
@@ -162,13 +171,6 @@ void note_parents(CopyHost& host, const StorageItem& item, const ParentFolders& 
   };
   // A new copy is about to be stored.
   (void)host.ledger.change(note, own ? Ledger::Write::kIfPossible : Ledger::Write::kLater);
-}
-
-Status install_copy(CopyHost& host, const StorageItem& item) {
-  Status installed = host.places.install(item);
-  // A rest gives its owner and permissions to the folder that it joins.
-  if (is_rest(item)) CopyTops(host).keep_private({item});
-  return installed;
 }
 
 ParentFolders CopyTops::noted(const StorageItem& item) const {
@@ -257,15 +259,16 @@ void CopyTops::adjust(const StorageItem& item, const std::string& path, bool fil
   const Fd top = is_users_path(item) && !is_rest(item) ? open_top(path, file, info) : Fd();
   if (!top) return;
   if (openings(item.name, source, ParentFolder{ACCESSPERMS}).empty())
-    return reopen_top(top, info, shut_out_here(item.name));
+    return reopen_top(top, item.name);
   const std::vector<Opening> all = openings(item.name, source, access_of(top.get()));
   if (all.empty()) return;
   // A parent folder that could not be closed is no reason to keep a container out.
   const bool unnoticed = may_close(item);
   if (!unnoticed && (!is_new || std::ranges::none_of(all, &std::string::empty, &Opening::folder)))
     return;
-  const ParentFolder before{info.st_mode & ALLPERMS, info.st_uid, info.st_gid};
-  const bool closed = close_top(top, before, *guard_of(item.name, source), !unnoticed);
+  const ParentFolder before{info.st_mode & ALLPERMS, info.st_uid, info.st_gid, false,
+                            read_acl(top.get()).value_or("")};
+  const bool closed = close_top(top, item.name, before, source, !unnoticed);
   log_closing(item.name, item.name, before, closed ? 0 : errno);
 }
 

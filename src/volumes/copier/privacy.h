@@ -16,8 +16,6 @@ namespace kith::volumes {
 void note_parents(CopyHost& host, const StorageItem& item, const ParentFolders& source);
 /// What is left for a promotion to match. Empty: this host's folders keep the same users out.
 [[nodiscard]] ParentFolders parents_to_match(const StorageItem& item, const ParentFolders& source);
-/// Places::install, after CopyTops::keep_private.
-[[nodiscard]] Status install_copy(CopyHost& host, const StorageItem& item);
 
 /// The top folders of copies that are about to take their places, or their single files, and the
 /// folders above those.

@@ -178,9 +178,19 @@ Status keep_project_file(const std::string& root, const std::string& path,
   if (!parent) return fail(parent.error());
   // It lies beside a link, whose target may be in a private folder.
   ProjectFile kept = file;
-  kept.mode &= ~(shut_out_here(root) & ~shut_out_here(parent_of(root) + "/" + top->name));
+  if (const ParentFolders above = parents_of(root);
+      above.contains(root + "/..") &&
+      !is_guarded(parent_of(root) + "/" + top->name, above.at(root + "/..")))
+    kept.mode &= ~(S_IRWXG | S_IRWXO);
   return place_file(parent->get(), name, kept, Inode::kNew) ? Status{}
                                                             : errno_fault("keep a copy of", path);
+}
+
+Fd open_project_root(const std::string& root) {
+  const auto end = walk_trusted(root);
+  if (!end) return Fd();
+  Fd folder = open_folder(end->parent.get(), end->name);
+  return folder ? std::move(folder) : open_file(end->parent.get(), end->name);
 }
 
 void sync_project_file(const std::string& path, const ProjectFile& file) {

@@ -6,6 +6,7 @@
 #include <string>
 
 #include "state/file_bundle.h"
+#include "volumes/tree/files.h"
 
 namespace kith::volumes {
 
@@ -24,6 +25,9 @@ enum class Inode : uint8_t {
 /// Saves the file as ROOT.kith-kept-ID, or below that, where no container reads it.
 [[nodiscard]] Status keep_project_file(const std::string& root, const std::string& path,
                                        const ProjectFile& file);
+
+/// Invalid if it is missing.
+[[nodiscard]] Fd open_project_root(const std::string& root);
 
 /// Makes another program's change of the path durable.
 void sync_project_file(const std::string& path, const ProjectFile& file);

@@ -30,11 +30,13 @@ struct FileMemory {
   std::map<std::string, SeenFile> files;
   std::map<std::string, std::string> mounts;  ///< the mount point that each root was under
   uint64_t forced = 0;
-  bool primary = false;  ///< as in FileOrder
-  bool acls = false;     ///< the digests cover ACLs
+  bool primary = false;   ///< as in FileOrder
+  bool acls = false;      ///< the digests cover ACLs
+  ParentFolders guarded;  ///< the bundle's parents that the files in place were last closed for
+  ParentFolders own;      ///< this host's, without changes that are still to be published
   bool operator==(const FileMemory&) const = default;
 };
-KITH_JSON(FileMemory, files, mounts, forced, primary, acls)
+KITH_JSON(FileMemory, files, mounts, forced, primary, acls, guarded, own)
 
 enum class Standing : uint8_t {
   kCurrent,
@@ -82,7 +84,7 @@ class FileSync {
       if (standing == Standing::kConflict) out.foreign.push_back(path);
       // The command that asks suggests `chmod o-rwx` for the parent. `sync` reports the rest.
       if (const auto open = standing == Standing::kOutdated ? exposure(path) : std::nullopt;
-          open && !open->folder.empty() && (open->users & S_IRWXO) != 0)
+          open && !open->folder.empty() && (open->users() & S_IRWXO) != 0)
         out.exposed.push_back(path);
     }
     std::set<std::string> faults;
@@ -128,6 +130,8 @@ class FileSync {
       if (const Status written = update(path, forced); !written)
         failed(root_of(path), written.error());
     if (faults_.empty()) memory_.forced = bundle_.forced;
+    follow_parents(forced);
+    const ParentFolders changed = changed_parents();
     for (const std::string& root : roots_)
       if (!faults_.contains(root) && !foreign_.contains(root)) {
         memory_.files.try_emplace(root);
@@ -136,7 +140,9 @@ class FileSync {
     if (const Status saved = save(); !saved)
       for (const std::string& root : roots_) failed(root, saved.error());
     joined_ = !memory_.files.empty();
-    return report(runs);
+    FileReport out = report(runs);
+    out.parents = changed;
+    return out;
   }
 
  private:
@@ -206,16 +212,78 @@ class FileSync {
     return file.kind == ProjectFile::Kind::kFolder ? own : as_folder(own);
   }
 
-  /// Closes the folders that would show a new root to other users. Returns the permissions that the
-  /// root itself has to lack, for want of such a folder.
-  [[nodiscard]] mode_t keep_private(const std::string& root) const {
-    const bool was_closed = (file_at(local_, root).mode & S_IRWXO) == 0;
-    mode_t users = 0;
-    for (const Opening& opening : openings(root, bundle_.parents, access_to(root))) {
-      if (is_new_root(root)) close_opening(root, opening);
-      if (opening.folder.empty() && was_closed) users |= opening.users;
+  /// The source's private folders that only the root itself can stand in for.
+  [[nodiscard]] std::vector<ParentFolder> left_to(const std::string& root) const {
+    std::vector<ParentFolder> out;
+    for (const Opening& opening : openings(root, bundle_.parents, access_to(root)))
+      if (opening.folder.empty()) out.push_back(opening.original);
+    return out;
+  }
+
+  /// Closes the folders that would show a new root to other users. Returns `left_to`, unless the
+  /// user has left the root open.
+  [[nodiscard]] std::vector<ParentFolder> keep_private(const std::string& root) const {
+    if (is_new_root(root))
+      for (const Opening& opening : openings(root, bundle_.parents, access_to(root)))
+        close_opening(root, opening);
+    std::vector<ParentFolder> out = left_to(root);
+    if (const Fd top = local_.contains(root) ? open_project_root(root) : Fd())
+      std::erase_if(out,
+                    [&](const auto& one) { return strangers_in(access_of(top.get()), one) != 0; });
+    return out;
+  }
+
+  void close_root(const std::string& root, const std::vector<ParentFolder>& originals,
+                  bool logs) const {
+    const Fd top = open_project_root(root);
+    const bool closed = shut_out_strangers(top.get(), originals, true, access_to(root));
+    if (!closed || logs) log_closing(root, root, access_to(root), closed ? 0 : errno);
+  }
+
+  /// Closes the files in place once the primary has published other parent folders.
+  void follow_parents(bool forced) {
+    // Without a record, the primary's own folders are the originals.
+    const bool accepted =
+        forced || (memory_.guarded.empty() && (memory_.primary || bundle_.forced != 0));
+    if (accepted) memory_.guarded = bundle_.parents;
+    if (memory_.guarded == bundle_.parents) return;
+    std::vector<std::string> copies;
+    for (const std::string& root : roots_) copies.push_back(resolved(root).value_or(root));
+    for (const std::string& root : roots_) {
+      if (!local_.contains(root) || foreign_.contains(root) ||
+          openings(root, bundle_.parents, access_to(root)).empty())
+        continue;
+      close_copies(root, bundle_.parents, copies);
+      const std::vector<ParentFolder> left = left_to(root);
+      if (left.empty()) continue;
+      const bool unedited = file_now(root).digest() == seen(root).found;
+      close_root(root, left, true);
+      if (unedited) memory_.files[root].found = file_now(root).digest();
     }
-    return users;
+    if (faults_.empty()) memory_.guarded = bundle_.parents;
+  }
+
+  /// Those that a user has changed while this host was the primary. One that was more open than the
+  /// bundle's may have been closed by kith.
+  [[nodiscard]] ParentFolders changed_parents() {
+    ParentFolders now;
+    for (const std::string& root : roots_)
+      if (has_entries(root) || local_.contains(root)) now.merge(parents_of(root));
+    ParentFolders out;
+    for (auto& [name, folder] : now) {
+      const ParentFolder open{ACCESSPERMS};
+      const ParentFolder& listed = bundle_.parents.contains(name) ? bundle_.parents.at(name) : open;
+      folder.mount = listed.mount;
+      const auto last = memory_.own.find(name);
+      const bool changed = last == memory_.own.end()
+                               ? (!memory_.own.empty() || bundle_.authored_by(self_)) &&
+                                     strangers_in(listed, folder) != 0
+                               : last->second != folder && strangers_in(last->second, listed) == 0;
+      if (!memory_.primary || !changed || folder == listed) continue;
+      out[name] = std::exchange(folder, last == memory_.own.end() ? listed : last->second);
+    }
+    memory_.own = std::move(now);
+    return out;
   }
 
   /// Of the roots that were in place and are gone, unless another host has deployed them since.
@@ -285,7 +353,10 @@ class FileSync {
     if (path == root)
       if (Status made = make_parents(root, bundle_.parents); !made) return made;
     ProjectFile closed = wanted;
-    if (path == root && !forced && !wanted.absent()) closed.mode &= ~keep_private(root);
+    const std::vector<ParentFolder> originals = path == root && !forced && !wanted.absent()
+                                                    ? keep_private(root)
+                                                    : std::vector<ParentFolder>{};
+    if (!originals.empty()) closed.mode &= ~(S_IRWXG | S_IRWXO);
     const auto with_own_acl = [&](ProjectFile file) {
       if (own_acls_.contains(path) && file.kind == local.kind) file.acl = own_acls_.at(path);
       return file;
@@ -306,8 +377,7 @@ class FileSync {
                                             in_place ? Inode::kSame : Inode::kNew);
         !written)
       return written;
-    if (closed.mode != wanted.mode && local.absent())
-      log_closing(path, path, {wanted.mode, wanted.uid, wanted.gid}, 0);
+    if (!originals.empty()) close_root(root, originals, local.absent());
     const ProjectFile found = file_now(path);
     memory_.files[path] = {wanted.digest(), (found.same_content(wanted) ? found : wanted).digest()};
     standings_[path] = Standing::kCurrent;

@@ -21,6 +21,8 @@ constexpr Duration kFilePoll = std::chrono::seconds(1);
 constexpr Duration kFilesRest = std::chrono::milliseconds(250);
 constexpr int kMaxRestlessPolls = 20;
 constexpr Duration kFileRetry = std::chrono::seconds(5);
+/// The stamps show no change of a parent folder, or of its groups' members.
+constexpr Duration kParentsPoll = std::chrono::seconds(20);
 
 /// A folder's stamp shows that a name was added.
 uint64_t stamps_of(const FileBundle& bundle) {
@@ -104,7 +106,7 @@ void FileWatch::run() {
       const bool well = report.state.trouble.empty() && report.state.note.empty();
       // A link under its old order may mark an excluded path once more.
       const bool fresh = project.due == Instant::min();
-      project.due = well && !fresh ? kNever : read_now().mono + kFileRetry;
+      project.due = read_now().mono + (well && !fresh ? kParentsPoll : kFileRetry);
       if (std::exchange(reports[name], report) != report) changed_(reports);
     }
   }

@@ -95,6 +95,34 @@ def an_edit_on_either_host_reaches_the_other_and_none_is_overwritten(lab):
     assert "sesame" not in primary.log() + standby.log()
 
 
+@case(hosts=2, patient=True, seconds=400)
+def a_folder_that_is_closed_after_the_deploy_is_closed_on_the_standby(lab):
+    primary, standby = lab
+    app = Project(lab)
+    app.create(primary, {"web": {"user": "4321", "volumes": ["./data:/data", "./web.conf:/web.conf:ro"]}},
+               {".env": "PASSWORD=sesame\n", "web.conf": "one", "data/list": "films"})
+    app.run(primary, "chown 1000:2345 ..; chmod -R a+rX ..; chmod a+rx ../..")
+    put(standby, f"{app.home}/own", "its own")
+    standby.run("chmod", "a+rX", os.path.dirname(app.home), app.home, f"{app.home}/own")
+    app.run(primary, "kith protect --yes")
+
+    def reads(user, group, name="app/.env"):
+        return bool(standby.run("setpriv", f"--reuid={user}", f"--regid={group}", "--clear-groups",
+                                "cat", f"{app.home}/{name}", check=False))
+
+    assert reads(5678, 2345)
+    app.run(primary, "chmod 705 ..")
+    wait_for(lambda: not reads(5678, 2345), 90, "the group is kept out", every=1)
+    assert reads(5678, 5678)
+    app.run(primary, "chmod 700 ..")
+    wait_for(lambda: not reads(5678, 5678), 90, "other users are kept out", every=1)
+    assert not reads(5678, 5678, "app/compose.yaml")
+    assert reads(1000, 1000) and reads(5678, 5678, "own")
+    wait_for(lambda: "other users could read" not in json.dumps(primary.kith.get("/kith/v1/status")), 60, "nothing is exposed")
+    app.run(primary, "kith move --yes --stack app h2")
+    assert app.inside(standby, "cat /web.conf; echo; cat /data/list").split() == ["one", "films"]
+
+
 @case(hosts=2, seconds=400)
 def compose_cannot_start_on_a_standby_and_kith_can(lab):
     first, second = lab

@@ -219,7 +219,7 @@ Result<InPlace> stand_by_in_place(CopyHost& host, const StorageItem& item, Copy 
     return InPlace{host.trackers.acquire(item, own), true, why};
   }
   if (withdrawn) CopyTops(host).keep_private({item});
-  if (Status moved = withdrawn ? install_copy(host, item) : Status{}; !moved)
+  if (Status moved = withdrawn ? host.places.install(item) : Status{}; !moved)
     return fail(moved.error());
   own = *host.ledger.find(item);
   const auto root = host.places.open(item, own.path, own);

@@ -1,4 +1,5 @@
 #include "volumes/copier/restore/replacements.h"
+#include "volumes/access.h"
 
 #include <fcntl.h>
 #include <unistd.h>
@@ -382,8 +383,7 @@ Status check_journals(const Replacement& one) {
 }
 
 /// Data that is in its place already has been as readable as the restored data will be.
-/// `new_rests`: gets the swaps that may open their parent folders.
-Status keep_private(const CopyHost& host, const Replacement& one, std::vector<Swap>& new_rests) {
+Status keep_private(const CopyHost& host, const Replacement& one) {
   std::vector<std::string> definitions;
   for (const Swap& swap : one.swaps)
     if (is_definition(swap.item)) definitions.push_back(swap.tree());
@@ -398,7 +398,12 @@ Status keep_private(const CopyHost& host, const Replacement& one, std::vector<Sw
         !why.empty())
       return fail(ErrorCode::kInvalid, why + ", and restore again");
     tops.adjust(swap.item, swap.tree(), swap.file, swap.parents, !is_there);
-    if (!is_there && is_rest(swap.item)) new_rests.push_back(swap);
+    // A rest gives its permissions to its parent folder.
+    if (is_there || !is_rest(swap.item) || !replaces(swap.selection(), swap.item.name)) continue;
+    const Fd top = open_folder(AT_FDCWD, swap.tree());
+    const auto left = close_ahead(swap.item.name, swap.parents, access_of(top.get()));
+    if (!left.empty() && !shut_out_strangers(top.get(), left, true))
+      return errno_fault("keep other users out of", swap.place);
   }
   return {};
 }
@@ -481,8 +486,7 @@ Status swap_all(CopyHost& host, const DataJob& job, Replacement one) {
     if (Status filled = check_filled(swap, name_exists(notes.lost(swap))); !filled) return filled;
     if (Status marked = disown_definition(swap, one.id); !marked) return marked;
   }
-  std::vector<Swap> new_rests;
-  if (Status hidden = keep_private(host, one, new_rests); !hidden) return hidden;
+  if (Status hidden = keep_private(host, one); !hidden) return hidden;
   std::vector<KeptCopy> kept;
   for (Swap& swap : one.swaps)
     if (Status ready = prepare_swap(host, swap, kept); !ready) return ready;
@@ -491,9 +495,6 @@ Status swap_all(CopyHost& host, const DataJob& job, Replacement one) {
   if (done) done = each_swap(one, &Swap::clear);
   if (done) done = enter_phase(host, one, SwapPhase::kFilling);
   if (done) done = each_swap(one, &Swap::fill);
-  for (const Swap& swap : new_rests)
-    for (const Opening& opening : openings(swap.item.name, swap.parents))
-      close_opening(swap.item.name, opening, true);
   if (done)
     done = host.ledger.change([&](LedgerState& state) {
       // To the standbys, a path in an item is a write like any other.

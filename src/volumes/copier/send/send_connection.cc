@@ -158,7 +158,7 @@ Status SendConnection::mark(Message message) {
   if (const Instant now = read_now().mono; message.last || now >= parents_at_) {
     parents_at_ = now + kParentsEvery;
     const bool is_private = std::ranges::any_of(user_items(job_.items), [](const auto& item) {
-      return !is_volume(item) && shut_out_here(item.name) != 0;
+      return !is_volume(item) && has_private_parent(item.name);
     });
     if (std::exchange(was_private_, is_private) || is_private)
       message.parents = parents_of(job_.items, false);
