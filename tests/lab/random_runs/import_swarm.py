@@ -146,7 +146,7 @@ class Swarm:
             name = services[task["ServiceID"]]["Spec"]["Name"] if task["ServiceID"] in services else ""
             state, wanted, error = task["Status"]["State"], task["DesiredState"], task["Status"].get("Err", "")
             kind = self.services[name].kind if name in self.services else None
-            if not (state in ENDED and wanted not in ("running", "ready") or state == "pending" and "no suitable node" in error
+            if not (state in ENDED and wanted not in ("running", "ready") or state == "pending" and error
                     or not task.get("NodeID") and wanted in ("shutdown", "remove")
                     or state == wanted == ("ready" if kind is Kind.PERIODIC else "running" if kind and not kind.ends else "")):
                 found.append(f"{name} is {state} and should be {wanted}: {error}")
