@@ -30,6 +30,7 @@
 #include "engine/guard/fence.h"
 #include "gossip/announcement.h"
 #include "io/time_zones.h"
+#include "overlay/plan/traffic.h"
 #include "overlay/reset/reset_driver.h"
 #include "volumes/tree/files.h"
 
@@ -54,6 +55,18 @@ void log_resets(const Result<size_t>& count) {
     log_line(LogLevel::kError, "connections to a lost task may hang: " + count.error().message);
   else if (*count != 0)
     log_line(LogLevel::kInfo, "connections to lost tasks were reset: " + std::to_string(*count));
+}
+
+/// Docker serves the ports in host mode.
+void watch_host_ports(const HostEvent& event, TrafficDriver& traffic) {
+  const auto watch = [&](const std::vector<PortSpec>& ports) {
+    for (const PortSpec& port : ports)
+      if (const auto key = port_key(port); key && key->protocol == PortProtocol::kUdp)
+        traffic.watch_udp_port(*key);
+  };
+  if (const auto* task = std::get_if<TaskProgress>(&event)) watch(task->ports);
+  if (const auto* all = std::get_if<Inventory>(&event))
+    for (const ContainerInfo& container : all->containers) watch(container.ports);
 }
 
 }  // namespace
@@ -427,6 +440,7 @@ std::string Agent::run() {
           log_host_event(event);
           node_->host(event, wake(), effects_);
           cluster_socket_->observe(event);
+          if (traffic_) watch_host_ports(event, *traffic_);
           if (const auto* up = std::get_if<EngineUp>(&event)) {
             overlay_->engine_up(up->info.api_version);
             lan_->engine_up(up->info.api_version);

@@ -24,7 +24,7 @@ overlay_nft_sources = files('nat/docker_rules.cc',  # first: its <net/if.h> must
   'nat/host_firewall.cc', 'nat/nft_batch.cc',
   'netlink/host_listeners.cc', 'nat/nft_binding.cc', 'nat/nft_guard.cc', 'nat/nft_isolation.cc', 'nat/nft_occupied.cc', 'nat/nft_relay.cc',
   'nat/nft_expressions.cc', 'nat/nft_frame.cc', 'nat/nft_ipv6_ports.cc', 'nat/nft_socket.cc', 'nat/nft_table.cc', 'bpf/shortcut.cc',
-  'nat/traffic_driver.cc') + [shortcut_programs]
+  'nat/traffic_driver.cc', 'nat/udp_handover.cc') + [shortcut_programs]
 
 overlay_host_sources = files('vxlan/engine_networks.cc', 'vxlan/gratuitous_arp.cc', 'vxlan/kernel.cc', 'vxlan/kernel_entries.cc', 'vxlan/overlay_containers.cc',
   'vxlan/overlay_driver.cc', 'vxlan/path_driver.cc', 'vxlan/routing_tables.cc')

@@ -14,7 +14,7 @@ executable('path_bench', 'path_bench.cc', dependencies: threads, link_args: exe_
 executable('tables_bench', 'tables_bench.cc', dependencies: [overlay_drivers, threads], link_args: exe_link_args)
 test_overlay_nft = executable('test_overlay_nft',
   files('nft_kernel_test.cc', 'nft_test.cc', 'shortcut_ends_test.cc', 'shortcut_kernel_test.cc', 'small_net.cc',
-        'traffic_driver_test.cc', 'wireguard_kernel_test.cc'),
+        'traffic_driver_test.cc', 'udp_handover_test.cc', 'wireguard_kernel_test.cc'),
   dependencies: [overlay_drivers, threads, test_deps], link_args: exe_link_args, override_options: quick)
 test('overlay_nft', test_overlay_nft, args: '--test-suite-exclude=kernel', suite: 'unit')
 # Hosts and containers as network namespaces: what is left when the test ends, the kernel ends.

@@ -13,10 +13,12 @@
 #include <cerrno>
 #include <cstring>
 #include <fstream>
+#include <map>
 #include <string>
 #include <utility>
 #include <vector>
 
+#include "overlay/netlink/host_listeners.h"
 #include "overlay/netlink/netlink_bytes.h"
 #include "overlay/netlink/netlink_socket.h"
 
@@ -103,6 +105,59 @@ TcpEnds ends_of_tuple(ByteView tuple) {
           port(CTA_PROTO_DST_PORT)};
 }
 
+/// Finds the UDP flows that keep a client from the new owner of one of this host's ports.
+class StaleUdp {
+ public:
+  StaleUdp(const NewlyLed& led, const Ruleset& rules) : led_(led), rules_(rules) {}
+
+  bool contains(ByteView connection) {
+    const ByteView original = find_attribute(connection, CTA_TUPLE_ORIG);
+    const ByteView protocol =
+        find_attribute(find_attribute(original, CTA_TUPLE_PROTO), CTA_PROTO_NUM);
+    if (protocol.empty() || protocol[0] != IPPROTO_UDP) return false;
+    const uint32_t status = big_endian_at(find_attribute(connection, CTA_STATUS));
+    // If a container sent first, masquerading kept its port, and the client's packets are replies.
+    const bool outbound = (status & IPS_NAT_MASK) == IPS_SRC_NAT;
+    const TcpEnds first = ends_of_tuple(original);
+    const TcpEnds reply = ends_of_tuple(find_attribute(connection, CTA_TUPLE_REPLY));
+    const TcpEnds& asked = outbound ? reply : first;
+    const Ipv4 server = outbound ? first.own : reply.own;
+    const auto covers = [&](const PortKey& key) {
+      return key.protocol == PortProtocol::kUdp && key.port <= asked.peer_port &&
+             asked.peer_port <= key.last() && (key.address.none() || key.address == asked.peer);
+    };
+    const auto is_taken = [&](const PortKey& key) { return covers(key) && !serves(key, server); };
+    return (std::ranges::any_of(led_.ports, is_taken) ||
+            std::ranges::any_of(led_.released, covers) ||
+            ((status & IPS_NAT_MASK) == 0 && std::ranges::any_of(led_.bound, covers))) &&
+           publishes_at(asked.peer);
+  }
+
+ private:
+  [[nodiscard]] bool serves(const PortKey& key, Ipv4 server) const {
+    const auto in = [&](const std::map<PortKey, Target>& targets) {
+      const auto at = targets.find(key);
+      return at != targets.end() && std::ranges::binary_search(at->second.backends, server);
+    };
+    return in(rules_.ports) || in(rules_.outside) ||
+           std::ranges::binary_search(rules_.spared, server);
+  }
+  bool publishes_at(Ipv4 address) {
+    const auto on_it = [&](const OverlayBridge& bridge) {
+      return bridge.subnet.contains(address) || bridge.address == address;
+    };
+    const auto [at, unknown] = addresses_.try_emplace(address);
+    if (unknown)
+      at->second =
+          std::ranges::none_of(rules_.bridges, on_it) && host_has_address({.address = address});
+    return at->second;
+  }
+
+  const NewlyLed& led_;
+  const Ruleset& rules_;
+  std::map<Ipv4, bool> addresses_;
+};
+
 /// TCP that is open, or that only the client has closed.
 bool client_waits(ByteView connection) {
   const ByteView tcp = find_attribute(find_attribute(connection, CTA_PROTOINFO), CTA_PROTOINFO_TCP);
@@ -125,17 +180,18 @@ void keep_half_closed_connections() {
 }
 
 Result<size_t> forget_connections(const std::set<Ipv4>& gone, const NewlyLed& led,
-                                  const std::vector<Ipv4>& doubted) {
+                                  const Ruleset& rules) {
   if (gone.empty() && led.empty()) return 0;
   auto socket = NetlinkSocket::open(NETLINK_NETFILTER);
   if (!socket) return fail(socket.error());
   std::vector<NetlinkBytes> deletions;
+  StaleUdp stale(led, rules);
   const auto list = [&](const nlmsghdr&, ByteView message) {
     if (message.size() < kFixedHeader) return;
     const ByteView connection = message.subspan(kFixedHeader);
-    if (!is_forgotten(connection, gone, led.unrelayed, doubted) && !is_left_behind(connection, led))
-      return;
-    deletions.push_back(deletion_of(connection));
+    if (is_forgotten(connection, gone, led.unrelayed, rules.doubted) ||
+        is_left_behind(connection, led) || stale.contains(connection))
+      deletions.push_back(deletion_of(connection));
   };
   if (auto listed = socket->scan(request(IPCTNL_MSG_CT_GET), list); !listed)
     return fail(listed.error());

@@ -18,8 +18,11 @@ struct NewlyLed {
   std::set<PortKey> ports;
   /// Of Ruleset::relay_targets, those that were removed. Their bridges may still serve other ports.
   std::set<PortKey> unrelayed = {};
+  std::set<PortKey> released = {};  ///< see released_udp_ports
+  std::set<PortKey> bound = {};     ///< see UdpHandovers::poll
   [[nodiscard]] bool empty() const {
-    return addresses.empty() && ports.empty() && unrelayed.empty();
+    return addresses.empty() && ports.empty() && unrelayed.empty() && released.empty() &&
+           bound.empty();
   }
 };
 
@@ -31,11 +34,12 @@ void keep_half_closed_connections();
 /// and the choice can be made anew: all UDP, and TCP and SCTP that was never answered. The next
 /// packet then finds another. Answered connections stay: they may be ending in peace. Likewise that
 /// it sent to no replica what goes to one now, and what nobody answered: of UDP that never pauses,
-/// the kernel asks the rules only once. Of `doubted`, in ascending order, answered UDP stays, too.
+/// the kernel asks the rules only once. Answered UDP of `rules.doubted` stays, too. A UDP port of
+/// this host that has changed its owner keeps only the flows that go where `rules` would send them.
 /// How many were forgotten.
 [[nodiscard]] Result<size_t> forget_connections(const std::set<Ipv4>& gone,
                                                 const NewlyLed& led = {},
-                                                const std::vector<Ipv4>& doubted = {});
+                                                const Ruleset& rules = {});
 
 struct TrackedTcp {
   TranslatedTcp ends;

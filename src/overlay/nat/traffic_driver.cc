@@ -205,6 +205,7 @@ class TrafficDriver::Kernel {
     look_who_is_gone(before, rules);
     led_.addresses.merge(led.addresses);
     led_.ports.merge(led.ports);
+    led_.released.merge(released_udp_ports(before, rules));
     std::ranges::set_difference(before.relay_targets, rules.relay_targets,
                                 std::inserter(led_.unrelayed, led_.unrelayed.end()));
     if (forget_failed_) note(forget());
@@ -214,9 +215,10 @@ class TrafficDriver::Kernel {
   [[nodiscard]] bool has_to_forget() const {
     return !forget_failed_ && (!gone_.empty() || !led_.empty());
   }
-  Status forget() {
-    const auto forgotten =
-        forget_connections(gone_, led_, rules_ ? rules_->doubted : std::vector<Ipv4>());
+  Status forget(const std::set<PortKey>& bound = {}) {
+    static const Ruleset kNone;
+    led_.bound.insert(bound.begin(), bound.end());
+    const auto forgotten = forget_connections(gone_, led_, rules_ ? *rules_ : kNone);
     forget_failed_ = !forgotten;
     if (!forgotten) return fail(forgotten.error());
     gone_.clear();
@@ -372,6 +374,7 @@ TrafficDriver::TrafficDriver(Loop& loop, bool shortcut, std::function<void(const
       port_(kernel_->port()),
       gather_(loop, [this] { go(); }),
       tick_(loop, [this] { tick(); }),
+      handover_tick_(loop, [this] { poll_handovers(); }),
       forget_pause_(loop,
                     [this] {
                       if (state_.fault.empty()) go();
@@ -391,6 +394,8 @@ void TrafficDriver::want(Ruleset rules) {
     list_listeners(rules);
   add_occupied(rules);
   if (wanted_ == rules) return;
+  if (wanted_)
+    for (const PortKey& port : released_udp_ports(*wanted_, rules)) watch_udp_port(port);
   wanted_ = std::move(rules);
   watch();
   go();
@@ -426,6 +431,17 @@ void TrafficDriver::add_occupied(Ruleset& rules) const {
         rules.occupants.emplace(listener, *user);
 }
 
+void TrafficDriver::watch_udp_port(const PortKey& port) {
+  handovers_.watch(port, read_now().mono);
+  if (!handover_tick_.active()) handover_tick_.start_repeating(kTick);
+}
+
+void TrafficDriver::poll_handovers() {
+  if (const auto listed = host_listeners()) bound_.merge(handovers_.poll(*listed, read_now().mono));
+  if (handovers_.empty()) handover_tick_.stop();
+  if (state_.fault.empty()) go();
+}
+
 void TrafficDriver::look_at_bridges() {
   if (!wanted_ || wanted_->empty()) return;
   todo_.bridges = true;
@@ -442,7 +458,7 @@ bool TrafficDriver::written() const {
 
 void TrafficDriver::go() {
   if (busy_) return;
-  if (forget_ && !forget_pause_.active()) return forget();
+  if ((forget_ || !bound_.empty()) && !forget_pause_.active()) return forget();
   if (!wanted_ || written()) return;
   const Todo todo = std::exchange(todo_, {});
   busy_ = worker_.submit(
@@ -464,13 +480,14 @@ void TrafficDriver::go() {
 
 /// All connections of the host are looked through, which takes longer than a change of the rules.
 void TrafficDriver::forget() {
-  busy_ = worker_.submit([kernel = kernel_.get()] { return kernel->forget(); },
+  busy_ = worker_.submit([kernel = kernel_.get(), bound = bound_] { return kernel->forget(bound); },
                          [this](const Status& end) {
                            forget_ = false;
                            if (!end) return done({end.error().message, state_.leads});
                            busy_ = false;
                            go();
                          });
+  if (busy_) bound_.clear();
   forget_pause_.start(kForgetPause);
 }
 

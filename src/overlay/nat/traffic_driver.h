@@ -11,6 +11,7 @@
 #include "overlay/nat/nft_occupied.h"
 #include "overlay/nat/nft_socket.h"
 #include "overlay/nat/nft_table.h"
+#include "overlay/nat/udp_handover.h"
 #include "overlay/plan/nft_ruleset.h"
 
 namespace kith {
@@ -35,6 +36,8 @@ class TrafficDriver {
 
   /// From now on; empty: nothing is to be left of it.
   void want(Ruleset rules);
+  /// Docker or a program is about to serve this port: see UdpHandovers.
+  void watch_udp_port(const PortKey& port);
   /// Bridges or what is on them may have changed.
   void look_at_bridges();
   /// All that is wanted is done.
@@ -71,6 +74,7 @@ class TrafficDriver {
   void watch();
   void read_news();
   void tick();
+  void poll_handovers();
   void list_listeners(const Ruleset& rules);
   void add_occupied(Ruleset& rules) const;
 
@@ -82,6 +86,7 @@ class TrafficDriver {
   std::optional<Readable> watch_;  ///< of `news_`
   Timer gather_;
   Timer tick_;
+  Timer handover_tick_;
   Timer forget_pause_;
   unsigned ticks_ = 0;
   bool firewall_tells_ = true;
@@ -94,6 +99,8 @@ class TrafficDriver {
   /// Programs of login users that began to listen on a port that was published already, with the
   /// user's ID.
   std::map<HostListener, uint32_t> latecomers_;
+  UdpHandovers handovers_;
+  std::set<PortKey> bound_;  ///< from `handovers_`, until the worker has them
   bool busy_ = false;
   bool forget_ = false;  ///< there are connections to forget
   State state_;
