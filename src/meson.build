@@ -16,7 +16,7 @@ waiting = light + unoptimized
 # Each with its sources, its options and the libraries whose headers it reads.
 libraries = {
   'base': [base_sources, [], [xxhash]],
-  'io': [io_sources, light, [uv, cares, threads, llhttp, absl]],
+  'io': [io_sources, light, [uv, cares, threads, llhttp, absl, json]],
   'protocols': [base_json_sources + gossip_sources + membership_sources + lease_sources + schedules_sources, light, [json, msgpack, sodium]],
   'specs': [specs_sources, light, [json, msgpack, sodium, sqlite]],
   'state': [state_sources, [], [json, msgpack, sodium, sqlite]],

@@ -29,6 +29,7 @@
 #include "engine/docker/task_files.h"
 #include "engine/guard/fence.h"
 #include "gossip/announcement.h"
+#include "io/leader_bypass.h"
 #include "io/time_zones.h"
 #include "overlay/plan/traffic.h"
 #include "overlay/reset/reset_driver.h"
@@ -434,6 +435,7 @@ std::string Agent::run() {
                                 std::to_string(config_.gossip.port) + ", Docker API at " +
                                 config_.api.socket);
   if (!config_.engine.docker_socket.empty()) {
+    DockerNotes(config_.engine.docker_socket).enable();
     docker_ =
         std::make_unique<DockerHost>(loop_, config_.engine.docker_socket, [this](HostEvent event) {
           in_place_->observe(event);

@@ -3,6 +3,7 @@
 #include <utility>
 
 #include "io/http_parser.h"
+#include "io/leader_bypass.h"
 #include "io/timer.h"
 
 namespace kith {
@@ -27,6 +28,7 @@ struct HttpCall::Impl : std::enable_shared_from_this<HttpCall::Impl> {
   ByteStream stream;
   std::unique_ptr<HttpParser> parser;
   HttpResponse response;
+  std::unique_ptr<LeaderBypass> bypass;
   bool finished = false;
   bool paused = false;
   bool streaming = false;  // the head was told
@@ -203,10 +205,12 @@ void HttpCall::Impl::stop() {
   timer.stop();
   connecting = {};
   stream = {};
+  bypass.reset();
 }
 
 void HttpCall::Impl::finish(Status status) {
   if (finished) return;
+  if (bypass && status) bypass->answered(response);
   stop();
   // Moved out, so that what they captured ends with this call and not with the HttpCall.
   const auto on_done = std::exchange(done, nullptr);
@@ -276,9 +280,19 @@ HttpCall HttpClient::call(const HttpRequest& request, const HttpLimits& limits, 
 
 HttpCall HttpClient::request(HttpRequest request, const HttpLimits& limits,
                              std::function<void(Result<HttpResponse>)> done) {
+  auto bypass =
+      reach_ || !address_.is_local() ? nullptr : LeaderBypass::open(loop_, address_.path, request);
   HttpCall out = call(request, limits, false);
   out.impl_->collects = true;
   out.impl_->done = std::move(done);
+  out.impl_->bypass = std::move(bypass);
+  if (out.impl_->bypass)
+    out.impl_->bypass->start([impl = out.impl_.get()](HttpResponse instead) {
+      const auto self = impl->shared_from_this();
+      self->bypass.reset();
+      self->response = std::move(instead);
+      self->finish({});
+    });
   return out;
 }
 

@@ -20,7 +20,8 @@
 namespace kith::setup {
 namespace {
 
-constexpr Duration kDockerPatience = std::chrono::seconds(20);
+/// A Swarm manager waits 20 s for a lost leader.
+constexpr Duration kDockerPatience = std::chrono::seconds(30);
 
 Status check_docker(const std::string& socket) {
   const auto answer = AgentClient(socket).ask("GET", "/info", {}, kDockerPatience);

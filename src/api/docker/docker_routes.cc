@@ -1,6 +1,7 @@
 #include "api/docker/docker_api.h"
 #include "api/docker/docker_json.h"
 #include "api/lookup.h"
+#include "io/leader_bypass.h"
 
 namespace kith {
 
@@ -154,6 +155,11 @@ void DockerApi::forward(const ExchangePtr& exchange, ForwardOptions options) {
     reply(exchange, {503, "this node is a witness: it has no engine"});
     return;
   }
+  const auto& request = exchange->request();
+  if (auto local =
+          DockerNotes(cluster_.engine_socket()).local_target(request.method, request.target);
+      local != request.target)
+    options.target = std::move(local);
   proxy_.forward(exchange, std::move(options));
 }
 

@@ -30,7 +30,8 @@ Status Rehearsal::make(const Trial& trial) const {
   const auto made = engine_.ask(
       "POST", container ? "/containers/create?name=" + name : "/networks/create", dump(request));
   if (!made) return fail(made.error());
-  (void)engine_.ask("DELETE", container ? "/containers/" + name + "?v=1" : "/networks/" + name);
+  const std::string id = text_at(Json::parse(*made, nullptr, false), "Id");
+  (void)engine_.ask("DELETE", container ? "/containers/" + name + "?v=1" : "/networks/" + id);
   return {};
 }
 

@@ -93,7 +93,8 @@ void LanNetworks::compare(const std::string& listed) {
         (one.contains(label) ? one[label] == std::to_string(wanted->second.created.ms)
                              : source == wanted->second.lan->config_from);
     if (ours && !current) {
-      changes_.push_back({name, request("DELETE", "/networks/" + percent_encode(name), "")});
+      const std::string id = one.value("Id", name);  // for a name, Docker asks Swarm's leader
+      changes_.push_back({name, request("DELETE", "/networks/" + percent_encode(id), "")});
       outdated[name] = made == made_from_.end() ? "" : made->second;
     } else if (wanted != missing.end()) {
       missing.erase(wanted);
