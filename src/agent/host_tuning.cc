@@ -1,9 +1,7 @@
 #include "agent/host_tuning.h"
 
 #include <malloc.h>
-#include <sched.h>
 #include <sys/mman.h>
-#include <sys/resource.h>
 #include <unistd.h>
 
 #include <algorithm>
@@ -39,12 +37,6 @@ std::vector<std::string> tune_host() {
   constexpr int kOwnMapping = 256 * 1024;
   mallopt(M_MMAP_THRESHOLD, kOwnMapping);
   mallopt(M_TRIM_THRESHOLD, 2 * kOwnMapping);
-  sched_param low{};
-  low.sched_priority = 1;
-  if (sched_setscheduler(0, SCHED_RR | SCHED_RESET_ON_FORK, &low) != 0 &&
-      setpriority(PRIO_PROCESS, 0, -10) != 0)
-    refused.push_back(std::string("priority not raised (") + std::strerror(errno) +
-                      "): under heavy load, other hosts may declare this node dead");
   if (!lock_memory())
     refused.push_back(std::string("memory not locked (") + std::strerror(errno) +
                       "): a swapping host may stall this node");

@@ -6,8 +6,7 @@
 
 namespace kith {
 
-/// So that a busy host is slow, not dead: the calling thread, the loop's, runs before ordinary
-/// work (SCHED_RR at the lowest priority, else nice -10), and what it has touched stays in memory.
+/// So that a swapping host is slow, not dead: what the agent has touched stays in memory.
 /// Returns one line for each thing the host does not allow; none of them is a reason to stop.
 [[nodiscard]] std::vector<std::string> tune_host();
 

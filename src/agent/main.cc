@@ -16,6 +16,7 @@
 #include "agent/host_tuning.h"
 #include "agent/identity_file.h"
 #include "agent/log.h"
+#include "agent/loop_priority.h"
 #include "agent/setup/commands.h"
 #include "agent/setup/preflight.h"
 #include "cli/import/import_command.h"
@@ -66,6 +67,8 @@ int run_agent(const std::string& path, bool check, bool& start_again) {
   for (const std::string& refused : kith::tune_host())
     kith::log_line(kith::LogLevel::kWarn, refused);
   const std::string why = [&] {
+    const kith::LoopPriority priority;
+    if (!priority.refusal().empty()) kith::log_line(kith::LogLevel::kWarn, priority.refusal());
     kith::ComposeTwins twins(loop, **agent);
     return (*agent)->run();
   }();
