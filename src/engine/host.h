@@ -289,9 +289,10 @@ struct EngineUp {
   int64_t nano_cpus = 0;
   int64_t memory_bytes = 0;
   GenericResources generic;
-  std::string name;           ///< the host's name as the engine knows it
-  std::string root_dir = {};  ///< where it keeps its data
-  bool apart = false;         ///< in a network namespace of its own: rootless, or Docker Desktop
+  std::string name;            ///< the host's name as the engine knows it
+  std::string root_dir = {};   ///< where it keeps its data
+  bool apart = false;          ///< in a network namespace of its own: rootless, or Docker Desktop
+  bool swarm_manager = false;  ///< it asks Swarm's leader before it creates a network
 };
 /// Unreachable. `running` are the tasks whose processes were seen to be still alive.
 struct EngineDown {

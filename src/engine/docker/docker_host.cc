@@ -188,6 +188,7 @@ void DockerHost::take_info(const std::string& body) {
   up.root_dir = string_at(info, "DockerRootDir");
   up.apart = string_at(info, "OperatingSystem") == "Docker Desktop" ||
              has_security_option(info, "name=rootless");
+  up.swarm_manager = json_fields::at(json_fields::at(info, "Swarm"), "ControlAvailable") == true;
   file_access_ = file_access_of(info);
   up.info.selinux = file_access_.selinux;
   images_.engines().prefix = api_.path_prefix();

@@ -6,6 +6,7 @@
 #include "node/edits/drafts.h"
 #include "node/edits/edit_addresses.h"
 #include "node/edits/edit_queue.h"
+#include "node/engine_state.h"
 #include "node/networks/address_rights.h"
 #include "node/store/replica.h"
 #include "node/store/work.h"
@@ -57,18 +58,24 @@ std::string words_of_loss(const std::string& node, uint32_t index, const std::st
 }
 
 /// Docker takes longer to create a network than to start a container, so a standby has them ready.
+/// A Swarm manager has those of all services: it would wait for a leader that is lost with a host.
 void add_standby_networks(const Context& ctx, std::set<std::string>& out) {
+  const auto add = [&](const ServiceDoc& service) {
+    if (service.spec.replicas == 0) return;
+    for (const NetworkRef& ref : service.spec.networks)
+      if (const auto network = network_by_id(ctx.catalog.networks(), ref.target);
+          network && may_carry(ctx, *network))
+        out.insert(network->id);
+  };
+  if (ctx.engine.facts().swarm_manager)
+    for (const auto& [name, service] : ctx.catalog.services()) add(*service);
   for (const CopySet& set : ctx.work.storage().copy_sets) {
     if (!set.fails_over() || (set.host != ctx.self() && !set.record.standbys.contains(ctx.self())))
       continue;
-    for (const SlotKey& member : set.members) {
-      const auto service = ctx.catalog.services().find(member.service);
-      if (service == ctx.catalog.services().end() || service->second->spec.replicas == 0) continue;
-      for (const NetworkRef& ref : service->second->spec.networks)
-        if (const auto network = network_by_id(ctx.catalog.networks(), ref.target);
-            network && may_carry(ctx, *network))
-          out.insert(network->id);
-    }
+    for (const SlotKey& member : set.members)
+      if (const auto service = ctx.catalog.services().find(member.service);
+          service != ctx.catalog.services().end())
+        add(*service->second);
   }
 }
 
