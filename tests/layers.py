@@ -51,8 +51,12 @@ SINGLE |= {(folder, '#include "engine/api_version.h"') for folder in ("overlay",
 # The commands write the setting that the agents read.
 SINGLE |= {("cli", f'#include "state/{name}.h"') for name in ("daily_labels", "host_name", "service_spec", "protection", "host_paths", "file_bundle", "image_pin", "network_options")}
 SINGLE |= {("cli", f'#include "state/{name}.h"') for name in ("schedule_labels", "subject", "swarm_import", "parent_rest")}
+# The import predicts what the agents make of Swarm's constraints, templates and mounts.
+SINGLE |= {("cli", f'#include "{name}.h"') for name in ("placement/constraint", "placement/view", "engine/go_template", "state/shared_writer")}
 # Both drivers of Docker read a host's devices.
 SINGLE |= {("inplace", '#include "engine/docker/host_devices.h"')}
+# A network of the cluster may have a suffix in Docker.
+SINGLE |= {("engine", '#include "overlay/plan/engine_name.h"')}
 # The fencing watchdog drops a container's packets.
 SINGLE |= {("engine", f'#include "overlay/nat/{name}.h"') for name in ("nft_batch", "nft_socket")}
 

@@ -43,7 +43,7 @@ AgentLan::AgentLan(Loop& loop, const Catalog& catalog, const std::string& engine
     : catalog_(catalog),
       tell_(std::move(tell)),
       floating_(loop, tell_),
-      networks_(loop, engine_socket) {}
+      networks_(loop, engine_socket, tell_) {}
 
 void AgentLan::carry_out(NodeEffects& effects) {
   if (effects.floating) floating_.want(std::move(*effects.floating));

@@ -231,7 +231,7 @@ std::optional<std::string> merged_networks(std::string_view engine,
   for (const Json& one : *list)
     if (member(at(one, "Labels"), kNetworkLabel) == nullptr && at(one, "Scope") != "swarm" &&
         std::ranges::none_of(networks, [&](const NetworkEntry& ours) {
-          return ours.doc.lan && at(one, "Name") == ours.doc.name;
+          return ours.doc.lan && at(one, "Name") == name_in_engine(ours);
         }))
       out.push_back(one);
   return dump(out);
@@ -369,6 +369,24 @@ std::string with_target(std::string_view spec_json, std::string_view target,
   for (Json& network : (*spec)["TaskTemplate"]["Networks"])
     if (text_of(member(network, "Target")) == target) network["Target"] = name;
   return dump(*spec);
+}
+
+std::string with_lan_names(std::string body, const std::vector<NetworkEntry>& networks) {
+  const auto renamed = [](const NetworkEntry& one) { return one.doc.lan && one.suffixed; };
+  auto json = std::ranges::any_of(networks, renamed) ? parse_json(body) : fail("none");
+  if (!json) return body;
+  const Json::json_pointer mode("/HostConfig/NetworkMode");
+  const Json::json_pointer endpoints("/NetworkingConfig/EndpointsConfig");
+  for (const NetworkEntry& network : networks) {
+    if (!renamed(network)) continue;
+    if (json->contains(mode) && json->at(mode) == network.doc.name)
+      json->at(mode) = name_in_engine(network);
+    if (!json->contains(endpoints) || !json->at(endpoints).contains(network.doc.name)) continue;
+    Json& all = json->at(endpoints);
+    all[name_in_engine(network)] = Json(all[network.doc.name]);
+    all.erase(network.doc.name);
+  }
+  return dump(*json);
 }
 
 std::string with_network_ids(std::string engine, const std::vector<NetworkEntry>& networks) {

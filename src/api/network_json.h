@@ -53,6 +53,10 @@ struct NamedNetworks {
 [[nodiscard]] std::string with_target(std::string_view spec_json, std::string_view target,
                                       const std::string& name);
 
+/// The body of a container's create, with the engine's names of macvlan and ipvlan networks.
+[[nodiscard]] std::string with_lan_names(std::string body,
+                                         const std::vector<NetworkEntry>& networks);
+
 /// The engine's list of containers, or one as inspected, with the cluster's ids of overlay
 /// networks.
 [[nodiscard]] std::string with_network_ids(std::string engine,

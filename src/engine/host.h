@@ -56,6 +56,8 @@ struct StartTask {
   /// Of a slot that is leased: it does not outlive this, whatever becomes of agent and engine, and
   /// is not started after it. kNever: it is not leased.
   Instant run_until = kNever;
+  /// What the engine knows the networks as that are not overlays, by name.
+  std::map<std::string, std::string> local_networks = {};
   /// The container of each service whose namespaces it joins.
   std::map<std::string, std::string> partners = {};
   std::map<std::string, Ipv4> addresses = {};  ///< on networks that are not overlays, by name

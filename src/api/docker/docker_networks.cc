@@ -313,6 +313,7 @@ bool DockerApi::create_container(const Call& call) {
   if (cluster_.networks().empty()) return false;
   const auto create = [this, exchange = call.exchange](std::string body,
                                                        std::vector<NetworkEntry> networks) {
+    body = with_lan_names(std::move(body), networks);
     auto wishes = wished_networks(body, networks);
     if (!wishes) return reply(exchange, wishes.error());
     ForwardOptions options;

@@ -170,7 +170,11 @@ void add_networks(const Json& spec, const StartTask& task, ApiVersion api, Json&
     Json endpoint = endpoint_of(network, is_overlay ? &*overlay : nullptr);
     if (const auto given = task.addresses.find(target); given != task.addresses.end())
       endpoint["IPAMConfig"]["IPv4Address"] = given->second.text();
-    add(is_overlay ? overlay->engine_name : target, std::move(endpoint), is_overlay);
+    const auto local = task.local_networks.find(target);
+    add(is_overlay                           ? overlay->engine_name
+        : local != task.local_networks.end() ? local->second
+                                             : target,
+        std::move(endpoint), is_overlay);
   }
   for (const TaskNetwork& network : task.networks)  // such as the ingress, which no spec names
     if (!named.contains(network.attachment.network))

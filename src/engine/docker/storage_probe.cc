@@ -12,6 +12,7 @@
 #include "engine/docker/path_survey.h"
 #include "io/http.h"
 #include "io/standby_marker.h"
+#include "overlay/plan/engine_name.h"
 #include "state/host_facts.h"
 
 namespace kith {
@@ -72,6 +73,16 @@ std::vector<StorageUser> users_in(const std::string& body) {
     }
   }
   return out;
+}
+
+/// By its name, with or without kith's suffix, or by its ID. One of Swarm is of no use to a task.
+bool has_local_network(const std::string& list, const std::string& name) {
+  constexpr size_t kShortId = 12;
+  return std::ranges::any_of(Json::parse(list, nullptr, false), [&](const Json& one) {
+    return text(at(one, "Scope")) != "swarm" &&
+           (overlay_name(text(at(one, "Name"))) == name ||
+            (name.size() >= kShortId && text(at(one, "Id")).starts_with(name)));
+  });
 }
 
 HostFacts networks_in(const std::string& body) {
@@ -228,15 +239,10 @@ void StorageProbe::next_step(Job& job) {
   const StorageItem item = std::move(left.items.back());
   left.items.pop_back();
   const bool volume = item.kind == Kind::kVolume;
-  get(job, (volume ? "/volumes/" : "/networks/") + percent_encode(item.name),
+  get(job, volume ? "/volumes/" + percent_encode(item.name) : "/networks",
       [this, &job, item, volume](const HttpResponse& answer) {
         if (answer.status == 200 && volume) return take_volume(job, item, answer.body);
-        // Docker also matches the start of an ID, so it may answer for `db` with another network.
-        constexpr size_t kShortId = 12;
-        const bool found =
-            answer.status == 200 &&
-            (item.name.size() >= kShortId ||
-             text(at(Json::parse(answer.body, nullptr, false), "Name")) == item.name);
+        const bool found = answer.status == 200 && has_local_network(answer.body, item.name);
         // A failing volume plugin, say: the other items are still worth knowing.
         job.answer.items[item].presence = found                  ? Presence::kData
                                           : answer.status >= 500 ? Presence::kSlow

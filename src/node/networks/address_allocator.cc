@@ -313,6 +313,8 @@ Result<bool> AddressAllocator::add_networks(StartTask& start) {
         start.fault = "network " + ref.target + " not found";
         ready = false;
       }
+      start.local_networks[ref.target] =
+          engine_network_name(ref.target, host_.suffixed_lans.contains(ref.target));
       if (auto added = add_lan_address(ref, start); !added) return fail(added.error());
       continue;
     }

@@ -20,7 +20,8 @@ struct HostNetworks {
   bool containers_listed = false;
   HostRoutes routes;
   std::optional<RulesWritten> rules;
-  std::set<std::string> suffixed = {};  ///< of `up`: see overlay/plan/engine_name.h
+  std::set<std::string> suffixed = {};       ///< of `up`: see overlay/plan/engine_name.h
+  std::set<std::string> suffixed_lans = {};  ///< the same of macvlan and ipvlan networks, by name
 };
 
 [[nodiscard]] inline const Attachment* attachment_to(const std::vector<Attachment>& attachments,

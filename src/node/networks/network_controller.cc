@@ -276,6 +276,8 @@ void NetworkController::handle(const OverlayEvent& event, Now now) {
     ctx_.self_record.publish(now);
   } else if (const auto* reach = std::get_if<Reachability>(&event)) {
     overlay_feed_.reached(*reach);
+  } else if (const auto* suffixed = std::get_if<SuffixedLans>(&event)) {
+    host_.suffixed_lans = suffixed->names;
   } else if (const auto* lan = std::get_if<LanFacts>(&event)) {
     floating_.handle(*lan);
     ctx_.self_record.publish(now);
@@ -430,8 +432,10 @@ std::vector<NetworkEntry> NetworkController::networks() const {
     for (const NodeId& node : usage.peers)
       if (const NodeInfo* info = ctx_.catalog.info(node))
         out[usage.index].peers.push_back({info->name, info->host_address});
-  for (const auto& [name, doc] : ctx_.catalog.lans())
+  for (const auto& [name, doc] : ctx_.catalog.lans()) {
     out.push_back({*doc, index_of(ctx_.store.docs(), network_key(name)), 0, {}, {}, {}});
+    out.back().suffixed = host_.suffixed_lans.contains(name);
+  }
   std::ranges::sort(out, {},
                     [](const NetworkEntry& one) { return std::string_view(one.doc.name); });
   return out;

@@ -2,8 +2,10 @@
 
 #include <algorithm>
 #include <nlohmann/json.hpp>
+#include <utility>
 
 #include "io/http.h"
+#include "overlay/plan/engine_name.h"
 #include "overlay/vxlan/engine_networks.h"
 
 namespace kith {
@@ -14,9 +16,10 @@ constexpr const char* kLanLabel = "io.kith.lan-network";
 
 }  // namespace
 
-std::string lan_create_body(const NetworkDoc& network) {
-  nlohmann::json body = {
-      {"Name", network.name}, {"CheckDuplicate", true}, {"Driver", network.lan->driver}};
+std::string lan_create_body(const NetworkDoc& network, bool suffixed) {
+  nlohmann::json body = {{"Name", engine_network_name(network.name, suffixed)},
+                         {"CheckDuplicate", true},
+                         {"Driver", network.lan->driver}};
   if (!network.lan->config_from.empty()) {
     body["ConfigFrom"]["Network"] = network.lan->config_from;
     return body.dump();  // Docker allows no labels here
@@ -33,8 +36,10 @@ std::string lan_create_body(const NetworkDoc& network) {
   return body.dump();
 }
 
-LanNetworks::LanNetworks(Loop& loop, std::string socket)
-    : client_(loop, StreamAddress::local(std::move(socket))), timer_(loop, [this] { list(); }) {}
+LanNetworks::LanNetworks(Loop& loop, std::string socket, OnNames on_names)
+    : on_names_(std::move(on_names)),
+      client_(loop, StreamAddress::local(std::move(socket))),
+      timer_(loop, [this] { list(); }) {}
 
 void LanNetworks::want(std::vector<LanNetwork> networks) {
   wanted_ = std::move(networks);
@@ -78,10 +83,13 @@ void LanNetworks::compare(const std::string& listed) {
     if (auto doc = network_from_json(network.document)) missing[network.name] = std::move(*doc);
   std::map<std::string, std::string> outdated;
   std::map<std::string, std::string> sources;
+  std::set<std::string> suffixed;
   for (const auto& [name, doc] : missing) sources[name] = doc.lan->config_from;
   for (const auto& one : all) {
     if (!one.is_object() || !one.contains("Name") || !one["Name"].is_string()) continue;
-    const std::string name = one["Name"];
+    if (one.value("Scope", nlohmann::json()) == "swarm") continue;
+    const std::string engine_name = one["Name"];
+    const std::string name = overlay_name(engine_name);
     const auto label = nlohmann::json::json_pointer("/Labels") / kLanLabel;
     const auto wanted = missing.find(name);
     const auto source =
@@ -98,14 +106,19 @@ void LanNetworks::compare(const std::string& listed) {
       outdated[name] = made == made_from_.end() ? "" : made->second;
     } else if (wanted != missing.end()) {
       missing.erase(wanted);
+      if (name != engine_name) suffixed.insert(name);
       refused_.erase(name);
     }
   }
   outdated.merge(sources);
   std::erase_if(outdated, [](const auto& one) { return one.second.empty(); });
   made_from_ = std::move(outdated);
-  for (const auto& [name, doc] : missing)
-    changes_.push_back({name, request("POST", "/networks/create", lan_create_body(doc))});
+  const bool in_swarm = has_swarm_networks(listed);
+  for (const auto& [name, doc] : missing) {
+    changes_.push_back({name, request("POST", "/networks/create", lan_create_body(doc, in_swarm))});
+    if (in_swarm) suffixed.insert(name);
+  }
+  if (std::exchange(suffixed_, suffixed) != suffixed) on_names_({suffixed_});
 }
 
 void LanNetworks::next_change() {

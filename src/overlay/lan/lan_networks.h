@@ -2,26 +2,31 @@
 
 #include <chrono>
 #include <deque>
+#include <functional>
 #include <map>
 #include <optional>
+#include <set>
 #include <string>
 #include <vector>
 
 #include "io/http_client.h"
 #include "io/timer.h"
 #include "overlay/plan/floating.h"
+#include "overlay/plan/host_events.h"
 #include "state/network_doc.h"
 
 namespace kith {
 
 /// Creates the cluster's macvlan and ipvlan networks in this host's Docker, and removes those that
 /// the cluster no longer has. A network of the same name that someone else created is used as it
-/// is.
+/// is, unless it is Swarm's. Beside Swarm, which may bring any name, kith's gets a suffix.
 class LanNetworks {
  public:
   static constexpr Duration kCheckEvery = std::chrono::seconds(5);
 
-  LanNetworks(Loop& loop, std::string socket);
+  using OnNames = std::function<void(const SuffixedLans&)>;
+
+  LanNetworks(Loop& loop, std::string socket, OnNames on_names);
 
   void want(std::vector<LanNetwork> networks);
   void engine_up(const std::string& api_version);
@@ -41,6 +46,8 @@ class LanNetworks {
   void compare(const std::string& listed);
   void next_change();
 
+  OnNames on_names_;
+  std::set<std::string> suffixed_;
   HttpClient client_;
   Timer timer_;
   HttpCall call_;
@@ -56,6 +63,6 @@ class LanNetworks {
 };
 
 /// The body of POST /networks/create.
-[[nodiscard]] std::string lan_create_body(const NetworkDoc& network);
+[[nodiscard]] std::string lan_create_body(const NetworkDoc& network, bool suffixed = false);
 
 }  // namespace kith

@@ -108,8 +108,13 @@ struct ArpAnswers {
   std::map<Ipv4, Mac> found;
 };
 
+/// The cluster's macvlan and ipvlan networks whose name in Docker has a suffix: see engine_name.h.
+struct SuffixedLans {
+  std::set<std::string> names;
+};
+
 using OverlayEvent =
     std::variant<NetworkUp, NetworkDown, NetworkTrouble, HostContainers, HostRoutes, AddressesLead,
-                 RulesWritten, Reachability, LanFacts, ArpAnswers>;
+                 RulesWritten, Reachability, LanFacts, ArpAnswers, SuffixedLans>;
 
 }  // namespace kith
