@@ -9,6 +9,7 @@
 #include "api/lookup.h"
 #include "api/words.h"
 #include "base/json.h"
+#include "placement/constraint.h"
 #include "projects/service_view.h"
 
 namespace kith {
@@ -123,7 +124,7 @@ Answer<std::vector<NodeEntry>> filter_nodes(std::vector<NodeEntry> nodes, const 
       return refuse(400, "Invalid membership filter: '" + state + "'");
   return keep_if(std::move(nodes), [&](const NodeEntry& node) {
     return filters.prefix("id", node.view.id.docker_id()) &&
-           filters.prefix("name", node.view.name) && filters.exact("role", "manager") &&
+           filters.prefix("name", node.view.name) && filters.exact("role", role_word(node.view)) &&
            filters.exact("membership", "accepted") &&
            filters.labels("label", node.view.engine.labels) &&
            filters.labels("node.label", node.view.labels);

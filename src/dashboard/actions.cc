@@ -8,6 +8,7 @@
 #include "dashboard/host_move.h"
 #include "dashboard/http_reply.h"
 #include "dashboard/page_json.h"
+#include "placement/constraint.h"
 
 namespace kith {
 namespace {
@@ -79,7 +80,7 @@ void Actions::set_availability(const ExchangePtr& exchange, const std::string& h
   post(exchange,
        "/nodes/" + node.view.id.docker_id() +
            "/update?version=" + std::to_string(node.version_index),
-       dump({{"Role", "manager"},
+       dump({{"Role", role_word(node.view)},
              {"Availability", parameter(exchange, "to")},
              {"Labels", node.view.labels}}));
 }

@@ -8,6 +8,7 @@
 #include "lease/lease.h"
 #include "state/job.h"
 #include "state/subject.h"
+#include "state/swarm_import.h"
 
 namespace kith {
 namespace {
@@ -382,6 +383,7 @@ void Reconciler::apply(const Action& action, const SlotView& view, LocalSlot& lo
     task.record.moved = std::move(moved);
     task.record.moving = action.moving;
     task.overlaps = action.row == 0;
+    if (continue_from_swarm(task, *view.service, local, now, out)) return;
     return say(task.record, "assigned", "starts here (row " + std::to_string(action.row) + ")",
                out);
   }

@@ -225,6 +225,8 @@ class Reconciler {
   [[nodiscard]] bool is_finished(const SlotView& view, LocalSlot& local, Instant now);
   void apply(const Action& action, const SlotView& view, LocalSlot& local, Now now,
              ReconcileEffects& out);
+  bool continue_from_swarm(Task& task, const ServiceDoc& service, LocalSlot& local, Now now,
+                           ReconcileEffects& out);
   void restart(Task& task, LocalSlot& local, Now now, ReconcileEffects& out);
   /// Lets the tasks of a service that has left `majority` run on without a lease.
   void unguard(const SlotKey& slot, LocalSlot& local, Instant now, ReconcileEffects& out) const;

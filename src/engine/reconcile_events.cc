@@ -8,6 +8,7 @@
 #include "base/defects.h"
 #include "engine/reconcile.h"
 #include "state/job.h"
+#include "state/swarm_import.h"
 #include "state/unit_service.h"
 
 namespace kith {
@@ -39,6 +40,14 @@ void set_failures(TaskRecord& task, uint32_t failures, const RestartPolicy& poli
   task.failures = failures;
   if (attempts != 0)
     task.failures = again ? std::min(failures, attempts) : std::max(failures, attempts + 1);
+}
+
+void wait_to_restart(Task& task, Duration wait, uint32_t failures, Now now) {
+  task.phase = TaskPhase::kBackingOff;
+  task.due = now.mono + wait;
+  task.record.backing_off = true;
+  task.record.state = TaskState::kReady;
+  task.record.message = waiting_words(wait, failures);
 }
 
 bool completes_on_success(const RestartPolicy& policy) {
@@ -159,11 +168,30 @@ void Reconciler::succeed(const TaskRecord& before, LocalSlot& local, Duration wa
   if (!known) next.after_success = before.state == TaskState::kComplete;
   ++local.restarts.attempts;
   if (known && wait == Duration{}) return;
-  next.phase = TaskPhase::kBackingOff;
-  next.due = now.mono + wait;
-  next.record.backing_off = true;
-  next.record.state = TaskState::kReady;
-  next.record.message = waiting_words(wait, local.restarts.failures);
+  wait_to_restart(next, wait, local.restarts.failures, now);
+}
+
+/// A new task of a slot that had ended under Swarm waits for the rest of its restart delay, or ends
+/// in the same way without a container. True: it has ended.
+bool Reconciler::continue_from_swarm(Task& task, const ServiceDoc& service, LocalSlot& local,
+                                     Now now, ReconcileEffects& out) {
+  using enum EndedInSwarm::Outcome;
+  TaskRecord& record = task.record;
+  const auto ended = ended_in_swarm(service, record.slot, record.generation);
+  if (!ended) return false;
+  if (ended->outcome == kRestarts) {
+    const Duration wait = std::min<Duration>(
+        std::chrono::milliseconds(ended->restart.ms - now.wall.ms), service.spec.restart.delay);
+    if (wait > Duration{}) wait_to_restart(task, wait, 1, now);
+    return false;
+  }
+  task.phase = TaskPhase::kStopping;
+  record.message = "ended under Swarm";
+  if (ended->outcome == kFailed) record.error = "task: failed under Swarm";
+  set_failures(record, 1, service.spec.restart, false);
+  end(local, std::string(record.id),
+      ended->outcome == kFailed ? TaskState::kFailed : TaskState::kComplete, now, out);
+  return true;
 }
 
 void Reconciler::stop(LocalSlot& local, const std::string& task_id, bool lead, std::string_view why,

@@ -4,6 +4,7 @@
 #include <tuple>
 
 #include "state/job.h"
+#include "state/swarm_import.h"
 
 namespace kith {
 
@@ -247,7 +248,8 @@ void Assigner::place_among(const Candidates& candidates, bool refused_too, const
 /// goes on in that way. False: they are not, and nothing is changed.
 bool Assigner::place_as_new(Placing placing, std::vector<SlotTarget>& slots) {
   if (!is_replicated(placing.doc) || is_job(placing.doc.spec) || slots.size() > kMostAsNew ||
-      !placing.doc.spec.storage.blocked.empty() || !placing.doc.spec.storage.kept.empty())
+      !placing.doc.spec.storage.blocked.empty() || !placing.doc.spec.storage.kept.empty() ||
+      is_as_imported(placing.doc))
     return false;
   if (std::ranges::none_of(slots, &SlotTarget::seated) ||
       !std::ranges::all_of(slots, [](const SlotTarget& slot) {
@@ -286,6 +288,7 @@ void Assigner::place_slot(Placing& placing, SlotTarget& target) {
   if (place_with_volumes(placing, target)) return;
   if (!target.waits_for.none()) return place_at(placing, target, target.waits_for);
   const bool blocked = placing.doc.spec.storage.blocked.contains(target.slot.index);
+  if (!blocked && place_as_imported(placing, target)) return;
   uint32_t node = blocked ? kNobody : choose(placing, target.slot);
   if (node == kNobody && placing.refused_too && !blocked) {
     node = first_refused(placing, target.slot);
@@ -320,10 +323,26 @@ bool Assigner::place_with_volumes(Placing& placing, SlotTarget& target) {
     target.waits_for = kept->second;
     return true;
   }
-  if ((bar != Bar::kNone && bar != Bar::kHeldDown) || !has_room(placing, *node, target.slot) ||
-      refusal(view_, placing.doc, target.slot, kept->second) != nullptr)
+  return take_if_able(placing, target, *node);
+}
+
+/// An imported slot prefers the host that it had under Swarm, which has its image, its anonymous
+/// volumes and the ports that its clients know.
+bool Assigner::place_as_imported(Placing& placing, SlotTarget& target) {
+  const auto home = placing.doc.homes.find(target.slot.index);
+  if (home == placing.doc.homes.end() || !is_as_imported(placing.doc) || !placing.unmet.empty())
     return false;
-  take(placing, target, *node);
+  const auto node = index.find(home->second);
+  return node && take_if_able(placing, target, *node);
+}
+
+/// Bounds do not apply.
+bool Assigner::take_if_able(Placing& placing, SlotTarget& target, uint32_t node) {
+  const Bar bar = placing.candidates.bar[node];
+  if ((bar != Bar::kNone && bar != Bar::kHeldDown) || !has_room(placing, node, target.slot) ||
+      refusal(view_, placing.doc, target.slot, view_.nodes[node].id) != nullptr)
+    return false;
+  take(placing, target, node);
   return true;
 }
 

@@ -84,6 +84,8 @@ class Assigner {
   bool place_as_new(Placing placing, std::vector<SlotTarget>& slots);
   void place_slot(Placing& placing, SlotTarget& target);
   bool place_with_volumes(Placing& placing, SlotTarget& target);
+  bool place_as_imported(Placing& placing, SlotTarget& target);
+  bool take_if_able(Placing& placing, SlotTarget& target, uint32_t node);
   void place_at(Placing& placing, SlotTarget& target, const NodeId& where);
   uint32_t choose(Placing& placing, const SlotKey& slot);
   uint32_t choose_in_turn(const Placing& placing, const SlotKey& slot);

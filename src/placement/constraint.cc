@@ -12,6 +12,7 @@
 #include "base/shell_word.h"
 
 #include "state/mesh_record.h"
+#include "state/swarm_import.h"
 
 namespace kith {
 namespace {
@@ -192,20 +193,32 @@ Result<std::vector<Constraint>> parse_constraints(const std::vector<std::string>
   return out;
 }
 
+std::string_view role_word(const NodeView& node) {
+  return node.role == NodeRole::kWorker ? "worker" : "manager";
+}
+
+NodeRole labelled_role(const NodeView& node) {
+  return label_of(node.labels, kSwarmRoleLabel) == "manager" ? NodeRole::kManager
+                                                             : NodeRole::kWorker;
+}
+
 bool matches(const Constraint& constraint, const NodeView& node) {
   const std::string wanted = folded(constraint.value);
   const auto is = [&](bool same) { return same == constraint.equal; };
   switch (constraint.key) {
     case Constraint::Key::kNodeId:
-      return is(node.id.docker_id() == wanted || node.id.hex() == wanted);
+      return is(node.id.docker_id() == wanted || node.id.hex() == wanted ||
+                label_of(node.labels, kSwarmIdLabel) == wanted);
     case Constraint::Key::kHostname:
-      return is(folded(node.name) == wanted);
+      return is(folded(node.name) == wanted ||
+                folded(label_of(node.labels, kSwarmHostnameLabel)) == wanted);
     case Constraint::Key::kAddress: {
       const auto subnet = parse_subnet(constraint.value);
       const auto address = parse_address(node.address);
       return subnet && is(address && in_subnet(*subnet, *address));
     }
     case Constraint::Key::kRole:
+      if (node.role != NodeRole::kBoth) return is(role_word(node) == wanted);
       return wanted == "manager" || wanted == "worker" || !constraint.equal;
     case Constraint::Key::kOs:
       return is(folded(node.engine.os) == wanted);

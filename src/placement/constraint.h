@@ -40,9 +40,15 @@ constexpr size_t kMaxConstraints = 256;  ///< of one service
 [[nodiscard]] Result<std::vector<Constraint>> parse_constraints(
     const std::vector<std::string>& expressions);
 
+/// As Docker's API shows it.
+[[nodiscard]] std::string_view role_word(const NodeView& node);
+/// In a cluster in which some node has kSwarmRoleLabel.
+[[nodiscard]] NodeRole labelled_role(const NodeView& node);
+
 /// `node.id` takes the id as Docker's clients see it, or the key in hexadecimal; `node.ip` takes an
 /// address or a subnet; `node.platform.arch` knows amd64 as x86_64 and arm64 as aarch64.
-/// Every node is manager and worker at once: a constraint on either role, `==` or `!=`, holds.
+/// Without roles, every node is manager and worker at once: a constraint on either role, `==` or
+/// `!=`, holds. An imported node also answers to the ID and the host name that it had under Swarm.
 [[nodiscard]] bool matches(const Constraint& constraint, const NodeView& node);
 /// The first that `node` does not meet, as written. One that cannot be read counts as met.
 [[nodiscard]] std::optional<std::string> first_unmet(const std::vector<std::string>& expressions,

@@ -13,6 +13,9 @@ namespace kith {
 
 enum class Liveness : uint8_t { kAlive, kSuspect, kDead, kLeft };
 
+/// For `node.role`. Only a cluster that has imported a Swarm has managers and workers.
+enum class NodeRole : uint8_t { kBoth, kManager, kWorker };
+
 /// One rostered node as placement sees it.
 struct NodeView {
   NodeId id;
@@ -40,6 +43,7 @@ struct NodeView {
   /// It has been available for `stable_wait` of each number below this one.
   uint32_t stable = 0;
   bool expected = false;  ///< it reboots, or its Docker does: slots wait for their volumes there
+  NodeRole role = NodeRole::kBoth;
   bool operator==(const NodeView&) const = default;
 };
 

@@ -239,6 +239,8 @@ constexpr std::array kFeatures = {
             }},
     Feature{kMtuLimitFeature, kNetworkPrefix, by_none},
     Feature{kSwarmImportFeature, kNetworkPrefix, by_none},
+    Feature{kSwarmLabelsFeature, "service/",
+            [](const Value& doc) { return doc["spec"]["Labels"][kSwarmIdLabel].present(); }},
     Feature{kEncryptionFeature, kNetworkPrefix,
             [](const Value& doc) { return doc["options"][kEncryptedOption].present(); }},
 };

@@ -16,7 +16,9 @@
 #include "state/network_options.h"
 #include "state/run_options.h"
 #include "state/schedule_labels.h"
+#include "state/shared_writer.h"
 #include "state/storage.h"
+#include "state/swarm_import.h"
 
 namespace kith {
 namespace {
@@ -390,6 +392,13 @@ bool is_plain_single(const ServiceSpec& spec) {
          !spec.labels.contains("io.kith.failover") && !spec.labels.contains(kOneOffLabel);
 }
 
+bool answers_on_its_host(const ServiceSpec& spec) {
+  return std::ranges::any_of(spec.ports, &PortSpec::host_mode) ||
+         std::ranges::any_of(spec.networks, [](const NetworkRef& network) {
+           return !is_docker_id(network.target) && network.target != "bridge";
+         });
+}
+
 bool is_shared_volume(const MountSpec& mount) {
   const auto type = mount.driver_options.find("type");
   return mount.type == "volume" && !mount.source.empty() &&
@@ -405,6 +414,10 @@ bool writes_shared_volume(const ServiceSpec& spec) {
 
 Failover default_failover(const ServiceSpec& spec) {
   if (is_job(spec)) return Failover::kEager;  // every slot is to complete, on whatever host
+  if (const auto shared = spec.labels.find(kSwarmSharedLabel);
+      shared != spec.labels.end() && spec.replicas > 1 &&
+      shared->second == std::to_string(tying_mounts(spec)))
+    return Failover::kEager;
   if (std::ranges::any_of(spec.mounts, ties_to_host)) return Failover::kPinned;
   return is_plain_single(spec) && writes_shared_volume(spec) ? Failover::kManual : Failover::kEager;
 }
@@ -473,7 +486,9 @@ Result<ServiceSpec> parse_service_spec(std::string_view json) {
   for (const NetworkRef& network : spec.networks)
     if (is_docker_id(network.target)) spec.overlay = OverlayUse::kPlain;
   // The only replica would lose its connections and its memory for the sake of balance.
-  spec.rebalanced = spec.replicas != 1;
+  // Swarm never rebalances, so clients may rely on the hosts that have its ports.
+  spec.rebalanced =
+      spec.replicas != 1 && !(spec.labels.contains(kSwarmIdLabel) && answers_on_its_host(spec));
   read_own_labels(labels, spec);
   read_dependencies(spec);
   spec.prefer = label_entries(spec, kPreferLabel);

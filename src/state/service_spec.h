@@ -207,6 +207,9 @@ constexpr size_t kMaxWishes = 256;  ///< entries of each of those two
 
 /// One replica that runs all the time, and whose failover policy no label names.
 [[nodiscard]] bool is_plain_single(const ServiceSpec& spec);
+/// Clients reach a task by an address that depends on its host: a port in host mode, the host's
+/// network, or a network such as macvlan.
+[[nodiscard]] bool answers_on_its_host(const ServiceSpec& spec);
 /// A named volume whose driver or options make it shared storage.
 [[nodiscard]] bool is_shared_volume(const MountSpec& mount);
 [[nodiscard]] bool writes_shared_volume(const ServiceSpec& spec);

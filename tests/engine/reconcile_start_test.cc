@@ -32,6 +32,34 @@ TEST_CASE("reconciler: a stack's task that was never healthy gets its progress d
   CHECK(bench.sent<StopTask>().size() == 1);
 }
 
+TEST_CASE("reconciler: a slot that had ended under Swarm runs when Swarm would run it") {
+  Bench bench;
+  const auto begin = [&](const char* ended) {
+    bench.doc.spec.labels["kith.swarm.ended"] = ended;
+    bench.up();
+    bench.facts.target = Bench::me();
+    bench.update();
+    CHECK(bench.sent<StartTask>().empty());
+  };
+  SUBCASE("after an update of its task") {
+    bench.doc.spec.restart.condition = RestartCondition::kNone;
+    begin("1=complete");
+    REQUIRE(bench.effects.publish.size() == 1);
+    CHECK(bench.effects.publish[0].state == TaskState::kComplete);
+    bench.pass(1h);
+    CHECK(bench.effects.publish.empty());
+    bench.roll(Generation{1} << 32);
+  }
+  SUBCASE("after the rest of its restart delay") {
+    bench.doc.spec.restart.delay = 24h;
+    begin("1=3600");
+    bench.pass(59min);
+    CHECK(bench.sent<StartTask>().empty());
+    bench.pass(2min);
+  }
+  CHECK(bench.sent<StartTask>().size() == 1);
+}
+
 TEST_CASE("reconciler: a task waits for its dependency, for a bounded time") {
   Bench bench;
   ServiceDoc& db = bench.others.emplace_back();

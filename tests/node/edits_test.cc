@@ -17,6 +17,17 @@ constexpr const char* kSpec = R"({"Name":"web","TaskTemplate":{"ContainerSpec":{
 
 }  // namespace
 
+TEST_CASE("edits: an imported host keeps its identity through new labels") {
+  Alone alone;
+  alone.settle();
+  const Labels imported = {{"kith.swarm.id", "abc"}, {"kith.swarm.role", "worker"}};
+  REQUIRE(alone.ask(alone.update(imported)));
+  REQUIRE(alone.ask(alone.update({})));
+  CHECK(alone.entry().labels == imported);
+  REQUIRE(alone.ask(alone.update({{"kith.swarm.id", "abc"}})));
+  CHECK(alone.entry().labels.size() == 1);
+}
+
 TEST_CASE("edits: one for which there is no room is refused, not acknowledged and lost") {
   std::map<std::string, std::string> bodies;
   for (size_t i = 0; i + 1 < kMaxDocuments; ++i) bodies["config/" + std::to_string(i)] = "{}";

@@ -14,6 +14,19 @@
 using namespace kith;
 using namespace kith::test;
 
+TEST_CASE("assign: an imported slot starts on the host that it had, as long as that can run it") {
+  for (const uint32_t home : {1U, 2U, 3U}) {
+    PlacementView view = cluster(3);
+    ServiceDoc& web = view.services.emplace_back(service("web", 1));
+    web.spec.labels["kith.swarm.id"] = "abc";
+    web.homes[1] = node_id(home);
+    CHECK(target(assign(view), "web", 1) == node_id(home));
+    view.nodes[home - 1].liveness = Liveness::kDead;
+    CHECK(on_node(assign(view), "web", home) == 0);
+    CHECK_FALSE(target(assign(view), "web", 1).none());
+  }
+}
+
 TEST_CASE("assign: ten replicas on five equal nodes are two each") {
   PlacementView view = cluster(5);
   for (int i = 0; i < 20; ++i) {

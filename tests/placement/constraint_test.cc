@@ -80,6 +80,17 @@ TEST_CASE("constraint: matches as swarmkit does") {
   CHECK(fits_platform({{"linux", "arm"}}, arm));
 }
 
+TEST_CASE("constraint: an imported node has its role, ID and host name of Swarm") {
+  NodeView host = node(1);
+  host.labels = {{"kith.swarm.id", "abc"}, {"kith.swarm.hostname", "NAS.lan"}};
+  host.role = labelled_role(host);
+  for (const char* met : {"node.role==worker", "node.role!=manager", "node.id==abc",
+                          "node.hostname==nas.lan", "node.hostname==n1"})
+    CHECK_MESSAGE(!first_unmet({met}, host), met);
+  for (const char* unmet : {"node.role==manager", "node.id!=abc", "node.hostname!=nas.lan"})
+    CHECK_MESSAGE(first_unmet({unmet}, host), unmet);
+}
+
 TEST_CASE("constraint: a malformed one is invalid and is named") {
   for (const std::string text :
        {"", "node.labels.disk", "node.labels.disk = ssd", "== ssd",

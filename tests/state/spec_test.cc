@@ -3,6 +3,7 @@
 #include <doctest/doctest.h>
 
 #include "state/ingress.h"
+#include "state/swarm_import.h"
 
 using namespace kith;
 using namespace std::chrono_literals;
@@ -32,6 +33,21 @@ std::string with_ports_of(const std::string& ports) {
 }
 
 }  // namespace
+
+TEST_CASE("spec: an update keeps the labels of an import, less the ends of removed slots") {
+  const auto spec = [](const std::string& labels, int replicas) {
+    return R"({"Name":"web","TaskTemplate":{"ContainerSpec":{"Image":"i"}},"Labels":{)" + labels +
+           R"(},"Mode":{"Replicated":{"Replicas":)" + std::to_string(replicas) + "}}}";
+  };
+  const ServiceSpec before = *parse_service_spec(
+      spec(R"("a":"b","kith.swarm.id":"x","kith.swarm.ended":"1=failed,2=complete")", 2));
+  const auto labels = [&](int replicas) {
+    return parse_service_spec(with_swarm_labels(spec("", replicas), before))->labels;
+  };
+  CHECK(labels(3).at(kSwarmEndedLabel) == "1=failed,2=complete");
+  CHECK(labels(1).at(kSwarmEndedLabel) == "1=failed");
+  CHECK(labels(0) == std::map<std::string, std::string>{{kSwarmIdLabel, "x"}});
+}
 
 TEST_CASE("spec: the least that a client sends gets Docker's defaults") {
   const Result<ServiceSpec> spec = parse_service_spec(spec_with(""));

@@ -12,7 +12,9 @@
 #include "api/validate/posted_data.h"
 #include "api/validate/service_validate.h"
 #include "base/json.h"
+#include "placement/constraint.h"
 #include "projects/service_view.h"
+#include "state/swarm_import.h"
 
 namespace kith {
 namespace {
@@ -25,13 +27,15 @@ struct NodeUpdate {
   std::map<std::string, std::string> labels;
 };
 
-Answer<NodeUpdate> parse_node_update(const std::string& body) {
+Answer<NodeUpdate> parse_node_update(const std::string& body, const NodeView& node) {
   const auto json = parse_json(body);
   if (!json) return refuse(400, json.error().message);
   NodeUpdate out;
   const std::string role = text_of(member(*json, "Role"));
-  if (role != "manager")
+  if (role != "manager" && node.role == NodeRole::kBoth)
     return refuse(501, "kith has no managers and no workers: every node can manage the cluster");
+  if (role != "manager" && role != "worker") return refuse(400, "invalid Role: \"" + role + "\"");
+  if (role != role_word(node)) out.labels[kSwarmRoleLabel] = role;
   const std::string availability = text_of(member(*json, "Availability"));
   if (availability == "pause") {
     out.availability = Availability::kPause;
@@ -45,7 +49,7 @@ Answer<NodeUpdate> parse_node_update(const std::string& body) {
   if (!labels->is_object()) return refuse(400, "Labels: must be a map from string to string");
   for (const auto& [name, value] : labels->items()) {
     if (!value.is_string()) return refuse(400, "Labels: must be a map from string to string");
-    out.labels[name] = value.get<std::string>();
+    out.labels.emplace(name, value.get<std::string>());
   }
   return out;
 }
@@ -76,11 +80,11 @@ void DockerApi::inspect_node(const Call& call, const NodeEntry& node) {
 void DockerApi::update_node(const Call& call, const NodeEntry& node) {
   const auto index = version_in(call.query("version"), "node");
   if (!index) return reply(call.exchange, index.error());
-  collect(call, [this, exchange = call.exchange, id = node.view.id,
+  collect(call, [this, exchange = call.exchange, view = node.view,
                  index = *index](const std::string& body) {
-    auto update = parse_node_update(body);
+    auto update = parse_node_update(body, view);
     if (!update) return reply(exchange, update.error());
-    cluster_.update_node(id, index, update->availability, std::move(update->labels),
+    cluster_.update_node(view.id, index, update->availability, std::move(update->labels),
                          [this, exchange](const Status& status) {
                            if (!status) return reply(exchange, update_error(status.error()));
                            reply(exchange, 200, "");

@@ -10,6 +10,7 @@
 #include "base/escape.h"
 #include "base/json.h"
 #include "base/time_text.h"
+#include "placement/constraint.h"
 #include "projects/service_view.h"
 #include "state/image_pin.h"
 #include "state/job.h"
@@ -92,7 +93,7 @@ Json node_object(const NodeEntry& node) {
   out["CreatedAt"] = rfc3339(node.created);
   out["UpdatedAt"] = rfc3339(std::max(node.created, node.since));
   out["Spec"] = {{"Labels", labels_of(node.view.labels)},
-                 {"Role", "manager"},
+                 {"Role", role_word(node.view)},
                  {"Availability", availability_word(node.view.availability)}};
   Json engine_json = {{"EngineVersion", engine.version}};
   if (!engine.labels.empty()) engine_json["Labels"] = labels_of(engine.labels);

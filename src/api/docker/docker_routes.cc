@@ -114,6 +114,12 @@ void DockerApi::handle(const ExchangePtr& exchange, Access access) {
   auto path = docker_path_segments(exchange->request().path);
   if (!path) return reply(exchange, path.error());
   const Call call{exchange, std::move(*path)};
+  if (const std::string name = call.query("kith-node"); !name.empty() && access == Access::kAdmin) {
+    const auto nodes = cluster_.nodes();
+    const auto node = find_node(nodes, name);
+    if (!node) return reply(exchange, node.error());
+    if (!(*node)->self) return forward_to((*node)->view.id, call);
+  }
   for (const Row& row : table())
     if (row.route.access <= access && row.route.matches_method(call.method()) &&
         row.route.matches_path(call.path))

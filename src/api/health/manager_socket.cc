@@ -37,7 +37,7 @@ std::string manager_socket_warning(const ServiceDoc& service, const Cluster& clu
                      cluster.api_socket() + ":" + mount->target + " instead";
   if (manager != spec.constraints.end())
     text += ". If it needs only its own host's containers, remove its constraint " + *manager +
-            ", which every host meets";
+            ", or use a node label for it";
   return text;
 }
 

@@ -22,6 +22,7 @@
 #include "state/ingress.h"
 #include "state/network_options.h"
 #include "state/service_spec.h"
+#include "state/swarm_import.h"
 
 namespace kith {
 namespace {
@@ -399,7 +400,7 @@ Answer<CheckedSpec> check_service_update(std::string_view body, const ServiceDoc
   if (parsed && parsed->mode != current.spec.mode)
     return refuse(501, "rpc error: code = Unimplemented desc = service mode change is not allowed");
   if (auto kept = with_kept_ports(checked->json, current.spec)) checked->json = std::move(*kept);
-  checked->json = with_kept_socket(checked->json, current.spec);
+  checked->json = with_swarm_labels(with_kept_socket(checked->json, current.spec), current.spec);
   return checked;
 }
 

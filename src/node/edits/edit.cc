@@ -32,6 +32,7 @@
 #include "state/ingress.h"
 #include "state/lease_label.h"
 #include "state/protection.h"
+#include "state/swarm_import.h"
 #include "state/unit_service.h"
 
 namespace kith {
@@ -482,6 +483,7 @@ Result<std::map<std::string, std::string>> operators_labels(const UpdateNode& ed
                                                             const RosterDoc& before,
                                                             const Catalog& catalog) {
   std::map<std::string, std::string> labels = edit.labels;
+  keep_swarm_labels(labels, before.labels);
   const NodeInfo* info = catalog.info(edit.node);
   if (info == nullptr) return labels;
   labels.erase(std::string(kVotesLabel));  // the node's to say, whatever is sent back

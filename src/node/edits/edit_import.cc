@@ -3,6 +3,8 @@
 #include <algorithm>
 
 #include "base/json.h"
+#include "engine/host.h"
+#include "projects/lifecycle.h"
 #include "state/daily_labels.h"
 #include "state/swarm_import.h"
 
@@ -29,7 +31,9 @@ Status take_import(ServiceDoc& doc, const Catalog& catalog, Drafted& out) {
   if (doc.spec_json.find(kHomesField) == std::string::npos) return {};
   Json spec = Json::parse(doc.spec_json, nullptr, false);
   const Json homes = spec[kHomesField];
+  const Json anonymous = spec[kAnonymousField];
   spec.erase(kHomesField);
+  spec.erase(kAnonymousField);
   doc.spec_json = dump(spec);
   uint32_t slot = 0;
   for (const Json& id : homes) {
@@ -41,10 +45,21 @@ Status take_import(ServiceDoc& doc, const Catalog& catalog, Drafted& out) {
                   std::string(kHomesField) + ": " + dump(id) + " is not the ID of a node");
     // The files that it only reads are the ones on that host, too.
     if (slot == 1) doc.storage.origin = home->first;
-    if (doc.spec.failover != Failover::kPinned || doc.spec.mode != ServiceMode::kReplicated)
-      continue;
+    if (doc.spec.mode != ServiceMode::kReplicated) continue;
     doc.homes[slot] = home->first;
-    doc.storage.moves[slot] = 1;
+    if (doc.spec.failover == Failover::kPinned) doc.storage.moves[slot] = 1;
+    if (!anonymous.is_array() || slot > anonymous.size()) continue;
+    for (const auto& volume : anonymous[slot - 1].items()) {
+      const std::string name = text_of(&volume.value());
+      if (name.empty() || !volume.key().starts_with('/') ||
+          volume.key().size() >= kMaxAnonymousPath ||
+          doc.storage.anonymous[slot].size() == kMaxAnonymousNames)
+        return fail(ErrorCode::kInvalid,
+                    std::string(kAnonymousField) + ": " + volume.key() + ": a slot has at most " +
+                        std::to_string(kMaxAnonymousNames) + ", each with a name and a path of " +
+                        "less than " + std::to_string(kMaxAnonymousPath) + " bytes");
+      doc.storage.anonymous[slot][volume.key()] = {name};
+    }
   }
   return {};
 }
@@ -58,11 +73,15 @@ std::string with_kept_end(std::string spec_json, const ServiceDoc& old) {
     return spec_json;
   // Only a file lacks the label. `kith start` and `docker service scale` post it back.
   const auto posted = parse_service_spec(spec_json);
-  if (!posted || posted->labels.contains(kEndedLabel) ||
-      (!global && std::to_string(posted->replicas) != before.labels.at(kStoppedLabel)) ||
-      task_template_of(spec_json).value_or("") != task_template_of(old.spec_json).value_or(""))
-    return spec_json;
+  if (!posted) return spec_json;
   Json spec = Json::parse(spec_json, nullptr, false);
+  if (task_template_of(spec_json).value_or("") != task_template_of(old.spec_json).value_or("")) {
+    mark_started(spec);
+    return dump(spec);
+  }
+  if (posted->labels.contains(kEndedLabel) ||
+      (!global && std::to_string(posted->replicas) != before.labels.at(kStoppedLabel)))
+    return spec_json;
   for (const char* label : {kEndedLabel, kStoppedLabel})
     spec["Labels"][label] = before.labels.at(label);
   if (global)

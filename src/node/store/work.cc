@@ -9,6 +9,7 @@
 #include "node/store/storage_view.h"
 #include "placement/constraint.h"
 #include "placement/eligibility.h"
+#include "state/swarm_import.h"
 
 namespace kith {
 namespace {
@@ -118,6 +119,19 @@ void Work::settle_liveness(const Catalog& catalog, const Swim& swim, std::set<No
   });
 }
 
+/// The first node with a role changes all others, and so does the last one that loses it.
+void Work::settle_roles(const Catalog& catalog, std::set<NodeId>& touched) {
+  const bool had_none = with_roles_.empty();
+  for (const NodeId& id : touched)
+    if (const auto entry = catalog.roster().find(id);
+        entry != catalog.roster().end() && entry->second.labels.contains(kSwarmRoleLabel))
+      with_roles_.insert(id);
+    else
+      with_roles_.erase(id);
+  if (had_none != with_roles_.empty())
+    for (const auto& [id, entry] : catalog.roster()) touched.insert(id);
+}
+
 void Work::tell_of_nodes(const std::set<NodeId>& ids, const Catalog& catalog, Instant now) {
   std::vector<NodeView> nodes;
   nodes.reserve(ids.size());
@@ -129,6 +143,7 @@ void Work::tell_of_nodes(const std::set<NodeId>& ids, const Catalog& catalog, In
     }
     nodes.push_back(node_view(entry->second, catalog.info(id), liveness_->at(id)));
     nodes.back().expected = volume_hosts_.expect(nodes.back(), catalog.info(id), now);
+    if (!with_roles_.empty()) nodes.back().role = labelled_role(nodes.back());
     if (const MeshRecord* mesh = catalog.mesh(id)) add_tunnels(*mesh, nodes.back());
     if (defective(Defect::kPlacementOfSelf) && id == self_) nodes.back().weight *= 2;
   }
@@ -236,6 +251,7 @@ void Work::update(const Catalog& catalog, Catalog::News news, const Swim& swim, 
                   Instant now) {
   const bool members_changed = swim_changes_ != swim.changes();
   volume_hosts_.overdue(now, news.nodes);
+  settle_roles(catalog, news.nodes);
   settle_liveness(catalog, swim, news.nodes);
   tell_of_nodes(news.nodes, catalog, now);
   const uint64_t unplanned = changes_;

@@ -94,6 +94,7 @@ class Work {
   void track_vacancies(const Catalog& catalog, Instant now);
   void settle_liveness(const Catalog& catalog, const Swim& swim, std::set<NodeId>& touched);
   void tell_of_nodes(const std::set<NodeId>& ids, const Catalog& catalog, Instant now);
+  void settle_roles(const Catalog& catalog, std::set<NodeId>& touched);
   void tell_of_tasks(const NodeId& id, const Catalog& catalog);
   void tell_of_service(const std::string& name, const Catalog& catalog);
   void replan_storage(const Catalog& catalog, Catalog::News& news, bool members_changed);
@@ -115,6 +116,7 @@ class Work {
   std::vector<const SlotTarget*> unseated_;  ///< no copy is present anywhere
   std::map<SlotKey, Vacancy> vacancies_;     ///< of `unseated_`
   std::set<NodeId> lost_;
+  std::set<NodeId> with_roles_;
   std::set<std::string> ruled_out_;  ///< services whose update, not this node, broke a constraint
   std::vector<Move> moves_;
   bool calm_ = false;
