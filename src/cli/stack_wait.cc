@@ -192,6 +192,9 @@ Result<std::string> wait_for_service(const AgentClient& agent, const std::string
     if (wait.updated && now->rolled_back)
       return fail(name + ": the update failed and is rolled back; `kith service ps " + name +
                   "` shows why");
+    if (wait.may_lack != 0 && !now->there.empty() &&
+        now->there.size() + wait.may_lack >= now->wanted)
+      return reached(name, *now, condition);
     if (now->done(condition) && (now->wanted > 0 || looks >= kLooksForNone)) {
       if (wait.lasts)
         for (const std::string& warning : now->warnings)

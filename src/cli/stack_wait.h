@@ -21,6 +21,8 @@ struct ServiceWait {
   Deadline deadline;
   /// Asked while the service is in trouble. An error ends the wait.
   std::function<Status()> check_hope = {};
+  /// So many slots need no running task. The service may then be degraded.
+  uint64_t may_lack = 0;
 };
 
 /// Polls until the service's present generation meets the condition and `kith status` finds nothing

@@ -9,6 +9,8 @@
 #include <fstream>
 
 #include "base/json_path.h"
+#include "cli/import/swarm_marks.h"
+#include "state/swarm_import.h"
 
 namespace kith::swarm::plan_test {
 
@@ -19,9 +21,10 @@ const Json& recorded() {
   return kAnswers;
 }
 
+/// `labels`: those that say whose task it is.
 Json container(const std::string& id, const std::string& name, const std::string& state,
-               const std::string& service = "") {
-  return {{"id", id}, {"name", name}, {"state", state}, {"service", service}, {"writes", {}}};
+               const Json& labels = Json::object()) {
+  return {{"Id", id}, {"Names", Json::array({"/" + name})}, {"State", state}, {"Labels", labels}};
 }
 
 Json copy_on(const char* host, bool last_used = false) {
@@ -47,20 +50,48 @@ struct Scene : Facts {
     nodes = all["nodes"];
     tasks = all["tasks"];
     swarm = {all["services"], all["networks"], all["secrets"], all["configs"]};
+    docker_socket = "/run/docker.sock";
     kith_socket = "/run/kith/docker.sock";
     volumes = {copy_on("h1"), copy_on("h2")};
     for (const std::string n : {"1", "2"}) {
-      hosts.push_back({{"id", "k" + n},
-                       {"name", "h" + n},
-                       {"self", n == "1"},
-                       {"state", "ready"},
-                       {"availability", "active"},
-                       {"address", "10.77.0." + n + ":7117"},
-                       {"features", Json::array({"swarm-import"})}});
-      containers["k" + n] = Json::array();
+      add_host(n);
     }
-    containers["k2"].push_back(container(db_task()["Status"]["ContainerStatus"]["ContainerID"],
-                                         "db.1." + text_at(db_task(), "ID"), "running"));
+    for (const auto& [host, task] : {std::pair("k1", tasks[1]), std::pair("k2", db_task())})
+      containers[host].push_back(container(container_of(task), "task", "running",
+                                           {{"com.docker.swarm.service.id", task["ServiceID"]},
+                                            {"com.docker.swarm.task.id", task["ID"]}}));
+  }
+  void add_host(const std::string& n) {
+    hosts.push_back({{"id", "k" + n},
+                     {"name", "h" + n},
+                     {"self", n == "1"},
+                     {"state", "ready"},
+                     {"availability", "active"},
+                     {"address", "10.77.0." + n + ":7117"},
+                     {"features", Json::array({kSwarmLabelsFeature})}});
+    kith_nodes.push_back({{"ID", "k" + n},
+                          {"Spec", {{"Availability", "active"}}},
+                          {"Description", {{"Hostname", "h" + n}}},
+                          {"Status", {{"Addr", "10.77.0." + n}}}});
+    containers["k" + n] = Json::array();
+  }
+  void constrain(const std::string& constraint) {
+    db()["TaskTemplate"]["Placement"]["Constraints"] = Json::array({constraint});
+  }
+  /// A further task of `db`, later than all others.
+  void add_task(uint32_t slot, const char* state, const char* desired) {
+    Json task = db_task();
+    task.update({{"CreatedAt", "2030-01-01T00:00:00Z"}, {"Slot", slot}, {"DesiredState", desired}});
+    task["Status"]["State"] = state;
+    tasks.insert(tasks.begin(), task);
+  }
+  void share(const std::string& path) {
+    db_mount().update({{"Type", "bind"}, {"Source", path}});
+    for (const char* host : {"k1", "k2"})
+      storage[host] = Json::array({{{"name", path}, {"is", "shared"}, {"share_id", 7}}});
+  }
+  [[nodiscard]] bool notes(const std::string& part) const {
+    return says(plan_import(*this).notes, part);
   }
   Json& db() { return swarm.services[0]["Spec"]; }
   Json& db_task() { return tasks.back(); }
@@ -98,17 +129,24 @@ TEST_CASE_FIXTURE(Scene, "swarm import: the plan names what differs, and changes
   CHECK(plan.objects[0].body["Options"] == Json{{"com.docker.network.driver.mtu", "1400"}});
   CHECK_FALSE(plan.objects[0].body.contains("IPAM"));
   for (const char* part :
-       {"another subnet than 10.0.1.0/24", "names the port 30000", "becomes node.hostname==h1",
-        "it mounts kith's socket", "stays on Swarm's network app", "once: it has ended"})
+       {"another subnet than 10.0.1.0/24", "names the port 30000", "it mounts kith's socket",
+        "db: it has data on its host, so it waits", "once: it has ended"})
     CHECK_MESSAGE(says(plan.notes, part), part);
   Json expected = db();
   expected["TaskTemplate"]["Networks"][0]["Target"] = "app";
   expected["EndpointSpec"]["Ports"][0]["PublishedPort"] = 30000;
   expected["KithHomes"] = Json::array({"k2"});
+  expected["Labels"][kSwarmIdLabel] = swarm.services[0]["ID"];
   CHECK(service("db").spec == expected);
   CHECK(service("proxy").spec["TaskTemplate"]["Networks"][0]["Target"] == "host");
   CHECK(service("job").spec["Labels"].contains("kith.ended"));
-  CHECK(service("once").spec["Mode"]["Replicated"]["Replicas"] == 0);
+  CHECK(service("once").spec["Labels"][kSwarmEndedLabel] == "1=complete");
+  CHECK(service("once").ended);
+  CHECK(plan.nodes[1].host_labels() ==
+        std::map<std::string, std::string>{{"disk", "ssd"},
+                                           {kSwarmIdLabel, nodes[1]["ID"]},
+                                           {kSwarmHostnameLabel, "h2"},
+                                           {kSwarmRoleLabel, "worker"}});
 }
 
 TEST_CASE_FIXTURE(Scene, "swarm import: a slot's home is the node of its last task that started") {
@@ -152,8 +190,10 @@ TEST_CASE_FIXTURE(Scene,
 
 TEST_CASE_FIXTURE(Scene, "swarm import: a node is the host that has its containers") {
   hosts[1].update({{"name", "nas"}, {"address", "192.168.1.2:7117"}});
-  db()["TaskTemplate"]["Placement"]["Constraints"] = Json::array({"node.hostname == h2"});
-  CHECK(service("db").spec["TaskTemplate"]["Placement"]["Constraints"][0] == "node.hostname==nas");
+  kith_nodes[1]["Description"]["Hostname"] = "nas";
+  constrain("node.hostname == h2");
+  CHECK(plan_import(*this).nodes[1].host == "nas");
+  CHECK(plan_import(*this).refusals.empty());
   hosts[1]["name"] = "h2";
   containers["k2"] = Json::array();
   CHECK(refuses("node h2 has no kith"));
@@ -165,7 +205,61 @@ TEST_CASE_FIXTURE(Scene, "swarm import: what it cannot take over is refused") {
   std::string words;
   SUBCASE("a node that is down") {
     nodes[1]["Status"]["State"] = "down";
-    words = "node h2 is down";
+    words = "gone for good, run `docker -H unix:///run/docker.sock node rm --force 57yj";
+  }
+  SUBCASE("a manager that is down") {
+    nodes[1]["Status"]["State"] = "down";
+    nodes[1]["Spec"]["Role"] = "manager";
+    words = "node demote 57yjzmugwe82jp6vtgrjyg9t1` and then";
+  }
+  SUBCASE("a damaged mark") {
+    for (const char* mark : {"{}", "x", R"({"replicas":-1,"constraints":[],"homes":[]})",
+                             R"({"replicas":4000000000})"}) {
+      db()["Labels"][kMarkLabel] = mark;
+      words = std::string("has the value ") + mark + ", which no import has written";
+      CHECK(says(plan_way_back(*this).refusals, words));
+    }
+  }
+  SUBCASE("a node's damaged mark") {
+    nodes[1]["Spec"]["Labels"][kMarkLabel] = "yes";
+    words = "node h2: its label kith.import has the value yes";
+  }
+  SUBCASE("too many replicas") {
+    db()["Mode"]["Replicated"]["Replicas"] = 4'000'000'000;
+    words = "it has 4000000000 replicas";
+  }
+  SUBCASE("a constraint that means another host under kith") {
+    kith_nodes[1]["Status"]["Addr"] = "100.64.0.2";
+    constrain("node.ip==10.77.0.2");
+    words = "h2 does not meet its constraints under kith";
+  }
+  SUBCASE("an architecture that Swarm knows by another name") {
+    for (Json* all : {&nodes, &kith_nodes})
+      for (Json& node : *all) node["Description"]["Platform"]["Architecture"] = "x86_64";
+    constrain("node.platform.arch!=amd64");
+    words = "does not meet its constraints under kith";
+  }
+  SUBCASE("a global database that a host outside the swarm would run too") {
+    add_host("3");
+    db()["Mode"] = {{"Global", Json::object()}};
+    constrain("node.role==manager");
+    CHECK_FALSE(refuses("h3"));
+    constrain("node.role==worker");
+    words = "it would also start on h3";
+  }
+  SUBCASE("a service of kith that the roles would move") {
+    Json own = swarm.services[0];
+    own["Spec"]["Name"] = "own";
+    own["Spec"]["TaskTemplate"]["Placement"]["Constraints"] = Json::array({"node.role==manager"});
+    kith.services.push_back(own);
+    words = "whether h2 meets its constraint node.role==manager";
+  }
+  SUBCASE("a service of kith whose volume would get another name") {
+    Json own = swarm.services[0];
+    own["Spec"]["Name"] = "own";
+    own["Spec"]["TaskTemplate"]["ContainerSpec"]["Mounts"][0]["Source"] = "{{.Node.ID}}";
+    kith.services.push_back(own);
+    words = "kith's own service own: its templates";
   }
   SUBCASE("a paused node, whose tasks could not start again") {
     nodes[1]["Spec"]["Availability"] = "pause";
@@ -207,11 +301,7 @@ TEST_CASE_FIXTURE(Scene, "swarm import: what it cannot take over is refused") {
     db_task()["Slot"] = 3;
     CHECK(service("db").spec["KithHomes"] == Json::array({"k2"}));
     db_mount()["Source"] = "db-{{.Task.Slot}}";
-    words = "Scale it to 3";
-  }
-  SUBCASE("a volume that is named after an ID") {
-    db_mount()["Source"] = "db-{{.Service.ID}}";
-    words = "kith has other IDs";
+    words = "service scale -d db=3";
   }
   CHECK(refuses(words));
 }
@@ -247,14 +337,14 @@ TEST_CASE_FIXTURE(Scene, "swarm import: a service has stopped only once every ho
   CHECK(on(Side::kSwarm) == "h2");
   db_task()["Status"]["State"] = "rejected";  // a manager can write that by itself
   CHECK(on(Side::kSwarm) == "h2");
-  containers["k2"][0]["state"] = "exited";
+  containers["k2"][0]["State"] = "exited";
   containers["k2"].push_back(container("1", "db.backup", "running"));
   CHECK(on(Side::kSwarm).empty());
   db_task()["Status"]["State"] = "preparing";
   CHECK(on(Side::kSwarm) == "h2");
   db_task()["Status"]["State"] = "shutdown";
   CHECK(on(Side::kKith).empty());
-  containers["k1"].push_back(container("2", "db.1.x", "created", "db"));
+  containers["k1"].push_back(container("2", "db.1.x", "created", {{"io.kith.service", "db"}}));
   CHECK(on(Side::kKith) == "h1");
   containers.erase("k1");
   for (const Side side : {Side::kSwarm, Side::kKith})
@@ -289,6 +379,116 @@ TEST_CASE_FIXTURE(Scene, "swarm import: the way back asks kith once Swarm has lo
     volumes[1] = copy_on("h2", true);
   }
   CHECK(plan_way_back(*this).services[0].record.homes == std::vector{text_at(nodes[1], "ID")});
+}
+
+TEST_CASE_FIXTURE(Scene, "swarm import: networks in the spec's older field are imported") {
+  db()["Networks"] = db()["TaskTemplate"]["Networks"];
+  db()["TaskTemplate"].erase("Networks");
+  CHECK(service("db").spec["TaskTemplate"]["Networks"][0]["Target"] == "app");
+  CHECK_FALSE(service("db").spec.contains("Networks"));
+}
+
+TEST_CASE_FIXTURE(Scene, "swarm import: each slot ends, waits or runs as Swarm has it") {
+  db()["Mode"]["Replicated"]["Replicas"] = 4;
+  db()["TaskTemplate"]["RestartPolicy"] = {{"Condition", "on-failure"},
+                                           {"Delay", 3'600'000'000'000}};
+  add_task(2, "complete", "shutdown");
+  add_task(3, "ready", "ready");
+  add_task(4, "pending", "running");
+  const Service db = service("db");
+  CHECK(db.spec["Labels"][kSwarmEndedLabel] == "2=complete,3=1893459600");
+  CHECK(db.record.idle == 3);
+  CHECK_FALSE(db.ended);
+  CHECK(held_replicas(db) == 0);
+  CHECK(notes("db: 1 of its tasks are pending"));
+  CHECK(held_replicas(service("proxy")) == 1);
+}
+
+TEST_CASE_FIXTURE(Scene,
+                  "swarm import: a task that a drain has stopped stays ended if Swarm says so") {
+  tasks[3]["Status"]["State"] = "shutdown";
+  CHECK(service("once").ended);
+  swarm.services[2]["Spec"]["TaskTemplate"]["RestartPolicy"]["Condition"] = "on-failure";
+  CHECK_FALSE(service("once").ended);
+}
+
+TEST_CASE_FIXTURE(Scene, "swarm import: only a service for managers gets kith's socket") {
+  const auto source = [&] {
+    return service("proxy").spec["TaskTemplate"]["ContainerSpec"]["Mounts"][0]["Source"];
+  };
+  CHECK(source() == kith_socket);
+  tasks.erase(1);
+  CHECK(source() == kith_socket);
+  swarm.services[3]["Spec"]["TaskTemplate"]["Placement"] = Json::object();
+  CHECK(source() == "/var/run/docker.sock");
+}
+
+TEST_CASE_FIXTURE(Scene, "swarm import: a service on shared storage keeps its failover") {
+  share("/mnt/gluster/db");
+  CHECK_FALSE(service("db").pinned);
+  CHECK(notes("It fails over once kith has a third host"));
+  add_host("3");
+  CHECK_FALSE(notes("db: it writes"));
+  db()["Mode"]["Replicated"]["Replicas"] = 2;
+  CHECK(parse_service_spec(dump(service("db").spec))->failover == Failover::kEager);
+  storage["k1"][0]["share_id"] = 8;
+  CHECK(parse_service_spec(dump(service("db").spec))->failover == Failover::kPinned);
+}
+
+TEST_CASE_FIXTURE(Scene,
+                  "swarm import: anonymous volumes are kept, and their slot goes on with them") {
+  const std::string volume(64, 'a');
+  const Json mounts = Json::array({{{"Name", volume}, {"Destination", "/cache"}}});
+  containers["k1"][0]["Mounts"] = mounts;
+  CHECK(service("proxy").spec[kAnonymousField] == Json::array({{{"/cache", volume}}}));
+  const Plan plan = plan_import(*this);
+  REQUIRE(plan.kept.size() == 1);
+  CHECK(plan.kept[0].host_id == "k1");
+  CHECK(plan.kept[0].volumes == std::vector{volume});
+  containers["k1"].push_back(container("1", plan.kept[0].container, "created"));
+  containers["k1"][1]["Mounts"] = mounts;
+  CHECK(plan_import(*this).kept.empty());
+}
+
+TEST_CASE_FIXTURE(Scene, "swarm import: the plan says that a plain container cannot start again") {
+  containers["k1"].push_back(container("1", "house", "exited"));
+  containers["k1"][1]["NetworkSettings"]["Networks"]["app"] = Json::object();
+  CHECK(notes("container house on h1 stays on Swarm's network app"));
+  CHECK(notes("it cannot start again"));
+}
+
+TEST_CASE_FIXTURE(Scene, "swarm import: the way back is refused where the data has changed") {
+  import();
+  Json& in_kith = kith.services[0]["Spec"]["TaskTemplate"]["ContainerSpec"];
+  std::string words;
+  SUBCASE("another volume") {
+    in_kith["Mounts"][0]["Source"] = "db16";
+    words = "--mount-add type=volume,src=db16,dst=/data db`";
+  }
+  SUBCASE("no volume") {
+    in_kith.erase("Mounts");
+    words = "--mount-rm /data db`";
+  }
+  SUBCASE("another image") {
+    in_kith["Image"] = "lab:1@sha256:1234";
+    CHECK(plan_way_back(*this).refusals.empty());
+    in_kith["Image"] = "lab:2";
+    words = "--image lab:2 db`";
+  }
+  CHECK(says(plan_way_back(*this).refusals, words));
+}
+
+TEST_CASE_FIXTURE(Scene, "swarm import: the way back names the services that stay in kith") {
+  import();
+  Json own = swarm.services[0];
+  own["Spec"]["Name"] = "newsite";
+  own["Spec"]["TaskTemplate"]["ContainerSpec"].erase("Mounts");
+  kith.services.push_back(own);
+  const Plan plan = plan_way_back(*this);
+  CHECK(plan.refusals.empty());
+  CHECK(says(plan.notes, "network app: kith keeps its own for newsite"));
+  CHECK(says(plan.notes, "secret key: kith keeps its own for newsite"));
+  CHECK(plan.objects.size() == 1);
 }
 
 }  // namespace kith::swarm::plan_test

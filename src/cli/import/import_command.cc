@@ -11,14 +11,18 @@
 #include "api/native/check_api.h"
 #include "base/json_path.h"
 #include "base/listed.h"
+#include "cli/import/kept_volumes.h"
+#include "cli/import/swarm_marks.h"
 #include "cli/import/swarm_plan.h"
 #include "cli/import/swarm_secrets.h"
+#include "cli/import/swarm_services.h"
 #include "cli/projects/project.h"
 #include "cli/registry_login.h"
 #include "cli/report.h"
 #include "cli/stack_wait.h"
 #include "cli/table.h"
 #include "cli/terminal.h"
+#include "cluster/survey.h"
 #include "io/http.h"
 #include "state/image_pin.h"
 
@@ -118,18 +122,34 @@ class Importer {
     facts_.containers.clear();
     for (const Json& host : facts_.hosts) {
       const std::string id = text_at(host, "id");
-      const auto answer = kith_.ask("POST", "/kith/v1/storage/probe?node=" + id,
-                                    R"({"items":[],"users":true})", kQuietWait);
-      if (const Json json = Json::parse(answer.value_or(""), nullptr, false);
-          json.contains("containers"))
-        facts_.containers[id] = json["containers"];
+      if (!runs_tasks(host)) continue;
+      const auto answer =
+          kith_.ask("GET", "/containers/json?all=1&kith-node=" + id, {}, kQuietWait);
+      if (Json json = Json::parse(answer.value_or(""), nullptr, false); json.is_array())
+        facts_.containers[id] = std::move(json);
     }
+  }
+
+  Status read_storage() {
+    StorageQuestion question;
+    for (const std::string& source : data_sources(facts_.swarm.services))
+      question.items.push_back(item_named(source));
+    facts_.storage.clear();
+    for (const Json& host : facts_.hosts) {
+      const std::string id = text_at(host, "id");
+      if (!facts_.containers.contains(id)) continue;
+      const auto answer =
+          kith_.ask("POST", "/kith/v1/storage/probe?node=" + id, question_json(question));
+      if (!answer) return fail("host " + text_at(host, "name") + ": " + answer.error().message);
+      facts_.storage[id] = field(Json::parse(*answer, nullptr, false), {"items"});
+    }
+    return {};
   }
 
   /// Swarm does not list `host` and `bridge`, which services name by an ID too.
   Status read_unlisted_networks() {
     for (const Json& service : facts_.swarm.services)
-      for (const Json& network : field(service, {"Spec", "TaskTemplate", "Networks"})) {
+      for (const Json& network : networks_of(service["Spec"])) {
         Json& known = facts_.swarm.networks;
         const std::string id = text_at(network, "Target");
         if (std::ranges::any_of(known, [&](const Json& one) { return one["Id"] == id; })) continue;
@@ -143,6 +163,7 @@ class Importer {
   Status replan() {
     Json info;
     Json volumes;
+    const std::string local = "/networks?filters=" + percent_encode(R"({"scope":["local"]})");
     const Status read =
         in_order({[&] { return fetch(docker_, "/info", info); },
                   [&] { return check_manager(facts_.info = field(info, {"Swarm"})); },
@@ -152,9 +173,12 @@ class Importer {
                   [&] { return fetch_objects(kith_, facts_.kith); },
                   [&] { return fetch(kith_, "/kith/v1/volumes?sizes=0", volumes); },
                   [&] { return fetch(kith_, "/kith/v1/tasks", facts_.kith_tasks); },
-                  [&] { return read_running(); }});
+                  [&] { return fetch(kith_, "/nodes", facts_.kith_nodes); },
+                  [&] { return fetch(kith_, local, facts_.local_networks); },
+                  [&] { return read_running(); }, [&] { return read_storage(); }});
     if (!read) return read;
     facts_.volumes = field(volumes, {"volumes"});
+    facts_.docker_socket = docker_.socket();
     facts_.kith_socket = kith_.socket();
     plan_ = choice_.undo ? plan_way_back(facts_) : plan_import(facts_);
     return {};
@@ -184,6 +208,19 @@ class Importer {
     return spec;
   }
 
+  void check_data(const Object& object) {
+    const std::string subject = object.kind + " " + object.name() + ": ";
+    const auto good = kith_.ask("POST", "/kith/v1/check/" + object.kind + "s", dump(object.body));
+    if (!good)
+      plan_.refusals.push_back(subject + good.error().message);
+    else if (object.kept && field(Json::parse(*good, nullptr, false), {"same"}) != true)
+      plan_.refusals.push_back(subject + "kith has one of that name with another value. Remove it");
+  }
+
+  [[nodiscard]] Result<std::string> login_for(const Service& service) const {
+    return choice_.with_registry_auth ? registry_login(service.parsed.image) : std::string();
+  }
+
   /// Reads the secrets, and adds to the plan whatever kith would refuse.
   Status rehearse() {
     read_secrets(docker_, text_at(facts_.info, "NodeID"), plan_);
@@ -195,15 +232,17 @@ class Importer {
     };
     for (const Object& object : plan_.objects) {
       Json body = object.body;
-      if (body.contains("Data"))
-        if (const auto good = kith_.ask("POST", "/kith/v1/check/" + object.kind + "s", dump(body));
-            !good)
-          plan_.refusals.push_back(object.kind + " " + object.name() + ": " + good.error().message);
+      if (body.contains("Data")) check_data(object);
       if (!body.contains("Templating")) body.erase("Data");
-      add(object.kind, body);
+      if (!object.kept) add(object.kind, body);
     }
-    for (const Service& service : plan_.services)
-      if (!service.spec.is_null()) add("service", posted_spec(service));
+    std::erase_if(plan_.objects, [](const Object& object) { return object.kept; });
+    for (const Service& service : plan_.services) {
+      if (service.spec.is_null()) continue;
+      add("service", posted_spec(service));
+      if (const auto login = login_for(service); !login)
+        plan_.refuse(service, login.error().message);
+    }
     // Without their hosts, the services would only repeat that.
     if (std::ranges::count(plan_.nodes, "", &Node::host_id) != 0) return {};
     const auto answer = kith_.ask("POST", "/kith/v1/check/stack", dump(changes));
@@ -248,8 +287,8 @@ class Importer {
     for (const std::string& note : plan_.notes) announce("Note: " + note + ".");
     if (choice_.undo)
       announce(
-          "Each service stops in kith and starts in Swarm, as it was defined there. Its later "
-          "changes and its anonymous volumes in kith are lost.");
+          "Each service stops in kith and starts in Swarm, as it was defined there. Later "
+          "changes to its definition in kith are lost.");
     else if (plan_.refusals.empty() && !plan_.done)
       announce("Each service is down from its stop in Swarm until its start in kith.");
   }
@@ -304,7 +343,7 @@ class Importer {
   Status copy_node(const Node& node) const {
     return update_spec(kith_, "/nodes/" + node.host_id, [&](Json& spec) {
       if (node.availability != "active") spec["Availability"] = node.availability;
-      for (const auto& label : node.labels.items()) spec["Labels"][label.key()] = label.value();
+      for (const auto& [key, value] : node.host_labels()) spec["Labels"][key] = value;
     });
   }
 
@@ -358,8 +397,8 @@ class Importer {
   Status prepare(Service& service) {
     if (service.spec.is_null()) return {};
     service.spec = posted_spec(service);
-    const std::string image = text_at(service.spec["TaskTemplate"]["ContainerSpec"], "Image");
-    const auto login = choice_.with_registry_auth ? registry_login(image) : std::string();
+    const std::string& image = service.parsed.image;
+    const auto login = login_for(service);
     if (!login) return fail(login.error());
     logins_[service.name] = *login;
     const Node* node = plan_.node(service.record.last_node);
@@ -373,14 +412,21 @@ class Importer {
     return {};
   }
 
-  /// Each starts as soon as it has stopped, so that a slow one delays no other.
+  /// Each starts as soon as it has stopped, so that a slow one delays no other. But a task that is
+  /// pending under Swarm must not get the port or the memory of one that runs, so its service
+  /// waits.
   Result<std::string> start_stopped() {
     if (const Status read = read_running(); !read) return fail(read.error());
     std::string pending;
-    for (Service& service : plan_.services) {
+    std::vector<Service*> in_turn;
+    for (const bool idle : {false, true})
+      for (Service& service : plan_.services)
+        if ((service.record.idle != 0) == idle) in_turn.push_back(&service);
+    for (Service* next : in_turn) {
+      Service& service = *next;
       if (const std::string host = still_on(plan_, facts_, service, Side::kSwarm); !host.empty()) {
         pending = "Swarm to stop " + service.name + " on " + host;
-      } else if (!service.spec.is_null()) {
+      } else if (!service.spec.is_null() && (service.record.idle == 0 || pending.empty())) {
         const auto made =
             kith_.ask("POST", "/services/create", dump(std::exchange(service.spec, {})),
                       AgentClient::kPatience, logins_[service.name]);
@@ -395,8 +441,9 @@ class Importer {
   /// What was down under Swarm is no failure of the import.
   Status await_kith(const Service& service, Deadline deadline) const {
     if (!service.in_kith || service.ended || !service.record.ran) return {};
-    const auto line = wait_for_service(kith_, service.name,
-                                       {compose::Condition::kHealthy, true, false, deadline});
+    const auto line = wait_for_service(
+        kith_, service.name,
+        {compose::Condition::kHealthy, true, false, deadline, {}, service.record.idle});
     if (!line) return fail(line.error());
     return announce(*line), Status{};
   }
@@ -429,11 +476,12 @@ class Importer {
           return check_refusals();
         },
         [&] { return each_service([&](Service& service) { return prepare(service); }); },
+        [&] { return keep_anonymous_volumes(kith_, plan_.kept); },
         [&] {
           announce("Stopping Swarm's services.");
           return each_service([&](const Service& service) {
             if (service.ended || service.stage == Service::Stage::kHeld) return Status{};
-            return set_spec(service, held_spec(service, service.record.replicas));
+            return set_spec(service, held_spec(service, held_replicas(service)));
           });
         },
         [&] { return announce("Draining Swarm's nodes."), mark_all("drain", done); },
@@ -537,6 +585,7 @@ class Importer {
       for (const Json& one : services)
         if (one["ID"] == service.id)
           wanted = std::max(wanted, one["ServiceStatus"].value("DesiredTasks", size_t{}));
+      wanted -= std::min<size_t>(service.record.idle, wanted - 1);
       const auto started = [&](const Json& task) {
         const Json& state = field(task, {"Status", "State"});
         return text_at(task, "ServiceID") == service.id &&
@@ -561,6 +610,7 @@ class Importer {
     const Status status = in_order({
         [&] { return replan(); },  // the question may have been open for long
         [&] { return check_refusals(); },
+        [&] { return keep_anonymous_volumes(kith_, plan_.kept); },
         [&] { return each_node([&](const Node& node) { return mark_node(node, "", false); }); },
         [&] {
           announce("Stopping the services in kith.");

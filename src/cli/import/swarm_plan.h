@@ -8,40 +8,11 @@
 
 #include "base/json.h"
 #include "base/result.h"
+#include "cli/import/swarm_facts.h"
+#include "placement/view.h"
+#include "state/service_spec.h"
 
 namespace kith::swarm {
-
-/// Of a Swarm node: its availability before the import. Of a Swarm service: its `Record`.
-constexpr const char* kMarkLabel = "kith.import";
-/// Of a Swarm node: kith has had every service, so one that it lacks was removed there.
-constexpr const char* kDoneLabel = "kith.import.done";
-/// No Swarm node meets it.
-constexpr const char* kHoldConstraint = "node.id==moved-to-kith";
-/// The service that reads the secrets, and its image.
-constexpr const char* kReaderName = "kith-import-reader";
-
-/// Lists, as Docker's API gives them.
-struct Objects {
-  Json services = {};
-  Json networks = {};
-  Json secrets = {};
-  Json configs = {};
-};
-
-/// What the two clusters have answered.
-struct Facts {
-  Json info = {};  ///< `Swarm` of the engine's /info
-  Json nodes = {};
-  Json tasks = {};  ///< with the attachments of plain containers
-  Objects swarm = {};
-  Objects kith = {};
-  Json hosts = {};       ///< GET /kith/v1/nodes
-  Json kith_tasks = {};  ///< GET /kith/v1/tasks
-  Json volumes = {};     ///< the rows of GET /kith/v1/volumes
-  /// Of each kith host that has answered, by its ID: `containers` of POST /kith/v1/storage/probe.
-  std::map<std::string, Json> containers = {};
-  std::string kith_socket = {};
-};
 
 struct Node {
   std::string id;
@@ -51,6 +22,10 @@ struct Node {
   bool manager = false;
   std::string host_id = {};  ///< of kith; empty: it has none
   std::string host = {};
+  NodeView view = {};  ///< what constraints see under Swarm
+
+  /// What its host gets in kith: the user's labels, and the node's identity.
+  [[nodiscard]] std::map<std::string, std::string> host_labels() const;
 };
 
 /// What stopping a service changes in its spec, and what its tasks showed. Swarm forgets those.
@@ -61,6 +36,9 @@ struct Record {
   std::string last_node = {};           ///< of its newest task
   bool ran = false;
   bool on_worker = false;
+  uint32_t idle = 0;       ///< slots without a running task
+  std::string ended = {};  ///< as kSwarmEndedLabel, but with the IDs of Swarm's nodes
+  Json anonymous = {};     ///< as kAnonymousField
 };
 
 struct Service {
@@ -72,12 +50,16 @@ struct Service {
   std::string id;
   std::string name;
   Stage stage = Stage::kUntouched;
-  Json original = {};  ///< Swarm's spec before the import
+  Json original = {};       ///< Swarm's spec before the import
+  ServiceSpec parsed = {};  ///< of `original`; blank if kith cannot read that
   Record record = {};
   bool replicated = false;
   /// A job, or a service whose tasks have ended for good. An update in Swarm would run it again.
   bool ended = false;
-  bool pinned = false;  ///< it has data on its hosts
+  bool slot_gaps = false;  ///< its slots are not numbered from 1 to its replicas
+  bool shared = false;     ///< it has data, and all of that is on shared storage
+  bool pinned = false;     ///< it has data on its hosts
+  bool bound = false;      ///< it is pinned, or clients reach it by its hosts' addresses
   bool in_kith = false;
   Json spec = {};  ///< to create in kith; null: there is nothing to create
 };
@@ -87,7 +69,16 @@ struct Object {
   std::string kind;
   std::string id;  ///< in Swarm
   Json body;       ///< of a secret, without its value
+  /// kith has kept one of that name since an earlier import. It serves if it has the same value.
+  bool kept = false;
   [[nodiscard]] std::string name() const { return text_of(member(body, "Name")); }
+};
+
+/// Anonymous volumes that would be deleted with their containers, unless another one mounts them.
+struct KeptVolumes {
+  std::string host_id;
+  std::string container;  ///< the name of that other one
+  std::vector<std::string> volumes;
 };
 
 struct Plan {
@@ -97,11 +88,16 @@ struct Plan {
   std::vector<Node> nodes = {};
   std::vector<Service> services = {};
   std::vector<Object> objects = {};
+  std::vector<KeptVolumes> kept = {};
   std::vector<std::string> notes = {};  ///< what kith does differently
   std::vector<std::string> refusals = {};
 
   /// Null if Swarm has no such node.
   [[nodiscard]] const Node* node(const std::string& id) const;
+  /// kith's name for it; empty if there is none.
+  [[nodiscard]] std::string host_of(const std::string& node) const;
+  void note(const Service& service, const std::string& text);
+  void refuse(const Service& service, const std::string& text);
 };
 
 /// Fails unless `info` is that of a working manager.
@@ -109,21 +105,5 @@ struct Plan {
 [[nodiscard]] Plan plan_import(const Facts& facts);
 /// Its `objects` are those to remove from kith.
 [[nodiscard]] Plan plan_way_back(const Facts& facts);
-
-/// For Swarm: the service with its record, and a constraint that stops its tasks.
-[[nodiscard]] Json held_spec(const Service& service, uint32_t replicas);
-/// For Swarm: the service with its record, kept to the hosts that have its data.
-[[nodiscard]] Json returning_spec(const Plan& plan, const Service& service, uint32_t replicas);
-
-/// Whether a Swarm task has been given to a node, which has not reported its end.
-[[nodiscard]] bool is_live(const Json& task);
-/// Whether Swarm wants the task to run.
-[[nodiscard]] bool is_wanted(const Json& task);
-
-enum class Side : uint8_t { kSwarm, kKith };
-/// Empty once no task of the service runs or can still start on that side. Otherwise the host that
-/// has one, or that has not answered.
-[[nodiscard]] std::string still_on(const Plan& plan, const Facts& facts, const Service& service,
-                                   Side side);
 
 }  // namespace kith::swarm

@@ -9,6 +9,7 @@
 
 #include "base/json_path.h"
 #include "cli/import/import_command.h"
+#include "cli/import/kept_volumes.h"
 #include "cli/terminal.h"
 #include "io/http.h"
 #include "io/log_frames.h"
@@ -28,14 +29,9 @@ Result<Json> post(const AgentClient& docker, const std::string& target, const Js
 /// The ID of its container, once that runs.
 Result<std::string> start_reader(const AgentClient& docker, const std::string& self,
                                  const std::vector<Object*>& secrets) {
-  constexpr size_t kEmptyTar = 1024;
   std::error_code error;
   const std::string program = std::filesystem::read_symlink("/proc/self/exe", error);
-  if (const auto image =
-          docker.ask("POST", std::string("/images/create?fromSrc=-&repo=") + kReaderName,
-                     std::string(kEmptyTar, '\0'));
-      !image)
-    return fail(image.error());
+  if (const Status made = make_empty_image(docker, kReaderName); !made) return fail(made.error());
   // By its ID, Swarm looks for the image in no registry.
   const auto image = ask_json(docker, std::string("/images/") + kReaderName + "/json");
   if (!image) return fail(image.error());
@@ -67,9 +63,8 @@ Result<std::string> start_reader(const AgentClient& docker, const std::string& s
     if (status.contains("Err") || std::chrono::steady_clock::now() > end)
       return fail("the task that reads it does not start on this manager: " +
                   text_at(status, status.contains("Err") ? "Err" : "Message") +
-                  ". The manager must be active, as after `docker node update --availability "
-                  "active " +
-                  self + "`");
+                  ". The manager must be active, as after `docker -H unix://" + docker.socket() +
+                  " node update --availability active " + self + "`");
     std::this_thread::sleep_for(std::chrono::milliseconds(100));
   }
 }

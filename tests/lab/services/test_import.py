@@ -195,6 +195,8 @@ def one_command_takes_over_a_swarm_and_its_files_then_restart_nothing(lab):
     expected["shop_web"]["EndpointSpec"]["Ports"][0]["PublishedPort"] = port
     assert "seed: the job has ended. It gets the label kith.ended" in plan
     expected["seed"]["Labels"] = {"kith.ended": "true"}
+    for one in manager.engine.get("/services"):
+        expected[one["Spec"]["Name"]].setdefault("Labels", {})["kith.swarm.id"] = one["ID"]
     assert specs(manager.kith) == expected, (specs(manager.kith), expected)
     assert manager.kith.get("/networks/shop_back")["IPAM"]["Config"][0]["Subnet"] == "172.30.0.0/16"
     assert manager.kith.get("/nodes/h3")["Spec"]["Labels"].items() >= {"db": "yes", "zone": "h3"}.items()
@@ -302,7 +304,7 @@ def images_rare_settings_and_a_restart_of_the_manager_survive_an_import(lab):
     containers = running(lab)
     manager.kith_docker(*deploy, timeout=120)
     swarms.run(manager)
-    assert running(lab) == containers and manager.kith.get("/services/rare_once")["Spec"]["Mode"]["Replicated"]["Replicas"] == 0
+    assert running(lab) == containers and "kith.swarm.ended" in manager.kith.get("/services/rare_once")["Spec"]["Labels"]
 
     # The manager reads its state from disk again, and gets a node back.
     manager.restart_docker()

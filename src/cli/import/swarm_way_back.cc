@@ -1,0 +1,260 @@
+// The plan of `kith import swarm --undo`.
+
+#include <algorithm>
+
+#include "base/json_path.h"
+#include "base/listed.h"
+#include "base/shell_word.h"
+#include "cli/import/swarm_marks.h"
+#include "cli/import/swarm_plan.h"
+#include "cli/import/swarm_services.h"
+#include "cli/projects/adopted_volumes.h"
+#include "state/swarm_import.h"
+
+namespace kith::swarm {
+namespace {
+
+ServiceSpec spec_of(const Json& service) {
+  return parse_service_spec(dump(service["Spec"])).value_or(ServiceSpec{});
+}
+
+/// The mounts that it writes its data to, by their target.
+std::map<std::string, MountSpec> written_mounts(const ServiceSpec& spec) {
+  std::map<std::string, MountSpec> out;
+  for (const MountSpec& mount : spec.mounts)
+    if ((ties_to_host(mount) || is_shared_volume(mount)) && !mount.read_only &&
+        !is_anonymous_volume(mount.source))
+      out[mount.target] = mount;
+  return out;
+}
+
+bool has_tasks(const ServiceSpec& spec) {
+  return is_global(spec) || spec.replicas != 0;
+}
+
+/// A client adds the digest whenever a registry answers.
+bool is_same_image(const std::string& a, const std::string& b) {
+  const auto name = [](const std::string& image) { return image.substr(0, image.find('@')); };
+  return a == b || name(a) == b || a == name(b);
+}
+
+std::set<std::string> published_ports(const ServiceSpec& spec) {
+  std::set<std::string> out;
+  for (const PortSpec& port : spec.ports)
+    if (port.published != 0) out.insert(std::to_string(port.published) + "/" + port.protocol);
+  return out;
+}
+
+class WayBack {
+ public:
+  explicit WayBack(const Facts& facts) : facts_(facts), plan_(read_swarm(facts)) {
+    for (const Json& service : facts.kith.services)
+      if (named(facts.swarm.services, name_of(service)) == nullptr)
+        staying_.push_back(spec_of(service));
+  }
+
+  Plan plan() && {
+    for (const Json& network : facts_.swarm.networks)
+      if (!is_predefined(network) && field(network, {"Ingress"}) != true)
+        remove_object("network", network, facts_.kith.networks);
+    for (const Json& secret : facts_.swarm.secrets)
+      if (why_unreadable(secret).empty()) remove_object("secret", secret, facts_.kith.secrets);
+    for (const Json& config : facts_.swarm.configs)
+      remove_object("config", config, facts_.kith.configs);
+    for (const Json& host : facts_.hosts) check_answers(host);
+    for (Service& service : plan_.services) {
+      check_rivals(service);
+      // Before the import is done, a last use is one of an earlier import.
+      if (!follow_tasks(service) && service.pinned && plan_.done) follow_copies(service);
+      if (const Json* there = named(facts_.kith.services, service.name))
+        compare(service, spec_of(*there));
+      else if (plan_.done && !service.ended && has_tasks(service.parsed))
+        plan_.note(service,
+                   "it was removed in kith, and Swarm starts it again. To leave it out, run " +
+                       facts_.in_swarm("service rm " + service.name));
+    }
+    return std::move(plan_);
+  }
+
+ private:
+  void check_answers(const Json& host) {
+    const std::string id = text_at(host, "id");
+    const std::string name = text_at(host, "name");
+    if (runs_tasks(host) && !facts_.containers.contains(id) &&
+        std::ranges::count(plan_.nodes, id, &Node::host_id) == 0)
+      plan_.refusals.push_back("host " + name +
+                               " does not answer, so its tasks may still run. Start it, or run "
+                               "`kith node rm " +
+                               name + "`");
+  }
+
+  /// Unless a service that stays in kith uses it.
+  void remove_object(const std::string& kind, const Json& object, const Json& of_kith) {
+    const std::string name = name_of(object);
+    const Json* there = named(of_kith, name);
+    if (there == nullptr) return;
+    const std::string id = text_at(*there, kind == "network" ? "Id" : "ID");
+    std::vector<std::string> users;
+    for (const ServiceSpec& spec : staying_)
+      if (std::ranges::count(spec.networks, id, &NetworkRef::target) != 0 ||
+          std::ranges::count(spec.data, id, &DataRef::id) != 0)
+        users.push_back(spec.name);
+    if (users.empty()) return plan_.objects.push_back({kind, id, {{"Name", name}}});
+    const std::string stays = kind + " " + name + ": kith keeps its own for " + listed(users);
+    if (kind != "network")
+      plan_.notes.push_back(stays);
+    else if (text_at(object, "Driver") == "overlay")
+      plan_.notes.push_back(
+          stays + ", which Swarm does not have. There " +
+          "no service of Swarm is reachable any more, such as a proxy or database");
+    else
+      plan_.refusals.push_back(stays + ", and Docker allows no second one in its subnet. Run " +
+                               facts_.in_kith("service rm " + users.front()));
+  }
+
+  /// The way back stops only the services that Swarm knows.
+  void check_rivals(const Service& service) {
+    if (!has_tasks(service.parsed)) return;
+    const std::set<std::string> ports = published_ports(service.parsed);
+    for (const ServiceSpec& other : staying_) {
+      for (const auto& [target, theirs] : written_mounts(other))
+        for (const auto& [own_target, own] : written_mounts(service.parsed))
+          if (own.source == theirs.source && has_tasks(other) && !service.shared)
+            plan_.refuse(service, "kith's service " + other.name + " also writes to " + own.source +
+                                      ". Remove that service, or scale it to 0");
+      for (const std::string& port : published_ports(other))
+        if (ports.contains(port))
+          plan_.refuse(service, "kith's service " + other.name + " also publishes the port " +
+                                    port + ". Remove that service, or give it another port");
+    }
+  }
+
+  /// `now`: its spec in kith.
+  void compare(const Service& service, const ServiceSpec& now) {
+    const ServiceSpec& then = service.parsed;
+    const auto in_swarm = written_mounts(then);
+    const auto in_kith = written_mounts(now);
+    std::vector<std::string> changes;
+    std::string options;
+    for (const auto& [target, mount] : in_swarm) {
+      if (in_kith.contains(target) && in_kith.at(target).source == mount.source) continue;
+      changes.push_back("no longer mounts " + mount.source);
+      if (!in_kith.contains(target)) options += " --mount-rm " + shell_word(target);
+    }
+    for (const auto& [target, mount] : in_kith) {
+      if (in_swarm.contains(target) && in_swarm.at(target).source == mount.source) continue;
+      changes.push_back("writes to " + mount.source);
+      options += " --mount-add " +
+                 shell_word("type=" + mount.type + ",src=" + mount.source + ",dst=" + target);
+    }
+    if (!is_same_image(then.image, now.image) && !in_kith.empty()) {
+      changes.push_back("runs " + now.image + " instead of " + then.image);
+      options += " --image " + shell_word(now.image);
+    } else if (!is_same_image(then.image, now.image)) {
+      plan_.note(service, "Swarm runs it with the image " + then.image + ", not " + now.image);
+    }
+    if (!changes.empty())
+      plan_.refuse(service, "in kith it " + listed(changes) +
+                                ", so Swarm's definition no longer fits its data. Undo that change "
+                                "in kith, or make it in Swarm too with " +
+                                facts_.in_swarm("service update -d --no-resolve-image" + options +
+                                                " " + service.name));
+    note_effects(service, now);
+  }
+
+  void note_effects(const Service& service, const ServiceSpec& now) {
+    const Json& in_swarm = *named(facts_.swarm.services, service.name);
+    std::set<std::string> ports = published_ports(now);
+    for (const std::string& port : published_ports(service.parsed)) ports.erase(port);
+    for (const Json& port : field(in_swarm, {"Endpoint", "Ports"}))
+      ports.erase(text(port, "PublishedPort") + "/" + text_at(port, "Protocol"));
+    if (!ports.empty())
+      plan_.note(service, "Swarm does not publish " + listed({ports.begin(), ports.end()}));
+    const RestartPolicy& restart = service.parsed.restart;
+    if (!has_tasks(now) && has_tasks(service.parsed) && !service.ended)
+      plan_.note(service, "it is stopped in kith, and Swarm starts it again");
+    else if (!service.ended && has_tasks(service.parsed) &&
+             (restart.condition != RestartCondition::kAny || restart.max_attempts != 0 ||
+              restart.delay > RestartPolicy{}.delay))
+      plan_.note(service,
+                 "Swarm runs all its tasks again at once, also those that have ended or wait for "
+                 "their restart delay");
+    if (const std::string kept = keep_volumes(plan_, facts_, service, Side::kKith); !kept.empty())
+      plan_.note(service,
+                 "Swarm starts it on new, empty anonymous volumes, like every new task. To go on "
+                 "with the data, mount these by name in Swarm's service. A stopped container keeps "
+                 "them: " +
+                     kept);
+  }
+
+  /// Swarm may know no home, as after a deploy to its socket, which drops the record.
+  void settle_slot(Service& service, size_t slot, const std::string& host) {
+    std::string& home = service.record.homes[slot];
+    const auto node = std::ranges::find(plan_.nodes, host, &Node::host);
+    if (!service.pinned) {
+      home = node == plan_.nodes.end() ? "" : node->id;
+      return;
+    }
+    if (home.empty()) home = (node == plan_.nodes.end() ? plan_.nodes.front() : *node).id;
+    if (plan_.host_of(home) != host)
+      plan_.refuse(service,
+                   "its data is now on " + host +
+                       (service.in_kith ? ". Bring" : ". Deploy it in kith again, and bring") +
+                       " it back with `kith move " + service.name + "." + std::to_string(slot + 1) +
+                       " " + plan_.host_of(home) + "`, with `--bind` for each of its folders");
+  }
+
+  /// False if kith has no task of the service, and so says nothing about its hosts.
+  bool follow_tasks(Service& service) {
+    bool any = false;
+    for (const Json& task : facts_.kith_tasks) {
+      const std::string host = text_at(task, "node");
+      if (text_at(task, "service") != service.name || task["desired"] != "running" || host.empty())
+        continue;
+      any = true;
+      service.record.ran =
+          service.record.ran ||
+          (task["state"] == "running" && (!service.replicated || service.record.replicas != 0));
+      for (size_t slot = 0; service.bound && slot < service.record.homes.size(); ++slot)
+        if (task["slot"] == service.name + "." + std::to_string(slot + 1))
+          settle_slot(service, slot, host);
+    }
+    return any;
+  }
+
+  /// Whether any service would use that volume or folder on the host under Swarm.
+  [[nodiscard]] bool used_on(const std::string& source, const std::string& host) const {
+    for (const Service& service : plan_.services)
+      for (const MountSpec& mount : service.parsed.mounts)
+        for (size_t slot = 0; slot < service.record.homes.size(); ++slot)
+          if (source_in_slot(plan_, service, mount, slot) == source &&
+              plan_.host_of(service.record.homes[slot]) == host)
+            return true;
+    return false;
+  }
+
+  void follow_copies(Service& service) {
+    for (const MountSpec& mount : service.parsed.mounts)
+      for (size_t slot = 0; slot < service.record.homes.size(); ++slot) {
+        const std::string source = source_in_slot(plan_, service, mount, slot);
+        const auto copies = facts_.copies_of(source);
+        for (const Json* row : copies)
+          if (const std::string host = text_at(*row, "node");
+              (field(*row, {"last_used"}) == true || copies.size() == 1) &&
+              (service.record.homes[slot].empty() || !used_on(source, host)))
+            settle_slot(service, slot, host);
+      }
+  }
+
+  const Facts& facts_;
+  Plan plan_;
+  std::vector<ServiceSpec> staying_;  ///< kith's services that Swarm does not have
+};
+
+}  // namespace
+
+Plan plan_way_back(const Facts& facts) {
+  return WayBack(facts).plan();
+}
+
+}  // namespace kith::swarm
