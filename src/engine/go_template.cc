@@ -17,8 +17,10 @@ TemplateScope template_scope(const TemplateTask& task) {
   put(".Service.ID", label_or(task.service_labels, kSwarmIdLabel, task.service_id));
   put(".Service.Name", task.service_name);
   out.labels = task.service_labels;
-  for (const char* added : {kSwarmIdLabel, kEndedLabel, kManagerSocketLabel})
-    out.labels->erase(added);
+  std::erase_if(*out.labels, [](const auto& label) {
+    return label.first.starts_with(kSwarmLabelPrefix) || label.first == kEndedLabel ||
+           label.first == kManagerSocketLabel;
+  });
 
   std::string node_id;
   if (const TemplateHost* host = task.host) {

@@ -1,4 +1,5 @@
 #include "engine/task_data.h"
+#include "state/swarm_import.h"
 
 #include <algorithm>
 #include <utility>
@@ -41,6 +42,10 @@ TemplateScope data_scope(TemplateScope out, const std::string& spec_json, const 
     if (!content) return fail(content.error());
     return std::string(as_text(*content));
   };
+  // Swarm leaves these empty in secrets and configs.
+  if (spec.labels.contains(kSwarmIdLabel))
+    for (const char* field : {".Node.Hostname", ".Node.Platform.Architecture", ".Node.Platform.OS"})
+      out.fields[field] = "";
   return out;
 }
 

@@ -10,11 +10,9 @@
 
 #include "base/ids.h"
 #include "base/instant.h"
+#include "state/records.h"
 
 namespace kith {
-
-struct ServiceDoc;
-struct ServiceSpec;
 
 /// An agent with this feature can share its Docker with Swarm. No document requires it.
 constexpr std::string_view kSwarmImportFeature = "swarm-import";

@@ -25,6 +25,7 @@
 #include "cluster/survey.h"
 #include "io/http.h"
 #include "state/image_pin.h"
+#include "state/swarm_import.h"
 
 namespace kith::swarm {
 namespace {
@@ -153,7 +154,8 @@ class Importer {
         Json& known = facts_.swarm.networks;
         const std::string id = text_at(network, "Target");
         if (std::ranges::any_of(known, [&](const Json& one) { return one["Id"] == id; })) continue;
-        if (Status read = fetch(docker_, "/networks/" + id, known.emplace_back()); !read)
+        if (Status read = fetch(docker_, "/networks/" + id + "?scope=swarm", known.emplace_back());
+            !read)
           return read;
         known.back()["Id"] = id;
       }
@@ -347,6 +349,20 @@ class Importer {
     });
   }
 
+  /// A host that lacks its labels would expand templates, and place tasks, by kith's own names.
+  Result<std::string> pending_labels() const {
+    for (const Node& host : plan_.nodes) {
+      const auto seen = ask_list(kith_, "/nodes?kith-node=" + host.host_id);
+      if (!seen) return fail("host " + host.host + ": " + seen.error().message);
+      for (const Node& node : plan_.nodes)
+        if (std::ranges::none_of(*seen, [&](const Json& one) {
+              return field(one, {"Spec", "Labels", kSwarmIdLabel}) == node.id;
+            }))
+          return host.host + " to receive the labels of " + node.host;
+    }
+    return std::string();
+  }
+
   Status create_objects() const {
     for (const Object& object : plan_.objects)
       if (const auto made = kith_.ask("POST", "/" + object.kind + "s/create", dump(object.body));
@@ -463,6 +479,7 @@ class Importer {
         [&] {
           return done ? Status{} : each_node([&](const Node& node) { return copy_node(node); });
         },
+        [&] { return done ? Status{} : await([&] { return pending_labels(); }); },
         // From here on Swarm assigns no task, so each slot's last host is final.
         [&] {
           announce("Pausing Swarm's nodes.");
