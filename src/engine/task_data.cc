@@ -80,8 +80,14 @@ std::string container_name(const StartTask& task) {
 
 TemplateScope start_scope(const StartTask& task, const std::map<std::string, std::string>& labels) {
   const TemplateHost host{task.node, task.node_name, task.platform, task.node_labels};
-  return template_scope(
+  TemplateScope out = template_scope(
       {task.service_id, task.slot.service, labels, &host, task.slot.index, task.task_id});
+  // Swarm takes a job's slot 0 for a global one. kith's own jobs have volumes named after the 0.
+  if (task.slot.node.none() && !labels.contains(kSwarmIdLabel)) {
+    out.fields[".Task.Slot"] = std::to_string(task.slot.index);
+    out.fields[".Task.Name"] = container_name(task);
+  }
+  return out;
 }
 
 Result<std::vector<TaskFile>> task_data(const StartTask& task, const ServiceSpec& spec,

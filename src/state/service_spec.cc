@@ -418,7 +418,8 @@ Failover default_failover(const ServiceSpec& spec) {
       shared != spec.labels.end() && spec.replicas > 1 &&
       shared->second == std::to_string(tying_mounts(spec)))
     return Failover::kEager;
-  if (std::ranges::any_of(spec.mounts, ties_to_host)) return Failover::kPinned;
+  const auto pins = spec.labels.contains(kSwarmIdLabel) ? is_host_data : ties_to_host;
+  if (std::ranges::any_of(spec.mounts, pins)) return Failover::kPinned;
   return is_plain_single(spec) && writes_shared_volume(spec) ? Failover::kManual : Failover::kEager;
 }
 

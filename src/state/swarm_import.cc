@@ -5,6 +5,7 @@
 
 #include <nlohmann/json.hpp>
 
+#include "state/host_paths.h"
 #include "state/job.h"
 #include "state/json_read.h"
 #include "state/records.h"
@@ -58,9 +59,18 @@ std::optional<EndedInSwarm> ended_in_swarm(const ServiceDoc& service, const Slot
                                            Generation generation) {
   const auto label = service.spec.labels.find(kSwarmEndedLabel);
   if (label == service.spec.labels.end() || iteration_of(generation) != 0) return std::nullopt;
+  // A rollback to the imported template is an update like any other.
+  if (generation == service.generation && iteration_of(service.previous_generation) != 0)
+    return std::nullopt;
   const EndedSlots slots = ended_slots(label->second);
   const auto found = slots.find(slot.text().substr(slot.service.size() + 1));
   return found == slots.end() ? std::nullopt : std::optional(found->second);
+}
+
+bool is_host_data(const MountSpec& mount) {
+  const std::string path = mount.type == "bind" ? clean_path(mount.source) : "";
+  const bool of_system = path.starts_with("/etc/") || path.starts_with("/var/run/");
+  return ties_to_host(mount) && !(of_system && system_path(path));
 }
 
 bool is_as_imported(const ServiceDoc& service) {

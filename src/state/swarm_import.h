@@ -64,6 +64,8 @@ using EndedSlots = std::map<std::string, EndedInSwarm>;
                                                          const SlotKey& slot,
                                                          Generation generation);
 
+/// As `ties_to_host`, for an imported service: a file like /etc/localtime is no data of its own.
+[[nodiscard]] bool is_host_data(const MountSpec& mount);
 /// Whether it still has the task template that was imported.
 [[nodiscard]] bool is_as_imported(const ServiceDoc& service);
 

@@ -491,4 +491,39 @@ TEST_CASE_FIXTURE(Scene, "swarm import: the way back names the services that sta
   CHECK(plan.objects.size() == 1);
 }
 
+TEST_CASE_FIXTURE(Scene, "swarm import: past updates use up no restart attempts") {
+  db()["Mode"] = {{"Global", Json::object()}};
+  db()["TaskTemplate"]["RestartPolicy"] = {{"MaxAttempts", 1}};
+  nodes[0]["Spec"]["Availability"] = "drain";
+  Json earlier = tasks[0];
+  earlier["Spec"]["ForceUpdate"] = 7;
+  earlier["CreatedAt"] = "2020-01-01T00:00:00Z";
+  tasks.insert(tasks.begin(), earlier);
+  CHECK(service("db").record.ended.empty());
+}
+
+TEST_CASE_FIXTURE(Scene, "swarm import: a file of the system pins nothing") {
+  db_mount().update({{"Type", "bind"}, {"Source", "/etc/localtime"}});
+  CHECK_FALSE(service("db").pinned);
+  CHECK(parse_service_spec(dump(service("db").spec))->failover == Failover::kEager);
+}
+
+TEST_CASE_FIXTURE(Scene, "swarm import: the way back records what has happened in kith") {
+  db_mount().erase("Source");
+  import();
+  const std::string volume(64, 'a');
+  Json& moved = containers["k1"].emplace_back(
+      container("1", "db", "running", {{"io.kith.service", "db"}, {"io.kith.slot", "1"}}));
+  moved["Mounts"] = Json::array({{{"Name", volume}, {"Destination", "/data"}}});
+  kith_tasks.push_back(kith_task("h1"));
+  kith_tasks.emplace_back(kith_task("h2")).update({{"service", "once"}, {"slot", "once.1"}});
+  swarm.secrets[0]["Spec"]["Labels"][kMarkLabel] = "an earlier copy";
+  const Plan plan = plan_way_back(*this);
+  CHECK(plan.services[0].record.homes == std::vector{text_at(nodes[0], "ID")});
+  CHECK(plan.services[0].record.anonymous[0]["/data"] == volume);
+  CHECK_FALSE(plan.services[2].ended);
+  CHECK(says(plan.notes, "secret key: it was replaced in kith"));
+  CHECK(std::ranges::count(plan.objects, "secret", &Object::kind) == 0);
+}
+
 }  // namespace kith::swarm::plan_test

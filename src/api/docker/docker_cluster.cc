@@ -84,6 +84,14 @@ void DockerApi::update_node(const Call& call, const NodeEntry& node) {
                  index = *index](const std::string& body) {
     auto update = parse_node_update(body, view);
     if (!update) return reply(exchange, update.error());
+    const auto is_other_manager = [&](const NodeEntry& other) {
+      return other.view.id != view.id && other.view.role == NodeRole::kManager;
+    };
+    if (const auto role = update->labels.find(kSwarmRoleLabel);
+        view.role == NodeRole::kManager && role != update->labels.end() &&
+        role->second != "manager" && std::ranges::none_of(cluster_.nodes(), is_other_manager))
+      return reply(exchange, {400, view.name + " is the last manager, which services with " +
+                                       "node.role==manager need. Promote another node first"});
     cluster_.update_node(view.id, index, update->availability, std::move(update->labels),
                          [this, exchange](const Status& status) {
                            if (!status) return reply(exchange, update_error(status.error()));
@@ -195,6 +203,7 @@ void DockerApi::create_service(const Call& call) {
         generated_name(static_cast<uint64_t>(read_now().wall.ms) + generated_names_++);
     auto checked = StackSettings(cluster_).apply(check_new_service(body, name));
     if (!checked) return reply(exchange, checked.error());
+    checked->json = with_manager_socket(checked->json, cluster_);
     if (const Status free = may_start(cluster_, checked->json); !free)
       return reply(exchange, to_api_error(free.error()));
     if (auto there = check_data_of(checked->json, cluster_); !there)

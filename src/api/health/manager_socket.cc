@@ -41,6 +41,22 @@ std::string manager_socket_warning(const ServiceDoc& service, const Cluster& clu
   return text;
 }
 
+std::string with_manager_socket(const std::string& spec_json, const Cluster& cluster) {
+  if (spec_json.find("docker.sock") == std::string::npos || wants_cluster_socket(spec_json))
+    return spec_json;
+  const auto has_role = [](const NodeEntry& node) { return node.view.role != NodeRole::kBoth; };
+  auto spec = parse_service_spec(spec_json);
+  if (!spec || std::ranges::none_of(spec->constraints, asks_for_manager) ||
+      std::ranges::none_of(cluster.nodes(), has_role))
+    return spec_json;
+  for (MountSpec& mount : spec->mounts)
+    if (mount.type == "bind" && is_engine_socket(mount.source)) {
+      mount.source = cluster.api_socket();
+      spec->labels.emplace(kManagerSocketLabel, mount.target);
+    }
+  return with_kept_socket(spec_json, *spec);
+}
+
 std::string with_kept_socket(const std::string& spec_json, const ServiceSpec& before) {
   const auto label = before.labels.find(kManagerSocketLabel);
   if (label == before.labels.end()) return spec_json;

@@ -18,6 +18,10 @@ namespace kith {
 [[nodiscard]] std::vector<std::string> spec_warnings(const std::string& spec_json,
                                                      const Cluster& cluster);
 
+/// In a cluster that has imported Swarm's roles, a new service on managers gets kith's socket in
+/// the place of Docker's, as by the import. `spec_json` is valid.
+[[nodiscard]] std::string with_manager_socket(const std::string& spec_json, const Cluster& cluster);
+
 /// For an update of a service that has kManagerSocketLabel. `spec_json` is valid.
 [[nodiscard]] std::string with_kept_socket(const std::string& spec_json, const ServiceSpec& before);
 

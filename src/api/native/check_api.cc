@@ -95,6 +95,7 @@ class StackCheck {
     auto checked = settings_.apply(before == nullptr ? check_new_service(body, {})
                                                      : check_service_update(body, before->doc));
     if (!checked) return tl::unexpected(checked.error());
+    if (before == nullptr) checked->json = with_manager_socket(checked->json, cluster_);
     if (before != nullptr)
       if (auto kept = check_homes(checked->json, before->doc, nodes_); !kept)
         return tl::unexpected(kept.error());

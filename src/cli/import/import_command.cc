@@ -454,9 +454,38 @@ class Importer {
     return pending;
   }
 
+  /// For a service that may do its work, exit, and wait for its restart delay.
+  Result<std::string> pending_run(const Service& service) const {
+    const auto tasks = ask_list(kith_, "/kith/v1/tasks?service=" + service.name);
+    if (!tasks) return fail(tasks.error());
+    const auto has_run = [](const Json& task) {
+      return task["state"] == "running" || task["state"] == "complete";
+    };
+    return std::ranges::any_of(*tasks, has_run) ? "" : "kith to start " + service.name;
+  }
+
+  /// So that the way back can tell a secret that was replaced in kith. `copies` false: ends that.
+  Status mark_secrets(bool copies) const {
+    for (const Json& secret : facts_.swarm.secrets) {
+      const Json* copy = copies ? named(facts_.kith.secrets, name_of(secret)) : nullptr;
+      if (field(secret, {"Spec", "Labels"}).contains(kMarkLabel) == (copy != nullptr)) continue;
+      const auto change = [&](Json& spec) {
+        if (copy != nullptr)
+          spec["Labels"][kMarkLabel] = (*copy)["ID"];
+        else if (spec["Labels"].is_object())
+          spec["Labels"].erase(kMarkLabel);
+      };
+      if (Status done = update_spec(docker_, "/secrets/" + text_at(secret, "ID"), change); !done)
+        return done;
+    }
+    return {};
+  }
+
   /// What was down under Swarm is no failure of the import.
   Status await_kith(const Service& service, Deadline deadline) const {
     if (!service.in_kith || service.ended || !service.record.ran) return {};
+    if (service.parsed.restart.delay > RestartPolicy{}.delay)
+      return await([&] { return pending_run(service); });
     const auto line = wait_for_service(
         kith_, service.name,
         {compose::Condition::kHealthy, true, false, deadline, {}, service.record.idle});
@@ -492,6 +521,7 @@ class Importer {
           if (!plan_.objects.empty()) plan_.refusals.emplace_back("it has changed meanwhile");
           return check_refusals();
         },
+        [&] { return done ? Status{} : mark_secrets(true); },
         [&] { return each_service([&](Service& service) { return prepare(service); }); },
         [&] { return keep_anonymous_volumes(kith_, plan_.kept); },
         [&] {
@@ -651,8 +681,8 @@ class Importer {
         [&] { return await([&] { return pending_starts(); }); },
         [&] { return announce("Removing the marks of the import."), each_marked(restore); },
         [&] { return each_marked(restore); },  // for `docker service rollback`
+        [&] { return remove_objects(false), mark_secrets(false); },
         [&] {
-          remove_objects(false);
           return each_node([&](const Node& node) {
             return update_spec(docker_, "/nodes/" + node.id,
                                [](Json& spec) { spec["Labels"].erase(kMarkLabel); });

@@ -4,6 +4,7 @@
 
 #include "base/json_path.h"
 #include "base/listed.h"
+#include "cli/projects/adopted_volumes.h"
 #include "cli/report.h"
 
 namespace kith::swarm {
@@ -54,6 +55,7 @@ std::optional<Record> record_from(const std::string& mark) {
                      field(json, {"constraints"}) == record.constraints &&
                      field(json, {"homes"}) == record.homes &&
                      record.homes.size() == record.replicas;
+  if (!record.anonymous.is_array()) record.anonymous = Json::array();
   return whole ? std::optional(std::move(record)) : std::nullopt;
 }
 
@@ -118,28 +120,41 @@ std::string still_on(const Plan& plan, const Facts& facts, const Service& servic
 }
 
 std::string keep_volumes(Plan& plan, const Facts& facts, const Service& service, Side side) {
-  constexpr size_t kSuffixLength = 12;
+  constexpr size_t kSuffixLength = 8;
   std::set<std::string> places;
   for (const Json& host : facts.hosts) {
     const auto listed = facts.containers.find(text_at(host, "id"));
     if (listed == facts.containers.end()) continue;
     std::map<std::string, std::string> keepers = kept_already(listed->second);
     KeptVolumes kept{listed->first, {}, {}};
+    const auto keep = [&](const std::string& volume) {
+      if (keepers.contains(volume)) return;
+      if (kept.container.empty())
+        kept.container =
+            kKeeperPrefix + service.name + "-" + volume.substr(volume.size() - kSuffixLength);
+      kept.volumes.push_back(volume);
+      keepers[volume] = kept.container;
+    };
+    const auto name_place = [&](const std::string& volume, const std::string& detail) {
+      places.insert(volume + detail + " on " + text_at(host, "name") + " (container " +
+                    keepers[volume] + ")");
+    };
     for (const Json& container : listed->second) {
       if (!is_task_of(container, service, side)) continue;
       for (const auto& [target, volume] : anonymous_volumes_of(container)) {
-        if (!keepers.contains(volume)) {
-          if (kept.container.empty())
-            kept.container = kKeeperPrefix + service.name + "-" +
-                             text_at(container, "Id").substr(0, kSuffixLength);
-          kept.volumes.push_back(volume);
-          keepers[volume] = kept.container;
-        }
-        if (container["State"] == "running")
-          places.insert(volume + " for " + target + " on " + text_at(host, "name") +
-                        " (container " + keepers[volume] + ")");
+        keep(volume);
+        if (container["State"] == "running") name_place(volume, " for " + target);
       }
     }
+    // kith also deletes those of a slot that is stopped, or has moved.
+    for (const Json& row : facts.volumes)
+      if (const std::string volume = text_at(row, "name");
+          side == Side::kKith && row["node"] == host["name"] && !keepers.contains(volume) &&
+          (volume.starts_with(kOwnVolumePrefix + service.name + ".") ||
+           dump(service.record.anonymous).find('"' + volume + '"') != std::string::npos)) {
+        keep(volume);
+        name_place(volume, "");
+      }
     if (!kept.volumes.empty()) plan.kept.push_back(std::move(kept));
   }
   return listed({places.begin(), places.end()});

@@ -10,6 +10,7 @@
 namespace kith::swarm {
 
 /// Of a Swarm node: its availability before the import. Of a Swarm service: its `Record`.
+/// Of a Swarm secret: the ID of its copy in kith.
 constexpr const char* kMarkLabel = "kith.import";
 /// Of a Swarm node: kith has had every service, so one that it lacks was removed there.
 constexpr const char* kDoneLabel = "kith.import.done";

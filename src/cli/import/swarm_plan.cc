@@ -194,8 +194,11 @@ class ImportPlanner {
     const std::string name = name_of(data);
     const bool in_kith = named(of_kith, name) != nullptr;
     if (const std::string why = kind == "secret" ? why_unreadable(data) : ""; why.empty()) {
-      if (const bool kept = in_kith && was_undone(); kept || is_new(kind, name, in_kith))
-        plan_.objects.push_back({kind, text_at(data, "ID"), data["Spec"], kept});
+      const bool kept = in_kith && was_undone();
+      if (!kept && !is_new(kind, name, in_kith)) return;
+      Json body = data["Spec"];
+      if (body["Labels"].is_object()) body["Labels"].erase(kMarkLabel);
+      plan_.objects.push_back({kind, text_at(data, "ID"), std::move(body), kept});
     } else if (in_kith) {
       plan_.notes.push_back("secret " + name + ": kith's own secret of that name takes its place");
     } else {
@@ -252,7 +255,7 @@ class ImportPlanner {
                                          " its constraints under kith, unlike under Swarm: " +
                                          listed(constraints) + ". Use a node label instead");
       if (host.node == nullptr && host.active && admitted && is_global(service.parsed) &&
-          std::ranges::any_of(service.parsed.mounts, ties_to_host) && !service.shared)
+          std::ranges::any_of(service.parsed.mounts, is_host_data) && !service.shared)
         plan_.refuse(service, "it would also start on " + name +
                                   ", which is not in the swarm, without its data. Give it a " +
                                   "constraint, or run " +
@@ -357,9 +360,9 @@ class ImportPlanner {
     const ServiceSpec& parsed = service.parsed;
     const bool single_job = parsed.mode == ServiceMode::kReplicatedJob && parsed.replicas == 1;
     for (const MountSpec& mount : parsed.mounts)
-      if (service.pinned || (single_job && !service.shared && ties_to_host(mount)))
+      if (service.pinned || (single_job && !service.shared && is_host_data(mount)))
         check_copies(service, mount);
-    const bool has_data = service.replicated && std::ranges::any_of(parsed.mounts, ties_to_host);
+    const bool has_data = service.replicated && std::ranges::any_of(parsed.mounts, is_host_data);
     if (parsed.labels.contains("io.kith.failover") && (service.pinned || has_data) &&
         parsed.failover != Failover::kPinned)
       plan_.refuse(service, "remove its label io.kith.failover with " +

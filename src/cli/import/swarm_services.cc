@@ -1,6 +1,7 @@
 #include "cli/import/swarm_services.h"
 
 #include <algorithm>
+#include <array>
 
 #include "base/json_path.h"
 #include "base/time_text.h"
@@ -35,7 +36,8 @@ bool is_running(const Json* task) {
 
 /// Whether Swarm starts no further task in the slot, or only after its restart delay. `tasks`: the
 /// slot's, oldest first.
-std::optional<EndedInSwarm> end_of_slot(const RestartPolicy& policy, const Tasks& tasks) {
+std::optional<EndedInSwarm> end_of_slot(const Service& service, const Tasks& tasks) {
+  const RestartPolicy& policy = service.parsed.restart;
   const auto wanted = std::ranges::find_if(tasks, [](const Json* one) { return is_wanted(*one); });
   if (wanted != tasks.end()) {
     const Json& next = **wanted;
@@ -47,9 +49,19 @@ std::optional<EndedInSwarm> end_of_slot(const RestartPolicy& policy, const Tasks
   }
   // A short task history may have lost the task.
   const std::string last = tasks.empty() ? "complete" : state_of(*tasks.back());
+  const auto is_current = [&](const Json* task) {
+    return std::ranges::all_of(std::array{"ContainerSpec", "ForceUpdate"}, [&](const char* key) {
+      return field(*task, {"Spec", key}) == field(service.original, {"TaskTemplate", key});
+    });
+  };
+  // A replica is replaced at once if it has attempts left. A global task is not, while its node is
+  // drained or paused, and it is updated when the node returns.
+  const auto attempts = static_cast<uint64_t>(std::ranges::count_if(tasks, is_current));
+  if (!service.replicated && !tasks.empty() && !is_current(tasks.back())) return std::nullopt;
   const bool ended = policy.condition == RestartCondition::kNone ||
                      (policy.condition == RestartCondition::kOnFailure && last == "complete") ||
-                     (policy.max_attempts != 0 && tasks.size() > policy.max_attempts);
+                     (policy.max_attempts != 0 && !tasks.empty() &&
+                      (service.replicated || attempts > policy.max_attempts));
   if (!ended) return std::nullopt;
   return EndedInSwarm{last == "failed" || last == "rejected" ? Outcome::kFailed
                                                              : Outcome::kComplete};
@@ -68,7 +80,9 @@ class ServiceReader {
     service_.replicated = service_.original["Mode"].contains("Replicated");
     service_.in_kith = named(facts_.kith.services, service_.name) != nullptr;
     if (!read_mark()) return;
-    service_.parsed = parse_service_spec(dump(service_.original)).value_or(ServiceSpec{});
+    Json imported = service_.original;
+    imported["Labels"][kSwarmIdLabel] = service_.id;
+    service_.parsed = parse_service_spec(dump(imported)).value_or(ServiceSpec{});
     if (service_.stage != Service::Stage::kHeld) read_tasks();
     service_.ended = service_.ended || is_job(service_.parsed);
     const ServiceSpec& parsed = service_.parsed;
@@ -144,15 +158,12 @@ class ServiceReader {
   }
 
   [[nodiscard]] Json anonymous_volumes(const Json& task) const {
-    Json out = Json::object();
     const auto listed = facts_.containers.find(plan_.node(text_at(task, "NodeID"))->host_id);
-    if (listed == facts_.containers.end()) return out;
-    for (const Json& container : listed->second)
-      if (text_at(container, "Id") == container_of(task))
-        for (const auto& [target, volume] : anonymous_volumes_of(container))
-          if (std::ranges::count(service_.parsed.mounts, volume, &MountSpec::source) == 0)
-            out[target] = volume;
-    return out;
+    if (listed != facts_.containers.end())
+      for (const Json& container : listed->second)
+        if (text_at(container, "Id") == container_of(task))
+          return unnamed_volumes(container, service_);
+    return {};
   }
 
   /// `expected`: Swarm wants a task there, unless the slot has ended. Returns its last task.
@@ -160,7 +171,7 @@ class ServiceReader {
     const bool runs = std::ranges::any_of(tasks, is_running);
     std::optional<EndedInSwarm> end;
     if (!runs && !is_job(service_.parsed) && (expected || !tasks.empty()))
-      end = end_of_slot(service_.parsed.restart, tasks);
+      end = end_of_slot(service_, tasks);
     if (end) ended_[name] = *end;
     record_.ran = record_.ran || runs;
     record_.idle += expected && !runs ? 1 : 0;
@@ -217,7 +228,7 @@ class ServiceReader {
     bool any = writes_shared_volume(service_.parsed);
     for (const MountSpec& mount : service_.parsed.mounts) {
       const std::string source = data_source(mount);
-      if (!ties_to_host(mount) || (mount.type == "bind" && system_path(source))) continue;
+      if (!is_host_data(mount)) continue;
       if (!is_share(source)) return false;
       any = true;
     }
@@ -247,6 +258,14 @@ class ServiceReader {
 
 }  // namespace
 
+Json unnamed_volumes(const Json& container, const Service& service) {
+  Json out = Json::object();
+  for (const auto& [target, volume] : anonymous_volumes_of(container))
+    if (std::ranges::count(service.parsed.mounts, volume, &MountSpec::source) == 0)
+      out[target] = volume;
+  return out;
+}
+
 Plan read_swarm(const Facts& facts) {
   Plan plan;
   read_nodes(facts, plan);
@@ -262,7 +281,7 @@ std::set<std::string> data_sources(const Json& services) {
     if (const auto spec = parse_service_spec(dump(service["Spec"])))
       for (const MountSpec& mount : spec->mounts)
         if (const std::string source = data_source(mount);
-            ties_to_host(mount) && !source.empty() && source.find("{{") == std::string::npos)
+            is_host_data(mount) && !source.empty() && source.find("{{") == std::string::npos)
           out.insert(source);
   return out;
 }

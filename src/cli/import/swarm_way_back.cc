@@ -1,6 +1,7 @@
 // The plan of `kith import swarm --undo`.
 
 #include <algorithm>
+#include <utility>
 
 #include "base/json_path.h"
 #include "base/listed.h"
@@ -22,7 +23,7 @@ ServiceSpec spec_of(const Json& service) {
 std::map<std::string, MountSpec> written_mounts(const ServiceSpec& spec) {
   std::map<std::string, MountSpec> out;
   for (const MountSpec& mount : spec.mounts)
-    if ((ties_to_host(mount) || is_shared_volume(mount)) && !mount.read_only &&
+    if ((is_host_data(mount) || is_shared_volume(mount)) && !mount.read_only &&
         !is_anonymous_volume(mount.source))
       out[mount.target] = mount;
   return out;
@@ -94,6 +95,11 @@ class WayBack {
     const Json* there = named(of_kith, name);
     if (there == nullptr) return;
     const std::string id = text_at(*there, kind == "network" ? "Id" : "ID");
+    const std::string copy = text_at(field(object, {"Spec", "Labels"}), kMarkLabel);
+    if (kind == "secret" ? !copy.empty() && copy != id
+                         : field(object, {"Spec", "Data"}) != field(*there, {"Spec", "Data"}))
+      return plan_.notes.push_back(kind + " " + name + ": it was replaced in kith, which keeps " +
+                                   "the new one. Swarm's services get the old value");
     std::vector<std::string> users;
     for (const ServiceSpec& spec : staying_)
       if (std::ranges::count(spec.networks, id, &NetworkRef::target) != 0 ||
@@ -119,7 +125,7 @@ class WayBack {
     for (const ServiceSpec& other : staying_) {
       for (const auto& [target, theirs] : written_mounts(other))
         for (const auto& [own_target, own] : written_mounts(service.parsed))
-          if (own.source == theirs.source && has_tasks(other) && !service.shared)
+          if (own.source == theirs.source && has_tasks(other))
             plan_.refuse(service, "kith's service " + other.name + " also writes to " + own.source +
                                       ". Remove that service, or scale it to 0");
       for (const std::string& port : published_ports(other))
@@ -215,11 +221,39 @@ class WayBack {
       service.record.ran =
           service.record.ran ||
           (task["state"] == "running" && (!service.replicated || service.record.replicas != 0));
-      for (size_t slot = 0; service.bound && slot < service.record.homes.size(); ++slot)
+      for (size_t slot = 0; slot < service.record.homes.size(); ++slot)
         if (task["slot"] == service.name + "." + std::to_string(slot + 1))
           settle_slot(service, slot, host);
+      if (task["state"] == "running" && !is_job(service.parsed)) follow_run(service, task);
     }
+    follow_volumes(service);
     return any;
+  }
+
+  /// A slot that runs has not ended, whatever it had under Swarm.
+  void follow_run(Service& service, const Json& task) const {
+    const auto node = std::ranges::find(plan_.nodes, text_at(task, "node"), &Node::host);
+    EndedSlots ended = ended_slots(service.record.ended);
+    ended.erase(text_at(task, "slot").substr(service.name.size() + 1));
+    if (node != plan_.nodes.end()) ended.erase(node->id);
+    service.record.ended = ended_label(ended);
+    // Only a new task template makes Swarm replace a global task that has ended.
+    if (std::exchange(service.ended, false))
+      service.original["TaskTemplate"]["ForceUpdate"] =
+          count_at(service.original, {"TaskTemplate", "ForceUpdate"}) + 1;
+  }
+
+  /// For an import that follows an interrupted way back.
+  void follow_volumes(Service& service) const {
+    for (const auto& [host, containers] : facts_.containers)
+      for (const Json& container : containers) {
+        if (!is_task_of(container, service, Side::kKith) || container["State"] != "running")
+          continue;
+        for (size_t slot = 0; slot < service.record.homes.size(); ++slot)
+          if (label_at(container, "io.kith.slot") == std::to_string(slot + 1))
+            if (Json volumes = unnamed_volumes(container, service); !volumes.empty())
+              service.record.anonymous[slot] = std::move(volumes);
+      }
   }
 
   /// Whether any service would use that volume or folder on the host under Swarm.

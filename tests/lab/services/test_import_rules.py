@@ -46,6 +46,10 @@ def roles_hosts_and_ids_keep_their_meaning_also_in_a_new_deploy(lab):
     assert places() == before and inside(lab, "shop_db", "cat /data/rows")[0].split() == [who] * 3
 
     assert manager.kith_docker("node", "ls", "-f", "role=worker", "--format", "{{.Hostname}}").split() == ["h2", "h3"]
+    assert "last manager" in manager.kith_docker("node", "demote", "h1", check=False).stderr
+    manager.kith_docker("service", "create", "-d", "--no-resolve-image", "--name", "proxy", "--constraint", "node.role==manager",
+                        "--replicas", "0", "--mount", "type=bind,src=/var/run/docker.sock,dst=/sock", lab.image)
+    assert manager.kith.get("/services/proxy")["Spec"]["TaskTemplate"]["ContainerSpec"]["Mounts"][0]["Source"] == manager.kith_socket
     manager.kith_docker("node", "promote", "h3")
     wait_for(lambda: hosts_of(lab, "shop_db") == ["h1", "h3"], 60, "a promoted host meets the constraint")
 
@@ -91,6 +95,9 @@ def what_has_ended_or_waits_runs_only_when_swarm_would_run_it(lab):
         manager.kith_docker("service", "update", "-d", "--force", name)
         wanted[name] += more
     wait_for(settled, 90, "an update runs each slot once", every=0.5)
+    manager.kith_docker("service", "rollback", "-d", "dump")
+    wanted["dump"] += 1
+    wait_for(settled, 90, "a rollback is an update too", every=0.5)
     assert "daily: Swarm runs all its tasks again" in swarms.run(manager, "--undo")
     wanted |= {"daily": 4, "half": 5, "crowd": 6}
     wait_for(settled, 90, "Swarm runs no ended service again", every=0.5)
