@@ -16,6 +16,7 @@ class What(enum.Enum):
     TASKS = "tasks"
     WAITS = "waits for its host"
     RUNS = "runs"
+    EARLY_RUN = "runs before its restart delay is over"
     DATA = "data"
     PORT = "port"
     NAME = "name"
@@ -30,6 +31,7 @@ class What(enum.Enum):
 # What a note on the subject must say. No note is enough for the other kinds, which change data or where clients connect.
 KEYWORDS = {
     What.WAITS: r"\bwaits for [\w ]*\bhost\b",
+    What.EARLY_RUN: r"Swarm runs all its tasks again at once",
     What.SLOTS: r"\bslots?\b",
     What.SUBNET: r"\bsubnet\b",
     What.NO_START: r"restart|reboot|not start",
@@ -158,7 +160,10 @@ def compare_tasks(record: Record, stage: Stage, tasks: list[Task]) -> list[Diffe
     if not record.kind.ends:
         return found + list(_of_running(record, stage, tasks))
     if len(tasks) != (wanted := stage.runs.get(record.name, 0)):
-        found.append(Difference(record.subject, What.RUNS, f"it has run {len(tasks)} times, on {[task.host for task in tasks]}; "
+        # Swarm starts every new task at once, so the way back cannot give it the rest of a delay.
+        early = record.kind is Kind.PERIODIC and stage.name == "--undo" and len(tasks) <= record.replicas
+        found.append(Difference(record.subject, What.EARLY_RUN if early else What.RUNS,
+                                f"it has run {len(tasks)} times, on {[task.host for task in tasks]}; "
                                 f"Swarm would have run it {wanted} times", final=len(tasks) > wanted))
     return found
 
