@@ -56,7 +56,7 @@ SINGLE |= {("cli", f'#include "{name}.h"') for name in ("placement/constraint", 
 # Both drivers of Docker read a host's devices.
 SINGLE |= {("inplace", '#include "engine/docker/host_devices.h"')}
 # A network of the cluster may have a suffix in Docker.
-SINGLE |= {("engine", '#include "overlay/plan/engine_name.h"')}
+SINGLE |= {(folder, '#include "overlay/plan/engine_name.h"') for folder in ("engine", "cli")}
 # The fencing watchdog drops a container's packets.
 SINGLE |= {("engine", f'#include "overlay/nat/{name}.h"') for name in ("nft_batch", "nft_socket")}
 

@@ -74,7 +74,8 @@ bool is_host_data(const MountSpec& mount) {
 }
 
 bool is_as_imported(const ServiceDoc& service) {
-  return iteration_of(service.generation) == 0 && service.spec.labels.contains(kSwarmIdLabel);
+  return service.spec.labels.contains(kSwarmIdLabel) &&
+         (iteration_of(service.generation) == 0 || answers_on_its_host(service.spec));
 }
 
 void keep_swarm_labels(std::map<std::string, std::string>& labels,

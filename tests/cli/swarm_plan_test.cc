@@ -465,6 +465,11 @@ TEST_CASE_FIXTURE(Scene, "swarm import: the way back is refused where the data h
     in_kith["Mounts"][0]["Source"] = "db16";
     words = "--mount-add type=volume,src=db16,dst=/data db`";
   }
+  SUBCASE("a share") {
+    in_kith["Mounts"][0]["Source"] = "nfs";
+    in_kith["Mounts"][0]["VolumeOptions"]["DriverConfig"]["Options"] = {{"o", "addr=nas,rw"}};
+    words = R"('type=volume,src=nfs,dst=/data,"volume-opt=o=addr=nas,rw"' db`)";
+  }
   SUBCASE("no volume") {
     in_kith.erase("Mounts");
     words = "--mount-rm /data db`";
@@ -524,6 +529,24 @@ TEST_CASE_FIXTURE(Scene, "swarm import: the way back records what has happened i
   CHECK_FALSE(plan.services[2].ended);
   CHECK(says(plan.notes, "secret key: it was replaced in kith"));
   CHECK(std::ranges::count(plan.objects, "secret", &Object::kind) == 0);
+}
+
+TEST_CASE_FIXTURE(Scene,
+                  "swarm import: the way back keeps a port on its host if Swarm allows that") {
+  const Json before = plan_import(*this).services[3].original["TaskTemplate"]["Placement"];
+  import();
+  Json& task = kith_tasks.emplace_back(kith_task("h1"));
+  task.update({{"service", "proxy"}, {"slot", "proxy.1"}});
+  const auto placement = [&] {
+    const Plan plan = plan_way_back(*this);
+    return returning_spec(plan, plan.services[3], 1)["TaskTemplate"]["Placement"];
+  };
+  CHECK(placement()["Constraints"].back() == "node.id!=" + text_at(nodes[1], "ID"));
+  task["node"] = "h2";
+  CHECK(placement() == before);
+  containers["k2"].emplace_back(container(
+      "1", "house", "running"))["NetworkSettings"]["Networks"]["app.kith-overlay"] = Json::object();
+  CHECK(says(plan_way_back(*this).notes, "kith keeps its own for the container house"));
 }
 
 }  // namespace kith::swarm::plan_test

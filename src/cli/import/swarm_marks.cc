@@ -4,6 +4,7 @@
 
 #include "base/json_path.h"
 #include "base/listed.h"
+#include "cli/import/swarm_nodes.h"
 #include "cli/projects/adopted_volumes.h"
 #include "cli/report.h"
 
@@ -80,6 +81,12 @@ uint32_t held_replicas(const Service& service) {
 Json returning_spec(const Plan& plan, const Service& service, uint32_t replicas) {
   Json spec = marked_spec(service, replicas);
   const std::vector<std::string>& homes = service.record.homes;
+  // kith may have run it on a host that Swarm does not allow.
+  for (const std::string& home : homes)
+    if (const Node* node = plan.node(home);
+        !service.pinned && node != nullptr &&
+        (node->availability != "active" || !swarm_admits(*node, service.record.constraints)))
+      return spec;
   // A slot that has never been placed needs no host. Any other without a home may go anywhere.
   const auto unknown = static_cast<size_t>(std::ranges::count(homes, ""));
   if (!service.bound || unknown == homes.size() || unknown > service.record.idle) return spec;

@@ -251,9 +251,11 @@ class ImportPlanner {
       const bool admitted = !first_unmet(constraints, host.after);
       const std::string& name = host.after.name;
       if (host.node != nullptr && admitted != swarm_admits(*host.node, constraints))
-        return plan_.refuse(service, name + (admitted ? " meets" : " does not meet") +
-                                         " its constraints under kith, unlike under Swarm: " +
-                                         listed(constraints) + ". Use a node label instead");
+        return plan_.refuse(
+            service, name + (admitted ? " meets" : " does not meet") +
+                         " its constraints under kith, unlike under Swarm: " + listed(constraints) +
+                         ". Give the host the same labels in both, or use a label for an address "
+                         "or architecture");
       if (host.node == nullptr && host.active && admitted && is_global(service.parsed) &&
           std::ranges::any_of(service.parsed.mounts, is_host_data) && !service.shared)
         plan_.refuse(service, "it would also start on " + name +

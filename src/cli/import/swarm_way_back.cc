@@ -1,6 +1,8 @@
 // The plan of `kith import swarm --undo`.
 
 #include <algorithm>
+#include <iomanip>
+#include <sstream>
 #include <utility>
 
 #include "base/json_path.h"
@@ -10,6 +12,7 @@
 #include "cli/import/swarm_plan.h"
 #include "cli/import/swarm_services.h"
 #include "cli/projects/adopted_volumes.h"
+#include "overlay/plan/engine_name.h"
 #include "state/swarm_import.h"
 
 namespace kith::swarm {
@@ -27,6 +30,24 @@ std::map<std::string, MountSpec> written_mounts(const ServiceSpec& spec) {
         !is_anonymous_volume(mount.source))
       out[mount.target] = mount;
   return out;
+}
+
+/// As `--mount-add` takes it: a line of CSV.
+std::string mount_option(const MountSpec& mount) {
+  std::vector<std::string> fields = {"type=" + mount.type, "src=" + mount.source,
+                                     "dst=" + mount.target};
+  if (!mount.driver.empty()) fields.push_back("volume-driver=" + mount.driver);
+  for (const auto& [key, value] : mount.driver_options)
+    fields.push_back("volume-opt=" + key + "=" + value);
+  std::ostringstream line;
+  for (const std::string& one : fields) {
+    if (&one != &fields.front()) line << ',';
+    if (one.find_first_of(",\"") == std::string::npos)
+      line << one;
+    else
+      line << std::quoted(one, '"', '"');
+  }
+  return shell_word(line.str());
 }
 
 bool has_tasks(const ServiceSpec& spec) {
@@ -105,17 +126,28 @@ class WayBack {
       if (std::ranges::count(spec.networks, id, &NetworkRef::target) != 0 ||
           std::ranges::count(spec.data, id, &DataRef::id) != 0)
         users.push_back(spec.name);
+    const size_t services = users.size();
+    if (kind == "network") add_plain_containers(name, users);
     if (users.empty()) return plan_.objects.push_back({kind, id, {{"Name", name}}});
     const std::string stays = kind + " " + name + ": kith keeps its own for " + listed(users);
     if (kind != "network")
       plan_.notes.push_back(stays);
     else if (text_at(object, "Driver") == "overlay")
-      plan_.notes.push_back(
-          stays + ", which Swarm does not have. There " +
-          "no service of Swarm is reachable any more, such as a proxy or database");
+      plan_.notes.push_back(stays + ", which Swarm does not have. There no service of Swarm is " +
+                            "reachable any more, such as a proxy or database");
     else
-      plan_.refusals.push_back(stays + ", and Docker allows no second one in its subnet. Run " +
-                               facts_.in_kith("service rm " + users.front()));
+      plan_.refusals.push_back(
+          stays + ", and Docker allows no second one in its subnet. " +
+          (services == 0 ? "Remove that" : "Run " + facts_.in_kith("service rm " + users.front())));
+  }
+
+  void add_plain_containers(const std::string& network, std::vector<std::string>& users) const {
+    for (const auto& [host, containers] : facts_.containers)
+      for (const Json& container : containers)
+        if (label_at(container, "io.kith.service").empty() &&
+            field(container, {"NetworkSettings", "Networks"})
+                .contains(engine_network_name(network, true)))
+          users.push_back("the container " + listed_name(container));
   }
 
   /// The way back stops only the services that Swarm knows.
@@ -150,8 +182,7 @@ class WayBack {
     for (const auto& [target, mount] : in_kith) {
       if (in_swarm.contains(target) && in_swarm.at(target).source == mount.source) continue;
       changes.push_back("writes to " + mount.source);
-      options += " --mount-add " +
-                 shell_word("type=" + mount.type + ",src=" + mount.source + ",dst=" + target);
+      options += " --mount-add " + mount_option(mount);
     }
     if (!is_same_image(then.image, now.image) && !in_kith.empty()) {
       changes.push_back("runs " + now.image + " instead of " + then.image);
@@ -176,6 +207,11 @@ class WayBack {
       ports.erase(text(port, "PublishedPort") + "/" + text_at(port, "Protocol"));
     if (!ports.empty())
       plan_.note(service, "Swarm does not publish " + listed({ports.begin(), ports.end()}));
+    const auto is_due = [](const Json* task) {
+      return is_wanted(*task) && state_of(*task) == "pending";
+    };
+    if (is_job(service.parsed) && std::ranges::any_of(tasks_of(facts_, service.id), is_due))
+      plan_.note(service, "the job was updated in Swarm since the import, so Swarm runs it again");
     const RestartPolicy& restart = service.parsed.restart;
     if (!has_tasks(now) && has_tasks(service.parsed) && !service.ended)
       plan_.note(service, "it is stopped in kith, and Swarm starts it again");
