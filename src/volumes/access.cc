@@ -48,6 +48,18 @@ std::vector<std::vector<std::string>> account_rows(const char* table) {
   return out;
 }
 
+/// Whether that service of nsswitch.conf adds to those tables. Some systems name sss or compat by
+/// default, and use neither.
+bool adds_accounts(const std::string& service) {
+  if (service == "sss")
+    return ::access("/etc/sssd/sssd.conf", F_OK) == 0 || has_entries("/etc/sssd/conf.d");
+  if (service != "compat") return service != "files" && service != "systemd";
+  for (const char* table : {"/etc/passwd", "/etc/group"})
+    for (const auto& row : account_rows(table))
+      if (row[0].starts_with('+')) return true;
+  return false;
+}
+
 /// Whether the host has accounts that those tables lack, as from LDAP or systemd-homed.
 bool has_other_accounts() {
   std::istringstream lines(read_file("/etc/nsswitch.conf").value_or(""));
@@ -57,7 +69,7 @@ bool has_other_accounts() {
     std::string word;
     if (!(words >> word) || (word != "passwd" && word != "group" && word != "initgroups")) continue;
     while (words >> word)
-      if (word != "files" && word != "systemd" && !word.starts_with('[')) return true;
+      if (!word.starts_with('[') && adds_accounts(word)) return true;
   }
   return has_entries("/var/lib/systemd/home") || has_entries("/etc/userdb");
 }
@@ -213,7 +225,11 @@ class Comparison {
         // Such a member there is one here too, if it has an account here at all.
         if (there_.lists(who.second, kUnlisted) && !here_.lists(who.second, kUnlisted))
           here_.folder.members[who.second].push_back(kUnlisted);
-        if (here_.lists(who.second, kUnlisted)) unlisted_.insert(who.second);
+        if (!here_.lists(who.second, kUnlisted)) continue;
+        unlisted_.insert(who.second);
+        // A group that has no name here is one of containers, and those pass there too.
+        if (there_.admits(who) && !there_.lists(who.second, kUnlisted) && !has_other_accounts())
+          there_.folder.members[who.second].push_back(kUnlisted);
       }
   }
 
@@ -245,7 +261,10 @@ class Comparison {
     for (const uint32_t user : admits ? users_ : std::set<uint32_t>{}) {
       if (user == kUnlisted || passes(here_.permissions({user}))) continue;
       const Grants closed = here_.grants;
-      here_.grants[{ACL_USER, user}] = before.permissions({user});
+      Person member{user};
+      for (const uint32_t group : unlisted_)
+        if (there_.lists(group, user)) member.groups.insert(group);
+      here_.grants[{ACL_USER, user}] = before.permissions(member);
       if (!here_.admits({ACL_USER, user}) || !strangers(user).empty()) here_.grants = closed;
     }
     return with_grants(here_.folder, here_.grants);
@@ -339,6 +358,15 @@ ParentFolder with_members(ParentFolder folder) {
   return folder;
 }
 
+ParentFolder with_group_of(ParentFolder folder, const ParentFolder& other) {
+  Grants grants = grants_of(folder);
+  const mode_t had = grants.at({ACL_GROUP, folder.gid});
+  grants.erase({ACL_GROUP, folder.gid});
+  folder.gid = other.gid;
+  grants[{ACL_GROUP, other.gid}] |= had | grants_of(other).at({ACL_GROUP, other.gid});
+  return with_grants(std::move(folder), grants);
+}
+
 ParentFolder as_folder(ParentFolder file) {
   Grants grants = grants_of(file);
   for (auto& [who, permissions] : grants)
@@ -371,6 +399,10 @@ ParentFolder without_strangers(const ParentFolder& folder, const ParentFolder& o
   return out;
 }
 
+bool keeps_users(const ParentFolder& folder, const ParentFolder& original) {
+  return folder.uid == 0 || folder.uid == original.uid;
+}
+
 bool shut_out_strangers(int fd, const std::vector<ParentFolder>& originals, bool admits,
                         const std::optional<ParentFolder>& like) {
   struct stat info {};
@@ -397,16 +429,22 @@ bool shut_out_strangers(int fd, const std::vector<ParentFolder>& originals, bool
 }
 
 std::string closing_command(const std::string& path, const ParentFolder& folder,
-                            const ParentFolder& original) {
+                            const ParentFolder& original, bool mounted) {
   const std::string name = " " + shell_word(path);
-  if (!passes(original.mode))
-    return ((strangers_in(folder, original) & S_IRWXG) != 0 ? "chmod go-rwx" : "chmod o-rwx") +
-           name;
+  const ParentFolder closed =
+      without_strangers(folder, original, mounted || keeps_users(folder, original));
+  // A chmod will do unless it also keeps out somebody whom the original admits.
+  if (!passes(original.mode)) {
+    const Grants kept = grants_of(closed);
+    if (std::ranges::none_of(kept, [](const auto& grant) { return passes(grant.second); }) &&
+        (strangers_in(folder, original) & S_IRWXG) != 0)
+      return "chmod go-rwx" + name;
+    if (kept == grants_of(folder)) return "chmod o-rwx" + name;
+  }
   const auto letters = [](mode_t permissions) {
     return std::string((permissions & ACL_READ) != 0 ? "r" : "-") +
            ((permissions & ACL_WRITE) != 0 ? "w" : "-") + (passes(permissions) ? "X" : "-");
   };
-  const ParentFolder closed = without_strangers(folder, original, true);
   std::string out =
       closed.gid == folder.gid ? "" : "chgrp " + std::to_string(closed.gid) + name + " && ";
   if (closed.acl.empty() && folder.acl.empty()) return out + "chmod g-rwx" + name;

@@ -31,6 +31,8 @@ namespace kith::volumes {
 /// host.
 [[nodiscard]] ParentFolder with_members(ParentFolder folder);
 
+/// The folder with the group of `other`, which gets the permissions that the group has in either.
+[[nodiscard]] ParentFolder with_group_of(ParentFolder folder, const ParentFolder& other);
 /// The access to a file as that to a folder: whoever may do anything with it passes.
 [[nodiscard]] ParentFolder as_folder(ParentFolder file);
 /// Of an open folder, or of an open file `as_folder`.
@@ -45,12 +47,17 @@ namespace kith::volumes {
 /// the members of a denied group could pass.
 [[nodiscard]] ParentFolder without_strangers(const ParentFolder& folder,
                                              const ParentFolder& original, bool admits);
-/// The same for an open file or folder, which keeps its default ACL. `like`: the access to begin
-/// with instead of its own, as from `access_of`. Durable when it returns. False, with errno.
+/// `admits` for a folder that no container mounts. If another user owns it here, the original's IDs
+/// may well be those of other people.
+[[nodiscard]] bool keeps_users(const ParentFolder& folder, const ParentFolder& original);
+/// `without_strangers` for an open file or folder, which keeps its default ACL. `like`: the access
+/// to begin with instead of its own, as from `access_of`. Durable when it returns. False, with
+/// errno.
 [[nodiscard]] bool shut_out_strangers(int fd, const std::vector<ParentFolder>& originals,
                                       bool admits, const std::optional<ParentFolder>& like = {});
-/// A shell command that keeps them out of the `folder` at `path`.
+/// A shell command that keeps them out of the `folder` at `path`, and nobody else. `mounted`: a
+/// container has to pass it.
 [[nodiscard]] std::string closing_command(const std::string& path, const ParentFolder& folder,
-                                          const ParentFolder& original);
+                                          const ParentFolder& original, bool mounted = false);
 
 }  // namespace kith::volumes

@@ -219,8 +219,7 @@ void close_folder(const std::string& path, const Opening& opening, bool mounted)
   if (!opened) return log_closing(opening.folder, path, {}, errno);
   const ParentFolder before = access_of(opened->get());
   if (strangers_in(before, opening.original) == 0) return;
-  // If another user owns it here, the original's IDs may well be those of other people.
-  const bool admits = mounted || before.uid == 0 || before.uid == opening.original.uid;
+  const bool admits = mounted || keeps_users(before, opening.original);
   const bool closed = shut_out_strangers(opened->get(), {opening.original}, admits);
   log_closing(opening.folder, path, before, closed ? 0 : errno);
 }

@@ -266,6 +266,7 @@ TEST_CASE_FIXTURE(OpenHost, "privacy: a group or an ACL admits only whom the ori
   if (!has_other_members(kNobody, 0)) return test::skipped("this needs a user in group 65534");
   parents[parent] = {0750, 1234, 1234};
   share_parent();
+  std::string command = "chmod go-rwx ";
   SUBCASE("the parent's group") {
     REQUIRE(chown(parent.c_str(), 1234, kNobody) == 0);
     fs::permissions(parent, fs::perms(0750));
@@ -273,10 +274,11 @@ TEST_CASE_FIXTURE(OpenHost, "privacy: a group or an ACL admits only whom the ori
   SUBCASE("the parent's ACL") {
     REQUIRE(shut_out_strangers(open_root(parent)->get(), {{0700, kNobody}}, true));
     REQUIRE(chown(parent.c_str(), 1234, 1234) == 0);
+    command = "setfacl --set u::rwX,g::r-X,o::---,m::r-X ";
   }
   REQUIRE(reads(kNobody, kNobody, parent));
   receive();
-  CHECK(exposure().ends_with("`chmod go-rwx " + parent + "` there"));
+  CHECK(exposure().ends_with("`" + command + parent + "` there"));
   CHECK(openings(item.name, {{parent, access_at(parent)}}).empty());
   CHECK(promote() == "");
   CHECK((reads(1234, 1234, env) && !reads(kNobody, kNobody, env)));
@@ -422,6 +424,32 @@ TEST_CASE_FIXTURE(OpenHost,
   receive();
   CHECK(promote() == "");
   CHECK((reads(1234, 1234, env) && reads(4321, kNobody, env) && !reads(kNobody, kNobody, env)));
+}
+
+TEST_CASE_FIXTURE(OpenHost, "privacy: a group that only the source has a name for stays in") {
+  if (!usable()) return;
+  if (has_other_members(0, 0)) return test::skipped("this needs a host with local accounts only");
+  parents[parent] = {0770, 0, 2345};
+  parents[parent].members[2345] = {1234};
+  SUBCASE("the parent is missing") {
+    fs::remove(parent);
+  }
+  SUBCASE("it has no files") {}
+  SUBCASE("it has some") {
+    share_parent();
+  }
+  receive();
+  CHECK(promote() == "");
+  CHECK((reads(1234, 2345, env) && reads(4321, 2345, env) && !reads(4321, 4321, env)));
+}
+
+TEST_CASE_FIXTURE(OpenHost, "privacy: the printed command keeps the original's owner in") {
+  if (!usable()) return;
+  parents[parent] = {0700, 1234, 1234};
+  share_parent();
+  receive();
+  CHECK(exposure().ends_with("`setfacl --set u::rwX,u:1234:r-X,g::r-X,o::---,m::r-X " + parent +
+                             "` there"));
 }
 
 TEST_CASE_FIXTURE(OpenHost, "privacy: the kernel admits no stranger to a closed folder") {

@@ -321,6 +321,16 @@ TEST_CASE_FIXTURE(Host, "project files: they are closed when the primary closes 
   CHECK(sync(true).parents.empty());
 }
 
+TEST_CASE_FIXTURE(Host, "project files: a deploy does not close what the primary has just opened") {
+  for (const std::string& path : {top, copy}) fs::permissions(path, fs::perms(0755));
+  REQUIRE(sync(true).state.ready);
+  fs::permissions(folder, fs::perms(0755));
+  bundle.parents[folder + "/more"] = {0755, getuid(), getgid()};
+  ++bundle.version;
+  sync(true);
+  CHECK((info_of(folder).st_mode & 0777) == 0755);
+}
+
 TEST_CASE_FIXTURE(Host, "project files: only the primary reports a changed parent folder") {
   fs::permissions(copy, fs::perms(0755));
   bundle.parents.merge(parents_of(folder));

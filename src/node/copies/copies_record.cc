@@ -8,6 +8,7 @@
 #include "node/store/replica.h"
 #include "node/store/work.h"
 #include "state/copy_standing.h"
+#include "state/storable_text.h"
 
 namespace kith {
 namespace {
@@ -15,20 +16,13 @@ namespace {
 constexpr Duration kCopiesWritePause = std::chrono::milliseconds(10);
 constexpr Duration kCopiesWriteRetry = std::chrono::seconds(5);
 constexpr size_t kMaxTrouble = 400;
-
-/// JSON would store other bytes, and the document would never seem written.
-std::string as_trouble(const std::string& text) {
-  std::string out = text.substr(0, kMaxTrouble);
-  std::ranges::replace_if(
-      out, [](char c) { return static_cast<uint8_t>(c) > 126; }, '?');
-  return out;
-}
+constexpr size_t kMaxExposure = 4000;
 
 std::vector<ExposedCopy> exposed_copies(const CopierFacts& facts) {
   std::vector<ExposedCopy> out;
   for (const CopyLink& link : facts.links)
     if (!link.exposure.empty() && !link.items.empty() && out.size() < kMaxExposedListed)
-      out.push_back({link.items.front(), link.peer, as_trouble(link.exposure)});
+      out.push_back({link.items.front(), link.peer, storable_text(link.exposure, kMaxExposure)});
   return out;
 }
 
@@ -135,7 +129,8 @@ void CopiesRecord::calm_troubles(CopiesDoc& doc) {
   for (const auto& [name, text] : std::exchange(doc.troubles, {})) {
     Trouble& trouble =
         troubles_.try_emplace(name, Trouble{ctx_.now.mono + kTroubleSettles}).first->second;
-    if (ctx_.now.mono >= trouble.due) trouble = {ctx_.now.mono + kTroubleStays, as_trouble(text)};
+    if (ctx_.now.mono >= trouble.due)
+      trouble = {ctx_.now.mono + kTroubleStays, storable_text(text, kMaxTrouble)};
     if (!trouble.shown.empty()) doc.troubles[name] = trouble.shown;
   }
 }

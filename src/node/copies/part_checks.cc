@@ -4,6 +4,7 @@
 
 #include "failover/next_step.h"
 #include "failover/part_fates.h"
+#include "state/storable_text.h"
 
 namespace kith {
 namespace {
@@ -11,14 +12,6 @@ namespace {
 constexpr size_t kMaxItemTrouble = 240;
 /// It names an image twice, once with its digest.
 constexpr size_t kMaxBlockedText = 600;
-
-/// JSON would store other bytes, and the record would never seem written.
-std::string storable(std::string text, size_t most = kMaxItemTrouble) {
-  text.resize(std::min(text.size(), most));
-  std::ranges::replace_if(
-      text, [](char c) { return static_cast<uint8_t>(c) > 126; }, '?');
-  return text;
-}
 
 }  // namespace
 
@@ -34,7 +27,7 @@ void describe_blocked(const CopySet& set, const PartFate& part, const std::strin
         source == nullptr || !source->standbys.contains(doc.node) ||
         source->standbys.at(doc.node) != StandbyState::kCurrent) {
       doc.unfit[unit.definition(project)] =
-          refusal_entry(kImageRefusal, storable(doc.name + " " + why, kMaxBlockedText));
+          refusal_entry(kImageRefusal, storable_text(doc.name + " " + why, kMaxBlockedText));
       return;
     }
 }
@@ -87,7 +80,8 @@ void PartChecks::describe(const CopySet& set, const CopierFacts& facts, CopiesDo
     for (const StorageItem& item : part.items) {
       if (const auto at = doc.copies.find(item); at != doc.copies.end()) {
         const Failures& failures = held_.contains(item) ? held_ : of_probe_;
-        at->second.trouble = failures.contains(item) ? storable(failures.at(item)) : "";
+        at->second.trouble =
+            failures.contains(item) ? storable_text(failures.at(item), kMaxItemTrouble) : "";
       }
       if (of_job_.contains(item)) trouble = of_job_.at(item);
       for (const auto& [node, state] : set.record.standbys) {

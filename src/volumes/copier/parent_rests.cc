@@ -201,9 +201,9 @@ ParentFolder next_access(const RestRecord& record, const std::string& path, int 
   ParentFolder own = access_of(to);
   if (!is_hosts_folder(record, path)) return copy;
   if (record.order.first_home || record.order.only_read || own.uid != 0) return own;
+  if (own.gid == 0) own = with_group_of(own, copy);
   own.mode |= (own.mode & S_IXOTH) != 0 ? copy.mode : copy.mode & ~S_IRWXO;
   own.uid = copy.uid;
-  if (own.gid == 0) own.gid = copy.gid;
   return own;
 }
 
@@ -219,8 +219,7 @@ Status take_metadata(const RestRecord& record, const std::string& path, int from
     if (!copies) return {};
   }
   if (copies) return copy_metadata(from, to);
-  return next == access_of(to) ||
-                 (fchown(to, next.uid, next.gid) == 0 && fchmod(to, next.mode) == 0)
+  return next == access_of(to) || shut_out_strangers(to, {}, true, next)
              ? Status{}
              : errno_fault("change the owner of", "a folder");
 }

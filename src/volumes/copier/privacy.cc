@@ -66,7 +66,8 @@ std::string guarded_path(const StorageItem& item, const ParentFolders& source) {
   return opens ? folder : item.name;
 }
 
-std::string exposure_text(const StorageItem& item, const Opening& opening, bool fails_over) {
+std::string exposure_text(const StorageItem& item, const Opening& opening, bool fails_over,
+                          bool mounted) {
   const std::string data = on_disk(item.name);
   const bool own = opening.folder.empty();
   const std::string result =
@@ -76,7 +77,9 @@ std::string exposure_text(const StorageItem& item, const Opening& opening, bool 
             "that now, run `"
           : ". A failover will close " + opening.folder + " to them. To do that now, run `";
   return "other users could read " + data + " there, unlike its original" + result +
-         opening.command(data) + (own ? "` where it is in use" : "` there");
+         closing_command(own ? data : opening.folder, opening.access, opening.original,
+                         own || mounted) +
+         (own ? "` where it is in use" : "` there");
 }
 
 /// For a copy that no offer has been noted for.
@@ -233,13 +236,16 @@ std::vector<Opening> CopyTops::left_open(const StorageItem& item) {
 
 std::string CopyTops::exposure(const StorageItem& item, bool fails_over) {
   const std::vector<Opening> all = left_open(item);
-  return all.empty() ? "" : exposure_text(item, all.front(), fails_over);
+  return all.empty()
+             ? ""
+             : exposure_text(item, all.front(), fails_over, container_passes(all.front().folder));
 }
 
 std::string CopyTops::exposure(const StorageItem& item, const std::string& path, bool file,
                                const ParentFolders& source) {
   for (const Opening& opening : left_open(item, path, file, source))
-    if (!opening.folder.empty()) return exposure_text(item, opening, false);
+    if (!opening.folder.empty())
+      return exposure_text(item, opening, false, container_passes(opening.folder));
   return {};
 }
 

@@ -5,6 +5,7 @@
 
 #include "base/listed.h"
 #include "state/copies_json.h"
+#include "state/storable_text.h"
 #include "volumes/access.h"
 #include "volumes/parents.h"
 #include "volumes/project/file_io.h"
@@ -45,14 +46,6 @@ enum class Standing : uint8_t {
   kDeleted,   ///< on the primary, whose owner may be about to put something else there
   kConflict,  ///< edited from another version, or never kith's
 };
-
-/// It goes into a document, which must store these very bytes.
-std::string storable(std::string text) {
-  text.resize(std::min(text.size(), kMaxFileTrouble));
-  std::ranges::replace_if(
-      text, [](char c) { return static_cast<uint8_t>(c) > 126; }, '?');
-  return text;
-}
 
 class FileSync {
  public:
@@ -247,11 +240,15 @@ class FileSync {
         forced || (memory_.guarded.empty() && (memory_.primary || bundle_.forced != 0));
     if (accepted) memory_.guarded = bundle_.parents;
     if (memory_.guarded == bundle_.parents) return;
+    // The others may have been opened on purpose since.
+    ParentFolders renewed = bundle_.parents;
+    for (const auto& [name, folder] : memory_.guarded)
+      if (renewed.contains(name) && renewed.at(name) == folder) renewed.erase(name);
     std::vector<std::string> copies;
     for (const std::string& root : roots_) copies.push_back(resolved(root).value_or(root));
     for (const std::string& root : roots_) {
       if (!local_.contains(root) || foreign_.contains(root) ||
-          openings(root, bundle_.parents, access_to(root)).empty())
+          openings(root, renewed, access_to(root)).empty())
         continue;
       close_copies(root, bundle_.parents, copies);
       const std::vector<ParentFolder> left = left_to(root);
@@ -455,9 +452,10 @@ class FileSync {
     if (trouble.empty() && !runs && !edited.empty())
       trouble =
           "an edit of " + edited + " there is not deployed. Run `kith deploy` there, or undo it";
-    if (const std::string note = hindrance(false); note != trouble) out.state.note = storable(note);
+    if (const std::string note = hindrance(false); note != trouble)
+      out.state.note = storable_text(note, kMaxFileTrouble);
     out.state.missing = !paths(Standing::kDeleted, true).empty();
-    out.state.trouble = storable(trouble);
+    out.state.trouble = storable_text(trouble, kMaxFileTrouble);
     return out;
   }
 

@@ -149,3 +149,32 @@ def a_stack_manager_sees_its_private_folder_after_a_failover(lab):
     assert read_by_nobody(nuc, top) == ["./own"]
     assert not nuc.run(*NOBODY, "cat", f"{stacks}/notes", f"{stacks}/vault/.env", check=False)
     assert nuc.run("stat", "-c", "%a %F", f"{stacks}/vault").split() == ["755", "directory"]
+
+
+@case(hosts=2, agents=False, needs=(compose,), patient=True, seconds=400)
+def containers_keep_the_group_by_which_they_share_a_private_folder(lab):
+    # Only the primary has a name for group 2345. Both have `users`.
+    lab[0].run("sh", "-c", '(cat /etc/group; echo media:x:2345:) > "$0" && mount --bind "$0" /etc/group', f"{lab[0].dir}/group")
+    home = Homelab(lab)
+    nas, nuc = home.primary, home.standby
+    top = home.folder
+    groups = {"missing": 2345, "unnamed": 2345, "vidéos": 100}
+    for name, group in groups.items():
+        home.write(f"{name}/films/list", "sesame")
+        home.run(nas, f"chmod -R a+rX .; chgrp {group} {name}; chmod 770 {name}")
+    home.up("media", {name[:3]: service(user=f"4321:{group}", volumes=[f"{top}/{name}:/media"]) for name, group in groups.items()})
+    home.up("player", {"app": service(volumes=[f"{top}/{name}/films:/{name}" for name in groups])})
+    nuc.run("install", "-d", "-m", "755", top, f"{top}/unnamed", f"{top}/vidéos")
+    home.run(nuc, "touch unnamed/own vidéos/own")
+    home.protect()
+    for name in ("unnamed", "vidéos"):
+        wait_announced(nas, f"{top}/{name}")
+    home.wait_protected(nas, "media", "player")
+
+    nas.power_off()
+    wait_for(lambda: nuc.nodes()["h1"] == "down", 120, "the primary is down", every=1)
+    home.run(nuc, "kith move --all h2 --yes")
+    for name in groups:
+        wait_for(lambda: f"media-{name[:3]}-1" in running(nuc), 90, f"{name} runs", every=0.5)
+        assert nuc.docker("exec", f"media-{name[:3]}-1", "sh", "-c", "touch /media/new && cat /media/films/list").strip() == "sesame"
+    assert not read_by_nobody(nuc, top)

@@ -23,6 +23,8 @@ using enum Message::Kind;
 constexpr Duration kCheckEvery = std::chrono::seconds(5);
 /// How long a Stillness stands in for the checks of a unit's part.
 constexpr Duration kStillnessLasts = std::chrono::minutes(5);
+/// Beyond this, further folders to close are announced once the first ones are closed.
+constexpr size_t kExposureBytes = 2500;
 
 /// The receivers of a host wake together.
 Instant next_check() {
@@ -314,7 +316,10 @@ class Receiver {
       exposure_.clear();
       for (const StorageItem& item : items_) {
         note_parents(host_, item, offer_.parents);
-        if (exposure_.empty()) exposure_ = tops.exposure(item, true);
+        const std::string why = exposure_.size() < kExposureBytes ? tops.exposure(item, true) : "";
+        // One command often serves many items.
+        if (!why.empty() && exposure_.find(why.substr(why.find('`'))) == std::string::npos)
+          exposure_ += (exposure_.empty() ? "" : ". Also, ") + why;
       }
       privacy_at_ = now + (exposure_.empty() ? kStillnessLasts : kCheckEvery);
     }
