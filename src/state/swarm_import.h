@@ -66,7 +66,7 @@ using EndedSlots = std::map<std::string, EndedInSwarm>;
 
 /// As `ties_to_host`, for an imported service: a file like /etc/localtime is no data of its own.
 [[nodiscard]] bool is_host_data(const MountSpec& mount);
-/// Whether it still has the task template that was imported.
+/// Its slots prefer their hosts of Swarm: until an update, or for good if clients know those.
 [[nodiscard]] bool is_as_imported(const ServiceDoc& service);
 
 /// A file, or a client that replaces all labels, knows nothing of the import. So labels that lack
