@@ -57,7 +57,7 @@ struct Scene : Facts {
       add_host(n);
     }
     for (const auto& [host, task] : {std::pair("k1", tasks[1]), std::pair("k2", db_task())})
-      containers[host].push_back(container(container_of(task), "task", "running",
+      containers[host].push_back(container(task_container(task), "task", "running",
                                            {{"com.docker.swarm.service.id", task["ServiceID"]},
                                             {"com.docker.swarm.task.id", task["ID"]}}));
   }

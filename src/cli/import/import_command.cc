@@ -467,7 +467,7 @@ class Importer {
   /// So that the way back can tell a secret that was replaced in kith. `copies` false: ends that.
   Status mark_secrets(bool copies) const {
     for (const Json& secret : facts_.swarm.secrets) {
-      const Json* copy = copies ? named(facts_.kith.secrets, name_of(secret)) : nullptr;
+      const Json* copy = copies ? named(facts_.kith.secrets, object_name(secret)) : nullptr;
       if (field(secret, {"Spec", "Labels"}).contains(kMarkLabel) == (copy != nullptr)) continue;
       const auto change = [&](Json& spec) {
         if (copy != nullptr)

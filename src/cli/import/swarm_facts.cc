@@ -18,7 +18,7 @@ std::string Facts::in_kith(const std::string& words) const {
 
 std::string Facts::network_name(const std::string& id) const {
   for (const Json& network : swarm.networks)
-    if (text_at(network, "Id") == id) return name_of(network);
+    if (text_at(network, "Id") == id) return object_name(network);
   return id;
 }
 
@@ -31,13 +31,13 @@ std::vector<const Json*> Facts::copies_of(const std::string& source) const {
   return out;
 }
 
-std::string name_of(const Json& object) {
+std::string object_name(const Json& object) {
   return text_at(object.contains("Spec") ? object["Spec"] : object, "Name");
 }
 
 const Json* named(const Json& list, const std::string& name) {
   for (const Json& one : list)
-    if (name_of(one) == name) return &one;
+    if (object_name(one) == name) return &one;
   return nullptr;
 }
 
@@ -92,7 +92,7 @@ std::map<std::string, std::string> anonymous_volumes_of(const Json& container) {
   return out;
 }
 
-Tasks tasks_of(const Facts& facts, const std::string& service) {
+Tasks swarm_tasks(const Facts& facts, const std::string& service) {
   Tasks out;
   for (const Json& task : facts.tasks)
     if (text_at(task, "ServiceID") == service) out.push_back(&task);
@@ -108,7 +108,7 @@ std::string state_of(const Json& task) {
   return text_at(field(task, {"Status"}), "State");
 }
 
-std::string container_of(const Json& task) {
+std::string task_container(const Json& task) {
   return text_at(field(task, {"Status", "ContainerStatus"}), "ContainerID");
 }
 

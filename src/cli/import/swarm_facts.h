@@ -48,7 +48,7 @@ struct Facts {
   [[nodiscard]] std::vector<const Json*> copies_of(const std::string& source) const;
 };
 
-[[nodiscard]] std::string name_of(const Json& object);
+[[nodiscard]] std::string object_name(const Json& object);
 /// Null if the list has none of that name.
 [[nodiscard]] const Json* named(const Json& list, const std::string& name);
 [[nodiscard]] uint32_t count_at(const Json& object, std::initializer_list<const char*> path);
@@ -72,9 +72,9 @@ struct Facts {
 // Of a Swarm task.
 using Tasks = std::vector<const Json*>;
 /// Oldest first.
-[[nodiscard]] Tasks tasks_of(const Facts& facts, const std::string& service);
+[[nodiscard]] Tasks swarm_tasks(const Facts& facts, const std::string& service);
 [[nodiscard]] std::string state_of(const Json& task);
-[[nodiscard]] std::string container_of(const Json& task);
+[[nodiscard]] std::string task_container(const Json& task);
 /// Whether it has been given to a node, which has not reported its end.
 [[nodiscard]] bool is_live(const Json& task);
 /// Whether Swarm wants it to run.

@@ -104,7 +104,7 @@ bool is_task_of(const Json& container, const Service& service, Side side) {
 
 std::string still_on(const Plan& plan, const Facts& facts, const Service& service, Side side) {
   if (side == Side::kSwarm)
-    for (const Json* task : tasks_of(facts, service.id))
+    for (const Json* task : swarm_tasks(facts, service.id))
       if (const Node* node = plan.node(text_at(*task, "NodeID")); is_live(*task))
         return node == nullptr ? text_at(*task, "NodeID") : node->name;
   // Under kith the service may have gone to a host outside the swarm.

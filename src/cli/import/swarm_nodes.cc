@@ -31,7 +31,7 @@ const Json* find_host(const Facts& facts, const Json& node) {
   std::set<std::string> running;
   for (const Json& task : facts.tasks)
     if (text_at(task, "NodeID") == id && state_of(task) == "running")
-      running.insert(container_of(task));
+      running.insert(task_container(task));
   const std::string address = text_at(field(node, {"Status"}), "Addr");
   const Json* alike = nullptr;
   for (const Json& host : facts.hosts) {

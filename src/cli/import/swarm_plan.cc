@@ -40,7 +40,7 @@ class ImportPlanner {
     for (const Node& node : plan_.nodes) check_availability(node);
     check_other_hosts();
     for (const Json& own : facts_.kith.services)
-      if (named(facts_.swarm.services, name_of(own)) == nullptr) check_own_service(own["Spec"]);
+      if (named(facts_.swarm.services, object_name(own)) == nullptr) check_own_service(own["Spec"]);
     for (const Json& network : facts_.swarm.networks) add_network(network);
     for (const Json& secret : facts_.swarm.secrets) add_data("secret", secret, facts_.kith.secrets);
     for (const Json& config : facts_.swarm.configs) add_data("config", config, facts_.kith.configs);
@@ -157,7 +157,7 @@ class ImportPlanner {
   }
 
   void add_network(const Json& network) {
-    const std::string name = name_of(network);
+    const std::string name = object_name(network);
     if (is_predefined(network)) return;
     Json body = {{"Scope", "swarm"}};
     for (const char* key : {"Name", "Driver", "Internal", "Attachable", "EnableIPv6", "Labels",
@@ -191,7 +191,7 @@ class ImportPlanner {
   }
 
   void add_data(const std::string& kind, const Json& data, const Json& of_kith) {
-    const std::string name = name_of(data);
+    const std::string name = object_name(data);
     const bool in_kith = named(of_kith, name) != nullptr;
     if (const std::string why = kind == "secret" ? why_unreadable(data) : ""; why.empty()) {
       const bool kept = in_kith && was_undone();
@@ -442,7 +442,7 @@ class ImportPlanner {
 
   void translate(Service& service) {
     const Json& json = *named(facts_.swarm.services, service.name);
-    const Tasks tasks = tasks_of(facts_, service.id);
+    const Tasks tasks = swarm_tasks(facts_, service.id);
     Json& spec = service.spec = service.original;
     if (const auto parsed = parse_service_spec(dump(spec)); !parsed)
       return plan_.refuse(service, parsed.error().message);

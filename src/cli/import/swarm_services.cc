@@ -27,7 +27,7 @@ std::string data_source(const MountSpec& mount) {
 /// A replacement that waits for its turn already has a container, on whatever node.
 bool has_started(const Json& task) {
   const std::string state = state_of(task);
-  return !container_of(task).empty() && state != "ready" && state != "rejected";
+  return !task_container(task).empty() && state != "ready" && state != "rejected";
 }
 
 bool is_running(const Json* task) {
@@ -72,9 +72,9 @@ class ServiceReader {
   ServiceReader(const Facts& facts, Plan& plan, const Json& json)
       : facts_(facts),
         plan_(plan),
-        service_{.id = text_at(json, "ID"), .name = name_of(json), .original = json["Spec"]},
+        service_{.id = text_at(json, "ID"), .name = object_name(json), .original = json["Spec"]},
         record_(service_.record),
-        tasks_(tasks_of(facts, service_.id)) {}
+        tasks_(swarm_tasks(facts, service_.id)) {}
 
   void read() {
     service_.replicated = service_.original["Mode"].contains("Replicated");
@@ -161,7 +161,7 @@ class ServiceReader {
     const auto listed = facts_.containers.find(plan_.node(text_at(task, "NodeID"))->host_id);
     if (listed != facts_.containers.end())
       for (const Json& container : listed->second)
-        if (text_at(container, "Id") == container_of(task))
+        if (text_at(container, "Id") == task_container(task))
           return unnamed_volumes(container, service_);
     return {};
   }
@@ -241,7 +241,7 @@ class ServiceReader {
       const Json* network =
           named(facts_.swarm.networks, facts_.network_name(text_at(attachment, "Target")));
       return network != nullptr && text_at(*network, "Driver") != "overlay" &&
-             name_of(*network) != "bridge";
+             object_name(*network) != "bridge";
     };
     return std::ranges::any_of(service_.parsed.ports, &PortSpec::host_mode) ||
            std::ranges::any_of(networks_of(service_.original), is_local);
@@ -270,7 +270,7 @@ Plan read_swarm(const Facts& facts) {
   Plan plan;
   read_nodes(facts, plan);
   for (const Json& service : facts.swarm.services)
-    if (name_of(service) != kReaderName) ServiceReader(facts, plan, service).read();
+    if (object_name(service) != kReaderName) ServiceReader(facts, plan, service).read();
   std::ranges::sort(plan.services, {}, &Service::name);
   return plan;
 }

@@ -71,7 +71,7 @@ class WayBack {
  public:
   explicit WayBack(const Facts& facts) : facts_(facts), plan_(read_swarm(facts)) {
     for (const Json& service : facts.kith.services)
-      if (named(facts.swarm.services, name_of(service)) == nullptr)
+      if (named(facts.swarm.services, object_name(service)) == nullptr)
         staying_.push_back(spec_of(service));
   }
 
@@ -112,7 +112,7 @@ class WayBack {
 
   /// Unless a service that stays in kith uses it.
   void remove_object(const std::string& kind, const Json& object, const Json& of_kith) {
-    const std::string name = name_of(object);
+    const std::string name = object_name(object);
     const Json* there = named(of_kith, name);
     if (there == nullptr) return;
     const std::string id = text_at(*there, kind == "network" ? "Id" : "ID");
@@ -210,7 +210,7 @@ class WayBack {
     const auto is_due = [](const Json* task) {
       return is_wanted(*task) && state_of(*task) == "pending";
     };
-    if (is_job(service.parsed) && std::ranges::any_of(tasks_of(facts_, service.id), is_due))
+    if (is_job(service.parsed) && std::ranges::any_of(swarm_tasks(facts_, service.id), is_due))
       plan_.note(service, "the job was updated in Swarm since the import, so Swarm runs it again");
     const RestartPolicy& restart = service.parsed.restart;
     if (!has_tasks(now) && has_tasks(service.parsed) && !service.ended)
