@@ -1,6 +1,7 @@
 """Other users of a host read no more of a copy than of its original."""
 
 import re
+import shutil
 
 from cases import case
 from folders import mount_own_folder
@@ -159,22 +160,33 @@ def containers_keep_the_group_by_which_they_share_a_private_folder(lab):
     nas, nuc = home.primary, home.standby
     top = home.folder
     groups = {"missing": 2345, "unnamed": 2345, "vidéos": 100}
+    for name in groups:
+        home.write(f"{name}/list", "sesame")
+        home.up(f"{name}/in-{name[:3]}", {"app": service(network_mode="none")})
+    home.write("owned/films/list", "sesame")
+    home.run(nas, "chmod -R a+rX .; chown 1000 owned; chmod 700 owned")
     for name, group in groups.items():
-        home.write(f"{name}/films/list", "sesame")
-        home.run(nas, f"chmod -R a+rX .; chgrp {group} {name}; chmod 770 {name}")
-    home.up("media", {name[:3]: service(user=f"4321:{group}", volumes=[f"{top}/{name}:/media"]) for name, group in groups.items()})
-    home.up("player", {"app": service(volumes=[f"{top}/{name}/films:/{name}" for name in groups])})
-    nuc.run("install", "-d", "-m", "755", top, f"{top}/unnamed", f"{top}/vidéos")
-    home.run(nuc, "touch unnamed/own vidéos/own")
+        home.run(nas, f"chgrp {group} {name}; chmod 770 {name}")
+    home.up("media", {name[:3]: service(user=f"4321:{group}", volumes=[f"{top}/{name}:/media"]) for name, group in groups.items()}
+            | {"own": service(user="1000", volumes=[f"{top}/owned:/media:ro"])})
+    home.up("player", {"app": service(volumes=[f"{top}/owned/films:/films"])})
+    nuc.run("install", "-d", "-m", "755", top, f"{top}/unnamed", f"{top}/vidéos", f"{top}/owned")
+    home.run(nuc, "touch unnamed/own vidéos/own owned/own")
     home.protect()
-    for name in ("unnamed", "vidéos"):
-        wait_announced(nas, f"{top}/{name}")
     home.wait_protected(nas, "media", "player")
+    for name in ("owned", "unnamed", "vidéos"):
+        wait_announced(nas, f"{top}/{name}")
+    command = f"setfacl --set u::rwX,u:1000:r-X,g::r-X,o::---,m::r-X {top}/owned"
+    assert f"`{command}`" in " ".join(nas.kith.get("/kith/v1/status")["warnings"])
+    if shutil.which("setfacl"):
+        nuc.run(*command.split())
+        wait_for(lambda: command not in " ".join(nas.kith.get("/kith/v1/status")["warnings"]), 90, "the command has worked", every=1)
 
     nas.power_off()
     wait_for(lambda: nuc.nodes()["h1"] == "down", 120, "the primary is down", every=1)
     home.run(nuc, "kith move --all h2 --yes")
+    wait_for(lambda: sum(name.startswith("media-") for name in running(nuc)) == 4, 90, "the containers run", every=0.5)
     for name in groups:
-        wait_for(lambda: f"media-{name[:3]}-1" in running(nuc), 90, f"{name} runs", every=0.5)
-        assert nuc.docker("exec", f"media-{name[:3]}-1", "sh", "-c", "touch /media/new && cat /media/films/list").strip() == "sesame"
+        assert nuc.docker("exec", f"media-{name[:3]}-1", "sh", "-c", "touch /media/new && cat /media/list").strip() == "sesame"
+    assert nuc.docker("exec", "media-own-1", "cat", "/media/films/list").strip() == "sesame"
     assert not read_by_nobody(nuc, top)
