@@ -137,7 +137,7 @@ TEST_CASE_FIXTURE(Scene, "swarm import: the plan names what differs, and changes
   expected["EndpointSpec"]["Ports"][0]["PublishedPort"] = 30000;
   expected["KithHomes"] = Json::array({"k2"});
   expected["Labels"][kSwarmIdLabel] = swarm.services[0]["ID"];
-  CHECK(service("db").spec == expected);
+  CHECK(Json::diff(service("db").spec, expected).empty());
   CHECK(service("proxy").spec["TaskTemplate"]["Networks"][0]["Target"] == "host");
   CHECK(service("job").spec["Labels"].contains("kith.ended"));
   CHECK(service("once").spec["Labels"][kSwarmEndedLabel] == "1=complete");
@@ -463,7 +463,7 @@ TEST_CASE_FIXTURE(Scene, "swarm import: the way back is refused where the data h
   std::string words;
   SUBCASE("another volume") {
     in_kith["Mounts"][0]["Source"] = "db16";
-    words = "--mount-add type=volume,src=db16,dst=/data db`";
+    words = "--mount-add 'type=volume,src=db16,dst=/data' db`";
   }
   SUBCASE("a share") {
     in_kith["Mounts"][0]["Source"] = "nfs";

@@ -82,7 +82,11 @@ TEST_CASE("task data: a template sees the service's labels, environment, secrets
 TEST_CASE("task data: an imported service and host keep Swarm's identities") {
   Held held;
   held.task.service_id = "own";
-  held.task.slot = {"web", 0, held.task.node};
+  held.task.slot = {"web", 0, {}};
+  held.page("{{.Task.Slot}}");
+  CHECK(held.text() == "0");  // a job of kith's own
+  held.task.node.key[0] = 1;
+  held.task.slot.node = held.task.node;
   held.page("{{.Service}} {{.Node}} {{.Task}}");
   const std::string id = held.task.node.docker_id();
   CHECK(held.text() == "{own web map[tier:front]} {" + id + " attic {x86_64 linux}} {t1 web." + id +
@@ -90,7 +94,9 @@ TEST_CASE("task data: an imported service and host keep Swarm's identities") {
   held.task.node_labels = {{"kith.swarm.id", "n0"}, {"kith.swarm.hostname", "loft"}};
   held.task.spec_json.insert(held.task.spec_json.find(R"("tier")"),
                              R"("kith.swarm.id":"s0","kith.ended":"","kith.manager-socket":"/s",)");
-  CHECK(held.text() == "{s0 web map[tier:front]} {n0 loft {x86_64 linux}} {t1 web.n0.t1 n0}");
+  CHECK(held.text() == "{s0 web map[tier:front]} {n0  { }} {t1 web.n0.t1 n0}");
+  const auto labels = parse_service_spec(held.task.spec_json)->labels;
+  CHECK(start_scope(held.task, labels).fields.at(".Node.Hostname") == "loft");
 }
 
 TEST_CASE("task data: a service is refused only for what all of its tasks would lack") {
