@@ -143,7 +143,8 @@ Result<Progress> look(const AgentClient& agent, const std::string& name, const S
   const Probation probation(*tasks, wait, wait.updated && update == "updating");
   for (const Json& task : *tasks) count(task, text(*service, "generation"), probation, out);
   // A slot that is started again has not completed.
-  std::erase_if(out.ended, [&](const std::string& slot) { return out.tried.contains(slot); });
+  if (!wait.periodic)
+    std::erase_if(out.ended, [&](const std::string& slot) { return out.tried.contains(slot); });
   if (update.ends_with("paused")) out.paused = text(*service, "update_message");
   out.rolled_back = update.starts_with("rollback");
   auto verdicts = ask_verdicts(agent);
@@ -192,8 +193,10 @@ Result<std::string> wait_for_service(const AgentClient& agent, const std::string
     if (wait.updated && now->rolled_back)
       return fail(name + ": the update failed and is rolled back; `kith service ps " + name +
                   "` shows why");
-    if (wait.may_lack != 0 && !now->there.empty() &&
-        now->there.size() + wait.may_lack >= now->wanted)
+    std::set<std::string> good = now->there;
+    if (wait.periodic) good.insert(now->ended.begin(), now->ended.end());
+    if ((wait.may_lack != 0 || good != now->there) && !good.empty() &&
+        good.size() + wait.may_lack >= now->wanted)
       return reached(name, *now, condition);
     if (now->done(condition) && (now->wanted > 0 || looks >= kLooksForNone)) {
       if (wait.lasts)

@@ -23,6 +23,8 @@ struct ServiceWait {
   std::function<Status()> check_hope = {};
   /// So many slots need no running task. The service may then be degraded.
   uint64_t may_lack = 0;
+  /// A slot whose task has succeeded counts, also while it waits to run again.
+  bool periodic = false;
 };
 
 /// Polls until the service's present generation meets the condition and `kith status` finds nothing

@@ -53,8 +53,8 @@ void check_swarm_template(const std::string& text, const Field& at, const std::s
 
 std::string spec_text(const std::string& text, const Surroundings& around) {
   std::string escaped = with_braces_escaped(text);
-  const bool expands =
-      escaped != text && check_template(text, {}, kMaxExpandedText) && !is_compose_project(around);
+  const bool expands = escaped != text && names_swarm_field(text) &&
+                       check_template(text, {}, kMaxExpandedText) && !is_compose_project(around);
   return expands ? text : escaped;
 }
 

@@ -494,6 +494,9 @@ TEST_CASE_FIXTURE(Scene, "swarm import: the way back names the services that sta
   CHECK(says(plan.notes, "network app: kith keeps its own for newsite"));
   CHECK(says(plan.notes, "secret key: kith keeps its own for newsite"));
   CHECK(plan.objects.size() == 1);
+  kith.services[0]["Spec"]["Mode"]["Replicated"]["Replicas"] = 2;
+  kith_tasks.push_back(kith_task("h2"));
+  CHECK(says(plan_way_back(*this).notes, "only 1 of its 2 replicas. Their data is on h2"));
 }
 
 TEST_CASE_FIXTURE(Scene, "swarm import: past updates use up no restart attempts") {

@@ -329,6 +329,12 @@ TEST_CASE("compose: a Swarm template that cannot be expanded is refused at its l
   }
 }
 
+TEST_CASE("compose: braces that name no field of Swarm are the application's") {
+  const Stack stack = Folder(web("    environment: ['SMS=Hello {{1}}']\n")).good();
+  CHECK(stack.services.at(0).spec["TaskTemplate"]["ContainerSpec"]["Env"][0] ==
+        R"(SMS=Hello {{"{{"}}1}})");
+}
+
 TEST_CASE("compose: a protected project's containers get templates with logic as they are") {
   Folder folder(
       web("    environment: ['A={{.Node.Name}}', 'B={{.Task.Slot | len}}', 'C={{.Task.Slot}}']\n"));

@@ -1,6 +1,7 @@
 #include "api/health/manager_socket.h"
 
 #include <algorithm>
+#include <set>
 #include <utility>
 
 #include "base/json.h"
@@ -44,11 +45,13 @@ std::string manager_socket_warning(const ServiceDoc& service, const Cluster& clu
 std::string with_manager_socket(const std::string& spec_json, const Cluster& cluster) {
   if (spec_json.find("docker.sock") == std::string::npos || wants_cluster_socket(spec_json))
     return spec_json;
-  const auto has_role = [](const NodeEntry& node) { return node.view.role != NodeRole::kBoth; };
   auto spec = parse_service_spec(spec_json);
-  if (!spec || std::ranges::none_of(spec->constraints, asks_for_manager) ||
-      std::ranges::none_of(cluster.nodes(), has_role))
-    return spec_json;
+  if (!spec || spec->constraints.empty()) return spec_json;
+  std::set<NodeRole> roles;
+  for (const NodeEntry& node : cluster.nodes())
+    if (node.view.engine.present && !first_unmet(spec->constraints, node.view))
+      roles.insert(node.view.role);
+  if (roles != std::set{NodeRole::kManager}) return spec_json;
   for (MountSpec& mount : spec->mounts)
     if (mount.type == "bind" && is_engine_socket(mount.source)) {
       mount.source = cluster.api_socket();

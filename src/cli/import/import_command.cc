@@ -216,7 +216,9 @@ class Importer {
     if (!good)
       plan_.refusals.push_back(subject + good.error().message);
     else if (object.kept && field(Json::parse(*good, nullptr, false), {"same"}) != true)
-      plan_.refusals.push_back(subject + "kith has one of that name with another value. Remove it");
+      plan_.refusals.push_back(
+          subject +
+          "kith has one of that name with another value. Remove the one that is outdated");
   }
 
   [[nodiscard]] Result<std::string> login_for(const Service& service) const {
@@ -344,7 +346,10 @@ class Importer {
 
   Status copy_node(const Node& node) const {
     return update_spec(kith_, "/nodes/" + node.host_id, [&](Json& spec) {
-      if (node.availability != "active") spec["Availability"] = node.availability;
+      // Between an import and its repeat, kith may have moved data to a host that Swarm had
+      // drained.
+      const bool repeat = plan_.begun && field(spec, {"Labels", kSwarmIdLabel}) == node.id;
+      if (!repeat && node.availability != "active") spec["Availability"] = node.availability;
       for (const auto& [key, value] : node.host_labels()) spec["Labels"][key] = value;
     });
   }
@@ -454,16 +459,6 @@ class Importer {
     return pending;
   }
 
-  /// For a service that may do its work, exit, and wait for its restart delay.
-  Result<std::string> pending_run(const Service& service) const {
-    const auto tasks = ask_list(kith_, "/kith/v1/tasks?service=" + service.name);
-    if (!tasks) return fail(tasks.error());
-    const auto has_run = [](const Json& task) {
-      return task["state"] == "running" || task["state"] == "complete";
-    };
-    return std::ranges::any_of(*tasks, has_run) ? "" : "kith to start " + service.name;
-  }
-
   /// So that the way back can tell a secret that was replaced in kith. `copies` false: ends that.
   Status mark_secrets(bool copies) const {
     for (const Json& secret : facts_.swarm.secrets) {
@@ -484,11 +479,10 @@ class Importer {
   /// What was down under Swarm is no failure of the import.
   Status await_kith(const Service& service, Deadline deadline) const {
     if (!service.in_kith || service.ended || !service.record.ran) return {};
-    if (service.parsed.restart.delay > RestartPolicy{}.delay)
-      return await([&] { return pending_run(service); });
+    const bool periodic = service.parsed.restart.delay > RestartPolicy{}.delay;
     const auto line = wait_for_service(
         kith_, service.name,
-        {compose::Condition::kHealthy, true, false, deadline, {}, service.record.idle});
+        {compose::Condition::kHealthy, true, false, deadline, {}, service.record.idle, periodic});
     if (!line) return fail(line.error());
     return announce(*line), Status{};
   }

@@ -199,6 +199,19 @@ class WayBack {
     note_effects(service, now);
   }
 
+  void note_surplus(const Service& service, const ServiceSpec& now) {
+    std::set<std::string> hosts;
+    for (const Json& task : facts_.kith_tasks)
+      if (task["service"] == service.name && task["desired"] == "running")
+        hosts.insert(text_at(task, "node"));
+    plan_.note(service, "Swarm runs only " + std::to_string(service.parsed.replicas) + " of its " +
+                            std::to_string(now.replicas) + " replicas" +
+                            (written_mounts(now).empty()
+                                 ? ""
+                                 : ". Their data is on " + listed({hosts.begin(), hosts.end()}) +
+                                       ", so give it a constraint before you scale it up"));
+  }
+
   void note_effects(const Service& service, const ServiceSpec& now) {
     const Json& in_swarm = *named(facts_.swarm.services, service.name);
     std::set<std::string> ports = published_ports(now);
@@ -212,6 +225,7 @@ class WayBack {
     };
     if (is_job(service.parsed) && std::ranges::any_of(swarm_tasks(facts_, service.id), is_due))
       plan_.note(service, "the job was updated in Swarm since the import, so Swarm runs it again");
+    if (service.replicated && now.replicas > service.parsed.replicas) note_surplus(service, now);
     const RestartPolicy& restart = service.parsed.restart;
     if (!has_tasks(now) && has_tasks(service.parsed) && !service.ended)
       plan_.note(service, "it is stopped in kith, and Swarm starts it again");

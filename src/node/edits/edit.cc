@@ -196,7 +196,9 @@ Result<Drafted> make(const UpdateService& edit, const Catalog& catalog, const Do
     return fail(ErrorCode::kInvalid, "service " + old->id + " does not have a previous spec");
   const std::string posted = with_kept_unit_image(edit.spec_json, *old);
   auto next = with_free_ports(
-      edit.rollback ? old->previous_json : with_kept_end(with_settled_pin(posted, *old), *old),
+      without_outdated_ends(
+          edit.rollback ? old->previous_json : with_kept_end(with_settled_pin(posted, *old), *old),
+          *old),
       catalog, host.ports);
   if (!next) return fail(next.error());
   auto spec = parse_service_spec(*next);

@@ -6,6 +6,7 @@
 #include "engine/host.h"
 #include "projects/lifecycle.h"
 #include "state/daily_labels.h"
+#include "state/job.h"
 #include "state/swarm_import.h"
 
 namespace kith {
@@ -88,6 +89,15 @@ std::string with_kept_end(std::string spec_json, const ServiceDoc& old) {
     spec["TaskTemplate"]["Placement"]["Constraints"].push_back(kStoppedConstraint);
   else
     spec["Mode"]["Replicated"]["Replicas"] = 0;
+  return dump(spec);
+}
+
+std::string without_outdated_ends(std::string spec_json, const ServiceDoc& old) {
+  const bool holds = old.spec.labels.contains(kSwarmEndedLabel) &&
+                     iteration_of(std::max(old.generation, old.previous_generation)) == 0;
+  if (holds || spec_json.find(kSwarmEndedLabel) == std::string::npos) return spec_json;
+  Json spec = Json::parse(spec_json, nullptr, false);
+  if (spec["Labels"].is_object()) spec["Labels"].erase(kSwarmEndedLabel);
   return dump(spec);
 }
 

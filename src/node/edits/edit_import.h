@@ -12,4 +12,7 @@ namespace kith {
 /// a deploy that changes neither its task nor its replicas.
 [[nodiscard]] std::string with_kept_end(std::string spec_json, const ServiceDoc& old);
 
+/// kSwarmEndedLabel holds until the first new task template, and no rollback brings it back.
+[[nodiscard]] std::string without_outdated_ends(std::string spec_json, const ServiceDoc& old);
+
 }  // namespace kith

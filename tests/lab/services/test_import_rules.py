@@ -47,7 +47,7 @@ def roles_hosts_and_ids_keep_their_meaning_also_in_a_new_deploy(lab):
 
     assert manager.kith_docker("node", "ls", "-f", "role=worker", "--format", "{{.Hostname}}").split() == ["h2", "h3"]
     assert "last manager" in manager.kith_docker("node", "demote", "h1", check=False).stderr
-    manager.kith_docker("service", "create", "-d", "--no-resolve-image", "--name", "proxy", "--constraint", "node.role==manager",
+    manager.kith_docker("service", "create", "-d", "--no-resolve-image", "--name", "proxy", "--constraint", "node.hostname==h1",
                         "--replicas", "0", "--mount", "type=bind,src=/var/run/docker.sock,dst=/sock", lab.image)
     assert manager.kith.get("/services/proxy")["Spec"]["TaskTemplate"]["ContainerSpec"]["Mounts"][0]["Source"] == manager.kith_socket
     manager.kith_docker("node", "promote", "h3")
@@ -98,6 +98,7 @@ def what_has_ended_or_waits_runs_only_when_swarm_would_run_it(lab):
     manager.kith_docker("service", "rollback", "-d", "dump")
     wanted["dump"] += 1
     wait_for(settled, 90, "a rollback is an update too", every=0.5)
+    assert "kith.swarm.ended" not in manager.kith.get("/services/dump")["Spec"]["Labels"]
     assert "daily: Swarm runs all its tasks again" in swarms.run(manager, "--undo")
     wanted |= {"daily": 4, "half": 5, "crowd": 6}
     wait_for(settled, 90, "Swarm runs no ended service again", every=0.5)
@@ -213,3 +214,16 @@ def each_refusal_ends_with_the_command_that_it_suggests(lab):
         assert any(part in command for command in followed), (part, followed)
     assert manager.engine.get("/nodes/h2")["Spec"]["Availability"] == "active"
     swarms.run(manager)
+
+
+@case(hosts=1, patient=True, br_netfilter=True, seconds=300)
+def the_import_tells_a_periodic_task_from_one_that_fails(lab):
+    manager, = lab
+    swarms.form(lab)
+    for name, status in (("backup", 0), ("crash", 1)):
+        swarms.create(manager, name, "--restart-delay", "1h", "--mount", f"src={name},dst=/data",
+                      command=("sh", "-c", f"[ -e /data/ran ] && exit {status}; touch /data/ran; {IDLE}"))
+    wait_for(lambda: inside(lab, "backup", "ls /data") == inside(lab, "crash", "ls /data") == ["ran"], 120, "they run", every=0.5)
+    process = swarms.begin(manager, "--timeout", "20")
+    said = process.communicate(timeout=200)[0]
+    assert process.returncode == 1 and "backup: 0/1 running, 1 completed" in said and "crash: only 0 of 1" in said, said
