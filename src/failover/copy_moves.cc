@@ -294,8 +294,11 @@ class MovePlanner {
     return false;
   }
 
-  /// Data that only the present host's tasks mount; null if there is none.
+  /// Data that only the present host's tasks mount. Null if there is none, or if the move has other
+  /// data to carry.
   const StorageNeed* host_data_left() const {
+    for (const StorageUnit& unit : group_)
+      if (std::ranges::any_of(unit.service->needs->items, &StorageNeed::data)) return nullptr;
     const auto from = starts_on();
     for (const StorageUnit& unit : group_)
       for (const StorageNeed& need : unit.service->needs->of_hosts)

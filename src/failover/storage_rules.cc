@@ -627,8 +627,11 @@ void StorageRules::follow_host_data(const Set& claimed, Location& out) const {
   for (const StorageUnit& unit : group_)
     for (const StorageNeed& need : unit.service->needs->of_hosts) {
       const auto host = hosts_.find(need.host);
+      // Only replicas with their own copies claim hosts. Others would all follow one host's data.
+      const bool is_taken =
+          unit.own_copies ? contains(claimed, host) : unit.doc().spec.replicas > 1;
       if (!host || !need.data || !unit.uses(need) || !contains(allowed, host) ||
-          (need.slot == 0 && contains(claimed, host)) || !hosts_.has_own(*unit.service, need))
+          (need.slot == 0 && is_taken) || !hosts_.has_own(*unit.service, need))
         continue;
       const auto home = unit.doc().homes.find(unit.slot);
       const std::tuple rank(home != unit.doc().homes.end() && home->second == need.host,

@@ -69,7 +69,9 @@ std::optional<EndedInSwarm> ended_in_swarm(const ServiceDoc& service, const Slot
 
 bool is_host_data(const MountSpec& mount) {
   const std::string path = mount.type == "bind" ? clean_path(mount.source) : "";
-  const bool of_system = path.starts_with("/etc/") || path.starts_with("/var/run/");
+  const bool of_system = path.starts_with("/etc/") || path.starts_with("/var/run/") ||
+                         path_within(path, "/lib/modules") ||
+                         path_within(path, "/usr/share/zoneinfo");
   return ties_to_host(mount) && !(of_system && system_path(path));
 }
 

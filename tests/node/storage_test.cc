@@ -77,6 +77,25 @@ TEST_CASE("storage plan: data that is named by its host draws the replica, and i
   CHECK(move.error().message.find("a template names volume db-loft after n3") != std::string::npos);
 }
 
+TEST_CASE("storage plan: one host's own data neither draws all replicas nor forbids a move") {
+  Site site;
+  const std::string own = volume("own-{{.Node.Hostname}}");
+  SUBCASE("replicas") {
+    site.add(mounting("db", own, kThree));
+    site.has(3, Kind::kVolume, "own-n3");
+    CHECK(site.where("db", 1) + site.where("db", 2) + site.where("db", 3) != "n3n3n3");
+  }
+  SUBCASE("a move") {
+    site.add(mounting("db", own + "," + volume("rows")));
+    site.has(3, Kind::kVolume, "own-n3");
+    site.has(3, Kind::kVolume, "rows");
+    const StorageView view = site.view();
+    const auto move =
+        plan_transfer(view, plan_storage(view), {.slot = {"db", 1, {}}, .to = node_id(1)});
+    CHECK((move || move.error().message.find("a template names") == std::string::npos));
+  }
+}
+
 TEST_CASE("storage plan: a global service needs each host's own folder only there") {
   Site site;
   site.nodes[0].labels["kith.swarm.id"] = "old";
