@@ -63,7 +63,7 @@ def output_of(*argv: str | Path, cwd: Path | None = None) -> str:
     return done.stdout
 
 
-def _debian_mirror(label: str = "Debian") -> str:
+def debian_mirror(label: str = "Debian") -> str:
     mirrors = output_of("apt-get", "indextargets", "--format", "$(REPO_URI)", f"Label: {label}").split()
     if not mirrors:
         raise Unavailable(f"apt lists no {label} mirror; on Debian, run `apt-get update`")
@@ -83,7 +83,7 @@ def unpack_debian(suite: str, packages: Iterable[str], root: Path, dependencies:
             (state / part / "partial").mkdir(parents=True)
         (state / "status").touch()
         suites = {suite: "Debian"} | ({f"{suite}-updates": "Debian", f"{suite}-security": "Debian-Security"} if updates else {})
-        (state / "sources.list").write_text("".join(f"deb [target=Packages] {_debian_mirror(label)} {one} main\n"
+        (state / "sources.list").write_text("".join(f"deb [target=Packages] {debian_mirror(label)} {one} main\n"
                                                     for one, label in suites.items()))
         settings = {"Dir::Etc::SourceList": state / "sources.list", "Dir::Etc::SourceParts": "/dev/null", "Dir::Cache": state,
                     "Dir::State::Lists": state / "lists", "Dir::State::status": state / "status", "APT::Sandbox::User": "root",
