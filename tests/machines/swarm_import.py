@@ -22,13 +22,7 @@ UNDISTURBED_S = 10  # the longest gap that counts as none, on a guest that is bu
 
 def _form_swarm(lab: Testbed) -> None:
     manager, *workers = lab.guests
-
-    def initialized() -> bool:
-        """Under emulation, the command can miss a deadline of Docker's own."""
-        manager.docker("swarm", "init", "--advertise-addr", manager.address, "--default-addr-pool", POOL, timeout=WAIT_S, check=False)
-        return bool(manager.engine.get("/info")["Swarm"]["ControlAvailable"])
-
-    wait_for(initialized, WAIT_S, "the swarm has a manager", every=2)
+    manager.docker("swarm", "init", "--advertise-addr", manager.address, "--default-addr-pool", POOL, timeout=WAIT_S)
     token = manager.docker("swarm", "join-token", "-q", "worker").strip()
     for worker in workers:
         worker.docker("swarm", "join", "--token", token, f"{manager.address}:2377", timeout=WAIT_S)
