@@ -590,12 +590,19 @@ class Importer {
     if (service.stage == Service::Stage::kUntouched || !service.pinned ||
         std::set(homes.begin(), homes.end()).size() < 2)
       return {};
+    std::set<std::string> old;
+    for (const Json& task : facts_.tasks) old.insert(text_at(task, "ID"));
     for (uint32_t slot = 1; slot <= homes.size(); ++slot) {
       const Node* home = plan_.node(homes[slot - 1]);
       const auto pending = [&]() -> Result<std::string> {
         if (const Status read = read_running(); !read) return fail(read.error());
-        const auto placed = [&](const Json& task) { return task["Slot"] == slot && is_live(task); };
-        return count_tasks(service, placed) != 0
+        // A new task may have ended already.
+        const auto placed = [&](const Json& task) {
+          return text_at(task, "ServiceID") == service.id && field(task, {"Slot"}) == slot &&
+                 (old.contains(text_at(task, "ID")) ? is_wanted(task) && is_live(task)
+                                                    : !text_at(task, "NodeID").empty());
+        };
+        return std::ranges::any_of(facts_.tasks, placed)
                    ? ""
                    : "Swarm to place " + service.name + "." + std::to_string(slot);
       };
