@@ -58,16 +58,29 @@ void log_resets(const Result<size_t>& count) {
     log_line(LogLevel::kInfo, "connections to lost tasks were reset: " + std::to_string(*count));
 }
 
-/// Docker serves the ports in host mode.
-void watch_host_ports(const HostEvent& event, TrafficDriver& traffic) {
-  const auto watch = [&](const std::vector<PortSpec>& ports) {
+/// Docker serves the ports in host mode. They are watched again at a task's end, since the next
+/// listener may come before any poll has missed this one. `known`: the UDP ports, by task.
+void watch_host_ports(const HostEvent& event, std::map<std::string, std::set<PortKey>>& known,
+                      TrafficDriver& traffic) {
+  const auto watch = [&](const std::string& task, const std::vector<PortSpec>& ports) {
     for (const PortSpec& port : ports)
-      if (const auto key = port_key(port); key && key->protocol == PortProtocol::kUdp)
+      if (const auto key = port_key(port); key && key->protocol == PortProtocol::kUdp) {
+        known[task].insert(*key);
         traffic.watch_udp_port(*key);
+      }
   };
-  if (const auto* task = std::get_if<TaskProgress>(&event)) watch(task->ports);
-  if (const auto* all = std::get_if<Inventory>(&event))
-    for (const ContainerInfo& container : all->containers) watch(container.ports);
+  const auto release = [&](const std::string& task) {
+    if (const auto ports = known.extract(task))
+      for (const PortKey& key : ports.mapped()) traffic.watch_udp_port(key);
+  };
+  if (const auto* task = std::get_if<TaskProgress>(&event)) watch(task->task_id, task->ports);
+  if (const auto* task = std::get_if<TaskGone>(&event)) release(task->task_id);
+  if (const auto* task = std::get_if<TaskExited>(&event)) release(task->task_id);
+  if (const auto* all = std::get_if<Inventory>(&event)) {
+    known.clear();
+    for (const ContainerInfo& container : all->containers)
+      watch(container.task_id, container.ports);
+  }
 }
 
 }  // namespace
@@ -436,13 +449,14 @@ std::string Agent::run() {
                                 config_.api.socket);
   if (!config_.engine.docker_socket.empty()) {
     DockerNotes(config_.engine.docker_socket).enable();
-    docker_ =
-        std::make_unique<DockerHost>(loop_, config_.engine.docker_socket, [this](HostEvent event) {
+    docker_ = std::make_unique<DockerHost>(
+        loop_, config_.engine.docker_socket,
+        [this, udp_ports = std::map<std::string, std::set<PortKey>>()](HostEvent event) mutable {
           in_place_->observe(event);
           log_host_event(event);
           node_->host(event, wake(), effects_);
           cluster_socket_->observe(event);
-          if (traffic_) watch_host_ports(event, *traffic_);
+          if (traffic_) watch_host_ports(event, udp_ports, *traffic_);
           if (const auto* up = std::get_if<EngineUp>(&event)) {
             overlay_->engine_up(up->info.api_version);
             lan_->engine_up(up->info.api_version);
