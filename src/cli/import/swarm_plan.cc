@@ -218,7 +218,7 @@ class ImportPlanner {
         continue;
       const std::string subject = "container " + listed_name(container) + " on " + node.host;
       for (const auto& endpoint : field(container, {"NetworkSettings", "Networks"}).items()) {
-        const std::string name = endpoint.key();
+        const std::string& name = endpoint.key();
         const Json* network = named(facts_.swarm.networks, name);
         if (network == nullptr || field(*network, {"Attachable"}) != true) continue;
         if (text_at(*network, "Driver") != "overlay" && container["State"] == "running")

@@ -29,7 +29,8 @@ def roles_hosts_and_ids_keep_their_meaning_also_in_a_new_deploy(lab):
         "db": {"image": lab.image, "command": ["sh", "-c", f"echo $$WHO >> /data/rows; {IDLE}"], "volumes": ["rows:/data"],
                "environment": {"WHO": "{{.Service.ID}}/{{.Node.ID}}"},
                "deploy": {"mode": "global", "placement": {"constraints": ["node.role == manager"]}}},
-        **{f"port{port}": {"image": lab.image, "ports": [{"mode": "host", "published": port, "target": 80}]} for port in range(8001, 8005)}},
+        **{f"port{port}": {"image": lab.image, "ports": [{"mode": "host", "published": port, "target": 80}]}
+           for port in range(8001, 8005)}},
         "volumes": {"rows": {"name": "rows-{{.Task.Slot}}"}}}))
     deploy = ("stack", "deploy", "-d", "--resolve-image=never", "-c", str(file), "shop")
     manager.docker(*deploy, timeout=120)
@@ -165,7 +166,8 @@ def the_way_back_follows_changed_data_and_leaves_what_kith_needs(lab):
     swarms.run(manager)
     manager.kith_docker("service", "update", "--no-resolve-image", "--mount-add", "src=rows16,dst=/data", "db", timeout=120)
     inside(lab, "db", "echo new > /data/rows")
-    manager.kith_docker("service", "create", "-d", "--no-resolve-image", "--name", "site", "--network", "public", "--secret", "key", lab.image)
+    manager.kith_docker("service", "create", "-d", "--no-resolve-image", "--name", "site", "--network", "public", "--secret", "key",
+                        lab.image)
     refusal = swarms.run(manager, "--undo", status=1)
     assert "no longer mounts rows15" in refusal and "network public: kith keeps its own for site" in refusal, refusal
     suggestions.follow(manager, refusal, "--mount-add")
