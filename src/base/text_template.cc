@@ -191,7 +191,7 @@ class Expansion {
 
   /// Null after a fault.
   Variable* variable(std::string_view name) {
-    step(variables_.size() * sizeof name);
+    step(variables_.size() * sizeof(std::string));
     for (auto one = variables_.rbegin(); one != variables_.rend() && !fault_; ++one)
       if (one->name == name) return &*one;
     refuse("variable " + std::string(name) + " is not defined");

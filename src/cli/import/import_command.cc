@@ -567,8 +567,12 @@ class Importer {
     for (const Service& service : plan_.services) {
       if (const std::string host = still_on(plan_, facts_, service, Side::kKith); !host.empty())
         return "kith to stop " + service.name + " on " + host;
+      // Until it is deleted, a task that has ended still fills its slot, and Swarm adds no other.
+      const auto fills_slot = [](const Json* task) {
+        return is_wanted(*task) || (*task)["DesiredState"] == "remove";
+      };
       if (service.stage == Service::Stage::kHeld &&
-          (count_tasks(service, [](const Json&) { return true; }) != 0 ||
+          (std::ranges::any_of(swarm_tasks(facts_, service.id), fills_slot) ||
            !still_on(plan_, facts_, service, Side::kSwarm).empty()))
         return "Swarm to drop the old tasks of " + service.name;
     }
