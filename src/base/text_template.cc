@@ -191,7 +191,8 @@ class Expansion {
 
   /// Null after a fault.
   Variable* variable(std::string_view name) {
-    step(variables_.size() * sizeof(std::string));
+    constexpr size_t kBytesPerComparison = 16;
+    step(variables_.size() * kBytesPerComparison);
     for (auto one = variables_.rbegin(); one != variables_.rend() && !fault_; ++one)
       if (one->name == name) return &*one;
     refuse("variable " + std::string(name) + " is not defined");
