@@ -567,13 +567,18 @@ class Importer {
     for (const Service& service : plan_.services) {
       if (const std::string host = still_on(plan_, facts_, service, Side::kKith); !host.empty())
         return "kith to stop " + service.name + " on " + host;
-      // Until it is deleted, a task that has ended still fills its slot, and Swarm adds no other.
-      const auto fills_slot = [](const Json* task) {
+      if (service.stage != Service::Stage::kHeld) continue;
+      // A task that has ended can still fill its slot, and Swarm then adds no other. Each update
+      // at 0 replicas makes it delete more of them.
+      const Tasks tasks = swarm_tasks(facts_, service.id);
+      const bool dropping = std::ranges::any_of(tasks, [](const Json* task) {
         return is_wanted(*task) || (*task)["DesiredState"] == "remove";
-      };
-      if (service.stage == Service::Stage::kHeld &&
-          (std::ranges::any_of(swarm_tasks(facts_, service.id), fills_slot) ||
-           !still_on(plan_, facts_, service, Side::kSwarm).empty()))
+      });
+      const bool left = service.replicated && !tasks.empty();
+      if (left && !dropping)
+        if (const Status held = set_spec(service, held_spec(service, 0)); !held)
+          return fail(held.error());
+      if (left || dropping || !still_on(plan_, facts_, service, Side::kSwarm).empty())
         return "Swarm to drop the old tasks of " + service.name;
     }
     return std::string();

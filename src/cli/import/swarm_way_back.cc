@@ -287,8 +287,10 @@ class WayBack {
     ended.erase(text_at(task, "slot").substr(service.name.size() + 1));
     if (node != plan_.nodes.end()) ended.erase(node->id);
     service.record.ended = ended_label(ended);
-    // Only a new task template makes Swarm replace a global task that has ended.
-    if (std::exchange(service.ended, false))
+    // Only a new task template makes Swarm replace a global task that it does not restart.
+    const bool had_ended = std::exchange(service.ended, false);
+    if (!service.replicated &&
+        (had_ended || service.parsed.restart.condition == RestartCondition::kNone))
       service.original["TaskTemplate"]["ForceUpdate"] =
           count_at(service.original, {"TaskTemplate", "ForceUpdate"}) + 1;
   }

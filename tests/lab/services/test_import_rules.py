@@ -65,14 +65,15 @@ def what_has_ended_or_waits_runs_only_when_swarm_would_run_it(lab):
     for name, options, rest in (("dump", once, ":"), ("prune", ("--mode", "global", *once), ":"),
                                 ("daily", ("--replicas", "2", "--restart-delay", "24h"), ":"),
                                 ("half", ("--replicas", "2", "--restart-condition", "on-failure"), f"[ $SLOT = 1 ] || {{ {IDLE}; }}"),
-                                ("crowd", ("--replicas", "3", "--replicas-max-per-node", "1"), IDLE)):
+                                ("crowd", ("--replicas", "3", "--replicas-max-per-node", "1", *once), IDLE),
+                                ("agent", ("--mode", "global", "--constraint", "node.role==worker", *once), IDLE)):
         swarms.create(manager, name, *options, "-e", "SLOT={{.Task.Slot}}", "--mount", f"type=bind,src={runs},dst=/runs",
                       command=("sh", "-c", f"mktemp /runs/{name}.XXXXXX; {rest}"))
-    wanted = {"dump": 1, "prune": 2, "daily": 2, "half": 2, "crowd": 2}
+    wanted = {"dump": 1, "prune": 2, "daily": 2, "half": 2, "crowd": 2, "agent": 1}
 
     def settled():
         running = sum(len(host.engine.get("/containers/json")) for host in lab)
-        return {name: len(list(runs.glob(f"{name}.*"))) for name in wanted} == wanted and running == 3
+        return {name: len(list(runs.glob(f"{name}.*"))) for name in wanted} == wanted and running == 4
 
     def waiting_in_swarm():
         return [task["DesiredState"] for task in manager.engine.get("/tasks")].count("ready")
@@ -80,7 +81,7 @@ def what_has_ended_or_waits_runs_only_when_swarm_would_run_it(lab):
     wait_for(lambda: settled() and waiting_in_swarm() == 2, 120, "Swarm has run them", every=0.5)
     said = swarms.run(manager)
     assert "daily: it waits for its restart delay" in said and "crowd: 1 of its tasks are pending" in said, said
-    wanted |= {"half": 3, "crowd": 4}
+    wanted |= {"half": 3, "crowd": 4, "agent": 2}
 
     def states():
         return {one["name"]: one["state"] for one in manager.kith.get("/kith/v1/health")}
@@ -101,7 +102,7 @@ def what_has_ended_or_waits_runs_only_when_swarm_would_run_it(lab):
     wait_for(settled, 90, "a rollback is an update too", every=0.5)
     assert "kith.swarm.ended" not in manager.kith.get("/services/dump")["Spec"]["Labels"]
     assert "daily: Swarm runs all its tasks again" in swarms.run(manager, "--undo")
-    wanted |= {"daily": 4, "half": 5, "crowd": 6}
+    wanted |= {"daily": 4, "half": 5, "crowd": 6, "agent": 3}
     wait_for(settled, 90, "Swarm runs no ended service again", every=0.5)
 
 
