@@ -599,21 +599,25 @@ class Importer {
     if (service.stage == Service::Stage::kUntouched || !service.pinned ||
         std::set(homes.begin(), homes.end()).size() < 2)
       return {};
-    std::set<std::string> old;
-    for (const Json& task : facts_.tasks) old.insert(text_at(task, "ID"));
+    // A pending slot competes with the later ones. That is harmless unless each has its own data.
+    const bool any_slot = std::ranges::count(homes, "") != 0 &&
+                          std::ranges::none_of(service.parsed.mounts, [](const MountSpec& mount) {
+                            return mount.source.find(".Task.") != std::string::npos;
+                          });
     for (uint32_t slot = 1; slot <= homes.size(); ++slot) {
       const Node* home = plan_.node(homes[slot - 1]);
       const auto pending = [&]() -> Result<std::string> {
         if (const Status read = read_running(); !read) return fail(read.error());
-        // A new task may have ended already.
-        const auto placed = [&](const Json& task) {
-          return text_at(task, "ServiceID") == service.id && field(task, {"Slot"}) == slot &&
-                 (old.contains(text_at(task, "ID")) ? is_wanted(task) && is_live(task)
-                                                    : !text_at(task, "NodeID").empty());
-        };
-        return std::ranges::any_of(facts_.tasks, placed)
-                   ? ""
-                   : "Swarm to place " + service.name + "." + std::to_string(slot);
+        // Swarm has deleted the old tasks, and a new one may have ended already.
+        std::set<uint32_t> placed;
+        for (const Json* task : swarm_tasks(facts_, service.id))
+          if (const std::string node = text_at(*task, "NodeID");
+              any_slot ? node == home->id : !node.empty())
+            placed.insert(count_at(*task, {"Slot"}));
+        const auto wanted = std::count(homes.begin(), homes.begin() + slot, home->id);
+        const bool done =
+            any_slot ? std::cmp_greater_equal(placed.size(), wanted) : placed.contains(slot);
+        return done ? "" : "Swarm to place " + service.name + "." + std::to_string(slot);
       };
       if (home == nullptr || pending() == "") continue;
       const size_t there = count_tasks(service, [](const Json&) { return true; });
