@@ -197,6 +197,8 @@ TEST_CASE_FIXTURE(Scene, "swarm import: a node is the host that has its containe
   hosts[1]["name"] = "h2";
   containers["k2"] = Json::array();
   CHECK(refuses("node h2 has no kith"));
+  hosts[1]["labels"][kSwarmIdLabel] = nodes[1]["ID"];
+  CHECK_FALSE(refuses("node h2"));
   containers.erase("k2");
   CHECK(refuses("node h2 does not answer"));
 }
@@ -476,6 +478,7 @@ TEST_CASE_FIXTURE(Scene, "swarm import: the way back is refused where the data h
   }
   SUBCASE("another image") {
     in_kith["Image"] = "lab:1@sha256:1234";
+    in_kith["Mounts"].push_back({{"Type", "bind"}, {"Source", "/srv/k.sock"}, {"Target", "/s"}});
     CHECK(plan_way_back(*this).refusals.empty());
     in_kith["Image"] = "lab:2";
     words = "--image lab:2 db`";

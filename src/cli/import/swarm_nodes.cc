@@ -24,10 +24,14 @@ NodeView constraint_view(const Json& node) {
   return view;
 }
 
-/// A task's container proves which host a node is. Only an idle node is found by its address or
-/// its name.
+/// The label of an import, or a task's container, proves which host a node is. Only an idle node
+/// is found by its address or its name.
 const Json* find_host(const Facts& facts, const Json& node) {
   const std::string id = text_at(node, "ID");
+  for (const Json& host : facts.hosts)
+    if (field(host, {"labels", kSwarmIdLabel}) == id &&
+        facts.containers.contains(text_at(host, "id")))
+      return &host;
   std::set<std::string> running;
   for (const Json& task : facts.tasks)
     if (text_at(task, "NodeID") == id && state_of(task) == "running")

@@ -27,7 +27,7 @@ std::map<std::string, MountSpec> written_mounts(const ServiceSpec& spec) {
   std::map<std::string, MountSpec> out;
   for (const MountSpec& mount : spec.mounts)
     if ((is_host_data(mount) || is_shared_volume(mount)) && !mount.read_only &&
-        !is_anonymous_volume(mount.source))
+        !is_anonymous_volume(mount.source) && !mount.source.ends_with(".sock"))
       out[mount.target] = mount;
   return out;
 }
