@@ -555,4 +555,12 @@ TEST_CASE_FIXTURE(Scene,
   CHECK(says(plan_way_back(*this).notes, "kith keeps its own for the container house"));
 }
 
+TEST_CASE_FIXTURE(Scene, "swarm import: the way back gives a pending replica no home") {
+  db_task()["Status"] = {{"State", "pending"}};
+  tasks.erase(0);
+  import();
+  kith_tasks.emplace_back(kith_task("h2"))["state"] = "pending";
+  CHECK(plan_way_back(*this).services[0].record.homes == std::vector<std::string>{""});
+}
+
 }  // namespace kith::swarm::plan_test

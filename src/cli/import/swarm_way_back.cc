@@ -272,7 +272,10 @@ class WayBack {
           service.record.ran ||
           (task["state"] == "running" && (!service.replicated || service.record.replicas != 0));
       for (size_t slot = 0; slot < service.record.homes.size(); ++slot)
-        if (task["slot"] == service.name + "." + std::to_string(slot + 1))
+        // A replica that has always been pending has no data on the host that it waits for.
+        if (task["slot"] == service.name + "." + std::to_string(slot + 1) &&
+            !(task["state"] == "pending" && service.record.idle != 0 &&
+              service.record.homes[slot].empty()))
           settle_slot(service, slot, host);
       if (task["state"] == "running" && !is_job(service.parsed)) follow_run(service, task);
     }
