@@ -394,6 +394,8 @@ def _quietly(seed: int, logs: Path) -> bool:
         except Exception:
             passed = False
             print(f"FAILED  seed {seed}\n{traceback.format_exc()}")
+        except BaseException:
+            os._exit(1)  # its lab is gone, and the pool would give it the next seed
     print(said.getvalue(), flush=True)
     return passed
 
