@@ -6,7 +6,7 @@ inc = include_directories('.')
 # The simulator's own build optimises everything.
 light = get_option('buildtype') == 'release' and get_option('optimization') != '0' and not get_option('defects') ? ['optimization=1'] : []
 
-foreach folder : ['base', 'io', 'gossip', 'membership', 'lease', 'state', 'placement', 'failover', 'schedules', 'overlay', 'engine', 'volumes',
+foreach folder : ['base', 'io', 'gossip', 'membership', 'lease', 'state', 'placement', 'failover', 'schedules', 'overlay', 'engine', 'copier',
                   'report', 'history', 'alerts', 'snapshots', 'projects', 'inplace', 'cluster', 'snapshots/restic', 'alerts/delivery', 'node', 'api', 'dashboard',
                   'compose', 'cli', 'agent', 'agent/setup']
   subdir(folder)
@@ -56,8 +56,8 @@ compose = declare_dependency(link_with: lib['compose'], dependencies: [base, jso
 overlay_dns = declare_dependency(link_with: lib['overlay_dns'], dependencies: [plans, io])
 overlay_drivers = declare_dependency(link_with: [lib['overlay_drivers'], lib['netlink']], dependencies: overlay_dns)
 engine_docker = declare_dependency(link_with: lib['engine_docker'], dependencies: overlay_drivers)
-volumes = declare_dependency(link_with: [lib['copier'], lib['volume_tree']], dependencies: [state, io, sodium, xxhash])
-api = declare_dependency(link_with: [lib['api'], lib['reporting'], lib['data_drivers']], dependencies: [projects, engine_docker, volumes])
+copier = declare_dependency(link_with: [lib['copier'], lib['volume_tree']], dependencies: [state, io, sodium, xxhash])
+api = declare_dependency(link_with: [lib['api'], lib['reporting'], lib['data_drivers']], dependencies: [projects, engine_docker, copier])
 cli = declare_dependency(link_with: lib['cli'], dependencies: [api, compose])
 config = declare_dependency(link_with: [lib['config'], lib['netlink']], dependencies: [state, io])
 agent = declare_dependency(link_with: lib['agent'], dependencies: [node, config, cli])

@@ -33,14 +33,14 @@ MAY_INCLUDE = {
     "api": EVERYTHING - {"api"},
     "dashboard": {"base", "io", "gossip", "state", "placement", "failover", "engine", "report", "projects", "cluster", "api"},
     "compose": {"base"},
-    "volumes": {"base", "io", "gossip", "state"},
-    "cli": {"base", "io", "report", "projects", "cluster", "api", "compose", "inplace", "volumes"} | UNATTENDED,
-    "agent": EVERYTHING | {"cli", "dashboard", "inplace", "node", "volumes"},
+    "copier": {"base", "io", "gossip", "state"},
+    "cli": {"base", "io", "report", "projects", "cluster", "api", "compose", "inplace", "copier"} | UNATTENDED,
+    "agent": EVERYTHING | {"cli", "dashboard", "inplace", "node", "copier"},
 }
 # What a feature's driver may include beside what its core may.
 FEATURE_DRIVERS = {
     "alerts/delivery": {"io", "projects", "cluster"},
-    "inplace/docker": {"io", "volumes"},
+    "inplace/docker": {"io", "copier"},
     "snapshots/restic": {"io", "engine", "projects", "cluster"},
 }
 

@@ -25,6 +25,7 @@
 #include "agent/lan_broadcasts.h"
 #include "agent/log.h"
 #include "agent/operation_calls.h"
+#include "copier/tree/files.h"
 #include "dashboard/dashboard.h"
 #include "engine/docker/task_files.h"
 #include "engine/guard/fence.h"
@@ -33,7 +34,6 @@
 #include "io/time_zones.h"
 #include "overlay/plan/traffic.h"
 #include "overlay/reset/reset_driver.h"
-#include "volumes/tree/files.h"
 
 namespace kith {
 namespace {
@@ -203,7 +203,7 @@ Result<NodeSetup> Agent::set_up() {
   const std::string text = std::to_string(epoch);
   batch.meta["epoch"] = Bytes(text.begin(), text.end());
   // With the epoch, because an older release may have run in between.
-  if (const auto boot = volumes::read_file("/proc/sys/kernel/random/boot_id")) {
+  if (const auto boot = copier::read_file("/proc/sys/kernel/random/boot_id")) {
     const std::string now = text + " " + *boot;
     const std::string before = std::to_string(epoch - 1) + " ";
     if (const auto at = loaded->meta.find("boot");

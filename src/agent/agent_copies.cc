@@ -53,8 +53,8 @@ void AgentCopies::engine_up(const EngineUp& up) {
   if (!action_records(node_.documents(), kRestoreAction).empty()) link_.want();
 }
 
-volumes::CopierSetup AgentCopies::setup() const {
-  volumes::CopierSetup out = setup_;
+copier::CopierSetup AgentCopies::setup() const {
+  copier::CopierSetup out = setup_;
   const KeyRing& keys = node_.keys().wire();
   out.keys.push_back(keys.primary().base64());
   for (const ClusterKey& key : keys.others()) out.keys.push_back(key.base64());

@@ -49,22 +49,21 @@ class AgentCopies final : public ClusterCopies {
   }
   void release_checkpoint(const CheckpointOrder& order, std::vector<DataTree> trees,
                           std::function<void(Status)> done) override {
-    data_.run({.kind = volumes::DataJob::Kind::kRelease,
+    data_.run({.kind = copier::DataJob::Kind::kRelease,
                .name = order.name,
                .trees = std::move(trees),
                .copying = order.copying},
               std::move(done));
   }
   void measure_work_space(std::function<void(Result<std::vector<WorkSpace>>)> done) override {
-    link_.run_data_job({.kind = volumes::DataJob::Kind::kMeasure},
-                       [done = std::move(done)](const Result<volumes::DataJobEnd>& end) {
+    link_.run_data_job({.kind = copier::DataJob::Kind::kMeasure},
+                       [done = std::move(done)](const Result<copier::DataJobEnd>& end) {
                          end ? done(end->work) : done(fail(end.error()));
                        });
   }
   void drop_checkpoints(std::vector<std::string> except,
                         std::function<void(Status)> done) override {
-    data_.run({.kind = volumes::DataJob::Kind::kDrop, .except = std::move(except)},
-              std::move(done));
+    data_.run({.kind = copier::DataJob::Kind::kDrop, .except = std::move(except)}, std::move(done));
   }
   void stage(const std::string& id, std::vector<DataTree> trees, StageOrder order,
              std::function<void(Result<Staging>)> done) override;
@@ -73,16 +72,16 @@ class AgentCopies final : public ClusterCopies {
     data_.replace({id, std::move(items), std::move(done)});
   }
   void unstage(const std::string& id, std::function<void(Status)> done) override {
-    data_.run({.kind = volumes::DataJob::Kind::kUnstage, .name = id}, std::move(done));
+    data_.run({.kind = copier::DataJob::Kind::kUnstage, .name = id}, std::move(done));
   }
 
  private:
-  [[nodiscard]] volumes::CopierSetup setup() const;
+  [[nodiscard]] copier::CopierSetup setup() const;
 
   Node& node_;
   Submit submit_;
   std::string data_dir_;
-  volumes::CopierSetup setup_;  ///< without the keys
+  copier::CopierSetup setup_;  ///< without the keys
   CopierLink link_;
   DataJobs data_;
 };

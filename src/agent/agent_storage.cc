@@ -12,6 +12,9 @@
 #include "api/health/disk_use.h"
 #include "base/json.h"
 #include "cluster/cluster_copies.h"
+#include "copier/ledger.h"
+#include "copier/places.h"
+#include "copier/tree/files.h"
 #include "failover/input.h"
 #include "failover/kept_data.h"
 #include "node/store/listed_volumes.h"
@@ -21,9 +24,6 @@
 #include "overlay/netlink/host_listeners.h"
 #include "projects/device_check.h"
 #include "state/host_facts.h"
-#include "volumes/copier/ledger.h"
-#include "volumes/copier/places.h"
-#include "volumes/tree/files.h"
 
 namespace kith {
 namespace {
@@ -56,7 +56,7 @@ Status try_nftables() {
 /// An agent starts no copier while nothing is copied. None if the ledger cannot be read.
 Copies held_copies(const CopierFacts& copier, const std::string& docker_root) {
   if (copier.up || docker_root.empty()) return copier.copies;
-  const auto ledger = volumes::Ledger::read(volumes::copies_folder(docker_root));
+  const auto ledger = copier::Ledger::read(copier::copies_folder(docker_root));
   return ledger ? ledger->copies : Copies{};
 }
 
@@ -71,8 +71,8 @@ std::map<StorageItem, StorageItem> locate_standbys(std::vector<StorageItem>& ite
     if (asked == items.end() || copy.role != CopyRole::kStandby || copy.at_own_path) continue;
     StorageItem path{
         StorageItem::Kind::kPath,
-        volumes::usual_standby_path(volumes::copies_folder(docker_root), item, copy.path)};
-    if (copy.file) path.name += std::string("/") + volumes::kSingleName;
+        copier::usual_standby_path(copier::copies_folder(docker_root), item, copy.path)};
+    if (copy.file) path.name += std::string("/") + copier::kSingleName;
     aliases[path] = std::exchange(*asked, path);
   }
   return aliases;

@@ -6,10 +6,10 @@
 
 #include "agent/log.h"
 #include "base/json.h"
+#include "copier/control.h"
 #include "engine/docker/container_spec.h"
 #include "engine/docker/instances.h"
 #include "projects/project.h"
-#include "volumes/copier/control.h"
 
 namespace kith {
 namespace {
@@ -48,7 +48,7 @@ void ComposeTwins::follow() {
   HttpClient::StreamCallbacks callbacks;
   callbacks.on_head = [](const HttpResponseHead&) {};
   callbacks.on_data = [this](ByteView bytes) {
-    for (const std::string& line : volumes::take_lines(partial_line_, bytes)) event(line);
+    for (const std::string& line : copier::take_lines(partial_line_, bytes)) event(line);
     if (partial_line_.size() > kMaxTwinEvent) partial_line_.clear();
   };
   callbacks.on_end = [this](const Status&) { retry_.start(kTwinsRetry); };

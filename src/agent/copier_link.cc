@@ -30,7 +30,7 @@ bool under_openrc() {
 }
 
 bool has_unit() {
-  return (under_systemd() || under_openrc()) && access(volumes::kCopierUnitSocket, F_OK) == 0;
+  return (under_systemd() || under_openrc()) && access(copier::kCopierUnitSocket, F_OK) == 0;
 }
 
 /// It takes the connection for that of the next agent.
@@ -53,7 +53,7 @@ void dismiss_own_copier(const std::string& api_socket) {
 }
 
 CopierLink::CopierLink(Loop& loop, std::string own_socket,
-                       std::function<volumes::CopierSetup()> setup, Told told)
+                       std::function<copier::CopierSetup()> setup, Told told)
     : loop_(loop),
       own_socket_(std::move(own_socket)),
       setup_(std::move(setup)),
@@ -93,7 +93,7 @@ void CopierLink::check_files(FileBundle bundle, std::function<void(Result<FileCh
   send({});
 }
 
-void CopierLink::run_data_job(volumes::DataJob job, DataDone done) {
+void CopierLink::run_data_job(copier::DataJob job, DataDone done) {
   want();
   job.id = ++last_own_job_;
   data_jobs_[job.id] = std::move(done);
@@ -117,16 +117,16 @@ void CopierLink::reach() {
   const bool unit = has_unit();
   // One that an earlier agent has started would keep the ledger locked, as after an upgrade.
   if (unit && under_openrc()) dismiss_copier(own_socket_);
-  connecting_ =
-      connect(loop_, StreamAddress::local(unit ? volumes::kCopierUnitSocket : own_socket_), 5s,
-              [this, unit](Result<ByteStream> stream) {
-                if (stream) return connected(std::move(*stream));
-                if (!unit && child_ == 0) start_copier();
-                const std::string start = under_openrc() ? "`rc-service kith-copier restart`"
-                                                         : "`systemctl start kith-copier`";
-                lost(unit ? "the copier does not run. Run " + start
-                          : "the copier does not start: " + stream.error().message);
-              });
+  connecting_ = connect(loop_, StreamAddress::local(unit ? copier::kCopierUnitSocket : own_socket_),
+                        5s, [this, unit](Result<ByteStream> stream) {
+                          if (stream) return connected(std::move(*stream));
+                          if (!unit && child_ == 0) start_copier();
+                          const std::string start = under_openrc()
+                                                        ? "`rc-service kith-copier restart`"
+                                                        : "`systemctl start kith-copier`";
+                          lost(unit ? "the copier does not run. Run " + start
+                                    : "the copier does not start: " + stream.error().message);
+                        });
 }
 
 void CopierLink::start_copier() {
@@ -136,7 +136,7 @@ void CopierLink::start_copier() {
   sigemptyset(&none);
   posix_spawnattr_setsigmask(&attributes, &none);
   posix_spawnattr_setflags(&attributes, POSIX_SPAWN_SETSIGMASK);
-  std::array<std::string, 3> arguments = {"kith", volumes::kCopierCommand, own_socket_};
+  std::array<std::string, 3> arguments = {"kith", copier::kCopierCommand, own_socket_};
   std::array<char*, 4> argv = {arguments[0].data(), arguments[1].data(), arguments[2].data(),
                                nullptr};
   if (posix_spawn(&child_, "/proc/self/exe", nullptr, &attributes, argv.data(), environ) != 0)
@@ -153,21 +153,21 @@ void CopierLink::connected(ByteStream stream) {
 }
 
 void CopierLink::hear(ByteView bytes) {
-  for (const std::string& line : volumes::take_lines(input_, bytes)) {
-    if (line.starts_with(volumes::RoutineFacts::kPrefix)) {
-      if (Status read = volumes::apply_routine(line, facts_); !read)
+  for (const std::string& line : copier::take_lines(input_, bytes)) {
+    if (line.starts_with(copier::RoutineFacts::kPrefix)) {
+      if (Status read = copier::apply_routine(line, facts_); !read)
         return lost(read.error().message);
       told_(facts_);
       continue;
     }
-    if (line.starts_with(volumes::DataJobEnd::kPrefix)) {
-      const auto end = volumes::decode_data_job_end(line);
+    if (line.starts_with(copier::DataJobEnd::kPrefix)) {
+      const auto end = copier::decode_data_job_end(line);
       if (!end) return lost(end.error().message);
       if (const auto asked = data_jobs_.extract(end->id))
         asked.mapped()(end->error.message.empty() ? end : fail(end->error));
       continue;
     }
-    auto facts = volumes::decode_facts(line);
+    auto facts = copier::decode_facts(line);
     if (!facts) return lost(facts.error().message);
     if (facts->up) failures_ = 0;
     // A copier of 0.5.0 that has waited since before an upgrade exits only with the connection.
@@ -205,16 +205,16 @@ void CopierLink::send(std::vector<CopyJob> jobs) {
       if (order.interval != Duration{} && std::ranges::binary_search(order.items, item))
         order.verify = std::max(order.verify, number);
   sent_setup_ = setup_();
-  stream_.write(encode(volumes::ControlLine{sent_setup_,
-                                            {std::move(orders)},
-                                            std::move(jobs),
-                                            std::exchange(unsent_files_, {}),
-                                            std::exchange(unsent_checks_, {}),
-                                            std::exchange(unsent_data_, {})}));
+  stream_.write(encode(copier::ControlLine{sent_setup_,
+                                           {std::move(orders)},
+                                           std::move(jobs),
+                                           std::exchange(unsent_files_, {}),
+                                           std::exchange(unsent_checks_, {}),
+                                           std::exchange(unsent_data_, {})}));
 }
 
 void CopierLink::send_probes() {
-  const volumes::ControlLine line{sent_setup_, {}, std::exchange(probes_, {})};
+  const copier::ControlLine line{sent_setup_, {}, std::exchange(probes_, {})};
   if (stream_) stream_.write(encode(line));
 }
 

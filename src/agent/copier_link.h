@@ -4,9 +4,9 @@
 #include <map>
 #include <string>
 
+#include "copier/control.h"
 #include "io/stream.h"
 #include "io/timer.h"
-#include "volumes/copier/control.h"
 
 namespace kith {
 
@@ -22,7 +22,7 @@ class CopierLink {
   using Told = std::function<void(const CopierFacts&)>;
 
   /// `own_socket`: for a copier that this starts. `setup` is asked for each message.
-  CopierLink(Loop& loop, std::string own_socket, std::function<volumes::CopierSetup()> setup,
+  CopierLink(Loop& loop, std::string own_socket, std::function<copier::CopierSetup()> setup,
              Told told);
 
   /// Connects without a command.
@@ -34,9 +34,9 @@ class CopierLink {
   void run_job(CopyJob job, std::function<void(Status)> done);
   /// `done` is never called from within this.
   void check_files(FileBundle bundle, std::function<void(Result<FileCheck>)> done);
-  using DataDone = std::function<void(Result<volumes::DataJobEnd>)>;
+  using DataDone = std::function<void(Result<copier::DataJobEnd>)>;
   /// `done` is never called from within this. kUnavailable if the copier stops meanwhile.
-  void run_data_job(volumes::DataJob job, DataDone done);
+  void run_data_job(copier::DataJob job, DataDone done);
   /// Asks every link that sends the item to compare its copies. Gives the number that
   /// CopyLink::verified will have. A link or a copier that is yet to start is asked then.
   [[nodiscard]] uint64_t verify(const StorageItem& item);
@@ -64,7 +64,7 @@ class CopierLink {
 
   Loop& loop_;
   std::string own_socket_;
-  std::function<volumes::CopierSetup()> setup_;
+  std::function<copier::CopierSetup()> setup_;
   Told told_;
   Timer retry_;
   Timer probing_;
@@ -76,13 +76,13 @@ class CopierLink {
   bool was_refused_ = false;
   int failures_ = 0;
   int child_ = 0;
-  volumes::CopierSetup sent_setup_;
+  copier::CopierSetup sent_setup_;
   CopyOrders orders_;
   /// These are large, and so are sent only once.
   std::vector<FileOrders> unsent_files_;
   std::map<uint64_t, FileBundle> unsent_checks_;
   std::map<uint64_t, std::function<void(Result<FileCheck>)>> checks_;
-  std::vector<volumes::DataJob> unsent_data_;
+  std::vector<copier::DataJob> unsent_data_;
   std::map<uint64_t, DataDone> data_jobs_;
   std::map<StorageItem, uint64_t> verifications_;
   uint64_t last_verification_ = 0;

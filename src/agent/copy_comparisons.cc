@@ -4,39 +4,39 @@
 #include <thread>
 
 #include "cluster/host_calls.h"
+#include "copier/places.h"
+#include "copier/tree/file_list.h"
+#include "copier/trusted_path.h"
 #include "io/http.h"
 #include "state/copies_json.h"
 #include "state/parent_rest.h"
-#include "volumes/copier/places.h"
-#include "volumes/tree/file_list.h"
-#include "volumes/trusted_path.h"
 
 namespace kith {
-namespace volumes {
+namespace copier {
 
 KITH_JSON(UnmatchedFiles::Some, count, example)
 KITH_JSON(UnmatchedFiles, missing, changed)
 
-}  // namespace volumes
+}  // namespace copier
 
 namespace {
 
 /// For a disk that has to spin up, and then to seek for each file of a piece.
 constexpr Duration kToMatchPiece = std::chrono::minutes(2);
 
-Result<volumes::Root> open_unused_copy(const StorageItem& item, const Copy& copy,
-                                       const std::string& docker_root) {
+Result<copier::Root> open_unused_copy(const StorageItem& item, const Copy& copy,
+                                      const std::string& docker_root) {
   const std::string path =
       copy.role == CopyRole::kStandby
-          ? volumes::standby_path(volumes::copies_folder(docker_root), item, copy.path)
+          ? copier::standby_path(copier::copies_folder(docker_root), item, copy.path)
           : copy.path;
-  if (copy.role == CopyRole::kPrimary || volumes::identity_of(path) != copy.root)
-    return volumes::gone(item);
-  return volumes::open_copy(path, copy);
+  if (copy.role == CopyRole::kPrimary || copier::identity_of(path) != copy.root)
+    return copier::gone(item);
+  return copier::open_copy(path, copy);
 }
 
-std::string unmatched_text(const volumes::UnmatchedFiles& found, const std::string& host) {
-  const auto files = [](const volumes::UnmatchedFiles::Some& some) {
+std::string unmatched_text(const copier::UnmatchedFiles& found, const std::string& host) {
+  const auto files = [](const copier::UnmatchedFiles::Some& some) {
     return some.count == 1 ? "its file " + some.example
                            : std::to_string(some.count) + " of its files, such as " + some.example;
   };
@@ -58,8 +58,8 @@ struct CopyComparisons::Run {
   std::function<void(Differences)> done;
   Differences found = {};
   // Of the last of `wanted`:
-  std::shared_ptr<std::optional<volumes::FileList>> files = {};
-  volumes::UnmatchedFiles unmatched = {};
+  std::shared_ptr<std::optional<copier::FileList>> files = {};
+  copier::UnmatchedFiles unmatched = {};
   HttpCall call = {};
 };
 
@@ -105,7 +105,7 @@ void CopyComparisons::next_copy(RunAt run) {
     runs_.erase(run);
     return over.done(std::move(over.found));
   }
-  run->files = std::make_shared<std::optional<volumes::FileList>>();
+  run->files = std::make_shared<std::optional<copier::FileList>>();
   run->unmatched = {};
   next_piece(run);
 }
@@ -142,7 +142,7 @@ void CopyComparisons::send_piece(RunAt run, const Bytes& piece) {
     const HttpCall over = std::move(run->call);
     const auto body = body_or_error(answer);
     const auto found =
-        body ? from_json_text<volumes::UnmatchedFiles>(*body, "its answer") : fail(body.error());
+        body ? from_json_text<copier::UnmatchedFiles>(*body, "its answer") : fail(body.error());
     if (!found) return end_copy(run, not_compared(run->wanted.back().source_name, found.error()));
     run->unmatched += *found;
     next_piece(run);
@@ -159,15 +159,15 @@ void CopyComparisons::end_copy(RunAt run, std::string difference) {
 
 void CopyComparisons::match(const StorageItem& item, Bytes piece, const std::string& docker_root,
                             std::function<void(Result<std::string>)> done) {
-  const std::string path = volumes::is_volume(item)
+  const std::string path = copier::is_volume(item)
                                ? docker_root + "/volumes/" + item.name + "/_data"
                                : on_disk(item.name);
   on_thread<std::string>(
       [path, piece = std::move(piece)]() -> Result<std::string> {
-        const auto root = volumes::open_tree(volumes::resolved(path).value_or(path));
+        const auto root = copier::open_tree(copier::resolved(path).value_or(path));
         if (!root && root.error().code == ErrorCode::kNotFound)
           return fail(ErrorCode::kConflict, "it no longer has this data");
-        const auto found = root ? volumes::match_files(*root, piece) : fail(root.error());
+        const auto found = root ? copier::match_files(*root, piece) : fail(root.error());
         if (!found) return fail(found.error());
         return json_text(*found);
       },

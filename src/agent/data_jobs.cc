@@ -4,17 +4,17 @@
 #include <set>
 #include <utility>
 
+#include "copier/parents.h"
 #include "failover/copy_sets.h"
 #include "node/node.h"
 #include "snapshots/definitions.h"
 #include "state/unit_service.h"
-#include "volumes/parents.h"
 
 namespace kith {
 namespace {
 
-using volumes::DataJob;
-using volumes::DataJobEnd;
+using copier::DataJob;
+using copier::DataJobEnd;
 
 constexpr Duration kDataPoll = std::chrono::milliseconds(200);
 constexpr Duration kToPublishRestore = std::chrono::seconds(15);
@@ -77,8 +77,8 @@ Status DataJobs::check_primary(const Items& items) const {
   return {};
 }
 
-volumes::Expectation DataJobs::expectation(const StorageItem& item) const {
-  volumes::Expectation out;
+copier::Expectation DataJobs::expectation(const StorageItem& item) const {
+  copier::Expectation out;
   StorageDoc::Kept own{Presence::kMissing};
   uint64_t latest = 0;
   for (const auto& [node, doc] : node_.catalog().storage()) {
@@ -99,7 +99,7 @@ volumes::Expectation DataJobs::expectation(const StorageItem& item) const {
   out.lost = own.used != 0 && own.presence == Presence::kMissing;
   if (out.primary || own.used >= latest || own.presence == Presence::kShared) out.newer.clear();
   // Not left to the copier, since the agent's sandbox has mount points of its own.
-  if (own.mount.size() > 1 && !volumes::is_mounted(own.mount)) out.unmounted = own.mount;
+  if (own.mount.size() > 1 && !copier::is_mounted(own.mount)) out.unmounted = own.mount;
   return out;
 }
 

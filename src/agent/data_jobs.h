@@ -32,13 +32,13 @@ class DataJobs {
   void stage(const std::string& id, std::vector<DataTree> trees, StageOrder order,
              std::function<void(Result<Staging>)> done);
   void replace(Replacing one);
-  void run(volumes::DataJob job, std::function<void(Status)> done);
+  void run(copier::DataJob job, std::function<void(Status)> done);
 
  private:
   [[nodiscard]] std::vector<const CopySet*> sets_of(const Items& items) const;
   /// Fails unless this host is the primary of those with standbys, and stays it.
   [[nodiscard]] Status check_primary(const Items& items) const;
-  [[nodiscard]] volumes::Expectation expectation(const StorageItem& item) const;
+  [[nodiscard]] copier::Expectation expectation(const StorageItem& item) const;
   /// This host's documents show the restore.
   [[nodiscard]] bool published(const Items& items) const;
   [[nodiscard]] bool awaits_standby(const Items& items) const;

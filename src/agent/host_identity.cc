@@ -16,8 +16,8 @@
 #include "agent/setup/layout.h"
 #include "base/odd_blanks.h"
 #include "base/shell_word.h"
+#include "copier/tree/files.h"
 #include "gossip/message.h"
-#include "volumes/tree/files.h"
 
 namespace kith {
 
@@ -53,7 +53,7 @@ bool unchanged_since_last_start(const Config& config) {
     return stat(path.c_str(), &file) == 0 && lstat(path.c_str(), &link) == 0 &&
            before(file.st_ctim) && before(link.st_ctim);
   };
-  const auto text = volumes::read_file(config.file);
+  const auto text = copier::read_file(config.file);
   if (!text) return false;
   try {
     const YAML::Node file = YAML::Load(with_line_feeds(*text));

@@ -23,11 +23,11 @@
 #include "cli/main.h"
 #include "cli/private_output.h"
 #include "cli/terminal.h"
+#include "copier/control.h"
+#include "copier/copier.h"
 #include "engine/guard/guard.h"
 #include "gossip/key_ring.h"
 #include "io/kept_socket.h"
-#include "volumes/copier/control.h"
-#include "volumes/copier/copier.h"
 
 // glibc's own, in no header: a static program must not load the host's NSS modules.
 extern "C" int __nss_configure_lookup(const char* database, const char* services);
@@ -107,8 +107,8 @@ int main(int argc, char** argv) {
     std::fputs("kith: cannot get random numbers from the operating system\n", stderr);
     return 1;
   }
-  if (argc == 3 && std::string_view(argv[1]) == kith::volumes::kCopierCommand)
-    return kith::volumes::run_copier(argv[2]);
+  if (argc == 3 && std::string_view(argv[1]) == kith::copier::kCopierCommand)
+    return kith::copier::run_copier(argv[2]);
   if (argc == 3 && std::string_view(argv[1]) == kith::kDnsKeeperCommand)
     return kith::run_dns_keeper(argv[2]);
   if (argc > 1 && std::string_view(argv[1]) == kith::kSecretReaderCommand)

@@ -18,10 +18,10 @@
 #include "cli/report.h"
 #include "cli/table.h"
 #include "cli/terminal.h"
+#include "copier/archive.h"
 #include "io/http.h"
 #include "io/loop.h"
 #include "projects/hosts/unit_request.h"
-#include "volumes/archive.h"
 
 namespace kith {
 namespace {
@@ -311,7 +311,7 @@ int export_volume(const AgentClient& agent, const std::string& given) {
       current = true;
     }
   }
-  const Status done = volumes::export_tree(agent.socket(), name, STDOUT_FILENO);
+  const Status done = copier::export_tree(agent.socket(), name, STDOUT_FILENO);
   if (!done && done.error().code == ErrorCode::kNotFound && !present)
     return fail_with(name + " is not on this host" +
                      (others.empty() ? near_volume_hint(agent, name)
@@ -329,7 +329,7 @@ int import_volume(const AgentClient& agent, const std::string& given) {
     return fail_with("this reads a tar stream. Redirect a file or a pipe into it");
   const auto known = ask_volumes(agent, name);
   if (!known) return fail_with(known.error().message);
-  const Status done = volumes::import_tree(agent.socket(), name, STDIN_FILENO);
+  const Status done = copier::import_tree(agent.socket(), name, STDIN_FILENO);
   if (!done) return fail_with(done.error().message);
   print_out("Imported %s\n", name.c_str());
   if (name.starts_with("kith-volume-"))
@@ -347,7 +347,7 @@ int import_volume(const AgentClient& agent, const std::string& given) {
 int repair_volume(const AgentClient& agent, const std::string& given) {
   if (isatty(STDIN_FILENO) != 0)
     return fail_with("this reads a tar stream. `kith conflicts` shows the whole command");
-  const auto done = volumes::repair_tree(agent.socket(), full_volume_name(given), STDIN_FILENO);
+  const auto done = copier::repair_tree(agent.socket(), full_volume_name(given), STDIN_FILENO);
   if (!done) return fail_with(done.error().message);
   for (const std::string& path : done->restored)
     print_out("Restored %s\n", escape_controls(path).c_str());

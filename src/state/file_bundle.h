@@ -1,6 +1,6 @@
 #pragma once
 
-// A protected project's files, as the cluster keeps them: src/volumes/project/README.md.
+// A protected project's files, as the cluster keeps them: src/copier/project/README.md.
 
 #include <cstdint>
 #include <map>
@@ -27,7 +27,7 @@ struct ParentFolder {
   bool mount = false;    ///< it is a mount point
   std::string acl = {};  ///< as in ProjectFile
   /// Of a private folder: the user IDs in each group that it names, on its host. See
-  /// `volumes::with_members`.
+  /// `copier::with_members`.
   std::map<uint32_t, std::vector<uint32_t>> members = {};
   bool operator==(const ParentFolder&) const = default;
 };

@@ -9,8 +9,8 @@
 #include "agent/setup/invitation.h"
 #include "agent/setup/joining.h"
 #include "agent/setup/layout.h"
+#include "copier/tree/files.h"
 #include "gossip/shared_ring.h"
-#include "volumes/tree/files.h"
 
 namespace kith::setup {
 namespace {
@@ -53,7 +53,7 @@ struct Folder {
     std::map<std::string, std::string> all;
     for (const auto& entry : fs::recursive_directory_iterator(path))
       all[entry.path().lexically_relative(path)] =
-          volumes::read_file(entry.path()).value_or("folder");
+          copier::read_file(entry.path()).value_or("folder");
     return all;
   }
   fs::path path = fs::temp_directory_path() / ("kith-setup-" + std::to_string(getpid()));
@@ -144,16 +144,16 @@ TEST_CASE("joining: a removed host keeps its state and settings, and gets the cl
   const NodeId old = load_identity(data)->id();
   const ClusterKey first = ClusterKey::generate();
   REQUIRE(save_ring(data, SharedRing(first).encode()));
-  REQUIRE(volumes::replace_file(folder.path / "state.db", "rows"));
+  REQUIRE(copier::replace_file(folder.path / "state.db", "rows"));
   const Config shared = inviting();
   const auto kept = retire_identity(data, "removed");
   REQUIRE(kept);
   CHECK(load_identity(*kept)->id() == old);
   CHECK(load_identity(data)->id() != old);
-  CHECK(volumes::read_file(*kept + "/state.db").value_or("") == "rows");
+  CHECK(copier::read_file(*kept + "/state.db").value_or("") == "rows");
   CHECK(load_ring(data).empty());
   CHECK(load_backup_keys(data) == std::vector{first});
-  REQUIRE(volumes::replace_file(path, rejoined_config(before, shared, false).value_or("")));
+  REQUIRE(copier::replace_file(path, rejoined_config(before, shared, false).value_or("")));
   const auto after = load_config(path);
   REQUIRE(after);
   CHECK(after->key == shared.key);
@@ -173,8 +173,8 @@ TEST_CASE("prefix: it is normalised, and refused where a unit or a script would 
 
 TEST_CASE("file changes: undoing restores every file and folder, and keeping leaves no spare") {
   const Folder folder;
-  REQUIRE(volumes::replace_file(folder.path / "program", "old"));
-  REQUIRE(volumes::replace_file(folder.path / "unit", "unit"));
+  REQUIRE(copier::replace_file(folder.path / "program", "old"));
+  REQUIRE(copier::replace_file(folder.path / "unit", "unit"));
   const auto before = folder.contents();
   const auto change = [&](FileChanges& files) {
     REQUIRE(files.write(folder.path / "program", "new", 0755));

@@ -1,13 +1,13 @@
 // What a copier reads from another copier, from its agent and from its disk, and what an agent
 // reads from its copier.
 
+#include "copier/control.h"
+#include "copier/messages.h"
+#include "copier/tree/manifest.h"
 #include "fuzz.h"
-#include "volumes/copier/control.h"
-#include "volumes/copier/messages.h"
-#include "volumes/tree/manifest.h"
 
 using namespace kith;
-using namespace kith::volumes;
+using namespace kith::copier;
 using fuzz::must;
 
 namespace {

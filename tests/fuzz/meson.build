@@ -7,7 +7,7 @@ else
   fuzz_main = declare_dependency(link_with: static_library('replay_main', 'replay_main.cc', override_options: quick))
   replay_args = []
 endif
-foreach name, uses : {'compose': compose, 'config': config, 'copier': volumes, 'datagram': state, 'dns': overlay_dns, 'http': io, 'node': node,
+foreach name, uses : {'compose': compose, 'config': config, 'copier': copier, 'datagram': state, 'dns': overlay_dns, 'http': io, 'node': node,
                       'record': state, 'stream': state, 'template': base, 'cron': state, 'invitation': config, 'announcement': state}
   target = executable('fuzz_' + name, name + '_fuzz.cc', dependencies: [uses, fuzz_main],
     cpp_args: '-U_FORTIFY_SOURCE', link_args: exe_link_args, override_options: get_option('fuzz') ? [] : quick)

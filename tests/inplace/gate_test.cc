@@ -5,8 +5,8 @@
 #include <fstream>
 
 #include "base/json.h"
+#include "copier/tree/files.h"
 #include "inplace/gate_script.h"
-#include "volumes/tree/files.h"
 
 namespace kith::inplace {
 namespace {
@@ -27,7 +27,7 @@ struct GateBench {
     put("gate/runc", units);
     put("real/runc", "#!/bin/sh\necho \"$@\"\n");
   }
-  ~GateBench() { (void)volumes::remove_tree(top); }
+  ~GateBench() { (void)copier::remove_tree(top); }
   GateBench(const GateBench&) = delete;
   GateBench& operator=(const GateBench&) = delete;
 
@@ -45,7 +45,7 @@ struct GateBench {
     const std::string command = "cd " + top + " && PATH=$PWD/gate:$PWD/real:/usr/bin:/bin " +
                                 "gate/runc --log log " + verb + " --bundle b c1 > out";
     const int status = std::system(command.c_str());  // NOLINT(cert-env33-c): it tests a script
-    return status == 0 ? volumes::read_file(top + "/out").value_or("") : "";
+    return status == 0 ? copier::read_file(top + "/out").value_or("") : "";
   }
   [[nodiscard]] bool creates(const std::string& record, const std::string& bundle = {}) const {
     put("docker/containers/c1/config.v2.json", record);
@@ -63,7 +63,7 @@ TEST_CASE_FIXTURE(GateBench, "gate: without a permit it refuses just the unit's 
   CHECK(call("create") == "--log log create --bundle b c1\n");
   CHECK(creates(R"({"com.docker.compose.project":"blog2","Name":"/loose2"})"));
   CHECK_FALSE(creates(kOfBlog));
-  CHECK(volumes::read_file(top + "/log").value_or("") ==
+  CHECK(copier::read_file(top + "/log").value_or("") ==
         R"({"level":"error","msg":"kith: it runs on \"nuc\", see `kith status`"})"
         "\n");
   CHECK(has("refused/c1"));
@@ -101,7 +101,7 @@ TEST_CASE_FIXTURE(GateBench,
     put(std::string("run/host-nas/") + name);
   const std::string of_wiki = R"({"source":"/srv/wiki/pages"})";
   CHECK_FALSE(creates(kOfBlog, of_wiki));
-  CHECK(volumes::read_file(top + "/log").value_or("").find("project wiki waits") !=
+  CHECK(copier::read_file(top + "/log").value_or("").find("project wiki waits") !=
         std::string::npos);
   CHECK(has("refused/c1"));
   CHECK_FALSE(has("live/c1"));
@@ -119,7 +119,7 @@ TEST_CASE_FIXTURE(GateBench, "gate: no permit covers a mount of a standby copy")
     put(std::string("run/host-nas/") + name);
   CHECK_FALSE(
       creates(kOfBlog, R"({"source":"/srv/.kith-standby-it's $(a) \u0026 \"b\"/copy/db"})"));
-  CHECK(volumes::read_file(top + "/log").value_or("").find("standby copy") != std::string::npos);
+  CHECK(copier::read_file(top + "/log").value_or("").find("standby copy") != std::string::npos);
   CHECK_FALSE(has("refused/c1"));
 }
 
@@ -144,7 +144,7 @@ TEST_CASE_FIXTURE(GateBench, "gate: of a converted project it refuses only a sec
   put("gate/runc", with_converted_section(bare, section));
   CHECK(creates("{}"));
   CHECK_FALSE(creates(of_compose(plain)));
-  const Json said = parse_json(volumes::read_file(top + "/log").value_or("")).value_or(Json());
+  const Json said = parse_json(copier::read_file(top + "/log").value_or("")).value_or(Json());
   CHECK(text_of(member(said, "msg")).starts_with("kith: shop_my-db is a service of kith"));
   CHECK(call("exec") == "--log log exec --bundle b c1\n");
   CHECK_FALSE(creates(of_compose(top + "/link")));

@@ -21,10 +21,10 @@ TOUCHED_BY = {
                 "src/node/schedules/ src/node/tasks/ src/api/cluster_socket/ src/api/docker/ src/api/images/ src/api/logs/ "
                 "src/api/schedules/ src/api/validate/ src/cli/import/ config/stacks/ docs/reference/compose.md",
     "network": "src/overlay/ src/node/namespaces/ src/node/networks/ config/stacks/ config/kith-wireguard.service",
-    "storage": "src/engine/ src/engine/guard/ src/failover/ src/lease/ src/placement/ src/volumes/ src/node/copies/ src/node/leases/ "
+    "storage": "src/engine/ src/engine/guard/ src/failover/ src/lease/ src/placement/ src/copier/ src/node/copies/ src/node/leases/ "
                "src/node/storage/ src/api/storage/",
-    "conversion": "src/compose/ src/projects/ src/volumes/project/ src/node/projects/ src/api/projects/ src/cli/projects/",
-    "protected_host": "src/engine/guard/ src/failover/ src/inplace/ src/projects/ src/volumes/ src/volumes/project/ src/agent/inplace/ "
+    "conversion": "src/compose/ src/projects/ src/copier/project/ src/node/projects/ src/api/projects/ src/cli/projects/",
+    "protected_host": "src/engine/guard/ src/failover/ src/inplace/ src/projects/ src/copier/ src/copier/project/ src/agent/inplace/ "
                       "src/history/ src/node/copies/ src/node/projects/ src/api/projects/ src/cli/projects/ docs/guides/failover.md "
                       "docs/guides/without-kith.md tests/lab/random_runs/",
     "snapshots": "src/snapshots/ src/api/restores/ src/api/snapshots/ src/cli/snapshots/",

@@ -28,7 +28,7 @@ Instant next_beat(Instant now, Duration every) {
   return every == Duration{} ? now : now + every - now.time_since_epoch() % every;
 }
 
-/// As in volumes/copier/send/sender.cc. True: it is the only one.
+/// As in copier/send/sender.cc. True: it is the only one.
 std::set<std::pair<std::vector<StorageItem>, bool>> connections_of(const SendOrder& order) {
   if (order.parts.empty()) return {{order.items, true}};
   std::set<std::pair<std::vector<StorageItem>, bool>> out;
@@ -106,7 +106,7 @@ void FakeCopiers::command(size_t host, const CopierCommand& command) {
     return;
   }
   set_orders(process, std::get<CopyOrders>(command));
-  // As volumes/copier/left_volumes.
+  // As copier/left_volumes.
   const Items& left = process.orders.left;
   if (std::exchange(process.left, left) != left)
     disks_[host].sheltered = {left.begin(), left.end()};

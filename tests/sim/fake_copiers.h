@@ -29,7 +29,7 @@ struct Folder {
   [[nodiscard]] bool within(const Folder& other) const;
 };
 
-/// Every host's volumes and copier. It takes the steps of volumes/copier one at a time, so that a
+/// Every host's volumes and copier. It takes the steps of copier/ one at a time, so that a
 /// fault can come between any two, and decides by state/lineage.h as that does.
 class FakeCopiers final : public Checker {
  public:
@@ -139,7 +139,7 @@ class FakeCopiers final : public Checker {
     bool idle = false;
     Instant waits_since = kNever;  ///< for a clearance
   };
-  /// As in volumes::Links.
+  /// As in copier::Links.
   struct Link {
     CopyLink whole;
     std::vector<std::pair<CopyLink, bool>> parts = {};  ///< true: it joins

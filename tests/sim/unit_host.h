@@ -35,7 +35,7 @@ class UnitHost final : private FakePlaces {
   /// The verdicts that `kith start --on-copy` asks for, as JSON.
   [[nodiscard]] std::string rehearse_copies(const std::set<std::string>& projects) const;
   void prune_images();
-  /// As volumes/copier/clearance.
+  /// As copier/clearance.
   [[nodiscard]] bool cleared(const NodeId& peer, const std::vector<StorageItem>& items);
 
   /// Null without an agent or a unit.

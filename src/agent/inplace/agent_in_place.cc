@@ -10,12 +10,12 @@
 #include "agent/log.h"
 #include "base/json_path.h"
 #include "cluster/cluster_view.h"
+#include "copier/control.h"
 #include "inplace/docker/gate.h"
 #include "inplace/docker/marks.h"
 #include "inplace/standby_verdict.h"
 #include "projects/protection_checks.h"
 #include "state/host_facts.h"
-#include "volumes/copier/control.h"
 
 namespace kith {
 namespace {
@@ -287,7 +287,7 @@ void AgentInPlace::follow_events() {
   HttpClient::StreamCallbacks callbacks;
   callbacks.on_head = [](const HttpResponseHead&) {};
   callbacks.on_data = [this](ByteView bytes) {
-    for (const std::string& line : volumes::take_lines(event_line_, bytes)) {
+    for (const std::string& line : copier::take_lines(event_line_, bytes)) {
       const Json event = Json::parse(line, nullptr, false);
       const std::string type = text_at(event, "Type");
       const std::string action = text_at(event, "Action");

@@ -7,10 +7,10 @@
 #include "agent/log.h"
 #include "api/validate/service_validate.h"
 #include "cluster/cluster_view.h"
+#include "copier/tree/files.h"
 #include "inplace/docker/host_keeper.h"
 #include "io/standby_marker.h"
 #include "state/host_facts.h"
-#include "volumes/tree/files.h"
 
 namespace kith {
 namespace {
@@ -145,9 +145,9 @@ Status UnitEditor::make_folders(const HostUnit& before, const HostUnit& next) co
     const std::string folder = next.definition(name).name;
     remove_standby_marker(folder);
     if (mkdir(folder.c_str(), 0700) != 0 && errno != EEXIST)
-      return volumes::errno_fault("create", folder);
+      return copier::errno_fault("create", folder);
     // It would be from an earlier time in the unit.
-    if (Status removed = volumes::remove_tree(folder + "/" + inplace::kDefinitionFile); !removed)
+    if (Status removed = copier::remove_tree(folder + "/" + inplace::kDefinitionFile); !removed)
       return removed;
   }
   return {};

@@ -5,9 +5,9 @@
 #include <filesystem>
 #include <sstream>
 
+#include "copier/tree/files.h"
 #include "engine/guard/group.h"
 #include "inplace/docker/marks.h"
-#include "volumes/tree/files.h"
 
 namespace kith {
 namespace {
@@ -31,7 +31,7 @@ UnitTasks::UnitTasks(Loop& loop, GuardLink& guard, Tell tell, std::function<void
       changed_(std::move(changed)),
       watch_(loop, [this] { watch(); }) {
   for (const std::string& unit : inplace::marks_in(kInPlaceRun)) {
-    std::istringstream words(volumes::read_file(UnitFiles(unit).task).value_or(""));
+    std::istringstream words(copier::read_file(UnitFiles(unit).task).value_or(""));
     ContainerInfo info;
     if (!(words >> info.task_id >> info.service_id >> info.generation >> info.term >>
           info.created.ms))
@@ -158,8 +158,8 @@ void UnitTasks::open(const std::string& unit, bool announces) {
   std::ostringstream words;
   words << info.task_id << ' ' << info.service_id << ' ' << info.generation << ' ' << info.term
         << ' ' << info.created.ms;
-  Status written = volumes::replace_file(files.task, words.str());
-  if (written) written = volumes::replace_file(files.permit + kShutSuffix, "");
+  Status written = copier::replace_file(files.task, words.str());
+  if (written) written = copier::replace_file(files.permit + kShutSuffix, "");
   const auto guarded = [this, unit, announces, id = info.task_id](const Status& watched) {
     if (unit_of(id) != unit || tasks_.at(unit).phase != UnitPhase::kOpening) return;
     if (!watched) {
@@ -222,7 +222,7 @@ void UnitTasks::watch() {
     if (task.phase == UnitPhase::kEnding) ending.push_back(unit);
     // A start that has failed causes no event.
     if (task.phase == UnitPhase::kServing && inplace::is_there(files.permit) &&
-        (volumes::has_entries(files.fresh) || volumes::has_entries(files.refused)))
+        (copier::has_entries(files.fresh) || copier::has_entries(files.refused)))
       changed_();
   }
   for (const std::string& unit : ending)

@@ -9,13 +9,13 @@
 #include <cstring>
 
 #include "agent/host_address.h"
+#include "copier/tree/files.h"
 #include "gossip/channel.h"
 #include "io/address.h"
 #include "io/loop.h"
 #include "io/resolver.h"
 #include "node/peers/cluster_history.h"
 #include "node/peers/frames.h"
-#include "volumes/tree/files.h"
 
 namespace kith::setup {
 namespace {
@@ -39,12 +39,12 @@ Result<Endpoint> numeric_seed(const Endpoint& seed) {
   return Endpoint{(*found)->front(), seed.port};
 }
 
-Result<volumes::Fd> connect_to(const Endpoint& seed) {
+Result<copier::Fd> connect_to(const Endpoint& seed) {
   const auto numeric = numeric_seed(seed);
   if (!numeric) return fail(numeric.error());
   const auto address = to_sockaddr(*numeric);
   if (!address) return fail(address.error());
-  volumes::Fd stream(socket(address->ss_family, SOCK_STREAM | SOCK_CLOEXEC, 0));
+  copier::Fd stream(socket(address->ss_family, SOCK_STREAM | SOCK_CLOEXEC, 0));
   for (const int option : {SO_SNDTIMEO, SO_RCVTIMEO})
     setsockopt(stream.get(), SOL_SOCKET, option, &kSeedPatience, sizeof kSeedPatience);
   if (connect(stream.get(), reinterpret_cast<const sockaddr*>(&*address), sizeof *address) != 0)
@@ -52,14 +52,14 @@ Result<volumes::Fd> connect_to(const Endpoint& seed) {
   return stream;
 }
 
-Status send_all(const volumes::Fd& stream, const Bytes& bytes) {
+Status send_all(const copier::Fd& stream, const Bytes& bytes) {
   return send(stream.get(), bytes.data(), bytes.size(), MSG_NOSIGNAL) < 0
              ? fail(std::strerror(errno))
              : Status{};
 }
 
 /// kUnauthentic: the other end has hung up, or is not who it should be.
-Status receive_some(const volumes::Fd& stream, SecureChannel& channel, std::vector<Bytes>& frames,
+Status receive_some(const copier::Fd& stream, SecureChannel& channel, std::vector<Bytes>& frames,
                     Bytes& reply) {
   std::array<uint8_t, 512> piece{};
   const ssize_t size = recv(stream.get(), piece.data(), piece.size(), 0);
@@ -70,7 +70,7 @@ Status receive_some(const volumes::Fd& stream, SecureChannel& channel, std::vect
 }
 
 /// The handshake but for its last message, which it returns.
-Result<Bytes> begin_handshake(const volumes::Fd& stream, SecureChannel& channel) {
+Result<Bytes> begin_handshake(const copier::Fd& stream, SecureChannel& channel) {
   if (Status sent = send_all(stream, channel.start()); !sent) return fail(sent.error());
   std::vector<Bytes> frames;
   Bytes last;

@@ -7,13 +7,13 @@
 #include <cerrno>
 #include <cstdio>
 
-#include "volumes/tree/files.h"
+#include "copier/tree/files.h"
 
 namespace kith::setup {
 namespace {
 
 namespace fs = std::filesystem;
-using volumes::errno_fault;
+using copier::errno_fault;
 
 /// Hidden, so that neither systemd nor a shell picks it up.
 fs::path beside(const fs::path& path, const char* suffix) {
@@ -33,7 +33,7 @@ Status FileChanges::make_folder(const fs::path& folder) {
   if (mkdir(folder.c_str(), 0755) != 0) return errno_fault("create", folder.string());
   changes_.push_back({folder, {}});
   if (chmod(folder.c_str(), 0755) != 0) return errno_fault("create", folder.string());
-  return volumes::sync_folder(folder.parent_path());
+  return copier::sync_folder(folder.parent_path());
 }
 
 Status FileChanges::remember(const fs::path& path) {
@@ -51,14 +51,14 @@ Status FileChanges::write(const fs::path& path, std::string_view text, mode_t mo
   const fs::path draft = beside(path, ".kith-new");
   const auto put = [&]() -> Status {
     {
-      const volumes::Fd file(open(draft.c_str(), O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0600));
-      if (!file || !volumes::write_at(file.get(), as_bytes(text), 0) ||
+      const copier::Fd file(open(draft.c_str(), O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0600));
+      if (!file || !copier::write_at(file.get(), as_bytes(text), 0) ||
           fchmod(file.get(), mode) != 0 || fsync(file.get()) != 0)
         return errno_fault("write", path.string());
     }
     if (Status kept = remember(path); !kept) return kept;
     if (rename(draft.c_str(), path.c_str()) != 0) return errno_fault("write", path.string());
-    return volumes::sync_folder(path.parent_path());
+    return copier::sync_folder(path.parent_path());
   };
   unlink(draft.c_str());
   Status written = put();

@@ -24,7 +24,7 @@ std::string creation_note(const char* folder) {
 
 Status add_gate_path(FileChanges& files) {
   if (is_read_only(inplace::kGateFolder)) return {};
-  const std::string before = volumes::read_file(inplace::kOpenRcPathFile).value_or("");
+  const std::string before = copier::read_file(inplace::kOpenRcPathFile).value_or("");
   std::string text =
       "# Lets Docker find the gate of `kith protect --all`. `kith uninstall` removes this file.\n";
   for (const char* folder : kGatePathFolders)
@@ -52,10 +52,10 @@ void offer_docker_restart() {
 }
 
 Status remove_gate_path() {
-  const auto text = volumes::read_file(inplace::kOpenRcPathFile);
+  const auto text = copier::read_file(inplace::kOpenRcPathFile);
   if (!text) return {};
   if (unlink(inplace::kOpenRcPathFile) != 0)
-    return volumes::errno_fault("remove", inplace::kOpenRcPathFile);
+    return copier::errno_fault("remove", inplace::kOpenRcPathFile);
   for (const char* folder : kGatePathFolders)
     if (text->find(creation_note(folder)) != std::string::npos) (void)rmdir(folder);
   return {};

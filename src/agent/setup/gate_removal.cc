@@ -4,10 +4,10 @@
 
 #include "base/listed.h"
 #include "cli/terminal.h"
+#include "copier/left_volumes.h"
 #include "inplace/docker/gate.h"
 #include "inplace/docker/host_keeper.h"
 #include "inplace/docker/marks.h"
-#include "volumes/copier/left_volumes.h"
 
 namespace kith::setup {
 
@@ -16,9 +16,9 @@ Status remove_gate(const Config& config) {
   const auto served = keeper.served();
   if (served.empty()) return inplace::install_gate({});
   if (Status linked = inplace::link_definitions(config.data_dir); !linked) return linked;
-  if (const auto root = volumes::Engine(config.engine.docker_socket).root_dir())
-    for (const StorageItem& item : volumes::sheltered_volumes(*root))
-      if (Status back = volumes::unshelter(*root, item); !back) return back;
+  if (const auto root = copier::Engine(config.engine.docker_socket).root_dir())
+    for (const StorageItem& item : copier::sheltered_volumes(*root))
+      if (Status back = copier::unshelter(*root, item); !back) return back;
   inplace::HostOrders orders;
   for (const auto& [unit, projects] : served)
     orders.units[unit].goal = inplace::UnitOrder::Goal::kAbandon;

@@ -23,7 +23,7 @@ Result<TakenHost> take_host(const std::string& command) {
                 "` needs systemd or OpenRC, and this host runs neither; have your init system run "
                 "`kith agent --config FILE` instead. `kith init --join - --output FILE` makes that "
                 "file from an invitation, and `kith init` prints one for a new cluster");
-  auto lock = volumes::lock_file(kInstallLock);
+  auto lock = copier::lock_file(kInstallLock);
   if (!lock) return fail(lock.error());
   return TakenHost{std::move(init), std::move(*lock)};
 }

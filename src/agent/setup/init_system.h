@@ -6,7 +6,7 @@
 
 #include "agent/setup/layout.h"
 #include "base/result.h"
-#include "volumes/tree/files.h"
+#include "copier/tree/files.h"
 
 namespace kith::setup {
 
@@ -59,7 +59,7 @@ class InitSystem {
 
 struct TakenHost {
   std::unique_ptr<InitSystem> init;
-  volumes::Fd lock;  ///< keeps other installations waiting
+  copier::Fd lock;  ///< keeps other installations waiting
 };
 /// Checks for root and an init system.
 [[nodiscard]] Result<TakenHost> take_host(const std::string& command);

@@ -67,7 +67,7 @@ Result<Config> existing_config(const InstallOptions& options, const Config* invi
   auto config = load_config(kConfigPath);
   if (!config) return config;
   if (invited != nullptr && options.reset) {
-    const auto text = volumes::read_file(kConfigPath);
+    const auto text = copier::read_file(kConfigPath);
     const auto rejoined = text ? rejoined_config(*text, *invited, true) : text;
     config = rejoined ? parse_config(*rejoined, kConfigPath) : fail(rejoined.error());
     if (!config) return config;
@@ -154,7 +154,7 @@ Status check_installed(const InstallOptions& options, Plan& plan) {
     return fail(program + " is " + installed +
                 ", which is newer than this " KITH_VERSION "; add --force to downgrade");
   for (const Unit& unit : plan.layout.units()) {
-    const auto text = volumes::read_file(unit.path);
+    const auto text = copier::read_file(unit.path);
     if (!text || is_unedited_unit(*text)) continue;
     if (!options.force)
       return fail(unit.path + " was edited or masked; move your changes to " +
@@ -259,7 +259,7 @@ Status make_key_private(const Plan& plan) {
 
 /// The earlier file is kept beside it.
 Status rewrite_config(const Plan& plan, FileChanges& files) {
-  const auto before = volumes::read_file(kConfigPath);
+  const auto before = copier::read_file(kConfigPath);
   const auto after = before ? rejoined_config(*before, plan.invited->shared, plan.resets) : before;
   if (!after) return fail(after.error());
   if (Status kept = files.write(kEarlierConfig, *before, 0600); !kept) return kept;
@@ -288,7 +288,7 @@ Status become_new_node(Plan& plan) {
 }
 
 Status write_program(const Layout& layout, FileChanges& files) {
-  const auto program = volumes::read_file(kThisProgram);
+  const auto program = copier::read_file(kThisProgram);
   if (!program) return fail(program.error());
   if (Status done = files.write(layout.program(), *program, 0755); !done) return done;
   for (HelpFile& file : layout.help_files()) {
@@ -383,7 +383,7 @@ std::string kept_out(const std::map<std::string, std::string>& symptoms) {
 /// Why an agent has exited for good, as it has noted in its data_dir; empty if it has not.
 std::string exit_reason(const std::string& data_dir) {
   if (knows_of_removal(data_dir)) return kRemovedHost;
-  const std::string copy = volumes::read_file(data_dir + "/copy").value_or("");
+  const std::string copy = copier::read_file(data_dir + "/copy").value_or("");
   return copy.substr(0, copy.find('\n'));
 }
 
@@ -434,7 +434,7 @@ Status undo(const Plan& plan, FileChanges& files, bool started) {
   if (!plan.before.exists) plan.init.stop_wireguard();
   if (discard && plan.init.process().empty())
     (void)(plan.had_folder ? empty_data_dir(plan.config.data_dir)
-                           : volumes::remove_tree(plan.config.data_dir));
+                           : copier::remove_tree(plan.config.data_dir));
   Status undone = files.undo();
   if (undone) undone = plan.init.reload();
   if (undone && plan.before.enabled) undone = plan.init.enable();

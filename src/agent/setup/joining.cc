@@ -20,7 +20,7 @@
 #include "base/odd_blanks.h"
 #include "cli/private_output.h"
 #include "cli/terminal.h"
-#include "volumes/tree/files.h"
+#include "copier/tree/files.h"
 
 namespace kith::setup {
 namespace {
@@ -54,7 +54,7 @@ Status check_output(const std::string& path) {
   if (access(path.c_str(), F_OK) == 0)
     return fail("--output: " + path + " exists; move it away, or name another file");
   const std::string folder = std::filesystem::absolute(path).parent_path();
-  return access(folder.c_str(), W_OK) == 0 ? Status{} : volumes::errno_fault("write to", folder);
+  return access(folder.c_str(), W_OK) == 0 ? Status{} : copier::errno_fault("write to", folder);
 }
 
 Status print_joined_config(const InstallOptions& options, const Config& shared) {
@@ -72,7 +72,7 @@ Status print_joined_config(const InstallOptions& options, const Config& shared) 
   if (options.output.empty())
     return std::fputs(text.c_str(), stdout) >= 0 && std::fflush(stdout) == 0
                ? Status{}
-               : volumes::errno_fault("write to", "standard output");
+               : copier::errno_fault("write to", "standard output");
   FileChanges files;
   const Status written = files.write(std::filesystem::absolute(options.output), text, 0600);
   if (written) files.keep();
@@ -160,7 +160,7 @@ Result<std::string> retire_identity(const std::string& data_dir, const std::stri
   if (!files) return fail(files.error());
   const std::string folder = data_dir + "/" + reason + "-" + identity->id().docker_id();
   if (mkdir(folder.c_str(), 0700) != 0 && errno != EEXIST)
-    return volumes::errno_fault("create", folder);
+    return copier::errno_fault("create", folder);
   std::erase_if(*files, [](const std::string& file) {
     return file.ends_with("/backup-keys") || file.ends_with("/taken-name");
   });
@@ -170,8 +170,8 @@ Result<std::string> retire_identity(const std::string& data_dir, const std::stri
   });
   for (const std::string& file : *files)
     if (std::rename(file.c_str(), (folder + file.substr(file.rfind('/'))).c_str()) != 0)
-      return volumes::errno_fault("move", file);
-  if (Status synced = volumes::sync_folder(data_dir); !synced) return fail(synced.error());
+      return copier::errno_fault("move", file);
+  if (Status synced = copier::sync_folder(data_dir); !synced) return fail(synced.error());
   return folder;
 }
 

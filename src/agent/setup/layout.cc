@@ -8,7 +8,7 @@
 #include <filesystem>
 
 #include "base/hash.h"
-#include "volumes/tree/files.h"
+#include "copier/tree/files.h"
 
 namespace kith::setup {
 
@@ -54,7 +54,7 @@ std::string with_program(std::string text, const std::string& program) {
 
 Layout Layout::installed(Init kind) {
   const Layout usual{kind};
-  const std::string unit = volumes::read_file(usual.units().front().path).value_or("");
+  const std::string unit = copier::read_file(usual.units().front().path).value_or("");
   const size_t line = unit.find(kPrefixLine);
   if (line == std::string::npos) return usual;
   const size_t start = line + kPrefixLine.size();
@@ -137,7 +137,7 @@ void remove_empty_drop_in_folders() {
 std::optional<std::string> packaged_program() {
   constexpr std::string_view kStart = "\nExecStart=";
   for (const char* folder : {"/usr/local/lib", "/usr/lib", "/lib"}) {
-    const auto unit = volumes::read_file(std::string(folder) + "/systemd/system/kith.service");
+    const auto unit = copier::read_file(std::string(folder) + "/systemd/system/kith.service");
     const size_t line = unit ? unit->find(kStart) : std::string::npos;
     if (line == std::string::npos) continue;
     const size_t path = line + kStart.size();

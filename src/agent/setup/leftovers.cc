@@ -8,6 +8,9 @@
 #include "base/shell_word.h"
 #include "base/size_text.h"
 #include "cluster/host_calls.h"
+#include "copier/checkpoint/checkpoint_store.h"
+#include "copier/places.h"
+#include "copier/send/zfs_snapshots.h"
 #include "engine/docker/log_rotation.h"
 #include "inplace/docker/gate.h"
 #include "inplace/docker/rehearsal.h"
@@ -16,9 +19,6 @@
 #include "overlay/vxlan/engine_networks.h"
 #include "snapshots/restic/restic.h"
 #include "state/in_place.h"
-#include "volumes/copier/checkpoint/checkpoint_store.h"
-#include "volumes/copier/places.h"
-#include "volumes/copier/send/zfs_snapshots.h"
 
 namespace kith::setup {
 namespace {
@@ -27,28 +27,28 @@ constexpr const char* kComposeProjectLabel = "com.docker.compose.project";
 
 /// The copier's view of its copies, for the removals that outlast the search.
 struct CopyShelf {
-  CopyShelf(const Config& config, const std::string& folder, volumes::LedgerState state)
+  CopyShelf(const Config& config, const std::string& folder, copier::LedgerState state)
       : engine(config.engine.docker_socket),
         ledger(folder, std::move(state), [] {}),
         places(folder, ledger, engine, config.data_dir) {}
 
-  volumes::Engine engine;
-  volumes::Ledger ledger;
-  volumes::Places places;
+  copier::Engine engine;
+  copier::Ledger ledger;
+  copier::Places places;
 };
 
 std::vector<std::string> names_in_folder(const std::string& folder) {
   std::vector<std::string> out;
-  if (const auto open = volumes::open_root(folder))
-    (void)volumes::each_name(open->get(),
-                             [&](const char* name) { return out.emplace_back(name), Status{}; });
+  if (const auto open = copier::open_root(folder))
+    (void)copier::each_name(open->get(),
+                            [&](const char* name) { return out.emplace_back(name), Status{}; });
   std::ranges::sort(out);
   return out;
 }
 
 /// The copy of a folder lies in a hidden folder of its own.
 std::string hiding_place(const std::string& standby) {
-  const std::string outer = volumes::parent_of(standby);
+  const std::string outer = copier::parent_of(standby);
   return outer.substr(outer.rfind('/') + 1).starts_with(kStandbyFolder) ? outer : standby;
 }
 
@@ -107,7 +107,7 @@ class LeftoverSearch {
   // -------------------------------------------------------------------------------
 
   void add_standby_copy(const StorageItem& item, const Copy& copy) {
-    const volumes::Places& places = shelf_->places;
+    const copier::Places& places = shelf_->places;
     const std::string path = places.locate(item, copy);
     const std::string marker = places.marker_path(item);
     Leftover& one =
@@ -139,7 +139,7 @@ class LeftoverSearch {
     Leftover& one = out_.emplace_back(
         Leftover{"the settings and environment variables of the containers of " +
                      (projects.empty() ? "another host" : listed(projects)) + ", in " +
-                     volumes::parent_of(state_.copies.at(items.front()).path) + "/" +
+                     copier::parent_of(state_.copies.at(items.front()).path) + "/" +
                      std::string(kStandbyFolder) + "*",
                  why});
     for (const StorageItem& item : items)
@@ -153,15 +153,15 @@ class LeftoverSearch {
 
   void add_kept_copies() {
     for (const KeptCopy& kept : state_.kept)
-      if (volumes::name_exists(kept.path))
+      if (copier::name_exists(kept.path))
         out_.push_back({"the kept data of " + kept.item.text() + " in " + kept.path +
                             (kept.bytes < 0 ? "" : ", " + size_text(kept.bytes)),
                         "no other host has these files",
                         {},
                         {kept.path}});
-    for (const volumes::Replacement& one : state_.replacements)
-      for (const volumes::Swap& swap : one.swaps) {
-        if (!volumes::name_exists(swap.stage)) continue;
+    for (const copier::Replacement& one : state_.replacements)
+      for (const copier::Swap& swap : one.swaps) {
+        if (!copier::name_exists(swap.stage)) continue;
         Leftover& stage = out_.emplace_back(
             Leftover{"the download of a restore of " + swap.item.text() + " in " + swap.stage});
         if (one.under_way())
@@ -178,9 +178,9 @@ class LeftoverSearch {
     for (const std::string& name : names_in_folder(folder)) {
       const std::string path = folder + "/" + name;
       const auto is = [&](std::string_view prefix) { return name.starts_with(prefix); };
-      if (is(volumes::kCheckpointPrefix))
+      if (is(copier::kCheckpointPrefix))
         add_checkpoint(path);
-      else if (const std::string snapshot = volumes::noted_snapshot(path); !snapshot.empty())
+      else if (const std::string snapshot = copier::noted_snapshot(path); !snapshot.empty())
         out_.push_back({"the ZFS snapshot " + snapshot,
                         "`zfs destroy " + shell_word(snapshot) + "` removes it"});
       else if (is("files-") && name.ends_with(".json"))
@@ -194,7 +194,7 @@ class LeftoverSearch {
     Leftover& one = out_.emplace_back(Leftover{"the copier's logs and file lists in " + folder});
     // kith needs them to put back the data of an interrupted restore.
     const bool restoring =
-        std::ranges::any_of(state_.replacements, &volumes::Replacement::under_way);
+        std::ranges::any_of(state_.replacements, &copier::Replacement::under_way);
     if (!restoring) one.paths = working;
     if (keeps_standby_ || restoring) {
       if (elsewhere_ != nullptr) one.why = "they may have the last writes of a copy that stays";
@@ -206,7 +206,7 @@ class LeftoverSearch {
         if (copy.role == CopyRole::kStandby && !copy.at_own_path)
           return fail("a standby copy stays");
       for (const std::string& path : working)
-        if (Status removed = volumes::remove_tree(path); !removed) return removed;
+        if (Status removed = copier::remove_tree(path); !removed) return removed;
       return {};
     };
   }
@@ -222,20 +222,20 @@ class LeftoverSearch {
   void add_checkpoint(const std::string& folder) {
     std::string places = folder;
     for (const std::string& name : names_in_folder(folder))
-      if (const std::string entry = folder + "/" + name; volumes::folder_of_entry(entry) != entry)
-        places += " and " + volumes::folder_of_entry(entry);
+      if (const std::string entry = folder + "/" + name; copier::folder_of_entry(entry) != entry)
+        places += " and " + copier::folder_of_entry(entry);
     out_.push_back({"the working copy of the last snapshot in " + places, {}, [folder] {
-                      const Status removed = volumes::remove_entries(folder, {});
-                      return removed ? volumes::remove_tree(folder) : removed;
+                      const Status removed = copier::remove_entries(folder, {});
+                      return removed ? copier::remove_tree(folder) : removed;
                     }});
   }
 
-  /// `memory`: what volumes/project/file_sync has noted of a converted project.
+  /// `memory`: what copier/project/file_sync has noted of a converted project.
   void add_project_files(const std::string& memory) {
-    const Json noted = Json::parse(volumes::read_file(memory).value_or(""), nullptr, false);
+    const Json noted = Json::parse(copier::read_file(memory).value_or(""), nullptr, false);
     if (field(noted, {"primary"}) == true) return;
     for (const auto& file : field(noted, {"files"}).items())
-      if (volumes::name_exists(file.key()) && volumes::identity_of(file.key()).empty())
+      if (copier::name_exists(file.key()) && copier::identity_of(file.key()).empty())
         out_.push_back({"the project file " + file.key(), "you may have edited it here"});
   }
 
@@ -287,7 +287,7 @@ class LeftoverSearch {
   }
 
   std::shared_ptr<CopyShelf> shelf_;
-  volumes::LedgerState state_;
+  copier::LedgerState state_;
   const Elsewhere* elsewhere_;
   std::set<std::string> guests_;  ///< the projects of which this host is a standby
   bool keeps_standby_ = false;
@@ -298,10 +298,10 @@ class LeftoverSearch {
 
 Result<std::vector<Leftover>> find_leftovers(const Config& config, const Elsewhere* elsewhere) {
   if (config.engine.docker_socket.empty()) return std::vector<Leftover>{};
-  const auto root = volumes::Engine(config.engine.docker_socket).root_dir();
+  const auto root = copier::Engine(config.engine.docker_socket).root_dir();
   if (!root) return fail(root.error());
-  const std::string folder = volumes::copies_folder(*root);
-  auto state = volumes::Ledger::read(folder);
+  const std::string folder = copier::copies_folder(*root);
+  auto state = copier::Ledger::read(folder);
   if (!state) return fail(state.error());
   return LeftoverSearch(std::make_shared<CopyShelf>(config, folder, std::move(*state)), elsewhere)
       .run();
@@ -309,7 +309,7 @@ Result<std::vector<Leftover>> find_leftovers(const Config& config, const Elsewhe
 
 void remove_probes(const Config& config) {
   if (config.engine.docker_socket.empty()) return;
-  const volumes::Engine engine(config.engine.docker_socket);
+  const copier::Engine engine(config.engine.docker_socket);
   if (!engine.ask("GET", "/_ping")) return;
   inplace::Rehearsal(config.engine.docker_socket, config.data_dir).clean_up(true);
   inplace::remove_canary(engine);
@@ -318,7 +318,7 @@ void remove_probes(const Config& config) {
   (void)engine.ask("POST", "/containers/prune?filters=" + percent_encode(dump(of_restic)));
   (void)engine.ask("DELETE", std::string("/containers/") + kLogProbe);
   if (const auto root = engine.root_dir())
-    (void)volumes::destroy_left_snapshots(volumes::copies_folder(*root));
+    (void)copier::destroy_left_snapshots(copier::copies_folder(*root));
 }
 
 }  // namespace kith::setup

@@ -43,7 +43,7 @@ class OpenRc final : public InitSystem {
 
   [[nodiscard]] std::string process() const override {
     if (!service_is("started")) return {};
-    return volumes::read_file("/run/openrc/options/kith/child_pid").value_or("");
+    return copier::read_file("/run/openrc/options/kith/child_pid").value_or("");
   }
 
   [[nodiscard]] Stop reason_of_stop() const override {
@@ -83,7 +83,7 @@ class OpenRc final : public InitSystem {
     return "`rc-service kith " + verb + "`";
   }
   [[nodiscard]] std::string place_for_changes(const Unit& unit) const override {
-    return "/etc/conf.d/" + volumes::split_path(unit.path).second;
+    return "/etc/conf.d/" + copier::split_path(unit.path).second;
   }
   [[nodiscard]] std::string last_log_line() const override {
     const auto tail = output_of({"tail", "-n", "50", kOpenRcLog});

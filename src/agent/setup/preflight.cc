@@ -13,9 +13,9 @@
 #include "base/json_path.h"
 #include "cli/client.h"
 #include "cli/terminal.h"
+#include "copier/tree/files.h"
 #include "io/address.h"
 #include "report/answers.h"
-#include "volumes/tree/files.h"
 
 namespace kith::setup {
 namespace {
@@ -42,7 +42,7 @@ Status check_docker(const std::string& socket) {
 Status check_port(const Endpoint& at, int type, const std::string& key) {
   const auto address = to_sockaddr(at);
   if (!address) return fail(address.error());
-  const volumes::Fd probe(socket(address->ss_family, type | SOCK_CLOEXEC, 0));
+  const copier::Fd probe(socket(address->ss_family, type | SOCK_CLOEXEC, 0));
   const int reuse = type == SOCK_STREAM ? 1 : 0;  // past the last agent's closed connections
   setsockopt(probe.get(), SOL_SOCKET, SO_REUSEADDR, &reuse, sizeof reuse);
   if (bind(probe.get(), reinterpret_cast<const sockaddr*>(&*address), sizeof *address) == 0 ||
@@ -87,7 +87,7 @@ bool is_read_only(const std::string& folder) {
 }
 
 std::optional<ClusterKey> stored_key(const std::string& data_dir) {
-  const auto key = ClusterKey::parse(volumes::read_file(data_dir + "/key").value_or(""));
+  const auto key = ClusterKey::parse(copier::read_file(data_dir + "/key").value_or(""));
   return key ? std::optional(*key) : std::nullopt;
 }
 

@@ -7,7 +7,7 @@
 #include "agent/setup/layout.h"
 #include "base/shell_word.h"
 #include "cli/client.h"
-#include "volumes/copier/places.h"
+#include "copier/places.h"
 
 namespace kith::setup {
 namespace {
@@ -17,24 +17,24 @@ std::string leftover_line(const Leftover& one) {
 }
 
 /// The copier ends a moment after the agent. Invalid if this host has never had one.
-Result<volumes::Fd> lock_out_copier(const Config& config) {
+Result<copier::Fd> lock_out_copier(const Config& config) {
   constexpr int kPolls = 150;
-  const auto root = volumes::Engine(config.engine.docker_socket).root_dir();
+  const auto root = copier::Engine(config.engine.docker_socket).root_dir();
   if (!root) return fail(root.error());
-  const std::string file = volumes::copies_folder(*root) + "/copier.lock";
-  if (!volumes::name_exists(file)) return volumes::Fd();
+  const std::string file = copier::copies_folder(*root) + "/copier.lock";
+  if (!copier::name_exists(file)) return copier::Fd();
   for (int i = 0; i < kPolls; ++i, std::this_thread::sleep_for(std::chrono::milliseconds(100)))
-    if (auto lock = volumes::lock_file(file)) return lock;
+    if (auto lock = copier::lock_file(file)) return lock;
   return fail("the copier is still running");
 }
 
 /// Those that exist. A host needs them to come back as the same node.
 std::vector<Leftover> own_folders(const Config& config) {
-  std::vector<Leftover> out = {{volumes::parent_of(kConfigPath), "it has the cluster's key"},
+  std::vector<Leftover> out = {{copier::parent_of(kConfigPath), "it has the cluster's key"},
                                {config.data_dir, "it has the cluster's state and secrets"}};
   if (!config.engine.docker_socket.empty())
-    if (const auto root = volumes::Engine(config.engine.docker_socket).root_dir())
-      out.push_back({volumes::copies_folder(*root), "it says which host's data is the newest"});
+    if (const auto root = copier::Engine(config.engine.docker_socket).root_dir())
+      out.push_back({copier::copies_folder(*root), "it says which host's data is the newest"});
   for (const char* path : {"/run/kith", kInstallLock}) out.push_back({path, "until the next boot"});
   std::erase_if(out, [](const Leftover& one) { return access(one.what.c_str(), F_OK) != 0; });
   return out;
@@ -98,7 +98,7 @@ std::string leftovers_text(const Config& config, const Purge* purge) {
   for (const Leftover& one : own_folders(config)) {
     out += leftover_line(one);
     // The owner may have chosen a data_dir that has other files too.
-    if (volumes::split_path(one.what).second.find("kith") != std::string::npos)
+    if (copier::split_path(one.what).second.find("kith") != std::string::npos)
       own += " " + shell_word(one.what);
   }
   const auto all = find_leftovers(config, purge == nullptr ? nullptr : &purge->elsewhere());

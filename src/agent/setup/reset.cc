@@ -20,12 +20,12 @@
 #include "base/json_path.h"
 #include "cli/client.h"
 #include "cli/terminal.h"
+#include "copier/engine.h"
 #include "engine/docker/container_spec.h"
 #include "inplace/docker/gate.h"
 #include "io/http.h"
 #include "overlay/vxlan/engine_networks.h"
 #include "state/leave.h"
-#include "volumes/copier/engine.h"
 
 namespace kith::setup {
 namespace {
@@ -39,7 +39,7 @@ struct TaskContainer {
 
 Result<Json> list_labelled(const Config& config, const std::string& path, std::string_view label) {
   const std::string filter = R"({"label":[")" + std::string(label) + R"("]})";
-  const auto answer = volumes::Engine(config.engine.docker_socket)
+  const auto answer = copier::Engine(config.engine.docker_socket)
                           .ask("GET", path + "filters=" + percent_encode(filter));
   if (!answer)
     return fail("the containers cannot be listed: " + answer.error().message +
@@ -73,7 +73,7 @@ Result<std::map<std::string, TaskContainer>> task_containers(const Config& confi
 Result<size_t> disown_containers(const Config& config, bool stop_all) {
   const auto containers = task_containers(config);
   if (!containers) return fail(containers.error());
-  const auto docker = volumes::Engine(config.engine.docker_socket).with_timeout(kMaxHandover);
+  const auto docker = copier::Engine(config.engine.docker_socket).with_timeout(kMaxHandover);
   for (const auto& [id, container] : *containers) {
     const std::string path = "/containers/" + id;
     if (stop_all || container.on_overlay)
@@ -87,7 +87,7 @@ Result<size_t> disown_containers(const Config& config, bool stop_all) {
 }
 
 bool agent_has(const std::string& data_dir) {
-  const volumes::Fd lock(open((data_dir + "/lock").c_str(), O_RDONLY | O_CLOEXEC));
+  const copier::Fd lock(open((data_dir + "/lock").c_str(), O_RDONLY | O_CLOEXEC));
   return lock.get() >= 0 && flock(lock.get(), LOCK_SH | LOCK_NB) != 0;
 }
 

@@ -11,9 +11,9 @@
 #include "cli/projects/file_difference.h"
 #include "cli/projects/project_mounts.h"
 #include "cli/terminal.h"
+#include "copier/tree/files.h"
+#include "copier/trusted_path.h"
 #include "io/http.h"
-#include "volumes/tree/files.h"
-#include "volumes/trusted_path.h"
 
 namespace kith {
 namespace {
@@ -152,7 +152,7 @@ Status await_data_hosts(const AgentClient& agent, const std::string& name) {
 void judge_exposure(const std::string& host, const FileCheck& check,
                     std::vector<std::string>& refusals) {
   std::map<std::string, std::vector<std::string>> by_folder;
-  for (const std::string& path : check.exposed) by_folder[volumes::parent_of(path)].push_back(path);
+  for (const std::string& path : check.exposed) by_folder[copier::parent_of(path)].push_back(path);
   for (const auto& [folder, paths] : by_folder)
     refusals.push_back("other users of " + host + " could reach " + listed(paths) +
                        ", unlike here. To keep them out of that whole folder, run `chmod o-rwx " +
@@ -179,7 +179,7 @@ std::vector<std::string> check_project_files(const AgentClient& agent, const Pro
   std::vector<std::string> out;
   if (!force) out = outdated_files(agent, files);
   for (const std::string& path : files.bundle.data)
-    if (const auto real = volumes::trusted_path(path);
+    if (const auto real = copier::trusted_path(path);
         !real && real.error().code == ErrorCode::kInvalid &&
         std::ranges::count(files.published.data, path) == 0)
       out.push_back(real.error().message);

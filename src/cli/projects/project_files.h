@@ -1,7 +1,7 @@
 #pragma once
 
 // A protected project's Compose files, env files and mounted configuration, which the cluster keeps
-// on each of its data hosts: src/volumes/project/README.md.
+// on each of its data hosts: src/copier/project/README.md.
 
 #include <cstdint>
 #include <string>

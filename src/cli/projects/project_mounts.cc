@@ -4,10 +4,10 @@
 #include <array>
 
 #include "base/json_path.h"
+#include "copier/parents.h"
+#include "copier/project/file_io.h"
+#include "copier/tree/files.h"
 #include "state/host_paths.h"
-#include "volumes/parents.h"
-#include "volumes/project/file_io.h"
-#include "volumes/tree/files.h"
 
 namespace kith {
 namespace {
@@ -47,7 +47,7 @@ void add_bind_uses(const Json& spec, bool deployed, BindUses& uses) {
     use.written = use.written || field(mount, {"ReadOnly"}) != true;
     use.only_deployed = use.only_deployed && deployed;
     for (const std::string& name : {path, text_at(mount, "Target")})
-      use.copied = use.copied || copied.find(volumes::split_path(name).second + ",") != copied.npos;
+      use.copied = use.copied || copied.find(copier::split_path(name).second + ",") != copied.npos;
   }
 }
 
@@ -58,9 +58,9 @@ bool looks_like_configuration(const std::string& path, bool written, const FileT
                       return one.second.text().find('\0') != std::string::npos;
                     });
   if (tree.at(path).kind == ProjectFile::Kind::kFolder) {
-    const auto folder = volumes::open_root(path);
+    const auto folder = copier::open_root(path);
     return text && !written && folder &&
-           volumes::file_system_of(folder->get()) != volumes::FileSystem::kNetwork;
+           copier::file_system_of(folder->get()) != copier::FileSystem::kNetwork;
   }
   const auto ends_it = [&](std::string_view ending) { return path.ends_with(ending); };
   return !written || (text && std::ranges::any_of(kConfigEndings, ends_it));
@@ -89,7 +89,7 @@ class Gatherer {
 
   Result<FileBundle> run() {
     for (const std::string& path : stack_.read_files)
-      if (const auto tree = volumes::read_root(clean_path(path))) count(*tree);
+      if (const auto tree = copier::read_root(clean_path(path))) count(*tree);
     std::map<std::string, FileTree> configuration;
     for (const bool known : {true, false})
       for (const auto& [path, use] : binds_) {
@@ -139,7 +139,7 @@ class Gatherer {
   /// Nothing: it has become data.
   [[nodiscard]] std::optional<FileTree> known_mount(const std::string& path,
                                                     const BindUse& use) const {
-    const auto tree = volumes::read_root(path);
+    const auto tree = copier::read_root(path);
     const bool folder = file_at(before_.files, path).kind == ProjectFile::Kind::kFolder;
     if ((folder && use.written) ||
         (tree ? !fits(*tree, 1) : tree.error().code == ErrorCode::kTooLarge))
@@ -162,7 +162,7 @@ class Gatherer {
         (use.only_deployed && before_.version != 0) ||
         std::ranges::any_of(others_, written_by_others))
       return std::nullopt;
-    auto tree = volumes::read_root(path);
+    auto tree = copier::read_root(path);
     if (tree && fits(*tree, 2) && looks_like_configuration(path, use.written, *tree) &&
         check_bundle({.project = out_.project, .mounted = {path}, .files = *tree}))
       return std::move(*tree);
@@ -173,7 +173,7 @@ class Gatherer {
   [[nodiscard]] std::set<std::string> implied_files(const std::set<std::string>& used) const {
     std::set<std::string> out;
     for (const std::string_view name : kDefaultFiles)
-      out.insert(volumes::join_path(stack_.directory, name));
+      out.insert(copier::join_path(stack_.directory, name));
     if (std::ranges::find_first_of(out, used) == out.end()) out.clear();
     out.insert(clean_path(stack_.directory + "/.env"));
     return out;
@@ -189,7 +189,7 @@ class Gatherer {
     paths.insert(implied.begin(), implied.end());
     for (const std::string& path : paths) {
       if (is_copied(path) || coverage_.role_of(path, false) != MountRole::kData) continue;
-      auto tree = volumes::read_root(path);
+      auto tree = copier::read_root(path);
       if (!tree && used.contains(path))
         return fail(tree.error().message +
                     ". Copy it to the other hosts yourself, and run `kith protect --exclude " +
@@ -206,7 +206,7 @@ class Gatherer {
   void add_parents() {
     for (const auto* paths : {&out_.read, &out_.mounted, &out_.data})
       for (const std::string& path : *paths) {
-        out_.parents.merge(volumes::parents_of(path));
+        out_.parents.merge(copier::parents_of(path));
         for (const auto& [folder, like] : before_.parents)
           if (path_within(path, folder) || folder == path + "/..") out_.parents[folder] = like;
       }

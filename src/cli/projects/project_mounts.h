@@ -1,7 +1,7 @@
 #pragma once
 
 // Which of a project's bind mounts are configuration, and which are data:
-// src/volumes/project/README.md.
+// src/copier/project/README.md.
 
 #include "base/json.h"
 #include "compose/stack.h"

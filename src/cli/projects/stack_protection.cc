@@ -14,11 +14,11 @@
 #include "cli/report.h"
 #include "cli/table.h"
 #include "cli/terminal.h"
+#include "copier/sqlite_file.h"
 #include "inplace/gate_script.h"
 #include "io/http.h"
 #include "io/loop.h"
 #include "state/host_paths.h"
-#include "volumes/sqlite_file.h"
 
 namespace kith {
 namespace {
@@ -155,8 +155,7 @@ Result<std::vector<std::string>> StackProtection::assess(const Json& specs) {
   for (const Json& mount : plan_["mounts"]) {
     if (text_at(mount, "role") != "copied" || plan_["primary_is_here"] != true) continue;
     const std::string name = text_at(mount, "name");
-    if (name.starts_with('/') && volumes::is_sqlite_with_wal(name) &&
-        !names.contains(name + "-wal"))
+    if (name.starts_with('/') && copier::is_sqlite_with_wal(name) && !names.contains(name + "-wal"))
       refusals.push_back(text_at(mount, "shown") +
                          " is an SQLite database in WAL mode, so its latest commits are in a file "
                          "beside it that is not mounted. Mount a folder that holds the database");

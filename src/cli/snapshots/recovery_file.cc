@@ -11,7 +11,7 @@
 #include "cli/report.h"
 #include "cli/snapshots/snapshot_env.h"
 #include "cli/terminal.h"
-#include "volumes/tree/files.h"
+#include "copier/tree/files.h"
 
 namespace kith {
 namespace {
@@ -31,12 +31,12 @@ Status check_replaceable_recovery(const std::string& path, const Json& setting) 
 
 Status write_private_file(const std::string& path, const std::string& text) {
   std::string draft = path + ".XXXXXX";
-  const volumes::Fd file(mkostemp(draft.data(), O_CLOEXEC));
-  if (!file) return volumes::errno_fault("write", path);
-  if (volumes::write_at(file.get(), as_bytes(text), 0) && fsync(file.get()) == 0 &&
+  const copier::Fd file(mkostemp(draft.data(), O_CLOEXEC));
+  if (!file) return copier::errno_fault("write", path);
+  if (copier::write_at(file.get(), as_bytes(text), 0) && fsync(file.get()) == 0 &&
       std::rename(draft.c_str(), path.c_str()) == 0)
     return {};
-  const Status failed = volumes::errno_fault("write", path);
+  const Status failed = copier::errno_fault("write", path);
   unlink(draft.c_str());
   return failed;
 }

@@ -8,8 +8,8 @@
 
 #include "base/json_path.h"
 #include "cli/terminal.h"
+#include "copier/room.h"
 #include "io/http.h"
-#include "volumes/copier/room.h"
 
 namespace kith {
 namespace {
@@ -36,7 +36,7 @@ Result<std::string> private_empty_folder(const std::string& name) {
 
 Result<Json> fill_folder(const RestoreClient& client, const RestoreRecord& record,
                          const std::string& folder, int64_t bytes, int64_t files) {
-  volumes::Room room;
+  copier::Room room;
   Status fits = room.add(folder, bytes, files);
   if (fits) fits = room.check(record.path.empty() ? "snapshot " + record.snapshot : record.path);
   if (!fits)

@@ -14,8 +14,8 @@
 #include "cli/snapshots/snapshot_env.h"
 #include "cli/table.h"
 #include "cli/terminal.h"
+#include "copier/parents.h"
 #include "snapshots/restic/part_upload.h"
-#include "volumes/parents.h"
 
 namespace kith {
 namespace {
@@ -37,7 +37,7 @@ std::string snapshot_time(const Json& object, const char* key) {
 
 /// Creates it, but not in the place of a disk or share that is not mounted.
 Status prepare_repository_folder(const std::string& folder) {
-  if (Status mounted = volumes::check_parents(folder + "/config", {}); !mounted) return mounted;
+  if (Status mounted = copier::check_parents(folder + "/config", {}); !mounted) return mounted;
   (void)mkdir(folder.c_str(), 0700);  // the agent says if it is missing
   return {};
 }

@@ -3,6 +3,7 @@
 #include <algorithm>
 
 #include "base/json_path.h"
+#include "copier/tree/files.h"
 #include "inplace/docker/traits_reader.h"
 #include "inplace/provisions.h"
 #include "inplace/translation.h"
@@ -10,7 +11,6 @@
 #include "io/loop.h"
 #include "io/standby_marker.h"
 #include "state/host_paths.h"
-#include "volumes/tree/files.h"
 
 namespace kith::inplace {
 namespace {
@@ -19,7 +19,7 @@ constexpr size_t kAnonymousName = 64;
 constexpr const char* kNoImages = R"({"reference":["kith-no-such-image"]})";
 constexpr Duration kTraitsLast = std::chrono::seconds(5);
 
-Result<Json> docker_json(const volumes::Engine& engine, const std::string& target) {
+Result<Json> docker_json(const copier::Engine& engine, const std::string& target) {
   const auto body = engine.ask("GET", target);
   if (!body) return fail(body.error());
   Json json = Json::parse(*body, nullptr, false);
@@ -104,7 +104,7 @@ Status DockerState::read_containers() {
 
 std::string DockerState::stored_record(const std::string& container) {
   if (root_.empty()) root_ = engine.root_dir().value_or("");
-  return volumes::read_file(root_ + "/containers/" + container + "/config.v2.json").value_or("");
+  return copier::read_file(root_ + "/containers/" + container + "/config.v2.json").value_or("");
 }
 
 /// In the containerd store, each build has a new ID, and Docker drops the one that it replaces.

@@ -3,8 +3,8 @@
 #include <functional>
 #include <optional>
 
+#include "copier/engine.h"
 #include "inplace/sight.h"
-#include "volumes/copier/engine.h"
 
 namespace kith::inplace {
 
@@ -46,7 +46,7 @@ class DockerState {
 
   [[nodiscard]] const std::string& socket() const { return socket_; }
 
-  const volumes::Engine engine;
+  const copier::Engine engine;
   DockerView& view;
 
  private:

@@ -10,9 +10,9 @@
 #include <sstream>
 
 #include "base/json.h"
+#include "copier/tree/files.h"
 #include "inplace/docker/marks.h"
 #include "inplace/gate_place.h"
-#include "volumes/tree/files.h"
 
 namespace kith::inplace {
 namespace {
@@ -92,8 +92,7 @@ bool openrc_sets_dockers_path() {
 }
 
 bool has_openrc_path_file() {
-  return volumes::read_file(kOpenRcPathFile).value_or("").find(kOpenRcPathLine) !=
-         std::string::npos;
+  return copier::read_file(kOpenRcPathFile).value_or("").find(kOpenRcPathLine) != std::string::npos;
 }
 
 /// Docker's service needs containerd's if there is one, and restarts with it.
@@ -121,7 +120,7 @@ std::string bypass_advice(const Containerds& running) {
 }
 
 BootFacts read_boot_facts() {
-  const auto text = [](const std::string& path) { return volumes::read_file(path).value_or(""); };
+  const auto text = [](const std::string& path) { return copier::read_file(path).value_or(""); };
   BootFacts out{text("/proc/1/mountinfo"), text("/etc/fstab"), runs_openrc()};
   if (out.openrc) return out.docker_settings = text("/etc/conf.d/docker"), out;
   for (const std::string top :
@@ -166,7 +165,7 @@ std::string gate_obstacle() {
   if (gate_place_taken()) return taken_place_text();
   if (access(kGateFolder, W_OK) != 0) {
     const bool absent = errno == ENOENT;
-    const std::string fault = volumes::errno_fault("write to", kGateFolder).value().message;
+    const std::string fault = copier::errno_fault("write to", kGateFolder).value().message;
     return fault + (absent ? ". Create that folder, and run `kith install`"
                            : ". Run `kith install` for the current kith.service. If /usr is "
                              "read-only, first mount a folder of a disk there with a line in "
@@ -183,23 +182,23 @@ Status install_gate(const std::string& script) {
   if (script.empty())
     return !is_there(kGatePath) || unlink(kGatePath) == 0
                ? Status{}
-               : volumes::errno_fault("remove", kGatePath);
+               : copier::errno_fault("remove", kGatePath);
   // It names projects and paths. Another user's search of the PATH passes over it.
   constexpr mode_t kGateMode = S_IRWXU;
-  if (struct stat info{}; volumes::read_file(kGatePath).value_or("") == script &&
+  if (struct stat info{}; copier::read_file(kGatePath).value_or("") == script &&
                           stat(kGatePath, &info) == 0 && (info.st_mode & ALLPERMS) == kGateMode)
     return {};
   const std::string draft = kGateFolder + std::string("/.kith-gate");
-  if (Status written = volumes::replace_file(draft, script); !written) return written;
+  if (Status written = copier::replace_file(draft, script); !written) return written;
   if (chmod(draft.c_str(), kGateMode) != 0 ||
-      fsync(volumes::Fd(open(draft.c_str(), O_RDONLY | O_CLOEXEC)).get()) != 0 ||
+      fsync(copier::Fd(open(draft.c_str(), O_RDONLY | O_CLOEXEC)).get()) != 0 ||
       rename(draft.c_str(), kGatePath) != 0)
-    return volumes::errno_fault("install", kGatePath);
-  return volumes::sync_folder(kGateFolder);
+    return copier::errno_fault("install", kGatePath);
+  return copier::sync_folder(kGateFolder);
 }
 
 std::string installed_gate() {
-  return gate_place_taken() ? "" : volumes::read_file(kGatePath).value_or("");
+  return gate_place_taken() ? "" : copier::read_file(kGatePath).value_or("");
 }
 
 Status gate_units(const std::vector<GateRule>& rules, const std::string& docker_root) {
@@ -214,7 +213,7 @@ Status gate_converted(const ConvertedServices& services, const std::string& dock
   return install_gate(with_converted_section(std::move(script), converted_section(services)));
 }
 
-void remove_canary(const volumes::Engine& engine) {
+void remove_canary(const copier::Engine& engine) {
   const std::string name = kCanary;
   (void)engine.ask("DELETE", "/containers/" + name + "?force=1");
   (void)engine.ask("DELETE", "/images/" + name);
@@ -224,7 +223,7 @@ void remove_canary(const volumes::Engine& engine) {
 Status prove_gate(const DockerState& docker, const std::string& runtime) {
   constexpr size_t kEmptyArchive = 1024;
   const std::string name = kCanary;
-  const volumes::Engine& engine = docker.engine;
+  const copier::Engine& engine = docker.engine;
   remove_canary(engine);
   mark(kInPlaceRun, name);
   auto step =

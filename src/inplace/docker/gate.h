@@ -29,6 +29,6 @@ constexpr const char* kOpenRcPathLine =
 /// Fails unless the gate refuses a container under that runtime. Empty: Docker's default.
 [[nodiscard]] Status prove_gate(const DockerState& docker, const std::string& runtime);
 /// The container and the image of a proof, if Docker has them.
-void remove_canary(const volumes::Engine& engine);
+void remove_canary(const copier::Engine& engine);
 
 }  // namespace kith::inplace

@@ -10,6 +10,8 @@
 #include <future>
 
 #include "base/json_path.h"
+#include "copier/places.h"
+#include "copier/tree/files.h"
 #include "inplace/docker/gate.h"
 #include "inplace/docker/injected_files.h"
 #include "inplace/docker/marks.h"
@@ -18,8 +20,6 @@
 #include "io/in_parallel.h"
 #include "io/loop.h"
 #include "state/in_place_json.h"
-#include "volumes/copier/places.h"
-#include "volumes/tree/files.h"
 
 namespace kith::inplace {
 namespace {
@@ -52,7 +52,7 @@ std::string definition_file(const StorageItem& item) {
 /// It sends nothing.
 bool can_bind(const std::string& address) {
   const auto binds = [](int family, const auto& place) {
-    const volumes::Fd probe(socket(family, SOCK_STREAM | SOCK_CLOEXEC, 0));
+    const copier::Fd probe(socket(family, SOCK_STREAM | SOCK_CLOEXEC, 0));
     return bind(probe.get(), reinterpret_cast<const sockaddr*>(&place), sizeof place) == 0;
   };
   sockaddr_in v4{};
@@ -64,7 +64,7 @@ bool can_bind(const std::string& address) {
 }
 
 bool host_shuts_down() {
-  if (volumes::read_file("/run/openrc/softlevel").value_or("").starts_with("shutdown")) return true;
+  if (copier::read_file("/run/openrc/softlevel").value_or("").starts_with("shutdown")) return true;
   if (!is_there("/run/systemd/system")) return false;
   const auto end = run_command({"systemctl", "is-system-running"});
   return end && end->output.starts_with("stopping");
@@ -79,13 +79,13 @@ Status link_definitions(const std::string& data_dir) {
   const std::string folder = data_dir + "/definitions";
   std::error_code shows_below;
   if (mkdir(folder.c_str(), 0700) != 0 && errno != EEXIST)
-    return volumes::errno_fault("create", folder);
+    return copier::errno_fault("create", folder);
   if (std::filesystem::read_symlink(kDefinitionsLink, shows_below) == folder) return {};
   std::filesystem::create_directories(kInPlaceRun, shows_below);
   (void)unlink(kDefinitionsLink);
   return symlink(folder.c_str(), kDefinitionsLink) == 0
              ? Status{}
-             : volumes::errno_fault("create", kDefinitionsLink);
+             : copier::errno_fault("create", kDefinitionsLink);
 }
 
 HostKeeper::HostKeeper(const std::string& docker_socket, Site site, Listeners listeners)
@@ -94,7 +94,7 @@ HostKeeper::HostKeeper(const std::string& docker_socket, Site site, Listeners li
       keeper_(site_),
       docker_(docker_socket, sight_.docker, site_.address) {
   if (auto read = from_json_text<decltype(stored_)>(
-          volumes::read_file(site_.data_dir + "/in-place.json").value_or(""), "in-place.json"))
+          copier::read_file(site_.data_dir + "/in-place.json").value_or(""), "in-place.json"))
     stored_ = std::move(*read);
 }
 
@@ -145,7 +145,7 @@ Status HostKeeper::perform(const Look& look) {
     sight_.images[image.key] = !id->empty();
   }
   for (const StorageItem& item : look.definitions) {
-    const auto text = volumes::read_file(definition_file(item));
+    const auto text = copier::read_file(definition_file(item));
     sight_.definitions.insert_or_assign(item,
                                         text ? definition_from_json(*text) : fail(text.error()));
   }
@@ -193,30 +193,30 @@ Status HostKeeper::perform(const SetMark& effect) {
   if (!effect.present && effect.kind == UnitMarks::Kind::kFresh)
     unmark(lasting_fresh(site_, effect.unit), effect.name);
   if (!effect.present || mark(folder, effect.name)) return {};
-  return volumes::errno_fault("write to", folder);
+  return copier::errno_fault("write to", folder);
 }
 
 Status HostKeeper::perform(const StoreDefinition& effect) {
   const std::string path = definition_file(effect.item);
-  return effect.definition ? volumes::replace_file(path, to_json(*effect.definition))
-                           : volumes::remove_tree(path);
+  return effect.definition ? copier::replace_file(path, to_json(*effect.definition))
+                           : copier::remove_tree(path);
 }
 
 Status HostKeeper::perform(const SetClearance& effect) {
   const UnitFiles files = UnitFiles::of(effect.item);
   const std::string path = files.clearance(effect.item);
-  if (!effect.clearance) return volumes::remove_tree(path);
+  if (!effect.clearance) return copier::remove_tree(path);
   Clearance next = *effect.clearance;
-  next.serial = volumes::random_number();
+  next.serial = copier::random_number();
   std::error_code shows_below;
   std::filesystem::create_directories(files.top, shows_below);
-  return volumes::replace_file(path, to_json(next));
+  return copier::replace_file(path, to_json(next));
 }
 
 Status HostKeeper::perform(const Commit& effect) {
   if (effect.memory != stored_)
     if (Status written =
-            volumes::replace_file(site_.data_dir + "/in-place.json", json_text(effect.memory));
+            copier::replace_file(site_.data_dir + "/in-place.json", json_text(effect.memory));
         !written)
       return written;
   stored_ = effect.memory;
@@ -231,8 +231,8 @@ Status HostKeeper::perform(const RemovePermit& effect) {
 Status HostKeeper::perform(const RemoveMarks& effect) {
   sight_.marks.erase(effect.unit);
   sight_.clearances.clear();
-  (void)volumes::remove_tree(lasting_fresh(site_, effect.unit));
-  return volumes::remove_tree(UnitFiles(effect.unit).top);
+  (void)copier::remove_tree(lasting_fresh(site_, effect.unit));
+  return copier::remove_tree(UnitFiles(effect.unit).top);
 }
 
 Status HostKeeper::perform(const Remove& effect) {
@@ -250,7 +250,7 @@ Status HostKeeper::perform(const Create& effect) {
 
 Status HostKeeper::perform(const Start& effect) {
   const std::vector<std::string>& ids = effect.containers;
-  const volumes::Engine patient = docker_.engine.with_timeout(kLongestStart);
+  const copier::Engine patient = docker_.engine.with_timeout(kLongestStart);
   std::vector<std::string> errors(ids.size());
   in_parallel(ids.size(), [&](size_t i) {
     if (const auto started = patient.ask("POST", "/containers/" + ids[i] + "/start"); !started)

@@ -9,11 +9,11 @@
 
 #include "base/json_path.h"
 #include "base/time_text.h"
+#include "copier/tree/files.h"
 #include "inplace/compose_text.h"
 #include "io/http_client.h"
 #include "io/loop.h"
 #include "state/host_paths.h"
-#include "volumes/tree/files.h"
 
 namespace kith::inplace {
 namespace {
@@ -127,7 +127,7 @@ Result<std::vector<std::string>> injected_files(const DockerState& docker,
                                                 const Inspected& container) {
   std::vector<std::string> out;
   const ComposeText text(container.compose_files, [](const std::string& path) {
-    const auto read = volumes::read_file(path);
+    const auto read = copier::read_file(path);
     return read ? std::optional(*read) : std::nullopt;
   });
   if (!text.may_inject()) return out;  // listing a container's changes is slow
@@ -149,7 +149,7 @@ Result<std::vector<std::string>> injected_files(const DockerState& docker,
     const auto archive = docker.engine.with_timeout(kLookTimeout).ask("GET", target);
     if (!archive && archive.error().code != ErrorCode::kNotFound) return fail(archive.error());
     if (const std::string whole =
-            rooted(archive.value_or(""), volumes::split_path(path.substr(1)).first);
+            rooted(archive.value_or(""), copier::split_path(path.substr(1)).first);
         !whole.empty())
       out.push_back(to_base64(as_bytes(whole)));
   }

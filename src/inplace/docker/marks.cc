@@ -5,14 +5,14 @@
 
 #include <filesystem>
 
-#include "volumes/tree/files.h"
+#include "copier/tree/files.h"
 
 namespace kith::inplace {
 
 std::set<std::string> marks_in(const std::string& folder, bool cut) {
   std::set<std::string> out;
-  if (const auto opened = volumes::open_root(folder))
-    (void)volumes::each_name(opened->get(), [&](std::string_view name) {
+  if (const auto opened = copier::open_root(folder))
+    (void)copier::each_name(opened->get(), [&](std::string_view name) {
       out.emplace(cut ? name.substr(0, name.find('.')) : name);
       return Status{};
     });
@@ -23,7 +23,7 @@ bool mark(const std::string& folder, const std::string& name) {
   std::error_code shows_below;
   std::filesystem::create_directories(folder, shows_below);
   return bool(
-      volumes::Fd(open((folder + "/" + name).c_str(), O_WRONLY | O_CREAT | O_CLOEXEC, 0600)));
+      copier::Fd(open((folder + "/" + name).c_str(), O_WRONLY | O_CREAT | O_CLOEXEC, 0600)));
 }
 
 void unmark(const std::string& folder, const std::string& name) {

@@ -12,25 +12,25 @@
 #include <mutex>
 #include <thread>
 
+#include "copier/mounts.h"
+#include "copier/parents.h"
+#include "copier/sqlite_file.h"
+#include "copier/tree/files.h"
+#include "copier/tree/root.h"
 #include "io/standby_marker.h"
 #include "state/host_paths.h"
-#include "volumes/copier/mounts.h"
-#include "volumes/parents.h"
-#include "volumes/sqlite_file.h"
-#include "volumes/tree/files.h"
-#include "volumes/tree/root.h"
 
 namespace kith::inplace {
 namespace {
 
 /// By /etc/fstab, or by an empty folder where disks are usually mounted.
 bool lacks_disk(const std::string& path) {
-  std::string above = volumes::parent_of(path);
+  std::string above = copier::parent_of(path);
   for (std::error_code gone; above.size() > 1 && !std::filesystem::exists(above, gone);)
-    above = volumes::parent_of(above);
-  return !volumes::check_fstab(path) ||
+    above = copier::parent_of(above);
+  return !copier::check_fstab(path) ||
          ((path_within(above, "/mnt") || path_within(above, "/media")) &&
-          volumes::mount_above(above + "/").empty() && volumes::is_bare(above));
+          copier::mount_above(above + "/").empty() && copier::is_bare(above));
 }
 
 /// Standby copies, kept copies and work folders lie beside the data.
@@ -43,23 +43,23 @@ bool is_owners(const std::filesystem::path& path) {
 /// Btrfs has a number too, but unless it is a mount point, it goes missing only by a deletion.
 std::string file_system_top(std::string path) {
   struct stat own {};
-  while (stat(path.c_str(), &own) != 0 && path != "/") path = volumes::parent_of(path);
+  while (stat(path.c_str(), &own) != 0 && path != "/") path = copier::parent_of(path);
   std::error_code gone;
   if (std::string real = std::filesystem::canonical(path, gone); !gone) path = std::move(real);
   constexpr ino_t kSubvolumeTop = 256;
-  for (struct stat above{}; path != "/" && stat(volumes::parent_of(path).c_str(), &above) == 0;
-       own = above, path = volumes::parent_of(path))
-    if (above.st_dev != own.st_dev && (own.st_ino != kSubvolumeTop || volumes::is_mounted(path)))
+  for (struct stat above{}; path != "/" && stat(copier::parent_of(path).c_str(), &above) == 0;
+       own = above, path = copier::parent_of(path))
+    if (above.st_dev != own.st_dev && (own.st_ino != kSubvolumeTop || copier::is_mounted(path)))
       break;
   return path;
 }
 
 /// What cannot be measured counts as large.
 bool is_large(const std::string& path) {
-  const auto root = volumes::open_tree(path);
-  volumes::TreeSize size;
-  return !root || !volumes::Finder(*root).walk([&](const std::string& inner,
-                                                   const volumes::Name& name) {
+  const auto root = copier::open_tree(path);
+  copier::TreeSize size;
+  return !root || !copier::Finder(*root).walk([&](const std::string& inner,
+                                                  const copier::Name& name) {
     size.add(inner, name.info);
     return size.bytes > kSmallBytes || size.names > kSmallNames ? fail("it is large") : Status{};
   });
@@ -68,7 +68,7 @@ bool is_large(const std::string& path) {
 /// It looks at no mount, since that may hang.
 std::vector<std::string> disks_in(const std::string& folder, dev_t device) {
   std::set<std::string> out;
-  for (const std::string& point : volumes::mounts_inside(folder))
+  for (const std::string& point : copier::mounts_inside(folder))
     if (is_owners(point.substr(0, point.find('/')))) out.insert(folder + "/" + point);
   struct statfs kind {};
   if (statfs(folder.c_str(), &kind) != 0 || static_cast<uint32_t>(kind.f_type) != BTRFS_SUPER_MAGIC)
@@ -115,10 +115,10 @@ PathFacts look_at(const PathQuestion& question, int entry_events) {
       }
     }
   if (out.kind == kFile && question.detail == PathQuestion::Detail::kText)
-    out.text = volumes::read_file(path).value_or("");
+    out.text = copier::read_file(path).value_or("");
   out.sqlite = out.kind == kFile && question.detail == PathQuestion::Detail::kDatabase &&
-               volumes::is_sqlite(path);
-  out.sqlite_with_wal = out.sqlite && volumes::is_sqlite_with_wal(path);
+               copier::is_sqlite(path);
+  out.sqlite_with_wal = out.sqlite && copier::is_sqlite_with_wal(path);
   return out;
 }
 
@@ -135,7 +135,7 @@ struct PathLooks::Shared {
   std::mutex mutex;
   std::condition_variable progressed;
   std::multiset<std::string> hung;
-  volumes::Fd entry_events;
+  copier::Fd entry_events;
 
   void work(LookBatch& batch) {
     for (std::unique_lock lock(mutex); !batch.open.empty(); progressed.notify_all()) {
@@ -143,7 +143,7 @@ struct PathLooks::Shared {
       PathFacts facts{PathFacts::Kind::kSilent};
       if (std::ranges::none_of(hung, [&](auto& one) { return path_within(question.path, one); })) {
         if (question.detail == PathQuestion::Detail::kEntries && !entry_events)
-          entry_events = volumes::Fd(inotify_init1(IN_NONBLOCK | IN_CLOEXEC));
+          entry_events = copier::Fd(inotify_init1(IN_NONBLOCK | IN_CLOEXEC));
         const int events = entry_events.get();
         lock.unlock();
         facts = look_at(question, events);

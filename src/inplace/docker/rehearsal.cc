@@ -5,11 +5,11 @@
 #include <algorithm>
 
 #include "base/json_path.h"
+#include "copier/places.h"
+#include "copier/tree/files.h"
 #include "inplace/docker/marks.h"
 #include "io/http.h"
 #include "io/in_parallel.h"
-#include "volumes/copier/places.h"
-#include "volumes/tree/files.h"
 
 namespace kith::inplace {
 namespace {
@@ -23,7 +23,7 @@ constexpr std::string_view kDockerSays = "Docker: ";
 }  // namespace
 
 Status Rehearsal::make(const Trial& trial) const {
-  const std::string name = kRehearsalName + ("-" + std::to_string(volumes::random_number()));
+  const std::string name = kRehearsalName + ("-" + std::to_string(copier::random_number()));
   const bool container = trial.kind == Trial::Kind::kContainer;
   Json request = Json::parse(trial.request, nullptr, false);
   if (!container) request["Name"] = name;
@@ -66,7 +66,7 @@ TrialAnswers Rehearsal::perform(const std::set<Trial>& trials,
   const bool earlier = has_remains();
   if (earlier) clean_up(false);
   // With a full data_dir, an answer matters more than the remains of a kill.
-  (void)volumes::replace_file(notice_, "");
+  (void)copier::replace_file(notice_, "");
   TrialAnswers out = attempt(trials, yields);
   // A prune may have taken the image away meanwhile.
   std::set<Trial> refused;

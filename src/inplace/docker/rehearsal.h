@@ -2,8 +2,8 @@
 
 #include <atomic>
 
+#include "copier/engine.h"
 #include "inplace/trials.h"
-#include "volumes/copier/engine.h"
 
 namespace kith::inplace {
 
@@ -27,7 +27,7 @@ class Rehearsal {
                                      const std::atomic<bool>& yields) const;
   [[nodiscard]] Status make(const Trial& trial) const;
 
-  const volumes::Engine engine_;
+  const copier::Engine engine_;
   const std::string notice_;  ///< the file for `has_remains`
 };
 

@@ -12,8 +12,8 @@
 #include <sstream>
 
 #include "base/json_path.h"
+#include "copier/tree/files.h"
 #include "engine/docker/host_devices.h"
-#include "volumes/tree/files.h"
 
 namespace kith::inplace {
 namespace {
@@ -26,7 +26,7 @@ constexpr int kWidestRouteBits = 8;
 
 std::string first_line_of(std::initializer_list<const char*> files) {
   for (const char* file : files)
-    if (const std::string all = volumes::read_file(file).value_or(""); !all.empty())
+    if (const std::string all = copier::read_file(file).value_or(""); !all.empty())
       return all.substr(0, all.find('\n'));
   return {};
 }
@@ -84,7 +84,7 @@ void read_cards(HostTraits& out) {
   }
   freeifaddrs(list);
   // Lines such as `eth0.20 | 20 | eth0`.
-  std::istringstream vlans(volumes::read_file("/proc/net/vlan/config").value_or(""));
+  std::istringstream vlans(copier::read_file("/proc/net/vlan/config").value_or(""));
   for (std::string line; std::getline(vlans, line);) {
     std::ranges::replace(line, '|', ' ');
     std::istringstream words(line);
@@ -97,7 +97,7 @@ void read_cards(HostTraits& out) {
 void read_routes(HostTraits& out) {
   out.routes.clear();
   out.main_card.clear();
-  std::istringstream table(volumes::read_file("/proc/net/route").value_or(""));
+  std::istringstream table(copier::read_file("/proc/net/route").value_or(""));
   for (std::string line; std::getline(table, line);) {
     std::istringstream words(line);
     std::string card;
@@ -119,7 +119,7 @@ void read_routes(HostTraits& out) {
 
 }  // namespace
 
-Status read_engine_traits(const volumes::Engine& engine, HostTraits& out) {
+Status read_engine_traits(const copier::Engine& engine, HostTraits& out) {
   const auto body = engine.ask("GET", "/info");
   if (!body) return fail(body.error());
   const Json info = Json::parse(*body, nullptr, false);
@@ -138,7 +138,7 @@ Status read_engine_traits(const volumes::Engine& engine, HostTraits& out) {
     if (const auto base = Ipv4Prefix::parse(text_at(pool, "Base"))) out.pools.push_back(*base);
   // Docker's API does not tell them. The file counts only if Docker has its driver from there.
   const Json file =
-      Json::parse(volumes::read_file("/etc/docker/daemon.json").value_or(""), nullptr, false);
+      Json::parse(copier::read_file("/etc/docker/daemon.json").value_or(""), nullptr, false);
   const std::string driver = text_at(file, "log-driver");
   out.log_options.clear();
   if (out.log_driver == (driver.empty() ? "json-file" : driver))

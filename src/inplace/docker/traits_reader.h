@@ -1,12 +1,12 @@
 #pragma once
 
+#include "copier/engine.h"
 #include "inplace/host_traits.h"
-#include "volumes/copier/engine.h"
 
 namespace kith::inplace {
 
 /// The members that Docker tells. This makes Docker start some programs, so it is not cheap.
-[[nodiscard]] Status read_engine_traits(const volumes::Engine& engine, HostTraits& out);
+[[nodiscard]] Status read_engine_traits(const copier::Engine& engine, HostTraits& out);
 
 /// The members that the kernel tells. `socket`: Docker's.
 void read_kernel_traits(const std::string& socket, HostTraits& out);

@@ -9,7 +9,7 @@
 namespace kith {
 
 /// Gives this host's copier the files of the projects that it has a part in, publishes the edits
-/// of mounted ones, and holds tasks until theirs are current: src/volumes/project/README.md.
+/// of mounted ones, and holds tasks until theirs are current: src/copier/project/README.md.
 class FilesController final : public Controller {
  public:
   /// Between two versions of a project that this host publishes by itself.

@@ -1,0 +1,40 @@
+#include "copier/messages.h"
+
+#include "state/copies_json.h"
+#include "state/in_place.h"
+
+namespace kith::copier {
+
+KITH_JSON_ENUM(Message::Kind, kDone)
+KITH_JSON_WITH_KEY(Message, at_own_path, "in_place", kind, text, items, copies, bytes, round, exact,
+                   lasting, bases, last, manifests, digests, patched, kept, parents, parts, set,
+                   keep, behind, apart, stream, no_room, arrivals, names, changed, whiteouts,
+                   must_follow, exposure)
+
+std::string encode(const Message& message) {
+  return json_text(message);
+}
+
+Result<Message> decode_message(std::string_view text) {
+  auto message = from_json_text<Message>(text, "a copier's message");
+  if (!message) return message;
+  const size_t count = message->items.size();
+  const auto fits = [&](const auto& list, bool needed) {
+    return list.size() == count || (list.empty() && !needed);
+  };
+  const auto impossible = [](int64_t bytes) { return bytes < 0 || bytes > int64_t{1} << 56; };
+  using enum Message::Kind;
+  const Message::Kind kind = message->kind;
+  if (count > kMaxInPlaceItems || !fits(message->copies, kind == kOffer || kind == kCommit) ||
+      !fits(message->bytes, kind == kSizes) || !fits(message->bases, false) ||
+      !fits(message->digests, false) || impossible(message->patched) ||
+      !fits(message->names, false) || !fits(message->changed, false) ||
+      !fits(message->whiteouts, false) || std::ranges::any_of(message->changed, impossible) ||
+      std::ranges::any_of(message->names,
+                          [](int64_t names) { return names < 0 || names > int64_t{1} << 40; }) ||
+      std::ranges::any_of(message->bytes, impossible))
+    return fail(ErrorCode::kInvalid, "a copier's message: its lists do not match");
+  return message;
+}
+
+}  // namespace kith::copier

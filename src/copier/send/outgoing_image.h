@@ -1,0 +1,71 @@
+#pragma once
+
+#include "copier/send/lag_cause.h"
+#include "copier/send/send_connection.h"
+#include "copier/send/zfs_snapshots.h"
+
+namespace kith::copier {
+
+/// Takes the image of one round, and sends it as it is read.
+class OutgoingImage final : public OpSink, public InstantImager::Owner {
+ public:
+  /// `first`: of its connection.
+  OutgoingImage(SendState& state, SendConnection& connection, bool first);
+  ~OutgoingImage() override;
+
+  [[nodiscard]] Result<Changes::Moved> look(Sources sources) { return imager_.look(sources); }
+  /// Until the standby has it. From `overdue` on it accepts a long pause. `last`: of a handover.
+  [[nodiscard]] Status send(Instant overdue, bool last);
+  /// Of a move: one pass, which is of no instant.
+  [[nodiscard]] Status send_loosely(Sources sources);
+
+  /// Of the services, so far.
+  [[nodiscard]] Duration pause() const { return pause_; }
+  /// The standby gets no newer image before `until`.
+  void show_lag_cause(Instant until);
+
+ private:
+  // OpSink
+  Status put(const Op& op) override;
+  Status progress(int64_t bytes) override;
+
+  // InstantImager::Owner
+  Status attempt(bool sends) override;
+  Result<std::vector<std::string>> writers() override { return items_.writers.freezers(); }
+  Result<OpenFiles> open_files() override { return items_.writers.open_files(); }
+  Result<bool> taken(Instant at) override;
+  Status sleep(Duration time) override;
+  bool accepts_race(uint8_t item) override;
+  [[nodiscard]] Duration longest_pause() const override { return max_freeze_ * 9 / 10; }
+  std::string refuse_pause() override;
+  [[nodiscard]] bool has_snapshots() const override { return true; }
+  Result<std::unique_ptr<Snapshots>> snapshots(Sources sources) override {
+    return prepare_zfs_snapshots(job_.host.places.folder(), sources);
+  }
+  std::string torn(const Source& source) override;
+  void failed_at(uint8_t item) override { connection_.setback.item = item; }
+  void frozen(const std::vector<std::string>& /*writers*/) override { frozen_ = true; }
+  void paused(Duration time) override;
+
+  void confirm(Sources sources, bool last);
+  [[nodiscard]] Status take(Sources sources, Instant overdue);
+  [[nodiscard]] BacklogMeter::Work next_work() const;
+  void announce_pass(Message& mark);
+  [[nodiscard]] Status make_room();
+
+  SendState& state_;
+  Assignment& job_;
+  SentItems& items_;
+  SendConnection& connection_;
+  const bool first_;
+  const Instant begun_ = read_now().mono;
+  InstantImager imager_;
+  LagCause lag_cause_;
+  Sources unswept_;                             ///< until the first pass of a connection
+  Duration max_freeze_ = job_.host.max_freeze;  ///< of the present try
+  Duration pause_{};
+  bool frozen_ = false;        ///< nothing may wait for the network meanwhile
+  bool awaits_pause_ = false;  ///< it was refused one, and goes on
+};
+
+}  // namespace kith::copier
