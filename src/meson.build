@@ -7,7 +7,7 @@ inc = include_directories('.')
 light = get_option('buildtype') == 'release' and get_option('optimization') != '0' and not get_option('defects') ? ['optimization=1'] : []
 
 foreach folder : ['base', 'io', 'gossip', 'membership', 'lease', 'state', 'placement', 'failover', 'schedules', 'overlay', 'engine', 'copier',
-                  'report', 'history', 'alerts', 'snapshots', 'projects', 'inplace', 'cluster', 'snapshots/restic', 'alerts/delivery', 'node', 'api', 'dashboard',
+                  'report', 'history', 'alerts', 'snapshots', 'projects', 'protected_host', 'cluster', 'snapshots/restic', 'alerts/delivery', 'node', 'api', 'dashboard',
                   'compose', 'cli', 'agent', 'agent/setup']
   subdir(folder)
 endforeach
@@ -22,7 +22,7 @@ libraries = {
   'state': [state_sources, [], [json, msgpack, sodium, sqlite]],
   'placement': [placement_sources + failover_sources, [], []],
   'plans': [overlay_plan_sources + overlay_names_sources + plan_sources, light, []],
-  'projects': [snapshots_sources + projects_sources + inplace_sources + report_sources + history_sources, waiting, [json]],
+  'projects': [snapshots_sources + projects_sources + protected_host_sources + report_sources + history_sources, waiting, [json]],
   'node': [node_sources, light, [json]],
   'compose': [compose_sources, light, [json, yaml]],
   'netlink': [netlink_sources, light, []],
@@ -32,7 +32,7 @@ libraries = {
   'volume_tree': [tree_sources, [], [sqlite, xxhash, threads]],
   'copier': [copier_sources, waiting, [uv, json, sodium, threads]],
   'reporting': [alerts_sources + alert_delivery_sources + cluster_sources + dashboard_sources, waiting, [uv, json, sodium, threads]],
-  'data_drivers': [restic_sources + inplace_docker_sources, waiting, [uv, json, threads]],
+  'data_drivers': [restic_sources + protected_host_docker_sources, waiting, [uv, json, threads]],
   'api': [api_sources, waiting, [uv, json, threads]],
   'cli': [cli_sources, waiting, [uv, json, cli11, threads]],
   'config': [config_sources, light, [uv, yaml, threads]],

@@ -27,20 +27,20 @@ MAY_INCLUDE = {
     "alerts": {"base", "state", "placement", "failover", "report"},
     "snapshots": {"base", "state", "placement", "failover", "report", "schedules"},
     "projects": {"base", "state", "placement", "failover", "engine", "overlay", "report", "schedules", "snapshots"},
-    "inplace": {"base", "state", "failover", "projects"},
+    "protected_host": {"base", "state", "failover", "projects"},
     "cluster": {"base", "io", "state", "placement", "failover", "report", "projects"},
-    "node": EVERYTHING - {"io", "cluster", "api"} | {"inplace"},
+    "node": EVERYTHING - {"io", "cluster", "api"} | {"protected_host"},
     "api": EVERYTHING - {"api"},
     "dashboard": {"base", "io", "gossip", "state", "placement", "failover", "engine", "report", "projects", "cluster", "api"},
     "compose": {"base"},
     "copier": {"base", "io", "gossip", "state"},
-    "cli": {"base", "io", "report", "projects", "cluster", "api", "compose", "inplace", "copier"} | UNATTENDED,
-    "agent": EVERYTHING | {"cli", "dashboard", "inplace", "node", "copier"},
+    "cli": {"base", "io", "report", "projects", "cluster", "api", "compose", "protected_host", "copier"} | UNATTENDED,
+    "agent": EVERYTHING | {"cli", "dashboard", "protected_host", "node", "copier"},
 }
 # What a feature's driver may include beside what its core may.
 FEATURE_DRIVERS = {
     "alerts/delivery": {"io", "projects", "cluster"},
-    "inplace/docker": {"io", "copier"},
+    "protected_host/docker": {"io", "copier"},
     "snapshots/restic": {"io", "engine", "projects", "cluster"},
 }
 
@@ -54,7 +54,7 @@ SINGLE |= {("cli", f'#include "state/{name}.h"') for name in ("schedule_labels",
 # The import predicts what the agents make of Swarm's constraints, templates and mounts.
 SINGLE |= {("cli", f'#include "{name}.h"') for name in ("placement/constraint", "placement/view", "engine/go_template", "state/shared_writer")}
 # Both drivers of Docker read a host's devices.
-SINGLE |= {("inplace", '#include "engine/docker/host_devices.h"')}
+SINGLE |= {("protected_host", '#include "engine/docker/host_devices.h"')}
 # A network of the cluster may have a suffix in Docker.
 SINGLE |= {(folder, '#include "overlay/plan/engine_name.h"') for folder in ("engine", "cli")}
 # The fencing watchdog drops a container's packets.
@@ -63,7 +63,7 @@ SINGLE |= {("engine", f'#include "overlay/nat/{name}.h"') for name in ("nft_batc
 # A core takes (input, now) and returns effects: no sockets, clocks, files, threads, chance of its own.
 # Subfolders count by themselves: engine/docker is a driver.
 CORES = ("gossip", "lease", "membership", "placement", "failover", "engine", "overlay/plan", "report", "state", "projects",
-         "projects/hosts", "projects/operations", "inplace", "history", *UNATTENDED)
+         "projects/hosts", "projects/operations", "protected_host", "history", *UNATTENDED)
 # All of node/ is a core too. The exception in state/ is the SQLite driver.
 DRIVERS = {"state/persist.cc", "state/persist.h"}
 WORLD = re.compile(r'#include <(uv\.h|thread|mutex|fstream|iostream|random|filesystem|spdlog/.*|sys/socket\.h|unistd\.h)>'

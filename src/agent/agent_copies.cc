@@ -2,7 +2,7 @@
 
 #include <utility>
 
-#include "inplace/docker/host_keeper.h"
+#include "protected_host/docker/host_keeper.h"
 #include "snapshots/restore_record.h"
 #include "state/action_record.h"
 
@@ -42,7 +42,7 @@ AgentCopies::AgentCopies(Loop& loop, Node& node, const Config& config, const Ide
 void AgentCopies::stage(const std::string& id, std::vector<DataTree> trees, StageOrder order,
                         std::function<void(Result<Staging>)> done) {
   if (std::ranges::any_of(trees, is_definition, &DataTree::item))
-    if (const Status linked = inplace::link_definitions(data_dir_); !linked)
+    if (const Status linked = protected_host::link_definitions(data_dir_); !linked)
       return done(fail(linked.error()));
   data_.stage(id, std::move(trees), std::move(order), std::move(done));
 }

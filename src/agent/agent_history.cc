@@ -2,7 +2,7 @@
 
 #include <functional>
 
-#include "agent/inplace/agent_in_place.h"
+#include "agent/protected_host/agent_in_place.h"
 #include "node/node.h"
 
 namespace kith {

@@ -195,7 +195,7 @@ class Cluster : public ClusterReader {
     done(fail(ErrorCode::kInvalid, "this host runs no containers. Run that on a Docker host"));
   }
 
-  /// `request`: an inplace::RehearsalRequest. Gives this host's verdicts, in the same way.
+  /// `request`: an protected_host::RehearsalRequest. Gives this host's verdicts, in the same way.
   virtual void rehearse(const std::string& /*request*/, const Created& done) {
     done(fail(ErrorCode::kInvalid, "this host runs no containers"));
   }

@@ -25,7 +25,7 @@ constexpr size_t kMaxClosedBytes = 2048;
 /// Above this, those without a copy are forgotten.
 constexpr size_t kMaxPrivacyRecords = 2 * kMaxInPlaceItems;
 
-// The fields of inplace/definition.h that say which paths containers use.
+// The fields of protected_host/definition.h that say which paths containers use.
 struct DefinedContainer {
   std::map<StorageItem, bool> mounts;
 };

@@ -58,9 +58,9 @@ void ConvertedRules::find_members(const Catalog& catalog) {
       members_[name] = project->second.directory;
 }
 
-inplace::ConvertedServices ConvertedRules::of(const NodeId& self, const Catalog& catalog) {
+protected_host::ConvertedServices ConvertedRules::of(const NodeId& self, const Catalog& catalog) {
   find_members(catalog);
-  inplace::ConvertedServices out;
+  protected_host::ConvertedServices out;
   if (members_.empty()) return out;
   auto tasks = services_here(self, catalog);
   for (const auto& [name, directory] : members_) {

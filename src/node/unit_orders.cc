@@ -13,7 +13,7 @@
 namespace kith {
 namespace {
 
-using inplace::UnitOrder;
+using protected_host::UnitOrder;
 using UnitGoal = UnitOrder::Goal;
 
 void follow_task(const UnitOrderInput& in, const std::string& unit, UnitOrder& order) {

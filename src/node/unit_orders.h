@@ -2,8 +2,8 @@
 
 // What the plan of each unit means for this host's keeper.
 
-#include "inplace/orders.h"
 #include "node/store/catalog.h"
+#include "protected_host/orders.h"
 #include "snapshots/restore_record.h"
 
 namespace kith {
@@ -32,11 +32,12 @@ struct UnitOrderInput {
   bool synced;
   const std::map<std::string, UnitTask>& tasks;                ///< by unit
   const std::map<std::string, std::set<std::string>>& served;  ///< as in HostReport
-  const std::map<std::string, inplace::UnitOrder>& before;
+  const std::map<std::string, protected_host::UnitOrder>& before;
   const RestoreRecords& restores;
 };
 
 /// By unit. The task of a unit with the goal kRelease is to end without a stop of its containers.
-[[nodiscard]] std::map<std::string, inplace::UnitOrder> unit_orders(const UnitOrderInput& input);
+[[nodiscard]] std::map<std::string, protected_host::UnitOrder> unit_orders(
+    const UnitOrderInput& input);
 
 }  // namespace kith

@@ -24,7 +24,7 @@ TOUCHED_BY = {
     "storage": "src/engine/ src/engine/guard/ src/failover/ src/lease/ src/placement/ src/copier/ src/node/copies/ src/node/leases/ "
                "src/node/storage/ src/api/storage/",
     "conversion": "src/compose/ src/projects/ src/copier/project/ src/node/projects/ src/api/projects/ src/cli/projects/",
-    "protected_host": "src/engine/guard/ src/failover/ src/inplace/ src/projects/ src/copier/ src/copier/project/ src/agent/inplace/ "
+    "protected_host": "src/engine/guard/ src/failover/ src/protected_host/ src/projects/ src/copier/ src/copier/project/ src/agent/protected_host/ "
                       "src/history/ src/node/copies/ src/node/projects/ src/api/projects/ src/cli/projects/ docs/guides/failover.md "
                       "docs/guides/without-kith.md tests/lab/random_runs/",
     "snapshots": "src/snapshots/ src/api/restores/ src/api/snapshots/ src/cli/snapshots/",

@@ -6,7 +6,7 @@ namespace kith::sim {
 namespace {
 
 using namespace std::chrono_literals;
-using inplace::Inspected;
+using protected_host::Inspected;
 
 constexpr Duration kUnitLook = 500ms;
 constexpr Duration kBetweenReports = 5s;
@@ -28,8 +28,8 @@ constexpr Duration kToNotice = 5s;
 /// A standby has undone its preparation by then, if the primary serves.
 constexpr Duration kToWithdraw = 10s;
 
-bool describes(const inplace::Definition& definition, const Wish& wish) {
-  const auto as_asked = [&](const inplace::Container& one) {
+bool describes(const protected_host::Definition& definition, const Wish& wish) {
+  const auto as_asked = [&](const protected_host::Container& one) {
     return one.wanted == (wish.state == Wish::State::kUp) &&
            (!one.wanted || (version_of(one) == wish.file.version &&
                             (one.service != "db" || one.mounts == wish.file.mounts)));
@@ -451,7 +451,7 @@ void UnitChecker::write(size_t host, const Inspected& container) {
   if (container.project == kOwnProject || !std::ranges::all_of(container.mounts, is_there)) return;
   // The gate knows a mount of a parent only after the keeper's next pass, and no skipped one.
   const auto is_gated = [&](size_t at, const Inspected& one) {
-    return docker(at).marks[inplace::UnitMarks::Kind::kLive].contains(one.id);
+    return docker(at).marks[protected_host::UnitMarks::Kind::kLive].contains(one.id);
   };
   for (const auto& mount : container.mounts) {
     const StorageItem item = data_at(mount.first);
@@ -541,7 +541,7 @@ void UnitChecker::check_standby(size_t host, const std::vector<StorageItem>& ite
     const auto* definition = is_definition(item) ? fleet_.definition_in(&copies.at(item)) : nullptr;
     if (definition == nullptr || item == fleet_.names.definition(kOwnProject)) continue;
     const std::string& app = wishes_.at(item.name.substr(item.name.find('.') + 1)).app;
-    for (const inplace::Container& container : definition->containers)
+    for (const protected_host::Container& container : definition->containers)
       for (const StorageItem& data : container.copied)
         if (std::ranges::binary_search(items, data))
           expect(world_, "definitions", version_in(copies.at(data), app) <= version_of(container),

@@ -87,13 +87,13 @@ class UnitChecker final : public Checker {
     Instant blocked_since = kNever;   ///< that host's port is taken
   };
 
-  void passed(size_t host, const inplace::Inspected& container);
-  void started(size_t host, const inplace::Inspected& container);
-  void write(size_t host, const inplace::Inspected& container);
+  void passed(size_t host, const protected_host::Inspected& container);
+  void started(size_t host, const protected_host::Inspected& container);
+  void write(size_t host, const protected_host::Inspected& container);
   void note_write(size_t host, const StorageItem& item, const std::string& app, uint64_t version);
   void check_content(size_t host, const StorageItem& item);
   void check_standby(size_t host, const std::vector<StorageItem>& items);
-  void check_removal(size_t host, const inplace::Inspected& container, bool replaced);
+  void check_removal(size_t host, const protected_host::Inspected& container, bool replaced);
   void check_edit(size_t host, const HostUnit& before, const HostUnit& next);
   void follow_rests(size_t host, const HostUnit& before, const HostUnit& next);
   void check_progress(const Wish& wish, std::optional<size_t> serving);

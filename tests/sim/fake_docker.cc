@@ -5,8 +5,8 @@
 namespace kith::sim {
 namespace {
 
-using ContainerState = inplace::Inspected::State;
-using GateMark = inplace::UnitMarks::Kind;
+using ContainerState = protected_host::Inspected::State;
+using GateMark = protected_host::UnitMarks::Kind;
 
 }  // namespace
 
@@ -15,10 +15,10 @@ UnitImage ComposeFile::image() const {
   return {project + ":latest", key, key};
 }
 
-std::vector<inplace::Inspected> ComposeFile::containers() const {
+std::vector<protected_host::Inspected> ComposeFile::containers() const {
   const auto of_service = [&](const std::string& service) {
-    inplace::Inspected one;
-    one.kind = inplace::Inspected::Kind::kCompose;
+    protected_host::Inspected one;
+    one.kind = protected_host::Inspected::Kind::kCompose;
     one.project = project;
     one.folder = folder;
     one.name = project + "-" + service + "-1";
@@ -31,7 +31,7 @@ std::vector<inplace::Inspected> ComposeFile::containers() const {
     one.restarts = true;
     return one;
   };
-  std::vector<inplace::Inspected> out = {of_service("db")};
+  std::vector<protected_host::Inspected> out = {of_service("db")};
   out[0].mounts = mounts;
   if (port == 0) return out;
   out.push_back(of_service("web"));
@@ -42,7 +42,7 @@ std::vector<inplace::Inspected> ComposeFile::containers() const {
   return out;
 }
 
-uint64_t version_of(const inplace::Container& container) {
+uint64_t version_of(const protected_host::Container& container) {
   return std::stoull(container.image.key.substr(container.image.key.find('@') + 1));
 }
 
@@ -55,8 +55,8 @@ std::vector<std::string> FakeDocker::ids_of(const std::string& project) const {
   return out;
 }
 
-inplace::DockerView FakeDocker::view() const {
-  inplace::DockerView out = view_;
+protected_host::DockerView FakeDocker::view() const {
+  protected_host::DockerView out = view_;
   out.volumes = places.volumes();
   for (auto& [id, one] : out.containers)
     one.resumes =
@@ -82,8 +82,8 @@ bool FakeDocker::works(const Inspected& container) const {
 
 void FakeDocker::create_network(const std::string& name, const std::string& preparation) {
   const std::string id = std::to_string(++last_id_);
-  view_.networks.try_emplace(
-      name, inplace::DockerView::Network{.id = id, .request = "{}", .preparation = preparation});
+  view_.networks.try_emplace(name, protected_host::DockerView::Network{
+                                       .id = id, .request = "{}", .preparation = preparation});
   preparation.empty() ? (void)ahead.erase(view_.networks.at(name).id) : (void)ahead.insert(id);
 }
 
@@ -115,7 +115,7 @@ Result<std::string> FakeDocker::create(Inspected container) {
 
 /// As `unit` in the script.
 Status FakeDocker::pass_gate(const Inspected& container) {
-  for (const inplace::GateRule& rule : gate) {
+  for (const protected_host::GateRule& rule : gate) {
     if (!rule.matches(container)) continue;
     const std::set<std::string> projects = rule.projects_of(container);
     if (!gate_open() || !std::ranges::includes(marks[GateMark::kOpen], projects)) {

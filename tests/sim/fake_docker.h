@@ -2,7 +2,7 @@
 
 #include <functional>
 
-#include "inplace/effects.h"
+#include "protected_host/effects.h"
 
 namespace kith::sim {
 
@@ -11,15 +11,17 @@ class FakePlaces {
  public:
   virtual ~FakePlaces() = default;
 
-  [[nodiscard]] virtual inplace::PathFacts look(const std::string& path) const = 0;
-  [[nodiscard]] virtual std::map<std::string, inplace::DockerView::Volume> volumes() const = 0;
+  [[nodiscard]] virtual protected_host::PathFacts look(const std::string& path) const = 0;
+  [[nodiscard]] virtual std::map<std::string, protected_host::DockerView::Volume> volumes()
+      const = 0;
   /// Creates a mount's source that is missing, as Docker does. Fails on a standby's marker.
   [[nodiscard]] virtual Status provide(const StorageItem& item) = 0;
   virtual void remove_volume(const std::string& name) = 0;
-  [[nodiscard]] virtual Result<inplace::Definition> definition(const StorageItem& item) const = 0;
+  [[nodiscard]] virtual Result<protected_host::Definition> definition(
+      const StorageItem& item) const = 0;
   /// Nothing: the file is removed.
-  [[nodiscard]] virtual Status store(const StorageItem& item,
-                                     const std::optional<inplace::Definition>& definition) = 0;
+  [[nodiscard]] virtual Status store(
+      const StorageItem& item, const std::optional<protected_host::Definition>& definition) = 0;
 };
 
 /// A project whose service `db` has the mounts. With a port it also has `web`, which needs `db`.
@@ -32,14 +34,14 @@ struct ComposeFile {
   bool operator==(const ComposeFile&) const = default;
 
   [[nodiscard]] UnitImage image() const;
-  [[nodiscard]] std::vector<inplace::Inspected> containers() const;
+  [[nodiscard]] std::vector<protected_host::Inspected> containers() const;
 };
-[[nodiscard]] uint64_t version_of(const inplace::Container& container);
+[[nodiscard]] uint64_t version_of(const protected_host::Container& container);
 
 /// One host's Docker with its owner's containers, and the gate and the watchdog of one unit.
 class FakeDocker {
  public:
-  using Inspected = inplace::Inspected;
+  using Inspected = protected_host::Inspected;
 
   struct Events {
     std::function<void()> changed = [] {};
@@ -57,14 +59,14 @@ class FakeDocker {
     return view_.containers;
   }
   [[nodiscard]] std::vector<std::string> ids_of(const std::string& project) const;
-  [[nodiscard]] inplace::DockerView view() const;
+  [[nodiscard]] protected_host::DockerView view() const;
   /// A container that runs does.
   [[nodiscard]] bool mounts(const StorageItem& item) const;
   /// Any container mounts it.
   [[nodiscard]] bool holds(const StorageItem& item) const;
   /// Gives the ID.
   [[nodiscard]] Result<std::string> create(Inspected container);
-  [[nodiscard]] const std::map<std::string, inplace::DockerView::Network>& networks() const {
+  [[nodiscard]] const std::map<std::string, protected_host::DockerView::Network>& networks() const {
     return view_.networks;
   }
   /// `preparation`: its kPreparedLabel.
@@ -117,17 +119,17 @@ class FakeDocker {
   /// For the checker: the IDs of the networks that were created ahead, and have not been needed.
   std::set<std::string> ahead;
   // On the disk.
-  std::vector<inplace::GateRule> gate;
-  std::map<std::string, inplace::UnitMemory> memory;
+  std::vector<protected_host::GateRule> gate;
+  std::map<std::string, protected_host::UnitMemory> memory;
   // In /run.
-  inplace::UnitMarks marks;  ///< without the permit
+  protected_host::UnitMarks marks;  ///< without the permit
   std::map<StorageItem, Clearance> clearances;
 
  private:
   [[nodiscard]] Status pass_gate(const Inspected& container);
 
   std::string host_;
-  inplace::DockerView view_;  ///< without the volumes
+  protected_host::DockerView view_;  ///< without the volumes
   std::set<std::string> stopped_by_hand_;
   uint64_t last_id_ = 0;
   bool up_ = true;

@@ -114,7 +114,7 @@ void FakeUnit::replace_lost_containers() {
 }
 
 void FakeUnit::tell_state() {
-  using Mark = inplace::UnitMarks::Kind;
+  using Mark = protected_host::UnitMarks::Kind;
   for (const auto& [project, wish] : wishes_) {
     std::string text;
     for (size_t at = 0; at < 2; ++at) {
@@ -167,7 +167,7 @@ std::optional<size_t> FakeUnit::place_of(const Wish& wish) {
         !writes && (disk.lacks_disk_of(item) || disk.markers.contains(item)))
       return std::nullopt;
   const auto is_owed = [&](const std::string& id) {
-    return docker.marks[inplace::UnitMarks::Kind::kOwed].contains(id);
+    return docker.marks[protected_host::UnitMarks::Kind::kOwed].contains(id);
   };
   if (std::ranges::any_of(docker.ids_of(project), is_owed) ||
       docker.taken_ports.contains(wish.file.port))
@@ -183,7 +183,7 @@ bool FakeUnit::awaits_creation() {
   const auto at = checker_->server();
   if (!at) return false;
   FakeDocker& docker = host(*at).docker;
-  return std::ranges::any_of(docker.marks[inplace::UnitMarks::Kind::kOwed],
+  return std::ranges::any_of(docker.marks[protected_host::UnitMarks::Kind::kOwed],
                              [&](const auto& id) { return !docker.containers().contains(id); });
 }
 
@@ -481,8 +481,8 @@ void FakeUnit::try_to_start(const std::string& project, size_t at) {
   world_.tell(world_.host(at).name() + ": " + project + " is started where it is not");
   count("starts on the wrong host");
   for (const std::string& id : docker.ids_of(project)) (void)docker.start(id);
-  inplace::Inspected shell;
-  shell.kind = inplace::Inspected::Kind::kPassing;
+  protected_host::Inspected shell;
+  shell.kind = protected_host::Inspected::Kind::kPassing;
   shell.name = "shell";
   shell.project = project;
   shell.image = wish.file.image();
@@ -654,7 +654,7 @@ void FakeUnit::run_systemd_units(bool up) {
     if (!up && !ids.empty()) {
       ComposeFile& file = taken_down_[project] = wish.file;
       for (const std::string& id : ids)
-        if (const inplace::Inspected& one = docker.containers().at(id); one.service == "db")
+        if (const protected_host::Inspected& one = docker.containers().at(id); one.service == "db")
           file.version = version_of(one), file.mounts = one.mounts;
       docker.compose_down(project);
     } else if (up && ids.empty() && taken_down_.contains(project)) {

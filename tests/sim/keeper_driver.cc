@@ -25,7 +25,7 @@ std::map<std::string, std::set<std::string>> KeeperDriver::served() const {
 
 // --- Passes --------------------------------------------------------------------------------------
 
-void KeeperDriver::begin_pass(inplace::HostOrders orders) {
+void KeeperDriver::begin_pass(protected_host::HostOrders orders) {
   orders_ = std::move(orders);
   for (const auto& [unit, memory] : docker_.memory) orders_.units.try_emplace(unit);
   sight_.forget_answers();
@@ -41,13 +41,14 @@ Duration KeeperDriver::next_takes() const {
   return actions_.empty() ? Duration{} : actions_.front().takes;
 }
 
-std::optional<inplace::HostReport> KeeperDriver::advance(Now now) {
+std::optional<protected_host::HostReport> KeeperDriver::advance(Now now) {
   if (!actions_.empty()) {
     const Status done = actions_.front().perform();
     actions_.pop_front();
     if (!done) actions_.clear();
     if (blind_) {
-      inplace::HostReport report{.served = served(), .again = now.mono + std::chrono::seconds(2)};
+      protected_host::HostReport report{.served = served(),
+                                        .again = now.mono + std::chrono::seconds(2)};
       for (const auto& [unit, order] : orders_.units)
         report.units.emplace(unit, fail(done.error()));
       return report;
@@ -62,35 +63,37 @@ std::optional<inplace::HostReport> KeeperDriver::advance(Now now) {
     }
     if (!actions_.empty()) return std::nullopt;
   }
-  const std::vector<inplace::Effect> effects = keeper_.step(sight_, now);
+  const std::vector<protected_host::Effect> effects = keeper_.step(sight_, now);
   if (effects.empty()) return keeper_.report(sight_, now.mono);
   if (++steps_ % kStepsOfAPass == 0)
     add({}, [this]() -> Status { return spins(), fail("its keeper does not come to an end"); });
-  for (const inplace::Effect& effect : effects)
+  for (const protected_host::Effect& effect : effects)
     std::visit([&](const auto& one) { queue(one); }, effect);
   return std::nullopt;
 }
 
 UnitCandidates KeeperDriver::look(const HostUnit& unit, Now now) const {
-  inplace::Sight sight{.docker = docker_.view()};
+  protected_host::Sight sight{.docker = docker_.view()};
   while (true) {
-    inplace::Step step(sight, now);
+    protected_host::Step step(sight, now);
     if (auto found = keeper_.survey(step, unit, "/var/lib/docker")) return std::move(*found);
-    for (const inplace::Effect& effect : std::move(step).finish())
-      answer(std::get<inplace::Look>(effect), sight);
+    for (const protected_host::Effect& effect : std::move(step).finish())
+      answer(std::get<protected_host::Look>(effect), sight);
   }
 }
 
-std::string KeeperDriver::rehearse_copy(const inplace::HostOrders& orders, const std::string& unit,
-                                        const std::string& project, Now now) const {
-  inplace::Sight sight{.docker = docker_.view()};
+std::string KeeperDriver::rehearse_copy(const protected_host::HostOrders& orders,
+                                        const std::string& unit, const std::string& project,
+                                        Now now) const {
+  protected_host::Sight sight{.docker = docker_.view()};
   sight.memory = docker_.memory;
   while (true) {
-    inplace::Step step(sight, now);
-    std::string why = inplace::on_copy_obstacle(step, orders, orders.units.at(unit), project);
+    protected_host::Step step(sight, now);
+    std::string why =
+        protected_host::on_copy_obstacle(step, orders, orders.units.at(unit), project);
     if (!step.asks()) return why;
-    for (const inplace::Effect& effect : std::move(step).finish())
-      answer(std::get<inplace::Look>(effect), sight);
+    for (const protected_host::Effect& effect : std::move(step).finish())
+      answer(std::get<protected_host::Look>(effect), sight);
   }
 }
 
@@ -116,8 +119,8 @@ Status KeeperDriver::read() {
   return {};
 }
 
-void KeeperDriver::answer(const inplace::Look& look, inplace::Sight& sight) const {
-  for (const inplace::PathQuestion& one : look.paths)
+void KeeperDriver::answer(const protected_host::Look& look, protected_host::Sight& sight) const {
+  for (const protected_host::PathQuestion& one : look.paths)
     sight.paths[one] = docker_.places.look(one.path);
   for (const std::string& name : look.tags)
     sight.tags[name] = docker_.tags.contains(name) ? docker_.tags.at(name) : UnitImage{name};
@@ -136,11 +139,11 @@ void KeeperDriver::answer(const inplace::Look& look, inplace::Sight& sight) cons
   if (look.shutting_down) sight.shutting_down = docker_.shutting_down;
 }
 
-void KeeperDriver::queue(const inplace::Look& look) {
+void KeeperDriver::queue(const protected_host::Look& look) {
   add(kFileTakes, [this, look] { return answer(look, sight_), Status{}; });
 }
 
-void KeeperDriver::queue(const inplace::SetMark& effect) {
+void KeeperDriver::queue(const protected_host::SetMark& effect) {
   add(kFileTakes, [this, effect] {
     std::set<std::string>& names = docker_.marks[effect.kind];
     effect.present ? (void)names.insert(effect.name) : (void)names.erase(effect.name);
@@ -148,11 +151,11 @@ void KeeperDriver::queue(const inplace::SetMark& effect) {
   });
 }
 
-void KeeperDriver::queue(const inplace::StoreDefinition& effect) {
+void KeeperDriver::queue(const protected_host::StoreDefinition& effect) {
   add(kSyncTakes, [this, effect] { return docker_.places.store(effect.item, effect.definition); });
 }
 
-void KeeperDriver::queue(const inplace::SetClearance& effect) {
+void KeeperDriver::queue(const protected_host::SetClearance& effect) {
   add(kFileTakes, [this, effect] {
     docker_.clearances.erase(effect.item);
     if (effect.clearance) docker_.clearances[effect.item] = *effect.clearance;
@@ -160,17 +163,17 @@ void KeeperDriver::queue(const inplace::SetClearance& effect) {
   });
 }
 
-void KeeperDriver::queue(const inplace::Commit& effect) {
+void KeeperDriver::queue(const protected_host::Commit& effect) {
   if (effect.memory != docker_.memory)
     add(kSyncTakes, [this, memory = effect.memory] { return docker_.memory = memory, Status{}; });
   add(kFileTakes, [this, rules = effect.rules] { return docker_.gate = rules, Status{}; });
 }
 
-void KeeperDriver::queue(const inplace::RemovePermit&) {
+void KeeperDriver::queue(const protected_host::RemovePermit&) {
   add(kFileTakes, [this] { return docker_.remove_permit(), Status{}; });
 }
 
-void KeeperDriver::queue(const inplace::RemoveMarks& effect) {
+void KeeperDriver::queue(const protected_host::RemoveMarks& effect) {
   add(kFileTakes, [this, effect] {
     sight_.marks.erase(effect.unit);
     sight_.clearances.clear();
@@ -189,17 +192,17 @@ Status KeeperDriver::remove(const std::string& id, bool replaced) {
   return docker_.remove(id);
 }
 
-void KeeperDriver::queue(const inplace::Remove& effect) {
+void KeeperDriver::queue(const protected_host::Remove& effect) {
   for (const std::string& id : effect.containers)
     add(kContainerTakes, [this, id] { return (void)remove(id, false), Status{}; });
   add_read();
 }
 
-/// As inplace/docker/recreation, up to the removal of what is replaced.
-void KeeperDriver::prepare(const inplace::Create& effect) {
+/// As protected_host/docker/recreation, up to the removal of what is replaced.
+void KeeperDriver::prepare(const protected_host::Create& effect) {
   jobs_ = effect.jobs;
-  for (inplace::Creation& job : jobs_) {
-    const inplace::Container& recorded = job.recorded;
+  for (protected_host::Creation& job : jobs_) {
+    const protected_host::Container& recorded = job.recorded;
     if (docker_.images.contains(recorded.image.key))
       docker_.tags[recorded.tag] = recorded.image;
     else if (job.id.empty() && job.error.empty())
@@ -213,7 +216,7 @@ void KeeperDriver::prepare(const inplace::Create& effect) {
   for (const auto& [project, ids] : effect.replaced) {
     std::string error;
     std::set<std::string> successors;
-    for (const inplace::Creation& job : jobs_) {
+    for (const protected_host::Creation& job : jobs_) {
       if (job.project != project) continue;
       successors.insert(job.recorded.replica);
       if (job.recorded.wanted && error.empty()) error = job.error;
@@ -222,7 +225,7 @@ void KeeperDriver::prepare(const inplace::Create& effect) {
       if (const auto at = docker_.containers().find(id); at != docker_.containers().end())
         if (const Status gone = remove(id, successors.contains(at->second.replica)); !gone)
           error = gone.error().message;
-    for (inplace::Creation& job : jobs_)
+    for (protected_host::Creation& job : jobs_)
       if (job.project == project && job.error.empty()) job.error = error;
   }
   for (const auto& [name, volume] : effect.volumes)
@@ -230,31 +233,33 @@ void KeeperDriver::prepare(const inplace::Create& effect) {
       docker_.places.remove_volume(name);
 }
 
-void KeeperDriver::create(inplace::Creation& job, const inplace::Definition& definition) {
+void KeeperDriver::create(protected_host::Creation& job,
+                          const protected_host::Definition& definition) {
   if (!job.id.empty() || !job.error.empty()) return;
-  inplace::Inspected container;
-  static_cast<inplace::Container&>(container) = job.recorded;
+  protected_host::Inspected container;
+  static_cast<protected_host::Container&>(container) = job.recorded;
   container.copied.clear();
   container.twins.clear();
   container.wanted = container.sound = false;
-  container.kind = inplace::Inspected::Kind::kCompose;
+  container.kind = protected_host::Inspected::Kind::kCompose;
   container.project = job.project;
   container.folder = definition.folder;
   const auto made = docker_.up() ? docker_.create(container) : fail("Docker does not answer");
   (made ? job.id : job.error) = made ? *made : made.error().message;
 }
 
-Status KeeperDriver::provide(const std::string& name, const inplace::Provision& network) {
+Status KeeperDriver::provide(const std::string& name, const protected_host::Provision& network) {
   if (!docker_.up()) return fail("Docker does not answer");
   const Json request = Json::parse(network.request, nullptr, false);
   if (network.removes()) docker_.remove_network(name);
   if (network.creates())
-    docker_.create_network(name, text_of(&field(request, {"Labels", inplace::kPreparedLabel})));
+    docker_.create_network(name,
+                           text_of(&field(request, {"Labels", protected_host::kPreparedLabel})));
   return {};
 }
 
-void KeeperDriver::queue(const inplace::Create& effect) {
-  const auto order = std::make_shared<const inplace::Create>(effect);
+void KeeperDriver::queue(const protected_host::Create& effect) {
+  const auto order = std::make_shared<const protected_host::Create>(effect);
   if (effect.definitions.empty())
     for (const auto& network : effect.networks)
       add(kNetworkTakes, [this, network] { return provide(network.first, network.second); });
@@ -269,7 +274,7 @@ void KeeperDriver::queue(const inplace::Create& effect) {
   add_read();
 }
 
-void KeeperDriver::queue(const inplace::Start& effect) {
+void KeeperDriver::queue(const protected_host::Start& effect) {
   for (const std::string& id : effect.containers)
     add(kContainerTakes, [this, id] {
       const Status started = docker_.up() ? docker_.start(id) : fail("Docker does not answer");
@@ -280,15 +285,16 @@ void KeeperDriver::queue(const inplace::Start& effect) {
   add_read();
 }
 
-void KeeperDriver::queue(const inplace::Stop& effect) {
-  std::multimap<Duration, inplace::Stop::One, std::greater<>> waves;
-  for (const inplace::Stop::One& one : effect.containers) waves.emplace(one.wave, one);
-  std::multimap<Duration, const inplace::Stop::One*> ends;
+void KeeperDriver::queue(const protected_host::Stop& effect) {
+  std::multimap<Duration, protected_host::Stop::One, std::greater<>> waves;
+  for (const protected_host::Stop::One& one : effect.containers) waves.emplace(one.wave, one);
+  std::multimap<Duration, const protected_host::Stop::One*> ends;
   for (const auto& [wave, one] : waves) {
     Duration begins{};
     for (const auto& [end, other] : ends)
       if (one.waits_for(*other)) begins = end;
-    ends.emplace(begins + (one.grace > inplace::kDefaultStopGrace ? one.grace : Duration{}), &one);
+    ends.emplace(begins + (one.grace > protected_host::kDefaultStopGrace ? one.grace : Duration{}),
+                 &one);
   }
   Duration passed{};
   for (const auto& [end, one] : ends)

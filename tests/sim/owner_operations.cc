@@ -135,12 +135,12 @@ void OwnerOperations::put_back(size_t at, const RestoreRecord& record,
   checker_.restores(at, record.member, then_, returning, items);
   if (!world_.violations().empty()) return;
   for (const std::string& project : returning) {
-    inplace::Definition definition = definitions_.at(project);
+    protected_host::Definition definition = definitions_.at(project);
     definition.author = "restore " + record.id;
-    for (const inplace::Container& one : definition.containers)
+    for (const protected_host::Container& one : definition.containers)
       fleet_.hosts[at]->docker.images.insert(one.image.key);
     fleet_.definitions[copiers_.write(at, fleet_.names.definition(project))] =
-        std::make_shared<const inplace::Definition>(std::move(definition));
+        std::make_shared<const protected_host::Definition>(std::move(definition));
     return_to(then_.at(project), at);
   }
   for (auto& [project, wish] : wishes_)

@@ -38,8 +38,8 @@ class OwnerOperations {
   Wishes& wishes_;
   UnitChecker& checker_;
   Wishes then_;
-  std::map<std::string, inplace::Definition> definitions_;  ///< in the snapshot, by project
-  std::map<std::string, std::set<StorageItem>> untidy_;     ///< by project
+  std::map<std::string, protected_host::Definition> definitions_;  ///< in the snapshot, by project
+  std::map<std::string, std::set<StorageItem>> untidy_;            ///< by project
 };
 
 }  // namespace kith::sim

@@ -4,17 +4,17 @@
 
 #include "base/hash.h"
 #include "base/json.h"
-#include "inplace/standby_verdict.h"
+#include "protected_host/standby_verdict.h"
 #include "wishes.h"
 
 namespace kith::sim {
 namespace {
 
 using namespace std::chrono_literals;
-using OrderGoal = inplace::UnitOrder::Goal;
-using UnitMark = inplace::UnitMarks::Kind;
+using OrderGoal = protected_host::UnitOrder::Goal;
+using UnitMark = protected_host::UnitMarks::Kind;
 
-// As in agent/inplace.
+// As in agent/protected_host.
 constexpr Duration kEventsSettle = 100ms;
 constexpr Duration kUnitRecheck = 20s;
 constexpr Duration kFollowAgain = 1s;
@@ -43,7 +43,7 @@ std::string changed_items(const HostUnit& before, const HostUnit& next) {
 
 }  // namespace
 
-const inplace::Definition* UnitHost::Fleet::definition_in(const Folder* folder) const {
+const protected_host::Definition* UnitHost::Fleet::definition_in(const Folder* folder) const {
   if (folder == nullptr || folder->torn || folder->writes.empty()) return nullptr;
   const auto at = definitions.find(folder->writes.back());
   return at == definitions.end() ? nullptr : at->second.get();
@@ -92,15 +92,15 @@ bool UnitHost::cleared(const NodeId& peer, const std::vector<StorageItem>& items
 
 // --- The disk ------------------------------------------------------------------------------------
 
-inplace::PathFacts UnitHost::look(const std::string& path) const {
+protected_host::PathFacts UnitHost::look(const std::string& path) const {
   const StorageItem item{StorageItem::Kind::kPath, path};
   const FakeCopiers::Disk& disk = copiers_.disk(index_);
   const bool unmounted = disk.lacks_disk_of({item.kind, path + "/"});
   const Folder* folder = disk.in_place(item);
-  inplace::PathFacts out;
+  protected_host::PathFacts out;
   // The parent is a mount point, so an empty folder stays.
   if (folder != nullptr || item == kApps)
-    out = {inplace::PathFacts::Kind::kFolder, path, folder == nullptr ? path : folder->root};
+    out = {protected_host::PathFacts::Kind::kFolder, path, folder == nullptr ? path : folder->root};
   else
     out.unmounted = unmounted && disk.in_fstab;
   out.mount = unmounted                    ? "/"
@@ -114,8 +114,8 @@ inplace::PathFacts UnitHost::look(const std::string& path) const {
   return out;
 }
 
-std::map<std::string, inplace::DockerView::Volume> UnitHost::volumes() const {
-  std::map<std::string, inplace::DockerView::Volume> out;
+std::map<std::string, protected_host::DockerView::Volume> UnitHost::volumes() const {
+  std::map<std::string, protected_host::DockerView::Volume> out;
   for (const StorageItem& item : copiers_.disk(index_).markers)
     if (item.kind == StorageItem::Kind::kVolume) out[item.name] = {.request = "{}", .plain = true};
   for (const auto& [item, folder] : copiers_.disk(index_).volumes)
@@ -142,23 +142,23 @@ void UnitHost::remove_volume(const std::string& name) {
   copiers_.remove(index_, {StorageItem::Kind::kVolume, name});
 }
 
-Result<inplace::Definition> UnitHost::definition(const StorageItem& item) const {
+Result<protected_host::Definition> UnitHost::definition(const StorageItem& item) const {
   const auto* stored = fleet_.definition_in(copiers_.disk(index_).in_place(item));
   // A standby makes no trials here, so it judges by the unit's list until it expects a failover.
   if (stored == nullptr && (docker.has_permit() || expects_unit()))
     for (const auto& [original, copy] : copiers_.disk(index_).standbys)
-      if (is_definition(original) && inplace::standby_copy_of(original) == item)
+      if (is_definition(original) && protected_host::standby_copy_of(original) == item)
         stored = fleet_.definition_in(&copy);
   if (stored == nullptr) return fail(ErrorCode::kNotFound, "no such file");
   return *stored;
 }
 
 Status UnitHost::store(const StorageItem& item,
-                       const std::optional<inplace::Definition>& definition) {
+                       const std::optional<protected_host::Definition>& definition) {
   if (copiers_.disk(index_).in_place(item) == nullptr)
     return definition ? fail(item.name + " does not exist") : Status{};
   fleet_.definitions[copiers_.write(index_, item)] =
-      definition ? std::make_shared<const inplace::Definition>(*definition) : nullptr;
+      definition ? std::make_shared<const protected_host::Definition>(*definition) : nullptr;
   return {};
 }
 
@@ -202,7 +202,7 @@ void UnitHost::tick() {
   if (!host_.agent_up() || host_.frozen() || host_.witness) return;
   if (!agent_) {
     life_ = host_.lives();
-    agent_.emplace(docker, inplace::Site{host_.id().hex(), host_.name(), "/var/lib/kith"});
+    agent_.emplace(docker, protected_host::Site{host_.id().hex(), host_.name(), "/var/lib/kith"});
     agent_->driver.removing = removing;
     agent_->driver.spins = [this] {
       world_.violated("unit", "the keeper of " + host_.name() + " does not come to an end");
@@ -235,7 +235,7 @@ std::map<std::string, UnitTask> UnitHost::tasks() const {
 }
 
 /// As UnitTasks::carried_out.
-void UnitHost::carried_out(const inplace::UnitOrder& order, const Status& done) {
+void UnitHost::carried_out(const protected_host::UnitOrder& order, const Status& done) {
   FakeEngine& engine = host_.engine();
   const FakeEngine::Container* task = engine.unit_task();
   if (task == nullptr || task->info.task_id != order.task) return;
@@ -296,10 +296,10 @@ void UnitHost::pass() {
   if (!docker.up()) return;
   agent_->passing = true;
   agent_->driver.begin_pass(agent_->orders);
-  act(std::make_shared<const inplace::HostOrders>(agent_->orders));
+  act(std::make_shared<const protected_host::HostOrders>(agent_->orders));
 }
 
-void UnitHost::act(const std::shared_ptr<const inplace::HostOrders>& orders) {
+void UnitHost::act(const std::shared_ptr<const protected_host::HostOrders>& orders) {
   // A busy host keeps the thread waiting now and then.
   const Duration stall = rng_.chance(1, 100) ? std::chrono::milliseconds(rng_.below(600)) : 0ms;
   later(agent_->driver.next_takes() + stall, [this, orders] {
@@ -310,10 +310,10 @@ void UnitHost::act(const std::shared_ptr<const inplace::HostOrders>& orders) {
   });
 }
 
-void UnitHost::passed(const inplace::HostOrders& orders, inplace::HostReport report) {
+void UnitHost::passed(const protected_host::HostOrders& orders, protected_host::HostReport report) {
   agent_->passing = false;
   agent_->report = std::move(report);
-  const inplace::HostReport& now = agent_->report;
+  const protected_host::HostReport& now = agent_->report;
   for (const auto& [unit, order] : orders.units) {
     const Result<UnitCandidates>& found = now.units.at(unit);
     if (!found) world_.tell(host_.name() + ": its keeper fails: " + found.error().message);
@@ -348,7 +348,7 @@ StorageAnswer UnitHost::answer(const StorageQuestion& question) const {
   for (const auto& [unit, memory] : docker.memory)
     out.host->served.insert(memory.served.projects.begin(), memory.served.projects.end());
   for (const auto& [id, one] : docker.containers()) {
-    const bool created = one.state == inplace::Inspected::State::kCreated;
+    const bool created = one.state == protected_host::Inspected::State::kCreated;
     out.users.push_back({id, one.name, created ? "created" : "exited", one.project, {}, {}, {}});
     for (const auto& [item, writes] : one.mounts)
       (writes ? out.users.back().writes : out.users.back().reads).push_back(item);

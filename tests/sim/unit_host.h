@@ -9,8 +9,8 @@
 
 namespace kith::sim {
 
-/// One host's part in a unit: its Docker on the copiers' disk, and what agent/inplace does there.
-/// It only passes messages between the node and the real cores.
+/// One host's part in a unit: its Docker on the copiers' disk, and what agent/protected_host does
+/// there. It only passes messages between the node and the real cores.
 class UnitHost final : private FakePlaces {
  public:
   /// What all hosts share.
@@ -19,10 +19,10 @@ class UnitHost final : private FakePlaces {
     std::string max_lag = {};  ///< the label's value; empty: the default
     std::vector<std::unique_ptr<UnitHost>> hosts = {};
     /// By the write that has stored each. Null: it has removed the file.
-    std::map<uint64_t, std::shared_ptr<const inplace::Definition>> definitions = {};
+    std::map<uint64_t, std::shared_ptr<const protected_host::Definition>> definitions = {};
 
     /// Null if the folder has none.
-    [[nodiscard]] const inplace::Definition* definition_in(const Folder* folder) const;
+    [[nodiscard]] const protected_host::Definition* definition_in(const Folder* folder) const;
   };
 
   UnitHost(World& world, FakeCopiers& copiers, Fleet& fleet, size_t index);
@@ -47,7 +47,7 @@ class UnitHost final : private FakePlaces {
 
   FakeDocker docker;
   std::set<std::string> loose_files;  ///< in kApps. Their content is that of kAppsFiles.
-  std::function<void(const inplace::Inspected&, bool replaced)> removing;
+  std::function<void(const protected_host::Inspected&, bool replaced)> removing;
   std::function<void(const HostUnit& before, const HostUnit& next)> editing;
   /// Called once, after so many further actions of the keeper.
   std::function<void()> interruption;
@@ -57,12 +57,12 @@ class UnitHost final : private FakePlaces {
   using Done = std::function<void(const Status&)>;
   /// What ends with the agent's process.
   struct Agent {
-    Agent(FakeDocker& docker, inplace::Site site) : driver(docker, std::move(site)) {}
+    Agent(FakeDocker& docker, protected_host::Site site) : driver(docker, std::move(site)) {}
 
     KeeperDriver driver;
     UnitFollower follower;
-    inplace::HostOrders orders;
-    inplace::HostReport report;
+    protected_host::HostOrders orders;
+    protected_host::HostReport report;
     UnfitProjects unfit;
     std::string announced;  ///< a task
     uint64_t inputs = 0;    ///< a hash of what `orders` were made of
@@ -72,13 +72,14 @@ class UnitHost final : private FakePlaces {
   };
 
   // FakePlaces
-  [[nodiscard]] inplace::PathFacts look(const std::string& path) const override;
-  [[nodiscard]] std::map<std::string, inplace::DockerView::Volume> volumes() const override;
+  [[nodiscard]] protected_host::PathFacts look(const std::string& path) const override;
+  [[nodiscard]] std::map<std::string, protected_host::DockerView::Volume> volumes() const override;
   [[nodiscard]] Status provide(const StorageItem& item) override;
   void remove_volume(const std::string& name) override;
-  [[nodiscard]] Result<inplace::Definition> definition(const StorageItem& item) const override;
+  [[nodiscard]] Result<protected_host::Definition> definition(
+      const StorageItem& item) const override;
   [[nodiscard]] Status store(const StorageItem& item,
-                             const std::optional<inplace::Definition>& definition) override;
+                             const std::optional<protected_host::Definition>& definition) override;
 
   /// Unless the agent has ended by then.
   void later(Duration wait, std::function<void()> action);
@@ -87,9 +88,9 @@ class UnitHost final : private FakePlaces {
   void refresh();
   void tell_plan();
   void pass();
-  void act(const std::shared_ptr<const inplace::HostOrders>& orders);
-  void passed(const inplace::HostOrders& orders, inplace::HostReport report);
-  void carried_out(const inplace::UnitOrder& order, const Status& done);
+  void act(const std::shared_ptr<const protected_host::HostOrders>& orders);
+  void passed(const protected_host::HostOrders& orders, protected_host::HostReport report);
+  void carried_out(const protected_host::UnitOrder& order, const Status& done);
   void follow(const HostUnit& unit, const UnitCandidates& found, const std::string& task);
   void survey(const StorageQuestion& question, std::function<void(const SurveyOutcome&)> then);
   void update(const HostUnit& before, const HostUnit& wanted, const Protection* setting,

@@ -5,36 +5,36 @@
 #include "base/listed.h"
 #include "cli/terminal.h"
 #include "copier/left_volumes.h"
-#include "inplace/docker/gate.h"
-#include "inplace/docker/host_keeper.h"
-#include "inplace/docker/marks.h"
+#include "protected_host/docker/gate.h"
+#include "protected_host/docker/host_keeper.h"
+#include "protected_host/docker/marks.h"
 
 namespace kith::setup {
 
 Status remove_gate(const Config& config) {
-  inplace::HostKeeper keeper(config.engine.docker_socket, {{}, {}, config.data_dir});
+  protected_host::HostKeeper keeper(config.engine.docker_socket, {{}, {}, config.data_dir});
   const auto served = keeper.served();
-  if (served.empty()) return inplace::install_gate({});
-  if (Status linked = inplace::link_definitions(config.data_dir); !linked) return linked;
+  if (served.empty()) return protected_host::install_gate({});
+  if (Status linked = protected_host::link_definitions(config.data_dir); !linked) return linked;
   if (const auto root = copier::Engine(config.engine.docker_socket).root_dir())
     for (const StorageItem& item : copier::sheltered_volumes(*root))
       if (Status back = copier::unshelter(*root, item); !back) return back;
-  inplace::HostOrders orders;
+  protected_host::HostOrders orders;
   for (const auto& [unit, projects] : served)
-    orders.units[unit].goal = inplace::UnitOrder::Goal::kAbandon;
+    orders.units[unit].goal = protected_host::UnitOrder::Goal::kAbandon;
   for (const auto& [unit, projects] : served)
-    if (!projects.empty() && !inplace::is_there(UnitFiles(unit).permit))
+    if (!projects.empty() && !protected_host::is_there(UnitFiles(unit).permit))
       print("Another host may have newer data of " + listed({projects.begin(), projects.end()}) +
             ". Their containers are not started. Stopped ones are removed if this host has only a "
             "standby copy of their data.\n");
-  const inplace::HostReport report = keeper.pass(orders, {});
+  const protected_host::HostReport report = keeper.pass(orders, {});
   for (const auto& [unit, ended] : report.units)
     if (!ended || report.served.contains(unit))
-      return fail(std::string(inplace::kGatePath) + " stays, because the containers of " +
+      return fail(std::string(protected_host::kGatePath) + " stays, because the containers of " +
                   Subject::of_unit(unit).text() + " cannot be checked: " +
                   (ended ? "Docker has not removed the outdated ones" : ended.error().message) +
                   ". Start Docker, and run `kith uninstall` again");
-  return inplace::install_gate({});
+  return protected_host::install_gate({});
 }
 
 }  // namespace kith::setup

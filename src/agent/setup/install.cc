@@ -29,8 +29,8 @@
 #include "base/json_path.h"
 #include "cli/client.h"
 #include "cli/terminal.h"
-#include "inplace/gate_script.h"
 #include "overlay/wireguard/mesh_device.h"
+#include "protected_host/gate_script.h"
 #include "state/mesh_record.h"
 
 namespace kith::setup {
@@ -499,12 +499,12 @@ void warn_without_wireguard(const Config& config) {
 
 void print_warnings(const Config& config) {
   warn_without_wireguard(config);
-  if (!config.engine.docker_socket.empty() && is_read_only(inplace::kGateFolder))
+  if (!config.engine.docker_socket.empty() && is_read_only(protected_host::kGateFolder))
     print_err(
         "warning: %s is read-only, so kith cannot install %s there. This host can be neither home "
         "nor standby of `kith protect --all` or `--in-place`, unless /etc/fstab mounts a folder "
         "of a disk on it. `kith protect` and `kith deploy` work.\n",
-        inplace::kGateFolder, inplace::kGatePath);
+        protected_host::kGateFolder, protected_host::kGatePath);
   const auto status = ask_json(AgentClient(config.api.socket), "/kith/v1/status");
   if (const Json* warnings = status ? member(*status, "warnings") : nullptr)
     for (const Json& warning : *warnings) print_err("warning: %s\n", text_of(&warning).c_str());

@@ -12,11 +12,11 @@
 #include "copier/places.h"
 #include "copier/send/zfs_snapshots.h"
 #include "engine/docker/log_rotation.h"
-#include "inplace/docker/gate.h"
-#include "inplace/docker/rehearsal.h"
 #include "io/http.h"
 #include "io/standby_marker.h"
 #include "overlay/vxlan/engine_networks.h"
+#include "protected_host/docker/gate.h"
+#include "protected_host/docker/rehearsal.h"
 #include "snapshots/restic/restic.h"
 #include "state/in_place.h"
 
@@ -311,8 +311,8 @@ void remove_probes(const Config& config) {
   if (config.engine.docker_socket.empty()) return;
   const copier::Engine engine(config.engine.docker_socket);
   if (!engine.ask("GET", "/_ping")) return;
-  inplace::Rehearsal(config.engine.docker_socket, config.data_dir).clean_up(true);
-  inplace::remove_canary(engine);
+  protected_host::Rehearsal(config.engine.docker_socket, config.data_dir).clean_up(true);
+  protected_host::remove_canary(engine);
   // Docker removes a container of restic by itself only once it has run.
   const Json of_restic = {{"label", Json::array({kResticLabel})}};
   (void)engine.ask("POST", "/containers/prune?filters=" + percent_encode(dump(of_restic)));

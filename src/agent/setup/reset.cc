@@ -22,9 +22,9 @@
 #include "cli/terminal.h"
 #include "copier/engine.h"
 #include "engine/docker/container_spec.h"
-#include "inplace/docker/gate.h"
 #include "io/http.h"
 #include "overlay/vxlan/engine_networks.h"
+#include "protected_host/docker/gate.h"
 #include "state/leave.h"
 
 namespace kith::setup {
@@ -202,7 +202,7 @@ Result<std::string> set_state_aside(const Config& config) {
   const auto containers = disown_containers(config, !original.empty());
   if (!containers) return fail(containers.error());
   if (!config.engine.docker_socket.empty())
-    if (Status freed = inplace::gate_converted({}, {}); !freed) return fail(freed.error());
+    if (Status freed = protected_host::gate_converted({}, {}); !freed) return fail(freed.error());
   if (!original.empty())
     if (Status saved = save_taken_name(data_dir, original); !saved) return fail(saved.error());
   const auto folder = retire_identity(data_dir, "reset");

@@ -16,10 +16,10 @@
 #include "cli/report.h"
 #include "cli/table.h"
 #include "cli/terminal.h"
-#include "inplace/gate_script.h"
 #include "io/http.h"
 #include "io/loop.h"
 #include "projects/hosts/unit_request.h"
+#include "protected_host/gate_script.h"
 #include "state/host_paths.h"
 
 namespace kith {
@@ -120,7 +120,7 @@ void print_host_plan(const Json& plan) {
   } else if (field(plan, {"refusals"}).empty()) {
     text += "Docker keeps running these containers on " + primary + ", and " + standby +
             " is their standby. Nothing restarts.\n" + unmounted_line(plan) +
-            "Both hosts get the script " + inplace::kGatePath +
+            "Both hosts get the script " + protected_host::kGatePath +
             ", which lets these containers start on only one of them.\n";
     if (text_at(plan, "failover") == "manual") text += "A failover takes one command.\n";
   }

@@ -4,9 +4,9 @@
 #include "cli/named_network.h"
 #include "cli/projects/adopted_volumes.h"
 #include "cli/projects/old_containers.h"
-#include "inplace/docker/gate.h"
-#include "inplace/docker/marks.h"
 #include "io/http.h"
+#include "protected_host/docker/gate.h"
+#include "protected_host/docker/marks.h"
 
 namespace kith {
 namespace {
@@ -30,13 +30,14 @@ Result<Json> inspect_if_there(const AgentClient& agent, const std::string& path)
 /// The containers of services, the gate's rules and the bridges of overlays go a moment after kith
 /// has removed them.
 Status check_released(const AgentClient& agent, const op::LocalWork& work) {
-  const std::string gate = inplace::installed_gate();
+  const std::string gate = protected_host::installed_gate();
   for (const std::string& service : work.services) {
     if (const Status gone = check_no_container(agent, service); !gone)
       return fail(ErrorCode::kUnavailable, gone.error().message);
-    if (inplace::guards_service(gate, service))
-      return fail(ErrorCode::kUnavailable, inplace::kGatePath + (" still refuses " + service) +
-                                               ". The agent's log says why");
+    if (protected_host::guards_service(gate, service))
+      return fail(
+          ErrorCode::kUnavailable,
+          protected_host::kGatePath + (" still refuses " + service) + ". The agent's log says why");
   }
   for (const auto& [name, creation] : work.way_back.networks) {
     const auto found = network_named(agent, name);
@@ -68,10 +69,10 @@ Status give_back(const AgentClient& agent, const OldContainer& container) {
   if (Status done = tell_docker(agent, path + "/update", dump(policy)); !done) return done;
   if (!container.ran) return {};
   // A service from before the command stays, and so does its rule.
-  const std::string pass = inplace::kGivenBack + container.id;
-  inplace::mark(kInPlaceRun, pass);
+  const std::string pass = protected_host::kGivenBack + container.id;
+  protected_host::mark(kInPlaceRun, pass);
   const Status started = tell_docker(agent, path + "/start");
-  inplace::unmark(kInPlaceRun, pass);
+  protected_host::unmark(kInPlaceRun, pass);
   const auto now = ask_json(agent, path + "/json");
   return now && field(*now, {"State", "Running"}) == true ? Status{} : started;
 }

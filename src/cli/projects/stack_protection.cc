@@ -15,9 +15,9 @@
 #include "cli/table.h"
 #include "cli/terminal.h"
 #include "copier/sqlite_file.h"
-#include "inplace/gate_script.h"
 #include "io/http.h"
 #include "io/loop.h"
+#include "protected_host/gate_script.h"
 #include "state/host_paths.h"
 
 namespace kith {
@@ -224,7 +224,7 @@ void StackProtection::print_plan(const std::string& runner) const {
   if (text_at(plan_, "failover") == "eager")
     text += "With --failover eager, both hosts can run it during a network fault.\n";
   if (!stored_)
-    text += std::string("Its hosts get the script ") + inplace::kGatePath +
+    text += std::string("Its hosts get the script ") + protected_host::kGatePath +
             " if they support it, so that Compose starts no second instance.\n";
   if (!stored_ && runner.find("Compose") != std::string::npos)
     text +=
