@@ -8,7 +8,7 @@ light = get_option('buildtype') == 'release' and get_option('optimization') != '
 
 foreach folder : ['base', 'io', 'gossip', 'membership', 'lease', 'state', 'placement', 'failover', 'schedules', 'overlay', 'engine', 'copier',
                   'report', 'history', 'alerts', 'snapshots', 'projects', 'protected_host', 'cluster', 'snapshots/restic', 'alerts/delivery', 'node', 'api', 'dashboard',
-                  'compose', 'cli', 'agent', 'agent/setup']
+                  'compose', 'cli', 'agent', 'setup']
   subdir(folder)
 endforeach
 

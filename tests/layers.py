@@ -35,7 +35,8 @@ MAY_INCLUDE = {
     "compose": {"base"},
     "copier": {"base", "io", "gossip", "state"},
     "cli": {"base", "io", "report", "projects", "cluster", "api", "compose", "protected_host", "copier"} | UNATTENDED,
-    "agent": EVERYTHING | {"cli", "dashboard", "protected_host", "node", "copier"},
+    "setup": EVERYTHING | {"cli", "protected_host", "node", "copier", "agent"},
+    "agent": EVERYTHING | {"cli", "dashboard", "protected_host", "node", "copier", "setup"},
 }
 # What a feature's driver may include beside what its core may.
 FEATURE_DRIVERS = {

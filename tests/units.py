@@ -24,7 +24,7 @@ DOCTEST = re.compile(r"\[doctest\] test cases:\s*(\d+) \|\s*(\d+) passed \|\s*(\
 # What a compiled test may read besides its programs. A script may read the sources too.
 DATA = (":!*.cc", ":!*.h", ":!tests/lab/*.py")
 MOST_WAITING = 4
-FEWER_SEEDS = {"engine": {"KITH_SEEDS": "200"}, "volumes": {"KITH_SEEDS": "5"}}
+FEWER_SEEDS = {"engine": {"KITH_SEEDS": "200"}, "copier": {"KITH_SEEDS": "5"}}
 SHOWN = 6000  # characters of each end of what a failed program printed
 
 

@@ -13,11 +13,11 @@
 #include <yaml-cpp/yaml.h>
 
 #include "agent/identity_file.h"
-#include "agent/setup/layout.h"
 #include "base/odd_blanks.h"
 #include "base/shell_word.h"
 #include "copier/tree/files.h"
 #include "gossip/message.h"
+#include "setup/layout.h"
 
 namespace kith {
 

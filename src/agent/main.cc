@@ -17,8 +17,6 @@
 #include "agent/identity_file.h"
 #include "agent/log.h"
 #include "agent/loop_priority.h"
-#include "agent/setup/commands.h"
-#include "agent/setup/preflight.h"
 #include "cli/import/import_command.h"
 #include "cli/main.h"
 #include "cli/private_output.h"
@@ -28,6 +26,8 @@
 #include "engine/guard/guard.h"
 #include "gossip/key_ring.h"
 #include "io/kept_socket.h"
+#include "setup/commands.h"
+#include "setup/preflight.h"
 
 // glibc's own, in no header: a static program must not load the host's NSS modules.
 extern "C" int __nss_configure_lookup(const char* database, const char* services);

@@ -2,7 +2,7 @@
 
 #include "agent/config.h"
 #include "agent/host_address.h"
-#include "agent/setup/invitation.h"
+#include "setup/invitation.h"
 
 namespace kith::config_mistakes_test {
 

@@ -5,12 +5,12 @@
 #include <map>
 
 #include "agent/identity_file.h"
-#include "agent/setup/file_changes.h"
-#include "agent/setup/invitation.h"
-#include "agent/setup/joining.h"
-#include "agent/setup/layout.h"
 #include "copier/tree/files.h"
 #include "gossip/shared_ring.h"
+#include "setup/file_changes.h"
+#include "setup/invitation.h"
+#include "setup/joining.h"
+#include "setup/layout.h"
 
 namespace kith::setup {
 namespace {

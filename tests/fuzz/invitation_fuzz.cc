@@ -1,8 +1,8 @@
 // What a person pastes as an invitation. After a first byte `1` or `2`, the rest is the payload of
 // that kind and gets its checksum, which a fuzzer would never find.
 
-#include "agent/setup/invitation.h"
 #include "fuzz.h"
+#include "setup/invitation.h"
 
 using namespace kith;
 using namespace kith::setup;

@@ -28,7 +28,7 @@ TOUCHED_BY = {
                       "src/history/ src/node/copies/ src/node/projects/ src/api/projects/ src/cli/projects/ docs/guides/failover.md "
                       "docs/guides/without-kith.md tests/lab/random_runs/",
     "snapshots": "src/snapshots/ src/api/restores/ src/api/snapshots/ src/cli/snapshots/",
-    "operating": "src/alerts/ src/dashboard/ src/report/ src/agent/setup/ src/api/alerts/ src/api/health/ src/api/native/ config/ "
+    "operating": "src/alerts/ src/dashboard/ src/report/ src/setup/ src/api/alerts/ src/api/health/ src/api/native/ config/ "
                  "packaging/ docs/getting-started.md docs/guides/cluster.md",
     "upgrades": "src/state/ tests/formats/",
 }

@@ -6,8 +6,8 @@
 #include <optional>
 #include <string>
 
-#include "agent/setup/invitation.h"
 #include "cli/setup_hooks.h"
+#include "setup/invitation.h"
 
 namespace kith::setup {
 

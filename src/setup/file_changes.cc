@@ -1,4 +1,4 @@
-#include "agent/setup/file_changes.h"
+#include "setup/file_changes.h"
 
 #include <fcntl.h>
 #include <sys/stat.h>

@@ -6,8 +6,8 @@
 #include <vector>
 
 #include "agent/config.h"
-#include "agent/setup/invitation.h"
 #include "gossip/identity.h"
+#include "setup/invitation.h"
 
 namespace kith::setup {
 

@@ -1,4 +1,4 @@
-#include "agent/setup/preflight.h"
+#include "setup/preflight.h"
 
 #include <linux/magic.h>
 #include <netinet/in.h>

@@ -4,9 +4,9 @@
 #include <string>
 #include <vector>
 
-#include "agent/setup/layout.h"
 #include "base/result.h"
 #include "copier/tree/files.h"
+#include "setup/layout.h"
 
 namespace kith::setup {
 

@@ -1,4 +1,4 @@
-#include "agent/setup/stranded_projects.h"
+#include "setup/stranded_projects.h"
 
 #include <string>
 #include <vector>

@@ -5,7 +5,7 @@
 #include <set>
 #include <string>
 
-#include "agent/setup/leftovers.h"
+#include "setup/leftovers.h"
 
 namespace kith::setup {
 

@@ -1,4 +1,4 @@
-#include "agent/setup/joining.h"
+#include "setup/joining.h"
 
 #include <sys/stat.h>
 #include <unistd.h>
@@ -13,14 +13,14 @@
 #include <yaml-cpp/yaml.h>
 
 #include "agent/identity_file.h"
-#include "agent/setup/cluster_calls.h"
-#include "agent/setup/commands.h"
-#include "agent/setup/file_changes.h"
-#include "agent/setup/preflight.h"
 #include "base/odd_blanks.h"
 #include "cli/private_output.h"
 #include "cli/terminal.h"
 #include "copier/tree/files.h"
+#include "setup/cluster_calls.h"
+#include "setup/commands.h"
+#include "setup/file_changes.h"
+#include "setup/preflight.h"
 
 namespace kith::setup {
 namespace {

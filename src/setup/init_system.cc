@@ -1,4 +1,4 @@
-#include "agent/setup/init_system.h"
+#include "setup/init_system.h"
 
 #include <unistd.h>
 

@@ -4,7 +4,7 @@
 #include <cstdlib>
 #include <thread>
 
-#include "agent/setup/init_system.h"
+#include "setup/init_system.h"
 
 namespace kith::setup {
 namespace {

@@ -1,4 +1,4 @@
-#include "agent/setup/invitation.h"
+#include "setup/invitation.h"
 
 #include <algorithm>
 #include <cctype>

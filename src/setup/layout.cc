@@ -1,4 +1,4 @@
-#include "agent/setup/layout.h"
+#include "setup/layout.h"
 
 #include <unistd.h>
 

@@ -1,13 +1,13 @@
-#include "agent/setup/purge.h"
+#include "setup/purge.h"
 
 #include <unistd.h>
 
 #include <thread>
 
-#include "agent/setup/layout.h"
 #include "base/shell_word.h"
 #include "cli/client.h"
 #include "copier/places.h"
+#include "setup/layout.h"
 
 namespace kith::setup {
 namespace {

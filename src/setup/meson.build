@@ -1,7 +1,7 @@
-unit_files = files('../../../config/kith.service', '../../../config/kith-copier.service', '../../../config/kith-handover.service',
-  '../../../config/kith-last-round.service', '../../../config/kith-wireguard.service')
-handover_drop_in = files('../../../config/kith-handover.conf')
-openrc_scripts = files('../../../config/kith.openrc', '../../../config/kith-copier.openrc', '../../../config/kith-wireguard.openrc')
+unit_files = files('../../config/kith.service', '../../config/kith-copier.service', '../../config/kith-handover.service',
+  '../../config/kith-last-round.service', '../../config/kith-wireguard.service')
+handover_drop_in = files('../../config/kith-handover.conf')
+openrc_scripts = files('../../config/kith.openrc', '../../config/kith-copier.openrc', '../../config/kith-wireguard.openrc')
 embedded_units = custom_target('embedded_units', input: unit_files + handover_drop_in + openrc_scripts,
   output: 'units.cc',
   command: [import('python').find_installation(), files('embed_units.py'), '@INPUT@', '@OUTPUT@'])

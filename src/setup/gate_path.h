@@ -2,7 +2,7 @@
 
 // OpenRC starts Docker with /usr/bin before the gate's folder. A file of kith changes that.
 
-#include "agent/setup/file_changes.h"
+#include "setup/file_changes.h"
 
 namespace kith::setup {
 

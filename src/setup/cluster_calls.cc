@@ -1,4 +1,4 @@
-#include "agent/setup/cluster_calls.h"
+#include "setup/cluster_calls.h"
 
 #include <sys/socket.h>
 #include <sys/time.h>

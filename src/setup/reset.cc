@@ -1,6 +1,6 @@
 // kith reset and kith confirm
 
-#include "agent/setup/reset.h"
+#include "setup/reset.h"
 
 #include <fcntl.h>
 #include <sys/file.h>
@@ -12,10 +12,6 @@
 #include "agent/copier_link.h"
 #include "agent/host_identity.h"
 #include "agent/identity_file.h"
-#include "agent/setup/commands.h"
-#include "agent/setup/init_system.h"
-#include "agent/setup/joining.h"
-#include "agent/setup/preflight.h"
 #include "base/command_options.h"
 #include "base/json_path.h"
 #include "cli/client.h"
@@ -25,6 +21,10 @@
 #include "io/http.h"
 #include "overlay/vxlan/engine_networks.h"
 #include "protected_host/docker/gate.h"
+#include "setup/commands.h"
+#include "setup/init_system.h"
+#include "setup/joining.h"
+#include "setup/preflight.h"
 #include "state/leave.h"
 
 namespace kith::setup {

@@ -1,14 +1,14 @@
-#include "agent/setup/gate_path.h"
+#include "setup/gate_path.h"
 
 #include <unistd.h>
 
 #include <array>
 
-#include "agent/setup/init_system.h"
-#include "agent/setup/preflight.h"
 #include "cli/terminal.h"
 #include "protected_host/docker/gate.h"
 #include "protected_host/docker/marks.h"
+#include "setup/init_system.h"
+#include "setup/preflight.h"
 
 namespace kith::setup {
 namespace {

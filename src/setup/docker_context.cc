@@ -1,11 +1,11 @@
-#include "agent/setup/docker_context.h"
+#include "setup/docker_context.h"
 
 #include <cstdio>
 #include <cstdlib>
 #include <vector>
 
-#include "agent/setup/init_system.h"
 #include "cli/terminal.h"
+#include "setup/init_system.h"
 
 namespace kith::setup {
 namespace {

@@ -3,8 +3,8 @@
 #include <cstdlib>
 #include <filesystem>
 
-#include "agent/setup/init_system.h"
 #include "io/command.h"
+#include "setup/init_system.h"
 
 namespace kith::setup {
 namespace {

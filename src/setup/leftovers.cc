@@ -1,4 +1,4 @@
-#include "agent/setup/leftovers.h"
+#include "setup/leftovers.h"
 
 #include <algorithm>
 #include <memory>

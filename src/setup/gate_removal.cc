@@ -1,4 +1,4 @@
-#include "agent/setup/gate_removal.h"
+#include "setup/gate_removal.h"
 
 #include <algorithm>
 
