@@ -6,7 +6,7 @@ inc = include_directories('.')
 # The simulator's own build optimises everything.
 light = get_option('buildtype') == 'release' and get_option('optimization') != '0' and not get_option('defects') ? ['optimization=1'] : []
 
-foreach folder : ['base', 'io', 'gossip', 'membership', 'lease', 'state', 'placement', 'failover', 'schedules', 'overlay', 'engine', 'copier',
+foreach folder : ['base', 'io', 'gossip', 'membership', 'lease', 'state', 'store', 'placement', 'failover', 'schedules', 'overlay', 'engine', 'copier',
                   'report', 'history', 'alerts', 'snapshots', 'projects', 'protected_host', 'cluster', 'snapshots/restic', 'alerts/delivery', 'node', 'api', 'dashboard',
                   'compose', 'cli', 'agent', 'setup']
   subdir(folder)
@@ -18,8 +18,8 @@ libraries = {
   'base': [base_sources, [], [xxhash]],
   'io': [io_sources, light, [uv, cares, threads, llhttp, absl, json]],
   'protocols': [base_json_sources + gossip_sources + membership_sources + lease_sources + schedules_sources, light, [json, msgpack, sodium]],
-  'specs': [specs_sources, light, [json, msgpack, sodium, sqlite]],
-  'state': [state_sources, [], [json, msgpack, sodium, sqlite]],
+  'specs': [specs_sources + database_sources, light, [json, msgpack, sodium, sqlite]],
+  'state': [state_sources + store_sources, [], [json, msgpack, sodium, sqlite]],
   'placement': [placement_sources + failover_sources, [], []],
   'plans': [overlay_plan_sources + overlay_names_sources + plan_sources, light, []],
   'projects': [snapshots_sources + projects_sources + protected_host_sources + report_sources + history_sources, waiting, [json]],

@@ -9,7 +9,7 @@ SRC = os.path.join(os.path.dirname(os.path.dirname(os.path.abspath(__file__))), 
 
 UNATTENDED = {"alerts", "schedules", "snapshots"}
 EVERYTHING = {"base", "io", "gossip", "lease", "membership", "state", "placement", "failover", "engine", "overlay", "report", "projects",
-              "cluster", "api", "history"} | UNATTENDED
+              "cluster", "api", "history", "store"} | UNATTENDED
 MAY_INCLUDE = {
     "base": set(),
     "io": {"base"},
@@ -17,6 +17,7 @@ MAY_INCLUDE = {
     "lease": {"base"},
     "membership": {"base", "gossip"},
     "state": {"base", "gossip"},
+    "store": {"base", "gossip", "state"},
     "placement": {"base", "state"},
     "failover": {"base", "state", "placement"},
     "engine": {"base", "io", "lease", "state"},
@@ -58,15 +59,17 @@ SINGLE |= {("cli", f'#include "{name}.h"') for name in ("placement/constraint", 
 SINGLE |= {("protected_host", '#include "engine/docker/host_devices.h"')}
 # A network of the cluster may have a suffix in Docker.
 SINGLE |= {(folder, '#include "overlay/plan/engine_name.h"') for folder in ("engine", "cli")}
+# These look up documents of one kind.
+SINGLE |= {(folder, '#include "store/doc_store.h"') for folder in ("state", "engine")}
 # The fencing watchdog drops a container's packets.
 SINGLE |= {("engine", f'#include "overlay/nat/{name}.h"') for name in ("nft_batch", "nft_socket")}
 
 # A core takes (input, now) and returns effects: no sockets, clocks, files, threads, chance of its own.
 # Subfolders count by themselves: engine/docker is a driver.
-CORES = ("gossip", "lease", "membership", "placement", "failover", "engine", "overlay/plan", "report", "state", "projects",
+CORES = ("gossip", "lease", "membership", "placement", "failover", "engine", "overlay/plan", "report", "state", "store", "projects",
          "projects/hosts", "projects/operations", "protected_host", "history", *UNATTENDED)
-# All of node/ is a core too. The exception in state/ is the SQLite driver.
-DRIVERS = {"state/persist.cc", "state/persist.h"}
+# All of node/ is a core too. The exception in store/ is the SQLite driver.
+DRIVERS = {"store/persist.cc", "store/persist.h"}
 WORLD = re.compile(r'#include <(uv\.h|thread|mutex|fstream|iostream|random|filesystem|spdlog/.*|sys/socket\.h|unistd\.h)>'
                    r'|#include "(io|engine/(docker|guard)|overlay/(?!plan|dns/dns_(feed|zone)))/?'
                    rf'|#include "({"|".join(FEATURE_DRIVERS)})/'

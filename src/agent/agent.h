@@ -25,7 +25,7 @@
 #include "overlay/nat/traffic_driver.h"
 #include "overlay/vxlan/overlay_driver.h"
 #include "overlay/vxlan/path_driver.h"
-#include "state/persist.h"
+#include "store/persist.h"
 
 namespace kith {
 

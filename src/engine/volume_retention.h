@@ -6,7 +6,7 @@
 #include <string>
 
 #include "engine/host.h"
-#include "state/doc_store.h"
+#include "store/doc_store.h"
 
 namespace kith {
 

@@ -27,7 +27,7 @@
 #include "report/entries.h"
 #include "state/copier_io.h"
 #include "state/ingress.h"
-#include "state/persist.h"
+#include "store/persist.h"
 
 namespace kith {
 

@@ -4,7 +4,7 @@
 #include <utility>
 
 #include "base/hash.h"
-#include "state/doc_store.h"
+#include "store/doc_store.h"
 
 namespace kith {
 

@@ -5,8 +5,8 @@
 #include <nlohmann/json.hpp>
 
 #include "gossip/shared_ring.h"
-#include "state/doc_store.h"
 #include "state/json_read.h"
+#include "store/doc_store.h"
 
 namespace kith {
 namespace {

@@ -7,8 +7,8 @@
 #include "../io/fixture.h"
 #include "agent/identity_file.h"
 #include "lease/wire.h"
-#include "state/persist.h"
 #include "state/voters_doc.h"
+#include "store/persist.h"
 
 namespace kith {
 namespace {

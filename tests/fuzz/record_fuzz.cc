@@ -11,7 +11,7 @@
 #include "state/network_doc.h"
 #include "state/records.h"
 #include "state/storage.h"
-#include "state/sync.h"
+#include "store/sync.h"
 
 using namespace kith;
 using fuzz::must;

@@ -14,7 +14,7 @@
 #include "node/edits/edit.h"
 #include "node/node_io.h"
 #include "state/document.h"
-#include "state/persist.h"
+#include "store/persist.h"
 
 namespace kith::sim {
 

@@ -4,7 +4,7 @@
 
 #include <doctest/doctest.h>
 
-#include "state/doc_store.h"
+#include "store/doc_store.h"
 
 namespace kith::action_record_test {
 namespace {

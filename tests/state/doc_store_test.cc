@@ -1,4 +1,4 @@
-#include "state/doc_store.h"
+#include "store/doc_store.h"
 
 #include <algorithm>
 #include <set>

@@ -1,4 +1,4 @@
-#include "state/observed_store.h"
+#include "store/observed_store.h"
 
 #include <doctest/doctest.h>
 

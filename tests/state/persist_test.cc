@@ -1,4 +1,4 @@
-#include "state/persist.h"
+#include "store/persist.h"
 
 #include <csignal>
 #include <cstdlib>

@@ -1,7 +1,7 @@
 // Only a tombstone deletes: docs/design/state.md, "Deletion".
 
 #include "state/records.h"
-#include "state/sync_frame.h"
+#include "store/sync_frame.h"
 #include "synced_peer.h"
 
 namespace kith::test::removal_test {

@@ -9,8 +9,8 @@
 #include <cstdlib>
 #include <string>
 
-#include "state/persist.h"
-#include "state/sync.h"
+#include "store/persist.h"
+#include "store/sync.h"
 
 namespace kith {
 namespace {

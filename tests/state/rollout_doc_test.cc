@@ -6,8 +6,8 @@
 #include <set>
 
 #include "base/rng.h"
-#include "state/doc_store.h"
 #include "state/records.h"
+#include "store/doc_store.h"
 
 using namespace kith;
 using namespace std::chrono_literals;

@@ -1,4 +1,4 @@
-#include "state/sync.h"
+#include "store/sync.h"
 
 #include <doctest/doctest.h>
 

@@ -6,7 +6,7 @@
 
 #include <doctest/doctest.h>
 
-#include "state/sync.h"
+#include "store/sync.h"
 
 namespace kith::test {
 

@@ -6,7 +6,7 @@
 
 #include "cluster/cluster.h"
 #include "io/http_server.h"
-#include "state/doc_store.h"
+#include "store/doc_store.h"
 
 namespace kith {
 

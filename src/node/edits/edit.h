@@ -17,10 +17,10 @@
 #include "state/action_record.h"
 #include "state/backup.h"
 #include "state/data_doc.h"
-#include "state/doc_store.h"
 #include "state/image_pin.h"
 #include "state/ingress.h"
 #include "state/voters_doc.h"
+#include "store/doc_store.h"
 
 namespace kith {
 

@@ -15,7 +15,7 @@
 #include "node/peers/inventories.h"
 #include "node/peers/streams.h"
 #include "node/peers/transport.h"
-#include "state/sync.h"
+#include "store/sync.h"
 
 namespace kith {
 

@@ -17,12 +17,12 @@
 #include "state/claim_doc.h"
 #include "state/copies.h"
 #include "state/data_doc.h"
-#include "state/doc_store.h"
 #include "state/mesh_record.h"
 #include "state/network_doc.h"
-#include "state/observed_store.h"
 #include "state/records.h"
 #include "state/storage.h"
+#include "store/doc_store.h"
+#include "store/observed_store.h"
 
 namespace kith {
 

@@ -6,8 +6,8 @@
 #include "node/context.h"
 #include "node/store/catalog.h"
 #include "node/store/compatibility.h"
-#include "state/doc_store.h"
-#include "state/observed_store.h"
+#include "store/doc_store.h"
+#include "store/observed_store.h"
 
 namespace kith {
 

@@ -18,8 +18,8 @@
 #include "base/result.h"
 #include "state/document.h"
 #include "state/rollout_doc.h"
-#include "state/tombstones.h"
-#include "state/watermarks.h"
+#include "store/tombstones.h"
+#include "store/watermarks.h"
 
 namespace kith {
 

@@ -11,8 +11,8 @@
 
 #include "base/bytes.h"
 #include "base/result.h"
-#include "state/doc_store.h"
-#include "state/observed_store.h"
+#include "store/doc_store.h"
+#include "store/observed_store.h"
 
 namespace kith {
 

@@ -4,9 +4,9 @@
 
 #include "base/hash.h"
 #include "gossip/message.h"
-#include "state/doc_store.h"
 #include "state/rollout_doc.h"
 #include "state/wire.h"
+#include "store/doc_store.h"
 
 namespace kith {
 

@@ -1,4 +1,4 @@
-#include "state/tombstones.h"
+#include "store/tombstones.h"
 
 #include <cassert>
 #include <cstring>

@@ -1,4 +1,4 @@
-#include "state/watermarks.h"
+#include "store/watermarks.h"
 
 #include <algorithm>
 

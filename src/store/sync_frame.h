@@ -4,8 +4,8 @@
 
 #include <deque>
 
-#include "state/sync.h"
 #include "state/wire.h"
+#include "store/sync.h"
 
 namespace kith {
 

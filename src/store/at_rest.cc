@@ -1,4 +1,4 @@
-#include "state/at_rest.h"
+#include "store/at_rest.h"
 
 #include <sodium.h>
 

@@ -4,11 +4,11 @@
 #include <algorithm>
 #include <nlohmann/json.hpp>
 
-#include "state/doc_store.h"
 #include "state/json_read.h"
 #include "state/kinds.h"
 #include "state/network_doc.h"
 #include "state/records.h"
+#include "store/doc_store.h"
 
 namespace kith {
 namespace {

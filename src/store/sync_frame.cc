@@ -1,4 +1,4 @@
-#include "state/sync_frame.h"
+#include "store/sync_frame.h"
 
 namespace kith {
 

@@ -4,9 +4,9 @@
 #include <algorithm>
 
 #include "base/defects.h"
-#include "state/doc_store.h"
 #include "state/kinds.h"
 #include "state/records.h"
+#include "store/doc_store.h"
 
 namespace kith {
 namespace {

@@ -1,11 +1,11 @@
-#include "state/sync.h"
+#include "store/sync.h"
 
 #include <algorithm>
 #include <array>
 #include <iterator>
 #include <utility>
 
-#include "state/sync_frame.h"
+#include "store/sync_frame.h"
 
 namespace kith {
 namespace {

@@ -8,8 +8,8 @@
 #include "base/bytes.h"
 #include "base/instant.h"
 #include "base/result.h"
-#include "state/at_rest.h"
-#include "state/doc_store.h"
+#include "store/at_rest.h"
+#include "store/doc_store.h"
 
 namespace kith {
 
