@@ -7,7 +7,7 @@ inc = include_directories('.')
 light = get_option('buildtype') == 'release' and get_option('optimization') != '0' and not get_option('defects') ? ['optimization=1'] : []
 
 foreach folder : ['base', 'io', 'gossip', 'membership', 'lease', 'state', 'store', 'placement', 'failover', 'schedules', 'overlay', 'engine', 'copier',
-                  'report', 'history', 'alerts', 'snapshots', 'projects', 'protected_host', 'cluster', 'snapshots/restic', 'alerts/delivery', 'node', 'api', 'dashboard',
+                  'report', 'history', 'alerts', 'snapshots', 'projects', 'protected_host', 'cluster', 'probes', 'snapshots/restic', 'alerts/delivery', 'node', 'api', 'dashboard',
                   'compose', 'cli', 'agent', 'setup']
   subdir(folder)
 endforeach
@@ -31,7 +31,7 @@ libraries = {
   'engine_docker': [engine_docker_sources, waiting, [uv, json, yaml, threads]],
   'volume_tree': [tree_sources, [], [sqlite, xxhash, threads]],
   'copier': [copier_sources, waiting, [uv, json, sodium, threads]],
-  'reporting': [alerts_sources + alert_delivery_sources + cluster_sources + dashboard_sources, waiting, [uv, json, sodium, threads]],
+  'reporting': [alerts_sources + alert_delivery_sources + cluster_sources + probes_sources + dashboard_sources, waiting, [uv, json, sodium, threads]],
   'data_drivers': [restic_sources + protected_host_docker_sources, waiting, [uv, json, threads]],
   'api': [api_sources, waiting, [uv, json, threads]],
   'cli': [cli_sources, waiting, [uv, json, cli11, threads]],

@@ -9,7 +9,7 @@ SRC = os.path.join(os.path.dirname(os.path.dirname(os.path.abspath(__file__))), 
 
 UNATTENDED = {"alerts", "schedules", "snapshots"}
 EVERYTHING = {"base", "io", "gossip", "lease", "membership", "state", "placement", "failover", "engine", "overlay", "report", "projects",
-              "cluster", "api", "history", "store"} | UNATTENDED
+              "cluster", "api", "history", "store", "probes"} | UNATTENDED
 MAY_INCLUDE = {
     "base": set(),
     "io": {"base"},
@@ -30,20 +30,21 @@ MAY_INCLUDE = {
     "projects": {"base", "state", "placement", "failover", "engine", "overlay", "report", "schedules", "snapshots"},
     "protected_host": {"base", "state", "failover", "projects"},
     "cluster": {"base", "io", "state", "placement", "failover", "report", "projects"},
-    "node": EVERYTHING - {"io", "cluster", "api"} | {"protected_host"},
+    "probes": {"base", "io", "state", "placement", "failover", "report", "projects", "cluster"},
+    "node": EVERYTHING - {"io", "cluster", "probes", "api"} | {"protected_host"},
     "api": EVERYTHING - {"api"},
     "dashboard": {"base", "io", "gossip", "state", "placement", "failover", "engine", "report", "projects", "cluster", "api"},
     "compose": {"base"},
     "copier": {"base", "io", "gossip", "state"},
-    "cli": {"base", "io", "report", "projects", "cluster", "api", "compose", "protected_host", "copier"} | UNATTENDED,
+    "cli": {"base", "io", "report", "projects", "cluster", "probes", "api", "compose", "protected_host", "copier"} | UNATTENDED,
     "setup": EVERYTHING | {"cli", "protected_host", "node", "copier", "agent"},
     "agent": EVERYTHING | {"cli", "dashboard", "protected_host", "node", "copier", "setup"},
 }
 # What a feature's driver may include beside what its core may.
 FEATURE_DRIVERS = {
-    "alerts/delivery": {"io", "projects", "cluster"},
+    "alerts/delivery": {"io", "projects", "cluster", "probes"},
     "protected_host/docker": {"io", "copier"},
-    "snapshots/restic": {"io", "engine", "projects", "cluster"},
+    "snapshots/restic": {"io", "engine", "projects", "cluster", "probes"},
 }
 
 # The words that placement shares with both.

@@ -7,9 +7,9 @@
 #include "agent/copy_comparisons.h"
 #include "cluster/cluster_copies.h"
 #include "cluster/cluster_storage.h"
-#include "cluster/host_evidence.h"
 #include "engine/docker/storage_probe.h"
 #include "node/node.h"
+#include "probes/host_evidence.h"
 #include "state/host_facts.h"
 
 namespace kith {

@@ -5,10 +5,10 @@
 #include <utility>
 
 #include "cli/projects/local_work.h"
-#include "cluster/cluster_view.h"
 #include "cluster/host_calls.h"
-#include "cluster/port_probe.h"
-#include "cluster/site_probe.h"
+#include "probes/cluster_view.h"
+#include "probes/port_probe.h"
+#include "probes/site_probe.h"
 #include "projects/operations/drill_plan.h"
 #include "projects/operations/steps.h"
 

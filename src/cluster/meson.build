@@ -1,1 +1,1 @@
-cluster_sources = files('cluster_view.cc', 'comparisons.cc', 'elsewhere.cc', 'host_calls.cc', 'host_evidence.cc', 'hub_answers.cc', 'image_choice.cc', 'image_lookups.cc', 'image_resolver.cc', 'port_probe.cc', 'site_probe.cc', 'survey.cc')
+cluster_sources = files('host_calls.cc')

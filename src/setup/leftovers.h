@@ -7,7 +7,7 @@
 #include <vector>
 
 #include "agent/config.h"
-#include "cluster/elsewhere.h"
+#include "probes/elsewhere.h"
 
 namespace kith::setup {
 

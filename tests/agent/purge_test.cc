@@ -2,7 +2,7 @@
 
 #include <doctest/doctest.h>
 
-#include "cluster/elsewhere.h"
+#include "probes/elsewhere.h"
 
 namespace kith::purge_test {
 

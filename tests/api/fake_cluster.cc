@@ -3,7 +3,7 @@
 #include <algorithm>
 #include <utility>
 
-#include "cluster/cluster_view.h"
+#include "probes/cluster_view.h"
 #include "projects/operations/plans.h"
 #include "state/service_spec.h"
 

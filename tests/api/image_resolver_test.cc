@@ -1,8 +1,8 @@
 // Which image a create, an update and a deploy pin.
 
 #include "../engine/image_engine.h"
-#include "cluster/hub_answers.h"
 #include "io/timer.h"
+#include "probes/hub_answers.h"
 #include "server_fixture.h"
 
 namespace kith::test {

@@ -2,12 +2,12 @@
 
 #include "../api/server_fixture.h"
 #include "api/registry_auth.h"
-#include "cluster/cluster_view.h"
 #include "dashboard/assets.h"
 #include "dashboard/host_move.h"
 #include "dashboard/log_relay.h"
 #include "dashboard/page_json.h"
 #include "dashboard/shared_answers.h"
+#include "probes/cluster_view.h"
 #include "projects/hosts/unit_plan.h"
 
 namespace kith::test {

@@ -2,8 +2,8 @@
 
 #include "../api/fake_cluster.h"
 #include "base/json.h"
-#include "cluster/cluster_view.h"
-#include "cluster/port_probe.h"
+#include "probes/cluster_view.h"
+#include "probes/port_probe.h"
 #include "projects/operations/drill_plan.h"
 #include "projects/operations/drill_record.h"
 #include "projects/operations/runner.h"

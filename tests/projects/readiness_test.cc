@@ -2,7 +2,7 @@
 
 #include <doctest/doctest.h>
 
-#include "cluster/survey.h"
+#include "probes/survey.h"
 #include "state/host_facts.h"
 
 namespace kith::readiness_test {

@@ -6,9 +6,9 @@
 
 #include "agent/log.h"
 #include "api/validate/service_validate.h"
-#include "cluster/cluster_view.h"
 #include "copier/tree/files.h"
 #include "io/standby_marker.h"
+#include "probes/cluster_view.h"
 #include "protected_host/docker/host_keeper.h"
 #include "state/host_facts.h"
 

@@ -4,7 +4,7 @@
 #include <memory>
 
 #include "cluster/host_calls.h"
-#include "cluster/survey.h"
+#include "probes/survey.h"
 #include "projects/hosts/unit_follower.h"
 #include "protected_host/rehearsal_request.h"
 

@@ -5,7 +5,7 @@
 
 #include "alerts/delivery/alert_facts.h"
 #include "alerts/delivery/alert_state.h"
-#include "cluster/cluster_view.h"
+#include "probes/cluster_view.h"
 
 namespace kith {
 namespace {

@@ -5,8 +5,8 @@
 #include "api/health/disk_use.h"
 #include "base/json.h"
 #include "cluster/cluster_storage.h"
-#include "cluster/cluster_view.h"
 #include "failover/input.h"
+#include "probes/cluster_view.h"
 #include "projects/protection_checks.h"
 #include "projects/readiness.h"
 

@@ -6,7 +6,7 @@
 #include "api/health/faults.h"
 #include "base/json.h"
 #include "base/time_text.h"
-#include "cluster/cluster_view.h"
+#include "probes/cluster_view.h"
 #include "projects/operations/operation_report.h"
 #include "report/answers.h"
 

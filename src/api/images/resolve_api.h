@@ -1,7 +1,7 @@
 #pragma once
 
-#include "cluster/image_resolver.h"
 #include "io/http_server.h"
+#include "probes/image_resolver.h"
 
 namespace kith {
 

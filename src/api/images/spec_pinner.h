@@ -7,7 +7,7 @@
 #include <string>
 
 #include "api/error.h"
-#include "cluster/image_resolver.h"
+#include "probes/image_resolver.h"
 
 namespace kith {
 

@@ -22,9 +22,9 @@
 #include "base/json.h"
 #include "base/time_text.h"
 #include "cluster/cluster_storage.h"
-#include "cluster/cluster_view.h"
 #include "history/entries.h"
 #include "history/incidents.h"
+#include "probes/cluster_view.h"
 #include "projects/protection_checks.h"
 #include "report/answers.h"
 

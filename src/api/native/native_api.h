@@ -18,10 +18,10 @@
 #include "api/storage/copies_api.h"
 #include "api/storage/storage_api.h"
 #include "cluster/cluster.h"
-#include "cluster/image_resolver.h"
 #include "failover/forecast.h"
 #include "io/http_proxy.h"
 #include "io/http_server.h"
+#include "probes/image_resolver.h"
 
 namespace kith {
 

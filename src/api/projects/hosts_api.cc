@@ -9,8 +9,8 @@
 #include "api/filters.h"
 #include "api/lookup.h"
 #include "base/json_path.h"
-#include "cluster/cluster_view.h"
 #include "io/http.h"
+#include "probes/cluster_view.h"
 #include "projects/hosts/unit_answer.h"
 #include "projects/hosts/unit_history.h"
 

@@ -1,7 +1,7 @@
 #include "api/projects/on_copy_api.h"
 
 #include "api/error.h"
-#include "cluster/cluster_view.h"
+#include "probes/cluster_view.h"
 #include "projects/hosts/unit_on_copy.h"
 #include "projects/hosts/unit_plan.h"
 

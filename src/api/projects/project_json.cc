@@ -7,7 +7,7 @@
 #include "api/validate/service_validate.h"
 #include "base/json.h"
 #include "cluster/cluster_storage.h"
-#include "cluster/cluster_view.h"
+#include "probes/cluster_view.h"
 #include "projects/operations/drill_record.h"
 #include "projects/operations/operation_report.h"
 #include "projects/protection.h"

@@ -2,7 +2,7 @@
 
 #include <utility>
 
-#include "cluster/cluster_view.h"
+#include "probes/cluster_view.h"
 #include "snapshots/definitions.h"
 
 namespace kith {

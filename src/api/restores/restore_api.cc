@@ -4,7 +4,7 @@
 #include "api/exchange.h"
 #include "api/registry_auth.h"
 #include "base/json.h"
-#include "cluster/cluster_view.h"
+#include "probes/cluster_view.h"
 #include "snapshots/restic/restore_listing.h"
 #include "snapshots/restic/restore_steps.h"
 #include "snapshots/restic/snapshot_state.h"

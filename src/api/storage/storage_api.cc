@@ -13,13 +13,13 @@
 #include "base/json.h"
 #include "cluster/cluster_copies.h"
 #include "cluster/cluster_storage.h"
-#include "cluster/cluster_view.h"
-#include "cluster/elsewhere.h"
 #include "cluster/host_calls.h"
 #include "failover/input.h"
 #include "failover/outside_writers.h"
 #include "failover/storage_hosts.h"
 #include "io/http.h"
+#include "probes/cluster_view.h"
+#include "probes/elsewhere.h"
 #include "state/in_place.h"
 
 namespace kith {

@@ -8,9 +8,9 @@
 #include "api/error.h"
 #include "api/storage/storage_json.h"
 #include "cluster/cluster.h"
-#include "cluster/comparisons.h"
-#include "cluster/survey.h"
 #include "io/http_server.h"
+#include "probes/comparisons.h"
+#include "probes/survey.h"
 
 namespace kith {
 

@@ -4,9 +4,9 @@
 #include <vector>
 
 #include "cluster/cluster.h"
-#include "cluster/survey.h"
 #include "failover/kept_data.h"
 #include "failover/outside_writers.h"
+#include "probes/survey.h"
 
 namespace kith {
 

@@ -22,8 +22,8 @@
 #include "cli/stack_wait.h"
 #include "cli/table.h"
 #include "cli/terminal.h"
-#include "cluster/survey.h"
 #include "io/http.h"
+#include "probes/survey.h"
 #include "state/image_pin.h"
 #include "state/swarm_import.h"
 

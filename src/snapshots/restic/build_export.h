@@ -2,8 +2,8 @@
 
 #include <deque>
 
-#include "cluster/image_lookups.h"
 #include "engine/docker/image_archive.h"
+#include "probes/image_lookups.h"
 #include "snapshots/restic/restic.h"
 
 namespace kith {

@@ -3,7 +3,7 @@
 #include <list>
 
 #include "cluster/host_calls.h"
-#include "cluster/image_resolver.h"
+#include "probes/image_resolver.h"
 #include "snapshots/records.h"
 #include "snapshots/restic/restic.h"
 

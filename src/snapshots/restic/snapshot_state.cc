@@ -1,9 +1,9 @@
 #include "snapshots/restic/snapshot_state.h"
 
 #include "cluster/cluster_storage.h"
-#include "cluster/cluster_view.h"
 #include "failover/input.h"
 #include "io/time_zones.h"
+#include "probes/cluster_view.h"
 #include "projects/readiness.h"
 #include "snapshots/definitions.h"
 #include "snapshots/label.h"

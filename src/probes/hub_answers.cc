@@ -1,4 +1,4 @@
-#include "cluster/hub_answers.h"
+#include "probes/hub_answers.h"
 
 #include "base/hash.h"
 

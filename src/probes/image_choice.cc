@@ -1,4 +1,4 @@
-#include "cluster/image_choice.h"
+#include "probes/image_choice.h"
 
 #include <algorithm>
 

@@ -1,4 +1,4 @@
-#include "cluster/site_probe.h"
+#include "probes/site_probe.h"
 
 #include <charconv>
 #include <memory>

@@ -1,4 +1,4 @@
-#include "cluster/survey.h"
+#include "probes/survey.h"
 
 #include <algorithm>
 #include <array>

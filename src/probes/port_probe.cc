@@ -1,4 +1,4 @@
-#include "cluster/port_probe.h"
+#include "probes/port_probe.h"
 
 #include <utility>
 

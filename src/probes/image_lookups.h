@@ -6,8 +6,8 @@
 #include <string>
 
 #include "cluster/cluster.h"
-#include "cluster/image_choice.h"
 #include "io/http_client.h"
+#include "probes/image_choice.h"
 
 namespace kith {
 

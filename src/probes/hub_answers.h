@@ -6,7 +6,7 @@
 #include <string>
 #include <utility>
 
-#include "cluster/image_choice.h"
+#include "probes/image_choice.h"
 
 namespace kith {
 

@@ -1,11 +1,11 @@
-#include "cluster/image_resolver.h"
+#include "probes/image_resolver.h"
 
 #include <algorithm>
 #include <tuple>
 #include <utility>
 
-#include "cluster/image_lookups.h"
 #include "io/timer.h"
+#include "probes/image_lookups.h"
 
 namespace kith {
 

@@ -1,4 +1,4 @@
-#include "cluster/comparisons.h"
+#include "probes/comparisons.h"
 
 #include <utility>
 

@@ -7,7 +7,7 @@
 #include <set>
 #include <vector>
 
-#include "cluster/survey.h"
+#include "probes/survey.h"
 #include "projects/project.h"
 
 namespace kith {

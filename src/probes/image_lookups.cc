@@ -1,4 +1,4 @@
-#include "cluster/image_lookups.h"
+#include "probes/image_lookups.h"
 
 #include <utility>
 

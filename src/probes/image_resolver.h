@@ -9,9 +9,9 @@
 #include <vector>
 
 #include "cluster/cluster.h"
-#include "cluster/hub_answers.h"
-#include "cluster/image_choice.h"
 #include "io/loop.h"
+#include "probes/hub_answers.h"
+#include "probes/image_choice.h"
 
 namespace kith {
 

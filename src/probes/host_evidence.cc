@@ -1,4 +1,4 @@
-#include "cluster/host_evidence.h"
+#include "probes/host_evidence.h"
 
 #include <algorithm>
 #include <utility>

@@ -1,4 +1,4 @@
-#include "cluster/elsewhere.h"
+#include "probes/elsewhere.h"
 
 #include <algorithm>
 

@@ -1,11 +1,11 @@
-#include "cluster/cluster_view.h"
+#include "probes/cluster_view.h"
 
 #include <utility>
 
 #include "cluster/cluster_copies.h"
 #include "cluster/cluster_storage.h"
-#include "cluster/host_evidence.h"
 #include "failover/policy.h"
+#include "probes/host_evidence.h"
 #include "projects/protection_checks.h"
 
 namespace kith {
