@@ -53,7 +53,7 @@ struct File {
 };
 
 /// The project, or one entry of `include`: files that share a folder and variables.
-struct Unit {
+struct FileGroup {
   std::vector<File> files;  ///< the first, and its overrides
   std::string directory;
   std::shared_ptr<const Variables> variables;
@@ -67,7 +67,7 @@ class ProjectReader {
         variables_(std::make_shared<Variables>(input.environment)) {}
 
   std::optional<Project> read() {
-    Unit unit{{}, {}, variables_};
+    FileGroup unit{{}, {}, variables_};
     // The working directory's `.env` is read first, because it may name the files.
     const bool own_env_files = read_named_env_files();
     if (!own_env_files && input_.files.empty()) read_dot_env(start(), *variables_);
@@ -184,7 +184,8 @@ class ProjectReader {
     return {path, fs::path(path).lexically_proximate(input_.directory).string()};
   }
 
-  std::vector<Node> documents(const File& file, const Unit& unit, Budget& budget, Faults& faults) {
+  std::vector<Node> documents(const File& file, const FileGroup& unit, Budget& budget,
+                              Faults& faults) {
     auto source = std::make_shared<const Source>(Source{file.name, unit.directory, unit.variables});
     const auto& text = text_of(file.path);
     if (text) return read_yaml(with_line_feeds(*text), source, budget, faults);
@@ -195,7 +196,7 @@ class ProjectReader {
   // The name
 
   /// The files may use the name as a variable, so they are read once for the name alone.
-  std::string project_name(const Unit& unit) {
+  std::string project_name(const FileGroup& unit) {
     if (!input_.name.empty()) return input_.name;
     if (std::string name = setting("COMPOSE_PROJECT_NAME"); !name.empty()) return name;
     std::string written;
@@ -213,7 +214,7 @@ class ProjectReader {
 
   // Override files and `include`
 
-  Node read_unit(const Unit& unit) {
+  Node read_unit(const FileGroup& unit) {
     Node root;
     for (const File& file : unit.files) {
       open_files_.push_back(file.path);
@@ -229,7 +230,7 @@ class ProjectReader {
   }
 
   /// The including file overrides what it includes.
-  void include_all(Node& document, const Unit& unit) {
+  void include_all(Node& document, const FileGroup& unit) {
     const Node* found = document.find("include");
     if (found == nullptr) return;
     const Node entries = *found;
@@ -246,13 +247,13 @@ class ProjectReader {
     }
   }
 
-  Unit unit_of(const Field& entry, const Unit& outer) {
+  FileGroup unit_of(const Field& entry, const FileGroup& outer) {
     const bool map = entry.is(Node::Kind::kMap);
     if (map) entry.only({"path", "project_directory", "env_file"});
     const auto resolve = [&](const std::string& path) {
       return resolved(path, outer.directory, *outer.variables);
     };
-    Unit unit;
+    FileGroup unit;
     for (const std::string& name : (map ? entry["path"] : entry).texts()) {
       unit.files.push_back(file_at(resolve(name)));
       check_included(entry, name, unit.files.back());
@@ -283,7 +284,7 @@ class ProjectReader {
 
   // `extends`
 
-  void extend_all(Node& document, const Unit& unit) {
+  void extend_all(Node& document, const FileGroup& unit) {
     Node* services = document.find("services");
     if (services == nullptr || services->kind != Node::Kind::kMap) return;
     const Node before = *services;
@@ -292,7 +293,7 @@ class ProjectReader {
   }
 
   /// The service, merged over all that it extends.
-  Node extended(const std::string& key, const Node& services, const Unit& unit, size_t left) {
+  Node extended(const std::string& key, const Node& services, const FileGroup& unit, size_t left) {
     Node own = *services.find(key);
     const Node* extends = own.find("extends");
     if (extends == nullptr) return own;
@@ -323,7 +324,7 @@ class ProjectReader {
   }
 
   /// Null if the file has none.
-  const Node* services_in(const Field& file, const Unit& unit) {
+  const Node* services_in(const Field& file, const FileGroup& unit) {
     const std::string path = absolute(file.text_or(""), file);
     const auto [at, fresh] = extended_files_.try_emplace({path, unit.variables});
     if (fresh)

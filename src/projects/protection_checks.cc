@@ -35,7 +35,7 @@ class ProjectChecker {
 
   [[nodiscard]] std::set<NodeId> hosts() const {
     std::set<NodeId> out;
-    for (const Unit& unit : units_) {
+    for (const ProjectPart& unit : units_) {
       out.insert(unit.primary->view.id);
       for (const NodeEntry* standby : unit.standbys) out.insert(standby->view.id);
     }
@@ -44,7 +44,7 @@ class ProjectChecker {
 
   [[nodiscard]] std::map<std::string, ProjectChecks> run() const {
     std::map<std::string, ProjectChecks> out;
-    for (const Unit& unit : units_) {
+    for (const ProjectPart& unit : units_) {
       ProjectChecks& checks = out[unit.project];
       const ProjectNeeds needs = needs_of(unit);
       if (view_.evidence) check_hosts(unit, needs, checks);
@@ -57,7 +57,7 @@ class ProjectChecker {
   }
 
   void doubt(Forecasts& forecasts) const {
-    for (const Unit& unit : units_) {
+    for (const ProjectPart& unit : units_) {
       ProjectChecks checks;
       check_hosts(unit, needs_of(unit), checks);
       std::vector<std::string> left;
@@ -83,7 +83,7 @@ class ProjectChecker {
 
  private:
   /// One project's part of a copy set.
-  struct Unit {
+  struct ProjectPart {
     std::string project;
     const CopySet* set;
     const NodeEntry* primary = nullptr;
@@ -104,7 +104,7 @@ class ProjectChecker {
     if (set.items.empty())
       for (const TaskRecord& task : view_.tasks)
         if (task.state == TaskState::kRunning && set.has(task.slot)) primary = task.node;
-    Unit unit{project, &set};
+    ProjectPart unit{project, &set};
     for (const NodeEntry& node : nodes_)
       if (node.view.id == primary)
         unit.primary = &node;
@@ -114,7 +114,7 @@ class ProjectChecker {
     if (unit.primary != nullptr) units_.push_back(std::move(unit));
   }
 
-  [[nodiscard]] ProjectNeeds needs_of(const Unit& unit) const {
+  [[nodiscard]] ProjectNeeds needs_of(const ProjectPart& unit) const {
     // With fates, a container in the way of one project's data concerns only that project.
     ProjectNeeds out{.name = projects_.at(unit.project).subject().text(),
                      .copied = unit.set->lead()};
@@ -140,7 +140,7 @@ class ProjectChecker {
             node.info ? node.info->routes : std::vector<HostRoute>{}};
   }
 
-  void check_hosts(const Unit& unit, const ProjectNeeds& needs, ProjectChecks& out) const {
+  void check_hosts(const ProjectPart& unit, const ProjectNeeds& needs, ProjectChecks& out) const {
     const CheckedHost primary = evidence_of(*unit.primary, out.of_hosts);
     const bool in_place = unit.set->policy.unit != nullptr;
     if (in_place)
@@ -160,7 +160,7 @@ class ProjectChecker {
   }
 
   /// Empty while the move that it suggests would fail.
-  [[nodiscard]] std::string away(const Unit& unit, const Protection& setting) const {
+  [[nodiscard]] std::string away(const ProjectPart& unit, const Protection& setting) const {
     const CopySet& set = *unit.set;
     if (set.items.empty() || set.phase != CopySet::Phase::kServing) return {};
     std::vector<std::string> standbys;
@@ -183,7 +183,7 @@ class ProjectChecker {
   std::map<std::string, Project> projects_;
   const std::vector<ServiceEntry>& services_;
   const std::vector<NodeEntry>& nodes_;
-  std::vector<Unit> units_;
+  std::vector<ProjectPart> units_;
 };
 
 }  // namespace

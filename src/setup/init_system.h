@@ -46,7 +46,7 @@ class InitSystem {
   /// The command that does `verb` to the service, in backquotes.
   [[nodiscard]] virtual std::string command(const std::string& verb) const = 0;
   /// Completes "move your changes to".
-  [[nodiscard]] virtual std::string place_for_changes(const Unit& unit) const = 0;
+  [[nodiscard]] virtual std::string place_for_changes(const ServiceFile& unit) const = 0;
   [[nodiscard]] virtual std::string last_log_line() const = 0;
   /// Completes "see".
   [[nodiscard]] virtual std::string log() const = 0;

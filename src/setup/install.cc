@@ -114,7 +114,7 @@ struct Plan {
   std::string package = {};     ///< the program, if a package provides it and systemd's units
   bool had_folder = false;      ///< data_dir, which may be an empty mount point
   bool had_data = false;
-  std::vector<Unit> edited = {};  ///< as the user left them
+  std::vector<ServiceFile> edited = {};  ///< as the user left them
 
   [[nodiscard]] bool was_running() const { return before.active || before.starting; }
 };
@@ -153,7 +153,7 @@ Status check_installed(const InstallOptions& options, Plan& plan) {
   if (!options.force && version_in(installed) > version_in("kith " KITH_VERSION))
     return fail(program + " is " + installed +
                 ", which is newer than this " KITH_VERSION "; add --force to downgrade");
-  for (const Unit& unit : plan.layout.units()) {
+  for (const ServiceFile& unit : plan.layout.units()) {
     const auto text = copier::read_file(unit.path);
     if (!text || is_unedited_unit(*text)) continue;
     if (!options.force)
@@ -301,7 +301,7 @@ Status write_program(const Layout& layout, FileChanges& files) {
 }
 
 Status write_files(const Plan& plan, FileChanges& files) {
-  for (const Unit& unit : plan.edited)
+  for (const ServiceFile& unit : plan.edited)
     if (Status done = files.write(unit.path, unit.text, 0644); !done) return done;
   // The files of an earlier `kith install` would take precedence over the new ones.
   const Layout& old = plan.old_layout;
@@ -313,7 +313,7 @@ Status write_files(const Plan& plan, FileChanges& files) {
   if (plan.package.empty())
     if (Status done = write_program(plan.layout, files); !done) return done;
   const bool packaged_units = !plan.package.empty() && plan.layout.init == Init::kSystemd;
-  for (const Unit& unit : plan.layout.units(plan.package))
+  for (const ServiceFile& unit : plan.layout.units(plan.package))
     if (Status done =
             packaged_units ? files.remove(unit.path) : files.write(unit.path, unit.text, unit.mode);
         !done)
@@ -512,7 +512,8 @@ void print_warnings(const Config& config) {
 
 void report(const Plan& plan, const Members& members) {
   const Config& config = plan.config;
-  for (const Unit& unit : plan.edited) print("Your edited unit is kept as " + unit.path + ".\n");
+  for (const ServiceFile& unit : plan.edited)
+    print("Your edited unit is kept as " + unit.path + ".\n");
   print("kith " KITH_VERSION " runs on " + members.name + ", in cluster " + config.cluster + ".\n");
   if (plan.joins)
     print("It has joined " + std::to_string(members.others) +

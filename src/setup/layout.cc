@@ -62,7 +62,7 @@ Layout Layout::installed(Init kind) {
           parse_prefix(unit.substr(start, unit.find('\n', start) - start)).value_or(usual.prefix)};
 }
 
-std::vector<Unit> Layout::units(const std::string& packaged) const {
+std::vector<ServiceFile> Layout::units(const std::string& packaged) const {
   const auto adapted = [&](const char* original) {
     std::string text = with_program(original, packaged.empty() ? program() : packaged);
     if (prefix == kDefaultPrefix) return text;
@@ -73,7 +73,7 @@ std::vector<Unit> Layout::units(const std::string& packaged) const {
     return {{"/etc/init.d/kith", sealed(adapted(kOpenRcScript), kOpenRcSeal), 0755},
             {"/etc/init.d/kith-copier", sealed(adapted(kOpenRcCopierScript), kOpenRcSeal), 0755},
             {"/etc/init.d/kith-wireguard", sealed(kOpenRcWireguardScript, kOpenRcSeal), 0755}};
-  std::vector<Unit> all = {
+  std::vector<ServiceFile> all = {
       {"/etc/systemd/system/kith.service", sealed(adapted(kAgentUnit))},
       {"/etc/systemd/system/kith-copier.service", sealed(adapted(kCopierUnit))},
       {"/etc/systemd/system/kith-handover.service", sealed(adapted(kHandoverUnit))},

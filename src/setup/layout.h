@@ -19,7 +19,7 @@ constexpr const char* kDefaultPrefix = "/usr/local";
 
 enum class Init : uint8_t { kSystemd, kOpenRc };
 
-struct Unit {
+struct ServiceFile {
   std::string path;
   std::string text;
   mode_t mode = 0644;
@@ -43,7 +43,7 @@ struct Layout {
   [[nodiscard]] std::string program() const { return prefix + "/bin/kith"; }
   /// The units and drop-ins of config/, or its OpenRC script, as `kith install` writes them: with a
   /// last line that reveals later edits. `packaged`: a program to run instead of `program()`.
-  [[nodiscard]] std::vector<Unit> units(const std::string& packaged = {}) const;
+  [[nodiscard]] std::vector<ServiceFile> units(const std::string& packaged = {}) const;
   [[nodiscard]] std::vector<HelpFile> help_files() const;
   /// The program and the help files.
   [[nodiscard]] std::vector<std::string> files_in_prefix() const;

@@ -205,7 +205,7 @@ Status remove_installation(const UninstallOptions& options) {
   if (Status removed = remove_gate(config); !removed) return removed;
   if (Status removed = remove_gate_path(); !removed) return removed;
   FileChanges files;
-  for (const Unit& unit : layout.units()) {
+  for (const ServiceFile& unit : layout.units()) {
     if (const auto text = copier::read_file(unit.path); text && !is_unedited_unit(*text)) {
       if (Status kept = files.write(unit.path + ".edited", *text, 0644); !kept) return kept;
       print("Your edited unit is kept as " + unit.path + ".edited.\n");

@@ -82,7 +82,7 @@ class OpenRc final : public InitSystem {
   [[nodiscard]] std::string command(const std::string& verb) const override {
     return "`rc-service kith " + verb + "`";
   }
-  [[nodiscard]] std::string place_for_changes(const Unit& unit) const override {
+  [[nodiscard]] std::string place_for_changes(const ServiceFile& unit) const override {
     return "/etc/conf.d/" + copier::split_path(unit.path).second;
   }
   [[nodiscard]] std::string last_log_line() const override {

@@ -73,7 +73,7 @@ class Systemd final : public InitSystem {
   [[nodiscard]] std::string command(const std::string& verb) const override {
     return "`systemctl " + verb + " kith`";
   }
-  [[nodiscard]] std::string place_for_changes(const Unit& unit) const override {
+  [[nodiscard]] std::string place_for_changes(const ServiceFile& unit) const override {
     return "a drop-in with `systemctl edit " + std::filesystem::path(unit.path).stem().string() +
            "`";
   }

@@ -167,7 +167,7 @@ TEST_CASE("prefix: it is normalised, and refused where a unit or a script would 
                           "/var/tmp/a", "/opt/../tmp/a"})
     CHECK_FALSE_MESSAGE(parse_prefix(bad), bad);
   for (const Init init : {Init::kSystemd, Init::kOpenRc})
-    for (const Unit& unit : Layout{init, "/opt/kith"}.units())
+    for (const ServiceFile& unit : Layout{init, "/opt/kith"}.units())
       CHECK(unit.text.find("/usr/local/bin") == std::string::npos);
 }
 
@@ -197,10 +197,10 @@ TEST_CASE("file changes: undoing restores every file and folder, and keeping lea
 }
 
 TEST_CASE("units: an edit is recognised wherever it is") {
-  std::vector<Unit> all = Layout{}.units();
+  std::vector<ServiceFile> all = Layout{}.units();
   all.push_back(Layout{Init::kSystemd, "/opt/kith"}.units().front());
   all.push_back(Layout{Init::kOpenRc}.units().front());
-  for (const Unit& unit : all) {
+  for (const ServiceFile& unit : all) {
     CHECK(is_unedited_unit(unit.text));
     CHECK_FALSE(is_unedited_unit("# mine\n" + unit.text));
     CHECK_FALSE(is_unedited_unit(unit.text + "Alias=mine.service\n"));

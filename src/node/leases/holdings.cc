@@ -21,7 +21,7 @@ uint64_t Holdings::group_of(const SlotKey& slot) const {
 }
 
 /// The lease of a member that does not run is free, although the others may still write.
-void Holdings::add_members(const CopySet& set, Unit& unit) const {
+void Holdings::add_members(const CopySet& set, LeaseGroup& unit) const {
   const auto runs_apart = [&](const TaskIndex::Entry& task) {
     const NodeId& node = task.record->node;
     return present(*task.record) && node != set.owner() && !ctx_.work.hidden(node);
@@ -42,7 +42,7 @@ void Holdings::add_members(const CopySet& set, Unit& unit) const {
 
 Holdings::Wants Holdings::plan(const std::vector<LeaseWish>& wishes, const LeaseFacts& facts,
                                bool longest) {
-  const std::map<SlotKey, Unit> before = std::exchange(units_, {});
+  const std::map<SlotKey, LeaseGroup> before = std::exchange(units_, {});
   std::map<SlotKey, uint64_t> groups;
   std::map<SlotKey, const CopySet*> sets;
   for (const LeaseWish& wish : wishes) {
@@ -61,7 +61,7 @@ Holdings::Wants Holdings::plan(const std::vector<LeaseWish>& wishes, const Lease
   group_by_slot_ = std::move(groups);
 
   for (const auto& [name, set] : sets) {
-    Unit& unit = units_.at(name);
+    LeaseGroup& unit = units_.at(name);
     unit.kind = choose_lease(ctx_, *set, groups_.at(unit.slots.front().group).list(), facts).kind;
     if (longest) unit.kind.length = kLeaseTime;
     unit.takes_over = set->phase == CopySet::Phase::kAwaitingLease && set->heir == ctx_.self();
@@ -87,7 +87,7 @@ Holdings::Wants Holdings::plan(const std::vector<LeaseWish>& wishes, const Lease
   return out;
 }
 
-Instant Holdings::common_deadline(const Unit& unit) const {
+Instant Holdings::common_deadline(const LeaseGroup& unit) const {
   Instant until = ctx_.now.mono < unit.ends ? unit.ends : Instant::min();
   for (const Slot& slot : unit.slots)
     if (unit.takes_over || (slot.want.occupied && unit.kind.freezes))
@@ -95,7 +95,7 @@ Instant Holdings::common_deadline(const Unit& unit) const {
   return until;
 }
 
-Instant Holdings::least_granted(const Unit& unit) const {
+Instant Holdings::least_granted(const LeaseGroup& unit) const {
   Instant until = kNever;
   for (const Slot& slot : unit.slots)
     until = std::min(until, groups_.at(slot.group).until(slot.hash));

@@ -39,7 +39,7 @@ class Holdings {
     LeaseKey hash = key.hash();
   };
   /// A copy set, or a slot that is in none.
-  struct Unit {
+  struct LeaseGroup {
     std::vector<Slot> slots;
     LeaseKind kind;
     bool takes_over = false;
@@ -49,13 +49,13 @@ class Holdings {
   };
 
   [[nodiscard]] uint64_t group_of(const SlotKey& slot) const;
-  void add_members(const CopySet& set, Unit& unit) const;
-  [[nodiscard]] Instant least_granted(const Unit& unit) const;
-  [[nodiscard]] Instant common_deadline(const Unit& unit) const;
+  void add_members(const CopySet& set, LeaseGroup& unit) const;
+  [[nodiscard]] Instant least_granted(const LeaseGroup& unit) const;
+  [[nodiscard]] Instant common_deadline(const LeaseGroup& unit) const;
 
   const Context& ctx_;
   const Groups& groups_;
-  std::map<SlotKey, Unit> units_;
+  std::map<SlotKey, LeaseGroup> units_;
   std::map<SlotKey, uint64_t> group_by_slot_;
 };
 
