@@ -66,18 +66,18 @@ class FakeCopiers final : public Checker {
     std::function<void(const StorageItem&, const Folder&)> deleted;
   } events;
   /// What the copiers ask of the hosts of a unit, and tell its checker.
-  struct Unit {
+  struct UnitHooks {
     /// Whether a round may carry these items to the peer.
     std::function<bool(size_t host, size_t peer, const std::vector<StorageItem>&)> cleared;
     std::function<bool(size_t host, const StorageItem&)> in_use;
     /// Even a stopped container keeps Docker from deleting a volume.
     std::function<bool(size_t host, const StorageItem&)> is_held;
     /// The standby has got a round.
-    std::function<void(size_t host, const std::vector<StorageItem>&)> imaged;
+    std::function<void(size_t host, const std::vector<StorageItem>&)> captured;
     /// By CopyJob::Kind::kSetAside.
     std::function<void(size_t host, const StorageItem&)> sets_aside;
   };
-  std::optional<Unit> unit;
+  std::optional<UnitHooks> unit;
 
   explicit FakeCopiers(World& world);
 
@@ -183,7 +183,7 @@ class FakeCopiers final : public Checker {
   [[nodiscard]] Status send(size_t host, const SendOrder& order, const Items& items, Stream& stream,
                             Link& link);
   [[nodiscard]] Status offer(size_t host, size_t peer, const Items& items, bool exact);
-  [[nodiscard]] Status send_image(size_t host, size_t peer, const Items& items, Stream& stream);
+  [[nodiscard]] Status send_capture(size_t host, size_t peer, const Items& items, Stream& stream);
 
   [[nodiscard]] Status run_parts(size_t host, const CopyJob& job, Failed& failed);
   [[nodiscard]] Status run(size_t host, const CopyJob& job);
