@@ -9,51 +9,51 @@ namespace kith {
 /// `defective` is false at compile time and nothing is left of the branch.
 enum class Defect : uint8_t {
   kNone,
-  kNoSuspicion,            ///< a failed probe is a death
-  kNoNewIncarnation,       ///< a refutation under the number that was accused
-  kHoldDownIgnored,        ///< who flaps stays ready
-  kTombstoneForgotten,     ///< a removal leaves nothing behind for long
-  kAbsenceDeletes,         ///< tombstones go after 30 days, and what a peer then lacks is deleted
-  kMergeKeepsMine,         ///< of two concurrent edits the one that is here stays
-  kMergeByArrival,         ///< ... the one that comes last wins
-  kNoAntiEntropy,          ///< only rumors carry news
-  kEditBeforeDisk,         ///< acknowledged before it is stored
-  kFlushBehindEdit,        ///< what was merged meanwhile is written over an edit
-  kEpochForgotten,         ///< not on disk before it is used
-  kEditsWithoutLimit,      ///< as many wait as are handed in
-  kPlacementOfSelf,        ///< who computes shows in the result
-  kMovesWithoutGain,       ///< rebalancing does not ask what a move is good for
-  kLoadMovesAlways,        ///< ... moves for load although no host has joined or returned
-  kNoBootPause,            ///< row 0 is left out
-  kTakeoverNever,          ///< row 2 is left out
-  kStopUnconfirmed,        ///< row 5 stops because another runs
-  kConfirmAnyNonce,        ///< row 5 takes an old confirmation for its own
-  kStopUnsynced,           ///< row 7 takes what it has not heard of yet for removed
-  kTermNotAdvanced,        ///< a start under the highest term known
-  kRolloutStuck,           ///< an update does not go beyond its third batch
-  kRolloutAllAtOnce,       ///< ... or waits for no batch
-  kRolloutNeverPauses,     ///< ... or goes on over failures
-  kTakeoverRunsNew,        ///< a slot that is not open runs the new spec
-  kFailureUnnoted,         ///< nobody hears of what failed in an update
-  kRollbackByWriter,       ///< an automatic rollback is stamped by whoever writes it
-  kStartUnleased,          ///< a majority service's slot starts without its lease
-  kThawUnconfirmed,        ///< any new lease thaws, whoever has held it in between
-  kClaimNotReread,         ///< who has claimed an index keeps it, whoever else has
-  kDataIgnored,            ///< a new slot is placed without looking for its data
-  kLostDataIgnored,        ///< a slot starts on its home although its data is gone
-  kGroupsIgnored,          ///< services that share storage are placed separately
-  kUnimagedWritesIgnored,  ///< an old primary counts as its last image, whatever it has written
-                           ///< since
-  kAnyCopyOverwritten,     ///< a copy follows a primary without being its ancestor
-  kPartialCopyPromoted,    ///< a copy that is still being made can become the primary
-  kForecastIgnoresVoters,  ///< the forecast takes a majority of the voters for granted
-  kUninformedVotersCount,  ///< a voter that cannot store which copy is the newest counts like any
-  kActsBeforeStoring,      ///< an operation acts on a step before its record is on disk
-  kFreshContainerIgnored,  ///< a round is taken before the agent has recorded a new container
-  kStopsBeforePromotion,   ///< a primary stops as soon as a user has chosen another host
-  kGateOpenForAll,         ///< the permit also covers a project that is left on another host
-  kLastRoundAssumed,       ///< a project follows a shutdown without its last writes
-  kUnseenProjectDropped,   ///< the keeper takes a project that it cannot see for removed
+  kNoSuspicion,              ///< a failed probe is a death
+  kNoNewIncarnation,         ///< a refutation under the number that was accused
+  kHoldDownIgnored,          ///< who flaps stays ready
+  kTombstoneForgotten,       ///< a removal leaves nothing behind for long
+  kAbsenceDeletes,           ///< tombstones go after 30 days, and what a peer then lacks is deleted
+  kMergeKeepsMine,           ///< of two concurrent edits the one that is here stays
+  kMergeByArrival,           ///< ... the one that comes last wins
+  kNoAntiEntropy,            ///< only rumors carry news
+  kEditBeforeDisk,           ///< acknowledged before it is stored
+  kFlushBehindEdit,          ///< what was merged meanwhile is written over an edit
+  kEpochForgotten,           ///< not on disk before it is used
+  kEditsWithoutLimit,        ///< as many wait as are handed in
+  kPlacementOfSelf,          ///< who computes shows in the result
+  kMovesWithoutGain,         ///< rebalancing does not ask what a move is good for
+  kLoadMovesAlways,          ///< ... moves for load although no host has joined or returned
+  kNoBootPause,              ///< row 0 is left out
+  kTakeoverNever,            ///< row 2 is left out
+  kStopUnconfirmed,          ///< row 5 stops because another runs
+  kConfirmAnyNonce,          ///< row 5 takes an old confirmation for its own
+  kStopUnsynced,             ///< row 7 takes what it has not heard of yet for removed
+  kTermNotAdvanced,          ///< a start under the highest term known
+  kRolloutStuck,             ///< an update does not go beyond its third batch
+  kRolloutAllAtOnce,         ///< ... or waits for no batch
+  kRolloutNeverPauses,       ///< ... or goes on over failures
+  kTakeoverRunsNew,          ///< a slot that is not open runs the new spec
+  kFailureUnnoted,           ///< nobody hears of what failed in an update
+  kRollbackByWriter,         ///< an automatic rollback is stamped by whoever writes it
+  kStartUnleased,            ///< a majority service's slot starts without its lease
+  kThawUnconfirmed,          ///< any new lease thaws, whoever has held it in between
+  kClaimNotReread,           ///< who has claimed an index keeps it, whoever else has
+  kDataIgnored,              ///< a new slot is placed without looking for its data
+  kLostDataIgnored,          ///< a slot starts on its home although its data is gone
+  kGroupsIgnored,            ///< services that share storage are placed separately
+  kUncapturedWritesIgnored,  ///< an old primary counts as its last capture, whatever it has written
+                             ///< since
+  kAnyCopyOverwritten,       ///< a copy follows a primary without being its ancestor
+  kPartialCopyPromoted,      ///< a copy that is still being made can become the primary
+  kForecastIgnoresVoters,    ///< the forecast takes a majority of the voters for granted
+  kUninformedVotersCount,    ///< a voter that cannot store which copy is the newest counts like any
+  kActsBeforeStoring,        ///< an operation acts on a step before its record is on disk
+  kFreshContainerIgnored,    ///< a round is taken before the agent has recorded a new container
+  kStopsBeforePromotion,     ///< a primary stops as soon as a user has chosen another host
+  kGateOpenForAll,           ///< the permit also covers a project that is left on another host
+  kLastRoundAssumed,         ///< a project follows a shutdown without its last writes
+  kUnseenProjectDropped,     ///< the keeper takes a project that it cannot see for removed
   kAbsentProjectRemoved,   ///< ... removes the containers of a project that the unit does not list
   kOneHoldsAll,            ///< ... starts no project while one is held
   kReaderSharesFate,       ///< a read-only mount joins two projects' parts

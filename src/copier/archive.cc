@@ -13,7 +13,7 @@
 
 #include "base/listed.h"
 #include "base/size_text.h"
-#include "copier/checkpoint/local_image.h"
+#include "copier/checkpoint/local_capture.h"
 #include "copier/kept.h"
 #include "copier/kept_tree.h"
 #include "copier/long_paths.h"
@@ -162,23 +162,23 @@ Result<std::string> path_of(const Site& site) {
   return volume ? Result<std::string>(volume->mountpoint) : fail(volume.error());
 }
 
-/// Locks it. From then on its files stay as they are. Gives the images that they may be, since the
-/// ledger's file lacks the rounds in the log.
+/// Locks it. From then on its files stay as they are. Gives the captures that they may be, since
+/// the ledger's file lacks the rounds in the log.
 Result<std::vector<Copy>> hold_standby(const Site& site, int root) {
   if (Status alone = lock_standby(root); !alone) return fail(alone.error());
-  std::vector<Copy> images;
+  std::vector<Copy> captures;
   for (const auto& record : RoundLog(site.places.folder()).load())
     for (size_t i = 0; i < record->commit.items.size(); ++i)
-      if (record->commit.items[i] == site.item) images.push_back(record->commit.copies[i]);
+      if (record->commit.items[i] == site.item) captures.push_back(record->commit.copies[i]);
   const auto state = Ledger::read(site.places.folder());
   if (!state) return fail(state.error());
   const auto own = state->copies.find(site.item);
   if (own == state->copies.end() || !own->second.whole())
     return fail("this host's copy is not complete. Export it on its primary");
-  std::erase_if(images,
+  std::erase_if(captures,
                 [&](const Copy& one) { return !own->second.lineage.ancestor_of(one.lineage); });
-  images.push_back(own->second);
-  return images;
+  captures.push_back(own->second);
+  return captures;
 }
 
 Status stage(const Site& site, const Freezer& freezer, const std::string& path,
@@ -195,24 +195,24 @@ Status stage(const Site& site, const Freezer& freezer, const std::string& path,
   };
   if (Status exact = check_exact(); !exact) return exact;
   const bool standby = own && own->role == CopyRole::kStandby && !own->at_own_path;
-  const auto images = standby ? hold_standby(site, from->fd.get()) : std::vector<Copy>{};
-  if (!images) return fail(images.error());
+  const auto captures = standby ? hold_standby(site, from->fd.get()) : std::vector<Copy>{};
+  if (!captures) return fail(captures.error());
   const auto all = measure(*from);
   if (!all) return fail(all.error());
   if (const int64_t room = usable_bytes(to->get()); all->allocated > room)
     return fail("an export needs room for a temporary copy of " + size_text(all->allocated) +
                 ", and " + site.places.folder() + " has " + size_text(room) +
                 " to spare. Free some space");
-  Manifest manifest(standby ? images->back().lineage.seed : random_number());
+  Manifest manifest(standby ? captures->back().lineage.seed : random_number());
   Session session;
   std::vector<LocalTree> trees;
   trees.push_back({site.item, path, std::move(*from), to->get(), manifest});
-  if (const auto taken =
-          take_local_image({site.engine, freezer, site.places.folder(), session}, std::move(trees));
+  if (const auto taken = take_local_capture({site.engine, freezer, site.places.folder(), session},
+                                            std::move(trees));
       !taken)
     return fail(taken.error());
   if (Status exact = check_exact(); !exact) return exact;
-  if (standby && std::ranges::count(*images, manifest.digest(), &Copy::digest) == 0)
+  if (standby && std::ranges::count(*captures, manifest.digest(), &Copy::digest) == 0)
     return fail(
         "this host's copy is between two rounds, or damaged. Try again, or export it on its "
         "primary. `kith volume export " +

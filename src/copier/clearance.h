@@ -12,9 +12,9 @@ namespace kith::copier {
 constexpr Duration kClearanceComes = std::chrono::seconds(20);
 constexpr Duration kClearancePoll = std::chrono::milliseconds(100);
 
-/// An image may have the definitions among `items` if this succeeds with the same value before and
+/// A capture may have the definitions among `items` if this succeeds with the same value before and
 /// after its instant. Otherwise a container that they lack may have written to the data.
-/// `peer`: the host that gets the image; nothing for a snapshot.
+/// `peer`: the host that gets the capture; nothing for a snapshot.
 [[nodiscard]] Result<std::vector<uint64_t>> read_clearances(const std::vector<StorageItem>& items,
                                                             const std::optional<NodeId>& peer);
 /// That answer can change only with the stamp of one of these.

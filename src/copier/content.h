@@ -17,7 +17,7 @@ struct Content {
 };
 
 enum class Occasion : uint8_t {
-  kImage,
+  kCapture,
   kStart,  ///< of a task: a new folder counts even if it is empty, and errors compare the copies
 };
 
@@ -25,7 +25,7 @@ enum class Occasion : uint8_t {
 /// the ledger gets another Copy::content first. A copy that is no primary is opened where it lies.
 /// kNotFound: nothing is there, so no write can be missed.
 [[nodiscard]] Result<Content> open_content(CopyHost& host, const StorageItem& item,
-                                           Occasion occasion = Occasion::kImage);
+                                           Occasion occasion = Occasion::kCapture);
 
 /// A path on the disk of a primary copy; empty if it is not known. Fails only if that disk is
 /// missing or broken.

@@ -182,7 +182,7 @@ struct CopyHost {
   const std::string boot;
   const Freezer& freezer;
   /// So that sequence numbers follow the instants. Only within a change of the ledger.
-  std::map<StorageItem, Instant> imaged_at;
+  std::map<StorageItem, Instant> captured_at;
 };
 
 /// Opens each copy, wherever it is.

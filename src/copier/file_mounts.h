@@ -1,7 +1,7 @@
 #pragma once
 
 // An SQLite database that a container mounts as a single file has its rollback journal in that
-// container, where no image finds it: src/copier/tree/README.md.
+// container, where no capture finds it: src/copier/tree/README.md.
 
 #include <map>
 #include <mutex>
@@ -10,7 +10,7 @@
 #include <vector>
 
 #include "copier/mounts.h"
-#include "copier/tree/instant_image.h"
+#include "copier/tree/instant_capture.h"
 
 namespace kith::copier {
 
@@ -20,7 +20,7 @@ class FileMounts {
  public:
   /// Of running containers.
   void note(const std::vector<std::string>& freezers);
-  /// As InstantImager::Owner::torn. `stopped`: kith has stopped the containers, and rolls back a
+  /// As InstantCapturer::Owner::torn. `stopped`: kith has stopped the containers, and rolls back a
   /// transaction that this has cut short. The next look finds that change.
   [[nodiscard]] std::string torn(const Source& source, bool stopped = false);
   /// The path of a database in that folder whose latest commits are in a container, if any.

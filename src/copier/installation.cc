@@ -305,7 +305,7 @@ Status Places::install(const StorageItem& item) {
     const auto volume = engine_.create(item.name, copy.labels);
     if (!volume) return fail(volume.error());
     copy.path = volume->mountpoint;
-    // A sender may have noted an image meanwhile.
+    // A sender may have noted a capture meanwhile.
     if (Status noted = ledger_.change(
             [&](LedgerState& state) { return state.copies.at(item).path = copy.path, Status{}; });
         !noted)

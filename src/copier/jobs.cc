@@ -25,7 +25,7 @@
 #include "copier/receive/read_only.h"
 #include "copier/receive/standby.h"
 #include "copier/restore/replacements.h"
-#include "copier/tree/imager.h"
+#include "copier/tree/capturer.h"
 #include "copier/tree/journal.h"
 #include "copier/work_space.h"
 #include "io/loop.h"
@@ -91,8 +91,8 @@ Status make_primaries(CopyHost& host, const Copies& copies, const CopyRank& rank
   return host.ledger.change([&](LedgerState& state) {
     forget_overlapping(state.copies, copies);
     for (auto [item, copy] : copies) {
-      // Senders hold no lock on the item, and may have noted an image or new content since `copies`
-      // was read.
+      // Senders hold no lock on the item, and may have noted a capture or new content since
+      // `copies` was read.
       if (const Copy& latest = state.copies[item];
           latest.role == CopyRole::kPrimary && latest.lineage.branch() == copy.lineage.branch())
         copy = latest;

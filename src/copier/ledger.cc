@@ -65,14 +65,14 @@ bool Ledger::is_reserved(const LedgerState& before, LedgerState next) const {
 }
 
 Status Ledger::store(const LedgerState& before, LedgerState next) {
-  constexpr uint64_t kReservedImages = 1000;
+  constexpr uint64_t kReservedCaptures = 1000;
   std::map<uint64_t, uint64_t> reserved;
   for (auto& [item, copy] : next.copies) {
     const auto old = before.copies.find(item);
     if (copy.role == CopyRole::kPrimary && old != before.copies.end() &&
         (reserved_.contains(copy.lineage.branch()) ||
          copy.lineage.sequence > old->second.lineage.sequence))
-      reserved[copy.lineage.branch()] = copy.lineage.sequence += kReservedImages;
+      reserved[copy.lineage.branch()] = copy.lineage.sequence += kReservedCaptures;
   }
   reserved_.clear();
   if (Status written = replace_file(folder_ + kFile, json_text(next)); !written) return written;

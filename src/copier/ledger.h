@@ -106,14 +106,14 @@ class Ledger {
     kLater,  ///< with any other change, because the log of rounds has this one
   };
   /// Durable when it returns. If `edit` or a required write fails, nothing has changed. For a
-  /// primary's images, the file has a sequence number that lies ahead, so most need no write.
+  /// primary's captures, the file has a sequence number that lies ahead, so most need no write.
   [[nodiscard]] Status change(const std::function<Status(LedgerState&)>& edit,
                               Write write = Write::kRequired);
   [[nodiscard]] Status put(const StorageItem& item, const Copy& copy);
   [[nodiscard]] Status forget(const StorageItem& item);
 
  private:
-  /// Whether only primaries were imaged, within their reserved numbers.
+  /// Whether only primaries were captured, within their reserved numbers.
   [[nodiscard]] bool is_reserved(const LedgerState& before, LedgerState next) const;
   [[nodiscard]] Status store(const LedgerState& before, LedgerState next);
 

@@ -20,7 +20,7 @@ struct Message {
     /// `bytes`, `digests`; answered by a list of each copy whose digest differs, and by kDone with
     /// the standby's `digests`
     kSizes,
-    /// Answered by kDone, whose `text` is a flaw of the copy. The next image is later than that
+    /// Answered by kDone, whose `text` is a flaw of the copy. The next capture is later than that
     /// answer. `bytes` and `patched`: the room that the next pass needs.
     kMark,
     kCurrent,  ///< nothing has changed

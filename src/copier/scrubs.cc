@@ -2,7 +2,7 @@
 
 #include "copier/content.h"
 #include "copier/receive/read_only.h"
-#include "copier/tree/instant_image.h"
+#include "copier/tree/instant_capture.h"
 #include "io/loop.h"
 
 namespace kith::copier {

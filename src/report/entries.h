@@ -248,7 +248,7 @@ struct ProjectCopyEntry {
   std::optional<Duration> lag = {};  ///< as in CopyStanding
   Backlog backlog = {};
 };
-/// One set of volumes and folders that is imaged together.
+/// One set of volumes and folders that is captured together.
 struct CopySetEntry {
   std::string slot;
   uint32_t wanted = 0;

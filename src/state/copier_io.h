@@ -105,7 +105,7 @@ struct CopyJob {
   Kind kind = Kind::kResume;
   std::vector<StorageItem> items;
   CopyRank rank = {};                ///< that the copies get, unless theirs is higher
-  uint64_t round = 0;                ///< of kPromote: the image that they must be; 0: any
+  uint64_t round = 0;                ///< of kPromote: the capture that they must be; 0: any
   std::vector<Lineage> winner = {};  ///< of kRetire and kCompare, by item
   std::string kept = {};             ///< of kDiscard: a KeptCopy's id
   std::string host = {};             ///< this host's name, for commands in errors

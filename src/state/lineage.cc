@@ -23,9 +23,9 @@ bool may_follow(const Copy& own, const CopyRank& source) {
 
 bool rewind_to(Copy& own, const Hash128& found, const Lineage& source) {
   if (!own.whole()) return true;
-  const bool unchanged = found == own.digest || defective(Defect::kUnimagedWritesIgnored);
+  const bool unchanged = found == own.digest || defective(Defect::kUncapturedWritesIgnored);
   if (!defective(Defect::kAnyCopyOverwritten) && !(unchanged && own.lineage.ancestor_of(source))) {
-    // The image at a fork may have been taken by another link, or not be recorded here.
+    // The capture at a fork may have been taken by another link, or not be recorded here.
     const auto fork = std::ranges::find(source.branches, found, &Branch::digest);
     if (own.lineage.seed != source.seed || source.branches.end() - fork < 2) return false;
     own.lineage = {source.seed, {fork + 1, source.branches.end()}, fork->fork};
@@ -33,7 +33,7 @@ bool rewind_to(Copy& own, const Hash128& found, const Lineage& source) {
   }
   if (own.role != CopyRole::kPrimary) return true;
   own.role = CopyRole::kClosed;
-  own.round = own.lineage.branch();  // its items may stem from different images
+  own.round = own.lineage.branch();  // its items may stem from different captures
   return true;
 }
 
@@ -82,7 +82,7 @@ void hand_over_to(Copy& copy, const NodeId& successor, uint64_t decisions, uint6
   copy.round = round;
 }
 
-void note_image(Copy& copy, const Hash128& digest) {
+void note_capture(Copy& copy, const Hash128& digest) {
   if (digest == copy.digest) return;
   copy.digest = digest;
   ++copy.lineage.sequence;

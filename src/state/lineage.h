@@ -37,11 +37,11 @@ struct Lineage {
   static constexpr size_t kMaxBranches = 8;  ///< an older copy counts as unrelated, and is kept
   uint64_t seed = 0;                         ///< of all hashes; equal in related copies
   std::vector<Branch> branches;              ///< the newest first
-  uint64_t sequence = 0;                     ///< of the last image
+  uint64_t sequence = 0;                     ///< of the last capture
   bool operator==(const Lineage&) const = default;
 
   [[nodiscard]] uint64_t branch() const { return branches.empty() ? 0 : branches.front().id; }
-  /// Whether this image is part of the other's history.
+  /// Whether this capture is part of the other's history.
   [[nodiscard]] bool ancestor_of(const Lineage& other) const;
 };
 
@@ -58,7 +58,7 @@ struct CopyRank {
 
 enum class CopyRole : uint8_t {
   kStandby,  ///< outside Docker's volumes; only the copier writes to it
-  kPrimary,  ///< in its place; it may have writes that no image has
+  kPrimary,  ///< in its place; it may have writes that no capture has
   kClosed,   ///< in its place, but no task may start on it any more
 };
 
@@ -67,8 +67,8 @@ struct Copy {
   CopyRole role = CopyRole::kStandby;
   Lineage lineage = {};
   CopyRank rank = {};
-  Hash128 digest = {};     ///< of the image that `lineage` names
-  uint64_t round = 0;      ///< equal in copies that were imaged together; 0 in an unfinished one
+  Hash128 digest = {};     ///< of the capture that `lineage` names
+  uint64_t round = 0;      ///< equal in copies that were captured together; 0 in an unfinished one
   WallTime taken = {};     ///< by this host's clock, at the latest; for people
   NodeId successor = {};   ///< of a closed copy: the host that it was handed over to
   WallTime verified = {};  ///< when a scrub last read all of it; zero: never
@@ -171,10 +171,10 @@ void make_primary(Copy& copy, const CopyRank& rank, Rng& rng);
 /// from there.
 void note_restore(Copy& copy, const CopyRank& highest, Rng& rng);
 
-/// The successor has acknowledged `round`, an image of the stopped primary.
+/// The successor has acknowledged `round`, a capture of the stopped primary.
 void hand_over_to(Copy& copy, const NodeId& successor, uint64_t decisions, uint64_t round);
 
-/// A primary has been imaged. Its sequence must be on disk before the image is sent.
-void note_image(Copy& copy, const Hash128& digest);
+/// A primary has been captured. Its sequence must be on disk before the capture is sent.
+void note_capture(Copy& copy, const Hash128& digest);
 
 }  // namespace kith

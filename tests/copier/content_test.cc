@@ -337,7 +337,7 @@ TEST_CASE("content: lost writes hold back the others until a round has their ite
   ItemWatch watch;
   CHECK(watch.holds_back(lost));
   CHECK(watch.holds_back([] { return false; }));
-  watch.imaged(false);
+  watch.captured(false);
   CHECK_FALSE(watch.holds_back([] { return false; }));
   CHECK_FALSE(watch.holds_back(lost));
 }
@@ -424,7 +424,7 @@ TEST_CASE("content: an image ignores an unfrozen writer only if that keeps writi
   ItemWatch watch;
   const Instant begun = Instant{} + 1h;
   CHECK_FALSE(watch.accepts_race("", begun));
-  watch.imaged(false);
+  watch.captured(false);
   CHECK_FALSE(watch.accepts_race("", begun + 10s));
   CHECK_FALSE(watch.accepts_race("", begun + 12s));
   CHECK(watch.racer(begun + 12s) == "");

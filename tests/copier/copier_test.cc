@@ -152,8 +152,8 @@ TEST_CASE_FIXTURE(Pair, "copier: a write after a quiet moment leaves at once, a 
   const uint64_t before = a->copy().lineage.sequence;
   const Instant begun = read_now().mono;
   for (; read_now().mono < begun + 4s; std::this_thread::sleep_for(50ms)) write();
-  const auto images = static_cast<int64_t>(a->copy().lineage.sequence - before);
-  CHECK(images <= (read_now().mono - begun) / 1s + 1 + RoundBudget::kMostRounds);
+  const auto captures = static_cast<int64_t>(a->copy().lineage.sequence - before);
+  CHECK(captures <= (read_now().mono - begun) / 1s + 1 + RoundBudget::kMostRounds);
   link.wait_equal();
 }
 
@@ -484,7 +484,7 @@ TEST_CASE_FIXTURE(Pair, "copier: a task that starts during a round does not undo
   const Copy before = a->copy();
   put_file(a->volume + "/rows", "the last round");
   copy();
-  const Copy imaged = a->copy();
+  const Copy captured = a->copy();
   // Replays the sender's write to the ledger, and holds it until the job waits behind it.
   must(a->copier->ledger.put(a->item, before));
   std::promise<pid_t> thread;
@@ -497,11 +497,11 @@ TEST_CASE_FIXTURE(Pair, "copier: a task that starts during a round does not undo
     const std::string status =
         "/proc/self/task/" + std::to_string(thread.get_future().get()) + "/status";
     while (!has(read_file(status).value(), "S (sleeping)")) std::this_thread::sleep_for(1ms);
-    state.copies.at(a->item) = imaged;
+    state.copies.at(a->item) = captured;
     return Status{};
   }));
   REQUIRE(job.get().error == "");
-  CHECK(a->copy().lineage.sequence == imaged.lineage.sequence);
+  CHECK(a->copy().lineage.sequence == captured.lineage.sequence);
   const TestLink move(*a, *b, {});
   move.wait_until([&] { return move.state().caught_up; });
   CHECK(b->kept().empty());

@@ -74,7 +74,7 @@ class TestLink {
   /// Until the standby has applied all that was written so far.
   void wait_current() const;
   /// With an interval of 1 s: calls `write` after three quiet seconds, just after a look of the
-  /// timer. True if the standby has an image from between then and the next such look.
+  /// timer. True if the standby has a capture from between then and the next such look.
   [[nodiscard]] bool sends_at_once(const std::function<void()>& write,
                                    const std::function<Instant()>& current_at = {}) const;
   /// Also checks that the two trees are equal.

@@ -14,10 +14,10 @@
 
 #include "../skip.h"
 #include "copier/checkpoint/checkpoint_store.h"
-#include "copier/checkpoint/local_image.h"
+#include "copier/checkpoint/local_capture.h"
 #include "copier/jobs.h"
 #include "copier/tree/file_moves.h"
-#include "copier/tree/instant_image.h"
+#include "copier/tree/instant_capture.h"
 #include "counter.h"
 
 namespace {
@@ -247,7 +247,7 @@ TEST_CASE_FIXTURE(Project, "checkpoint: it never fills a disk") {
   std::vector<LocalTree> one;
   one.push_back({small.item, small.volume, *open_tree(small.volume), into.get(), manifest});
   const auto taken =
-      take_local_image({small.copier->engine, freezer, mount, session}, std::move(one));
+      take_local_capture({small.copier->engine, freezer, mount, session}, std::move(one));
   REQUIRE_FALSE(taken);
   CHECK(doctest::String(taken.error().message.c_str()) == doctest::Contains("nearly full"));
 
@@ -297,7 +297,7 @@ TEST_CASE_FIXTURE(Project, "checkpoint: it is one instant where stores move no t
 }
 
 TEST_CASE_FIXTURE(Trees, "checkpoint: a pause that would be too long is not begun") {
-  struct Busy final : InstantImager::Owner {
+  struct Busy final : InstantCapturer::Owner {
     Result<std::vector<std::string>> writers() override { return fail("it was about to freeze"); }
     Result<OpenFiles> open_files() override { return OpenFiles{}; }
     Status sleep(Duration) override { return fail("it tries again"); }
@@ -310,7 +310,7 @@ TEST_CASE_FIXTURE(Trees, "checkpoint: a pause that would be too long is not begu
   const Freezer freezer(outside);
   const Source one{changes, *open_tree(source)};
   const Status taken =
-      InstantImager(busy, freezer, outside).take({&one, 1}, writing, Instant::min());
+      InstantCapturer(busy, freezer, outside).take({&one, 1}, writing, Instant::min());
   REQUIRE_FALSE(taken);
   CHECK(taken.error().code == ErrorCode::kRefused);
 }
@@ -318,7 +318,7 @@ TEST_CASE_FIXTURE(Trees, "checkpoint: a pause that would be too long is not begu
 TEST_CASE_FIXTURE(Trees, "image: a pause that overruns is ended, unless it is nearly done") {
   constexpr int kChunks = 15;
   // Reads at 50 MB/s, and stalls once during the pause.
-  struct Slow final : InstantImager::Owner, OpSink {
+  struct Slow final : InstantCapturer::Owner, OpSink {
     Result<std::vector<std::string>> writers() override {
       return std::vector{file + ".gone/cgroup.freeze"};
     }
@@ -350,7 +350,8 @@ TEST_CASE_FIXTURE(Trees, "image: a pause that overruns is ended, unless it is ne
   put_file(slow.file, random_text(kChunks << 20, 1));
   const Freezer freezer(outside);
   const Source one{changes, *open_tree(source)};
-  const Status taken = InstantImager(slow, freezer, outside).take({&one, 1}, slow, Instant::min());
+  const Status taken =
+      InstantCapturer(slow, freezer, outside).take({&one, 1}, slow, Instant::min());
   if (slow.stalls_at == 1) {
     REQUIRE_FALSE(taken);
     CHECK(taken.error().code == ErrorCode::kRefused);

@@ -60,7 +60,7 @@ TEST_CASE("journal: applying it again after lost and torn writes gives the whole
       change_randomly(trees, 25, rng);
       JournalWriter writer(path);
       Tally tally(writer);
-      // The test of images cuts the power among renames.
+      // The test of captures cuts the power among renames.
       trees.changes.suspect_all();
       must(scan(trees.changes, trees.source_root, tally, {.renames = false}));
       REQUIRE(writer.commit("record"));

@@ -1,5 +1,5 @@
 # `./run kernels` runs its suite `kernel` on other kernels and file systems.
-test_copier = executable('test_copier', files('changes_test.cc', 'copier_test.cc', 'copiers.cc', 'image_property_test.cc',
+test_copier = executable('test_copier', files('changes_test.cc', 'copier_test.cc', 'copiers.cc', 'capture_property_test.cc',
                                                 'journal_test.cc', 'ordering_test.cc', 'tar_end_test.cc',
                                                 'file_list_test.cc', 'tree_test.cc', 'trees.cc', 'reading_test.cc',
         'project_files_test.cc', 'data_jobs_test.cc', 'reuse_test.cc', 'standby_place_test.cc', 'content_test.cc',

@@ -162,7 +162,7 @@ struct Blog {
     return true;
   }
   /// What a round would read, or its error.
-  [[nodiscard]] doctest::String imaged(const std::string& path = {}) {
+  [[nodiscard]] doctest::String captured(const std::string& path = {}) {
     const auto content = open_content(*host.copier, item);
     if (!content) return content.error().message.c_str();
     const Root& root = content->root;
@@ -261,7 +261,7 @@ TEST_CASE_FIXTURE(Blog, "mounts: a replaced file is copied as it is mounted only
     if (!start(file, file, writes)) return;
     put_file(file + ".new", "new");
     fs::rename(file + ".new", file);
-    CHECK(imaged() == (writes ? "old" : "new"));
+    CHECK(captured() == (writes ? "old" : "new"));
   }
 }
 
@@ -277,9 +277,9 @@ TEST_CASE_FIXTURE(Blog,
   if (!start(link, link, false)) return;
   put_file(folder + "/next/post", "second");
   fs::remove(link);
-  CHECK(imaged(file ? "" : "post") == "first");
+  CHECK(captured(file ? "" : "post") == "first");
   fs::create_symlink(file ? "blog/next/post" : "blog/next", link);
-  CHECK(imaged(file ? "" : "post") == "second");
+  CHECK(captured(file ? "" : "post") == "second");
 }
 
 TEST_CASE_FIXTURE(Blog, "mounts: a renamed folder is followed by a mount inside it") {
@@ -291,13 +291,13 @@ TEST_CASE_FIXTURE(Blog, "mounts: a renamed folder is followed by a mount inside 
   if (!start(folder, mounted, true)) return;
   fs::rename(folder, trees.outside + "/pages");
   put_file(trees.outside + "/pages/data/post", "later");
-  CHECK(imaged("data/post") == "later");
+  CHECK(captured("data/post") == "later");
   put_file(folder + "/data/post", "another");
-  CHECK(imaged("data/post") == "later");
+  CHECK(captured("data/post") == "later");
   fs::remove_all(folder);
   container->stop();
   host.run_nothing();
-  CHECK(imaged("data/post") == "later");
+  CHECK(captured("data/post") == "later");
   CHECK_FALSE(open_content(*host.copier, item, Occasion::kStart));
 }
 
@@ -313,9 +313,9 @@ TEST_CASE_FIXTURE(Blog, "mounts: a unit's item is found after a rename that no m
   }
   if (!start(path, trees.outside, true)) return;
   fs::rename(renamed, renamed + ".old");
-  CHECK(imaged(path == folder ? "Caddyfile" : "") == "old");
+  CHECK(captured(path == folder ? "Caddyfile" : "") == "old");
   fs::remove_all(renamed + ".old");
-  CHECK(imaged() == Contains("was removed or renamed"));
+  CHECK(captured() == Contains("was removed or renamed"));
 }
 
 TEST_CASE_FIXTURE(Blog,
@@ -324,7 +324,7 @@ TEST_CASE_FIXTURE(Blog,
   fs::rename(folder + "/data", trees.outside + "/data");
   fs::rename(folder, folder + ".old");
   put_file(folder + "/data/post", "another");
-  CHECK(imaged("data/post") == Contains("writes to a folder in it"));
+  CHECK(captured("data/post") == Contains("writes to a folder in it"));
 }
 
 }  // namespace kith::copier::mounts_test

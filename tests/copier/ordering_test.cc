@@ -1,4 +1,4 @@
-// An image without a pause rests on how kernels order timestamps and data: docs/design/volumes.md.
+// A capture without a pause rests on how kernels order timestamps and data: docs/design/volumes.md.
 // Each of the first cases fails if one step of settling a file is left out.
 
 #include <doctest/doctest.h>
@@ -155,7 +155,7 @@ TEST_SUITE("kernel") {
       }
     });
     Rng rng(2);
-    for (int image = 0; image < 40; ++image) {
+    for (int capture = 0; capture < 40; ++capture) {
       const uint64_t before = done;
       wanted += 1 + rng.below(12);
       do copy_directly();
@@ -163,7 +163,7 @@ TEST_SUITE("kernel") {
       const uint64_t first = counter_in(copy + "/written");
       const uint64_t last = counter_in(copy + "/renamed");
       const uint64_t between = counter_in(copy + "/stored");
-      INFO("image ", image, ": written ", first, ", stored ", between, ", renamed ", last,
+      INFO("image ", capture, ": written ", first, ", stored ", between, ", renamed ", last,
            ", done before ", before);
       REQUIRE((first >= between && between >= last && first - last <= 1 && last >= before));
       while (done == before) std::this_thread::yield();

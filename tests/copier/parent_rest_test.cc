@@ -130,7 +130,7 @@ TEST_CASE_FIXTURE(Parent, "rest: it goes there and back, and each host keeps all
   TestLink(home, other).wait_current();
   CHECK(files_in(at(home)) == with(with(copied, inner), {"media/saved"}));
   CHECK(files_in(at(other)) == own);
-  // Each copy was still an image of the other.
+  // Each copy was still a capture of the other.
   CHECK(home.kept().empty());
   CHECK(other.kept().empty());
 }

@@ -12,7 +12,7 @@
 #include "copier/parents.h"
 #include "copier/project/file_io.h"
 #include "copier/project/file_sync.h"
-#include "copier/tree/instant_image.h"
+#include "copier/tree/instant_capture.h"
 #include "trees.h"
 
 namespace kith::copier::project_files_test {
@@ -422,7 +422,7 @@ TEST_CASE_FIXTURE(Host, "project files: a user's link is followed only to that u
 
 TEST_CASE_FIXTURE(Trees, "images: a single SQLite file is not imaged during a commit") {
   const Freezer freezer(outside);  // its child must not inherit the lock
-  struct Committer final : InstantImager::Owner {
+  struct Committer final : InstantCapturer::Owner {
     Result<std::vector<std::string>> writers() override { return Texts{}; }
     Result<OpenFiles> open_files() override { return OpenFiles{}; }
     Status sleep(Duration) override {
@@ -439,7 +439,7 @@ TEST_CASE_FIXTURE(Trees, "images: a single SQLite file is not imaged during a co
   Changes walks(manifest);
   const Source single{walks, std::move(*open_tree(source + "/db")), {.renames = false}};
   Applier applier({copy_fd.get()});
-  must(InstantImager(committer, freezer, outside).take({&single, 1}, applier, kNever));
+  must(InstantCapturer(committer, freezer, outside).take({&single, 1}, applier, kNever));
   must(applier.sync());
   CHECK(read_file(copy + "/" + kSingleName).value() == "whole");
 }

@@ -201,12 +201,12 @@ TEST_SUITE("kernel") {
 
   TEST_CASE_FIXTURE(Traced, "ranges: each image under a racing writer equals the file") {
     if (!start()) return;
-    const int images =
+    const int captures =
         std::getenv("KITH_SEEDS") != nullptr ? 4 * std::atoi(std::getenv("KITH_SEEDS")) : 40;
     int by_ranges = 0;
     Rng rng(9);
-    for (int image = 0; image < images; ++image) {
-      CAPTURE(image);
+    for (int capture = 0; capture < captures; ++capture) {
+      CAPTURE(capture);
       std::atomic<bool> writes = true;
       std::jthread racer([&, count = 1 + rng.below(25)] {
         for (uint64_t i = 0; i < count; ++i, std::this_thread::sleep_for(300us))
@@ -225,7 +225,7 @@ TEST_SUITE("kernel") {
       by_ranges += pass(rng.chance(2, 3)) < kSize && !whole ? 1 : 0;
       REQUIRE(mismatch() == -1);
     }
-    CHECK(by_ranges > images / 4);
+    CHECK(by_ranges > captures / 4);
     changes.ranges().collect(read_now().mono + TracedFile::kLongestWrite);
     CHECK(changes.ranges().miss() == "");
     // The sums that were updated in place are those of a first reading.

@@ -11,7 +11,7 @@
 #include "../skip.h"
 #include "copier/jobs.h"
 #include "copier/receive/standby.h"
-#include "copier/tree/imager.h"
+#include "copier/tree/capturer.h"
 #include "copiers.h"
 #include "io/standby_marker.h"
 

@@ -10,7 +10,7 @@
 
 #include "../skip.h"
 #include "copier/send/pacing.h"
-#include "copier/tree/instant_image.h"
+#include "copier/tree/instant_capture.h"
 #include "counter.h"
 #include "io/loop.h"
 #include "trees.h"
@@ -79,8 +79,8 @@ struct Library : Trees, OpSink {
   int64_t sent = 0;
 };
 
-/// Its writers need a freeze for every image, and its disk is slow during one.
-struct Busy : Library, InstantImager::Owner {
+/// Its writers need a freeze for every capture, and its disk is slow during one.
+struct Busy : Library, InstantCapturer::Owner {
   Result<std::vector<std::string>> writers() override {
     return std::vector<std::string>{top + "/gone/cgroup.freeze"};
   }
@@ -97,13 +97,13 @@ struct Busy : Library, InstantImager::Owner {
     if (is_frozen) std::this_thread::sleep_for(time);
   }
   Status take() {
-    Status taken = imager.take({&one, 1}, *this, Instant::min());
+    Status taken = capturer.take({&one, 1}, *this, Instant::min());
     if (taken) must(manifest.send_pending(0, *this)), must(applier.put({Op::Kind::kBarrier}));
     return taken;
   }
 
   Freezer freezer{top};
-  InstantImager imager{*this, freezer, top};
+  InstantCapturer capturer{*this, freezer, top};
   Source one{changes, std::move(*open_tree(source))};
   std::function<void()> when_frozen;
   bool is_frozen = false;

@@ -6,7 +6,7 @@
 
 #include "base/rng.h"
 #include "copier/tree/applier.h"
-#include "copier/tree/imager.h"
+#include "copier/tree/capturer.h"
 
 namespace kith::copier {
 

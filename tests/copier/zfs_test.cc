@@ -67,7 +67,7 @@ TEST_SUITE("zfs") {
     TestLink link(a, b);
     link.change_order([](SendOrder& order) { order.services = {""}; });
     link.wait_current();
-    for (int image = 0; image < 10; ++image) {
+    for (int capture = 0; capture < 10; ++capture) {
       const uint64_t before = CountingChild::in(a.volume + "/z");
       link.wait_current();
       const auto copy = open_root(b.path());
@@ -88,8 +88,8 @@ TEST_SUITE("zfs") {
     {
       TestLink link(a, b);
       link.change_order([](SendOrder& order) { order.services = {""}; });
-      for (int image = 0; image < 3; ++image) {
-        const std::string added = "/new-" + std::to_string(image) + "/file";
+      for (int capture = 0; capture < 3; ++capture) {
+        const std::string added = "/new-" + std::to_string(capture) + "/file";
         put_file(a.volume + added, "added");
         const uint64_t before = CountingChild::in(a.volume + "/z");
         link.wait_current();

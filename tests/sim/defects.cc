@@ -83,7 +83,7 @@ std::vector<DefectCase> all() {
       {Defect::kDataIgnored, "data-ignored", "storage", chaos({kStorage})},
       {Defect::kLostDataIgnored, "lost-data-ignored", "storage", chaos({kStorage, kWipe}, 3)},
       {Defect::kGroupsIgnored, "groups-ignored", "storage", chaos({kStorage})},
-      {Defect::kUnimagedWritesIgnored, "unimaged-writes-ignored", "lineage",
+      {Defect::kUncapturedWritesIgnored, "unimaged-writes-ignored", "lineage",
        chaos({kCopier, kCrash, kPartition}, 3)},
       {Defect::kAnyCopyOverwritten, "any-copy-overwritten", "lineage",
        chaos({kCopier, kCrash, kPartition}, 3)},

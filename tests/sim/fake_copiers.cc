@@ -79,7 +79,7 @@ FakeCopiers::FakeCopiers(World& world)
 }
 
 void FakeCopiers::kill(size_t host) {
-  // The real ledger has reserved sequence numbers, and lacks the digest of the last image.
+  // The real ledger has reserved sequence numbers, and lacks the digest of the last capture.
   for (auto& [item, copy] : disks_[host].ledger)
     if (copy.role == CopyRole::kPrimary &&
         copy.lineage.sequence > copy.lineage.branches.front().fork)
@@ -478,14 +478,14 @@ Status FakeCopiers::send(size_t host, const SendOrder& order, const Items& items
   stream.not_before =
       unit ? next_beat(world_.now(), order.interval) : world_.now() + order.interval;
   if (std::ranges::any_of(items, slow)) return {};
-  const bool images = exact || order.hand_over != 0;
-  const bool cleared = !images || !unit || unit->cleared(host, *peer, items);
+  const bool captures = exact || order.hand_over != 0;
+  const bool cleared = !captures || !unit || unit->cleared(host, *peer, items);
   link.update(items, [&](CopyLink& one) { one.caught_up = cleared; });
-  if (!images) return {};
+  if (!captures) return {};
   stream.waits_since = cleared ? kNever : std::min(stream.waits_since, world_.now());
   if (stream.waits_since <= world_.now() - kClearanceTimeout) return fail("it has no clearance");
   if (!cleared) return stream.not_before = world_.now(), Status{};
-  if (Status sent = send_image(host, *peer, items, stream); !sent) return sent;
+  if (Status sent = send_capture(host, *peer, items, stream); !sent) return sent;
   theirs->second.update(items,
                         [&](CopyLink& one) { one.current_at = world_.host(*peer).now().mono; });
   if (rng_.chance(1, 200)) return fail("the acknowledgement was lost");
@@ -536,11 +536,11 @@ Status FakeCopiers::offer(size_t host, size_t peer, const Items& items, bool exa
   return {};
 }
 
-Status FakeCopiers::send_image(size_t host, size_t peer, const Items& items, Stream& stream) {
+Status FakeCopiers::send_capture(size_t host, size_t peer, const Items& items, Stream& stream) {
   const Copies& ledger = disks_[host].ledger;
   for (const StorageItem& item : items) {
     Copy& source = disks_[host].ledger.at(item);
-    note_image(source, locate(host, item)->digest(source.lineage.seed));
+    note_capture(source, locate(host, item)->digest(source.lineage.seed));
     const auto own = disks_[peer].ledger.find(item);
     if (own == disks_[peer].ledger.end() || own->second.role != CopyRole::kStandby ||
         locate(peer, item) == nullptr)
@@ -575,7 +575,7 @@ Status FakeCopiers::send_image(size_t host, size_t peer, const Items& items, Str
                                     .root = folder.root,
                                     .content = source.content};
   }
-  if (unit) unit->imaged(peer, items);
+  if (unit) unit->captured(peer, items);
   return {};
 }
 

@@ -8,8 +8,8 @@
 
 #include "base/escape.h"
 #include "copier/tree/applier.h"
+#include "copier/tree/capturer.h"
 #include "copier/tree/file_moves.h"
-#include "copier/tree/imager.h"
 
 namespace kith::copier {
 namespace {

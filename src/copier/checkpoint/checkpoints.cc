@@ -15,14 +15,14 @@
 #include "copier/checkpoint/checkpoint_store.h"
 #include "copier/checkpoint/checkpoint_tally.h"
 #include "copier/checkpoint/checkpoint_view.h"
-#include "copier/checkpoint/local_image.h"
+#include "copier/checkpoint/local_capture.h"
 #include "copier/clearance.h"
 #include "copier/content.h"
 #include "copier/mounts.h"
 #include "copier/parents.h"
 #include "copier/room.h"
+#include "copier/tree/capturer.h"
 #include "copier/tree/file_moves.h"
-#include "copier/tree/imager.h"
 #include "io/loop.h"
 
 namespace kith::copier {
@@ -62,7 +62,7 @@ class Checkpointer {
     Status done = job_.parts.empty() ? Status{} : await_clearances();
     if (done) done = find_parts();
     if (done) done = prepare();
-    if (done) done = take_image();
+    if (done) done = take_capture();
     for (Part& part : parts_)
       if (done && !part.tree.live) done = finish(part);
     if (!done) return clean_up(done.error());
@@ -362,7 +362,7 @@ class Checkpointer {
     });
   }
 
-  Status take_image() {
+  Status take_capture() {
     std::vector<LocalTree> trees;
     for (Part& part : parts_) {
       if (part.tree.live) continue;
@@ -385,15 +385,15 @@ class Checkpointer {
       };
     }
     std::optional<StorageItem> blamed;
-    const auto image = take_local_image({host_.engine, host_.freezer, host_.places.folder(),
-                                         session_, [this] { return check_sources(); }, items(),
-                                         &host_.trackers.ranges(), &host_.file_mounts, &blamed},
-                                        std::move(trees));
-    if (!image && !troubles_.empty()) return fail(image.error());
-    if (!image && blamed) return blame(*blamed, fail(image.error()));
-    if (!image) return (void)check_clearances(), fail(image.error());
-    out_.taken = image->taken;
-    out_.pause = image->pause;
+    const auto capture = take_local_capture({host_.engine, host_.freezer, host_.places.folder(),
+                                             session_, [this] { return check_sources(); }, items(),
+                                             &host_.trackers.ranges(), &host_.file_mounts, &blamed},
+                                            std::move(trees));
+    if (!capture && !troubles_.empty()) return fail(capture.error());
+    if (!capture && blamed) return blame(*blamed, fail(capture.error()));
+    if (!capture) return (void)check_clearances(), fail(capture.error());
+    out_.taken = capture->taken;
+    out_.pause = capture->pause;
     return {};
   }
 

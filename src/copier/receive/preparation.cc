@@ -201,7 +201,7 @@ class Preparation {
            host_.places.locate(item_, *own_) == own_->path;
   }
 
-  /// A new rest has no image in common with the files here, so only a promotion merges the two.
+  /// A new rest has no capture in common with the files here, so only a promotion merges the two.
   [[nodiscard]] bool stays_beside() const {
     return is_new_rest(item_, source_.lineage) &&
            (!own_ || (own_->role == CopyRole::kStandby && !own_->at_own_path));

@@ -11,9 +11,9 @@
 #include "copier/parents.h"
 #include "copier/privacy.h"
 #include "copier/receive/standby.h"
+#include "copier/tree/capturer.h"
 #include "copier/tree/file_moves.h"
 #include "copier/tree/file_reader.h"
-#include "copier/tree/imager.h"
 #include "copier/tree/metadata.h"
 #include "io/standby_marker.h"
 
@@ -23,9 +23,10 @@ namespace {
 /// A round that fails this often on an unchanged tree must not hold up the other items.
 constexpr int kMaxDisputes = 3;
 
-/// Makes the record the last image that it shares with `source`, as a point of the source's newest
-/// branch. No later fork stays in its history, so no copy with later writes passes for an ancestor.
-void go_to_shared_image(Copy& own, const Lineage& source) {
+/// Makes the record the last capture that it shares with `source`, as a point of the source's
+/// newest branch. No later fork stays in its history, so no copy with later writes passes for an
+/// ancestor.
+void go_to_shared_capture(Copy& own, const Lineage& source) {
   const auto at = std::ranges::find(source.branches, own.lineage.branch(), &Branch::id);
   uint64_t sequence = own.lineage.sequence;
   if (!own.lineage.ancestor_of(source)) {
@@ -211,7 +212,7 @@ Result<InPlace> stand_by_in_place(CopyHost& host, const StorageItem& item, Copy 
     (void)remove_tree(host.places.stage(item, own));
     own.path = found;
   }
-  go_to_shared_image(own, source.lineage);
+  go_to_shared_capture(own, source.lineage);
   if (Status noted = host.ledger.put(item, own); !noted) return fail(noted.error());
   if (found.empty()) {
     const std::string why = missing_text(item, own, order.own_name);

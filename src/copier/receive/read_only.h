@@ -1,8 +1,8 @@
 #pragma once
 
 // A standby copy that is the host's own folder or file, and stays where its programs use it:
-// README.md, "Read-only items". Its manifest is the last image that both hosts had, and not what is
-// on the disk. The caller holds the item.
+// README.md, "Read-only items". Its manifest is the last capture that both hosts had, and not what
+// is on the disk. The caller holds the item.
 
 #include <map>
 #include <optional>

@@ -364,7 +364,7 @@ class Receiver {
     }
   }
 
-  /// A copy that is apart stays the image that it was, and is of each round all the same.
+  /// A copy that is apart stays the capture that it was, and is of each round all the same.
   void leave_out_apart(Message& commit) {
     disputed_.clear();
     for (size_t i = 0; i < std::min(items_.size(), commit.copies.size()); ++i) {

@@ -10,7 +10,7 @@
 #include "copier/kept.h"
 #include "copier/receive/departures.h"
 #include "copier/receive/read_only.h"
-#include "copier/tree/imager.h"
+#include "copier/tree/capturer.h"
 #include "copier/tree/journal.h"
 #include "copier/tree/touched.h"
 

@@ -14,7 +14,7 @@ namespace kith::copier {
 [[nodiscard]] std::string journal_path(const CopyHost& host, const Items& items);
 /// Until `root` is closed. Held while a journal is applied, so that an export sees no half of it.
 [[nodiscard]] Status lock_standby(int root);
-/// Makes the item, and all that were imaged with it, unfinished copies.
+/// Makes the item, and all that were captured with it, unfinished copies.
 [[nodiscard]] Status abandon_round(CopyHost& host, const StorageItem& item,
                                    Ledger::Write write = Ledger::Write::kRequired);
 
@@ -28,7 +28,7 @@ namespace kith::copier {
                                          const Applier::Refused& refused);
 /// With the drafts of their journals. Only while they have no committed journal.
 [[nodiscard]] Status remove_stages(const CopyHost& host, const Items& items);
-/// Notes that the copies are now the image of `commit`.
+/// Notes that the copies are now the capture of `commit`.
 [[nodiscard]] Status record_round(CopyHost& host, const Message& commit,
                                   Ledger::Write write = Ledger::Write::kRequired);
 
@@ -42,8 +42,8 @@ namespace kith::copier {
 void recover_log(CopyHost& host);
 
 /// Brings the manifest of a copy that no container uses up to date, reading only the files whose
-/// stamps have moved. Says whether they are the image that `copy` names. `repairs`: the primary is
-/// there, so a file that the disk cannot read is removed.
+/// stamps have moved. Says whether they are the capture that `copy` names. `repairs`: the primary
+/// is there, so a file that the disk cannot read is removed.
 [[nodiscard]] Result<bool> rescan(Tracker& tracker, const Root& root, const Copy& copy,
                                   OpSink& progress, bool repairs = false);
 

@@ -66,7 +66,7 @@ Status enter_phase(CopyHost& host, Replacement& one, SwapPhase phase) {
   one.phase = phase;
   return host.ledger.change([&](LedgerState& state) {
     // A sender may have looked at the trees in between.
-    for (const StorageItem& item : one.items) host.imaged_at[item] = read_now().mono;
+    for (const StorageItem& item : one.items) host.captured_at[item] = read_now().mono;
     return put_replacement(state, one), Status{};
   });
 }

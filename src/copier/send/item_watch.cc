@@ -21,7 +21,7 @@ bool ItemWatch::holds_back(const std::function<bool()>& lost_writes) {
   return *holds_back_;
 }
 
-void ItemWatch::imaged(bool idle) {
+void ItemWatch::captured(bool idle) {
   holds_back_.reset();
   kept_in_stop_ = kept_in_stop_ && idle;
   error_.reset();

@@ -22,12 +22,12 @@ class ItemWatch {
   /// and the answer stands until a round has included the item.
   [[nodiscard]] bool holds_back(const std::function<bool()>& lost_writes);
   /// A round has included it. `idle`: no service ran.
-  void imaged(bool idle);
+  void captured(bool idle);
 
-  /// It has changed while the services were frozen. Says whether to take the image anyway.
+  /// It has changed while the services were frozen. Says whether to take the capture anyway.
   /// `outsider`: the container that may have written; empty if none is known.
   [[nodiscard]] bool accepts_race(const std::string& outsider, Instant now);
-  /// The writer that has lately kept its images from being of one instant; empty if none has.
+  /// The writer that has lately kept its captures from being of one instant; empty if none has.
   [[nodiscard]] std::string racer(Instant now) const;
 
   /// Whether the standby should keep what it has before it gets these changes.

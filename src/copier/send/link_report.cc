@@ -135,7 +135,7 @@ std::string LinkReport::disk_fault_of(const Source& source) const {
   return unreadable.empty() ? "" : item.text() + ": " + unreadable;
 }
 
-void LinkReport::imaged(Sources sources, Instant marked) {
+void LinkReport::captured(Sources sources, Instant marked) {
   std::string flaw = items_.content_flaw().empty() ? standby_flaw : items_.content_flaw();
   std::string disk_fault;
   current_at_ = marked;

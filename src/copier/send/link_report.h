@@ -38,7 +38,7 @@ class LinkReport {
   void paused(Duration time);
   void slowed(const std::string& why);
   /// The standby has these trees as of `marked`.
-  void imaged(Sources sources, Instant marked);
+  void captured(Sources sources, Instant marked);
   /// Nothing had changed by then.
   void still_current(Instant at);
   /// The standby has all that was written before this. At first, when the sender began.

@@ -28,7 +28,7 @@ Result<Message> SendConnection::offer(uint64_t round) {
   if (Status connected = wire_.connect(job_.order.address, job_.to); !connected)
     return fail(connected.error());
   const Items set = job_.host.links.send_order(job_.set, job_.to).value_or(SendOrder{}).items;
-  std::vector<Copy> copies = items_.image;
+  std::vector<Copy> copies = items_.capture;
   // A new primary records its disk only when it first reads the item, and the standby notes it.
   for (Copy& copy : copies)
     if (copy.disk.empty())
@@ -60,7 +60,7 @@ Result<Items> SendConnection::open() {
     return fail(alone.error());
   for (size_t i = 0; i < job_.items.size(); ++i) {
     const TrackerHold& tracker = items_.trackers.emplace_back(job_.host.trackers.acquire(
-        job_.items[i], items_.image[i], job_.to, job_.host.links.targets(job_.items[i])));
+        job_.items[i], items_.capture[i], job_.to, job_.host.links.targets(job_.items[i])));
     tracker->changes.set_at_rest(false);
     if (state_.refused.commit && !tracker->manifest.consistent()) tracker->manifest.clear();
   }
@@ -200,8 +200,8 @@ Status SendConnection::keep(Op op) {
   return wire_.put(op);
 }
 
-Status SendConnection::end_image(bool last) {
-  const bool commits = uncommitted_.ops || last || items_.image != acknowledged_;
+Status SendConnection::end_capture(bool last) {
+  const bool commits = uncommitted_.ops || last || items_.capture != acknowledged_;
   quiet_under_.reset();
   if (!commits && items_.complete() && items_.peer_has_manifests &&
       job_.order.interval <= kLongestQuietInterval)
@@ -214,12 +214,12 @@ Status SendConnection::end_image(bool last) {
 
 Status SendConnection::commit(bool last) {
   const uint64_t round = random_number();
-  std::vector<Copy> copies = items_.image;
+  std::vector<Copy> copies = items_.capture;
   for (const auto& [index, why] : items_.left_out()) {
     // Only a copy that can stay as it is, and never in a handover.
     assert(items_.follows(index) && !last);
     copies[index] = items_.theirs[index];
-    copies[index].rank = items_.image[index].rank;
+    copies[index].rank = items_.capture[index].rank;
   }
   Status durable = ask_for_flaw({.kind = Message::Kind::kCommit,
                                  .items = job_.items,
@@ -234,7 +234,7 @@ Status SendConnection::commit(bool last) {
   state_.refused = {};
   uncommitted_ = {};
   arrived_.reset();
-  acknowledged_ = items_.image;
+  acknowledged_ = items_.capture;
   for (Copy& copy : copies) copy.role = CopyRole::kStandby, copy.round = round;
   if (!items_.theirs.empty()) items_.theirs = std::move(copies);
   reopens_ = std::ranges::any_of(items_.trackers, [](const TrackerHold& one) {

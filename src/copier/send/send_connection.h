@@ -28,17 +28,17 @@ class SendConnection {
 
   [[nodiscard]] Status mark(Message message);
   [[nodiscard]] Status put(const Op& op);
-  /// Commits the image, or tells the standby that it has it already. `last`: of a handover.
-  [[nodiscard]] Status end_image(bool last);
+  /// Commits the capture, or tells the standby that it has it already. `last`: of a handover.
+  [[nodiscard]] Status end_capture(bool last);
   [[nodiscard]] Status verify();
 
   /// Whether a look that finds nothing may be followed by `send_quiet`. After a stall, or if the
   /// standby may be gone, only an answer shows that it still follows this host.
   [[nodiscard]] bool may_be_quiet(Instant now) const;
   [[nodiscard]] Status send_quiet(Instant looked);
-  /// The next image takes a whole round.
+  /// The next capture takes a whole round.
   void end_quiet() { quiet_under_.reset(); }
-  /// A mark without an image. False: the answer has news, which takes a whole round.
+  /// A mark without a capture. False: the answer has news, which takes a whole round.
   [[nodiscard]] Result<bool> renew_mark();
   [[nodiscard]] Status check_silent() { return wire_.check_silent(); }
   /// Whether the standby takes the lookout's word for this connection.
@@ -50,7 +50,7 @@ class SendConnection {
   /// Since the last commit.
   [[nodiscard]] bool has_ops() const { return uncommitted_.ops; }
   [[nodiscard]] int64_t round_bytes() const { return uncommitted_.bytes; }
-  /// The standby has got an image through it.
+  /// The standby has got a capture through it.
   [[nodiscard]] bool worked() const { return worked_; }
   /// A manifest in memory can return to its disk, which takes a new connection.
   [[nodiscard]] bool reopens() const { return reopens_; }
@@ -73,13 +73,13 @@ class SendConnection {
   uint32_t stream_ = 0;  ///< as in Message
   Items apart_;          ///< as in Message
   std::vector<int64_t> sizes_;
-  std::vector<uint64_t> clearances_;  ///< before the instant of the last image
+  std::vector<uint64_t> clearances_;  ///< before the instant of the last capture
   struct Uncommitted {
     bool ops = false;
     int64_t bytes = 0;
   } uncommitted_;
   std::optional<ArrivedBlocks> arrived_;  ///< until its first commit
-  std::vector<Copy> acknowledged_;        ///< SentItems::image at the last commit
+  std::vector<Copy> acknowledged_;        ///< SentItems::capture at the last commit
   Instant answered_at_;                   ///< the last mark
   std::optional<SendOrder> quiet_under_;  ///< the last round, if that found no change
   Instant parents_at_ = Instant::min();   ///< when a mark is next to have Message::parents

@@ -30,7 +30,7 @@ SendRound::SendRound(SendState& state, SendConnection& connection, Cause cause)
       items_(state.items),
       connection_(connection),
       cause_(cause),
-      image_(state, connection, first_) {}
+      capture_(state, connection, first_) {}
 
 Result<Rest::Plan> SendRound::update() {
   const Duration before = thread_time();
@@ -50,11 +50,11 @@ Result<Rest::Plan> SendRound::update() {
   if (!waits) return fail(waits.error());
   if (*waits) return Rest::Plan{kRemovalEnds};
   const bool verifies = state_.report.verify_is_due();
-  const bool stops = job_.order.idle && !state_.last_image.idle;
+  const bool stops = job_.order.idle && !state_.last_capture.idle;
   if (Status read = verifies && items_.complete() ? state_.scrubs.run_all(job_.session) : Status{};
       !read)
     return fail(read.error());
-  if (Status sent = image_.send(begun_ + std::max(2 * interval, kLeastPatience), false); !sent)
+  if (Status sent = capture_.send(begun_ + std::max(2 * interval, kLeastPatience), false); !sent)
     return fail(sent.error());
   const bool outdated = first_ && read_now().mono - begun_ >= kBriefFirstRound;
   state_.report.caught_up(!outdated);
@@ -67,10 +67,10 @@ Result<Rest::Plan> SendRound::update() {
 /// False: it takes a whole round.
 Result<bool> SendRound::send_quiet() {
   const WallTime looked = read_now().wall;
-  if (!connection_.may_be_quiet(begun_) || job_.freeze_alarms != state_.last_image.freeze_alarms)
+  if (!connection_.may_be_quiet(begun_) || job_.freeze_alarms != state_.last_capture.freeze_alarms)
     return false;
   const auto sources = items_.open();
-  const auto moved = sources ? image_.look(*sources) : fail(sources.error());
+  const auto moved = sources ? capture_.look(*sources) : fail(sources.error());
   if (!moved) return fail(moved.error());
   if (moved->any || !items_.complete() || !items_.content_flaw().empty()) return false;
   for (const Source& source : *sources) source.changes.commit(Manifest::Write::kLater);
@@ -90,7 +90,7 @@ void SendRound::note_stillness(Sources sources, WallTime looked) {
   for (const Source& source : sources) {
     const StorageItem& item = job_.items[source.how.item];
     still.add_tree(source.changes, source.root,
-                   is_volume(item) ? items_.image[source.how.item].path : on_disk(item.name));
+                   is_volume(item) ? items_.capture[source.how.item].path : on_disk(item.name));
   }
   for (const std::string& path : clearance_files(job_.items)) still.add_name(path);
   if (still.possible()) still_ = std::move(still);
@@ -104,14 +104,14 @@ Result<bool> SendRound::removal_goes_on() {
     return false;
   const auto found = find_removals();
   if (!found) return fail(found.error());
-  return std::exchange(state_.last_image.removed_since, found->removed) != found->removed &&
+  return std::exchange(state_.last_capture.removed_since, found->removed) != found->removed &&
          found->removed != 0;
 }
 
 /// Only `removed` and `renamed`, of all items together.
 Result<Changes::Moved> SendRound::find_removals() {
   const auto sources = items_.open();
-  const auto moved = sources ? image_.look(*sources) : fail(sources.error());
+  const auto moved = sources ? capture_.look(*sources) : fail(sources.error());
   if (!moved) return fail(moved.error());
   Changes::Moved sum;
   for (const Source& source : *sources) {
@@ -138,10 +138,10 @@ void SendRound::note_stop() {
 Rest::Plan SendRound::rest_after(Duration work) {
   const Instant now = read_now().mono;
   const Instant paid =
-      state_.pacing.after({begun_, state_.marked, now, image_.pause(), work}, job_.order);
+      state_.pacing.after({begun_, state_.marked, now, capture_.pause(), work}, job_.order);
   const Duration interval = job_.order.interval;
   const Instant next = std::max(next_round(begun_, interval), paid);
-  image_.show_lag_cause(std::max(next, now));
+  capture_.show_lag_cause(std::max(next, now));
   if (job_.order.idle || !RoundBudget::exists_for(interval)) return {next - now, std::move(still_)};
   // The lookout would keep it beyond the time at which it has a round to spare.
   if (paid > now || !state_.budget.has_round(now, interval)) return {next - now};
@@ -153,7 +153,7 @@ Result<Rest::Plan> SendRound::pass(Duration& took) {
   const auto sources = items_.open();
   if (!sources) return fail(sources.error());
   const Instant opened = read_now().mono;
-  if (Status sent = image_.send_loosely(*sources); !sent) return fail(sent.error());
+  if (Status sent = capture_.send_loosely(*sources); !sent) return fail(sent.error());
   const Duration before = std::exchange(took, read_now().mono - opened);
   // More passes help only while each is shorter than the one before.
   const bool caught_up = took < kShort || (!first_ && took > before * 2 / 3);
@@ -165,13 +165,13 @@ Result<bool> SendRound::hand_over() {
   if (Status alone = items_.writers.check(true); !alone) return fail(alone.error());
   for (const TrackerHold& tracker : items_.trackers)
     tracker->changes.suspect_all(), tracker->changes.ranges().forget();
-  if (Status sent = image_.send(Instant::min(), true); !sent) return fail(sent.error());
+  if (Status sent = capture_.send(Instant::min(), true); !sent) return fail(sent.error());
   // No task starts while this is held, and none has since the order was given.
   const ItemLocks::Hold hold = job_.host.locks.hold(job_.items, nullptr);
   const uint64_t decisions = job_.order.hand_over;
   if (!state_.read_order() || job_.order.hand_over != decisions) return false;
   const auto sources = items_.open();
-  const auto moved = sources ? image_.look(*sources) : fail(sources.error());
+  const auto moved = sources ? capture_.look(*sources) : fail(sources.error());
   if (!moved) return fail(moved.error());
   if (moved->any) return fail("something wrote to it after its service had stopped");
   assert(items_.complete() && !connection_.has_ops());

@@ -1,11 +1,11 @@
 #pragma once
 
-#include "copier/send/outgoing_image.h"
+#include "copier/send/outgoing_capture.h"
 #include "copier/send/rest.h"
 
 namespace kith::copier {
 
-/// One round: whether it takes an image, and when the next one is due. Call one function, once.
+/// One round: whether it takes a capture, and when the next one is due. Call one function, once.
 class SendRound {
  public:
   enum class Cause : uint8_t {
@@ -38,7 +38,7 @@ class SendRound {
   const Cause cause_;
   const bool first_ = cause_ == Cause::kConnection;
   const Instant begun_ = read_now().mono;
-  OutgoingImage image_;
+  OutgoingCapture capture_;
   std::optional<Stillness> still_;
 };
 

@@ -14,7 +14,8 @@ Status SendState::read_order() {
 }
 
 bool SendState::stopped() const {
-  return job.order.idle && last_image.idle && job.order.hand_over == 0 && job.latest() == job.order;
+  return job.order.idle && last_capture.idle && job.order.hand_over == 0 &&
+         job.latest() == job.order;
 }
 
 void SendState::report_failure(const Error& error, const Setback& setback) {

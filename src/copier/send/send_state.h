@@ -50,10 +50,10 @@ struct SendState {
   Scrubs scrubs{job.host, job.items, items.trackers};
   Pacing pacing;
   RoundBudget budget;
-  InstantImager::Experience experience;
+  InstantCapturer::Experience experience;
   Instant confirm_at = read_now().mono + kConfirmEvery;
   Instant whole_round_at = read_now().mono + kRoundAtRestEvery;
-  Instant marked;  ///< the standby's lag counts from here, once it has the image
+  Instant marked;  ///< the standby's lag counts from here, once it has the capture
 
   struct Commit {
     uint64_t round = 0;
@@ -65,13 +65,13 @@ struct SendState {
     bool cramped = false;  ///< it has lacked room
     bool commit = false;   ///< perhaps for a wrong digest, so the manifests need a check
   } refused;
-  /// Of the order under which the last image was sent.
-  struct Image {
+  /// Of the order under which the last capture was sent.
+  struct Capture {
     bool idle = false;
     bool frozen = false;
     uint32_t freeze_alarms = 0;
     int64_t removed_since = 0;  ///< names, at the last look of a stopped set
-  } last_image;
+  } last_capture;
 };
 
 }  // namespace kith::copier

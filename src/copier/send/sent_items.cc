@@ -24,14 +24,14 @@ bool can_read(const Root& root, const std::string& path) {
 
 SentItems::SentItems(const Assignment& job)
     : watches(job.items.size()),
-      writers(job.host.engine, job.host.places, job.host.file_mounts, job.order, image),
+      writers(job.host.engine, job.host.places, job.host.file_mounts, job.order, capture),
       job_(job),
       unreadable_(job.items.size()) {}
 
 Status SentItems::read_ledger() {
-  image.clear();
+  capture.clear();
   for (const StorageItem& item : job_.items)
-    image.push_back(job_.host.ledger.find(item).value_or(Copy{}));
+    capture.push_back(job_.host.ledger.find(item).value_or(Copy{}));
   return check_primary(job_.host.ledger.state());
 }
 
@@ -41,27 +41,27 @@ Status SentItems::check_primary(const LedgerState& state) const {
   for (size_t i = 0; i < job_.items.size(); ++i)
     if (const auto copy = state.copies.find(job_.items[i]);
         copy == state.copies.end() || copy->second.role != CopyRole::kPrimary ||
-        copy->second.lineage.branch() != image[i].lineage.branch() ||
-        copy->second.content != image[i].content)
+        copy->second.lineage.branch() != capture[i].lineage.branch() ||
+        copy->second.content != capture[i].content)
       return fail("this host is not the primary of " + job_.items[i].text());
   return {};
 }
 
 bool SentItems::replaced() const {
-  for (size_t i = 0; i < image.size(); ++i)
+  for (size_t i = 0; i < capture.size(); ++i)
     if (const auto copy = job_.host.ledger.find(job_.items[i]);
-        copy && (copy->restored > image[i].restored || copy->content != image[i].content))
+        copy && (copy->restored > capture[i].restored || copy->content != capture[i].content))
       return true;
   return false;
 }
 
 bool SentItems::follows(size_t index) const {
   return job_.exact() && index < theirs.size() && theirs[index].role == CopyRole::kStandby &&
-         theirs[index].whole() && theirs[index].lineage.branch() == image[index].lineage.branch();
+         theirs[index].whole() && theirs[index].lineage.branch() == capture[index].lineage.branch();
 }
 
 bool SentItems::after_restore(size_t index) const {
-  return index < theirs.size() && theirs[index].rank.decisions < image[index].restored;
+  return index < theirs.size() && theirs[index].rank.decisions < capture[index].restored;
 }
 
 bool SentItems::was_given_up(size_t index) const {
@@ -88,7 +88,7 @@ std::vector<Hash128> SentItems::digests() const {
 
 Status SentItems::check_sendable(size_t index, const Root& root) {
   const std::string name = job_.items[index].text();
-  if (image[index].file && !peer_has_manifests)
+  if (capture[index].file && !peer_has_manifests)
     return fail(ErrorCode::kInvalid,
                 name + " is a single file, which needs kith 0.3.0 there. Upgrade that host");
   // Otherwise each try would send all that comes before that file.
@@ -112,7 +112,7 @@ Result<Content> SentItems::open_item(size_t index, bool checks) {
   return fail(possible.error());
 }
 
-/// The last writes to the other items may depend on this one's, so the standby's image of all of
+/// The last writes to the other items may depend on this one's, so the standby's capture of all of
 /// them is the better one.
 bool SentItems::unused_since_crash(size_t index) {
   if (!trackers[index]->after_crash) return false;
@@ -128,7 +128,7 @@ bool SentItems::holds_back(size_t index) {
   if (!manifest.note(kNothingLostNote).empty()) return false;
   const auto lost_writes = [&] {
     return trackers[index]->changes.may_differ() &&
-           disk_is_lost(job_.host, job_.items[index], image[index]);
+           disk_is_lost(job_.host, job_.items[index], capture[index]);
   };
   if (watches[index].holds_back(lost_writes)) return true;
   manifest.set_note(kNothingLostNote, "1");

@@ -8,7 +8,7 @@
 #include "copier/send/assignment.h"
 #include "copier/send/item_watch.h"
 #include "copier/send/writers.h"
-#include "copier/tree/instant_image.h"
+#include "copier/tree/instant_capture.h"
 
 namespace kith::copier {
 
@@ -48,8 +48,8 @@ class SentItems {
   [[nodiscard]] bool held() const { return held_; }
   [[nodiscard]] const std::string& content_flaw() const { return content_flaw_; }
 
-  std::vector<Copy> image;   ///< this host's records, as of the last image
-  std::vector<Copy> theirs;  ///< the standby's; empty if it is older than 0.4.0
+  std::vector<Copy> capture;  ///< this host's records, as of the last capture
+  std::vector<Copy> theirs;   ///< the standby's; empty if it is older than 0.4.0
   bool peer_has_manifests = false;
   /// Only during a connection. Their manifests are what the standby has.
   std::vector<TrackerHold> trackers;

@@ -5,7 +5,7 @@
 #include <memory>
 #include <string>
 
-#include "copier/tree/instant_image.h"
+#include "copier/tree/instant_capture.h"
 
 namespace kith::copier {
 

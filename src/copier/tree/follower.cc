@@ -2,8 +2,8 @@
 
 #include <algorithm>
 
+#include "copier/tree/capturer.h"
 #include "copier/tree/file_moves.h"
-#include "copier/tree/imager.h"
 
 namespace kith::copier {
 namespace {

@@ -15,7 +15,7 @@ namespace kith::copier {
 [[nodiscard]] tl::unexpected<Error> changed_by_others();
 
 /// Changes a standby's manifest as the ops of one round will change its tree, without reading a
-/// file. Its digest then shows whether the round leads to the primary's image.
+/// file. Its digest then shows whether the round leads to the primary's capture.
 class Follower {
  public:
   /// `keeper` hears of all content that is lost; it may be null. All three must outlive this.

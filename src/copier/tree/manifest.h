@@ -43,7 +43,7 @@ using Hashes = std::vector<Hash128>;  ///< of the blocks of one chunk
 
 /// Every entry of one tree and the hash of every block, each with the stamp that it was read under.
 /// That holds after every whole file, so an old or interrupted manifest is still of use. Its digest
-/// says whether it is also an image that another host has.
+/// says whether it is also a capture that another host has.
 class Manifest {
  public:
   struct Known {

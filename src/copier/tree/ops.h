@@ -1,6 +1,6 @@
 #pragma once
 
-// The changes that turn one image of a tree into the next. They travel between copiers and are
+// The changes that turn one capture of a tree into the next. They travel between copiers and are
 // stored in journals, so their encoding is a format: docs/design/volumes.md.
 
 #include <cstdint>

@@ -4,7 +4,7 @@
 
 namespace kith::copier {
 
-/// Decides, from what each look of one image finds, when another pass is better than a freeze.
+/// Decides, from what each look of one capture finds, when another pass is better than a freeze.
 class PassPlan {
  public:
   enum class Pause : uint8_t { kNone, kShort, kUsual, kLongest };

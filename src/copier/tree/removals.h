@@ -1,6 +1,6 @@
 #pragma once
 
-#include "copier/tree/instant_image.h"
+#include "copier/tree/instant_capture.h"
 
 namespace kith::copier {
 

@@ -21,7 +21,7 @@ constexpr const char* kCheckpointMark = ".kith-checkpoint-";
 /// Of those, of a stage or of a kept copy: the copier puts it beside the data.
 [[nodiscard]] bool is_beside_data(std::string_view name);
 
-/// The modification time of a folder that has holes, in every image. Names come and go in it that
+/// The modification time of a folder that has holes, in every capture. Names come and go in it that
 /// are no part of the tree.
 constexpr int64_t kSharedFolderTime = 1;
 /// Whether the path, or something below it, is included.

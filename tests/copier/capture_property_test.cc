@@ -1,4 +1,4 @@
-// Whatever happens to a tree and to the copiers, each image equals the tree at the end of its
+// Whatever happens to a tree and to the copiers, each capture equals the tree at the end of its
 // round.
 
 #include <doctest/doctest.h>
@@ -16,7 +16,7 @@
 #include "copier/tree/intake.h"
 #include "trees.h"
 
-namespace kith::copier::image_property {
+namespace kith::copier::capture_property {
 namespace {
 
 /// What a restart loses, but for the manifest's file.
@@ -199,7 +199,7 @@ class Run {
   std::optional<End> standby_;
   std::deque<Mapping> mappings_;
   std::deque<Fd> direct_;
-  std::multimap<std::string, ino_t> links_;  ///< made since the last image
+  std::multimap<std::string, ino_t> links_;  ///< made since the last capture
   aio_context_t aio_ = 0;
   bool whole_ = false;
 };
@@ -226,4 +226,4 @@ TEST_CASE("images: each equals the tree, with lost events, broken links and rest
   }
 }
 
-}  // namespace kith::copier::image_property
+}  // namespace kith::copier::capture_property

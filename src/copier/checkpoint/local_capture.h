@@ -9,8 +9,8 @@
 #include "copier/engine.h"
 #include "copier/file_mounts.h"
 #include "copier/session.h"
+#include "copier/tree/capturer.h"
 #include "copier/tree/freezer.h"
-#include "copier/tree/imager.h"
 
 namespace kith::copier {
 
@@ -25,22 +25,22 @@ struct LocalTree {
   std::function<void(const Op&)> before_op = {};
 };
 
-struct LocalImage {
+struct LocalCapture {
   WallTime taken = {};
   Duration pause{};  ///< the longest
 };
 
-struct LocalImageSetup {
+struct LocalCaptureSetup {
   const Engine& engine;
   const Freezer& freezer;
   std::string spill_folder;
   Session& session;
-  std::function<Status()> at_instant = {};  ///< may refuse the image
+  std::function<Status()> at_instant = {};  ///< may refuse the capture
   /// The instant is one at which the definitions among these describe Docker's containers.
   std::vector<StorageItem> cleared = {};
   /// With it, a pause reads only the changed ranges of large files.
   RangeSupport* ranges = nullptr;
-  /// With it, the image also waits for a transaction of a container that has stopped.
+  /// With it, the capture also waits for a transaction of a container that has stopped.
   FileMounts* file_mounts = nullptr;
   /// Gets the item that is the cause of a failure, if one is.
   std::optional<StorageItem>* blamed = nullptr;
@@ -53,7 +53,7 @@ struct LocalImageSetup {
 /// Makes each `into` what its tree was at one instant, durably. It may freeze every container that
 /// writes to one. kTooLarge: it has stopped short of filling a disk. After a failure, the manifests
 /// no longer describe the copies.
-[[nodiscard]] Result<LocalImage> take_local_image(const LocalImageSetup& setup,
-                                                  std::vector<LocalTree> trees);
+[[nodiscard]] Result<LocalCapture> take_local_capture(const LocalCaptureSetup& setup,
+                                                      std::vector<LocalTree> trees);
 
 }  // namespace kith::copier

@@ -4,8 +4,8 @@
 #include <string>
 #include <vector>
 
+#include "copier/tree/capturer.h"
 #include "copier/tree/freezer.h"
-#include "copier/tree/imager.h"
 
 namespace kith::copier {
 
@@ -37,22 +37,22 @@ class Snapshots {
 /// For Owner::torn.
 [[nodiscard]] std::string stays_locked(const std::string& database);
 
-/// Takes images of trees that are being written to, each as of one instant. It freezes the writers
-/// only if passes without that keep finding changes, and only briefly while more passes promise a
-/// shorter pause.
-class InstantImager {
+/// Takes captures of trees that are being written to, each as of one instant. It freezes the
+/// writers only if passes without that keep finding changes, and only briefly while more passes
+/// promise a shorter pause.
+class InstantCapturer {
  public:
   static constexpr Duration kShortPause = std::chrono::milliseconds(10);
   static constexpr Duration kPauseBudget = std::chrono::milliseconds(100);
 
-  /// What its images so far have shown of this host and these trees.
+  /// What its captures so far have shown of this host and these trees.
   struct Experience {
     bool sink_is_slow = false;
     Duration walk_time{};
     bool met_lock = false;  ///< the last pass may have read a database during a commit
     Instant wary_until = Instant::min();  ///< after an overrun, estimates count one thread
     double bytes_per_second = 200e6;  ///< of reading and hashing; a small computer's until measured
-    bool took_snapshots = false;      ///< for the last image
+    bool took_snapshots = false;      ///< for the last capture
     std::string snapshot_fault = {};  ///< why the last try has failed
     Instant snapshots_again_at = Instant::min();
   };
@@ -72,9 +72,9 @@ class InstantImager {
     [[nodiscard]] virtual Result<bool> taken(Instant /*at*/) { return true; }
     [[nodiscard]] virtual Status sleep(Duration time) = 0;
     virtual void paused(Duration /*time*/) {}
-    /// Even for an overdue image. A longer one would meet the freezer's watchdog.
+    /// Even for an overdue capture. A longer one would meet the freezer's watchdog.
     [[nodiscard]] virtual Duration longest_pause() const { return Freezer::kLongest * 9 / 10; }
-    /// That pause is not enough, so there is no image. Gives the reason, with the fix.
+    /// That pause is not enough, so there is no capture. Gives the reason, with the fix.
     [[nodiscard]] virtual std::string refuse_pause();
     /// Whether `snapshots` may spare a long pause.
     [[nodiscard]] virtual bool has_snapshots() const { return false; }
@@ -86,9 +86,9 @@ class InstantImager {
     [[nodiscard]] virtual bool needs_freeze() { return false; }
     /// Before the look of a frozen pass.
     virtual void frozen(const std::vector<std::string>& /*writers*/) {}
-    /// Something that cannot be frozen has written to that tree. True: the image is taken anyway.
+    /// Something that cannot be frozen has written to that tree. True: the capture is taken anyway.
     [[nodiscard]] virtual bool accepts_race(uint8_t /*item*/) { return false; }
-    /// Why a database in that tree is in the middle of a transaction whose journal no image has,
+    /// Why a database in that tree is in the middle of a transaction whose journal no capture has,
     /// with the fix; empty if none is. This one knows only a tree that is a single file.
     [[nodiscard]] virtual std::string torn(const Source& source);
     /// A look or a pass has failed at that tree, or at the sink.
@@ -96,8 +96,8 @@ class InstantImager {
   };
 
   /// What was read during a pause and does not fit in memory goes to a file in `spill_folder`.
-  InstantImager(Owner& owner, const Freezer& freezer, std::string spill_folder,
-                Freezer::Lane lane = Freezer::Lane::kRounds)
+  InstantCapturer(Owner& owner, const Freezer& freezer, std::string spill_folder,
+                  Freezer::Lane lane = Freezer::Lane::kRounds)
       : owner_(owner), freezer_(freezer), spill_folder_(std::move(spill_folder)), lane_(lane) {}
 
   /// Sends all but the manifests' pending entries. From `overdue` on it accepts a long pause.
@@ -115,7 +115,7 @@ class InstantImager {
   /// What the last look has spent on trees that each look walks, also a frozen one.
   [[nodiscard]] Duration walk_time() const { return experience.walk_time; }
 
-  Experience experience;  ///< an owner may pass it on to the imager of its next round
+  Experience experience;  ///< an owner may pass it on to the capturer of its next round
 
  private:
   class HeldOps;

@@ -1,4 +1,4 @@
-#include "copier/tree/imager.h"
+#include "copier/tree/capturer.h"
 
 #include <fcntl.h>
 #include <unistd.h>
@@ -31,9 +31,9 @@ Status settle(int fd, TracedFile* traced) {
 }
 
 /// One pass over one tree.
-class Imager {
+class Capturer {
  public:
-  Imager(Changes& changes, const Root& root, OpSink& sink, const Pass& how)
+  Capturer(Changes& changes, const Root& root, OpSink& sink, const Pass& how)
       : changes_(changes),
         manifest_(changes.manifest()),
         root_(root),
@@ -444,7 +444,7 @@ void wait_for_next_tick(const timespec& ctime) {
 }
 
 Status send_changes(Changes& changes, const Root& root, OpSink& sink, const Pass& how) {
-  return Imager(changes, root, sink, how).run();
+  return Capturer(changes, root, sink, how).run();
 }
 
 Status scan(Changes& changes, const Root& root, OpSink& sink, const Pass& how) {

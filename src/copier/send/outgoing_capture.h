@@ -6,14 +6,14 @@
 
 namespace kith::copier {
 
-/// Takes the image of one round, and sends it as it is read.
-class OutgoingImage final : public OpSink, public InstantImager::Owner {
+/// Takes the capture of one round, and sends it as it is read.
+class OutgoingCapture final : public OpSink, public InstantCapturer::Owner {
  public:
   /// `first`: of its connection.
-  OutgoingImage(SendState& state, SendConnection& connection, bool first);
-  ~OutgoingImage() override;
+  OutgoingCapture(SendState& state, SendConnection& connection, bool first);
+  ~OutgoingCapture() override;
 
-  [[nodiscard]] Result<Changes::Moved> look(Sources sources) { return imager_.look(sources); }
+  [[nodiscard]] Result<Changes::Moved> look(Sources sources) { return capturer_.look(sources); }
   /// Until the standby has it. From `overdue` on it accepts a long pause. `last`: of a handover.
   [[nodiscard]] Status send(Instant overdue, bool last);
   /// Of a move: one pass, which is of no instant.
@@ -21,7 +21,7 @@ class OutgoingImage final : public OpSink, public InstantImager::Owner {
 
   /// Of the services, so far.
   [[nodiscard]] Duration pause() const { return pause_; }
-  /// The standby gets no newer image before `until`.
+  /// The standby gets no newer capture before `until`.
   void show_lag_cause(Instant until);
 
  private:
@@ -29,7 +29,7 @@ class OutgoingImage final : public OpSink, public InstantImager::Owner {
   Status put(const Op& op) override;
   Status progress(int64_t bytes) override;
 
-  // InstantImager::Owner
+  // InstantCapturer::Owner
   Status attempt(bool sends) override;
   Result<std::vector<std::string>> writers() override { return items_.writers.freezers(); }
   Result<OpenFiles> open_files() override { return items_.writers.open_files(); }
@@ -59,7 +59,7 @@ class OutgoingImage final : public OpSink, public InstantImager::Owner {
   SendConnection& connection_;
   const bool first_;
   const Instant begun_ = read_now().mono;
-  InstantImager imager_;
+  InstantCapturer capturer_;
   LagCause lag_cause_;
   Sources unswept_;                             ///< until the first pass of a connection
   Duration max_freeze_ = job_.host.max_freeze;  ///< of the present try

@@ -1,4 +1,4 @@
-#include "copier/tree/instant_image.h"
+#include "copier/tree/instant_capture.h"
 
 #include <fcntl.h>
 
@@ -28,16 +28,16 @@ constexpr int64_t kEnoughToMeasure = 8 << 20;
 /// Testing the locks of more files costs more than asking Docker for its containers.
 constexpr size_t kMaxLockTests = 64;
 
-tl::unexpected<Error> pause_too_long(InstantImager::Owner& owner) {
+tl::unexpected<Error> pause_too_long(InstantCapturer::Owner& owner) {
   return fail(ErrorCode::kRefused, owner.refuse_pause());
 }
 
 /// Ends a frozen pass that takes longer than was foreseen, unless it is nearly done: a disk that
-/// has stalled once is no reason to lose the image.
+/// has stalled once is no reason to lose the capture.
 class PauseLimit final : public OpSink {
  public:
   /// It is nearly done while it has read `foreseen` bytes, give or take `little`.
-  PauseLimit(OpSink& next, InstantImager::Owner& owner, Instant begun, int64_t foreseen,
+  PauseLimit(OpSink& next, InstantCapturer::Owner& owner, Instant begun, int64_t foreseen,
              int64_t little)
       : next_(next),
         owner_(owner),
@@ -53,7 +53,7 @@ class PauseLimit final : public OpSink {
 
  private:
   OpSink& next_;
-  InstantImager::Owner& owner_;
+  InstantCapturer::Owner& owner_;
   Instant until_;
   int64_t left_;
   int64_t little_;
@@ -63,13 +63,13 @@ double seconds(Duration time) {
   return std::max(std::chrono::duration<double>(time).count(), 1e-6);
 }
 
-std::string first_torn(InstantImager::Owner& owner, Sources sources) {
+std::string first_torn(InstantCapturer::Owner& owner, Sources sources) {
   for (const Source& source : sources)
     if (std::string why = owner.torn(source); !why.empty()) return why;
   return {};
 }
 
-Status send_all(InstantImager::Owner& owner, Sources sources, OpSink& sink, bool frozen,
+Status send_all(InstantCapturer::Owner& owner, Sources sources, OpSink& sink, bool frozen,
                 bool skips_zfs = false) {
   for (const Source& source : sources) {
     if (skips_zfs && is_on_zfs(source)) continue;
@@ -87,7 +87,7 @@ Status send_all(InstantImager::Owner& owner, Sources sources, OpSink& sink, bool
 }  // namespace
 
 /// Nothing waits for the network while containers are frozen, or just before.
-class InstantImager::HeldOps final : public OpSink {
+class InstantCapturer::HeldOps final : public OpSink {
  public:
   HeldOps(OpSink& sink, const std::string& folder) : sink_(sink), folder_(folder) {}
 
@@ -141,7 +141,7 @@ Duration thread_time() {
   return std::chrono::seconds(now.tv_sec) + Duration(now.tv_nsec);
 }
 
-std::string InstantImager::Owner::refuse_pause() {
+std::string InstantCapturer::Owner::refuse_pause() {
   return "reading the files that keep changing needs a pause of more than " +
          span_text(longest_pause()) + ". Stop the service first";
 }
@@ -152,21 +152,21 @@ std::string stays_locked(const std::string& database) {
          "its folder instead";
 }
 
-std::string InstantImager::Owner::torn(const Source& source) {
+std::string InstantCapturer::Owner::torn(const Source& source) {
   const Root& root = source.root;
   return !root.only.empty() && has_exclusive_lock(open_file(root.fd.get(), root.only).get())
              ? stays_locked("the database " + escape_controls(root.only))
              : "";
 }
 
-int64_t InstantImager::readable_in(Duration budget) const {
+int64_t InstantCapturer::readable_in(Duration budget) const {
   const size_t readers =
       budget > kPauseBudget && read_now().mono >= experience.wary_until ? frozen_readers() : 1;
   return static_cast<int64_t>(experience.bytes_per_second * seconds(budget) *
                               static_cast<double>(readers));
 }
 
-void InstantImager::list_open_files(Sources sources, bool anyway) {
+void InstantCapturer::list_open_files(Sources sources, bool anyway) {
   const Now now = read_now();
   for (const Source& source : sources) anyway = source.changes.wants_open_files(now) || anyway;
   if (!anyway) return;
@@ -174,7 +174,7 @@ void InstantImager::list_open_files(Sources sources, bool anyway) {
   for (const Source& source : sources) source.changes.set_open_files(files, now);
 }
 
-void InstantImager::confirm(Sources sources, Changes::Rereading when) {
+void InstantCapturer::confirm(Sources sources, Changes::Rereading when) {
   if (std::ranges::none_of(sources,
                            [](const Source& source) { return source.changes.has_unconfirmed(); }))
     return;
@@ -182,7 +182,7 @@ void InstantImager::confirm(Sources sources, Changes::Rereading when) {
   for (const Source& source : sources) source.changes.confirm(when);
 }
 
-Result<Changes::Moved> InstantImager::look_at_all(Sources sources, bool brief, Instant until) {
+Result<Changes::Moved> InstantCapturer::look_at_all(Sources sources, bool brief, Instant until) {
   Changes::Moved sum;
   Duration walks{};
   on_zfs_ = 0;
@@ -200,12 +200,12 @@ Result<Changes::Moved> InstantImager::look_at_all(Sources sources, bool brief, I
   return sum;
 }
 
-Result<Changes::Moved> InstantImager::look(Sources sources) {
+Result<Changes::Moved> InstantCapturer::look(Sources sources) {
   list_open_files(sources, false);
   return look_at_all(sources, false, kNever);
 }
 
-Status InstantImager::pass(Sources sources, OpSink& sink) {
+Status InstantCapturer::pass(Sources sources, OpSink& sink) {
   struct Counting final : OpSink {
     explicit Counting(OpSink& inner) : next(inner) {}
     Status put(const Op& op) override {
@@ -245,19 +245,19 @@ Status InstantImager::pass(Sources sources, OpSink& sink) {
   return done;
 }
 
-bool InstantImager::snapshots_are_shorter(bool needs_pause) const {
+bool InstantCapturer::snapshots_are_shorter(bool needs_pause) const {
   return (needs_pause || experience.took_snapshots) && owner_.has_snapshots() &&
          read_now().mono >= experience.snapshots_again_at &&
          on_zfs_ > readable_in(std::min(kWorthSnapshots, owner_.longest_pause() / 2));
 }
 
-tl::unexpected<Error> InstantImager::snapshots_failed(const Error& why) {
+tl::unexpected<Error> InstantCapturer::snapshots_failed(const Error& why) {
   experience.snapshot_fault = why.message;
   experience.snapshots_again_at = read_now().mono + kWaryFor;
   return fail(ErrorCode::kUnavailable, why.message);
 }
 
-Status InstantImager::take_snapshots(Sources sources, Snapshots& snapshots) {
+Status InstantCapturer::take_snapshots(Sources sources, Snapshots& snapshots) {
   if (const Status taken = snapshots.take(); !taken) return snapshots_failed(taken.error());
   // The look before it must have found all that differs in it.
   for (const Source& source : sources)
@@ -266,7 +266,7 @@ Status InstantImager::take_snapshots(Sources sources, Snapshots& snapshots) {
   return {};
 }
 
-Result<bool> InstantImager::read_snapshots(Sources sources, Snapshots& snapshots, HeldOps& held) {
+Result<bool> InstantCapturer::read_snapshots(Sources sources, Snapshots& snapshots, HeldOps& held) {
   std::vector<Source> as_then;
   for (const Source& source : sources) {
     if (!is_on_zfs(source)) continue;
@@ -291,8 +291,8 @@ Result<bool> InstantImager::read_snapshots(Sources sources, Snapshots& snapshots
   return fail(sent.error());
 }
 
-Status InstantImager::read_frozen(Sources sources, HeldOps& held, Duration budget, Instant at,
-                                  Snapshots* snapshots) {
+Status InstantCapturer::read_frozen(Sources sources, HeldOps& held, Duration budget, Instant at,
+                                    Snapshots* snapshots) {
   const Instant until = at + std::max(budget, kPauseBudget);
   const auto moved = look_at_all(sources, budget <= kPauseBudget, until);
   if (!moved && moved.error().code != ErrorCode::kUnavailable) return fail(moved.error());
@@ -311,8 +311,8 @@ Status InstantImager::read_frozen(Sources sources, HeldOps& held, Duration budge
   return sent && snapshots != nullptr ? take_snapshots(sources, *snapshots) : sent;
 }
 
-Result<bool> InstantImager::frozen_pass(Sources sources, HeldOps& held, Duration budget,
-                                        bool by_snapshots) {
+Result<bool> InstantCapturer::frozen_pass(Sources sources, HeldOps& held, Duration budget,
+                                          bool by_snapshots) {
   const auto writers = owner_.writers();
   if (!writers)
     return writers.error().code == ErrorCode::kUnavailable ? Result<bool>(false)
@@ -347,7 +347,7 @@ Result<bool> InstantImager::frozen_pass(Sources sources, HeldOps& held, Duration
   return whole && *whole ? owner_.taken(at) : whole;
 }
 
-Status InstantImager::take(Sources sources, OpSink& sink, Instant overdue) {
+Status InstantCapturer::take(Sources sources, OpSink& sink, Instant overdue) {
   constexpr Duration kGiveUp = std::chrono::seconds(30);
   Instant hopeless = kNever;
   HeldOps held(sink, spill_folder_);

@@ -1,4 +1,4 @@
-#include "copier/checkpoint/local_image.h"
+#include "copier/checkpoint/local_capture.h"
 
 #include <algorithm>
 #include <deque>
@@ -6,7 +6,7 @@
 #include "copier/checkpoint/checkpoint_view.h"
 #include "copier/clearance.h"
 #include "copier/tree/applier.h"
-#include "copier/tree/instant_image.h"
+#include "copier/tree/instant_capture.h"
 #include "io/loop.h"
 
 namespace kith::copier {
@@ -15,12 +15,13 @@ namespace {
 constexpr size_t kBytesPerRoomCheck = 1 << 20;
 constexpr Duration kLongestLocalPause = std::chrono::seconds(30);
 
-class LocalImager final : public InstantImager::Owner, public OpSink {
+class LocalCapturer final : public InstantCapturer::Owner, public OpSink {
  public:
-  LocalImager(const LocalImageSetup& setup, std::vector<LocalTree> trees, std::vector<int> roots)
+  LocalCapturer(const LocalCaptureSetup& setup, std::vector<LocalTree> trees,
+                std::vector<int> roots)
       : setup_(setup), trees_(std::move(trees)), applier_(std::move(roots)) {}
 
-  Result<LocalImage> run() {
+  Result<LocalCapture> run() {
     for (LocalTree& tree : trees_) {
       Changes& changes = changes_.emplace_back(tree.manifest, &notifier_, setup_.ranges);
       changes.confirm_all();
@@ -34,8 +35,8 @@ class LocalImager final : public InstantImager::Owner, public OpSink {
                            .renames = false,
                            .leaves = tree.leaves}});
     }
-    InstantImager imager(*this, setup_.freezer, setup_.spill_folder, Freezer::Lane::kLocal);
-    if (Status taken = imager.take(sources_, *this, read_now().mono); !taken)
+    InstantCapturer capturer(*this, setup_.freezer, setup_.spill_folder, Freezer::Lane::kLocal);
+    if (Status taken = capturer.take(sources_, *this, read_now().mono); !taken)
       return fail(taken.error());
     const auto files = open_files();
     for (const Source& source : sources_) {
@@ -47,7 +48,7 @@ class LocalImager final : public InstantImager::Owner, public OpSink {
       if (Status healthy = manifest.health(); !healthy) return fail(healthy.error());
     }
     if (Status synced = applier_.sync(); !synced) return fail(synced.error());
-    return image_;
+    return capture_;
   }
 
   // OpSink
@@ -66,7 +67,7 @@ class LocalImager final : public InstantImager::Owner, public OpSink {
   }
   Status progress(int64_t) override { return setup_.session.check(); }
 
-  // InstantImager::Owner
+  // InstantCapturer::Owner
   Status attempt(bool /*sends*/) override {
     if (setup_.blamed != nullptr) setup_.blamed->reset();
     for (const Instant until = read_now().mono + kClearanceComes;;) {
@@ -111,12 +112,12 @@ class LocalImager final : public InstantImager::Owner, public OpSink {
   Result<bool> taken(Instant) override {
     if (const auto now = read_clearances(setup_.cleared, std::nullopt); !now || *now != clearances_)
       return false;
-    image_.taken = read_now().wall;
+    capture_.taken = read_now().wall;
     const Status valid = setup_.at_instant ? setup_.at_instant() : Status{};
     return valid ? Result<bool>(true) : fail(valid.error());
   }
   Status sleep(Duration time) override { return setup_.session.sleep(time); }
-  void paused(Duration time) override { image_.pause = std::max(image_.pause, time); }
+  void paused(Duration time) override { capture_.pause = std::max(capture_.pause, time); }
   std::string torn(const Source& source) override {
     std::string why = file_mounts().torn(source);
     if (why.empty()) why = Owner::torn(source);
@@ -141,7 +142,7 @@ class LocalImager final : public InstantImager::Owner, public OpSink {
     return fail(ErrorCode::kTooLarge, "the disk for the copy is nearly full. Free some space");
   }
 
-  const LocalImageSetup& setup_;
+  const LocalCaptureSetup& setup_;
   std::vector<LocalTree> trees_;
   Applier applier_;
   /// Its own, so that the standbys' rounds never lack watches because of it.
@@ -153,7 +154,7 @@ class LocalImager final : public InstantImager::Owner, public OpSink {
   FileMounts own_mounts_;
   std::vector<uint64_t> clearances_;
   size_t unchecked_ = 0;
-  LocalImage image_;
+  LocalCapture capture_;
 };
 
 }  // namespace
@@ -169,10 +170,11 @@ Result<OpenFiles> open_files_in(const Engine& engine, const StorageItem& item,
   return open_files_of(processes_of(groups));
 }
 
-Result<LocalImage> take_local_image(const LocalImageSetup& setup, std::vector<LocalTree> trees) {
+Result<LocalCapture> take_local_capture(const LocalCaptureSetup& setup,
+                                        std::vector<LocalTree> trees) {
   std::vector<int> roots;
   std::ranges::transform(trees, std::back_inserter(roots), &LocalTree::into);
-  return LocalImager(setup, std::move(trees), std::move(roots)).run();
+  return LocalCapturer(setup, std::move(trees), std::move(roots)).run();
 }
 
 }  // namespace kith::copier
