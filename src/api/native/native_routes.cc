@@ -93,6 +93,8 @@ std::span<const NativeApi::Row> NativeApi::table() {
       {{"POST", "/kith/v1/operations/{id}/{signal}", kAdmin}, &NativeApi::signal_operation},
       {{"POST", "/kith/v1/projects/drill", kAdmin}, &NativeApi::drill},
       {{"GET", "/kith/v1/projects/drill", kAdmin}, &NativeApi::last_drill},
+      {{"POST", "/kith/v1/projects/operations/drill", kAdmin}, &NativeApi::drill},
+      {{"GET", "/kith/v1/projects/operations/drill", kAdmin}, &NativeApi::last_drill},
       {{"GET", "/kith/v1/projects/alone", kAdmin}, &NativeApi::preview_alone},
       {{"POST", "/kith/v1/projects/alone", kAdmin}, &NativeApi::begin_alone},
       {{"GET", "/kith/v1/projects/places", kAdmin}, &NativeApi::places},
