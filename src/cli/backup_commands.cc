@@ -139,7 +139,8 @@ int backup_to(const AgentClient& agent, const std::string& file) {
   warn_of_unreachable_hosts(agent);
   if (!has_definitions(*line))
     print_err("kith: warning: %s, so the backup is empty\n", kEmptyBackup);
-  print_err("kith: this backup holds no volume data. `kith snapshot` backs that up\n");
+  print_err(
+      "kith: this export has definitions, but no volume data. `kith snapshot` backs that up\n");
   if (file == "-") return 0;
   const auto header = parse_json(*line);
   const Json* count = header ? member(*header, "documents") : nullptr;

@@ -205,7 +205,7 @@ std::string CauseView::note_on(const Json& project, const std::string& trouble) 
       state == "running" || state == "undoing")
     add(text_at(operation, "summary"));
   add(trouble);
-  add(text_at(project, "behind"), "Stays behind. ");
+  add(text_at(project, "behind"), "Not protected. ");
   if (text_at(project, "protection") == "manual") add(text_at(project, "summary"));
   for (const Json& objection : field(project, {"objections"})) {
     const std::string code = text_at(objection, "code");
@@ -223,7 +223,7 @@ std::string CauseView::note_on(const Json& project, const std::string& trouble) 
   if (state_in_place(project) == "up" || state_in_place(project) == "degraded")
     add(listed(stopped), "Not running: ");
   add(text_at(project, "address"), "Address ");
-  add(listed(strings_in(field(project, {"shares_with"}))), "One unit with ");
+  add(listed(strings_in(field(project, {"shares_with"}))), "Fails over together with ");
   add(listed(strings_in(field(project, {"excluded"}))), "Not copied: ");
   return out;
 }

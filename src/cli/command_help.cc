@@ -23,7 +23,7 @@ const std::map<std::string, std::string>& examples() {
       {"kith alerts ls", "kith alerts ls"},
       {"kith alerts rm", "kith alerts rm phone"},
       {"kith alerts test", "kith alerts test\nkith alerts test --node nas phone"},
-      {"kith backup", "kith backup /srv/backup/kith.backup"},
+      {"kith backup", "kith backup definitions.kith"},
       {"kith completions", "kith completions bash > /etc/bash_completion.d/kith"},
       {"kith conflicts", "kith conflicts --no-trunc"},
       {"kith conflicts dismiss", "kith conflicts dismiss 3f9c\nkith conflicts dismiss --all"},
@@ -51,7 +51,7 @@ const std::map<std::string, std::string>& examples() {
       {"kith uninstall", "kith uninstall\nkith uninstall --purge"},
       {"kith reset", "kith reset"},
       {"kith confirm", "kith confirm"},
-      {"kith volume", "kith volume ls"},
+      {"kith volume", "kith volume ls\nkith volume prune --dry-run    # all kept data"},
       {"kith volume export", "kith volume export shop_db > shop_db.tar"},
       {"kith volume import", "kith volume import shop_db < shop_db.tar"},
       {"kith volume repair",
@@ -59,7 +59,8 @@ const std::map<std::string, std::string>& examples() {
       {"kith volume verify", "kith volume verify shop_db"},
       {"kith volume inspect", "kith volume inspect shop_db"},
       {"kith volume ls", "kith volume ls\nkith volume ls --orphans"},
-      {"kith volume prune", "kith volume prune\nkith volume prune shop_db@1a2b3c4d"},
+      {"kith volume prune",
+       "kith volume prune --dry-run\nkith volume prune\nkith volume prune shop_db@1a2b3c4d"},
       {"kith volume rm", "kith volume rm shop_db\nkith volume rm --node pi shop_db"},
       {"kith key", "kith key rotate"},
       {"kith key add", "kith key add"},
@@ -73,10 +74,9 @@ const std::map<std::string, std::string>& examples() {
       {"kith down", "kith down"},
       {"kith drill",
        "kith drill         # a protected host, in any folder\nkith drill blog    # the host that "
-       "protects blog, or the converted project blog"},
+       "protects blog, or the stack blog"},
       {"kith operation", "kith operation\nkith operation follow\nkith operation cancel -p blog"},
-      {"kith eject",
-       "kith eject --all\nkith eject && docker compose up -d    # a converted project"},
+      {"kith eject", "kith eject --all\nkith eject && docker compose up -d    # a stack"},
       {"kith move",
        "kith move --all nuc\nkith move --stack shop nas\nkith move web.2 h3\n"
        "kith move --bind /srv/shop/uploads shop_app.1 nas"},
@@ -85,7 +85,7 @@ const std::map<std::string, std::string>& examples() {
       {"kith node rm", "kith node rm nas\nkith node rm --force stolen"},
       {"kith ps", "kith ps --all\nkith ps blog"},
       {"kith rebalance", "kith rebalance --dry-run"},
-      {"kith restore", "kith restore --dry-run kith.backup\nkith restore kith.backup"},
+      {"kith restore", "kith restore --dry-run definitions.kith\nkith restore definitions.kith"},
       {"kith restart", "kith restart web"},
       {"kith run", "kith run --rm web ./manage.py migrate"},
       {"kith start", "kith start\nkith start -p shop db\nkith start --on-copy -p photos"},
@@ -129,8 +129,8 @@ struct HelpSection {
 
 std::vector<HelpSection> help_sections() {
   return {{"A cluster of services",
-           {"deploy", "stop", "logs", "exec"},
-           {"start", "restart", "down", "run", "diff", "ps", "cp", "service"}},
+           {"deploy", "stop", "logs"},
+           {"start", "restart", "down", "exec", "run", "diff", "ps", "cp", "service"}},
           {"A protected host", {"protect", "drill", "move"}, {"eject", "operation"}},
           {"Set up hosts, for both",
            {"install", "invite", "init"},
@@ -288,6 +288,8 @@ std::string commands_by_task(std::map<std::string, std::string> commands) {
     for (const std::string& name : section.named) commands.erase(name);
     out += "  Also: " + listed(section.named) + "\n";
   }
+  out += "  An export of the definitions, without data: backup and restore\n";
+  for (const char* name : {"backup", "restore"}) commands.erase(name);
   std::vector<std::string> others;
   for (const auto& [name, about] : commands) others.push_back(name);
   return out + "Other commands: " + listed(others) + "\n";

@@ -1,6 +1,7 @@
 #include "cli/host_view.h"
 
 #include <algorithm>
+#include <array>
 #include <map>
 
 #include "base/json_path.h"
@@ -16,7 +17,7 @@ namespace {
 std::string own_note(const ProtectedProject& project) {
   std::string out;
   for (const HostFinding& one : project.findings) add_sentence(out, one.text);
-  if (out.empty() && !project.behind.empty()) out = "Stays behind. " + project.behind;
+  if (out.empty() && !project.behind.empty()) out = "Not protected. " + project.behind;
   add_sentence(out, project.backlog);
   if (!project.stopped.empty() && project.state != "stopped" && project.state != "starting")
     add_sentence(out, "Not running: " + listed(project.stopped));
@@ -62,8 +63,12 @@ bool is_told_by(std::span<const ProtectedHost> hosts, const std::string& warning
     const auto shows_it = [&](const ProtectedProject& project) {
       return std::ranges::any_of(project.findings, has_it);
     };
-    const std::string subject = " " + Subject::of_unit(host.name).text();
-    return (" " + warning).find(subject) != std::string::npos &&
+    // Another host's name may begin with this one's.
+    const auto names_it = [&](const char* after) {
+      const std::string subject = Subject::of_unit(host.name).text() + after;
+      return (warning + " ").find(subject) != std::string::npos;
+    };
+    return std::ranges::any_of(std::array{" ", ": ", ", ", ". "}, names_it) &&
            (host.state == "moving" || std::ranges::any_of(host.risks, has_it) ||
             std::ranges::any_of(host.projects, shows_it) ||
             (host.state == "down" && !warning.starts_with("data of ")));

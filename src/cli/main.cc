@@ -500,7 +500,7 @@ class CommandLine {
     for (const char* name : {"--off", "--force", "--with-registry-auth", "--file", "--env-file",
                              "--project-directory", "--profile"})
       protect->get_option(name)->group(
-          "Without --all or --in-place, this folder's project is converted to services");
+          "Without --all or --in-place, this folder's project becomes a stack with a standby");
   }
 
   void stack_commands() {
@@ -557,7 +557,7 @@ class CommandLine {
     start->add_flag("--alone", o.alone, "Run on this host's copy although most hosts are off");
     start
         ->add_flag("--on-copy", o.on_copy,
-                   "Run a project that a failover has left, on its older copy")
+                   "Run a project on its older copy, if its newest data is on another host")
         ->excludes("--alone");
     start->add_flag("-y,--yes", o.yes, "Do not ask");
     CLI::App* restart = add(app_, "restart", "Restart the project's services",
@@ -697,20 +697,21 @@ class CommandLine {
   void backup_commands() {
     Options& o = options_;
     add(app_, "backup",
-        "Save the cluster's definitions, but no volume data; `kith snapshot` backs that up",
+        "Export the cluster's definitions, but no volume data; `kith snapshot` backs that up",
         [&o] { return backup_to(o.agent(), o.file); })
         ->add_option("FILE", o.file, "The encrypted file to write, or - for stdout")
         ->required();
-    CLI::App* restore = add(app_, "restore", "Restore a backup completely, or change nothing",
-                            [&o] { return restore_from(o.agent(), o.file, o.restore); });
+    CLI::App* restore =
+        add(app_, "restore", "Import all definitions of an export, or change nothing",
+            [&o] { return restore_from(o.agent(), o.file, o.restore); });
     restore->add_option("FILE", o.file, "A file from kith backup, or - for stdin")->required();
     restore->add_flag("--dry-run", o.restore.dry_run, "Only show what would change");
     restore->add_flag("-f,--force", o.restore.force,
-                      "Overwrite objects that were changed after the backup");
+                      "Overwrite objects that were changed after the export");
     restore->add_flag("--skip-unreadable", o.restore.skip_unreadable,
                       "Skip and list objects that this version cannot read");
     restore->add_option("--key-file", o.restore.key_file,
-                        "A file with the key of the cluster that made the backup");
+                        "A file with the key of the cluster that made the export");
   }
 
   void import_commands() {
@@ -1009,7 +1010,8 @@ class CommandLine {
   void conflict_commands() {
     Options& o = options_;
     CLI::App* conflicts =
-        add_cut_table(app_, "conflicts", "Show overwritten changes, and kept data to review", {});
+        add_cut_table(app_, "conflicts",
+                      "Show overwritten changes, and the files in which kept data differs", {});
     conflicts->callback([this, conflicts, &o] {
       if (conflicts->get_subcommands().empty())
         run_ = [&o] { return list_conflicts(o.agent(), o.shape()); };

@@ -32,7 +32,7 @@ MoveConsent consent_to_move(const AgentClient& agent, const std::vector<std::str
     for (const Json& sentence : field(*preview, {"stays"})) others += text_of(&sentence) + ".\n";
     if (const auto paths = strings_in(field(*preview, {"displaces"})); !paths.empty())
       others += node + " has files of its own in " + listed(paths) +
-                ". They become kept data, which `kith conflicts` lists.\n";
+                ". They become kept data, which `kith volume prune --dry-run` lists.\n";
     if (const std::string link = text_at(*preview, "unlinked");
         !link.empty() && others.find(link) == std::string::npos)
       others += link + "\n";

@@ -137,6 +137,10 @@ int prune_volumes(const AgentClient& agent, const std::vector<std::string>& name
       status = fail_with(row.name + " cannot be removed on " + row.node + ": " + *row.stays);
   }
   print_kept_rows("Kept data that stays:", staying);
+  if (!staying.empty())
+    print(
+        "`kith conflicts` shows the files that differ from the data in use, and `kith volume "
+        "export` reads them.\n");
   suggest_naming(staying, plan->unchecked.empty());
   print_kept_rows("Kept data to remove:", going);
   if (going.empty())

@@ -67,7 +67,7 @@ Status check_standby(CopyHost& host, const StorageItem& item, const CopyJob& job
   const auto damaged = [&] {
     return fail(ErrorCode::kInvalid, "files in the standby copy of " + item.text() +
                                          " were changed or removed there, so it is not used. `kith "
-                                         "conflicts` lists what is left of it");
+                                         "volume prune --dry-run` lists what is left of it");
   };
   const auto copy = host.ledger.find(item);
   // An agent that restarts before it has recorded the refusal asks again.

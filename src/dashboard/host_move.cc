@@ -40,7 +40,7 @@ MovePreview move_preview_from(const std::string& answer, const std::string& to) 
   }
   if (!displaced.empty())
     out.warnings.push_back(to + " has files of its own in " + listed(displaced) +
-                           ". They become kept data, which `kith conflicts` lists.");
+                           ". They become kept data, which `kith volume prune --dry-run` lists.");
   if (const std::string link = text_at(json, "unlinked"); !link.empty()) {
     accepted.push_back(link);
     out.warnings.push_back(link);

@@ -88,7 +88,8 @@ std::string left_projects_text(const CopySet& set) {
   const std::vector<std::string> names = left_projects(set);
   if (names.empty()) return {};
   return listed(names) +
-         (names.size() == 1 ? " was left behind, and does" : " were left behind, and do") +
+         (names.size() == 1 ? " was left on another host, and does"
+                            : " were left on another host, and do") +
          " not run";
 }
 

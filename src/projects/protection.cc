@@ -241,7 +241,7 @@ std::string ProjectStatus::summary() const {
   if (!standbys.empty()) successor = standbys.front();
   switch (state) {
     case ProjectState::kOff:
-      return behind.empty() ? "is not protected" : "stays behind in a failover. " + behind;
+      return "is not protected" + (behind.empty() ? "" : ". " + behind);
     case ProjectState::kProtected:
       return "is protected" + (address.empty() ? "" : " at " + address);
     case ProjectState::kManual:

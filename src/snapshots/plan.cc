@@ -282,9 +282,9 @@ class SnapshotPlanner {
     for (const auto& [name, why] : unit.behind) {
       const auto data = unit.behind_data.find(name);
       if (data == unit.behind_data.end()) {
-        out_.left_out.push_back(name + ": it stays behind, so it is not protected");
+        out_.left_out.push_back(name + ": it is not protected");
       } else if (!at_home) {
-        add_gap(name + ": it has stayed behind on another host");
+        add_gap(name + ": it is not protected, and is on another host");
       } else {
         for (const auto* items : {&data->second.items, &data->second.files})
           all.insert(items->begin(), items->end());
@@ -297,7 +297,7 @@ class SnapshotPlanner {
       const auto is_inside = [&](const StorageItem& one) { return lies_in(one, item); };
       if (covers(copied, item)) return true;
       if (is_rest(item) || std::ranges::any_of(copied, is_inside))
-        left_out_[item] = "it holds protected data, and its project stays behind";
+        left_out_[item] = "it holds protected data, but its own project is not protected";
       else if (path_within(view_.repository_folder, item.name))
         left_out_[item] = "it holds the repository";
       else if (!written.contains(item) && std::ranges::any_of(written, is_inside))

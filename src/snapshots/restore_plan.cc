@@ -491,7 +491,7 @@ class RestorePlanner {
       if (file.digest() != file_at(present, path).digest()) out_.lines.push_back("~ file " + path);
     if (old.empty() && out_.record.project != kClusterProject)
       fitted_.notes.insert(
-          "not in the snapshot: its Compose files, which kith stores only for a converted project");
+          "not in the snapshot: its Compose files, which kith stores only after `kith protect`");
   }
 
   RestorePlan out_;

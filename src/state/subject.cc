@@ -21,7 +21,7 @@ Subject Subject::whole(const std::string& project) const {
 }
 
 std::string Subject::text() const {
-  return is_host() ? name + "'s workload" : name;
+  return is_host() ? "protected host " + name : name;
 }
 
 std::string Subject::with_kind() const {

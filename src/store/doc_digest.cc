@@ -17,7 +17,7 @@ std::string_view to_string(ConflictReason reason) {
     case ConflictReason::kFarFuture:
       return "stamped in the far future";
     case ConflictReason::kOlderThanHorizon:
-      return "held back, because it may have been removed while a host was away";
+      return "ignored, because it may have been removed while a host was away";
     case ConflictReason::kHistoryTooOld:
       return "replaced by a version many edits later";
   }

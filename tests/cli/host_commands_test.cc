@@ -89,7 +89,7 @@ TEST_CASE_FIXTURE(LeftAgent, "left project: protect warns of it, and fails only 
   const Said all = run({"protect", "--all", "--yes"});
   CHECK_MESSAGE(all.status == 0, all.error);
   CHECK(has(all.out, "nuc: 1 project is protected"));
-  CHECK_MESSAGE(has(all.out, "4.0 kB    nothing, because it stays behind"), all.out);
+  CHECK_MESSAGE(has(all.out, "4.0 kB    nothing, because it is not protected"), all.out);
   CHECK(has(all.error, std::string("warning: ") + kLeft));
   const Said own = run({"protect", "--in-place", "-p", "mail", "--yes"});
   CHECK(own.status == 1);
@@ -141,7 +141,7 @@ struct HostAgent : test::ScriptedAgent {
     host.outlook = "at risk";
     host.risks = {{"too_few_copies", "it has 1 of 2 copies"}};
     answers["/kith/v1/status"]["warnings"] = Json::array(
-        {"data of nas's workload: it has 1 of 2 copies", "1 copy of a volume was set aside"});
+        {"data of protected host nas: it has 1 of 2 copies", "1 copy of a volume was set aside"});
     answers["/kith/v1/faults"].push_back({{"code", "host_down"},
                                           {"host", "nas"},
                                           {"title", "nas is down"},
@@ -221,10 +221,10 @@ TEST_CASE_FIXTURE(HostAgent, "protected host: a move names what is not protected
   host.projects[3].behind = "It uses a device";
   host.excluded = {"/srv/films"};
   const std::string said = ask({"move", "--all", "nuc"}).out;
-  CHECK_MESSAGE(has(said, "house stays behind on nas, because it is not protected"), said);
+  CHECK_MESSAGE(has(said, "house stays on nas, because it is not protected"), said);
   CHECK(has(said, "find what nuc has there: /srv/films"));
   host.runs_on = "nuc";
-  CHECK_FALSE(has(ask({"move", "--all", "nas"}).out, "stays behind"));
+  CHECK_FALSE(has(ask({"move", "--all", "nas"}).out, "is not protected"));
 }
 
 TEST_CASE_FIXTURE(HostAgent, "protected host: commands take the host's name, and show no other") {
@@ -235,10 +235,10 @@ TEST_CASE_FIXTURE(HostAgent, "protected host: commands take the host's name, and
   CHECK(has(ask({"move", "--all", "nuc"}).error, "Add one of -p nas and -p nuc"));
   for (const char* name : {"nas", "host-nas"}) {
     CAPTURE(name);
-    CHECK(has(ask({"move", "--all", "-p", name, "nuc"}).out, "house stays behind on nas"));
+    CHECK(has(ask({"move", "--all", "-p", name, "nuc"}).out, "house stays on nas"));
     CHECK(has(ask({"explain", name}).out, "12 containers"));
     CHECK(ask({"operation", "follow", "-p", name}).out ==
-          "No operation on nas's workload is under way.\n");
+          "No operation on protected host nas is under way.\n");
   }
   // A project of another host has that name too.
   answers["/kith/v1/hosts"][1]["projects"].push_back("nas");
@@ -250,7 +250,7 @@ TEST_CASE_FIXTURE(HostAgent, "protected host: a standby's failure names it in th
                                         {"host", "nuc"},
                                         {"title", "nuc is down"},
                                         {"projects", Json::array({"host-nas", "host-tools"})}});
-  CHECK(has(ask({"status"}).out, "nuc is down. This affects nas's workload and host-tools"));
+  CHECK(has(ask({"status"}).out, "nuc is down. This affects protected host nas and host-tools"));
 }
 
 TEST_CASE_FIXTURE(HostAgent, "protected host: volumes are listed by project, without records") {

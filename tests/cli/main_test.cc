@@ -93,8 +93,8 @@ TEST_CASE("help: commands are grouped by task, the two ways first, and none is l
   for (const char* next :
        {"\nA cluster of services:\n  deploy ", "\nA protected host:\n  protect ", "\n  init "})
     CHECK((at = help.find(next, at)) != std::string::npos);
-  CHECK(help.find("\nOther commands: backup, completions, confirm, import, man, reset, restore and "
-                  "version\n") != std::string::npos);
+  CHECK(help.find("\nOther commands: completions, confirm, import, man, reset and version\n") !=
+        std::string::npos);
   for (const auto& words : all_commands())
     if (words.size() == 1) CHECK(help.find(" " + words[0]) != std::string::npos);
 }
@@ -105,7 +105,7 @@ TEST_CASE("help: protect groups its options by way, and drill needs no folder") 
   size_t at = 0;
   for (const char* next :
        {"\nOptions:", "\n  --address ", "\n  --timeout ", "\nA protected host", "\n  --all ",
-        "\n  --return-after ", "converted to services:\n", "\n  --off ", "\n  --profile "})
+        "\n  --return-after ", "a stack with a standby:\n", "\n  --off ", "\n  --profile "})
     CHECK_MESSAGE((at = help.find(next, at)) != std::string::npos, next);
   CHECK(kith({"drill", "--help"}).out.find("or else the protected host") != std::string::npos);
 }

@@ -131,7 +131,7 @@ TEST_CASE("help: up points to deploy, backup to snapshot, and the parser's rules
   CHECK(test::kith({"backup", "--help"}).out.c_str() ==
         Contains("no volume data; `kith snapshot`"));
   const std::string help = test::kith({"--help"}).out;
-  CHECK(help.find(" backup") > help.find("Other commands:"));
+  CHECK(help.find(" backup") > help.find("\n  An export of the definitions"));
   const std::string options = test::kith({"snapshot", "restore", "--help"}).out;
   for (const char* rule : {"Excludes", "Needs", "UINT"})
     CHECK(options.find(rule) == std::string::npos);

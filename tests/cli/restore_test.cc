@@ -59,7 +59,7 @@ TEST_CASE("restore: a host's name means all its projects, unless a project has t
   };
   agent.answers["/kith/v1/snapshots"] = Json::array({host_snapshot("aa", {"links"})});
   for (const char* name : {"nas", "host-nas"})
-    CHECK(error(name, "bb").c_str() == Contains("has no snapshot bb of nas's workload"));
+    CHECK(error(name, "bb").c_str() == Contains("has no snapshot bb of protected host nas"));
   CHECK(agent.run({"snapshot", "ls"}).out.find("host-nas") == std::string::npos);
   agent.answers["/kith/v1/snapshots"] = Json::array({host_snapshot("aa", {"links", "nas"})});
   CHECK(error("nas", "aa").c_str() == Contains("snapshot aa lacks nas"));

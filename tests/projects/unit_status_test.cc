@@ -458,7 +458,7 @@ TEST_CASE_FIXTURE(Home, "unit status: a left project is down until it starts on 
         "--on-copy -p mail`");
   CHECK(troubled().data_on == "nas");
   CHECK(project_symptoms(view()).at(0).code == "project_left");
-  CHECK(left_projects_text(set) == "mail was left behind, and does not run");
+  CHECK(left_projects_text(set) == "mail was left on another host, and does not run");
   CHECK(move_outlook(storage(), set, kNas, Mode::kCarry).stays.empty());
   CHECK(on_copy_host("wiki", view()).error().code == ErrorCode::kConflict);
   CHECK(on_copy_host("blog", view()).error().code == ErrorCode::kNotFound);
@@ -544,7 +544,7 @@ TEST_CASE_FIXTURE(Home, "unit status: a project that stays behind names its host
   unit->behind_on["gpu"] = kNuc;
   CHECK(host().members.at(2).data_on == "nas");
   CHECK(host().members.at(3).data_on == "nuc");
-  CHECK(host().members.at(3).objections.at(0).text.starts_with("gpu on nuc would stay behind"));
+  CHECK(host().members.at(3).objections.at(0).text.starts_with("gpu on nuc is not protected"));
 }
 
 TEST_CASE_FIXTURE(Home, "unit status: without fates, all projects share one lag") {
@@ -939,7 +939,8 @@ TEST_CASE_FIXTURE(Owner, "owner: a failover is told with its time, its loss and 
   }
   SUBCASE("a project was left") {
     make_mail(Fate::kLeft);
-    CHECK(told().story == Contains("mail was left behind, and does not run. The other projects"));
+    CHECK(told().story ==
+          Contains("mail was left on another host, and does not run. The other projects"));
     CHECK(told().projects.at(0).state == "down");
   }
   SUBCASE("one project had an old copy") {
@@ -1027,7 +1028,7 @@ TEST_CASE_FIXTURE(Owner, "owner: a listed container has its ports, and only a pr
 TEST_CASE("subject: only a protected host has another name, and other commands") {
   for (const char* name : {"host-nas_containers", "host-nas_containers.1"}) {
     const Subject host = Subject::of(name);
-    CHECK(host.with_kind() == "nas's workload");
+    CHECK(host.with_kind() == "protected host nas");
     CHECK(host.whole("host-nas").move_command("nuc") == "`kith move --all -p nas nuc`");
     CHECK(host.tasks_command() == "`kith explain nas`");
     CHECK(host.logs_command() == "`kith logs -p nas`");
@@ -1061,7 +1062,7 @@ TEST_CASE("subject: the records of operations keep whether they are about a prot
   CHECK(move.title() == "the move of host-nas");
   CHECK(to_json(move).find("of_host") == std::string::npos);
   move.of_host = true;
-  CHECK(operation_from_json(to_json(move))->title() == "the move of nas's workload");
+  CHECK(operation_from_json(to_json(move))->title() == "the move of protected host nas");
   RestoreRecord record{
       .project = "host-nas", .snapshot = "1a", .parts = {{"ab", "nas"}}, .of_host = true};
   CHECK(restore_record_from_json(to_json(record))->command() == "kith snapshot restore nas 1a");

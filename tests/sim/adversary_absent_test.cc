@@ -81,7 +81,7 @@ TEST_CASE("sim: a removal that an older release forgot: a host that boots starts
     CHECK_FALSE(has(*world, host, "service/goes"));
     CHECK_FALSE(has(*world, host, "secret/word"));
   }
-  CHECK(status_says(*world, 2, "holds back secret word, service goes and service own"));
+  CHECK(status_says(*world, 2, "ignores secret word, service goes and service own"));
   restore_conflict(*world, 2, "service/own");
   within(*world, 10s, "it runs", [&] { return world->runs_exactly("own", 1); });
   CHECK(world->running_count("goes") == 0);

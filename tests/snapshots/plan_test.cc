@@ -164,7 +164,7 @@ TEST_CASE_FIXTURE(Project, "plan: a host's snapshot names all that is not protec
   places.copy_sets.emplace_back(CopySet{CopySet::Phase::kServing, {{unit.service(), 1, {}}}})
       .primary = nodes[0].id;
   CHECK(plan_snapshot(view).left_out ==
-        std::vector<std::string>{"house: it stays behind, so it is not protected",
+        std::vector<std::string>{"house: it is not protected",
                                  "test: it is skipped, so it is not protected",
                                  "volume blog_cache: it is excluded from the protection",
                                  "/mnt/nfs: it is on a network share",
@@ -197,7 +197,8 @@ TEST_CASE_FIXTURE(Project, "plan: the home stores the data of a project that sta
   set.primary = nodes[1].id;
   plan = plan_snapshot(view);
   CHECK(plan.parts.at(0).if_local.empty());
-  CHECK(plan.left_out == std::vector<std::string>{"house: it has stayed behind on another host"});
+  CHECK(plan.left_out ==
+        std::vector<std::string>{"house: it is not protected, and is on another host"});
   CHECK(plan.gaps);
 }
 

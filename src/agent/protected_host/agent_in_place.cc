@@ -248,7 +248,7 @@ void AgentInPlace::guard_converted(const protected_host::ConvertedServices& serv
         const std::string fault = done ? "" : done.error().message;
         if (std::exchange(converted_fault_, fault) != fault && !done)
           log_line(LogLevel::kWarn,
-                   "the gate's rules for converted projects cannot be written: " + fault);
+                   "the gate's rules for stacks with a standby cannot be written: " + fault);
       });
 }
 

@@ -241,7 +241,8 @@ int eject_project(const AgentClient& agent, const StackChoice& choice, bool yes)
         " is not ready for Compose. Run `kith eject` again, or `kith deploy` to stay with kith");
   if (copied)
     print(
-        "The standby copies stay on other hosts as kept data. `kith volume prune` removes them.\n");
+        "The standby copies stay on other hosts as kept data, which `kith volume prune --dry-run` "
+        "lists.\n");
   // The project's folder itself can be data, which has taken the place of the shell's.
   if (std::filesystem::current_path(unknown) != folder)
     print("First run `cd " + folder.string() + "` again.\n");

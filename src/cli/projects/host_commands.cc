@@ -66,7 +66,7 @@ Result<Json> ask_protection(const AgentClient& agent, const UnitRequest& request
 std::string behind_lines(const Json& plan) {
   std::string out;
   for (const Json& one : field(plan, {"behind"})) {
-    out += "Stays behind: " + text_at(one, "name") + ". " + text_at(one, "reason") + ".\n";
+    out += "Not protected: " + text_at(one, "name") + ". " + text_at(one, "reason") + ".\n";
     if (const auto others = strings_in(field(one, {"neighbours"})); !others.empty())
       out += "  It shares a network or folder with " + listed(others) + ".\n";
   }
@@ -100,12 +100,12 @@ void print_host_plan(const Json& plan) {
     add_row(project, items.empty() ? "no data" : listed(items));
   }
   for (const Json& project : field(plan, {"behind"}))
-    if (project.contains("bytes")) add_row(project, "nothing, because it stays behind");
+    if (project.contains("bytes")) add_row(project, "nothing, because it is not protected");
   std::string text = field(plan, {"projects"}).empty() ? "" : table.text() + "\n";
   text += behind_lines(plan);
   for (const Json& project : field(plan, {"projects"}))
     if (const std::string why = text_at(project, "unfit"); !why.empty())
-      text += "Cannot follow now: " + text_at(project, "name") + ". " + why + ".\n";
+      text += "At risk: " + text_at(project, "name") + ". " + why + ".\n";
   for (const auto& [key, title] :
        {std::pair("skipped", "Skipped: "),
         {"excluded", "Excluded, so a failover finds the standby's own: "},
@@ -205,7 +205,7 @@ void print_unprotected(const AgentClient& agent, const std::string& unit, const 
   if (host == nullptr || host->runs_on == node) return;
   for (const ProtectedProject& one : host->projects)
     if (!one.behind.empty() && one.host != node)
-      print(one.name + " stays behind on " + one.host + ", because it is not protected.\n");
+      print(one.name + " stays on " + one.host + ", because it is not protected.\n");
   if (!host->excluded.empty() && node != host->home)
     print("Not copied, so the projects find what " + node +
           " has there: " + listed(host->excluded) + ".\n");
@@ -362,13 +362,14 @@ int protect_in_place(const AgentClient& agent, const StackChoice& choice) {
 int protect_project(const AgentClient& agent, const StackChoice& choice) {
   const std::string name = offers_in_place(choice) ? project_of_compose(agent, choice) : "";
   if (name.empty()) return deploy_stack(agent, choice);
-  print("Docker Compose runs " + name +
-        ". kith can protect it in two ways:\n"
-        "  In place (recommended): nothing restarts, and you keep using Docker Compose. `kith "
-        "protect --all`\n    does that for all projects of this host.\n"
-        "  Converted: it restarts once as services, and you manage it with `kith deploy` from then "
-        "on.\n"
-        "Protect it in place? [Y/n] ");
+  print(
+      "Docker Compose runs " + name +
+      ". kith can protect it in two ways:\n"
+      "  In place (recommended): nothing restarts, and you keep using Docker Compose. `kith "
+      "protect --all`\n    does that for all projects of this host.\n"
+      "  As a stack: it restarts once as services, and you manage it with `kith deploy` from then "
+      "on.\n"
+      "Protect it in place? [Y/n] ");
   (void)std::fflush(stdout);
   std::array<char, 64> line{};
   const bool answered = std::fgets(line.data(), line.size(), stdin) != nullptr;
@@ -531,7 +532,7 @@ int eject_host(const AgentClient& agent, const StackChoice& choice, bool yes) {
     if (const Status heard = await_unprotected(agent, node, name); !heard)
       return fail_with(heard.error());
   print("They are plain Docker containers on " + here +
-        " again. `kith volume ls` lists the copies that the standby still has.\n");
+        " again. The standby's copies are kept data, which `kith volume prune --dry-run` lists.\n");
   return 0;
 }
 

@@ -27,7 +27,8 @@ std::string on_copy_words(const Json& plan) {
   if (const std::string half = text_at(plan, "half_copied"); !half.empty()) out += half + ".\n";
   if (!holder.empty())
     out += "The newer data on " + holder +
-           " is no longer used. It becomes kept data there, which `kith conflicts` lists.\n";
+           " is no longer used. It becomes kept data there, which `kith volume prune --dry-run` "
+           "lists.\n";
   if (field(plan, {"data_reachable"}) == true)
     out += holder + " is up. To lose no write, run `kith move --all -p " + text_at(plan, "unit") +
            " " + holder + "` instead.\n";

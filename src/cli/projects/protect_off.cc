@@ -57,7 +57,9 @@ int end_protection(const AgentClient& agent, const StackChoice& choice) {
                                            {compose::Condition::kStarted, true, false, end});
         !runs)
       return fail_with(runs.error());
-  print(*name + " is not protected. `kith volume ls` lists the standby copies that are left.\n");
+  print(*name +
+        " is not protected. Its standby copies are kept data, which `kith volume prune --dry-run` "
+        "lists.\n");
   return 0;
 }
 

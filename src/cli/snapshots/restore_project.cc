@@ -271,11 +271,12 @@ Status abandon_restore(const RestoreClient& client, const std::string& project) 
         : latest.holds() && !latest.stops.empty()
             ? subject +
                   " starts on the data that it has now, which may be the snapshot's. `kith "
-                  "conflicts` lists the data that was replaced.\n"
-        : latest.holds() ? subject +
-                               " stays stopped. Its data may be the snapshot's, and its images are "
-                               "not. `kith conflicts` lists the data that was replaced.\n"
-                         : subject + " keeps the snapshot's data and images.\n");
+                  "volume prune --dry-run` lists the data that was replaced.\n"
+        : latest.holds()
+            ? subject +
+                  " stays stopped. Its data may be the snapshot's, and its images are "
+                  "not. `kith volume prune --dry-run` lists the data that was replaced.\n"
+            : subject + " keeps the snapshot's data and images.\n");
   return {};
 }
 

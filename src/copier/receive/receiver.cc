@@ -374,10 +374,10 @@ class Receiver {
       // If the primary's has been replaced meanwhile, the files here are kept when they are back.
       if (!bases_.missing[i].empty()) commit.copies[i].content = own.content;
       if (std::exchange(commit.copies[i].digest, own.digest) != own.digest)
-        disputed_ = items_[i].text() +
-                    " was changed on both hosts, and is not copied. `kith move --all " +
-                    host_.links.source_of(items_[i]).own_name +
-                    "` uses the files there, and `kith conflicts` then lists the others";
+        disputed_ =
+            items_[i].text() + " was changed on both hosts, and is not copied. `kith move --all " +
+            host_.links.source_of(items_[i]).own_name +
+            "` uses the files there, and `kith volume prune --dry-run` then lists the others";
     }
   }
 

@@ -197,13 +197,13 @@ Status LinkReport::verified(const std::string& differing) {
   if (!differing.empty())
     found = "the copy of " + differing +
             " was changed or damaged there since the last verify. kith repairs that from the "
-            "primary, and `kith conflicts` lists any file that it has kept";
+            "primary, and `kith volume prune --dry-run` lists any file that it has kept";
   else if (!items_.complete())
     found = items_.left_out().begin()->second.message;
   else if (damage_)
     found =
-        "files seem damaged on the primary. The standby has kept its versions, and `kith "
-        "conflicts` shows how to restore them";
+        "files seem damaged on the primary. The standby has its versions as kept data, which `kith "
+        "volume prune --dry-run` lists. `kith conflicts` shows how to restore them";
   damage_ = false;
   verified_ = job_.order.verify;
   update([&](CopyLink& link) {

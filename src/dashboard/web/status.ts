@@ -164,7 +164,7 @@ export function memberStatus({ state, host, containers }: ProtectedProject, host
 
 /** What a failover would do with it, or has done. */
 export function memberProtection(project: ProtectedProject, host: ProtectedHost, hosts: Host[]): Status {
-  if (project.behind) return { tone: project.findings.length ? "warn" : "idle", word: "stays behind" };
+  if (project.behind) return { tone: project.findings.length ? "warn" : "idle", word: "not protected" };
   if (project.fate === "left") return { tone: "bad", word: project.host ? `left on ${project.host}` : "left" };
   if (project.protection === "syncing" && project.fate === "first_copy") return { ...COPYING, word: "first copy" };
   return protectionStatus({ protection: project.protection, primary: host.runs_on, standbys: host.standbys }, hosts);

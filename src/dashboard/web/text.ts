@@ -57,7 +57,7 @@ export function clock(ms: number): string {
 /** The agent's clauses lack a full stop, and some a capital. A name at the start keeps its spelling. */
 export function sentence(clause: string): string {
   const text = clause.replace(
-    /^(an?|the|its?|they|their|there|container|no|half|only) /,
+    /^(an?|the|its?|they|their|there|container|no|half|only|protected) /,
     (word) => word.charAt(0).toUpperCase() + word.slice(1),
   );
   return text.endsWith(".") ? text : `${text}.`;

@@ -288,8 +288,7 @@ void report_copies(const Context& ctx, const CopierFacts& facts, StatusReport& r
           "two_histories", one.name(),
           "two hosts wrote to " + one.item.text() + " around a start with --alone. The writes of " +
               doc->name +
-              " are kept data there, and are not in use. `kith conflicts` shows how to export "
-              "or delete them");
+              " are kept data there, and are not in use. `kith volume prune --dry-run` lists them");
       continue;
     }
     if (one.form != KeptCopy::Form::kGoodFiles) {
@@ -304,8 +303,8 @@ void report_copies(const Context& ctx, const CopierFacts& facts, StatusReport& r
             (one.diverged ? " changed in a power cut of its primary, by a last write or by damage"
                           : " seem damaged on its primary") +
             (one.names.empty() ? "" : ", such as " + one.names.front()) + ". " + doc->name +
-            " has their previous versions as kept data, and `kith conflicts` shows "
-            "the command that restores them");
+            " has their previous versions as kept data, which `kith volume prune --dry-run` lists. "
+            "`kith conflicts` shows the command that restores them");
     if (one.diverged) damage.urgency = Urgency::kPassing;
   }
   if (kept == 0) return;
@@ -313,7 +312,7 @@ void report_copies(const Context& ctx, const CopierFacts& facts, StatusReport& r
       "copies_kept", {},
       std::to_string(kept) + (kept == 1 ? " copy of a volume was" : " copies of volumes were") +
           " kept instead of being overwritten. Kept data may hold writes that "
-          "exist nowhere else; review it with `kith conflicts`");
+          "exist nowhere else; list it with `kith volume prune --dry-run`");
   review.urgency = Urgency::kPassing;
 }
 

@@ -111,7 +111,7 @@ void RefusalController::report(StatusReport& report) const {
     if (conflict->reason == ConflictReason::kOlderThanHorizon) held.push_back(conflict->lost.key);
   if (!held.empty())
     report.warn_here("objects_held_back", {},
-                     "this host holds back " + doubts_text(held) +
+                     "this host ignores " + doubts_text(held) +
                          ", which may have been removed while a host was away. `kith conflicts` "
                          "shows how to keep or drop each");
   std::map<std::string, std::vector<std::string>> refused;  // by host

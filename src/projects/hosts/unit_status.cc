@@ -45,9 +45,8 @@ std::string stays_behind(const HostUnit& unit, const std::string& name, const Cl
                                               : "--in-place -p " + unit.projects.begin()->first) +
            "`";
   return name + (on == unit.behind_on.end() ? "" : " on " + view.name_of(on->second)) +
-         " would stay behind in a failover. " + unit.behind.at(name) +
-         ". To accept that, run `kith protect " + (unit.all ? "--all" : "--in-place -p " + name) +
-         "`";
+         " is not protected. " + unit.behind.at(name) + ". To accept that, run `kith protect " +
+         (unit.all ? "--all" : "--in-place -p " + name) + "`";
 }
 
 /// Without fates, its rounds and those of the projects that share data with it wait for that copy.

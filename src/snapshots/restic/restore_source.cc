@@ -54,7 +54,7 @@ Result<UndoNote> open_note(const Cluster& cluster, const std::string& sealed) {
   if (!note)
     return fail(
         "the last restore cannot be undone, because its note is damaged or the cluster's "
-        "key has changed since. `kith conflicts` lists the data that it has replaced");
+        "key has changed since. `kith volume prune --dry-run` lists the data that it has replaced");
   std::map<std::string, std::string> fields;
   for (const Backup::Entry& entry : note->entries) fields[entry.key] = entry.body;
   const auto record = restore_record_from_json(fields["record"]);
@@ -157,7 +157,7 @@ void recall_restore(Cluster& cluster, const std::string& project,
     if (!note) return done(fail(note.error()));
     if (note->obstacle.empty()) return done(note->record);
     done(fail("the last restore cannot be undone, because " + note->obstacle +
-              ". `kith conflicts` lists the data that it has replaced"));
+              ". `kith volume prune --dry-run` lists the data that it has replaced"));
   });
 }
 

@@ -85,7 +85,7 @@ def a_new_box_deletes_nothing_in_a_cluster_of_the_fourth_release(lab):
     first, second, box = lab
     first.binary = second.binary = release.fourth_binary()
     running = run_a_box_alone(lab)
-    wait_for(lambda: "holds back secret word and service shop" in status(box), 90, "the box reports its doubt", every=1)
+    wait_for(lambda: "ignores secret word and service shop" in status(box), 90, "the box reports its doubt", every=1)
     assert containers(lab, "shop") == running and secrets(first) == ["word"]
     for host in (first, second):
         upgrade(host)

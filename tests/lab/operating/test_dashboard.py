@@ -472,9 +472,9 @@ def shoot_for_owner(browser, name):
 
 def see_projects_at_home(home, browser):
     browser.wait_text(".verdict.good", "3 projects are up", 120)
-    browser.wait_text(".verdict", "4 projects: 3 up, 1 stopped · 2 projects protected · 1 project stays behind", 120)
+    browser.wait_text(".verdict", "4 projects: 3 up, 1 stopped · 2 projects protected · 1 project not protected", 120)
     for text in ("db photos/db:16 running server photos/server:2.4 healthy", "player films/player:10.9 stopped",
-                 "s behind protected", "stays behind exporter node-metrics:1.8 running", "--exclude /"):
+                 "s behind protected", "not protected exporter node-metrics:1.8 running", "--exclude /"):
         browser.wait_text(".member", text, 60)
     browser.wait_text(".protection", "At home on nas Standby nuc")
     links = browser.js("[...document.querySelectorAll('a:not([href^=\"#/\"])')].map(link => link.href)")

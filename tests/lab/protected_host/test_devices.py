@@ -37,9 +37,9 @@ def a_project_is_protected_only_while_the_standby_has_its_cdi_device(lab):
 
     assert "amd.com/gpu=all, which Docker on h2 does not know" in home.refused(nas, "cd chat; kith protect --dry-run")
     said = home.protect("--skip chat")
-    for part in ("Stays behind: films", "Stays behind: photos", "Stays behind: loose-app-1", "amd.com/gpu=all"):
+    for part in ("Not protected: films", "Not protected: photos", "Not protected: loose-app-1", "amd.com/gpu=all"):
         assert part in said, (part, said)
-    assert "Stays behind: wiki" not in said, said
+    assert "Not protected: wiki" not in said, said
 
     attach_card(home, nuc)
     wait_fates(home, nas, wiki="protected", films="protected", photos="protected")

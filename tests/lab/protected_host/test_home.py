@@ -327,7 +327,7 @@ def a_hung_share_holds_up_no_other_project(lab):
     home.up("films", {"app": service(volumes=["../share:/media:ro"])})
     home.up("wiki", {"app": site(8001)})
     home.up("vault", {"app": site(8002)})
-    assert "Stays behind: films" in home.protect()
+    assert "Not protected: films" in home.protect()
     nas.run("kill", "-STOP", server)
     try:
         for edition in ("first", "second"):  # by the second, kith has met the share

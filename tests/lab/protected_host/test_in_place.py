@@ -205,7 +205,7 @@ def what_cannot_follow_stays_behind_and_new_projects_join(lab):
     home.write("films/own", "the standby's", nuc)
     home.up("films", {"app": site(8004)})
     wait_for(lambda: "other data" in home.projects(nas)["films"]["behind"], 60, "the project that does not fit is reported")
-    assert "films would stay behind" in home.refused(nas, "kith doctor")
+    assert "films is not protected" in home.refused(nas, "kith doctor")
     before = starts(nas)
     assert "Passed" in home.run(nas, "kith drill")
     assert {name for name, start in starts(nas).items() if start == before[name]} == {"taken", "films-app-1"}
@@ -578,9 +578,9 @@ def a_project_that_stays_behind_is_backed_up(lab):
     home.up("house", {"app": site(8002, devices=[f"{home.folder}/stick:/dev/stick"], volumes=["./data:/data", "rooms:/rooms"])},
             volumes={"rooms": {}})
     nas.docker("exec", "house-app-1", "sh", "-c", "echo kitchen > /rooms/first")
-    assert "Stays behind: house" in home.protect()
+    assert "Not protected: house" in home.protect()
     said = home.run(nas, f"kith snapshot setup --env-file {server.env_file()} --at @yearly && kith snapshot create wiki")
-    assert "stays behind" not in said, said
+    assert "is not protected" not in said, said
     assert "compose.yaml" in home.run(nas, "kith snapshot create h1; kith snapshot files house")
 
     home.write("house/data/index.html", "later")
@@ -590,11 +590,11 @@ def a_project_that_stays_behind_is_backed_up(lab):
     home.run(nas, "kith snapshot restore house --yes --into saved")
     assert home.run(nas, "cat saved/volumes/house_rooms/first; find saved -name wiki").split() == ["kitchen"]
     assert before.items() <= starts(nas).items(), (before, starts(nas))
-    assert "h1's workload is restored" in home.run(nas, "kith snapshot restore h1 --yes")
+    assert "protected host h1 is restored" in home.run(nas, "kith snapshot restore h1 --yes")
     assert home.file(nas, "house/data/index.html").read_text() == "later"
-    assert "h1's workload is as it was before" in home.run(nas, "kith snapshot restore h1 --undo --yes")
+    assert "protected host h1 is as it was before" in home.run(nas, "kith snapshot restore h1 --undo --yes")
     said = home.run(nas, "kith snapshot verify h1; kith snapshot ls h1; kith status; kith events")
-    assert "of h1's workload has passed" in said and "the restore of h1's workload: finished" in said, said
+    assert "of protected host h1 has passed" in said and "the restore of protected host h1: finished" in said, said
 
     lab.replace(*lab)
     home = Homelab(lab)
@@ -633,7 +633,7 @@ def a_project_that_stayed_behind_is_not_forgotten_with_its_host(lab):
     nas.run(*stick)
     home.run(nas, f"cp -a house-restored/folders{home.folder}/house .")
     home.compose("house", "up -d", nas)
-    wait_for(lambda: "house would stay behind" in nas.cli("status", check=False).stdout, 90, "house is on the new host")
+    wait_for(lambda: "house is not protected" in nas.cli("status", check=False).stdout, 90, "house is on the new host")
     assert nas.docker("exec", "house-app-1", "cat", "/data/index.html") == "house ok"
     assert "garage was only on" in nas.cli("status", check=False).stdout
     home.run(nas, "kith protect --all --yes && kith snapshot create wiki")

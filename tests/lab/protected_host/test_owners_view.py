@@ -45,7 +45,7 @@ def the_reports_tell_of_a_failover_and_the_return(lab):
     story = (r"WARNING: h1 went down at \d\d:\d\d \w+\. Its 2 projects run on h2, with data from (at most )?\d+ s before\. "
              r"They return 20 s after h1")
     wait_for(lambda: re.search(story, said(home, pi, "status")), 120, "the witness tells the story", every=1)
-    assert "with data from" in said(home, nuc, "doctor") and "h1's workload failed over from h1 to h2" in wait_for(
+    assert "with data from" in said(home, nuc, "doctor") and "protected host h1 failed over from h1 to h2" in wait_for(
         lambda: "failed over" in (events := said(home, nuc, "events")) and events, 60, "the event")
 
     lab.heal(nas.name)
@@ -70,7 +70,7 @@ def the_reports_tell_of_a_failover_and_the_return(lab):
     files = suggestions.run(nas, suggestions.find(conflicts, "volume export") + " | tar t")
     assert "data/unsent" in files and "data/index.html" in files, files
 
-    assert "h1's workload is on h2" in said(home, pi, "move --all -p h1 h2")
-    assert "The move of h1's workload has finished" in said(home, pi, "operation follow -p h1")
+    assert "protected host h1 is on h2" in said(home, pi, "move --all -p h1 h2")
+    assert "The move of protected host h1 has finished" in said(home, pi, "operation follow -p h1")
     for report in ("events", "doctor", "rebalance --dry-run"):
         said(home, pi, report)

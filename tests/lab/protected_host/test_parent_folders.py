@@ -156,7 +156,7 @@ def nothing_is_copied_onto_the_mount_point_of_a_missing_disk_and_a_stopped_proje
     kept, = home.file(nuc, "usb").rglob("*kept-earlier-*")
     assert "earlier-disk-" in kept.name, kept
     wait_for(lambda: (kept / "letters").read_text() == "only on the old disk", 30, "the old disk's file is kept")
-    wait_for(lambda: "kith conflicts" in nas.cli("status", check=False).stdout, 30, "status warns of it", every=0.5)
+    wait_for(lambda: "kith volume prune --dry-run" in nas.cli("status", check=False).stdout, 30, "status warns of it", every=0.5)
     assert "another disk" in nas.cli("conflicts")
     home.compose("archive", "stop")
 

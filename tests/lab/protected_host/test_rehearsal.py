@@ -79,8 +79,8 @@ def the_verdict_follows_the_standby_within_a_minute_and_alerts(lab):
     home.up("vpn", {"app": site(8005, ports=["100.64.0.7:8005:8005"])})
 
     said = home.protect()
-    for part in ("2 projects are", "Stays behind: logs", "log driver loki", "Stays behind: zigbee", f"{home.folder}/stick",
-                 "Stays behind: vpn", "100.64.0.7"):
+    for part in ("2 projects are", "Not protected: logs", "log driver loki", "Not protected: zigbee", f"{home.folder}/stick",
+                 "Not protected: vpn", "100.64.0.7"):
         assert part in said, (part, said)
 
     # Each fix is followed, and no command of kith.
@@ -99,7 +99,7 @@ def the_verdict_follows_the_standby_within_a_minute_and_alerts(lab):
     for name, reason in (("logs", "loki"), ("zigbee", "stick"), ("fixed", "172.27.0.0/16")):
         assert reason in listed[name]["summary"], listed[name]["summary"]
         wait_for(lambda: f"{name} cannot follow" in "".join(phone.unread()), 120, f"an alert names {name}", every=1)
-    assert "Cannot follow now: logs" in home.run(nas, "kith protect --all --dry-run")
+    assert "At risk: logs" in home.run(nas, "kith protect --all --dry-run")
     assert "loki" in home.refused(nas, "kith doctor")
     said = home.refused(nas, "kith move --all h2")
     assert "logs stays on h1 and does not run, because h2 could not run it" in said and "nothing was changed" in said, said
@@ -146,7 +146,7 @@ def a_refusal_has_dockers_words_and_a_rehearsal_leaves_no_trace(lab):
 
     wait_for(lambda: len(nas.ready_nodes()) == 2, 60, "the hosts have met again")
     said = wait_for(lambda: home.run(nas, "kith protect --all --dry-run"), 60, "a plan is made", every=1)
-    assert "Stays behind: boxed" in said and "runtime" in said and "special" in said and "Stays behind: wiki" not in said, said
+    assert "Not protected: boxed" in said and "runtime" in said and "special" in said and "Not protected: wiki" not in said, said
     assert belongings(nuc) == before and not home.file(nuc, "wiki").exists()
     monitor.terminate()
     assert not changes.read_text(), changes.read_text()

@@ -27,9 +27,9 @@ def a_restore_needs_its_own_disk_and_no_project_that_stays_behind_and_adds_no_lo
     home.up("wiki", {"app": site(8002, volumes=["../apps/wiki:/data"])})
     home.up("files", {"app": service(volumes=["../apps:/apps"])})
     home.protect("--stay")
-    assert "stays behind" in home.projects(nas)["files"]["summary"]
+    assert "is not protected. " in home.projects(nas)["files"]["summary"]
     said = home.run(nas, f"kith snapshot setup --env-file {RestServer(lab).env_file()} --at @yearly; kith snapshot create photos")
-    assert "its project stays behind" in said and "is missing" not in said, said
+    assert "its own project is not protected" in said and "is missing" not in said, said
 
     store(nas, "photos", "second")
     home.compose("photos", "stop")

@@ -23,7 +23,7 @@ COLD_S = VOTER_SILENT_S + TAKEOVER_S  # every agent has just started
 RECOVERY_S = 150
 STEADY_S = 6  # longer than kith takes to notice a fault, and the users to see that
 ADVICE_S = 60
-ONLY_READS = re.compile(r"kith (status|doctor|conflicts$|events|explain|logs|ps|\w+ (ls|ps|logs))|docker system df")
+ONLY_READS = re.compile(r"kith (status|doctor|conflicts$|volume prune --dry-run$|events|explain|logs|ps|\w+ (ls|ps|logs))|docker system df")
 
 
 class Loss(enum.Enum):

@@ -290,7 +290,7 @@ def tidy(world: World) -> bool:
         return False
     suggested = world.suggested()
     commands = [command for command in suggested if not READS.match(command) and not others.fullmatch(command)][:1]
-    if not commands and "kith conflicts" in suggested:
+    if not commands and {"kith conflicts", "kith volume prune --dry-run"} & set(suggested):
         commands = world.suggested("kith conflicts")
     for command in commands:
         world.say(f"    `{command}`")

@@ -31,7 +31,8 @@ NO_ANSWER = (OSError, http.client.HTTPException, ApiError)
 INTERNAL = re.compile(r"_containers|\bslots?\b|\bvoters?\b|As above")  # kith's own words, which mean nothing to the owner
 UNIT_NAME = re.compile(rf"(?<![/\w-]){UNIT}\b")  # it may be in the names of kith's own folders and volumes
 REPORTS = "status", "doctor", "ps --all", "events", "conflicts", "volume ls", "service ls"
-READS = re.compile(r"kith (status|doctor|conflicts|events|explain|volume ls|node ls|service ps|snapshot ls)|docker (logs|ps)")
+READS = re.compile(r"kith (status|doctor|conflicts|events|explain|volume ls|volume prune --dry-run|node ls|service ps|snapshot ls)"
+                   r"|docker (logs|ps)")
 
 
 def own_container(host: Host) -> str:

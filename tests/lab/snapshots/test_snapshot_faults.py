@@ -386,4 +386,5 @@ def a_host_that_is_protected_in_place_copies_no_file_at_rest_and_leaves_no_mount
     stored, = top.rglob("film")
     assert stored.read_bytes() == film and sorted(os.listdir(stored.parent)) == ["film", "index.html"]
     listing = home.run(home.standby, "kith volume ls")
-    assert re.search(r"checkpoint of h1's workload +h1 +[\d.]+ kB", listing) and re.search(r"file lists and records +h2", listing), listing
+    assert re.search(r"checkpoint of protected host h1 +h1 +[\d.]+ kB", listing), listing
+    assert re.search(r"file lists and records +h2", listing), listing

@@ -104,7 +104,7 @@ def both_histories_of_a_partition_are_kept(lab):
     (name, loser), = wait_for(lambda: kept(first) == kept(second) and kept(first), 60, "both hosts list the conflict", every=0.5)
     assert loser == "h2" and wait_standby(first) is second
     assert reads(lab, "db") == ("h1", "years\nh1")
-    assert "written on both sides" in first.cli("conflicts") and "kith conflicts" in warnings(first)
+    assert "written on both sides" in first.cli("conflicts") and "kith volume prune --dry-run" in warnings(first)
     restored = on_host(second, 'kith volume export "$1" | kith volume import other', name)
     assert restored.returncode == 0 and (volume_path(second, "other") / "rows").read_text() == "years\nh2\n", restored
 

@@ -96,7 +96,7 @@ function namedFates(fates: Fate[], lost: Host, guarded: ProtectedHost[]): NamedF
     return host.projects.flatMap((project): NamedFate[] => {
       if (project.host !== lost.name || project.state === "down" || !(whole || project.behind)) return [];
       const follows = !project.behind && (!project.fate || project.fate === "protected");
-      const reason = `${project.behind ? "stays behind" : "has no copy that could take over"}, and waits for ${lost.name}`;
+      const reason = `${project.behind ? "is not protected" : "has no copy that could take over"}, and waits for ${lost.name}`;
       const fate: Fate =
         whole && follows ? whole : { service: host.service, slot: null, kind: "waits", to: "", reason };
       const rests = project.state === "stopped" && fate.kind === "moves" && { reason: "moves, and stays stopped" };

@@ -45,7 +45,7 @@ function Verdict({ state, guarded, projects, hosted, risks, writers, stale }: Ve
     `${members.filter((host) => !isSilent(host)).length} of ${count(members.length, "host")} up`,
     ...tallies(state, guarded ?? []),
     safe > 0 && `${count(safe, "project")} protected`,
-    behind > 0 && `${count(behind, "project")} ${behind === 1 ? "stays" : "stay"} behind`,
+    behind > 0 && `${count(behind, "project")} not protected`,
     fragile > 0 && `${count(fragile, "service")} would not survive the loss of a host`,
     unsure > 0 && `${count(unsure, "service")} may not survive the loss of a host`,
   ];
