@@ -16,7 +16,7 @@ from downloads import SOURCES, cached, output_of, unpack_debian  # noqa: E402
 
 # glibc, and what meson finds through pkg-config. The other libraries are headers or sources, and the machine's own serve every processor.
 SYSROOT_PACKAGES = ("libc6", "libc6-dev", "linux-libc-dev", "libuv1-dev", "libsodium-dev", "libyaml-cpp-dev", "libc-ares-dev",
-                    "libsqlite3-dev", "zlib1g-dev", "libxxhash-dev", "nlohmann-json3-dev", "libcli11-dev", "libabsl-dev")
+                    "libsqlite3-dev", "zlib1g-dev", "libxxhash-dev", "nlohmann-json3-dev", "libcli11-dev", "libabsl-dev", "libutfcpp-dev")
 
 
 @dataclasses.dataclass(frozen=True)

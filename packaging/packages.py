@@ -19,7 +19,7 @@ COMPLETIONS = {"bash": "bash-completion/completions/kith", "zsh": "zsh/vendor-co
 # The Debian packages whose code is in the binary.
 LINKED = ("libc6-dev", "libstdc++6", "libuv1-dev", "libsodium-dev", "libyaml-cpp-dev", "libmsgpack-cxx-dev", "libspdlog-dev", "libfmt-dev",
           "libsqlite3-dev", "zlib1g-dev", "libc-ares-dev", "nlohmann-json3-dev", "libexpected-dev", "libcli11-dev", "libxxhash-dev",
-          "node-llhttp", "libabsl-dev")
+          "node-llhttp", "libabsl-dev", "libutfcpp-dev")
 NOTICES_HEAD = """kith is linked statically against the libraries below, unmodified, as Debian builds them.
 `apt-get source NAME=VERSION` fetches the source of each. To use another version of one, build kith from its source.
 """

@@ -19,6 +19,7 @@
 #include "base/bytes.h"
 #include "base/odd_blanks.h"
 #include "base/suggest.h"
+#include "base/text.h"
 #include "gossip/shared_ring.h"
 #include "membership/knobs.h"
 #include "overlay/plan/mesh.h"

@@ -13,8 +13,8 @@
 #include <yaml-cpp/yaml.h>
 
 #include "agent/identity_file.h"
-#include "base/odd_blanks.h"
 #include "base/shell_word.h"
+#include "base/text.h"
 #include "copier/tree/files.h"
 #include "gossip/message.h"
 #include "setup/layout.h"

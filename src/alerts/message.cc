@@ -9,6 +9,7 @@
 #include "base/escape.h"
 #include "base/listed.h"
 #include "base/size_text.h"
+#include "base/text.h"
 
 namespace kith::alerts {
 namespace {
@@ -193,9 +194,7 @@ std::string plain_line(std::string_view text, size_t bytes) {
   constexpr std::string_view kMore = "...";
   std::string out = escape_controls(text);
   if (out.size() <= bytes) return out;
-  size_t end = bytes - kMore.size();
-  while (end > 0 && (static_cast<unsigned char>(out[end]) & 0xc0) == 0x80) --end;
-  return out.erase(end).append(kMore);
+  return std::string(whole_characters(out, bytes - kMore.size())).append(kMore);
 }
 
 }  // namespace kith::alerts

@@ -9,6 +9,7 @@
 
 #include <nlohmann/json.hpp>
 
+#include "base/text.h"
 #include "state/json_read.h"
 #include "state/service_spec.h"
 
@@ -195,18 +196,9 @@ std::string to_setting(const Receiver& receiver) {
                            {"tested_by", receiver.tested_by}});
 }
 
-Result<std::string> address_in_file(std::string bytes) {
+Result<std::string> address_in_file(const std::string& bytes) {
   if (const Status fits = check_address_size(bytes); !fits) return fail(fits.error());
-  const bool big_endian = bytes.starts_with("\xfe\xff");
-  if (!big_endian && !bytes.starts_with("\xff\xfe")) return bytes;
-  std::string out;
-  for (size_t at = 2; at < bytes.size(); at += 2) {
-    const char low = bytes[big_endian ? at + 1 : at];
-    if (bytes[big_endian ? at : at + 1] != 0 || (low & 0x80) != 0)
-      return fail(ErrorCode::kInvalid, "the file is UTF-16 and not plain ASCII. Save it as UTF-8");
-    out += low;
-  }
-  return out;
+  return text_in_file(bytes);
 }
 
 }  // namespace kith::alerts

@@ -19,9 +19,7 @@ constexpr size_t kMaxAddressBytes = 4096;  ///< the URL and the headers together
 
 enum class Format : uint8_t { kNtfy, kSlack, kJson, kHeartbeat, kGotify, kDiscord, kTelegram };
 [[nodiscard]] std::string_view to_string(Format format);
-/// Agents without this feature cannot read a receiver whose format is after kHeartbeat. The label
-/// on its secret puts the feature in use.
-constexpr std::string_view kFormatsFeature = "alert-formats";
+/// On the secret of a receiver whose format is after kHeartbeat.
 constexpr const char* kFormatLabel = "kith.alert-format";
 
 struct Receiver {
@@ -49,7 +47,7 @@ struct Receiver {
 /// In the plain form that every release reads.
 [[nodiscard]] std::string to_setting(const Receiver& receiver);
 /// A file's content as UTF-8. Windows PowerShell writes UTF-16.
-[[nodiscard]] Result<std::string> address_in_file(std::string bytes);
+[[nodiscard]] Result<std::string> address_in_file(const std::string& bytes);
 [[nodiscard]] Status check_receiver_name(std::string_view name);
 
 }  // namespace kith::alerts

@@ -1,22 +1,18 @@
 #include "base/escape.h"
 
+#include <algorithm>
+
 #include "base/bytes.h"
+#include "base/text.h"
 
 namespace kith {
 namespace {
 
-/// Length of the UTF-8 character at the start of `bytes`; 0 if it is malformed (RFC 3629, 4).
+/// Of the character at the start of `bytes`; 0 if it is not UTF-8.
 size_t character_length(ByteView bytes) {
-  const uint8_t lead = bytes[0];
-  if (lead < 0x80) return 1;
-  const size_t length = lead < 0xe0 ? 2 : lead < 0xf0 ? 3 : 4;
-  if (lead < 0xc2 || lead > 0xf4 || bytes.size() < length) return 0;
-  const int least = lead == 0xe0 ? 0xa0 : lead == 0xf0 ? 0x90 : 0x80;
-  const int most = lead == 0xed ? 0x9f : lead == 0xf4 ? 0x8f : 0xbf;
-  if (bytes[1] < least || bytes[1] > most) return 0;
-  for (size_t i = 2; i < length; ++i)
-    if ((bytes[i] & 0xc0) != 0x80) return 0;
-  return length;
+  for (size_t length = 1; length <= std::min<size_t>(bytes.size(), 4); ++length)
+    if (is_utf8(as_text(bytes.first(length)))) return length;
+  return 0;
 }
 
 bool is_control(ByteView character) {

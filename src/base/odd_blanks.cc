@@ -54,10 +54,4 @@ std::vector<OddBlank> find_odd_blanks(std::string_view yaml) {
   return found;
 }
 
-std::string with_line_feeds(std::string yaml) {
-  for (size_t at = yaml.find('\r'); at != yaml.npos; at = yaml.find('\r', at + 1))
-    if (yaml[at + 1] != '\n') yaml[at] = '\n';
-  return yaml;
-}
-
 }  // namespace kith

@@ -18,7 +18,4 @@ struct OddBlank {
 /// and the first 20.
 [[nodiscard]] std::vector<OddBlank> find_odd_blanks(std::string_view yaml);
 
-/// Replaces each CR that ends a line by itself. YAML allows that, and yaml-cpp reads one long line.
-[[nodiscard]] std::string with_line_feeds(std::string yaml);
-
 }  // namespace kith

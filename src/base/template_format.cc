@@ -5,6 +5,8 @@
 #include <charconv>
 #include <optional>
 
+#include "base/text.h"
+
 namespace kith {
 namespace {
 
@@ -44,10 +46,6 @@ FormatVerb take_verb(std::string_view& format) {
   return out;
 }
 
-bool begins_character(char byte) {
-  return (static_cast<uint8_t>(byte) & 0xc0) != 0x80;
-}
-
 std::string byte_in_hex(char byte, bool capitals) {
   const std::string_view digits = capitals ? "0123456789ABCDEF" : "0123456789abcdef";
   return {digits[static_cast<uint8_t>(byte) >> 4], digits[static_cast<uint8_t>(byte) & 0xf]};
@@ -77,7 +75,7 @@ std::optional<std::string> string_by_verb(const FormatVerb& verb, std::string_vi
     return out;
   }
   size_t end = 0;
-  while (end < text.size() && (!begins_character(text[end]) || room-- > 0)) ++end;
+  while (end < text.size() && (!starts_character(text[end]) || room-- > 0)) ++end;
   if (verb.letter == 's' || verb.letter == 'v') return std::string(text.substr(0, end));
   if (verb.letter == 'q' && !verb.plus) return quoted_as_in_go(text.substr(0, end));
   return std::nullopt;
@@ -112,7 +110,7 @@ std::optional<std::string> scalar_by_verb(const FormatVerb& verb, const Template
   else if (verb.letter == 'v' || verb.letter == 't')
     out = scalar_text(value);
   if (!out) return out;
-  const auto size = static_cast<size_t>(std::ranges::count_if(*out, begins_character));
+  const auto size = count_characters(*out);
   const std::string padding(verb.width - std::min(verb.width, size),
                             verb.zeros && !verb.left && number == nullptr ? '0' : ' ');
   return verb.left ? *out + padding : padding + *out;

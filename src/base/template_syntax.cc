@@ -4,18 +4,10 @@
 #include <charconv>
 #include <utility>
 
+#include "base/text.h"
+
 namespace kith {
 namespace {
-
-void append_utf8(std::string& out, uint32_t code) {
-  if (code < 0x80) {
-    out += static_cast<char>(code);
-    return;
-  }
-  int more = code < 0x800 ? 1 : code < 0x10000 ? 2 : 3;
-  out += static_cast<char>((0xff00 >> (more + 1)) | (code >> (6 * more)));
-  while (more-- > 0) out += static_cast<char>(0x80 | ((code >> (6 * more)) & 0x3f));
-}
 
 /// After the first fault it reads nothing more, and its result is dropped.
 class TemplateParser {
@@ -268,8 +260,9 @@ class TemplateParser {
       out += static_cast<char>(code);
       return code <= 0xff;
     }
+    if (code > 0x10ffff || (code >= 0xd800 && code <= 0xdfff)) return false;
     append_utf8(out, code);
-    return code <= 0x10ffff && (code < 0xd800 || code > 0xdfff);
+    return true;
   }
 
   std::string_view text_;

@@ -5,6 +5,7 @@
 #include <map>
 
 #include "base/json.h"
+#include "base/text.h"
 #include "cli/table.h"
 
 namespace kith {
@@ -26,8 +27,7 @@ std::string changed(const std::string& before, const std::string& after) {
   constexpr size_t kContext = 20;
   const auto differ = std::ranges::mismatch(before, after);
   auto at = static_cast<size_t>(differ.in1 - before.begin());
-  at -= std::min(at, kContext);
-  while (at > 0 && (static_cast<unsigned char>(before[at]) & 0xC0) == 0x80) --at;
+  at = whole_characters(before, at - std::min(at, kContext)).size();
   return "…" + shown(before.substr(at)) + " -> …" + shown(after.substr(at));
 }
 

@@ -3,21 +3,13 @@
 #include <algorithm>
 
 #include "base/escape.h"
+#include "base/text.h"
 
 namespace kith {
 namespace {
 
 constexpr size_t kMinWidth = 10;
 constexpr size_t kGap = 3;
-
-bool starts_character(char c) {
-  return (static_cast<unsigned char>(c) & 0xc0) != 0x80;
-}
-
-// In characters, taking UTF-8 for granted.
-size_t width_of(std::string_view text) {
-  return static_cast<size_t>(std::count_if(text.begin(), text.end(), starts_character));
-}
 
 }  // namespace
 
@@ -31,14 +23,14 @@ std::string Table::text(const char* margin) const {
   for (const auto& row : rows_)
     for (size_t i = 0; i < row.size(); ++i) {
       if (widths.size() <= i) widths.resize(i + 1, kMinWidth);
-      widths[i] = std::max(widths[i], width_of(row[i]) + kGap);
+      widths[i] = std::max(widths[i], count_characters(row[i]) + kGap);
     }
   std::string out;
   for (const auto& row : rows_) {
     std::string line = margin;
     for (size_t i = 0; i < row.size(); ++i) {
       line += row[i];
-      if (i + 1 < row.size()) line.append(widths[i] - width_of(row[i]), ' ');
+      if (i + 1 < row.size()) line.append(widths[i] - count_characters(row[i]), ' ');
     }
     line.erase(line.find_last_not_of(' ') + 1);
     out += line + "\n";

@@ -5,6 +5,7 @@
 #include <charconv>
 #include <set>
 
+#include "base/text.h"
 #include "compose/scalars.h"
 
 namespace kith::compose {
@@ -42,11 +43,8 @@ size_t add_octal(std::string_view text, std::string& out) {
   if (error != std::errc() || static_cast<size_t>(end - text.data()) != kDigits) {
     out += '\\';
     out += text.substr(0, size);
-  } else if (code < 0x80) {
-    out += static_cast<char>(code);
   } else {
-    out += static_cast<char>(0xC0 | (code >> 6));
-    out += static_cast<char>(0x80 | (code & 0x3F));
+    append_utf8(out, code);
   }
   return size;
 }
@@ -85,16 +83,6 @@ size_t closing_quote(std::string_view text) {
   return text.npos;
 }
 
-bool is_utf8(std::string_view text) {
-  size_t awaited = 0;
-  for (const char c : text) {
-    const auto byte = static_cast<uint8_t>(c);
-    if (((byte & 0xC0) == 0x80) != (awaited > 0)) return false;
-    awaited = awaited > 0 ? awaited - 1 : size_t{byte >= 0xC0} + (byte >= 0xE0) + (byte >= 0xF0);
-  }
-  return awaited == 0;
-}
-
 class EnvReader {
  public:
   EnvReader(std::string_view text, const Variables& outer, Values& values)
@@ -102,7 +90,7 @@ class EnvReader {
 
   Result<std::vector<std::string>> read(EnvFormat format) {
     if (rest_.find('\0') != rest_.npos) return wrong("the file is not UTF-8; save it as UTF-8");
-    if (rest_.starts_with("\xEF\xBB\xBF")) rest_.remove_prefix(3);
+    rest_ = without_byte_order_mark(rest_);
     while (!(rest_ = without_leading_blanks(rest_)).empty()) {
       begun_ = line_;
       if (rest_.starts_with('\n')) {
@@ -217,7 +205,9 @@ class EnvReader {
 
 Result<std::vector<std::string>> parse_env_file(std::string_view text, const Variables& outer,
                                                 Values& values, EnvFormat format) {
-  const std::string lines = with_line_feeds(std::string(text));
+  // Among line feeds, Compose takes a CR by itself for part of a value.
+  const std::string lines =
+      text.find('\n') == text.npos ? with_line_feeds(text) : std::string(text);
   return EnvReader(lines, outer, values).read(format);
 }
 

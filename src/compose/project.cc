@@ -188,7 +188,7 @@ class ProjectReader {
                               Faults& faults) {
     auto source = std::make_shared<const Source>(Source{file.name, unit.directory, unit.variables});
     const auto& text = text_of(file.path);
-    if (text) return read_yaml(with_line_feeds(*text), source, budget, faults);
+    if (text) return read_yaml(*text, source, budget, faults);
     faults.add({source, 0}, "", "cannot be read: " + text.error().message);
     return {};
   }

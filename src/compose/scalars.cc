@@ -162,11 +162,6 @@ Result<CommandLine> split_command(std::string_view text) {
   return CommandSplitter(text).split();
 }
 
-std::string with_line_feeds(std::string text) {
-  if (text.find('\n') == text.npos) std::ranges::replace(text, '\r', '\n');
-  return text;
-}
-
 std::string respelled(const std::string& text) {
   if (text == "True" || text == "TRUE") return "true";
   if (text == "False" || text == "FALSE") return "false";

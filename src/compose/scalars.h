@@ -19,9 +19,6 @@ struct CommandLine {
 /// quote is not closed.
 [[nodiscard]] Result<CommandLine> split_command(std::string_view text);
 
-/// A file whose lines all end in a carriage return alone gets line feeds instead.
-[[nodiscard]] std::string with_line_feeds(std::string text);
-
 /// What a container gets for an unquoted YAML value. Compose reads numbers and booleans and writes
 /// them again, so `010` becomes `8`, `1.10` becomes `1.1` and `True` becomes `true`.
 [[nodiscard]] std::string respelled(const std::string& text);

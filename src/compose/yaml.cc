@@ -8,6 +8,7 @@
 #include <yaml-cpp/yaml.h>
 
 #include "base/odd_blanks.h"
+#include "base/text.h"
 
 namespace kith::compose {
 namespace {
@@ -174,11 +175,12 @@ std::string advice_at(const std::string& text, int line) {
 
 std::vector<Node> read_yaml(const std::string& written, const std::shared_ptr<const Source>& source,
                             Budget& budget, Faults& faults) {
-  const std::string text = with_line_feeds(written);
-  if (text.size() > kMaxFile) {
-    faults.add({source, 0}, "", "larger than 1 MiB");
+  const auto decoded = text_in_file(written);
+  if (!decoded || written.size() > kMaxFile) {
+    faults.add({source, 0}, "", decoded ? "larger than 1 MiB" : decoded.error().message);
     return {};
   }
+  const std::string& text = *decoded;
   constexpr const char* kNoKeys = "holds no keys; a Compose file begins with `services:`";
   try {
     if (has_too_many_documents(text)) {

@@ -13,7 +13,7 @@
 #include <yaml-cpp/yaml.h>
 
 #include "agent/identity_file.h"
-#include "base/odd_blanks.h"
+#include "base/text.h"
 #include "cli/private_output.h"
 #include "cli/terminal.h"
 #include "copier/tree/files.h"

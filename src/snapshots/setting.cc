@@ -3,6 +3,7 @@
 #include <array>
 #include <charconv>
 
+#include "base/text.h"
 #include "snapshots/exclusions.h"
 #include "state/copies_json.h"
 #include "state/host_paths.h"
@@ -72,15 +73,8 @@ void hide(std::string& text, const std::string& secret) {
 }
 
 /// ssh refuses a key with CRLF, and no reader of certificates or keys expects a byte-order mark.
-std::string with_unix_lines(std::string text) {
-  if (text.starts_with("\xEF\xBB\xBF")) text.erase(0, 3);
-  std::string out;
-  for (size_t at = 0; at < text.size(); ++at)
-    if (text[at] != '\r')
-      out += text[at];
-    else if (at + 1 == text.size() || text[at + 1] != '\n')
-      out += '\n';
-  return out;
+std::string with_unix_lines(std::string_view text) {
+  return with_line_feeds(without_byte_order_mark(text));
 }
 
 Status check_restic_options(const std::vector<std::string>& options) {

@@ -6,6 +6,7 @@
 
 #include "base/hash.h"
 #include "base/size_text.h"
+#include "base/text.h"
 #include "state/copies_json.h"
 #include "state/data_doc.h"
 #include "state/host_paths.h"
@@ -21,9 +22,8 @@ Status check_plain_path(const std::string& path) {
   const auto has = [ended = path + "/"](std::string_view part) {
     return ended.find(part) != std::string::npos;
   };
-  // JSON replaces what is not UTF-8.
-  const bool text = nlohmann::json::parse(json_text(path)) == path;
-  if (text && path.starts_with('/') && !has("//") && !has("/./") && !has("/../") && !has({"\0", 1}))
+  if (is_utf8(path) && path.starts_with('/') && !has("//") && !has("/./") && !has("/../") &&
+      !has({"\0", 1}))
     return {};
   return fail(ErrorCode::kInvalid, json_text(path) + " is not a plain absolute path in UTF-8");
 }

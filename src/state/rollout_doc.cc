@@ -8,6 +8,7 @@
 
 #include <nlohmann/json.hpp>
 
+#include "base/text.h"
 #include "gossip/message.h"
 #include "state/json_read.h"
 #include "state/service_spec.h"
@@ -22,17 +23,11 @@ using json_read::Value;
 constexpr std::string_view kPrefix = "rollout/";
 constexpr size_t kMaxErrorText = 512;
 
-/// At the end of a character of UTF-8.
-std::string_view cut(std::string_view text) {
-  if (text.size() <= kMaxErrorText) return text;
-  size_t end = kMaxErrorText;
-  while (end > 0 && (static_cast<uint8_t>(text[end]) & 0xc0U) == 0x80U) --end;
-  return text.substr(0, end);
-}
-
 void write_failure(Json& json, const char* key, const RolloutFailure& failure) {
   if (failure.none()) return;
-  json[key] = {{"at", failure.at.ms}, {"task", failure.task}, {"error", cut(failure.error)}};
+  json[key] = {{"at", failure.at.ms},
+               {"task", failure.task},
+               {"error", whole_characters(failure.error, kMaxErrorText)}};
 }
 
 void read_failure(const Value& from, RolloutFailure& out) {

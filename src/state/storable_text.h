@@ -2,8 +2,9 @@
 
 #include <algorithm>
 #include <cstdint>
-#include <nlohmann/json.hpp>
 #include <string>
+
+#include "base/text.h"
 
 namespace kith {
 
@@ -11,9 +12,7 @@ namespace kith {
 /// written. UTF-8 stays as it is, since a path in a printed command has to be right.
 [[nodiscard]] inline std::string storable_text(const std::string& text, size_t limit) {
   std::string out = text.substr(0, limit);
-  const nlohmann::json value = out;
-  if (value.dump(-1, ' ', false, nlohmann::json::error_handler_t::ignore) !=
-      value.dump(-1, ' ', false, nlohmann::json::error_handler_t::replace))
+  if (!is_utf8(out))
     std::ranges::replace_if(
         out, [](char c) { return static_cast<uint8_t>(c) > 126; }, '?');
   return out;

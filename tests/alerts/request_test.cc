@@ -71,7 +71,9 @@ TEST_CASE("alerts: a file reads the same however it was saved, and is stored in 
     CHECK(nlohmann::json::parse(stored)["address"] == plain);
     CHECK(parse_receiver("phone", stored).value().delay == std::chrono::minutes(2));
   }
-  CHECK(!address_in_file(little + "\xe4" + '\0'));
+  CHECK(address_in_file(little + "\xe4" + '\0').value().ends_with("ä"));
+  CHECK(!address_in_file(little + "\xe4"));
+  CHECK(!address_in_file(little + "\x01\xd8"));
   CHECK(!address_in_file(little + std::string(kMaxAddressBytes, '\0')));
 }
 

@@ -7,6 +7,7 @@
 
 #include "base/json.h"
 #include "base/size_text.h"
+#include "base/text.h"
 #include "compose/env_file.h"
 
 namespace kith {
@@ -16,8 +17,8 @@ namespace {
 constexpr size_t kMaxSettingFile = 450'000;
 
 /// As restic reads a password file.
-std::string without_blanks(std::string text) {
-  if (text.starts_with("\xEF\xBB\xBF")) text.erase(0, 3);
+std::string without_blanks(std::string_view file) {
+  std::string text(without_byte_order_mark(file));
   text.erase(text.find_last_not_of(" \t\r\n\v\f") + 1);
   return text.erase(0, text.find_first_not_of(" \t\r\n\v\f"));
 }
@@ -53,7 +54,7 @@ Result<std::string> read_setting_file(const std::string& path) {
   if (text.size() > kMaxSettingFile)
     return fail(path + " is larger than " + size_text(kMaxSettingFile));
   if (text.empty()) return fail(path + " is empty");
-  if (Json::parse(dump(text), nullptr, false) != text) return fail(path + " is not UTF-8 text");
+  if (!is_utf8(text)) return fail(path + " is not UTF-8 text");
   return text;
 }
 

@@ -5,6 +5,7 @@
 #include <nlohmann/json.hpp>
 #include <sstream>
 
+#include "base/text.h"
 #include "engine/docker/json_fields.h"
 #include "engine/guard/fence.h"
 #include "engine/task_data.h"
@@ -58,10 +59,7 @@ std::string one_line(std::string text) {
   while (!text.empty() && text.back() == ' ') text.pop_back();
   if (text.size() <= kMaxWords) return text;
   constexpr std::string_view kMore = " ...";
-  size_t end = kMaxWords - kMore.size();
-  const auto inside = [&] { return (static_cast<unsigned char>(text[end]) & 0xC0) == 0x80; };
-  for (int i = 0; i < 3 && inside(); ++i) --end;  // UTF-8 has at most three such bytes in a row
-  return text.substr(0, end).append(kMore);
+  return std::string(whole_characters(text, kMaxWords - kMore.size())).append(kMore);
 }
 
 std::string engine_words(const HttpResponse& response) {
