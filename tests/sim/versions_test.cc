@@ -1,15 +1,19 @@
 // Agents with different features and protocol versions in one cluster.
 
+#include "node/store/compatibility.h"
+#include "people.h"
 #include "scenario.h"
 
 namespace kith::sim {
 namespace {
 
-const Capabilities kWithoutFeatures{1, kProtocolWithFeatures, {}};
+/// The last release as far as this one knows it, and a release before that.
+const Capabilities kWithoutFeatures{1, kProtocolWithFeatures, {std::string(kOldestPeerFeature)}};
+const Capabilities kOutdated{1, kProtocolWithFeatures, {}};
 
-CreateService with_swap() {
-  return {R"({"Name":"swap","Mode":{"Replicated":{"Replicas":3}},"TaskTemplate":{
-      "ContainerSpec":{"Image":"nginx"},"Resources":{"SwapBytes":0}}})"};
+CreateService with_logic() {
+  return {R"({"Name":"logic","Mode":{"Replicated":{"Replicas":3}},"TaskTemplate":{
+      "ContainerSpec":{"Image":"nginx","Env":["FIRST={{eq .Task.Slot \"1\"}}"]}}})"};
 }
 
 void restart_as(World& world, size_t host, const Capabilities& capabilities) {
@@ -28,8 +32,8 @@ TEST_CASE("sim: a feature is refused until the last node is upgraded or removed"
   const auto world = settled(790, 3);
   restart_as(*world, 2, kWithoutFeatures);
   world->run_for(5s);
-  CHECK(refused(world->ask(0, with_swap()), "memory-swap on every node. Upgrade kith on n3,"));
-  CHECK_FALSE(world->host(0).node().rehearse({with_swap()}, world->host(0).now()).front());
+  CHECK(refused(world->ask(0, with_logic()), "template-logic on every node. Upgrade kith on n3,"));
+  CHECK_FALSE(world->host(0).node().rehearse({with_logic()}, world->host(0).now()).front());
   CHECK(world->create(0, "web", 3).result);
   SUBCASE("upgraded") {
     restart_as(*world, 2, own_capabilities());
@@ -38,31 +42,31 @@ TEST_CASE("sim: a feature is refused until the last node is upgraded or removed"
     for (size_t i = 0; i < 3; ++i) world->host(i).kill_agent();
     for (size_t i = 0; i < 2; ++i) world->start(i);
     world->run_for(15s);
-    CHECK(refused(world->ask(0, with_swap()), "n3 (unreachable, version unknown)"));
+    CHECK(refused(world->ask(0, with_logic()), "n3 (unreachable, version unknown)"));
     REQUIRE(world->ask(0, RemoveNode{world->host(2).id()}).result);
   }
   world->run_for(5s);
-  REQUIRE(world->ask(0, with_swap()).result);
-  within(*world, 20s, "it runs", [&] { return world->runs_exactly("swap", 3); });
+  REQUIRE(world->ask(0, with_logic()).result);
+  within(*world, 20s, "it runs", [&] { return world->runs_exactly("logic", 3); });
   sound(*world);
 }
 
 TEST_CASE("sim: a node that lacks a feature in use cannot join, and both sides say why") {
   const auto world = settled(791, 3);
-  REQUIRE(world->ask(0, with_swap()).result);
+  REQUIRE(world->ask(0, with_logic()).result);
   world->run_for(5s);
   const size_t late = world->add_host();
   restart_as(*world, late, kWithoutFeatures);
   world->run_for(30s);
-  CHECK(status_says(*world, 0, "node n4 cannot join: the cluster uses feature memory-swap"));
+  CHECK(status_says(*world, 0, "node n4 cannot join: the cluster uses feature template-logic"));
   CHECK(status_says(*world, late, "this host cannot join node n1"));
   CHECK(world->host(0).node().catalog().roster().size() == 3);
-  CHECK(world->host(late).node().documents().find_any("service/swap") == nullptr);
+  CHECK(world->host(late).node().documents().find_any("service/logic") == nullptr);
   SUBCASE("it is upgraded") {
     restart_as(*world, late, own_capabilities());
   }
   SUBCASE("the feature is no longer used") {
-    REQUIRE(world->remove(0, "swap").result);
+    REQUIRE(world->remove(0, "logic").result);
   }
   within(*world, 60s, "it joins", [&] { return world->converged(); });
   CHECK_FALSE(status_says(*world, 0, "cannot join"));
@@ -72,20 +76,70 @@ TEST_CASE("sim: a node that lacks a feature in use cannot join, and both sides s
 TEST_CASE("sim: a node that was downgraded while away never receives what it would misread") {
   const auto world = settled(792, 3);
   world->host(2).kill_agent();
-  REQUIRE(world->ask(0, with_swap()).result);
-  restart_as(*world, 2, Capabilities{});  // while the service is still being gossiped
+  REQUIRE(world->ask(0, with_logic()).result);
+  restart_as(*world, 2, kWithoutFeatures);  // while the service is still being gossiped
   world->run_for(60s);
-  CHECK(world->host(2).node().documents().find_any("service/swap") == nullptr);
-  CHECK(world->host(0).node().work().hidden(world->host(2).id()));
-  CHECK(world->runs_exactly("swap", 3));
+  CHECK(world->host(2).node().documents().find_any("service/logic") == nullptr);
+  CHECK_FALSE(world->host(0).node().work().hidden(world->host(2).id()));
+  CHECK(world->runs_exactly("logic", 3));
   const size_t deaths = world->count("dead");
   world->run_for(120s);
   CHECK(world->count("dead") == deaths);
 }
 
+TEST_CASE("sim: an agent older than the last release is never dead, and no task runs twice") {
+  const auto world = settled(795, 3);
+  REQUIRE(world->create(0, "web", 3).result);
+  within(*world, 20s, "it runs", [&] { return world->runs_exactly("web", 3); });
+  world->run_for(10s);
+  const auto running = world->running();
+  SUBCASE("it starts beside the others") {
+    restart_as(*world, 2, kOutdated);
+    world->run_for(60s);
+    CHECK_FALSE(world->host(2).node().synced());
+  }
+  SUBCASE("the others are upgraded by hand") {
+    for (size_t i = 0; i < 3; ++i) restart_as(*world, i, kOutdated);
+    for (size_t i = 0; i < 2; ++i) {
+      world->run_for(30s);
+      restart_as(*world, i, own_capabilities());
+    }
+  }
+  SUBCASE("all start at once") {
+    for (size_t i = 0; i < 3; ++i) restart_as(*world, i, i == 2 ? kOutdated : own_capabilities());
+  }
+  world->run_for(10s);
+  REQUIRE(world->create(0, "later", 1).result);
+  world->run_for(10min);
+  CHECK(world->count("dead") == 0);
+  CHECK(world->runs_exactly("later", 1));
+  CHECK(world->host(2).node().documents().find_any("service/later") == nullptr);
+  CHECK(status_says(*world, 0, "node n3 is incompatible, because its kith is older than 0.6.0"));
+  REQUIRE(world->remove(0, "later").result);
+  world->run_for(20s);
+  CHECK(world->running() == running);
+
+  restart_as(*world, 2, own_capabilities());
+  within(*world, 60s, "it is a member like any other", [&] { return world->converged(); });
+  CHECK_FALSE(status_says(*world, 0, "incompatible"));
+  sound(*world);
+}
+
+TEST_CASE("sim: a drain starts no second task beside one on an agent older than the last release") {
+  const auto world = settled(796, 3);
+  REQUIRE(world->create(0, "web", 3).result);
+  within(*world, 20s, "it runs", [&] { return world->runs_exactly("web", 3); });
+  restart_as(*world, 2, kOutdated);
+  world->run_for(10s);
+  const auto running = world->running();
+  people::set_availability(*world, 0, 2, Availability::kDrain);
+  world->run_for(60s);
+  CHECK(world->running() == running);
+}
+
 TEST_CASE("sim: agents that are all downgraded stay together and leave the service alone") {
   const auto world = settled(793, 3);
-  REQUIRE(world->ask(0, with_swap()).result);
+  REQUIRE(world->ask(0, with_logic()).result);
   world->run_for(10s);
   const auto running = world->running();
   REQUIRE(running.size() == 3);
@@ -93,7 +147,7 @@ TEST_CASE("sim: agents that are all downgraded stay together and leave the servi
   world->run_for(60s);
   CHECK(world->converged());
   CHECK(world->running() == running);
-  CHECK(status_says(*world, 0, "cannot read service swap: it needs feature memory-swap"));
+  CHECK(status_says(*world, 0, "cannot read service logic: it needs feature template-logic"));
 }
 
 TEST_CASE("sim: nodes without a common protocol version name the one to upgrade") {

@@ -15,6 +15,7 @@
 #include "node/edits/edit_queue.h"
 #include "node/engine_state.h"
 #include "node/self_record.h"
+#include "node/store/replica.h"
 #include "projects/hosts/unit_history.h"
 
 namespace kith {
@@ -270,7 +271,8 @@ LocalFacts CopyController::facts_of(const CopySet& set, const Part& part) const 
   out.writes = part.writes;
   out.claimed_for = part.claimed_for;
   if (const auto doc = ctx_.catalog.copies().find(set.primary);
-      doc != ctx_.catalog.copies().end() && !ctx_.work.hidden(set.primary))
+      doc != ctx_.catalog.copies().end() && !ctx_.work.hidden(set.primary) &&
+      !ctx_.store.compatibility().refuses(set.primary))
     out.primary = doc->second.get();
   if (set.transfer) {
     out.target = ctx_.catalog.name_of(set.transfer->to);

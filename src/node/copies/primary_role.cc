@@ -9,6 +9,7 @@
 
 #include "failover/copy_sets.h"
 #include "failover/kept_data.h"
+#include "node/store/replica.h"
 #include "node/store/work.h"
 #include "projects/promotions.h"
 #include "state/listed_images.h"
@@ -317,7 +318,9 @@ void PrimaryRole::listen_for_rivals(const CopySet& set, const Tasks& tasks) {
 NodeId PrimaryRole::spare(const CopySet& set) const {
   NodeId again;
   for (const NodeId& node : set.candidates) {
-    if (standbys_.contains(node) || !runs_tasks(node, false)) continue;
+    if (standbys_.contains(node) || !runs_tasks(node, false) ||
+        ctx_.store.compatibility().refuses(node))
+      continue;
     if (!replaced_.contains(node)) return node;
     if (again.none()) again = node;
   }
@@ -337,7 +340,10 @@ void PrimaryRole::choose_standbys(const CopySet& set, const CopierFacts& facts) 
     const bool down = !runs_tasks(node, false);
     const bool fails = facts.up && standby.lead.state != StandbyState::kCurrent &&
                        (link == nullptr || !link->error.empty());
-    const bool unfit = down || fails || (!could_run(node) && could_run(other));
+    // A refused peer would not learn that it was replaced, and would take over beside its
+    // successor.
+    const bool unfit = (down || fails || (!could_run(node) && could_run(other))) &&
+                       (ctx_.work.hidden(node) || !ctx_.store.compatibility().refuses(node));
     standby.unfit_since = unfit ? std::min(standby.unfit_since, now) : kNever;
     if (unfit && now - standby.unfit_since >= set.policy.delay &&
         (down || !replaced_.contains(other)))

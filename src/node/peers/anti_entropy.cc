@@ -229,15 +229,30 @@ void AntiEntropy::compare_root(const NodeId& from, uint64_t root, Now now) {
 
 // --- One exchange ------------------------------------------------------------------------------
 
+bool AntiEntropy::refuses(const NodeId& peer) const {
+  return ctx_.store.compatibility().refuses(peer);
+}
+
+/// And the others have had their time to answer, as for a node that is alone.
+bool AntiEntropy::has_only_refused_peers() const {
+  return ctx_.now.mono - ctx_.life.unsynced_since >= Lifecycle::kLonely &&
+         std::ranges::all_of(ctx_.members.peers(),
+                             [&](const Peer& peer) { return refuses(peer.id); });
+}
+
+const DocStore& AntiEntropy::documents_for(uint64_t stream) {
+  talks_[stream].refused = refuses(streams_.links().peer(stream));
+  return talks_[stream].refused ? no_documents_ : ctx_.store.docs();
+}
+
 void AntiEntropy::begin(uint64_t stream, LinkPurpose purpose) {
   Talk& talk = talks_[stream];
-  if (purpose == LinkPurpose::kSync) offer_roster(stream);
+  const DocStore& docs = documents_for(stream);
+  if (purpose == LinkPurpose::kSync && !talk.refused) offer_roster(stream);
   talk.session = std::make_unique<SyncSession>(
       purpose == LinkPurpose::kSync
-          ? SyncSession::initiate(ctx_.store.docs(), ctx_.store.observed(), *this,
-                                  streams_.links().peer(stream))
-          : SyncSession::fetch(ctx_.store.docs(), ctx_.store.observed(), *this,
-                               std::move(talk.keys)));
+          ? SyncSession::initiate(docs, ctx_.store.observed(), *this, streams_.links().peer(stream))
+          : SyncSession::fetch(docs, ctx_.store.observed(), *this, std::move(talk.keys)));
   pump(stream);
 }
 
@@ -280,12 +295,21 @@ void AntiEntropy::take_roster(uint64_t stream, const Message& roster, Now now) {
 
 void AntiEntropy::sync_frame(uint64_t stream, ByteView payload, Now now) {
   Talk& talk = talks_[stream];
+  const NodeId peer = streams_.links().peer(stream);
   if (std::exchange(talk.roster_due, false)) send_roster(stream);
   if (!talk.session) {
     if (streams_.links().purpose(stream) != LinkPurpose::kServe) return;
-    talk.session = std::make_unique<SyncSession>(SyncSession::respond(
-        ctx_.store.docs(), ctx_.store.observed(), *this, streams_.links().peer(stream)));
+    talk.session = std::make_unique<SyncSession>(
+        SyncSession::respond(documents_for(stream), ctx_.store.observed(), *this, peer));
     talk.begun = now.mono;
+  }
+  // A peer counts as synced after an exchange that began with a roster. That of a refused peer is
+  // left to time out, so an agent that has just started does not act on its outdated documents.
+  if (talk.refused && talk.whole) return;
+  if (talk.refused != refuses(peer)) {
+    request(peer);
+    sync_by(now.mono);
+    return streams_.links().drop(stream, now, ctx_.out.streams);
   }
   if (const Status taken = talk.session->receive(payload); !taken) {
     streams_.close(stream);
@@ -309,12 +333,12 @@ void AntiEntropy::exchange_over(uint64_t stream) {
   const NodeId peer = streams_.links().peer(stream);
   if (purpose == LinkPurpose::kSync || (purpose == LinkPurpose::kServe && talk.whole)) {
     roots_.forget(peer);
-    on_synced_();
+    if (!talk.refused || has_only_refused_peers()) on_synced_();
   }
   for (Seed& seed : seeds_)
     if (seed.stream == stream) {
       seed.stream = 0;
-      seed.pause = kSeedPause;
+      if (!talk.refused) seed.pause = kSeedPause;
       seed.fault.clear();
     }
   if (purpose != LinkPurpose::kServe) {
@@ -322,15 +346,11 @@ void AntiEntropy::exchange_over(uint64_t stream) {
   }
 }
 
-bool AntiEntropy::in_session(uint64_t stream) const {
-  const auto talk = talks_.find(stream);
-  return talk != talks_.end() && talk->second.session;
-}
-
 void AntiEntropy::served(uint64_t stream) {
-  if (!in_session(stream)) return;
+  const auto at = talks_.find(stream);
+  if (at == talks_.end() || !at->second.session) return;
   // Who fetches closes once it has all; before that it may yet be on the way.
-  const Talk& talk = talks_.at(stream);
+  const Talk& talk = at->second;
   if (talk.session->done()) ctx_.edits.fetched(talk.session->asked(), talk.begun);
 }
 
@@ -371,6 +391,10 @@ void AntiEntropy::take_offer(const OfferRumor& rumor, const NodeId& from) {
 }
 
 void AntiEntropy::take_documents(std::vector<Document> documents, const SyncPeer* peer) {
+  if (peer != nullptr && refuses(peer->node))  // it sends all that it has
+    std::erase_if(documents, [&](const Document& one) {
+      return !ctx_.store.docs().wants(one.key, one.version, peer);
+    });
   ctx_.store.change_documents(ctx_.now, [&](DocStore& docs, DocEffects& effects) {
     for (Document& document : documents) docs.merge(std::move(document), ctx_.now, effects, peer);
     if (effects.news.size() > kCrowd) {
@@ -405,6 +429,7 @@ void AntiEntropy::take_observed(std::vector<Observed> records) {
 
 void AntiEntropy::compared(const SyncPeer& peer, const std::vector<std::string>& refused,
                            bool complete) {
+  if (refuses(peer.node)) return;
   ctx_.store.change_documents(ctx_.now, [&](DocStore& docs, DocEffects& effects) {
     docs.compared(peer, refused, complete && !ctx_.store.compatibility().lacks_documents(),
                   ctx_.now, effects);

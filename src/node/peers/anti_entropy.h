@@ -59,7 +59,6 @@ class AntiEntropy final : private SyncSink {
   void begin(uint64_t stream, LinkPurpose purpose);
   void take_roster(uint64_t stream, const Message& roster, Now now);
   void sync_frame(uint64_t stream, ByteView payload, Now now);
-  [[nodiscard]] bool in_session(uint64_t stream) const;
   /// The peer has closed a stream that it opened.
   void served(uint64_t stream);
   void stream_ended(uint64_t stream) { talks_.erase(stream); }
@@ -88,12 +87,17 @@ class AntiEntropy final : private SyncSink {
     bool roster_due = false;  ///< ours follows, once the peer has said all of its own
     std::set<NodeId> alike;   ///< of whom the peer's roster has the alive that is here
     bool counted = false;     ///< its exchange is over and was taken note of
+    bool refused = false;     ///< the peer is, so `session` is over `no_documents_`
     std::vector<std::string> keys;
   };
 
   [[nodiscard]] bool met(const Seed& seed) const;
   [[nodiscard]] bool is_member(const Seed& seed) const;
   [[nodiscard]] std::optional<NodeId> any_peer();
+  [[nodiscard]] bool refuses(const NodeId& peer) const;
+  [[nodiscard]] bool has_only_refused_peers() const;
+  /// What the session on this stream compares and sends.
+  [[nodiscard]] const DocStore& documents_for(uint64_t stream);
   void offer_roster(uint64_t stream);
   void send_roster(uint64_t stream);
   void pump(uint64_t stream);
@@ -110,6 +114,7 @@ class AntiEntropy final : private SyncSink {
   Transport& transport_;
   const Inventories& inventories_;
   std::function<void()> on_synced_;
+  const DocStore no_documents_{{}};
   std::vector<Seed> seeds_;
   std::map<uint64_t, Talk> talks_;
   RootWatch roots_;

@@ -89,6 +89,8 @@ void Peers::report(StatusReport& report) const {
   discovery_.report(report);
   history_.report(report);
   identity_.report(report);
+  for (const auto& [name, why] : ctx_.store.compatibility().refusals())
+    report.warn_here("incompatible_host", name, why);
   if (removed_) report.warn_here("host_removed", {}, removal());
   size_t notes = 0;
   for (const RemovedNode& node : removed_nodes(ctx_.store.docs(), ctx_.keys.ring())) {
@@ -351,31 +353,21 @@ bool Peers::screen_peer(uint64_t stream, ByteView frame, Now now) {
   return false;
 }
 
-/// False if the frame is used up: it was a greeting, or its sender is refused.
+/// False if the frame is used up: it was a greeting, or on the API stream of a refused peer.
 bool Peers::screen_frame(uint64_t stream, ByteView frame, Now now) {
   const NodeId peer = streams_.links().peer(stream);
   const bool greeting = frame[0] == kGreetingFrame;
-  // A peer that begins with any other frame is kith 0.1.0.
   std::optional<Greeting>& said = streams_.greeting(stream);
   if (!said) said = greeting ? decode_greeting(frame.subspan(1)).value_or(Greeting{}) : Greeting{};
   if (greeting) clocks_.heard(peer, said->clock, now.mono);
   // For every frame: what the peer said on this stream outranks gossip about an earlier start.
-  ctx_.store.compatibility().learn(peer, *said, now.mono);
-  if (!ctx_.store.compatibility().refuses(peer)) return !greeting;
-
-  // A caller that reads greetings hangs up by itself: a reset from here would discard our greeting,
-  // and with it the reason. kith 0.1.0 gives its name only after its keyring digest.
-  const bool just_called =
-      streams_.links().purpose(stream) == LinkPurpose::kServe && !anti_entropy_.in_session(stream);
-  const bool reads_greetings = said->capabilities.max_protocol >= kProtocolWithFeatures;
-  if (just_called && (reads_greetings || frame[0] == kRingFrame)) return false;
-  if (const auto message = decode_message(frame.subspan(1)); frame[0] == kMessageFrame && message)
-    for (const Rumor& rumor : message->rumors)
-      if (const auto* alive = std::get_if<MemberRumor>(&rumor); alive && alive->subject == peer)
-        ctx_.store.compatibility().learn(peer, {alive->name, said->capabilities, said->in_use},
-                                         now.mono);
-  tunnels_.end_tunnels_with(peer, ctx_.store.compatibility().refusal(peer));
-  streams_.links().drop_peer(peer, now, ctx_.out.streams);
+  Compatibility& versions = ctx_.store.compatibility();
+  versions.learn(peer, *said, now.mono);
+  const bool api =
+      frame[0] == kTunnelFrame || streams_.links().purpose(stream) == LinkPurpose::kTunnel;
+  if (!api || !versions.refuses(peer)) return !greeting;
+  tunnels_.end_tunnels_with(peer, versions.refusal(peer));
+  streams_.links().drop(stream, now, ctx_.out.streams);
   return false;
 }
 

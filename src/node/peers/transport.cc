@@ -24,6 +24,12 @@ bool unsigned_yet(const MemberRumor& rumor) {
   return rumor.signature == Signature{};
 }
 
+bool is_of_a_document(const Rumor& rumor) {
+  if (const auto* record = std::get_if<RecordRumor>(&rumor)) return !node_of_key(record->key);
+  const auto* offer = std::get_if<OfferRumor>(&rumor);
+  return offer != nullptr && !node_of_key(offer->key);
+}
+
 }  // namespace
 
 Transport::Transport(Context& ctx, Swim& swim, Streams& streams, Listener& listener, Now now)
@@ -109,7 +115,7 @@ std::vector<Rumor> Transport::as_rumors(std::vector<MemberRumor> rumors) const {
 }
 
 void Transport::send(const NodeId& to, const Endpoint& address, Message message, Now now) {
-  if (shut_out(to) || ctx_.store.compatibility().refuses(to)) return;
+  if (shut_out(to)) return;
   const bool probe =
       std::holds_alternative<Ping>(message.body) || std::holds_alternative<Ack>(message.body);
   if (probe) message.root = root();
@@ -129,6 +135,8 @@ void Transport::send(const NodeId& to, const Endpoint& address, Message message,
     disseminator_.piggyback(message, now.mono);
     if (message.rumors.size() != before) plain = encode(message);
   }
+  if (ctx_.store.compatibility().refuses(to) && std::erase_if(message.rumors, is_of_a_document) > 0)
+    plain = encode(message);
   // An answer goes back the way that the question came.
   post(to, address, plain,
        std::holds_alternative<Ack>(message.body) || std::holds_alternative<Nack>(message.body));
@@ -146,7 +154,7 @@ void Transport::post(const NodeId& to, const Endpoint& address, ByteView plain, 
 }
 
 void Transport::send_site(const NodeId& to, const Endpoint& address, ByteView message) {
-  if (shut_out(to) || ctx_.store.compatibility().refuses(to)) return;
+  if (shut_out(to)) return;
   Bytes plain{kSiteDatagram};
   plain.insert(plain.end(), message.begin(), message.end());
   post(to, address, plain, true);
@@ -245,11 +253,11 @@ void Transport::datagram(const Endpoint& from, ByteView bytes, Now now) {
   auto message = decode_message(opened->plain);
   if (!message || !admit(*opened, *message)) return;
   const auto sender = short_ids_.find(opened->sender);
-  if (sender == short_ids_.end() || ctx_.store.compatibility().refuses(sender->second)) return;
+  if (sender == short_ids_.end()) return;
   const NodeId id = sender->second;
   if (const auto* ack = std::get_if<Ack>(&message->body)) {
     heard_me_[id] = true;
-    ctx_.edits.acked(ack->nonce);
+    if (!ctx_.store.compatibility().refuses(id)) ctx_.edits.acked(ack->nonce);
   }
   hear(*message, id, opened->key_id, false, now);
   arrived(id, *opened, from, {}, now);
@@ -365,7 +373,6 @@ void Transport::hear(const Message& message, const NodeId& from, uint64_t key_id
   for (const Rumor& rumor : message.rumors) {
     if (const auto* member = std::get_if<MemberRumor>(&rumor)) {
       if (shut_out(member->subject) || shut_out(member->signer())) continue;
-      if (ctx_.store.compatibility().refuses(member->signer())) continue;
       if (!introduces && !swim_.known(member->subject) &&
           !ctx_.catalog.roster().contains(member->subject))
         continue;

@@ -26,6 +26,10 @@ std::string unreadable_text(std::string key, const Features& missing) {
 
 }  // namespace
 
+bool older_than_floor(const Capabilities& of) {
+  return std::ranges::count(of.features, kOldestPeerFeature) == 0;
+}
+
 bool streams_only(ByteView envelope) {
   if (as_text(envelope).find("\"requires\"") == std::string_view::npos) return false;
   const auto document = decode_document(envelope);
@@ -52,9 +56,7 @@ void Compatibility::learn(const NodeId& peer, Greeting said, Instant now) {
                                          missing_features(said.capabilities.features, said.in_use));
   // A peer that is dropped here is learned again from its next stream.
   if (others_.size() >= kMaxPeers && !others_.contains(peer)) others_.erase(others_.begin());
-  Other& known = others_[peer];
-  if (said.name.empty()) said.name = known.said.name;
-  known = {std::move(said), now};
+  others_[peer] = {std::move(said), now};
 }
 
 void Compatibility::expire(Instant now) {
@@ -63,24 +65,38 @@ void Compatibility::expire(Instant now) {
   });
 }
 
+std::string Compatibility::name_of(const NodeId& peer) const {
+  const std::string& said = others_.at(peer).said.name;
+  return said.empty() ? catalog_->name_of(peer) : said;
+}
+
+std::map<std::string, std::string> Compatibility::refusals() const {
+  std::map<std::string, std::string> out;
+  for (const auto& [peer, other] : others_)
+    if (refuses(peer)) out[name_of(peer)] = refusal(peer);
+  return out;
+}
+
 std::string Compatibility::refusal(const NodeId& peer) const {
   const auto at = others_.find(peer);
   if (at == others_.end()) return {};
   const Greeting& said = at->second.said;
   const Capabilities& theirs = said.capabilities;
-  const std::string name = said.name.empty() ? catalog_->name_of(peer) : said.name;
+  const std::string name = name_of(peer);
   const bool outdated_here = theirs.min_protocol > own_.max_protocol;
   if (outdated_here || theirs.max_protocol < own_.min_protocol)
     return "node " + name + " speaks protocol versions " + protocol_text(theirs) +
            " and this host " + protocol_text(own_) + ". Upgrade kith on " +
            (outdated_here ? "this host" : name);
+  if (older_than_floor(theirs) && !older_than_floor(own_))
+    return "node " + name + " is incompatible, because its kith is older than " + kOldestPeer +
+           ". It gets no changes, and its tasks and copies are left alone. On " + name +
+           ", run `systemctl stop kith`, and then `kith install` with kith " KITH_VERSION;
   if (const Features lacking = missing_features(said.in_use, own_.features); !lacking.empty())
     return "this host cannot join node " + name + ": the cluster uses " + features_text(lacking) +
            ", which this version of kith lacks. Upgrade kith on this host";
-  // Two agents that both lack a feature, and both know to leave its documents alone, stay together.
-  const bool honours_requires = theirs.max_protocol >= kProtocolWithFeatures;
-  const Features lacking = missing_features(
-      honours_requires ? in_use_and_supported() : catalog_->features_in_use(), theirs.features);
+  // Two agents that both lack a feature stay together, and leave its documents alone.
+  const Features lacking = missing_features(in_use_and_supported(), theirs.features);
   if (lacking.empty()) return {};
   return "node " + name + " cannot join: the cluster uses " + features_text(lacking) +
          ", which its version of kith lacks. Upgrade kith on " + name;
@@ -113,7 +129,8 @@ Status Compatibility::check_write(const std::string& key, std::string_view body,
   const Features required = required_features(body);
   if (const Features missing = missing_features(required, own_.features); !missing.empty())
     return fail(ErrorCode::kInvalid, unreadable_text(key, missing));
-  const Features first_used = missing_features(required, catalog_->features_in_use());
+  const Features first_used =
+      missing_features(recent_features(required), catalog_->features_in_use());
   if (first_used.empty()) return {};
   std::string hosts;
   for (const NodeId& node : members) {
@@ -166,8 +183,6 @@ std::vector<std::string> Compatibility::warnings() const {
   if (skipped_count_ > 0)
     out.push_back("this agent has skipped " + std::to_string(skipped_count_) +
                   " records from other nodes that it cannot read. Upgrade kith on this host");
-  for (const auto& [peer, said] : others_)
-    if (std::string why = refusal(peer); !why.empty()) out.push_back(std::move(why));
   return out;
 }
 

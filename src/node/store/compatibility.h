@@ -12,6 +12,11 @@
 
 namespace kith {
 
+/// The oldest release that this one shares a cluster with, and a feature that came with it.
+constexpr const char* kOldestPeer = "0.6.0";
+constexpr std::string_view kOldestPeerFeature = "writer-parts";
+[[nodiscard]] bool older_than_floor(const Capabilities& of);
+
 /// Keeps agents of different versions from harming each other. It decides which peers are refused,
 /// which documents may be written, and which services must be left alone.
 class Compatibility {
@@ -24,15 +29,18 @@ class Compatibility {
   Compatibility(Capabilities own, const Catalog& catalog);
 
   [[nodiscard]] Greeting greeting(std::string name) const;
-  /// Notes the latest that `peer` has said of its version. An empty name keeps the known one.
+  /// Notes the latest that `peer` has said of its version.
   void learn(const NodeId& peer, Greeting said, Instant now);
   void forget(const NodeId& peer) { others_.erase(peer); }
   /// Forgets peers that are not on the roster and have stopped trying to join.
   void expire(Instant now);
-  /// Nothing is exchanged with a refused peer until it greets with a version that fits.
+  /// A refused peer stays a member, and exchanges probes, leases, keys and observed state, so that
+  /// neither side starts what the other runs. It gets no document and no API stream.
   [[nodiscard]] bool refuses(const NodeId& peer) const { return !refusal(peer).empty(); }
   /// The cause and the fix; empty if the peer is not refused.
   [[nodiscard]] std::string refusal(const NodeId& peer) const;
+  /// Each refusal, by the name of the peer.
+  [[nodiscard]] std::map<std::string, std::string> refusals() const;
 
   /// A sync skipped a record. `key` names it if it is a document of a newer format, else is empty.
   void skipped(const std::string& key);
@@ -68,6 +76,7 @@ class Compatibility {
     Instant at;
   };
   [[nodiscard]] Features in_use_and_supported() const;
+  [[nodiscard]] std::string name_of(const NodeId& peer) const;
 
   Capabilities own_;
   const Catalog* catalog_;

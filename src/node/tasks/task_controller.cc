@@ -31,6 +31,12 @@ void TaskController::reconcile(Now now) {
   add_takeovers(situation, now);
   situation.unreadable = ctx_.store.compatibility().unreadable_services();
   for (const auto& controller : ctx_.controllers) controller->amend(situation);
+  // A refused peer may not stop its task for one that starts here.
+  for (auto& [slot, facts] : situation.slots)
+    for (const TaskIndex::Entry& other : situation.tasks->of(slot))
+      if (present(*other.record) && !work_.hidden(other.record->node) &&
+          ctx_.store.compatibility().refuses(other.record->node))
+        facts.move_to = {};
   make_way(situation, now.mono);
   name_moves(situation, now);
   ReconcileEffects effects;
