@@ -1,5 +1,6 @@
 #include "setup/cluster_calls.h"
 
+#include <sqlite3.h>
 #include <sys/socket.h>
 #include <sys/time.h>
 
@@ -16,6 +17,7 @@
 #include "io/resolver.h"
 #include "node/peers/cluster_history.h"
 #include "node/peers/frames.h"
+#include "node/store/compatibility.h"
 
 namespace kith::setup {
 namespace {
@@ -149,6 +151,25 @@ void put_seed_first(size_t index, Config& config) {
   join.erase(std::remove_if(join.begin() + 1, after, is_own), after);
 }
 
+/// Read-only, so that a refused upgrade leaves the database as the older agent wrote it.
+std::vector<std::string> remembered_addresses(const std::string& data_dir) {
+  std::vector<std::string> out;
+  const auto add = [](void* to, int, char** row, char**) {
+    const auto rumor = decode_rumor(from_hex(row[0]).value_or(Bytes{}));
+    if (const auto* alive = rumor ? std::get_if<MemberRumor>(&*rumor) : nullptr)
+      static_cast<std::vector<std::string>*>(to)->push_back(alive->address.text());
+    return 0;
+  };
+  const std::string query =
+      "SELECT lower(hex(value)) FROM meta WHERE key LIKE '" + std::string(kAliveMeta) + "%'";
+  sqlite3* database = nullptr;
+  if (sqlite3_open_v2((data_dir + "/state.db").c_str(), &database, SQLITE_OPEN_READONLY, nullptr) ==
+      SQLITE_OK)
+    sqlite3_exec(database, query.c_str(), add, &out, nullptr);
+  sqlite3_close(database);
+  return out;
+}
+
 }  // namespace
 
 Result<std::string> reach_cluster(Config& config) {
@@ -224,6 +245,23 @@ bool shares_history(const Config& config, const Identity& identity,
     return frames && one_cluster(mine, decode_introduction(ByteView(frames->front()).subspan(1)),
                                  ClusterKey{config.key}.id());
   });
+}
+
+std::set<std::string> outdated_hosts(const Config& config) {
+  std::vector<std::string> addresses = remembered_addresses(config.data_dir);
+  addresses.insert(addresses.end(), config.join.begin(), config.join.end());
+  const Identity self = Identity::generate();
+  std::set<std::string> asked;
+  std::set<std::string> out;
+  for (const std::string& address : addresses) {
+    const auto host = parse_host_port(address, config.gossip.port);
+    if (!host || !asked.insert(host->text()).second) continue;
+    const auto frames = first_frames(*host, channel_to(config, self));
+    const auto said =
+        frames ? decode_greeting(ByteView(frames->front()).subspan(1)) : fail(frames.error());
+    if (said && older_than_floor(said->capabilities)) out.insert(said->name);
+  }
+  return out;
 }
 
 }  // namespace kith::setup

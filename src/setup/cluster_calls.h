@@ -2,6 +2,7 @@
 
 // What a host asks of a cluster before its agent runs. These calls block.
 
+#include <set>
 #include <string>
 #include <vector>
 
@@ -23,5 +24,8 @@ namespace kith::setup {
 /// before 0.5.0 do not tell.
 [[nodiscard]] bool shares_history(const Config& config, const Identity& identity,
                                   const std::vector<ClusterKey>& keys);
+/// The names of the hosts that answer with a kith older than kOldestPeer, among those in `join` and
+/// the members that data_dir remembers.
+[[nodiscard]] std::set<std::string> outdated_hosts(const Config& config);
 
 }  // namespace kith::setup

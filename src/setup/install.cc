@@ -16,9 +16,11 @@
 
 #include "agent/address_watch.h"
 #include "agent/identity_file.h"
-#include "base/json_path.h"
+#include "base/json.h"
+#include "base/listed.h"
 #include "cli/client.h"
 #include "cli/terminal.h"
+#include "node/store/compatibility.h"
 #include "overlay/wireguard/mesh_device.h"
 #include "protected_host/gate_script.h"
 #include "setup/cluster_calls.h"
@@ -119,12 +121,6 @@ struct Plan {
   [[nodiscard]] bool was_running() const { return before.active || before.starting; }
 };
 
-std::array<unsigned, 3> version_in(const std::string& text) {
-  std::array<unsigned, 3> parts{};
-  (void)std::sscanf(text.c_str(), "kith %u.%u.%u", parts.data(), &parts[1], &parts[2]);
-  return parts;
-}
-
 Status choose_prefix(const InstallOptions& options, Plan& plan) {
   plan.package = packaged_program().value_or("");
   if (std::error_code ignored;
@@ -150,7 +146,8 @@ Status choose_prefix(const InstallOptions& options, Plan& plan) {
 Status check_installed(const InstallOptions& options, Plan& plan) {
   const std::string program = plan.old_layout.program();
   const std::string installed = output_of({program, "--version"}).value_or("");
-  if (!options.force && version_in(installed) > version_in("kith " KITH_VERSION))
+  if (!options.force && installed.starts_with("kith ") &&
+      strverscmp(installed.c_str(), "kith " KITH_VERSION) > 0)
     return fail(program + " is " + installed +
                 ", which is newer than this " KITH_VERSION "; add --force to downgrade");
   for (const ServiceFile& unit : plan.layout.units()) {
@@ -210,6 +207,32 @@ Status check_same_cluster(Plan& plan) {
               (plan.invited ? kJoinEmpty : "move the folder away"));
 }
 
+/// packaging/debian/preinst has the same refusal.
+Status check_floor(const Plan& plan) {
+  std::set<std::string> outdated;
+  const auto nodes = ask_list(AgentClient(plan.config.api.socket), "/kith/v1/nodes");
+  for (const Json& node : nodes.value_or(Json())) {
+    const std::string state = text_at(node, "state");
+    const std::string version = text_at(node, "version");
+    if (state != "dead" && state != "left" && !version.empty() &&
+        strverscmp(version.c_str(), kOldestPeer) < 0)
+      outdated.insert(text_at(node, "name") + " (" + version + ")");
+  }
+  if (!nodes || plan.invited) {
+    Config cluster = plan.invited ? plan.invited->shared : plan.config;
+    cluster.data_dir = plan.config.data_dir;
+    if (const auto key = stored_key(cluster.data_dir); key && !plan.invited)
+      cluster.key = key->secret;
+    outdated.merge(outdated_hosts(cluster));
+  }
+  if (outdated.empty()) return {};
+  return fail(std::string("kith " KITH_VERSION " cannot run beside a kith older than ") +
+              kOldestPeer + ", which runs on " + listed({outdated.begin(), outdated.end()}) +
+              ". Without an outage: first install " + kOldestPeer +
+              " on one host at a time. Or, with an outage: run `systemctl stop kith` on every such "
+              "host, standbys first, and then install this version in the reverse order");
+}
+
 Status make_plan(const InstallOptions& options, Plan& plan) {
   if (Status chosen = choose_prefix(options, plan); !chosen) return chosen;
   if (Status checked = check_installed(options, plan); !checked) return checked;
@@ -223,6 +246,7 @@ Status make_plan(const InstallOptions& options, Plan& plan) {
     return done;
   plan.resets = options.reset;
   if (Status checked = check_same_cluster(plan); !checked) return checked;
+  if (Status checked = check_floor(plan); !checked) return checked;
   plan.had_folder = is_accessible(plan.config.data_dir);
   const auto files = node_files(plan.config.data_dir);
   plan.had_data = plan.had_folder && (!files || !files->empty());
