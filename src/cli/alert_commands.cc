@@ -10,9 +10,10 @@
 
 #include "alerts/outcome.h"
 #include "alerts/receiver.h"
-#include "base/json_path.h"
+#include "base/json.h"
 #include "base/listed.h"
 #include "base/size_text.h"
+#include "cli/report.h"
 #include "cli/table.h"
 #include "cli/terminal.h"
 #include "io/http.h"
@@ -22,13 +23,6 @@ namespace kith {
 namespace {
 
 constexpr const char* kAlertsRoute = "/kith/v1/alerts";
-
-int report_alerts_error(const Error& error) {
-  print_err("kith: %s\n", unknown_route(error)
-                              ? "the running agent is too old to send alerts; restart it"
-                              : error.message.c_str());
-  return 1;
-}
 
 Result<std::string> ask_receiver(const AgentClient& agent, const char* method,
                                  const std::string& name, const std::string& rest = {},
@@ -52,7 +46,7 @@ Result<std::string> read_receiver_address(const std::string& path) {
   const int error = std::ferror(file) != 0 ? errno : 0;
   if (file != stdin) std::fclose(file);
   if (error != 0) return fail(path + ": " + std::strerror(error));
-  return alerts::address_in_file(std::move(text));
+  return alerts::address_in_file(text);
 }
 
 /// The names of a receiver's hosts that are in this state.
@@ -83,7 +77,7 @@ Result<Json> await_host_tests(const AgentClient& agent, const std::string& name)
 
 int report_host_tests(const AgentClient& agent, const std::string& name) {
   const auto receiver = await_host_tests(agent, name);
-  if (!receiver) return report_alerts_error(receiver.error());
+  if (!receiver) return fail_with(receiver.error());
   if (field(*receiver, {"hosts"}).size() < 2) return 0;
   for (const auto& [state, label] : {std::pair{"delivered", "Delivered from"},
                                      {"connected", "Only the connection was tested from"},
@@ -120,7 +114,7 @@ std::string receiver_state_text(const Json& receiver) {
 /// An empty `node` is this host. Prints a failure.
 bool send_test_from(const AgentClient& agent, const std::string& name, const std::string& node) {
   const auto sent = ask_receiver(agent, "POST", name, "/test?node=" + percent_encode(node));
-  if (!sent) report_alerts_error(sent.error());
+  if (!sent) fail_with(sent.error());
   return sent.has_value();
 }
 
@@ -147,18 +141,18 @@ bool test_from_all_hosts(const AgentClient& agent, const Json& receiver) {
 
 int add_receiver(const AgentClient& agent, const ReceiverOptions& options) {
   if (const Status valid = alerts::check_receiver_name(options.name); !valid)
-    return report_alerts_error(valid.error());
+    return fail_with(valid.error());
   const auto address = read_receiver_address(options.file);
-  if (!address) return report_alerts_error(address.error());
+  if (!address) return fail_with(address.error());
   const Json setting = {{"format", options.heartbeat ? "heartbeat" : options.format},
                         {"address", *address},
                         {"delay", options.delay},
                         {"every", options.every}};
   const auto receiver = alerts::parse_receiver(options.name, dump(setting));
-  if (!receiver) return report_alerts_error(receiver.error());
+  if (!receiver) return fail_with(receiver.error());
   const auto added = ask_receiver(agent, "PUT", options.name, options.no_test ? "?test=0" : "",
                                   to_setting(*receiver));
-  if (!added) return report_alerts_error(added.error());
+  if (!added) return fail_with(added.error());
   print_out("Saved %s. %s\n", options.name.c_str(),
             options.no_test     ? "Check it with `kith alerts test`."
             : options.heartbeat ? "It has accepted the first heartbeat."
@@ -169,7 +163,7 @@ int add_receiver(const AgentClient& agent, const ReceiverOptions& options) {
 
 int list_receivers(const AgentClient& agent, Format format) {
   const auto receivers = ask_list(agent, kAlertsRoute);
-  if (!receivers) return report_alerts_error(receivers.error());
+  if (!receivers) return fail_with(receivers.error());
   if (format == Format::kJson) {
     print_out("%s\n", receivers->dump(2).c_str());
     return 0;
@@ -192,18 +186,18 @@ int remove_receivers(const AgentClient& agent, const std::vector<std::string>& n
     if (const auto removed = ask_receiver(agent, "DELETE", name))
       print_out("%s\n", name.c_str());
     else
-      status = report_alerts_error(removed.error());
+      status = fail_with(removed.error());
   return status;
 }
 
 int test_receivers(const AgentClient& agent, std::vector<std::string> names,
                    const std::string& node) {
   const auto receivers = ask_list(agent, kAlertsRoute);
-  if (!receivers) return report_alerts_error(receivers.error());
+  if (!receivers) return fail_with(receivers.error());
   if (names.empty())
     for (const Json& one : *receivers) names.push_back(text(one, "name"));
   if (names.empty())
-    return report_alerts_error(
+    return fail_with(
         {ErrorCode::kNotFound, "there is no receiver. To add one, see `kith alerts add --help`"});
   int status = 0;
   for (const std::string& name : names) {

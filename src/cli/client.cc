@@ -7,6 +7,7 @@
 #include <csignal>
 #include <cstdio>
 #include <cstdlib>
+#include <cstring>
 #include <fstream>
 #include <optional>
 
@@ -19,22 +20,8 @@ constexpr const char* kDefaultSocket = "/run/kith/docker.sock";
 /// In the default data_dir. The agent of a removed or copied host leaves its reason there, and
 /// exits.
 constexpr std::array kReasonFiles = {"/var/lib/kith/removed", "/var/lib/kith/copy"};
-constexpr std::string_view kUnknownRoute = "the server at this socket does not know this command";
+constexpr const char* kStatusRoute = "/kith/v1/status";
 constexpr size_t kMaxLine = 1u << 20;
-
-Error refusal(int status, const std::string& body) {
-  const auto json = parse_json(body);
-  const std::string message = json ? text_of(member(*json, "message")) : std::string();
-  if (message == "page not found")  // Docker's answer, or that of an agent of another version
-    return {ErrorCode::kRefused,
-            std::string(kUnknownRoute) +
-                ". It may be an older agent, or Docker itself. kith's socket is " +
-                std::string(kDefaultSocket) + "; name it with --socket"};
-  return {status == 404   ? ErrorCode::kNotFound
-          : status == 409 ? ErrorCode::kConflict
-                          : ErrorCode::kFailed,
-          message.empty() ? "the agent answered with status " + std::to_string(status) : message};
-}
 
 HttpRequest request_to(const std::string& method, const std::string& target) {
   HttpRequest out;
@@ -48,6 +35,14 @@ HttpRequest request_to(const std::string& method, const std::string& target) {
 
 bool unknown_route(const Error& error) {
   return error.code == ErrorCode::kRefused;
+}
+
+std::string version_mismatch(const std::string& of_agent) {
+  const int order = strverscmp(of_agent.c_str(), KITH_VERSION);
+  if (order == 0) return {};
+  return "this command is kith " KITH_VERSION ", but this host's agent is kith " + of_agent +
+         (order < 0 ? ". To upgrade the agent, run `kith install` with this program"
+                    : ". Run the agent's own program, which `systemctl cat kith` names");
 }
 
 Result<Json> ask_json(const AgentClient& agent, const std::string& target) {
@@ -70,6 +65,29 @@ std::string socket_path(const std::string& option) {
   constexpr std::string_view kScheme = "unix://";  // as DOCKER_HOST has it
   if (path.starts_with(kScheme)) path.erase(0, kScheme.size());
   return path.empty() ? kDefaultSocket : path;
+}
+
+Error AgentClient::refusal(const std::string& target, int status, const std::string& body) const {
+  const auto json = parse_json(body);
+  const std::string message = json ? text_of(member(*json, "message")) : std::string();
+  if (message != "page not found")
+    return {status == 404   ? ErrorCode::kNotFound
+            : status == 409 ? ErrorCode::kConflict
+                            : ErrorCode::kFailed,
+            message.empty() ? "the agent answered with status " + std::to_string(status) : message};
+  const auto agent = target == kStatusRoute ? fail(message) : ask_json(*this, kStatusRoute);
+  if (!agent)
+    return {ErrorCode::kRefused,
+            "the server at " + socket_ +
+                " is no kith agent, and may be Docker itself. kith's socket is " + kDefaultSocket +
+                "; name it with --socket"};
+  const std::string mismatch = version_mismatch(text_at(*agent, "version"));
+  return {ErrorCode::kRefused, mismatch.empty()
+                                   ? "this host's agent is another build of kith " KITH_VERSION
+                                     ", which lacks " +
+                                         target.substr(0, target.find('?')) +
+                                         ". To replace it, run `kith install` with this program"
+                                   : mismatch};
 }
 
 Error AgentClient::explain(const Error& error) const {
@@ -107,7 +125,7 @@ Result<std::string> AgentClient::ask(const std::string& method, const std::strin
     return fail(ErrorCode::kUnavailable, "the agent at " + socket_ + " does not answer");
   if (!*answer) return fail(explain(answer->error()));
   const HttpResponse& response = **answer;
-  if (response.status / 100 != 2) return fail(refusal(response.status, response.body));
+  if (response.status / 100 != 2) return fail(refusal(target, response.status, response.body));
   return response.body;
 }
 
@@ -138,7 +156,7 @@ Status AgentClient::read(const std::string& target, const std::function<void(Byt
     std::_Exit(128 + SIGPIPE);  // as of `kith logs -f | head`
   }
   if (!*ended && status == 0) return fail(explain(ended->error()));
-  if (status != 200) return fail(refusal(status, refusal_body));
+  if (status != 200) return fail(refusal(target, status, refusal_body));
   if (!*ended) return fail("the agent at " + socket_ + " went away");
   return {};
 }
@@ -173,7 +191,7 @@ Result<AgentClient::Held> AgentClient::hold(const std::string& target, std::stri
   (void)own.loop.run_until([&] { return own.ended || has_line(); }, kPatience);
   out.line = own.received;
   if (has_line()) return out;
-  if (own.status != 0 && own.status != 200) return fail(refusal(own.status, own.received));
+  if (own.status != 0 && own.status != 200) return fail(refusal(target, own.status, own.received));
   if (own.ended && !*own.ended) return fail(explain(own.ended->error()));
   return fail(ErrorCode::kUnavailable, "the agent at " + socket_ + " does not answer");
 }

@@ -44,6 +44,7 @@ class AgentClient {
 
  private:
   [[nodiscard]] Error explain(const Error& error) const;
+  [[nodiscard]] Error refusal(const std::string& target, int status, const std::string& body) const;
   std::string socket_;
 };
 
@@ -52,8 +53,10 @@ class AgentClient {
 [[nodiscard]] inline bool refused(const Error& error) {
   return error.code != ErrorCode::kUnavailable && error.code != ErrorCode::kTooLarge;
 }
-/// Whether `ask` failed because the agent is older than the route.
+/// Whether `ask` failed because the agent lacks the route. Only commands that diagnose go on then.
 [[nodiscard]] bool unknown_route(const Error& error);
+/// Names this command's version and the agent's, and what to run. Empty if they are equal.
+[[nodiscard]] std::string version_mismatch(const std::string& of_agent);
 
 /// The answer to a GET, as JSON: trusted, and maybe longer than what is let in from outside.
 [[nodiscard]] Result<Json> ask_json(const AgentClient& agent, const std::string& target);

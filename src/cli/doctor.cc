@@ -12,7 +12,6 @@
 
 #include "api/health/disk_use.h"
 #include "base/json.h"
-#include "base/json_path.h"
 #include "base/listed.h"
 #include "base/size_text.h"
 #include "base/time_text.h"
@@ -293,11 +292,8 @@ void check_versions(const Json& status, const Json& nodes, std::vector<Check>& o
                    "the hosts run different versions of kith (" + versions +
                        "). Newer features are refused until you upgrade the older hosts",
                    true});
-  if (text(status, "version") != KITH_VERSION)
-    out.push_back({"version", true,
-                   "this command is kith " KITH_VERSION ", but this host's agent is " +
-                       text(status, "version") + ". After an upgrade, run `systemctl restart kith`",
-                   true});
+  if (const std::string mismatch = version_mismatch(text(status, "version")); !mismatch.empty())
+    out.push_back({"version", true, mismatch, true});
 }
 
 /// False: a disk is full or nearly so.

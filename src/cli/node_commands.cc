@@ -6,7 +6,7 @@
 #include <iostream>
 #include <thread>
 
-#include "base/json_path.h"
+#include "base/json.h"
 #include "base/listed.h"
 #include "cli/commands.h"
 #include "cli/report.h"
@@ -22,13 +22,6 @@ constexpr const char* kBannedRunsOn =
     "A banned host is not told: if it starts, it runs the services on its old data. Keep it off, "
     "or "
     "uninstall kith there.\n";
-
-/// Empty from an agent before 0.4.0.
-Result<Json> ask_removed_nodes(const AgentClient& agent) {
-  auto removed = ask_list(agent, "/kith/v1/removed-nodes");
-  if (!removed && unknown_route(removed.error())) return Json::array();
-  return removed;
-}
 
 Status delete_node(const AgentClient& agent, const std::string& name, const char* query) {
   auto answer = agent.ask("DELETE", "/nodes/" + percent_encode(name) + query);
@@ -137,13 +130,13 @@ Status check_not_cut_off(const AgentClient& agent) {
 
 /// Whether it was also banned.
 Result<bool> remove_one_node(const AgentClient& agent, const std::string& name, bool force) {
-  const auto before = ask_removed_nodes(agent);
+  const auto before = ask_list(agent, "/kith/v1/removed-nodes");
   if (!before) return fail(before.error());
   const Status done = force ? ban_node(agent, name, *before) : delete_node(agent, name, "");
   if (!done) return fail(done.error());
   print(name + "\n");
   if (force) return true;
-  const auto after = ask_removed_nodes(agent);
+  const auto after = ask_list(agent, "/kith/v1/removed-nodes");
   if (!after) return fail(after.error());
   for (const Json& node : *after) {
     const std::string id = text_at(node, "id");

@@ -1,7 +1,7 @@
 #include "cli/report.h"
 
 #include "base/escape.h"
-#include "base/json_path.h"
+#include "base/json.h"
 #include "base/size_text.h"
 #include "base/time_text.h"
 #include "cli/table.h"
@@ -77,20 +77,7 @@ std::vector<std::string> strings_in(const Json& list) {
 }
 
 Result<Json> ask_health(const AgentClient& agent, bool survival) {
-  auto health = ask_list(agent, survival ? "/kith/v1/health" : "/kith/v1/health?survival=0");
-  if (health || !unknown_route(health.error())) return health;
-  auto services = ask_list(agent, "/kith/v1/services");
-  if (!services) return services;
-  for (Json& service : *services) {
-    const auto running = service.value("running", 0U);
-    const bool job = text_at(service, "mode").ends_with("job");
-    const bool lacking = !job && running < service.value("desired", 0U);
-    service["state"] = lacking        ? (running == 0 ? "down" : "degraded")
-                       : running == 0 ? "stopped"
-                                      : "up";
-    if (lacking) service["reason"] = "See `kith service ps " + text_at(service, "name") + "`.";
-  }
-  return services;
+  return ask_list(agent, survival ? "/kith/v1/health" : "/kith/v1/health?survival=0");
 }
 
 bool has_problem(const Json& service) {

@@ -34,7 +34,7 @@ void add_sentence(std::string& to, const std::string& sentence);
 /// Of a JSON list of strings.
 [[nodiscard]] std::vector<std::string> strings_in(const Json& list);
 
-/// GET /kith/v1/health. An agent of 0.1.0 lacks that route, so its replica counts stand in.
+/// GET /kith/v1/health.
 [[nodiscard]] Result<Json> ask_health(const AgentClient& agent, bool survival);
 /// Of one element of that list: it is down or degraded.
 [[nodiscard]] bool has_problem(const Json& service);

@@ -5,7 +5,7 @@
 #include <string_view>
 #include <utility>
 
-#include "base/json_path.h"
+#include "base/json.h"
 #include "base/listed.h"
 #include "base/size_text.h"
 #include "base/time_text.h"
@@ -309,6 +309,8 @@ void print_internals(const Json& status) {
 int show_status(const AgentClient& agent, bool verbose, Format format) {
   auto status = ask_json(agent, "/kith/v1/status");
   if (!status) return fail_with(status.error());
+  if (const std::string mismatch = version_mismatch(text_at(*status, "version")); !mismatch.empty())
+    (*status)["warnings"].push_back(mismatch);
   auto services = ask_health(agent, true);
   if (!services) return fail_with(services.error());
   const Json outside = ask_outside_writers(agent, kQuickSurvey).value_or(Json());

@@ -3,6 +3,7 @@
 #include "base/json.h"
 #include "base/time_text.h"
 #include "cli/private_output.h"
+#include "cli/report.h"
 #include "cli/seconds_text.h"
 #include "cli/table.h"
 #include "cli/terminal.h"
@@ -10,13 +11,6 @@
 
 namespace kith {
 namespace {
-
-int report_ui_error(const Error& error) {
-  print_err("kith: %s\n", unknown_route(error)
-                              ? "the running agent is too old to have a dashboard; restart it"
-                              : error.message.c_str());
-  return 1;
-}
 
 Result<uint64_t> login_seconds(const std::string& text) {
   const uint64_t seconds = seconds_in(text);
@@ -30,20 +24,19 @@ int print_login_link(const AgentClient& agent, const UiOptions& options) {
   std::string url = options.url;
   if (!url.empty() && ((!url.starts_with("http://") && !url.starts_with("https://")) ||
                        url.find_first_of("#? ") != url.npos))
-    return report_ui_error(
-        {ErrorCode::kInvalid,
-         "--url: '" + url + "' is not an address like https://kith.example.org"});
+    return fail_with({ErrorCode::kInvalid,
+                      "--url: '" + url + "' is not an address like https://kith.example.org"});
   std::string target = "/kith/v1/ui/links";
   if (!options.expires.empty()) {
     const auto seconds = login_seconds(options.expires);
-    if (!seconds) return report_ui_error(seconds.error());
+    if (!seconds) return fail_with(seconds.error());
     target += "?seconds=" + std::to_string(*seconds);
   }
-  if (const Status hidden = make_output_private(); !hidden) return report_ui_error(hidden.error());
+  if (const Status hidden = make_output_private(); !hidden) return fail_with(hidden.error());
   const auto answer = agent.ask("POST", target);
-  if (!answer) return report_ui_error(answer.error());
+  if (!answer) return fail_with(answer.error());
   const auto link = parse_json(*answer);
-  if (!link) return report_ui_error(link.error());
+  if (!link) return fail_with(link.error());
 
   const std::string address = text_of(member(*link, "address"));
   if (url.empty()) url = "http://" + address;
@@ -64,7 +57,7 @@ int print_login_link(const AgentClient& agent, const UiOptions& options) {
 
 int list_logins(const AgentClient& agent, Format format) {
   const auto logins = ask_list(agent, "/kith/v1/ui/logins");
-  if (!logins) return report_ui_error(logins.error());
+  if (!logins) return fail_with(logins.error());
   if (format == Format::kJson) {
     print_out("%s\n", logins->dump(2).c_str());
     return 0;
@@ -81,19 +74,18 @@ int list_logins(const AgentClient& agent, Format format) {
 int revoke_logins(const AgentClient& agent, const std::vector<std::string>& ids, bool all) {
   if (all) {
     const auto answer = agent.ask("DELETE", "/kith/v1/ui/logins");
-    if (!answer) return report_ui_error(answer.error());
+    if (!answer) return fail_with(answer.error());
     print_out("%s\n", "Revoked all logins and links of this host. Other hosts keep their own.");
     return 0;
   }
-  if (ids.empty())
-    return report_ui_error({ErrorCode::kInvalid, "name a login from `kith ui ls`, or add --all"});
+  if (ids.empty()) return fail_with("name a login from `kith ui ls`, or add --all");
   int status = 0;
   for (const std::string& id : ids) {
     const auto answer = agent.ask("DELETE", "/kith/v1/ui/logins/" + percent_encode(id));
     if (answer)
       print_out("%s\n", id.c_str());
     else
-      status = report_ui_error(answer.error());
+      status = fail_with(answer.error());
   }
   return status;
 }

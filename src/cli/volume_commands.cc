@@ -9,7 +9,7 @@
 
 #include "api/storage/volume_list.h"
 #include "base/escape.h"
-#include "base/json_path.h"
+#include "base/json.h"
 #include "base/listed.h"
 #include "base/size_text.h"
 #include "base/suggest.h"
@@ -133,12 +133,9 @@ std::string purpose_of(const AgentClient& agent, const Json& use) {
 /// Kept copies, saved images and restic's cache are among the volumes.
 void print_work_space(const AgentClient& agent) {
   const auto answer = ask_json(agent, "/kith/v1/snapshots/work-space");
-  if (!answer) {
-    if (!unknown_route(answer.error()))
-      print_err("warning: kith's working files are not shown: %s\n",
-                answer.error().message.c_str());
-    return;
-  }
+  if (!answer)
+    return print_err("warning: kith's working files are not shown: %s\n",
+                     answer.error().message.c_str());
   for (const Json& host : field(*answer, {"unchecked"}))
     print_err("warning: kith's working files on %s are not shown: %s\n",
               text_at(host, "node").c_str(), text_at(host, "why").c_str());

@@ -9,7 +9,7 @@
 
 #include "agent/address_watch.h"
 #include "agent/copier_link.h"
-#include "base/json_path.h"
+#include "base/json.h"
 #include "cli/client.h"
 #include "cli/private_output.h"
 #include "cli/projects/project.h"
@@ -75,8 +75,6 @@ Result<std::string> single_use_invitation(const Config& config, const Json& node
                                dump({{"token", once.token.base64()},
                                      {"text", write_invitation(config)},
                                      {"seconds", seconds}}));
-  if (!answer && unknown_route(answer.error()))
-    return fail("the running agent is too old for this command; upgrade it with `kith install`");
   const auto issued = answer ? parse_json(*answer) : fail(answer.error());
   if (!issued) return fail(issued.error());
   const auto issuer = NodeId::from_hex(text_at(*issued, "issuer"));

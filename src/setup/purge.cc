@@ -69,8 +69,6 @@ Status Purge::ask_other_hosts() {
   if (config_.engine.docker_socket.empty()) return {};
   const auto body = AgentClient(config_.api.socket)
                         .ask("GET", "/kith/v1/storage/elsewhere", {}, AgentClient::kForEver);
-  if (!body && unknown_route(body.error()))
-    return fail("the running agent is too old for --purge. Upgrade it with `kith install`");
   auto found = body ? elsewhere_from_json(*body) : fail(body.error());
   if (!found) return fail(found.error());
   elsewhere_ = std::move(*found);

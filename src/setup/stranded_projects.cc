@@ -3,7 +3,7 @@
 #include <string>
 #include <vector>
 
-#include "base/json_path.h"
+#include "base/json.h"
 #include "cli/projects/move_stack.h"
 #include "cli/report.h"
 
@@ -73,8 +73,8 @@ Status check_strands_no_project(const AgentClient& agent) {
   auto projects = ask_list(agent, "/kith/v1/projects");
   if (!projects) return fail(projects.error());
   const auto hosts = ask_list(agent, "/kith/v1/hosts");
-  if (!hosts && !unknown_route(hosts.error())) return fail(hosts.error());
-  for (const Json& host : hosts.value_or(Json())) projects->push_back(host);
+  if (!hosts) return fail(hosts.error());
+  for (const Json& host : *hosts) projects->push_back(host);
   const auto nodes = ask_list(agent, "/kith/v1/nodes");
   if (!nodes) return fail(nodes.error());
   std::string lines;

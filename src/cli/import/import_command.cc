@@ -9,7 +9,7 @@
 #include <utility>
 
 #include "api/native/check_api.h"
-#include "base/json_path.h"
+#include "base/json.h"
 #include "base/listed.h"
 #include "cli/import/kept_volumes.h"
 #include "cli/import/swarm_marks.h"
@@ -724,7 +724,7 @@ int kith::import_swarm(const AgentClient& agent, const ImportChoice& choice) {
   const auto host = ask_json(agent, "/kith/v1/nodes/" + text_at(*status, "node_id") + "/host");
   if (!host) return fail_with(host.error());
   if (!host->contains("docker_socket"))
-    return fail_with("this host's agent is too old for that. Upgrade it with `kith install`");
+    return fail_with(version_mismatch(text_at(*status, "version")));
   const std::string socket = text_at(*host, "docker_socket");
   if (socket.empty())
     return fail_with("this host is a witness. Run the command on a Swarm manager");

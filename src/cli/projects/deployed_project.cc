@@ -5,7 +5,7 @@
 #include <utility>
 
 #include "api/port_ranges.h"
-#include "base/json_path.h"
+#include "base/json.h"
 #include "base/listed.h"
 #include "cli/host_view.h"
 #include "cli/projects/host_commands.h"
@@ -133,7 +133,7 @@ Status keep_image(const AgentClient& agent, const DeployedService& service, Json
   const auto answer =
       agent.ask("POST", "/kith/v1/images/resolve?registry=0&image=" + percent_encode(image) +
                             "&service=" + service.id);
-  if (!answer) return unknown_route(answer.error()) ? Status{} : fail(answer.error());
+  if (!answer) return fail(answer.error());
   const Json resolved = Json::parse(*answer, nullptr, false);
   if (const Json& pin = field(resolved, {"before"}); pin.is_object()) spec["KithImage"] = pin;
   return {};

@@ -10,7 +10,7 @@
 #include <thread>
 #include <utility>
 
-#include "base/json_path.h"
+#include "base/json.h"
 #include "cli/move_progress.h"
 #include "cli/projects/host_commands.h"
 #include "cli/projects/project.h"
@@ -43,9 +43,6 @@ auto despite_late_news(Post post) {
   for (const Instant end = read_now().mono + kNewsArrives;;
        std::this_thread::sleep_for(std::chrono::milliseconds(200))) {
     auto answer = post();
-    if (!answer && unknown_route(answer.error()))
-      answer.error().message =
-          "this host's agent is too old for this command. Upgrade it with `kith install`";
     if (answer || answer.error().code != ErrorCode::kConflict || read_now().mono >= end)
       return answer;
   }

@@ -19,7 +19,7 @@ namespace kith {
                                                      const std::string& project);
 /// Asks its owner, because this host may not have heard of the end yet. False without an answer.
 [[nodiscard]] bool has_ended(const AgentClient& agent, const Operation& operation);
-/// kConflict names the operation that this one would meet. An older agent knows of none.
+/// kConflict names the operation that this one would meet.
 [[nodiscard]] Status check_overlap(const AgentClient& agent, const Operation& operation);
 /// Repeats `heard` until it is true, but only for as long as a change takes to reach this host.
 void await_late_news(const std::function<bool()>& heard);

@@ -3,7 +3,7 @@
 #include <algorithm>
 #include <utility>
 
-#include "base/json_path.h"
+#include "base/json.h"
 #include "base/size_text.h"
 #include "cli/image_platforms.h"
 #include "cli/registry_login.h"
@@ -65,9 +65,8 @@ Result<Json> StackImages::ask(const std::string& image, const Change& change) {
   const auto body =
       agent_.ask("POST", target + registry, {}, AgentClient::kPatience, login ? *login : "");
   if (!body) {
-    // An agent of 0.1.0 has no such route. A bad name is reported by the check of the whole stack.
-    const std::string& why = body.error().message;
-    if (unknown_route(body.error()) || why.ends_with("repository/tag")) return Json();
+    // A bad name is reported by the check of the whole stack.
+    if (body.error().message.ends_with("repository/tag")) return Json();
     return fail(body.error());
   }
   const Json& answer = asked_[target] = parse_json(*body).value_or(Json());

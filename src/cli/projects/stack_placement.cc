@@ -2,9 +2,10 @@
 
 #include <algorithm>
 
-#include "base/json_path.h"
+#include "base/json.h"
 #include "base/listed.h"
 #include "base/move_commands.h"
+#include "base/path_pattern.h"
 #include "cli/report.h"
 #include "cli/table.h"
 #include "state/protection.h"
@@ -51,14 +52,6 @@ Json without_new_networks(Json spec, const StackPlan& plan) {
       kept.push_back(network);
   spec["TaskTemplate"]["Networks"] = std::move(kept);
   return spec;
-}
-
-std::vector<std::string> too_old(const StackPlan& plan) {
-  for (const Change& change : plan.changes)
-    if (change.kind == ChangeKind::kCreate &&
-        !field(change.body, {"TaskTemplate", "ContainerSpec", "Mounts"}).empty())
-      return {"this host's agent is too old to look for existing data; upgrade it"};
-  return {};
 }
 
 class PlacementReader {
@@ -218,7 +211,6 @@ Result<StackPlacement> place_stack(const AgentClient& agent, const compose::Stac
                                    const std::map<std::string, std::string>& replaced) {
   const Json specs = draft_specs(plan);
   const auto body = agent.ask("POST", "/kith/v1/storage/plan", dump(specs));
-  if (!body && unknown_route(body.error())) return StackPlacement{{}, {}, too_old(plan)};
   if (!body) return fail(body.error());
   Json answer = Json::parse(*body, nullptr, false);
   if (field(answer, {"services"}).size() != specs.size() || !answer.contains("containers") ||

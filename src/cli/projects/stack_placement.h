@@ -11,7 +11,7 @@ namespace kith {
 
 /// Where a stack's services would run, as the agent works it out from every host's storage.
 struct StackPlacement {
-  std::string table;                ///< for people; empty if the agent is too old to say
+  std::string table;                ///< for people
   std::vector<std::string> faults;  ///< each with its file and line; nothing may be deployed
   std::vector<std::string> warnings;
 };

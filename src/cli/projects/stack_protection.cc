@@ -8,7 +8,7 @@
 #include <thread>
 
 #include "base/ipv4.h"
-#include "base/json_path.h"
+#include "base/json.h"
 #include "base/listed.h"
 #include "base/size_text.h"
 #include "cli/report.h"
@@ -139,9 +139,6 @@ Status StackProtection::ask_plan(const Json& specs, const Json& sizes) {
                                         {"setting", to_json(setting_)},
                                         {"specs", specs},
                                         {"sizes", sizes}}));
-  if (!answer && unknown_route(answer.error()))
-    return fail(
-        "this host's agent is too old to protect a project. Upgrade it with `kith install`");
   if (!answer) return fail(answer.error());
   plan_ = Json::parse(*answer, nullptr, false);
   return plan_.is_object() ? Status{} : fail("the agent's plan is not a JSON object");

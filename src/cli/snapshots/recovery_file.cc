@@ -6,7 +6,7 @@
 #include <array>
 #include <filesystem>
 
-#include "base/json_path.h"
+#include "base/json.h"
 #include "cli/private_output.h"
 #include "cli/report.h"
 #include "cli/snapshots/snapshot_env.h"
@@ -63,10 +63,7 @@ Result<Json> read_recovery_file(const std::string& path, std::string_view text) 
 
 Status write_recovery_file(const AgentClient& agent, const std::string& path) {
   const auto setting = ask_json(agent, "/kith/v1/snapshots/recovery");
-  if (!setting)
-    return unknown_route(setting.error())
-               ? fail("this host's agent is too old to write a recovery file. Run `kith install`")
-               : fail(setting.error());
+  if (!setting) return fail(setting.error());
   const bool has_token =
       text_at(field(*setting, {"files"}), "RCLONE_CONFIG").find("token") != std::string::npos;
   const std::string caveat =

@@ -4,7 +4,7 @@
 #include <filesystem>
 #include <random>
 
-#include "base/json_path.h"
+#include "base/json.h"
 #include "base/size_text.h"
 #include "base/suggest.h"
 #include "base/time_text.h"
@@ -116,9 +116,6 @@ std::string SnapshotCatalog::near_name(const std::string& project) const {
 
 Status SnapshotCatalog::read_state() {
   auto answer = ask_json(client.agent, "/kith/v1/restores");
-  if (!answer && unknown_route(answer.error()))
-    return fail(
-        "this host's agent is too old to restore a snapshot. Upgrade it with `kith install`");
   if (!answer) return fail(answer.error());
   state = std::move(*answer);
   client.reader = text_at(state, "reader");
