@@ -196,6 +196,7 @@ checks() {
   noted suite 'layers' python3 tests/layers.py
   noted suite 'format' check_format
   noted suite 'links' python3 tests/links.py
+  noted suite 'routes of the manual' python3 tests/routes.py
   noted suite 'web client: types, lint and tests' check_web_client
   noted suite 'test runners' python3 tests/test_runners.py
   noted suite 'test runners: parts and resuming' python3 tests/test_parts.py
