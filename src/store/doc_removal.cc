@@ -12,6 +12,8 @@ namespace kith {
 namespace {
 
 constexpr std::chrono::milliseconds kClockUnset = std::chrono::hours(24);
+/// Of Defect::kAbsenceDeletes, which forgets tombstones after this time.
+constexpr std::chrono::milliseconds kOldTombstoneAge = std::chrono::hours(30 * 24);
 
 /// Whether a store with the watermarks `own` holds back a document that it lacks, when `holder` has
 /// it. That host vouches for it if its watermarks show that it has seen as many removals.
@@ -130,8 +132,7 @@ bool DocStore::doubts(std::string_view key, const DocVersion& version, const Syn
   if (peer == nullptr) return true;
   // Only a mark of removal keeps a host out, since it would write its entry again.
   if (key == roster_key(peer->node)) return false;
-  return !peer->keeps_tombstones ||
-         in_doubt(key, version, watermarks_, peer->node, peer->watermarks);
+  return in_doubt(key, version, watermarks_, peer->node, peer->watermarks);
 }
 
 bool DocStore::needs_a_sync(const Document& document) const {
@@ -141,9 +142,7 @@ bool DocStore::needs_a_sync(const Document& document) const {
 
 bool DocStore::refuses(const SyncPeer& peer, std::string_view key,
                        const DocVersion& version) const {
-  if (peer.keeps_tombstones)
-    return in_doubt(key, version, peer.watermarks, config_.self, watermarks_);
-  return version.stamp <= peer.watermarks.latest() && service_of_rollout(key).empty();
+  return in_doubt(key, version, peer.watermarks, config_.self, watermarks_);
 }
 
 /// An honest watermark is the stamp of a past removal. A host without a clock cannot check that.
@@ -163,7 +162,7 @@ void DocStore::compared(const SyncPeer& peer, const std::vector<std::string>& re
     const Document* document = find(key);
     if (document == nullptr || !refuses(peer, key, document->version)) continue;
     const DocRefusal* before = refusal(key);
-    const bool open = peer.keeps_tombstones && (before == nullptr || before->open);
+    const bool open = before == nullptr || before->open;
     current[key] = {document->version, peer.node, open};
   }
   const bool agreed = current.empty();

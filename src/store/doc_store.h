@@ -25,8 +25,6 @@ namespace kith {
 
 constexpr size_t kMaxDocuments = 20'000;    ///< live ones
 constexpr size_t kMaxTombstones = 200'000;  ///< beyond it the oldest are forgotten
-/// After this time, agents before 0.5.0 forget a tombstone.
-constexpr std::chrono::milliseconds kOldTombstoneAge = std::chrono::hours(30 * 24);
 constexpr std::string_view kWatermarksMeta = "watermarks";
 constexpr std::string_view kDismissedMeta = "dismissed";
 constexpr size_t kMaxDismissed = 1024;                   ///< beyond it the oldest are forgotten
@@ -69,7 +67,7 @@ struct StoreBatch {
   std::vector<std::string> purged;    ///< delete; after `documents`
   std::vector<Conflict> conflicts;    ///< insert or replace, by id
   std::vector<uint64_t> settled;      ///< ids of conflicts to delete; after `conflicts`
-  std::optional<Stamp> horizon;       ///< the latest watermark, as agents before 0.5.0 read it
+  std::optional<Stamp> horizon;       ///< the latest watermark
   std::optional<Stamp> last_stamp;    ///< floor of the clock at the next start
   std::map<std::string, Bytes> meta;  ///< anything else; an empty value deletes the key
   [[nodiscard]] bool empty() const;
@@ -105,8 +103,6 @@ enum class MergeOutcome : uint8_t {
 struct SyncPeer {
   NodeId node;
   Watermarks watermarks = {};
-  /// False: its agent is older than 0.5.0, and takes the absence of an old document for a removal.
-  bool keeps_tombstones = false;
 };
 
 /// A peer lacks a live document and does not take it, because it may have removed it long ago.

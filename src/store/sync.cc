@@ -178,13 +178,6 @@ void SyncSession::send_keys(SyncFrame type, const std::vector<std::string>& keys
   append(control_, writer.finish());
 }
 
-/// An older agent would forget old tombstones at once, and would raise its horizon past them.
-Stamp SyncSession::removals_since() const {
-  if (peer_.store.keeps_tombstones) return alike_before_;
-  return std::max(Stamp{peer_.store.watermarks.latest().value + 1},
-                  Stamp::from_wall({docs_->last_stamp().wall().ms - kOldTombstoneAge.count()}));
-}
-
 void SyncSession::send_summaries() {
   FrameWriter writer(SyncFrame::kSummary);
   const auto entry = [&](uint32_t size, SummaryEntry kind, auto&& rest) {
@@ -199,16 +192,13 @@ void SyncSession::send_summaries() {
     differing.set(i, peer_.buckets[i] != docs_->buckets()[i]);
   entry(2, SummaryEntry::kBuckets,
         [&](wire::Packer& packer) { wire::pack_bytes(packer, to_bitmap(differing)); });
-  if (peer_.store.keeps_tombstones) {
+  if (!peer_.buckets.empty()) {
     entry(3, SummaryEntry::kRemovals, [&](wire::Packer& packer) {
       wire::pack_bytes(packer, docs_->watermarks().encode());
       packer.pack(alike_before_.value);
     });
   }
-  std::vector<DocStore::Listed> listed = docs_->versions(differing, removals_since());
-  // An older agent rejects a longer list. The live documents come first.
-  if (!peer_.store.keeps_tombstones && listed.size() > kMaxDocuments) listed.resize(kMaxDocuments);
-  for (const DocStore::Listed& document : listed) {
+  for (const DocStore::Listed& document : docs_->versions(differing, alike_before_)) {
     entry(5, SummaryEntry::kDocument, [&](wire::Packer& packer) {
       wire::pack_text(packer, document.key);
       packer.pack(document.version.stamp.value);
@@ -243,7 +233,7 @@ void SyncSession::send_summaries() {
 void SyncSession::compare_documents() {
   const SyncPeer& peer = peer_.store;
   std::vector<std::string> removals;
-  for (const DocStore::Listed& mine : docs_->versions(peer_.differing, removals_since())) {
+  for (const DocStore::Listed& mine : docs_->versions(peer_.differing, alike_before_)) {
     if (peer_.docs.contains(mine.key)) continue;
     if (mine.deleted)
       removals.emplace_back(mine.key);
@@ -258,7 +248,7 @@ void SyncSession::compare_documents() {
     const bool wanted = docs_->wants(key, theirs, &peer);
     if (wanted) wants_.push_back(key);
     if (!mine) {
-      if (peer.keeps_tombstones && docs_->doubts(key, theirs, &peer)) doubted.push_back(key);
+      if (docs_->doubts(key, theirs, &peer)) doubted.push_back(key);
       continue;
     }
     // Those of a rollout are joined: the order of versions does not tell which knows more.
@@ -351,9 +341,8 @@ bool SyncSession::in_turn(SyncFrame type) const {
 }
 
 bool SyncSession::receive_hello(wire::Elements& from) {
-  Stamp horizon;
-  from >> peer_.root >> horizon.value;
-  peer_.store.watermarks.raise(peer_.store.node, horizon);
+  uint64_t unused = 0;
+  from >> peer_.root >> unused;
   const size_t digests = from.left();
   if (digests != 0 && (digests != kDocBuckets || !initiator_)) return false;
   peer_.buckets.resize(digests);
@@ -368,7 +357,6 @@ bool SyncSession::receive_watermarks(wire::Elements& from) {
   auto watermarks = Watermarks::decode(bytes);
   if (!watermarks) return false;
   peer_.store.watermarks = std::move(*watermarks);
-  peer_.store.keeps_tombstones = true;
   return true;
 }
 

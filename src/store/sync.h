@@ -57,9 +57,8 @@ class SyncSink {
 /// differing buckets and nodes - R wants, refusals, the records that I lacks - I the wanted
 /// records. A fetch: I wants - R records.
 ///
-/// The horizon in a hello is zero, because an older agent deletes what a peer lacks up to that
-/// peer's horizon. Watermarks go where older agents skip them, and only if the roots differ. Old
-/// tombstones are left out of the comparison if both sides have the same ones.
+/// Watermarks are sent only if the roots differ. Old tombstones are left out of the comparison if
+/// both sides have the same ones.
 class SyncSession {
  public:
   /// Compares and exchanges everything.
@@ -108,8 +107,6 @@ class SyncSession {
 
   void send_hello();
   void send_summaries();
-  /// Earlier tombstones are not listed, and are sent only to replace another version.
-  [[nodiscard]] Stamp removals_since() const;
   void compare_documents();
   void compare_observed();
   void send_keys(SyncFrame type, const std::vector<std::string>& keys);

@@ -11,7 +11,8 @@ namespace kith {
 
 /// A frame is an array: its type, then as many entries as fit.
 enum class SyncFrame : uint8_t {
-  kHello = 1,  ///< root, horizon (0 since 0.5.0), then none or kDocBuckets digests
+  kHello = 1,  ///< root, 0 (a release before 0.5.0 deletes up to that stamp), then none or
+               ///< kDocBuckets digests
   kVectors,    ///< [node, digest]...
   kSummary,    ///< [kBuckets, bitmap] [kDocument, key, stamp, author, hash]
                ///< [kRemovals, watermarks, period] [kNode, node] [kRecord, key, epoch, sequence,

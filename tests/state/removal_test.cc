@@ -201,44 +201,6 @@ TEST_CASE("removal: a watermark from the future is ignored, unless this host has
   CHECK(host.docs.find("service/b")->version.stamp > peer.watermarks.latest());
 }
 
-TEST_CASE("removal: an older agent is told no horizon and no drops, and its own delete nothing") {
-  Forgotten scene;
-  Peer& host = scene.awake;
-  const auto frame = [](SyncFrame type, const auto&... values) {
-    FrameWriter writer(type);
-    (writer.add([&](wire::Packer& packer) { packer.pack(values); }), ...);
-    return writer.take();
-  };
-  const Stamp horizon = Stamp::from_wall({kPeersStart + 5 * kDayMs});
-  SyncSession session = SyncSession::initiate(host.docs, host.observed, host, NodeId{{7}});
-  CHECK(session.next_frame() == frame(SyncFrame::kHello, host.docs.root(), 0));
-  for (const Bytes& theirs :
-       {frame(SyncFrame::kHello, 1, horizon.value), frame(SyncFrame::kEnd),
-        frame(SyncFrame::kDrops, std::string("service/stays")), frame(SyncFrame::kEnd)})
-    REQUIRE(session.receive(theirs));
-  CHECK(host.has("service/stays"));
-  REQUIRE(host.docs.refusal("service/stays") != nullptr);
-  CHECK_FALSE(host.docs.refusal("service/stays")->open);
-
-  // It has a document from before this host's watermark.
-  session = SyncSession::respond(host.docs, host.observed, host, scene.away.self);
-  const DocVersion gone = scene.away.docs.find("secret/gone")->version;
-  FrameWriter summary(SyncFrame::kSummary);
-  summary.add([&](wire::Packer& packer) {
-    packer.pack_array(5).pack(static_cast<uint8_t>(SummaryEntry::kDocument)).pack("secret/gone");
-    packer.pack(gone.stamp.value);
-    wire::pack_node(packer, gone.author);
-    packer.pack(gone.content_hash);
-  });
-  for (const Bytes& theirs : {frame(SyncFrame::kHello, 1, 0), frame(SyncFrame::kEnd),
-                              summary.take(), frame(SyncFrame::kEnd)})
-    REQUIRE(session.receive(theirs));
-  std::vector<Bytes> sent;
-  while (auto next = session.next_frame()) sent.push_back(std::move(*next));
-  CHECK(std::ranges::count(sent, frame(SyncFrame::kWants, std::string("secret/gone"))) == 1);
-  CHECK(std::ranges::count(sent, frame(SyncFrame::kDrops, std::string("secret/gone"))) == 0);
-}
-
 TEST_CASE("removal: the removal of another object of that name deletes nothing") {
   for (const bool turned : {false, true}) {
     Peer site(1);
