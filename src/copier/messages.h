@@ -14,9 +14,9 @@ namespace kith::copier {
 struct Message {
   enum class Kind : uint8_t {
     kRefusal,   ///< either way, with `text`; the stream ends
-    kOffer,     ///< from the primary: `items`, `copies`, `exact`, `round`, and its user mapping as
+    kOffer,     ///< from the primary: `items`, `copies`, `exact`, and its user mapping as
                 ///< `text`
-    kGreeting,  ///< `digests` of whole copies. 0.2.0 resumes if `round` is the offer's.
+    kGreeting,  ///< its own `copies`, and the `digests` of those that are whole
     /// `bytes`, `digests`; answered by a list of each copy whose digest differs, and by kDone with
     /// the standby's `digests`
     kSizes,
@@ -28,7 +28,7 @@ struct Message {
     kVerify,   ///< answered by kDone, whose `text` names what differs
     kDone,
     /// Unanswered: nothing had changed `quiet` after the answer to the last mark. It has a frame of
-    /// its own, without JSON, and goes only to an end with `manifests`.
+    /// its own, without JSON.
     kQuiet,
   };
   Kind kind = Kind::kRefusal;
@@ -43,17 +43,14 @@ struct Message {
   /// Only in a journal: the round that each copy must have for it to apply.
   std::vector<uint64_t> bases = {};
   bool last = false;  ///< of a commit and its marks: the primary hands over after it
-  /// Of an offer or a greeting: this end knows the following fields, single files, and the ops
-  /// from kMove on. 0.2.0 does not.
+  /// Of an offer or a greeting. It is always set, because 0.6.0 expects it.
   bool manifests = false;
   std::vector<Hash128> digests = {};
   int64_t patched = 0;              ///< at least this much of existing files has changed
   std::vector<KeptCopy> kept = {};  ///< only in a journal: those that the round adds files to
   ParentFolders parents = {};       ///< of an offer, and now and then of a mark
   Duration quiet{};
-  /// Of a greeting: this end knows the following fields, and its greeting and the answer to kSizes
-  /// have its own `copies`. 0.3.0 does not.
-  bool parts = false;
+  bool parts = false;                 ///< of a greeting; as `manifests`
   std::vector<StorageItem> set = {};  ///< of an offer whose `items` are only a part of its order's
   /// Of a mark: the standby keeps what it has of these, as earlier content.
   std::vector<StorageItem> keep = {};
@@ -63,18 +60,18 @@ struct Message {
   std::vector<StorageItem> apart = {};
   /// Only in a journal: each Copy::at_own_path that it changes.
   std::vector<StorageItem> at_own_path = {};
-  /// Of a greeting: a kQuiet on another connection can speak for this one by that number. 0.4.0
-  /// gives none, and no set but a unit has one.
+  /// Of a greeting: a kQuiet on another connection can speak for this one by that number. No
+  /// set but a unit has one.
   uint32_t stream = 0;
   std::vector<uint32_t> streams = {};  ///< of kQuiet: it speaks for these, and not for its own
-  bool no_room = false;  ///< of a refusal: its error is kTooLarge. 0.4.0 does not say.
-  /// Of kSizes: this end can use arrivals. Of the answer: their list follows, and another kDone.
+  bool no_room = false;                ///< of a refusal: its error is kTooLarge
+  /// Of kSizes: as `manifests`. Of the answer: their list follows, and another kDone.
   bool arrivals = false;
   /// Of kSizes, after a refusal for lack of room: how many names each item has. Then every item was
   /// measured, and the primary sends the removals from an unfinished copy first.
   std::vector<int64_t> names = {};
   std::vector<int64_t> changed = {};  ///< of a mark: how much of each item the next pass reads
-  /// Of kSizes and its answer: Manifest::whiteouts of each item. 0.5.0 gives none.
+  /// Of kSizes and its answer: Manifest::whiteouts of each item.
   std::vector<Hash128> whiteouts = {};
   /// Of the last commit: the standby refuses unless it could then promote these. 0.6.0 does not.
   std::vector<StorageItem> must_follow = {};

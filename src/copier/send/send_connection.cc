@@ -24,7 +24,7 @@ SendConnection::SendConnection(SendState& state)
   };
 }
 
-Result<Message> SendConnection::offer(uint64_t round) {
+Result<Message> SendConnection::offer() {
   if (Status connected = wire_.connect(job_.order.address, job_.to); !connected)
     return fail(connected.error());
   const Items set = job_.host.links.send_order(job_.set, job_.to).value_or(SendOrder{}).items;
@@ -37,7 +37,6 @@ Result<Message> SendConnection::offer(uint64_t round) {
                     .text = job_.host.user_mapping(),
                     .items = job_.items,
                     .copies = copies,
-                    .round = round,
                     .exact = job_.exact(),
                     .manifests = true,
                     .parents = parents_of(job_.items, !job_.exact()),
@@ -46,15 +45,13 @@ Result<Message> SendConnection::offer(uint64_t round) {
 }
 
 Result<Items> SendConnection::open() {
-  // The round spares a standby of 0.2.0 a scan.
-  const uint64_t offered = job_.exact() ? state_.committed.round : 0;
-  const auto greeting = offer(offered);
+  const auto greeting = offer();
   if (!greeting) return fail(greeting.error());
-  items_.peer_has_manifests = greeting->manifests;
+  if (greeting->items != job_.items || greeting->copies.empty())
+    return fail("its copier has sent something unexpected");
   stream_ = greeting->stream;
   state_.report.greeted();
-  items_.theirs =
-      greeting->parts && greeting->items == job_.items ? greeting->copies : std::vector<Copy>{};
+  items_.theirs = greeting->copies;
   if (Items added = items_.added(); !added.empty()) return added;
   if (Status alone = job_.exact() ? Status{} : items_.writers.check(false); !alone)
     return fail(alone.error());
@@ -67,10 +64,6 @@ Result<Items> SendConnection::open() {
   state_.refused.commit = false;
   const auto sources = items_.open(true);
   if (!sources) return fail(sources.error());
-  const bool resumes = offered != 0 && greeting->round == offered;
-  if (resumes && items_.digests() == state_.committed.digests) return Items{};
-  state_.committed.round = 0;
-  if (resumes) return fail("its list of files is compared again");
   if (Status learned = learn(*greeting, *sources); !learned) return fail(learned.error());
   return Items{};
 }
@@ -108,7 +101,9 @@ Status SendConnection::learn(const Message& greeting, Sources sources) {
   });
   const auto answer = wire_.ask(sizes, Message::Kind::kDone, &list);
   if (!answer) return fail(answer.error());
-  if (!items_.theirs.empty()) items_.theirs = answer->copies;
+  if (answer->items != job_.items || answer->copies.empty() || answer->whiteouts.empty())
+    return fail("its copier has sent something unexpected");
+  items_.theirs = answer->copies;
   apart_ = answer->apart;
   for (size_t i = 0; i < job_.items.size(); ++i) {
     if (!learners[i].begun()) continue;
@@ -184,14 +179,6 @@ Status SendConnection::keep(Op op) {
   const auto cause = static_cast<KeepCause>(op.offset);
   const bool may_be_a_write = items_.trackers[op.item]->after_crash &&
                               (cause == KeepCause::kChanged || cause == KeepCause::kDiffers);
-  if (!items_.peer_has_manifests) {
-    if (cause != KeepCause::kChanged || may_be_a_write) return {};
-    return at_path(
-        op.path,
-        fail(ErrorCode::kInvalid,
-             "its content has changed without a write, which can be a failing disk. The standby "
-             "has the earlier version. Upgrade kith there, so that it can keep both"));
-  }
   if (may_be_a_write)
     op.length = 1;
   else
@@ -203,8 +190,7 @@ Status SendConnection::keep(Op op) {
 Status SendConnection::end_capture(bool last) {
   const bool commits = uncommitted_.ops || last || items_.capture != acknowledged_;
   quiet_under_.reset();
-  if (!commits && items_.complete() && items_.peer_has_manifests &&
-      job_.order.interval <= kLongestQuietInterval)
+  if (!commits && items_.complete() && job_.order.interval <= kLongestQuietInterval)
     quiet_under_ = job_.order;
   Status sent = commits ? commit(last)
                         : wire_.send({.kind = Message::Kind::kCurrent, .behind = items_.behind()});
@@ -230,13 +216,13 @@ Status SendConnection::commit(bool last) {
                                  .must_follow = last ? job_.order.must_follow : Items{}});
   state_.refused.commit = !durable && durable.error().code == ErrorCode::kRefused;
   if (!durable) return durable;
-  state_.committed = {round, items_.digests()};
+  state_.committed_round = round;
   state_.refused = {};
   uncommitted_ = {};
   arrived_.reset();
   acknowledged_ = items_.capture;
   for (Copy& copy : copies) copy.role = CopyRole::kStandby, copy.round = round;
-  if (!items_.theirs.empty()) items_.theirs = std::move(copies);
+  items_.theirs = std::move(copies);
   reopens_ = std::ranges::any_of(items_.trackers, [](const TrackerHold& one) {
     return one->manifest.database().can_return_to_disk();
   });
@@ -258,7 +244,7 @@ bool SendConnection::may_be_quiet(Instant now) const {
 }
 
 Status SendConnection::send_quiet(Instant looked) {
-  assert(items_.peer_has_manifests && items_.complete() && !has_ops());
+  assert(items_.complete() && !has_ops());
   return wire_.send({.kind = Message::Kind::kQuiet, .quiet = looked - answered_at_});
 }
 

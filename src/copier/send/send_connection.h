@@ -59,7 +59,7 @@ class SendConnection {
   Setback setback;
 
  private:
-  [[nodiscard]] Result<Message> offer(uint64_t round);
+  [[nodiscard]] Result<Message> offer();
   [[nodiscard]] Status learn(const Message& greeting, Sources sources);
   [[nodiscard]] Status learn_arrivals();
   [[nodiscard]] Status keep(Op op);

@@ -179,7 +179,7 @@ Result<bool> SendRound::hand_over() {
     if (Status same = items_.check_primary(ledger); !same) return same;
     for (const StorageItem& item : job_.items) {
       Copy& copy = ledger.copies.at(item);
-      hand_over_to(copy, job_.to, decisions, state_.committed.round);
+      hand_over_to(copy, job_.to, decisions, state_.committed_round);
       copy.taken = read_now().wall;
       copy.boot.clear();
     }

@@ -55,10 +55,7 @@ struct SendState {
   Instant whole_round_at = read_now().mono + kRoundAtRestEvery;
   Instant marked;  ///< the standby's lag counts from here, once it has the capture
 
-  struct Commit {
-    uint64_t round = 0;
-    std::vector<Hash128> digests = {};
-  } committed;
+  uint64_t committed_round = 0;
   /// What the standby has refused since then.
   struct Refusals {
     int64_t bytes = 0;     ///< of the largest round that it could not take

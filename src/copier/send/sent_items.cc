@@ -88,9 +88,6 @@ std::vector<Hash128> SentItems::digests() const {
 
 Status SentItems::check_sendable(size_t index, const Root& root) {
   const std::string name = job_.items[index].text();
-  if (capture[index].file && !peer_has_manifests)
-    return fail(ErrorCode::kInvalid,
-                name + " is a single file, which needs kith 0.3.0 there. Upgrade that host");
   // Otherwise each try would send all that comes before that file.
   if (const std::string& path = unreadable_[index]; !path.empty() && !can_read(root, path))
     return at_path(
@@ -151,7 +148,7 @@ Result<std::vector<Source>> SentItems::open(bool checks) {
       if (!content->flaw.empty()) content_flaw_ = content->flaw;
       out.push_back({trackers[i]->changes,
                      std::move(content->root),
-                     {static_cast<uint8_t>(i), false, peer_has_manifests, &unreadable_[i]}});
+                     {.item = static_cast<uint8_t>(i), .unreadable = &unreadable_[i]}});
       continue;
     }
     left_out_.emplace(i, content.error());

@@ -49,8 +49,7 @@ class SentItems {
   [[nodiscard]] const std::string& content_flaw() const { return content_flaw_; }
 
   std::vector<Copy> capture;  ///< this host's records, as of the last capture
-  std::vector<Copy> theirs;   ///< the standby's; empty if it is older than 0.4.0
-  bool peer_has_manifests = false;
+  std::vector<Copy> theirs;   ///< the standby's; empty until it has greeted
   /// Only during a connection. Their manifests are what the standby has.
   std::vector<TrackerHold> trackers;
   std::vector<ItemWatch> watches;

@@ -29,7 +29,7 @@ constexpr uint64_t kMaxFileSize = uint64_t{1} << 50;
 /// What is copied of one name, besides a file's blocks.
 struct Entry {
   /// A whiteout is the character device 0:0, by which a layer of overlayfs hides a name of the
-  /// layers below. 0.5.0 knows none.
+  /// layers below.
   enum class Kind : uint8_t { kFolder, kFile, kSymlink, kFifo, kHardLink, kWhiteout };
   Kind kind = Kind::kFolder;
   uint32_t mode = 0;
@@ -69,7 +69,6 @@ struct Op {
     /// In a list of what a standby has: those of the chunk numbered `offset`. In a round: in place
     /// of a kData of that `length`, whose blocks have arrived before.
     kHashes,
-    // 0.2.0 knows none of the following.
     kMove,   ///< the file that `bytes` names leaves the tree, and the next kPlace puts it at `path`
     kPlace,  ///< in a journal, `offset` says which staging folder these two use
     kKeep,   ///< save the standby's version of `path`; `offset` is a KeepCause, `length` 1 after a
