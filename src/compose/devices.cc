@@ -71,7 +71,7 @@ std::vector<std::string> read_device_files(const Field& from, Json& labels) {
 
 }  // namespace
 
-void read_devices(const Field& from, const Surroundings& around, Json& spec) {
+void read_devices(const Field& from, Json& spec) {
   const Field reserved = from["deploy"]["resources"]["reservations"]["devices"];
   const Field gpus = from["gpus"];
   Json requests = Json::array();
@@ -82,11 +82,8 @@ void read_devices(const Field& from, const Surroundings& around, Json& spec) {
     requests.push_back(
         {{"Driver", "cdi"}, {"DeviceIDs", names}, {"Capabilities", Json::array({Json::array()})}});
 
-  // Older agents have only io.kith.gpus, which they were given for any request of GPUs.
-  const bool only_gpus = !requests.empty() && std::ranges::all_of(requests, asks_for_gpus);
-  if (only_gpus && ((requests.size() == 1 && is_plain(requests[0])) ||
-                    !around.supported(reserved.present() ? reserved : gpus))) {
-    spec["Labels"]["io.kith.gpus"] = gpus_label(requests.back());
+  if (requests.size() == 1 && asks_for_gpus(requests[0]) && is_plain(requests[0])) {
+    spec["Labels"]["io.kith.gpus"] = gpus_label(requests[0]);
   } else {
     put_json_label("io.kith.device-requests", requests, spec);
   }

@@ -57,12 +57,12 @@ void read_namespace_modes(const Field& from, Json& labels) {
 
 /// Exposed ports mean nothing to the engine. Proxies read them, for containers that have labels or
 /// VIRTUAL_HOST. Other services are left as they are, and so are not restarted for it.
-void read_exposed(const Field& from, const Surroundings& around, Json& spec) {
+void read_exposed(const Field& from, Json& spec) {
   bool discovered = from["labels"].present() || from["label_file"].present();
   for (const Json& one : spec["TaskTemplate"]["ContainerSpec"].value("Env", Json::array()))
     discovered = discovered || one.get<std::string>().starts_with("VIRTUAL_HOST");
   const std::vector<std::string> ports = from["expose"].texts();
-  if (!discovered || ports.empty() || !around.supported(from["expose"])) return;
+  if (!discovered || ports.empty()) return;
   // The engine takes whatever is written, but proxies can use only numbers.
   for (const std::string& port : ports)
     if (!port.empty() && port.find_first_not_of("0123456789-/tcpuds") == port.npos)
@@ -75,17 +75,17 @@ void put_json_label(const char* label, const Json& value, Json& spec) {
   if (!value.empty()) spec["Labels"][label] = json_text(value);
 }
 
-void read_engine_options(const Field& from, const Surroundings& around, Json& spec) {
+void read_engine_options(const Field& from, Json& spec) {
   read_block_io(from["blkio_config"], spec["Labels"]);
   read_cpu_times(from, spec["Labels"]);
   read_namespace_modes(from, spec["Labels"]);
-  read_exposed(from, around, spec);
+  read_exposed(from, spec);
   if (from["oom_kill_disable"].boolean().value_or(false))
     spec["Labels"]["io.kith.oom-kill-disable"] = "true";
   put_json_label("io.kith.storage-opt", from["storage_opt"].texts_by_name(), spec);
-  if (const Field at = from["annotations"]; at.present() && around.supported(at))
+  if (const Field at = from["annotations"]; at.present())
     put_json_label("io.kith.annotations", at.texts_by_name(), spec);
-  if (const Field at = from["domainname"]; !at.text_or("").empty() && around.supported(at))
+  if (const Field at = from["domainname"]; !at.text_or("").empty())
     spec["Labels"]["io.kith.domainname"] = at.text_or("");
 }
 

@@ -40,14 +40,11 @@ constexpr const char* kRelabel = "Relabel";
 constexpr const char* kTmpfsOptions = "AllOptions";
 
 /// It has no effect without SELinux, but the service may fail over to a host that joins later.
-void relabel(const std::string& mode, const Field& at, const Surroundings& around, Json& mount) {
-  if (mount["Type"] != "bind") return;
-  if (around.input->selinux ? around.supported(at) : around.input->service_options)
-    mount[kRelabel] = mode;
+void relabel(const std::string& mode, Json& mount) {
+  if (mount["Type"] == "bind") mount[kRelabel] = mode;
 }
 
-void read_modes(const std::string& modes, const Field& from, const Surroundings& around,
-                Json& mount) {
+void read_modes(const std::string& modes, const Field& from, Json& mount) {
   std::istringstream words(modes);
   for (std::string mode; std::getline(words, mode, ',');) {
     constexpr std::array kPropagations = {"rprivate", "private", "rshared",
@@ -57,7 +54,7 @@ void read_modes(const std::string& modes, const Field& from, const Surroundings&
     } else if (mode == "nocopy") {
       if (mount["Type"] == "volume") mount["VolumeOptions"]["NoCopy"] = true;
     } else if (mode == "z" || mode == "Z") {
-      relabel(mode, from, around, mount);
+      relabel(mode, mount);
     } else if (std::ranges::find(kPropagations, mode) != kPropagations.end()) {
       if (mount["Type"] == "bind") mount["BindOptions"]["Propagation"] = mode;
     } else if (mode != "rw" && mode != "cached" && mode != "delegated" && mode != "consistent") {
@@ -82,7 +79,7 @@ Json read_short_mount(const Field& from, Surroundings& around) {
   if (parts.size() == 1) return {{"Type", "volume"}, {"Target", target}};
   const bool bind = is_path(parts[0]);
   Json mount = {{"Type", bind ? "bind" : "volume"}, {"Source", ""}, {"Target", target}};
-  if (parts.size() == 3) read_modes(parts[2], from, around, mount);
+  if (parts.size() == 3) read_modes(parts[2], from, mount);
   if (!bind) {
     name_volume(parts[0], from, around, mount);
     return mount;
@@ -92,7 +89,7 @@ Json read_short_mount(const Field& from, Surroundings& around) {
   return mount;
 }
 
-void read_bind(const Field& from, Surroundings& around, Json& mount) {
+void read_bind(const Field& from, Json& mount) {
   const Field source = from["source"];
   if (!source.present()) return from.refuse("a bind mount needs its source");
   mount["Source"] = absolute(source.text_or(""), source);
@@ -103,8 +100,7 @@ void read_bind(const Field& from, Surroundings& around, Json& mount) {
     mount["BindOptions"]["Propagation"] = *propagation;
   if (options["create_host_path"].boolean().value_or(false))
     mount["BindOptions"]["CreateMountpoint"] = true;
-  if (const auto mode = options["selinux"].word({"z", "Z"}))
-    relabel(*mode, options["selinux"], around, mount);
+  if (const auto mode = options["selinux"].word({"z", "Z"})) relabel(*mode, mount);
   const auto recursive = options["recursive"].word({"enabled", "disabled", "writable", "readonly"});
   if (!recursive || *recursive == "enabled") return;
   mount["BindOptions"][*recursive == "disabled"   ? "NonRecursive"
@@ -154,7 +150,7 @@ Json read_long_mount(const Field& from, Surroundings& around) {
   for (const char* other : {"bind", "volume", "tmpfs"})
     if (*type != other && from[other].present())
       from[other].warn("is ignored, because the mount is of type " + *type);
-  if (*type == "bind") read_bind(from, around, mount);
+  if (*type == "bind") read_bind(from, mount);
   if (*type == "tmpfs") read_tmpfs_options(from["tmpfs"], mount);
   if (*type != "volume") return mount;
   const Field options = from["volume"];
@@ -169,7 +165,7 @@ Json read_long_mount(const Field& from, Surroundings& around) {
 }
 
 /// `/run:size=64m,mode=1777`
-Json read_tmpfs(const Field& from, const std::string& text, const Surroundings& around) {
+Json read_tmpfs(const Field& from, const std::string& text) {
   const size_t colon = text.find(':');
   Json mount = {{"Type", "tmpfs"}, {"Target", text.substr(0, colon)}};
   if (!text.starts_with('/'))
@@ -184,7 +180,7 @@ Json read_tmpfs(const Field& from, const std::string& text, const Surroundings& 
     const size_t equals = word.find('=');
     const std::string key = word.substr(0, equals);
     if ((key != "size" && key != "mode") || word.ends_with('%')) {
-      if (around.supported(from)) mount[kTmpfsOptions] = written;
+      mount[kTmpfsOptions] = written;
       continue;
     }
     Node& value = options.at(key);
@@ -335,7 +331,7 @@ void read_mounts(const std::string& key, const Field& services, Surroundings& ar
   Mounts in_memory;
   for (const std::string& text : from["tmpfs"].texts()) {
     check_swarm_template(text, from["tmpfs"], "it", around);
-    in_memory.put(read_tmpfs(from["tmpfs"], text, around));
+    in_memory.put(read_tmpfs(from["tmpfs"], text));
   }
   for (Json& mount : in_memory.take()) {
     if (mounts.occupied(mount))

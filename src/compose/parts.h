@@ -45,8 +45,6 @@ struct Surroundings {
 
   /// `shop_web`
   [[nodiscard]] std::string scoped(const std::string& key) const { return stack + "_" + key; }
-  /// Whether a key that kith 0.1.0 ignored can be applied. Warns if not.
-  [[nodiscard]] bool supported(const Field& key) const;
 };
 
 /// The top level but for services. The default network is among `networks` whether declared or not.
@@ -70,8 +68,8 @@ void sort_builds(const Field& services, std::vector<StackBuild>& builds);
 void read_image_and_process(const std::string& key, const Field& from, Surroundings& around,
                             Json& spec);
 void read_run_options(const Field& from, const Surroundings& around, Json& spec);
-void read_engine_options(const Field& from, const Surroundings& around, Json& spec);
-void read_devices(const Field& from, const Surroundings& around, Json& spec);
+void read_engine_options(const Field& from, Json& spec);
+void read_devices(const Field& from, Json& spec);
 void read_deploy(const Field& from, Json& spec);
 void read_ports(const Field& from, Json& spec);
 void read_mounts(const std::string& key, const Field& services, Surroundings& around, Json& spec);

@@ -92,12 +92,12 @@ void read_implied_depends(const Field& from, StackService& out) {
 }
 
 /// Aliases that only this service's containers see.
-void read_links(const Field& from, const Surroundings& around, Json& spec) {
+void read_links(const Field& from, Json& spec) {
   std::string links;
   for (const char* key : {"links", "external_links"})
     for (const Field& one : from[key].list()) {
       const std::vector<std::string> parts = split_list(one.text_or(""), ':');
-      if (parts.size() > 1 && parts.back() != parts.front() && around.supported(one))
+      if (parts.size() > 1 && parts.back() != parts.front())
         links += (links.empty() ? "" : ",") + parts.front() + ":" + parts.back();
     }
   if (!links.empty()) spec["Labels"]["io.kith.links"] = links;
@@ -270,17 +270,16 @@ StackService read_service(const std::string& key, const Field& services, Surroun
   read_deploy(from, out.spec);
   read_ports(from, out.spec);
   read_run_options(from, around, out.spec);
-  read_devices(from, around, out.spec);
-  read_engine_options(from, around, out.spec);
-  if (const Field name = from["container_name"];
-      !name.text_or("").empty() && around.supported(name))
+  read_devices(from, out.spec);
+  read_engine_options(from, out.spec);
+  if (const Field name = from["container_name"]; !name.text_or("").empty())
     out.spec["Labels"]["io.kith.container-name"] = name.text_or("");
   out.spec["Labels"][kNamespaceLabel] = around.stack;
   out.spec["Labels"][kImageLabel] = image_of(key, from, around);
   out.only_built = from["build"].present() && from["image"].text_or("").empty();
   read_depends(from, out);
   read_implied_depends(from, out);
-  read_links(from, around, out.spec);
+  read_links(from, out.spec);
   read_namespaces(services, around, out);
   return out;
 }

@@ -59,7 +59,7 @@ class Loader {
     if (here_.empty() && !off_.empty())
       top["services"].refuse("each has a profile, and none is active; add --profile");
     if (faults_.any()) return;  // what is broken cannot be looked into
-    for (StackService& service : stack_.services) default_restart(service, top["services"]);
+    for (StackService& service : stack_.services) default_restart(service);
     for (const StackService& service : stack_.services) check_depends(service, top["services"]);
     for (const StackService& service : stack_.services) check_schedule(service, top["services"]);
     for (const StackService& service : stack_.services)
@@ -99,7 +99,7 @@ class Loader {
 
   /// A service that says nothing of restarts runs until it exits with 0 by itself. That is a label,
   /// because a RestartPolicy would replace the containers that kith 0.1.0 started.
-  void default_restart(StackService& service, const Field& services) {
+  void default_restart(StackService& service) {
     Json& task = service.spec["TaskTemplate"];
     if (ends(service.key) || task.contains("RestartPolicy")) return;
     const bool awaited = std::ranges::any_of(stack_.services, [&](const StackService& other) {
@@ -107,12 +107,7 @@ class Loader {
       return on != other.depends_on.end() && on->second == Condition::kCompleted;
     });
     if (awaited) task["RestartPolicy"]["Condition"] = "on-failure";
-    if (input_.service_options)
-      service.spec["Labels"].emplace(kRestartLabel, "unless-completed");
-    else if (!awaited)
-      services[service.key].warn(
-          "is restarted even if it exits with 0, until every host is upgraded and reachable; "
-          "deploy again then");
+    service.spec["Labels"].emplace(kRestartLabel, "unless-completed");
   }
 
   /// Keys that differ may give one name.

@@ -8,13 +8,10 @@
 #include <string>
 #include <vector>
 
-#include <nlohmann/json.hpp>
-
+#include "base/json.h"
 #include "base/result.h"
 
 namespace kith::compose {
-
-using Json = nlohmann::ordered_json;
 
 constexpr const char* kNamespaceLabel = "com.docker.stack.namespace";
 constexpr const char* kImageLabel = "com.docker.stack.image";
@@ -111,10 +108,7 @@ struct StackInput {
   std::function<Result<std::string>(const std::string& path)> read;
   std::vector<std::string> env_files = {};  ///< instead of `.env`
   std::string project_directory = {};       ///< empty: the folder of the first file
-  /// Every agent has the feature `service-options`. If not, the keys that kith 0.1.0 ignored are
-  /// ignored with a warning.
-  bool service_options = true;
-  bool selinux = false;  ///< some host's engine uses it
+  bool selinux = false;                     ///< some host's engine uses it
   /// Deployed services without SELinux modes. They are not restarted for them unless `selinux`.
   std::set<std::string> without_relabel = {};
   /// Whether a stack of this name has services or volumes. May be empty.

@@ -177,12 +177,6 @@ std::string where(const Field& at) {
   return (place.empty() ? "" : place + ": ") + at.path();
 }
 
-bool Surroundings::supported(const Field& key) const {
-  if (!input->service_options)
-    key.warn("is not applied until every host is upgraded and reachable; deploy again then");
-  return input->service_options;
-}
-
 void use_data(Declared& declared, const Surroundings& around) {
   StackData& data = declared.data;
   if (std::exchange(declared.used, true) || data.external) return;

@@ -129,21 +129,5 @@ TEST_CASE("project: SELinux modes are kept, but restart a service only if some h
   CHECK(modes() == R"({"/a":"z","/b":"Z"})");
 }
 
-TEST_CASE("project: beside agents of 0.1.0, what they ignored is ignored with a warning") {
-  Folder folder(
-      web("    container_name: c\n    domainname: d\n    annotations: {a: b}\n    labels: [a]\n"
-          "    expose: [80]\n    tmpfs: ['/t:size=1m,exec']\n    volumes: ['/a:/a:z']\n"
-          "    gpus: [{count: 1, capabilities: [video]}]\n"));
-  folder.input.selinux = true;
-  CHECK(folder.good().warnings.empty());
-  folder.input.service_options = false;
-  const Stack stack = folder.good();
-  CHECK(stack.warnings.size() == 8);
-  CHECK(
-      stack.services[0].spec["Labels"].dump() ==
-      R"({"io.kith.gpus":"1","com.docker.stack.namespace":"s","com.docker.stack.image":"nginx"})");
-  CHECK(container(stack)["Mounts"][1]["TmpfsOptions"]["SizeBytes"] == 1 << 20);
-}
-
 }  // namespace
 }  // namespace kith::compose::test::project_test

@@ -8,7 +8,6 @@
 #include <filesystem>
 
 #include "base/json.h"
-#include "base/json_path.h"
 #include "cli/projects/host_commands.h"
 #include "io/http.h"
 #include "state/protection.h"
@@ -27,19 +26,6 @@ tl::unexpected<Error> file_error(int number) {
   return fail(code, std::strerror(number));
 }
 
-/// Asks the agent whether it would accept a service that needs the feature. It does if every host
-/// has the feature, or if the feature is in use already.
-bool has_service_options(const AgentClient& agent) {
-  const Json spec = {{"Name", "kith-feature-check"},
-                     {"Labels", {{compose::kRestartLabel, "unless-completed"}}},
-                     {"TaskTemplate", {{"ContainerSpec", {{"Image", "none"}}}}}};
-  const Json checks = Json::array({{{"what", "service"}, {"body", dump(spec)}}});
-  const auto answer = agent.ask("POST", "/kith/v1/check/stack", dump(checks));
-  // kith 0.1.0 refuses the label, and later versions name the feature.
-  return !answer || (answer->find("no such label") == std::string::npos &&
-                     answer->find("needs feature") == std::string::npos);
-}
-
 std::set<std::string> services_without_relabel(const AgentClient& agent) {
   std::set<std::string> names;
   for (const Json& service : ask_list(agent, "/services").value_or(Json()))
@@ -51,10 +37,7 @@ std::set<std::string> services_without_relabel(const AgentClient& agent) {
 bool uses_selinux(const AgentClient& agent) {
   for (const Json& node : ask_list(agent, "/kith/v1/nodes").value_or(Json()))
     if (field(node, {"selinux"}) == true) return true;
-  // Agents before 0.3.0 do not publish it.
-  const auto info = ask_json(agent, "/info");
-  const Json* options = info ? member(*info, "SecurityOptions") : nullptr;
-  return options != nullptr && std::ranges::find(*options, Json("name=selinux")) != options->end();
+  return false;
 }
 
 bool stack_exists(const AgentClient& agent, const std::string& name) {
@@ -132,7 +115,6 @@ bool has_compose_file(const StackChoice& choice) {
 Result<compose::Stack> read_stack(const AgentClient& agent, const StackChoice& choice) {
   auto input = stack_input(choice);
   if (!input) return fail(input.error());
-  input->service_options = has_service_options(agent);
   input->selinux = uses_selinux(agent);
   input->without_relabel = services_without_relabel(agent);
   input->stack_exists = [&](const std::string& name) { return stack_exists(agent, name); };
