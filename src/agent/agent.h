@@ -100,9 +100,6 @@ class Agent final : public Cluster, private ClusterAdmission {
   void remove_network(std::string_view id, Done done) override;
   void test_paths() override { paths_->retest(); }
   [[nodiscard]] std::vector<Status> rehearse(std::vector<StackEdit> edits) override;
-  [[nodiscard]] bool may_use(std::string_view feature) const override {
-    return node_->may_use(feature);
-  }
   void attach(std::vector<AttachWish> wishes, Attached done) override;
   void update_node(const NodeId& node, uint64_t expected_index, Availability availability,
                    std::map<std::string, std::string> labels, Done done) override;

@@ -19,8 +19,6 @@ constexpr size_t kMaxAddressBytes = 4096;  ///< the URL and the headers together
 
 enum class Format : uint8_t { kNtfy, kSlack, kJson, kHeartbeat, kGotify, kDiscord, kTelegram };
 [[nodiscard]] std::string_view to_string(Format format);
-/// On the secret of a receiver whose format is after kHeartbeat.
-constexpr const char* kFormatLabel = "kith.alert-format";
 
 struct Receiver {
   std::string name;

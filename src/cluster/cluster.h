@@ -210,8 +210,6 @@ class Cluster : public ClusterReader {
   /// A stream to another node's API, as if to its socket. kUnavailable: it is not here. What
   /// becomes of it later shows as the stream's end.
   [[nodiscard]] virtual Result<ByteStream> reach(const NodeId& node) = 0;
-  /// Whether a document that needs this feature (state/features.h) would be accepted now.
-  [[nodiscard]] virtual bool may_use(std::string_view feature) const = 0;
   /// Brings an image to this host's engine as that of `from` has it; `told` as it comes, and not at
   /// all if it is there already.
   virtual void fetch_image(const std::string& image, const NodeId& from,

@@ -211,7 +211,7 @@ class Planner {
         return add(ActionKind::kReturn, 10, mine.id);
     }
     if (!healthy(mine)) return tend_unhealthy(mine);
-    if (claim(mine) || concede(mine) || ask_and_yield(mine)) return;
+    if (claim(mine) || ask_and_yield(mine)) return;
     if (update(mine)) return;
     confirm(mine);
   }
@@ -311,7 +311,7 @@ class Planner {
     return ours > theirs || (ours == theirs && earlier) ? std::optional(ours) : std::nullopt;
   }
 
-  // Row 9. It changes only the rank, so agents without this row follow by rows 5 and 6.
+  // Row 9. It changes only the rank, and the others follow by rows 5 and 6.
   bool claim(const TaskRecord& mine) {
     if (!may_claim()) return false;
     std::optional<uint32_t> side;
@@ -343,19 +343,6 @@ class Planner {
                           .moving = true,
                           .side = *side});
     return side.has_value();
-  }
-
-  // Row 9 on behalf of an older agent, which publishes no `held_since` and never claims.
-  bool concede(const TaskRecord& mine) {
-    if (!may_claim() || mine.moving || mine.term == 0) return false;
-    const bool lost = std::ranges::any_of(peers_, [&](const PeerCopy& peer) {
-      const TaskRecord& other = *peer.record;
-      return other.held_since == WallTime{} && peer.separation.witnessed && healthy(other) &&
-             other.generation == mine.generation && outranks(mine, other) &&
-             !winning_side(mine, peer);
-    });
-    if (lost) add(ActionKind::kClaim, 9, mine.id);
-    return lost;
   }
 
   bool may_claim() const {

@@ -421,10 +421,8 @@ class CopyPlanner {
         set_.alone = hosts_[host].id;
   }
 
-  /// It is up, and its agent compares writes and takes over from an unfit host.
-  bool knows_fencing(uint32_t host) const {
-    return hosts_.present(host) && hosts_[host].info != nullptr &&
-           std::ranges::count(hosts_[host].info->capabilities.features, kRivalWritesFeature) != 0;
+  bool is_heard(uint32_t host) const {
+    return hosts_.present(host) && hosts_[host].info != nullptr;
   }
 
   /// Half of the hosts have promoted a standby, and the old primary is back. It wins if it has
@@ -434,7 +432,7 @@ class CopyPlanner {
     bool wins = served;
     // After a second promotion, the primary's history has the writes of the first.
     const std::vector<Branch>& branches = set_.record.copy.lineage.branches;
-    if (knows_fencing(host) && knows_fencing(*primary_) && branches.size() > 1 &&
+    if (is_heard(host) && is_heard(*primary_) && branches.size() > 1 &&
         branches[1].id == rival.copy.lineage.branch()) {
       set_.rival = hosts_[host].id;
       const OwnWrites favourite = (served ? rival : set_.record).writes;
@@ -525,8 +523,8 @@ class CopyPlanner {
 
   /// A primary stops only for a standby that will take over, and will then run something.
   bool could_relieve(uint32_t standby) const {
-    return knows_fencing(standby) && start_doubt(hosts_[standby].info) == nullptr &&
-           !in_minority() && (!set_.has_fates() || would_run_a_project(set_, hosts_[standby].id));
+    return is_heard(standby) && start_doubt(hosts_[standby].info) == nullptr && !in_minority() &&
+           (!set_.has_fates() || would_run_a_project(set_, hosts_[standby].id));
   }
 
   void find_heir() {
@@ -536,7 +534,7 @@ class CopyPlanner {
     if (set_.transfer && set_.transfer->mode != kCarry && !set_.arrived) {
       const TransferDoc& move = *set_.transfer;
       set_.relieved = gave_up && move.mode == kPromote && set_.owner() == set_.primary &&
-                      move.to != set_.primary && knows_fencing(*hosts_.find(move.to));
+                      move.to != set_.primary && is_heard(*hosts_.find(move.to));
       if (set_.relieved && !fenced) return;
       return inherit(move.to, move.mode == kTake ? Succession::kTake : Succession::kChoice,
                      move.items);

@@ -103,10 +103,7 @@ Reason judge_container(const StorageUser& container, const SurveyedHost& host,
   if (!owner.hosts.contains(host.id) && !host.shares(item))
     return twin && has_folders_of(container, owner) ? reason(ReasonCode::kSecondInstance)
                                                     : Reason{};
-  // An agent before 0.3.0 names only the project.
-  const bool maybe_twin =
-      !owner.stack.empty() && container.project == owner.stack && container.project_service.empty();
-  return reason(twin || maybe_twin || program_of(container.image) == program_of(owner.image)
+  return reason(twin || program_of(container.image) == program_of(owner.image)
                     ? ReasonCode::kSecondWriter
                     : ReasonCode::kOutsideWriter);
 }

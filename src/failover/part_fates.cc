@@ -57,14 +57,12 @@ bool is_recent(StandbyState state) {
 }
 
 /// Whether the standby has all of the part from one instant.
-bool has_one_round(const HostUnit& unit, const PartFate& part, const CopiesDoc& theirs) {
-  for (const UnitPart& round : unit.rounds_of(part.items))
-    for (const StorageItem& item : round.items)
-      if (const Copy& copy = theirs.find(item)->copy;
-          copy.role == CopyRole::kStandby &&
-          copy.round != theirs.find(round.items.front())->copy.round)
-        return false;
-  return true;
+bool has_one_round(const PartFate& part, const CopiesDoc& theirs) {
+  return std::ranges::all_of(part.items, [&](const StorageItem& item) {
+    const Copy& copy = theirs.find(item)->copy;
+    return copy.role != CopyRole::kStandby ||
+           copy.round == theirs.find(part.items.front())->copy.round;
+  });
 }
 
 /// What the standby's copy of the part is good for. `any_age`: the primary's word does not count.
@@ -88,7 +86,7 @@ PartState judge_copy(const CopySet& set, const PartFate& listed, const CopiesDoc
       return PartState::kFirstCopy;
     if (state == StandbyState::kStale) out = PartState::kTooOld;
   }
-  return has_one_round(*set.policy.unit, part, *standby.copies) ? out : PartState::kFirstCopy;
+  return has_one_round(part, *standby.copies) ? out : PartState::kFirstCopy;
 }
 
 class FateFinder {
@@ -394,15 +392,14 @@ std::vector<LinkPart> CopySet::parts() const {
     return out;
   }
   add(lead(), false);
-  for (const PartFate& part : fates)
-    for (const UnitPart& round : unit.rounds_of(part.items)) {
-      // A first copy has a connection of its own, so that the project's other data is copied on.
-      std::map<bool, std::vector<StorageItem>> connections;
-      for (const StorageItem& item : round.items)
-        if (!unit.unchecked.contains(item))
-          connections[unit.joining.contains(item) && !is_definition(item)].push_back(item);
-      for (auto& [key, carried] : connections) add(std::move(carried), stays_in_move(*this, part));
-    }
+  for (const PartFate& part : fates) {
+    // A first copy has a connection of its own, so that the project's other data is copied on.
+    std::map<bool, std::vector<StorageItem>> connections;
+    for (const StorageItem& item : part.items)
+      if (!unit.unchecked.contains(item))
+        connections[unit.joining.contains(item) && !is_definition(item)].push_back(item);
+    for (auto& [key, carried] : connections) add(std::move(carried), stays_in_move(*this, part));
+  }
   return out;
 }
 

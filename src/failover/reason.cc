@@ -161,11 +161,10 @@ constexpr std::array kWordings = {
     Wording{Code::kNoMajority, "no_majority",
             "{waits} for a majority of the hosts. If the unreachable ones are off, run `kith start "
             "--alone -p {project}` on {host}"},
-    Wording{
-        Code::kNothingToCopy, "nothing_to_copy",
-        "it has nothing to copy: it has no local volume, or each replica has its own under the "
-        "same name. Anonymous volumes count once a task runs and every host has kith 0.3.0. Mount "
-        "a volume, put {{.Task.Slot}} into its name, or remove the label"},
+    Wording{Code::kNothingToCopy, "nothing_to_copy",
+            "it has nothing to copy: it has no local volume, or each replica has its own under the "
+            "same name. Anonymous volumes count once a task runs. Mount "
+            "a volume, put {{.Task.Slot}} into its name, or remove the label"},
     Wording{Code::kMixedPolicy, "mixed_policy",
             "it does not fail over automatically, because not every service that writes to its "
             "data has io.kith.failover=majority"},

@@ -138,10 +138,7 @@ class StoragePlanner {
   NodeId settled_home(const StorageUnit& unit, const StorageRules& rules) const {
     const ServiceDoc& doc = unit.doc();
     NodeId home = value_at(doc.homes, unit.slot);
-    const auto written = hosts_.find(home);
-    const bool tentative = home == value_at(doc.storage.tentative, unit.slot) &&
-                           (!written || hosts_[*written].reports);
-    if (home.none() || tentative) home = ran_on(unit);
+    if (home.none() || home == value_at(doc.storage.tentative, unit.slot)) home = ran_on(unit);
     const auto host = hosts_.find(home);
     const auto next = host ? hosts_.successor(*host) : std::nullopt;
     return next && rules.has_data(unit, *next) ? hosts_[*next].id : home;

@@ -25,7 +25,6 @@ struct StorageView {
     NodeId id;
     const NodeView* node = nullptr;   ///< null: it was removed
     const StorageDoc* doc = nullptr;  ///< null: nothing is remembered
-    bool reports = true;              ///< false: its agent is too old to report storage
     const CopiesDoc* copies = nullptr;
     const NodeInfo* info = nullptr;
   };

@@ -60,7 +60,7 @@ bool StorageHosts::usable(uint32_t host) const {
 }
 
 bool StorageHosts::answers(uint32_t host) const {
-  return present(host) && view_.hosts[host].node->runs_tasks && view_.hosts[host].reports;
+  return present(host) && view_.hosts[host].node->runs_tasks;
 }
 
 StorageHosts::Set StorageHosts::suiting(const ServiceSpec& spec) const {
@@ -118,7 +118,6 @@ const std::vector<Presence>& StorageHosts::presences(const Service& service,
 
 Presence StorageHosts::look_up(const Service& service, const StorageItem& item,
                                uint32_t host) const {
-  if (!view_.hosts[host].reports) return Presence::kAssumed;
   const StorageReport::Entry* report = reported(service, item, host);
   if (answers(host) && report != nullptr) return report->presence;
   if (answers(host) && !view_.drafting) return Presence::kUnknown;

@@ -662,9 +662,6 @@ void StorageRules::keep_startable(Location& out) const {
   if (!out.by_data && startable.size() < out.best.size())
     out.reason = "it has what the service mounts";
   out.best = std::move(startable);
-  // An agent that cannot look would start a task whatever the others find.
-  const auto too_old = [&](uint32_t host) { return !hosts_[host].reports; };
-  if (!data_.empty() && !std::ranges::all_of(out.best, too_old)) std::erase_if(out.best, too_old);
 }
 
 /// A new cluster does not know which of several copies was used last, but the backup did.

@@ -1,7 +1,7 @@
 #pragma once
 
 // CopyRank::decisions counts two things: docs/design/volumes.md. Its millions are the term, and the
-// rest counts commands and handovers. Agents before 0.5.0 compare the whole number, so they agree.
+// rest counts commands and handovers.
 
 #include <cstdint>
 

@@ -16,7 +16,7 @@ namespace kith {
 // PaxosLease (Trencseni et al., arXiv 1209.4187) with what tests/models showed to be missing:
 // docs/design/failover.md. All times are of the clock of whoever measures them.
 
-/// L: the longest grant, and the only one that agents before 0.3.0 give.
+/// L: the longest grant.
 constexpr Duration kLeaseTime = std::chrono::seconds(20);
 constexpr Duration kShortestLease = std::chrono::seconds(2);
 constexpr Duration kLeaseGrace = std::chrono::seconds(10);  ///< the longest from SIGTERM to SIGKILL
@@ -89,7 +89,6 @@ struct LeaseWord {
   uint64_t boot = 0;     ///< of the ballot
   uint64_t voter = 0;    ///< the start of the voter that promised, or that answers
   uint64_t highest = 0;  ///< counter of what the voter promised last
-  // Agents before 0.3.0 neither send nor read these.
   /// Proposal: the length of the grant; zero is L. Promise: for how long the voter can say that it
   /// has seen no term begin. Refusal: how long its cause lasts, if that is known.
   Duration span{};

@@ -235,8 +235,11 @@ Status Node::invite(const ClusterKey& token, std::string text, Duration ttl, Now
   return peers_.invitations().issue(token, std::move(text), ttl, now);
 }
 
-Status Node::check_use(std::string_view feature) const {
-  return kith::may_use(core_.context, feature, {});
+Status Node::check_synced() const {
+  const Status held = may_write(core_.context, {}, {});
+  if (!held || core_.context.life.synced) return held;
+  return fail(ErrorCode::kUnavailable,
+              "this agent has not heard from the other nodes yet. Try again in a few seconds");
 }
 
 uint64_t Node::edit(Edit edit) {

@@ -78,12 +78,8 @@ class Node final : private Peers::Listener {
   uint64_t edit(Edit edit);
   /// See Invitations::issue.
   [[nodiscard]] Status invite(const ClusterKey& token, std::string text, Duration ttl, Now now);
-  /// Whether an edit that needs this feature would be accepted now.
-  [[nodiscard]] bool may_use(std::string_view feature) const {
-    return check_use(feature).has_value();
-  }
-  /// Why not. kUnavailable: this host takes no such edit for now, whatever the others' versions.
-  [[nodiscard]] Status check_use(std::string_view feature) const;
+  /// Fails while this host may be a copy of another one, or has yet to sync with the cluster.
+  [[nodiscard]] Status check_synced() const;
   /// Every document that people asked for; `made` is the driver's.
   [[nodiscard]] BackupSnapshot backup() const;
   /// What would become of each if all were made now, one after the other. Nothing changes.

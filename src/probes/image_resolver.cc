@@ -289,10 +289,6 @@ ImageResolver::ImageResolver(Loop& loop, Cluster& cluster) : loop_(loop), cluste
 
 ImageResolver::~ImageResolver() = default;
 
-bool ImageResolver::may_pin() const {
-  return cluster_.may_use(kImagePinFeature);
-}
-
 void ImageResolver::resolve(ImageQuery query, Done done) {
   if (resolutions_.size() >= kMaxResolutions)
     return done(fail(ErrorCode::kUnavailable, "too many images are being resolved; try again"));

@@ -60,8 +60,6 @@ class ImageResolver {
   ImageResolver(const ImageResolver&) = delete;
   ImageResolver& operator=(const ImageResolver&) = delete;
 
-  /// Whether every agent honours pins. While some may not, services run by their tags.
-  [[nodiscard]] bool may_pin() const;
   /// May call `done` before it returns.
   void resolve(ImageQuery query, Done done);
 

@@ -19,12 +19,6 @@ Json parse_flat(const std::string& body) {
   return Json::parse(body, shallow, false);
 }
 
-const Json& list_at(const Json& object, std::string_view key) {
-  static const Json kNone = Json::array();
-  const Json* list = member(object, key);
-  return list != nullptr && list->is_array() ? *list : kNone;
-}
-
 bool flag_at(const Json& object, std::string_view key) {
   const Json* flag = member(object, key);
   return flag != nullptr && *flag == true;
@@ -117,8 +111,7 @@ std::string why_silent(const NodeEntry& node) {
   const Liveness liveness = node.view.liveness;
   if (liveness == Liveness::kDead || liveness == Liveness::kLeft) return "is down";
   if (!node.info || !node.view.runs_tasks) return "has a Docker that does not answer";
-  const Features& features = node.info->capabilities.features;
-  return std::ranges::count(features, kStorageFeature) != 0 ? "" : "runs an older kith";
+  return {};
 }
 
 }  // namespace

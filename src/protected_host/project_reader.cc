@@ -218,10 +218,7 @@ class ProjectReader {
         add_bind(container, seen, item, writes);
       else if (docker_.volumes.contains(item.name))
         add_volume(container, seen, item, writes);
-    std::set<std::string> devices = seen.devices;
-    // A standby of 0.4.0 would not translate that runtime.
-    if (seen.runtime == "nvidia" && !unit_.anchored) devices.insert("/dev/nvidiactl");
-    for (const std::string& device : devices)
+    for (const std::string& device : seen.devices)
       if (!within_any(unit_.excluded, path_item(device)))
         note(path_item(device), MountRole::kHosts, seen.name);
     for (const std::string& name : seen.networks) {
@@ -232,8 +229,6 @@ class ProjectReader {
       if (network->second.spans_hosts)
         out_.obstacles.push_back(seen.name + " is on " + name +
                                  ", a network of the whole cluster. Use a bridge network");
-      if (seen.fixed_on.contains(name) && network->second.subnet)
-        out_.fixed_subnets[name] = *network->second.subnet;
     }
     if (container.image.key.empty())
       out_.obstacles.push_back("Docker no longer has the image of " + seen.name +
@@ -470,8 +465,8 @@ class ProjectReader {
   }
 
   void divide_if_parent(const StorageItem& folder) {
-    if (!unit_.by_writers || defective(Defect::kParentTakesItems) ||
-        folder.kind != StorageItem::Kind::kPath || is_rest(folder) || borrowed_.contains(folder) ||
+    if (defective(Defect::kParentTakesItems) || folder.kind != StorageItem::Kind::kPath ||
+        is_rest(folder) || borrowed_.contains(folder) ||
         !std::ranges::binary_search(outermost(now_.items), folder))
       return;
     const bool writes = written_.contains(folder) ||
@@ -691,8 +686,6 @@ bool is_left_out(const HostUnit& unit, const StorageItem& item) {
 }
 
 void find_aliases(Step& step, Surroundings& around) {
-  // An agent of 0.4.0 would not make the links.
-  if (!around.unit.anchored) return;
   const std::vector<StorageItem> copied = around.unit.items();
   std::set<StorageItem> paths(copied.begin(), copied.end());
   for (const auto& [id, seen] : step.sight.docker.containers) {
@@ -725,7 +718,7 @@ void find_aliases(Step& step, Surroundings& around) {
           step.path(item.name).identity == step.path(parent).identity)
         around.aliases[item.name] = parent;
   std::erase_if(paths, [&](const StorageItem& item) { return around.aliases.contains(item.name); });
-  if (around.unit.by_writers) std::erase_if(paths, is_parent);
+  std::erase_if(paths, is_parent);
   // The copy of a folder has the links in it, so only the outermost names can collide.
   const std::vector<StorageItem> outer = outermost(paths);
   const auto rank = [&](const StorageItem& item) {

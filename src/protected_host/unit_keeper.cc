@@ -36,7 +36,6 @@ bool only_reads(const UnitProject& project, const StorageItem& item) {
 /// made. Docker would put an empty folder there.
 std::string missing_source(Step& step, const UnitOrder& order, const std::string& project,
                            const Definition& definition) {
-  if (!order.unit->has_fates()) return {};
   for (const Container& one : definition.containers)
     for (const StorageItem& item : one.copied)
       if (one.wanted && item.kind == StorageItem::Kind::kPath && covers(order.placed, item) &&
@@ -70,8 +69,8 @@ std::string missing_disk(Step& step, const UnitOrder& order, const Definition* d
     for (const Inspected* seen : present) mounts.insert(seen->mounts.begin(), seen->mounts.end());
   }
   for (const auto& [item, writes] : mounts)
-    if (item.kind == StorageItem::Kind::kPath && order.unit->has_fates() &&
-        !covers(order.placed, item) && !is_left_out(*order.unit, item) &&
+    if (item.kind == StorageItem::Kind::kPath && !covers(order.placed, item) &&
+        !is_left_out(*order.unit, item) &&
         Coverage{}.role_of(item.name, writes) == MountRole::kData &&
         step.path(item.name).kind == PathFacts::Kind::kMissing && step.path(item.name).unmounted)
       return item.name + " is not there, because its disk is not mounted";
@@ -394,15 +393,14 @@ void UnitKeeper::clear(Turn& turn, const std::string& name) const {
     });
   // The list follows the containers after a moment, and not at all in a handover. Only what both
   // call read-only may lag, such as a new disk in a parent.
-  if (turn.unit().has_fates())
-    std::erase_if(next.items, [&](const StorageItem& item) {
-      const UnitProject& listed = turn.unit().projects.at(name);
-      const auto is_read_there = [&](const auto& parent) {
-        return !parent.second && path_within(item.name, parent.first) && !listed.writes(item);
-      };
-      return (only_reads(listed, item) || std::ranges::any_of(listed.parents, is_read_there)) &&
-             only_reads(found_.at(name).summary, item);
-    });
+  std::erase_if(next.items, [&](const StorageItem& item) {
+    const UnitProject& listed = turn.unit().projects.at(name);
+    const auto is_read_there = [&](const auto& parent) {
+      return !parent.second && path_within(item.name, parent.first) && !listed.writes(item);
+    };
+    return (only_reads(listed, item) || std::ranges::any_of(listed.parents, is_read_there)) &&
+           only_reads(found_.at(name).summary, item);
+  });
   // One that has yet to arrive can name data that was deleted or passed on after its last round.
   if (definition.author != turn.author)
     std::erase_if(next.items, [&](const StorageItem& item) {

@@ -40,7 +40,7 @@ Status add_definition(const Backup::Entry& entry, ParsedDefinitions& out) {
 }
 
 /// Without its projects, and without all that was true only of the hosts of that time. The primary
-/// gives it an anchor if all agents of this cluster know those.
+/// gives it an anchor.
 HostUnit choices_of(HostUnit unit) {
   unit.anchored = false;
   unit.projects = {};
@@ -322,7 +322,7 @@ class DefinitionFitter {
       unit.skipped.erase(name);
       std::erase(unit.removed, name);
     }
-    if (present && unit.by_writers) keep_outer_items(*present, unit);
+    if (present) keep_outer_items(*present, unit);
     const NodeView* host = site_.node(record_.parts.front().host);
     if (host != nullptr && !goes_on) unit.origin = host->id;
     // An item that no host has or takes counts as left elsewhere.

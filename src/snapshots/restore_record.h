@@ -18,8 +18,6 @@
 namespace kith {
 
 constexpr const char* kRestoreAction = "restore/";
-/// Of RestoreRecord::path, ::undoes and ::skips. An older agent would restore the whole snapshot.
-constexpr std::string_view kPartialRestoreFeature = "partial-restores";
 /// In RestoreRecord::spared, before a path that is restored although a folder above it is spared.
 /// Agents before 0.6.0 know neither that, nor a spared path inside a tree.
 constexpr char kNotSpared = '!';

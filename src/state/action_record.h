@@ -14,7 +14,6 @@ namespace kith {
 
 class DocStore;
 
-constexpr std::string_view kUnattendedFeature = "unattended";
 constexpr std::string_view kActionPrefix = "action/";
 constexpr size_t kMaxActionName = 200;
 constexpr size_t kMaxActionBody = size_t{48} * 1024;

@@ -1,14 +1,12 @@
 #include "state/cluster_socket.h"
 
-#include <nlohmann/json.hpp>
-
+#include "base/json.h"
 #include "state/json_read.h"
 
 namespace kith {
 namespace {
 
 using json_read::Fault;
-using json_read::Json;
 using json_read::Value;
 
 constexpr const char* kDefaultTarget = "/var/run/docker.sock";
@@ -20,35 +18,26 @@ bool has_label(const Value& labels) {
   return found != labels.json()->end() && *found == "cluster";
 }
 
-std::string field(const Json& mount, std::string_view key) {
-  Fault ignored;
-  std::string text;
-  Value(&mount, "", ignored)[key].read(text);
-  return text;
-}
-
 bool is_docker_socket(const Json& mount) {
-  const std::string target = field(mount, "Target");
+  const std::string target = text_at(mount, "Target");
   return target == kDefaultTarget || target == "/run/docker.sock" ||
-         (field(mount, "Type") == "bind" && field(mount, "Source").ends_with("/docker.sock"));
+         (text_at(mount, "Type") == "bind" && text_at(mount, "Source").ends_with("/docker.sock"));
 }
 
 }  // namespace
 
-bool wants_cluster_socket(const Value& spec) {
-  return has_label(spec["Labels"]) || has_label(spec["TaskTemplate"]["ContainerSpec"]["Labels"]);
-}
-
 bool wants_cluster_socket(std::string_view spec_json) {
   if (spec_json.find(kClusterSocketLabel) == std::string_view::npos) return false;
-  const std::optional<Json> spec = json_read::parse_object(spec_json);
+  const std::optional<Json> spec = parse_object(spec_json);
+  if (!spec) return false;
   Fault ignored;
-  return spec && wants_cluster_socket(Value(&*spec, "", ignored));
+  const Value top(&*spec, "", ignored);
+  return has_label(top["Labels"]) || has_label(top["TaskTemplate"]["ContainerSpec"]["Labels"]);
 }
 
 std::string with_cluster_socket(std::string_view spec_json, const std::string& path,
                                 const std::string& incarnation) {
-  std::optional<Json> spec = json_read::parse_object(spec_json);
+  std::optional<Json> spec = parse_object(spec_json);
   const Json::json_pointer container_at("/TaskTemplate/ContainerSpec");
   if (!spec || !spec->contains(container_at) || !spec->at(container_at).is_object())
     return std::string(spec_json);  // no container can be made of it
@@ -62,13 +51,13 @@ std::string with_cluster_socket(std::string_view spec_json, const std::string& p
   bool replaced = false;
   for (Json& mount : mounts) {
     if (!is_docker_socket(mount)) continue;
-    mount = mounted_on(field(mount, "Target"));
+    mount = mounted_on(text_at(mount, "Target"));
     replaced = true;
   }
   if (!replaced) mounts.push_back(mounted_on(kDefaultTarget));
   if (!container["Labels"].is_object()) container["Labels"] = Json::object();
   container["Labels"][std::string(kMountedSocketLabel)] = incarnation;
-  return json_read::write(*spec);
+  return dump_sorted(*spec);
 }
 
 }  // namespace kith

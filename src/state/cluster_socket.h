@@ -17,7 +17,6 @@ constexpr std::string_view kClusterSocketLabel = "io.kith.docker-socket";
 /// On a container: which incarnation of the socket's file it mounted.
 constexpr std::string_view kMountedSocketLabel = "io.kith.mounted-socket";
 
-[[nodiscard]] bool wants_cluster_socket(const json_read::Value& spec);
 [[nodiscard]] bool wants_cluster_socket(std::string_view spec_json);
 
 /// The spec with `path` mounted wherever it mounted a `docker.sock`, or else on

@@ -17,9 +17,6 @@
 
 namespace kith {
 
-constexpr std::string_view kCopiesFeature = "volume-copies";
-/// Two primaries compare their writes before one yields.
-constexpr std::string_view kRivalWritesFeature = "rival-writes";
 constexpr std::string_view kCopiesLabel = "io.kith.volume-copies";
 /// Of one host. Their records must fit one document.
 constexpr size_t kMaxCopiedItems = 64;

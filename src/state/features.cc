@@ -3,27 +3,11 @@
 #include <algorithm>
 #include <array>
 
-#include <nlohmann/json.hpp>
-
-#include "state/action_record.h"
-#include "state/cluster_socket.h"
+#include "base/json.h"
 #include "state/copies.h"
-#include "state/daily_labels.h"
-#include "state/engine_options.h"
-#include "state/image_pin.h"
 #include "state/in_place.h"
 #include "state/json_read.h"
-#include "state/lease_label.h"
-#include "state/mesh_record.h"
-#include "state/network_doc.h"
-#include "state/network_options.h"
-#include "state/protection.h"
-#include "state/removed_node.h"
-#include "state/run_options.h"
-#include "state/schedule_labels.h"
-#include "state/service_spec.h"
 #include "state/shared_writer.h"
-#include "state/storage.h"
 #include "state/swarm_import.h"
 #include "state/template_use.h"
 
@@ -31,7 +15,6 @@ namespace kith {
 namespace {
 
 using json_read::Fault;
-using json_read::Json;
 using json_read::Value;
 
 struct Feature {
@@ -39,14 +22,6 @@ struct Feature {
   std::string_view key_prefix;  ///< of the documents that can use it
   bool (*used_by)(const Value& body);
 };
-
-// For these the key says all, so the body is not parsed.
-bool by_all(const Value&) {
-  return true;
-}
-bool by_none(const Value&) {
-  return false;
-}
 
 /// The text of the outermost object from its member "requires" on. Empty if it has none.
 std::string_view from_requires(std::string_view body) {
@@ -71,178 +46,38 @@ std::string_view from_requires(std::string_view body) {
   return {};
 }
 
-/// The previous spec counts too: any host may roll back to it.
-bool sets_swap(const Value& service) {
-  return std::ranges::any_of(std::array{"spec", "previous"}, [&](const char* spec) {
-    const Value resources = service[spec]["TaskTemplate"]["Resources"];
-    return resources["SwapBytes"].present() || resources["MemorySwappiness"].present();
-  });
-}
-
-bool mounts_cluster_socket(const Value& service) {
-  return wants_cluster_socket(service["spec"]) || wants_cluster_socket(service["previous"]);
-}
-
-bool pins_image(const Value& service) {
-  return service["spec"][kImagePinField].present() || service["previous"][kImagePinField].present();
-}
-
-bool sets_service_options(const Value& service) {
-  return std::ranges::any_of(std::array{"spec", "previous"}, [&](const char* spec) {
-    std::map<std::string, std::string> labels;
-    service[spec]["Labels"].read(labels);
-    return std::ranges::any_of(labels, [](const auto& label) {
-      return label.first == kContainerNameLabel || label.first == kRestartLabel ||
-             is_engine_option(label.first);
-    });
-  });
-}
-
-bool joins_namespace(const Value& service) {
-  return std::ranges::any_of(std::array{"spec", "previous"}, [&](const char* spec) {
-    std::map<std::string, std::string> labels;
-    service[spec]["Labels"].read(labels);
-    const auto options = parse_run_options(labels);
-    return options && !(options->network_of + options->pid_of + options->ipc_of).empty();
-  });
-}
-
-bool asks_for_copies(const Value& service) {
-  return std::ranges::any_of(std::array{"spec", "previous"}, [&](const char* spec) {
-    return service[spec]["Labels"][kCopiesLabel].present();
-  });
-}
-
-/// An agent that refuses such an interval takes the service for one without copies.
-bool has_short_interval(const Value& service) {
-  return std::ranges::any_of(std::array{"spec", "previous"}, [&](const char* spec) {
-    std::string text;
-    service[spec]["Labels"]["io.kith.volume-interval"].read(text);
-    const auto interval = duration_from(text);
-    return interval && *interval < std::chrono::seconds(1);
-  });
-}
-
-bool is_protected(const Value& service) {
-  return std::ranges::any_of(std::array{"spec", "previous"}, [&](const char* spec) {
-    return service[spec]["Labels"][kProtectedLabel].present();
-  });
-}
-
-bool sets_network_options(const Value& service) {
-  return uses_network_options(service["spec"]) || uses_network_options(service["previous"]);
-}
-
-bool changes_policy(const Value& service) {
-  const auto leased = [&](const char* spec) {
-    std::string policy;
-    return service[spec]["Labels"]["io.kith.failover"].read(policy) && policy == "majority";
-  };
-  return service["policy_change"].present() ||
-         (service["previous"]["Name"].present() && leased("previous") != leased("spec"));
-}
-
-bool has_schedule(const Value& service) {
-  return std::ranges::any_of(std::array{"spec", "previous"}, [&](const char* spec) {
-    return service[spec]["Labels"][kScheduleLabel].present() ||
-           service[spec]["TaskTemplate"]["ContainerSpec"]["Labels"][kScheduleLabel].present();
-  });
-}
-
-HostUnit unit_of_service(const Value& service) {
+bool has_rests(const Value& service) {
   std::map<std::string, std::string> labels;
   service["spec"]["Labels"].read(labels);
-  return host_unit_in(labels).value_or(HostUnit{});
+  return host_unit_in(labels).value_or(HostUnit{}).has_rests;
 }
 
-bool sets_endpoint_options(const Value& service) {
-  bool used = false;
-  for (const char* spec : {"spec", "previous"})
-    service[spec]["TaskTemplate"]["Networks"].for_each([&](const Value& network) {
-      std::map<std::string, std::string> options;
-      network["DriverOpts"].read(options);
-      used = used || options.size() > options.count(kFixedAddressOption);
-    });
-  return used;
+// Every supported release has these. They are still announced, because 0.6.0 refuses a peer that
+// lacks one in use.
+const Features& common_features() {
+  static const Features kNames = {
+      "memory-swap",        "cluster-socket",  "image-pin",         "service-options",
+      "service-namespaces", "storage-reports", "restored-data",     "volume-copies",
+      "short-intervals",    "rival-writes",    "anonymous-copies",  "projects",
+      "in-place",           "project-fates",   "writer-parts",      "network-options",
+      "endpoint-options",   "named-resources", "placement-wishes",  "failover-change",
+      "short-leases",       "one-off",         "unattended",        "alert-formats",
+      "partial-restores",   "removed-nodes",   "small-subnets",     "undivided-subnets",
+      "mtu-limit",          "swarm-import",    "encrypted-networks"};
+  return kNames;
 }
 
-bool reserves_by_name(const Value& service) {
-  bool used = false;
-  for (const char* spec : {"spec", "previous"})
-    service[spec]["TaskTemplate"]["Resources"]["Reservations"]["GenericResources"].for_each(
-        [&](const Value& one) { used = used || one["NamedResourceSpec"].present(); });
-  return used;
-}
-
-bool has_placement_wishes(const Value& service) {
-  return std::ranges::any_of(std::array{"spec", "previous"}, [&](const char* spec) {
-    return service[spec]["Labels"][kPreferLabel].present() ||
-           service[spec]["Labels"][kApartLabel].present();
-  });
-}
-
-// Add a row for every field, label, option or document kind that an older agent would ignore or
-// misread. Released names are never changed or removed.
+// Add a row for every field, label, option or document kind that the previous release would ignore
+// or misread. Once that release has it too, its name moves to the list above.
 constexpr std::array kFeatures = {
-    Feature{"memory-swap", "service/", sets_swap},
-    Feature{"cluster-socket", "service/", mounts_cluster_socket},
-    Feature{kImagePinFeature, "service/", pins_image},
-    Feature{"service-options", "service/", sets_service_options},
-    Feature{"service-namespaces", "service/", joins_namespace},
-    Feature{kStorageFeature, kStoragePrefix, by_none},
-    Feature{"restored-data", "service/",
-            [](const Value& doc) { return doc["storage"]["had_data"].present(); }},
-    Feature{kCopiesFeature, "service/", asks_for_copies},
-    Feature{kCopiesFeature, kCopiesPrefix, by_all},
-    Feature{kCopiesFeature, kTransferPrefix, by_all},
-    Feature{"short-intervals", "service/", has_short_interval},
-    Feature{kRivalWritesFeature, kCopiesPrefix, by_none},
-    Feature{kAnonymousCopiesFeature, "service/",
-            [](const Value& doc) { return doc["storage"]["anonymous"].present(); }},
-    Feature{kProjectsFeature, "service/", is_protected},
-    Feature{kInPlaceFeature, "service/",
-            [](const Value& doc) { return doc["spec"]["Labels"][kInPlaceLabel].present(); }},
-    Feature{kProjectFatesFeature, "service/",
-            [](const Value& doc) { return unit_of_service(doc).anchored; }},
-    Feature{kWriterPartsFeature, "service/",
-            [](const Value& doc) { return unit_of_service(doc).by_writers; }},
-    Feature{kParentRestsFeature, "service/",
-            [](const Value& doc) { return unit_of_service(doc).has_rests; }},
-    Feature{kNetworkFeature, "service/", sets_network_options},
-    Feature{kNetworkFeature, kNetworkPrefix, [](const Value& doc) { return doc["lan"].present(); }},
-    Feature{"endpoint-options", "service/", sets_endpoint_options},
+    Feature{kParentRestsFeature, "service/", has_rests},
     Feature{"template-logic", "service/", service_has_template_logic},
     Feature{"template-logic", "secret/", data_has_template_logic},
     Feature{"template-logic", "config/", data_has_template_logic},
-    Feature{"named-resources", "service/", reserves_by_name},
-    Feature{"placement-wishes", "service/", has_placement_wishes},
-    Feature{"failover-change", "service/", changes_policy},
     Feature{kSharedWritersFeature, "service/",
             [](const Value& doc) { return doc["shared_writer"].present(); }},
-    Feature{kShortLeaseFeature, "service/",
-            [](const Value& doc) { return doc["spec"]["Labels"][kLeaseLabel].present(); }},
-    Feature{"one-off", "service/",
-            [](const Value& doc) { return doc["spec"]["Labels"][kOneOffLabel].present(); }},
-    Feature{kUnattendedFeature, kActionPrefix, by_none},
-    Feature{kUnattendedFeature, "service/", has_schedule},
-    Feature{"alert-formats", "secret/kith-alert-",
-            [](const Value& doc) { return doc["labels"]["kith.alert-format"].present(); }},
-    Feature{"partial-restores", kActionPrefix, by_none},
-    Feature{kRemovedFeature, kRemovedPrefix, by_all},
-    Feature{"small-subnets", kNetworkPrefix,
-            [](const Value& doc) { return doc["bridges"].present(); }},
-    Feature{"undivided-subnets", kNetworkPrefix,
-            [](const Value& doc) {
-              std::string subnet;
-              doc["subnet"].read(subnet);
-              return doc["bridges"].present() && subnet.ends_with("/24");
-            }},
-    Feature{kMtuLimitFeature, kNetworkPrefix, by_none},
-    Feature{kSwarmImportFeature, kNetworkPrefix, by_none},
     Feature{kSwarmLabelsFeature, "service/",
             [](const Value& doc) { return doc["spec"]["Labels"][kSwarmIdLabel].present(); }},
-    Feature{kEncryptionFeature, kNetworkPrefix,
-            [](const Value& doc) { return doc["options"][kEncryptedOption].present(); }},
 };
 
 Features used_features(std::string_view key, std::string_view body) {
@@ -251,9 +86,7 @@ Features used_features(std::string_view key, std::string_view body) {
   Fault ignored;
   for (const Feature& feature : kFeatures) {
     if (!key.starts_with(feature.key_prefix)) continue;
-    if (feature.used_by == by_all && !body.empty()) used.emplace_back(feature.name);
-    if (feature.used_by == by_all || feature.used_by == by_none) continue;
-    if (!json) json = json_read::parse_object(body);
+    if (!json) json = parse_object(body);
     if (json && feature.used_by(Value(&*json, "", ignored))) used.emplace_back(feature.name);
   }
   return used;
@@ -262,7 +95,7 @@ Features used_features(std::string_view key, std::string_view body) {
 }  // namespace
 
 Capabilities own_capabilities() {
-  Capabilities own{1, kProtocolWithFeatures, {}};
+  Capabilities own{1, kProtocolWithFeatures, common_features()};
   for (const Feature& feature : kFeatures)
     if (std::ranges::count(own.features, feature.name) == 0)
       own.features.emplace_back(feature.name);
@@ -282,6 +115,10 @@ Features missing_features(const Features& wanted, const Features& available) {
   return missing;
 }
 
+Features recent_features(const Features& features) {
+  return missing_features(features, common_features());
+}
+
 std::string features_text(const Features& features) {
   std::string names;
   for (const std::string& name : features) names += (names.empty() ? "" : ", ") + name;
@@ -291,7 +128,7 @@ std::string features_text(const Features& features) {
 Features required_features(std::string_view body) {
   const std::string_view rest = from_requires(body);
   if (rest.empty()) return {};  // most: nothing is parsed
-  const std::optional<Json> json = json_read::parse_object("{" + std::string(rest));
+  const std::optional<Json> json = parse_object("{" + std::string(rest));
   if (!json) return {};
   Features required;
   Fault fault;
@@ -303,21 +140,28 @@ Features required_features(std::string_view body) {
 
 std::string with_required_features(std::string_view key, std::string body,
                                    std::string_view before) {
-  Features required = used_features(key, body);
-  if (!required.empty())
-    required = missing_features(
-        required, missing_features(used_features(key, before), required_features(before)));
-  if (required == required_features(body)) return body;
-  // A host's record of its copies is large, and is written often.
-  if (key.starts_with(kCopiesPrefix) && body.ends_with('}') && from_requires(body).empty())
-    return body.insert(body.size() - 1, ",\"requires\":" + json_read::write(required));
-  std::optional<Json> json = json_read::parse_object(body);
+  // A standby with 0.6.0 could not publish its first copies while it lacks a member's version,
+  // unless their feature is in use. A host's record of its copies is large, and is written often.
+  if (key.starts_with(kCopiesPrefix) || key.starts_with(kTransferPrefix))
+    return body.ends_with('}') && from_requires(body).empty()
+               ? body.insert(body.size() - 1, R"(,"requires":["volume-copies"])")
+               : body;
+  Features used = used_features(key, body);
+  if (!used.empty())
+    used = missing_features(
+        used, missing_features(used_features(key, before), required_features(before)));
+  // Common names stay, so that an unchanged document has the same text as under 0.6.0.
+  const Features listed = required_features(body);
+  if (used == recent_features(listed)) return body;
+  Features required = missing_features(listed, recent_features(listed));
+  required.insert(required.end(), used.begin(), used.end());
+  std::optional<Json> json = parse_object(body);
   if (!json) return body;
   if (required.empty())
     json->erase("requires");
   else
     (*json)["requires"] = required;
-  return json_read::write(*json);
+  return dump_sorted(*json);
 }
 
 }  // namespace kith

@@ -36,14 +36,16 @@ struct Capabilities {
 [[nodiscard]] bool within_limits(const Features& features);
 /// Those of `wanted` that are not in `available`.
 [[nodiscard]] Features missing_features(const Features& wanted, const Features& available);
+/// Those that an agent of a supported release may lack.
+[[nodiscard]] Features recent_features(const Features& features);
 /// For messages: `feature a`, `features a, b`.
 [[nodiscard]] std::string features_text(const Features& features);
 
 /// The `requires` list of a document's body. A malformed list yields a name that no agent has.
 [[nodiscard]] Features required_features(std::string_view body);
-/// `body`, with `requires` naming the features that it uses. `before` is the body that it replaces,
-/// or empty. A use that kith 0.1.0 stored without naming it stays unnamed, so that the document can
-/// still be edited during an upgrade.
+/// `body`, with `requires` naming the recent features that it uses. `before` is the body that it
+/// replaces, or empty. A use that an earlier release stored without naming it stays unnamed, so
+/// that the document can still be edited during an upgrade.
 [[nodiscard]] std::string with_required_features(std::string_view key, std::string body,
                                                  std::string_view before);
 

@@ -45,15 +45,15 @@ struct HostFacts {
   std::map<std::string, Network> networks = {};  ///< by name
   std::vector<Listener> listeners = {};          ///< IPv4
   std::string nftables_fault = {};
-  /// Nothing: no service asks for a device, or its agent is of 0.5.0 or earlier.
+  /// Nothing: no service asks for a device.
   std::optional<HostDevices> devices = {};
   // Of protection in place.
   bool gate_proven = false;
   std::string gate_fault = {};
   std::set<std::string> served = {};  ///< projects whose containers here belong to a unit
   /// Why it could not run each project of a plan; empty if it could. The host that plans asks for
-  /// this separately. Nothing: it is of 0.4.0, and does not rehearse.
-  std::optional<std::map<std::string, std::string>> rehearsed = {};
+  /// this separately.
+  std::map<std::string, std::string> rehearsed = {};
 };
 
 }  // namespace kith

@@ -15,7 +15,6 @@ namespace kith {
 
 /// The field of a stored spec that holds its pin, beside Docker's fields. No answer shows it.
 constexpr std::string_view kImagePinField = "KithImage";
-constexpr std::string_view kImagePinFeature = "image-pin";
 
 /// `repository[:tag][@digest]`, with the repository as engines print it: `nginx`, not
 /// `docker.io/library/nginx`.

@@ -22,10 +22,9 @@ std::string definition_name(const StorageItem& item) {
   return item.name.substr(item.name.rfind('/') + 1);
 }
 
-/// The smallest groups that keep each project's definition with its items, or only with those that
-/// it writes. The items that go with no project are the first group.
-std::vector<UnitPart> divide(const HostUnit& unit, const std::vector<StorageItem>& items,
-                             bool by_writers) {
+/// The smallest groups that keep each project's definition with the items that it writes. The items
+/// that go with no project are the first group.
+std::vector<UnitPart> divide(const HostUnit& unit, const std::vector<StorageItem>& items) {
   std::vector<size_t> group_of(items.size());
   std::map<std::string, size_t> definitions;
   size_t number = 0;
@@ -34,8 +33,7 @@ std::vector<UnitPart> divide(const HostUnit& unit, const std::vector<StorageItem
     if (!std::ranges::binary_search(items, definition)) continue;
     std::vector<StorageItem> own = {definition};
     for (const StorageItem& item : project.items)
-      if (!by_writers || project.waits_for(item) || defective(Defect::kReaderSharesFate))
-        own.push_back(item);
+      if (project.waits_for(item) || defective(Defect::kReaderSharesFate)) own.push_back(item);
     ++number;
     for (size_t i = 0; i < items.size(); ++i) {
       if (std::ranges::none_of(own, [&](const auto& one) { return lies_in(one, items[i]); }))
@@ -181,8 +179,8 @@ std::vector<UnitPart> HostUnit::parts() const {
   std::vector<StorageItem> copied = items();
   const bool has_anchor = std::erase_if(copied, is_anchor) != 0;
   std::vector<UnitPart> out;
-  for (UnitPart& part : divide(*this, copied, by_writers))
-    if (by_writers && part.projects.empty())
+  for (UnitPart& part : divide(*this, copied))
+    if (part.projects.empty())
       for (const StorageItem& item : part.items) out.push_back({{item}});
     else
       out.push_back(std::move(part));
@@ -199,10 +197,6 @@ std::vector<UnitPart> HostUnit::parts() const {
   }
   if (has_anchor) out.push_back({{anchor()}});
   return out;
-}
-
-std::vector<UnitPart> HostUnit::rounds_of(const std::vector<StorageItem>& part) const {
-  return by_writers ? std::vector{UnitPart{part}} : divide(*this, part, true);
 }
 
 std::vector<StorageItem> HostUnit::read_only() const {

@@ -15,10 +15,7 @@
 
 namespace kith {
 
-constexpr std::string_view kInPlaceFeature = "in-place";
-/// Each project of a unit fails over by itself: HostUnit::anchored.
-constexpr std::string_view kProjectFatesFeature = "project-fates";
-/// Only writers share a fate, and a parent folder takes in no item: HostUnit::by_writers.
+/// An agent without it is older than 0.6.0.
 constexpr std::string_view kWriterPartsFeature = "writer-parts";
 /// The rest of a parent folder is one item: HostUnit::has_rests.
 constexpr std::string_view kParentRestsFeature = "parent-rests";
@@ -122,7 +119,8 @@ struct UnitPart {
 struct HostUnit {
   std::string name;  ///< `host-nas`: its stack, and its project in operations
   NodeId origin = {};
-  /// It has the item `anchor`, so each part has its own fate. All agents must know that.
+  /// It has the item `anchor`, so each part has its own fate. A unit of 0.4.0, and one that a
+  /// restore has brought into a new cluster, get it with their primary's first edit.
   bool anchored = false;
 
   // The owner's choices.
@@ -152,7 +150,7 @@ struct HostUnit {
   /// For snapshots: the folder and the data of each of `behind` that is on the home.
   std::map<std::string, UnitProject> behind_data = {};
   NodeId home = {};  ///< the last one that has served it; none: `origin`
-  /// False until all agents have kWriterPartsFeature. A part then has all that its projects mount.
+  /// False: a release before 0.6.0 has listed it, in which a parent folder took in other items.
   bool by_writers = false;
   /// False until all agents have kParentRestsFeature. A parent folder's entries are items then.
   bool has_rests = false;
@@ -163,7 +161,7 @@ struct HostUnit {
   [[nodiscard]] StorageItem definition(const std::string& project) const;
   /// An empty folder that always goes with the lease. Its copies tell which host is the primary.
   [[nodiscard]] StorageItem anchor() const { return definition(""); }
-  /// False until the standbys have the anchor: all projects then fail over together, as in 0.4.0.
+  /// False until the standbys have the anchor: all projects then fail over together.
   [[nodiscard]] bool has_fates() const { return anchored && !joining.contains(anchor()); }
   /// Ordered; none lies in another.
   [[nodiscard]] std::vector<StorageItem> items() const;
@@ -171,8 +169,6 @@ struct HostUnit {
   [[nodiscard]] std::vector<StorageItem> checked_items() const;
   /// `items`, divided into the smallest groups that keep each project with what it writes.
   [[nodiscard]] std::vector<UnitPart> parts() const;
-  /// The items of a part, by the rounds that carry them. Only agents of 0.5.0 need more than one.
-  [[nodiscard]] std::vector<UnitPart> rounds_of(const std::vector<StorageItem>& part) const;
   /// The paths among `items` that no container can write to.
   [[nodiscard]] std::vector<StorageItem> read_only() const;
 };

@@ -9,7 +9,6 @@ namespace kith {
 
 /// The length of the lease of a majority service with standby copies.
 constexpr const char* kLeaseLabel = "io.kith.lease";
-constexpr std::string_view kShortLeaseFeature = "short-leases";
 
 /// Nothing without the label, or if it holds no time.
 [[nodiscard]] inline std::optional<Duration> labelled_lease(const ServiceSpec& spec) {

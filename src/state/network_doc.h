@@ -36,8 +36,6 @@ struct NewNetwork {
 constexpr std::string_view kMtuOption = "com.docker.network.driver.mtu";
 /// Of a link without jumbo frames.
 constexpr uint32_t kEthernetMtu = 1500;
-/// The agent honours NetworkDoc::max_link_mtu.
-constexpr std::string_view kMtuLimitFeature = "mtu-limit";
 /// As in Docker, it turns encryption on whatever its value is.
 constexpr const char* kEncryptedOption = "encrypted";
 

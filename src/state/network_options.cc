@@ -2,8 +2,6 @@
 
 #include <arpa/inet.h>
 
-#include <nlohmann/json.hpp>
-
 #include <algorithm>
 #include <array>
 #include <charconv>
@@ -11,6 +9,7 @@
 #include <string>
 #include <vector>
 
+#include "base/json.h"
 #include "state/json_read.h"
 
 namespace kith {
@@ -194,17 +193,6 @@ Ipv4 fixed_address_of(const Value& network) {
   const Ipv4 address = Ipv4::parse(text).value_or(Ipv4());
   if (address.none()) options[kFixedAddressOption].refuse("must be an IPv4 address");
   return address;
-}
-
-bool uses_network_options(const Value& spec) {
-  bool used = std::ranges::any_of(kNetworkLabels, [&](const NetworkLabel& label) {
-    return spec["Labels"][label.name].present();
-  });
-  spec["EndpointSpec"]["Ports"].for_each(
-      [&](const Value& port) { used = used || port[kPortCountField].present(); });
-  spec["TaskTemplate"]["Networks"].for_each(
-      [&](const Value& network) { used = used || !fixed_address_of(network).none(); });
-  return used;
 }
 
 }  // namespace kith

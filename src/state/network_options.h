@@ -13,9 +13,6 @@ namespace json_read {
 class Value;
 }
 
-/// Agents need this feature for everything below, and for macvlan and ipvlan networks.
-constexpr std::string_view kNetworkFeature = "network-options";
-
 constexpr const char* kFloatingLabel = "io.kith.floating-ip";
 constexpr const char* kLinksLabel = "io.kith.links";
 constexpr const char* kPortAddressesLabel = "io.kith.port-addresses";
@@ -43,7 +40,5 @@ void read_network_options(const json_read::Value& root, ServiceSpec& spec);
 
 /// `network`: one of a spec's Networks.
 [[nodiscard]] Ipv4 fixed_address_of(const json_read::Value& network);
-
-[[nodiscard]] bool uses_network_options(const json_read::Value& spec);
 
 }  // namespace kith

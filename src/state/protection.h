@@ -13,7 +13,6 @@
 
 namespace kith {
 
-constexpr std::string_view kProjectsFeature = "projects";
 constexpr const char* kStackNameLabel = "com.docker.stack.namespace";
 /// Of the config that stores a setting: the stack's name, and the setting.
 constexpr const char* kProtectedStackLabel = "io.kith.project";

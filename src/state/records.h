@@ -181,7 +181,7 @@ struct PortInUse {
 constexpr size_t kMaxPortsInUse = 16;  ///< that one node reports
 
 /// Whether a host's rules isolate the ingress network, and accept relayed connections for all
-/// ports.
+/// ports. 0.6.0 relays nothing to a host with kOld.
 enum class IngressRules : uint8_t {
   kOld,      ///< its agent is older than 0.3.0
   kPending,  ///< the kernel still has whatever the agent before wrote
@@ -333,7 +333,7 @@ struct TaskRecord {
   bool exclusive_volumes = false;
   std::vector<std::string> anonymous_paths = {};  ///< where the first few of those are mounted
   std::map<std::string, std::string> anonymous_names = {};  ///< by path, if they can be copied
-  // These decide which duplicate stays after a partition. Agents before 0.3.0 leave them zero.
+  // These decide which duplicate stays after a partition.
   WallTime held_since = {};  ///< its node has run the slot since then, restarts included
   uint32_t side = 0;         ///< nodes that its node reached while another task's was unreachable
   bool frozen = false;       ///< by the fencing watchdog, until its lease is confirmed

@@ -17,11 +17,6 @@
 
 namespace kith {
 
-/// An agent with this feature reports its host's storage. No document requires it.
-constexpr std::string_view kStorageFeature = "storage-reports";
-/// Of a service that lists anonymous volumes to copy.
-constexpr std::string_view kAnonymousCopiesFeature = "anonymous-copies";
-
 /// Something that exists on some hosts and not on others.
 struct StorageItem {
   enum class Kind : uint8_t { kVolume, kPath, kNetwork };
@@ -118,7 +113,7 @@ struct StorageAnswer {
   std::optional<std::map<std::string, Presence>> volumes = {};
   std::vector<StorageUser> users = {};
   std::vector<CopyLag> lags = {};
-  std::shared_ptr<HostFacts> host = {};  ///< null unless asked for, and from agents before 0.4.0
+  std::shared_ptr<HostFacts> host = {};  ///< null unless asked for
 };
 
 /// A volume's driver and options as one comparable text; empty for a plain local volume.

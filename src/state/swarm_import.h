@@ -14,8 +14,6 @@
 
 namespace kith {
 
-/// An agent with this feature can share its Docker with Swarm. No document requires it.
-constexpr std::string_view kSwarmImportFeature = "swarm-import";
 /// An agent with this feature reads the labels that begin with kSwarmLabelPrefix.
 constexpr std::string_view kSwarmLabelsFeature = "swarm-labels";
 

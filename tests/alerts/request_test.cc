@@ -4,7 +4,6 @@
 #include <nlohmann/json.hpp>
 
 #include "state/data_doc.h"
-#include "state/features.h"
 
 namespace kith::alerts {
 namespace {
@@ -82,16 +81,6 @@ TEST_CASE("alerts: a setting of 0.3.0 is owed a test, and one added with --no-te
   CHECK(!receiver.tested_by.empty());
   receiver.tested_by.clear();
   CHECK(parse_receiver("phone", to_setting(receiver)).value().tested_by.empty());
-}
-
-TEST_CASE("alerts: a format that 0.3.0 cannot read keeps such a host from joining") {
-  const auto required = [](std::map<std::string, std::string> labels) {
-    DataDoc doc;
-    doc.labels = std::move(labels);
-    return required_features(with_required_features("secret/kith-alert-phone.1", to_json(doc), {}));
-  };
-  CHECK(required({{kFormatLabel, "gotify"}}) == Features{std::string(kFormatsFeature)});
-  CHECK(required({}).empty());
 }
 
 const std::string kDiscordUrl = "https://discord.example/api/webhooks/123456789012345678/sesame";

@@ -94,8 +94,6 @@ class FakeCluster : public Cluster {
   Result<ByteStream> reach(const NodeId& node) override;
   void fetch_image(const std::string& image, const NodeId& from,
                    std::function<void(uint32_t percent)> told, Done done) override;
-  bool may_use(std::string_view) const override { return upgraded; }
-  bool upgraded = true;
   std::vector<std::string> fetched;  ///< `IMAGE from NODE`
 
  private:

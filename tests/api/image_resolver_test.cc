@@ -321,13 +321,9 @@ TEST_CASE("images: only Docker Hub's digests are reused, for six hours and the s
 
 TEST_CASE("images: a service without a pin gets that of its running container") {
   Hosts t;
-  t.bench.cluster.upgraded = false;
   t.own.images = t.other.images = {pushed('1')};
   t.own.registry = {pushed('2')};
-  CHECK(t.resolve()["pin"].is_null());
-  t.create();
-  CHECK(t.bench.cluster.service("web").doc.spec_json.find("KithImage") == std::string::npos);
-  t.bench.cluster.upgraded = true;
+  t.bench.cluster.create_service(dump(Hosts::spec()), [](const auto& id) { REQUIRE(id); });
   t.bench.cluster.raw_tasks().clear();
   CHECK(t.resolve()["pin"].is_null());  // nothing says what it runs
 

@@ -29,8 +29,6 @@ TEST_CASE("schedules: bad labels are refused with their cause, in either place")
     const std::string good =
         spec_with(kHourly + R"(,"io.kith.timezone":"Asia/Tokyo")", of_container);
     CHECK(check_new_service(good, "made_up").has_value());
-    CHECK(required_features(with_required_features("service/dump", "{\"spec\":" + good + "}",
-                                                   {})) == Features{"unattended"});
     for (const auto& [labels, words] : std::vector<std::pair<std::string, std::string>>{
              {R"("io.kith.schedule":"0 24 * * *")", "hour '24'"},
              {R"("io.kith.schedule":"")", "is empty"},

@@ -163,19 +163,6 @@ TEST_CASE("copy labels: a wrong one is refused with its value and the fix") {
   CHECK(bench.ctx.catalog.services().empty());
 }
 
-TEST_CASE("copy labels: only an interval below a second keeps older agents out") {
-  const auto needs_feature = [](const std::string& spec, const std::string& interval) {
-    const std::string body =
-        R"({")" + spec + R"(":{"Labels":{"io.kith.volume-interval":")" + interval + R"("}}})";
-    return std::ranges::count(required_features(with_required_features("service/db", body, "")),
-                              "short-intervals") != 0;
-  };
-  CHECK(needs_feature("spec", "100ms"));
-  CHECK(needs_feature("previous", "999ms"));
-  CHECK_FALSE(needs_feature("spec", "1s"));
-  CHECK_FALSE(needs_feature("spec", "1000ms"));
-}
-
 TEST_CASE("copies: a copy is given up for room only when it is too old, and after its alert") {
   CopiesDoc own{node_id(2), "n2"};
   CopiesDoc primary{node_id(1), "n1"};

@@ -487,7 +487,7 @@ TEST_CASE("edits: an automatic rollback no longer requires the features of the f
   ServiceDoc doc;
   doc.previous_json = R"({"Name":"web","TaskTemplate":{"ContainerSpec":{"Image":"a"}}})";
   doc.spec_json =
-      R"({"Name":"web","TaskTemplate":{"ContainerSpec":{"Image":"a"},"Resources":{"SwapBytes":0}}})";
+      R"({"Name":"web","TaskTemplate":{"ContainerSpec":{"Image":"a","Env":["A={{len `a`}}"]}}})";
   Document failed;
   failed.key = "service/web";
   failed.body = with_required_features(failed.key, to_json(doc), "");

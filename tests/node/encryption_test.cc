@@ -49,7 +49,6 @@ TEST_CASE("encryption: a record survives its encoding, and one that is too long 
 TEST_CASE("encryption: a host that cannot encrypt gets no task that needs it") {
   Bench bench;
   const std::string secret = add_encrypted_network(bench);
-  CHECK(bench.ctx.catalog.features_in_use() == Features{"encrypted-networks"});
   CreateNetwork create;
   create.network.name = "plain";
   REQUIRE(bench.ask(CreateService{on_network("open", *bench.ask(create))}));

@@ -53,7 +53,7 @@ struct Site {
   StorageView view() {
     StorageView view;
     for (uint32_t host = 1; host <= nodes.size(); ++host)
-      view.hosts.push_back({node_id(host), &nodes[host - 1], nullptr, true,
+      view.hosts.push_back({node_id(host), &nodes[host - 1], nullptr,
                             copies.contains(host) ? &copies.at(host) : nullptr});
     std::vector<TemplateHost> hosts;
     for (const NodeView& one : nodes) hosts.push_back({one.id, one.name, {}, one.labels});

@@ -57,13 +57,8 @@ TEST_CASE_FIXTURE(Scene, "small subnet: a replica keeps its address unless a fix
   CHECK(borrowing_order(network, 0, 2).front() != borrowing_order(network, 1, 2).front());
 }
 
-TEST_CASE_FIXTURE(Scene, "small subnet: its document needs a feature and has a bounded pool") {
-  const std::string json = with_required_features("network/net1", to_json(network), "");
-  CHECK(required_features(json) == Features{"small-subnets"});
-  CHECK(network_from_json(json).value().bridges == network.bridges);
-  network.subnet = Ipv4Prefix::around(network.subnet.base, 24);
-  CHECK(required_features(with_required_features("network/net1", to_json(network), "")) ==
-        Features{"small-subnets", "undivided-subnets"});
+TEST_CASE_FIXTURE(Scene, "small subnet: its document has a bounded pool") {
+  CHECK(network_from_json(to_json(network)).value().bridges == network.bridges);
   network.subnet.bits = 16;
   CHECK_FALSE(network_from_json(to_json(network)));
 }

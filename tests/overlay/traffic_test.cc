@@ -190,7 +190,7 @@ TEST_CASE(
   CHECK(records.to_port().empty());
 }
 
-TEST_CASE("traffic: outside clients are relayed to hosts that take them, unless a label says no") {
+TEST_CASE("traffic: outside clients are relayed to other hosts, unless a label says no") {
   Records records;
   const PortKey port{PortProtocol::kTcp, 8080};
   const auto rules = [&] { return ruleset_of(records.facts()); };
@@ -200,14 +200,7 @@ TEST_CASE("traffic: outside clients are relayed to hosts that take them, unless 
   const Ipv4 second = *Ipv4::parse("10.201.2.1");
   CHECK(rules().relayed.empty());
   CHECK(rules().outside.at(port) == Target{8080, {second, *Ipv4::parse("10.201.3.1")}});
-  records.view.hosts[node(3)].old_rules = true;
-  CHECK(rules().outside.at(port) == Target{8080, {second}});
-  SUBCASE("only old hosts") {
-    records.view.hosts[node(2)].old_rules = true;
-  }
-  SUBCASE("opted out") {
-    records.edit("web").labels["io.kith.preserve-client-ip"] = "false";
-  }
+  records.edit("web").labels["io.kith.preserve-client-ip"] = "false";
   CHECK(rules().outside.empty());
   CHECK(records.to_port().size() == 2);
 }
@@ -244,8 +237,6 @@ TEST_CASE("traffic: on the ingress, a task's peers and its way out follow its ow
   records.edit("web").networks.push_back({"bridge", {}});
   CHECK(isolation().confined.empty());
   CHECK_FALSE(isolation().hosts.contains(on_ingress(2)));
-  records.view.hosts[node(2)].old_rules = true;
-  CHECK(isolation().hosts.contains(on_ingress(2)));
 }
 
 TEST_CASE("traffic: a program keeps a port where its address and the published one meet") {

@@ -839,7 +839,7 @@ TEST_CASE_FIXTURE(Home, "keeper: a reader does not arrive on a copy that lacks i
 /// `/srv/a` also has a folder and a link that belong to no project.
 struct Parent : Home {
   Parent() : Home("/srv/a") {
-    unit.by_writers = unit.has_rests = order.at_home = true;
+    unit.has_rests = order.at_home = true;
     REQUIRE(disk.provide(folder("/srv/a")));
     for (const char* name : {"blog", "wiki", "tool", "old"}) add_entry(name);
     disk.paths.at("/srv/a").link_texts = {{"/srv/a/latest", "old"}};
@@ -1018,9 +1018,8 @@ TEST_CASE_FIXTURE(Parent, "keeper: a reader that came first ties no later writer
   SUBCASE("but not for a skipped writer") unit.skipped = {"torrent"};
   SUBCASE("nor on a host that stands in") order.at_home = false;
   SUBCASE("nor once a writer has its copy there") {
-    unit.by_writers = unit.has_rests = false;
-    list("torrent");
-    unit.by_writers = unit.has_rests = true;
+    REQUIRE(disk.provide(unit.definition("torrent")));
+    unit.projects["torrent"].items = {folder("/srv/a/torrent"), folder("/srv/media/0")};
     up("usenet", {{folder("/srv/media/1"), true}});
   }
   CHECK(list("tool").read_only == std::set{media});
@@ -1064,10 +1063,8 @@ TEST_CASE_FIXTURE(Parent, "keeper: a host that stands in keeps its own writer of
 }
 
 TEST_CASE_FIXTURE(Parent, "keeper: an outer item of an earlier release stays whole") {
-  unit.by_writers = false;
+  unit.projects["tool"].items = {folder("/srv/a")};
   up("tool", {{folder("/srv/a"), false}});
-  CHECK(list("tool").items == std::set{folder("/srv/a")});
-  unit.by_writers = true;
   CHECK(list("tool").items == std::set{folder("/srv/a")});
 }
 

@@ -60,14 +60,9 @@ TEST_CASE("unit: projects share their fate only if they share data") {
   CHECK(found == expected);
 }
 
-TEST_CASE("unit: only writers share a fate, once all agents know that") {
+TEST_CASE("unit: only writers share a fate") {
   using Names = std::set<std::string>;
   using Items = std::vector<std::vector<StorageItem>>;
-  const auto items_of = [](const std::vector<UnitPart>& parts) {
-    Items out;
-    for (const UnitPart& part : parts) out.push_back(part.items);
-    return out;
-  };
   HostUnit unit = three_projects();
   unit.anchored = true;
   UnitProject& films = unit.projects.at("films");
@@ -77,10 +72,6 @@ TEST_CASE("unit: only writers share a fate, once all agents know that") {
   const Items apart = {{folder("/srv/music")},
                        {unit.definition("films"), folder("/srv/films/conf")},
                        {unit.definition("torrent"), folder("/srv/media"), folder("/srv/torrent")}};
-  CHECK(unit.parts().at(1).projects == Names{"films", "torrent"});
-  CHECK((items_of(unit.rounds_of(unit.parts().at(1).items)) == apart));
-
-  unit.by_writers = true;
   unit.projects["backup"].parents = {{"/srv", false}};
   const std::vector<UnitPart> parts = unit.parts();
   const auto part_with = [&](const char* path) {
@@ -158,7 +149,7 @@ TEST_CASE("unit: a standby's own projects do not join the unit that it serves") 
   CHECK(names(std::nullopt) == "added own vault ");
 }
 
-TEST_CASE("unit: by the old rules, a volume that an earlier turn has handed over can join again") {
+TEST_CASE("unit: without an anchor, a volume that an earlier turn has handed over can join again") {
   const StorageItem data = folder("/srv/a");
   const StorageItem log = folder("/srv/log");
   CopierFacts copier{.up = true};

@@ -52,10 +52,8 @@ struct Hosts {
     input.has_image = {};
     return forecast_services(input)["db"].survival;
   }
-  void restart_agent(size_t on, bool upgraded) {
+  void restart_agent(size_t on) {
     world.host(on).kill_agent();
-    world.host(on).capabilities = own_capabilities();
-    if (!upgraded) std::erase(world.host(on).capabilities.features, kAnonymousCopiesFeature);
     world.start(on);
     world.run_for(60s);
   }
@@ -198,7 +196,7 @@ TEST_CASE("sim: a single replica waits for a failed host with its written anonym
       const size_t home = at.host();
       shutdown ? at.shut_down({home}) : at.world.host(home).crash();
       at.world.run_for(11min);
-      at.restart_agent(at.world.live().front(), true);
+      at.restart_agent(at.world.live().front());
       const std::string verdict = at.node().explain(kSlot)->verdict;
       CHECK_MESSAGE(verdict.find("which has its anonymous volumes") != std::string::npos, verdict);
       at.boot(home);
@@ -391,8 +389,7 @@ TEST_CASE("sim: an anonymous volume in memory holds up no drain") {
 }
 
 TEST_CASE_FIXTURE(Hosts, "sim: the advice for a held slot under a lease works") {
-  restart_agent(2, false);
-  const std::string spec = db_spec(kWaiting.back(), "");
+  const std::string spec = db_spec(kWaiting.back(), "", "volume-uncopyable");
   ask(CreateService{spec});
   const size_t from = host();
   set(from, Availability::kDrain);
@@ -407,8 +404,7 @@ TEST_CASE_FIXTURE(Hosts, "sim: the advice for a held slot under a lease works") 
 }
 
 TEST_CASE_FIXTURE(Hosts, "sim: a drain that cannot copy an anonymous volume says so, and waits") {
-  restart_agent(2, false);
-  ask(CreateService{db_spec("", "")});
+  ask(CreateService{db_spec("", "", "volume-uncopyable")});
   const size_t from = host();
   set(from, Availability::kDrain);
   CHECK(host() == from);
@@ -505,21 +501,6 @@ TEST_CASE_FIXTURE(Hosts, "sim: a service that is created again gets a new anonym
   ask(RemoveService{doc().id});
   ask(CreateService{db_spec(kLeased, kNamed)});
   CHECK_FALSE(old.within(data(host())));
-  fails_over();
-}
-
-TEST_CASE_FIXTURE(Hosts, "sim: anonymous volumes join the copies after the last upgrade") {
-  const std::string spec = db_spec(kLeased, kNamed + R"(,{"Type":"volume","Target":"/v"})");
-  const auto previewed = [&] { return node().preview({&spec, 1}, {})->front().survival; };
-  CHECK(previewed() == to_string(Survival::kYes));
-  restart_agent(2, false);
-  CHECK(previewed() == to_string(Survival::kLosesData));
-  ask(CreateService{spec});
-  CHECK(survival() == Survival::kLosesData);
-  CHECK(node().work().storage().copy_set_of(kSlot)->record.standbys.begin()->second ==
-        StandbyState::kCurrent);
-  restart_agent(2, true);
-  CHECK(previewed() == to_string(Survival::kYes));
   fails_over();
 }
 

@@ -304,7 +304,7 @@ void FakeEngine::start(const StartTask& command) {
   if (spec) made.writes = FakeStorage::written_by(*spec);
   if (image.starts_with("volume")) {  // it has a VOLUME
     const std::string name = command.service_id + "." + std::to_string(command.slot.index);
-    made.info.volumes.push_back({"/v", name, name});
+    made.info.volumes.push_back({"/v", name, name, true, image != "volume-uncopyable"});
     const StorageItem volume{StorageItem::Kind::kVolume, name};
     if (image != "volume-idle")
       made.writes.push_back(volume);

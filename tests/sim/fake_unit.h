@@ -28,6 +28,7 @@ class FakeUnit final : public Checker {
   [[nodiscard]] UnitChecker& checker() { return *checker_; }
   [[nodiscard]] OwnerOperations& operations() { return *operations_; }
   [[nodiscard]] UnitHost& host(size_t index) { return *fleet_.hosts[index]; }
+  void set_anchorless(bool anchorless) { fleet_.anchorless = anchorless; }
   [[nodiscard]] const Wishes& wishes() const { return wishes_; }
   [[nodiscard]] const HostUnit& names() const { return fleet_.names; }
   /// Of those that are not removed. Empty if there is none.

@@ -786,13 +786,13 @@ Checker::Counts judged_in(RunShape shape, uint64_t seeds) {
   return judged;
 }
 
-TEST_CASE("fates: a deleted volume does not come back at home, also beside an agent of 0.4.0") {
+TEST_CASE("fates: a unit of 0.4.0 gets its anchor, also if its primary is lost before that") {
   use_fake_crypto();
   World world{1, kHostsOfALife};
   FakeCopiers& copiers = add_copiers(world);
   FakeUnit& unit = FakeUnit::add_to(world, copiers);
   world.host(2).witness = true;
-  std::erase(world.host(2).capabilities.features, kProjectFatesFeature);
+  unit.set_anchorless(true);
   world.start_all();
   within(world, 30s, "the hosts meet", [&] { return world.converged(); });
   unit.add({.name = "base"});
@@ -808,13 +808,16 @@ TEST_CASE("fates: a deleted volume does not come back at home, also beside an ag
   comes_to(0);
   const StorageItem log{StorageItem::Kind::kVolume, "base_log"};
   REQUIRE(copiers.disk(0).in_place(log) != nullptr);
+  REQUIRE_FALSE(unit.host(0).set()->has_fates());
   unit.cut_power(0);
+  unit.set_anchorless(false);
   comes_to(1);
   REQUIRE(unit.toggle_volume("base", "log"));
   unit.boot(0);
   comes_to(1);
   unit.move_to(0);
   comes_to(0);
+  CHECK(unit.host(0).set()->has_fates());
   CHECK(copiers.disk(0).in_place(log) == nullptr);
   sound(world);
 }

@@ -186,11 +186,6 @@ TEST_CASE("sim: a short lease gets longer, and status says why") {
     why = c.world.host(c.first).fence_fault = "it has no freezer";
     c.restart(c.first);
   }
-  SUBCASE("an old voter") {
-    std::erase(c.world.host(c.second).capabilities.features, kShortLeaseFeature);
-    c.restart(c.second);
-    why = "upgrade it";
-  }
   c.world.run_for(30s);
   CHECK(c.leased_for(length));
   CHECK(c.engine().running().at(0)->freezes == (length < kLeaseTime));

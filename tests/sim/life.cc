@@ -21,8 +21,7 @@ class Life {
         rng_(world.rng().split()),
         copiers_(add_copiers(world)),
         unit_(FakeUnit::add_to(world, copiers_, rng_.chance(1, 2) ? "20s" : "")),
-        checker_(unit_.checker()),
-        old_rules_(rng_.chance(1, 4)) {}
+        checker_(unit_.checker()) {}
 
   void begin() {
     // They judge what other runs cover, and take most of the time.
@@ -32,8 +31,6 @@ class Life {
     world_.disturb();
     copiers_.copy_steps = 15;
     world_.host(kWitnessHost).witness = true;
-    if (old_rules_)
-      std::erase(world_.host(kWitnessHost).capabilities.features, kProjectFatesFeature);
     world_.start_all();
     if (!wait_for(30s, [&] { return world_.converged(); }))
       return world_.violated("start", "the hosts do not find each other within 30 s");
@@ -42,8 +39,8 @@ class Life {
     unit_.add({.name = "base"});
     unit_.add({.on_usb = true, .has_port = true});
     unit_.add({.has_port = true, .systemd = true});
-    if (!old_rules_ && rng_.chance(1, 3)) unit_.add({.writes_parent = rng_.chance(1, 2)});
-    unit_.protect({.stay = rng_.chance(1, 3), .return_after = old_rules_ ? "" : "30s"});
+    if (rng_.chance(1, 3)) unit_.add({.writes_parent = rng_.chance(1, 2)});
+    unit_.protect({.stay = rng_.chance(1, 3), .return_after = "30s"});
     if (!wait_for(90s, [&] { return all_settled(); }))
       world_.violated("unit", "the host is not protected within 90 s");
   }
@@ -51,7 +48,6 @@ class Life {
   void take(const Fault& step) {
     rng_ = Rng(step.draw);
     world_.tell("step " + std::to_string(step.number));
-    if (old_rules_) return under_old_rules();
     if (!checker_.server() && rng_.chance(3, 4))
       wait_for(60s, [&] { return checker_.server().has_value(); });
     if (step.draw % kStepsPerFalseAlarm == 0) return false_alarm();
@@ -72,7 +68,6 @@ class Life {
 
   void end() {
     world_.tell("calm");
-    if (old_rules_) upgrade();
     copiers_.slow_until.clear();
     wait_for(3min, [&] { return lasting_ == 0; });
     wait_for(2min, [&] { return !unit_.operations().is_busy(); });
@@ -397,44 +392,6 @@ class Life {
     });
   }
 
-  /// The old rules roll a project back at a switch before its standby has it, so each step settles.
-  void under_old_rules() {
-    const size_t at = checker_.server().value_or(0);
-    const uint64_t what = rng_.below(8);
-    if (what == 0) return upgrade(), pause(0ms, 5s);
-    if (what == 1) unit_.move_to(1 - at);
-    if (what == 2) unit_.shut_down(at);
-    if (what == 3) unit_.cut_power(at);
-    if (what == 2 || what == 3) boot_later(at, between(1s, 30s));
-    if (what == 4) unit_.add({});
-    if (what == 5) unit_.toggle_volume(unit_.any_project(rng_), "log");
-    if (what > 5) unit_.update(unit_.any_project(rng_));
-    pause(2s, 4s);
-    if (!wait_for(3min,
-                  [&] {
-                    const CopySet* set = unit_.host(0).set();
-                    return lasting_ == 0 && checker_.server() && set != nullptr &&
-                           set->phase == CopySet::Phase::kServing && all_settled() &&
-                           !checker_.awaits_start();
-                  }) &&
-        world_.violations().empty())
-      world_.violated("unit", "under the old rules, the host is not protected again");
-  }
-
-  void upgrade() {
-    world_.tell("the last host is upgraded");
-    old_rules_ = false;
-    world_.host(kWitnessHost).kill_agent();
-    world_.host(kWitnessHost).capabilities = own_capabilities();
-    world_.start(kWitnessHost);
-    const auto has_fates = [&] {
-      const CopySet* set = unit_.host(0).set();
-      return set != nullptr && set->has_fates();
-    };
-    if (!wait_for(60s, has_fates) && world_.violations().empty())
-      world_.violated("unit", "the projects do not get their own fates");
-  }
-
   /// A project that is left on the standby is fetched from there.
   void go_home() {
     const auto serving = checker_.server();
@@ -456,7 +413,6 @@ class Life {
   FakeCopiers& copiers_;
   FakeUnit& unit_;
   UnitChecker& checker_;
-  bool old_rules_;  ///< one agent lacks kProjectFatesFeature
   size_t lasting_ = 0;
 };
 

@@ -427,16 +427,7 @@ TEST_CASE("sim: a paused host keeps its copy of a global service when its agent 
   world->run_for(5s);
   const std::string task = world->host(1).engine().running().at(0)->task_id;
   world->host(1).kill_agent();
-  SUBCASE("nobody remembers it") {
-    world->host(0).kill_agent();
-  }
-  SUBCASE("it was removed meanwhile, by a version that writes no mark") {
-    world->host(0).kill_agent();
-    std::erase(world->host(0).capabilities.features, "removed-nodes");
-    world->start(0);
-    world->run_for(10s);
-    REQUIRE(world->ask(0, RemoveNode{world->host(1).id()}).result);
-  }
+  world->host(0).kill_agent();
   world->start_all();
   world->run_for(30s);
   REQUIRE(world->host(1).engine().running().size() == 1);

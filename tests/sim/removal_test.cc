@@ -118,27 +118,4 @@ TEST_CASE("sim: two hosts that have removed each other both go on, and both warn
   }
 }
 
-TEST_CASE("sim: beside an older version a removal writes no mark, unless that is the removed one") {
-  auto world = settled(465, 3);
-  size_t older = 1;
-  SUBCASE("a member is older") {}
-  SUBCASE("the removed host is") {
-    older = 2;
-  }
-  world->host(older).kill_agent();
-  std::erase(world->host(older).capabilities.features, kRemovedFeature);
-  world->start(older);
-  world->run_for(10s);
-  world->host(2).kill_agent();
-  world->run_for(15s);
-  REQUIRE(world->ask(0, RemoveNode{world->host(2).id()}).result);
-  REQUIRE(removed_on(*world, 0).size() == 1);
-  CHECK(removed_on(*world, 0).front().marked == (older == 2));
-  world->start(2);
-  world->run_for(30s);
-  CHECK(nobody_knows(*world, world->host(2).id()) == (older == 2));
-  CHECK(removed_on(*world, 0).empty() == (older == 1));
-  CHECK(status_says(*world, 0, "does not stop by itself") == (older == 2));
-}
-
 }  // namespace kith::sim::removal_test

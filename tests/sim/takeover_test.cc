@@ -146,20 +146,10 @@ TEST_CASE("sim: when both hosts are unfit no copy changes, and status names both
   at.comes_to(at.second);
 }
 
-TEST_CASE("sim: an unfit host does not stop for a standby that would not take over") {
+TEST_CASE("sim: an unfit host does not stop for a standby that is in a minority") {
   Copied at(935, 5, "hasty");
-  SUBCASE("they are a minority") {
-    for (size_t host = 0; host < 5; ++host)
-      if (host != at.first && host != at.second) at.world.host(host).crash();
-  }
-  SUBCASE("its agent is older") {
-    for (size_t host = 0; host < 5; ++host) {
-      if (host == at.first) continue;
-      at.world.host(host).kill_agent();
-      std::erase(at.world.host(host).capabilities.features, kRivalWritesFeature);
-      at.world.start(host);
-    }
-  }
+  for (size_t host = 0; host < 5; ++host)
+    if (host != at.first && host != at.second) at.world.host(host).crash();
   at.world.run_for(20s);
   at.copiers.set_read_only(at.first, true);
   at.world.run_for(90s);

@@ -375,8 +375,13 @@ void UnitHost::await(std::shared_ptr<Answer> reply, const Done& done) {
 void UnitHost::update(const HostUnit& before, const HostUnit& wanted, const Protection* setting,
                       const Done& done) {
   const ClusterView now = view();
-  const auto next = edited_unit(before, wanted, now, host_.node().may_use(kProjectFatesFeature));
+  auto next = edited_unit(before, wanted, now);
   if (!next) return done(fail(next.error()));
+  if (fleet_.anchorless) {
+    next->anchored = next->by_writers = next->has_rests = false;
+    next->joining.erase(next->anchor());
+    next->taking.clear();
+  }
   if (*next == before && setting == nullptr) return done({});
   editing(before, *next);
   if (const std::string text = changed_items(before, *next); !text.empty())
@@ -425,7 +430,7 @@ void UnitHost::protect(const UnitRequest& request) {
   const auto refused = [this](const std::string& why) {
     world_.tell(host_.name() + ": kith protect fails: " + why);
   };
-  auto asked = UnitProposal::begin(request, view(), host_.node().may_use(kProjectFatesFeature));
+  auto asked = UnitProposal::begin(request, view());
   if (!asked) return refused(asked.error().message);
   const StorageQuestion question =
       asked->take(agent_->driver.look(asked->unit(), host_.now()), view());

@@ -17,6 +17,7 @@ class UnitHost final : private FakePlaces {
   struct Fleet {
     HostUnit names;
     std::string max_lag = {};  ///< the label's value; empty: the default
+    bool anchorless = false;   ///< the unit is stored as by 0.4.0
     std::vector<std::unique_ptr<UnitHost>> hosts = {};
     /// By the write that has stored each. Null: it has removed the file.
     std::map<uint64_t, std::shared_ptr<const protected_host::Definition>> definitions = {};

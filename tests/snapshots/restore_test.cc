@@ -248,7 +248,7 @@ TEST_CASE_FIXTURE(HostScene, "restore: one project of a host names and stops no 
     now.projects["news"] = {.items = {data_of("blog")}, .read_only = {data_of("blog")}};
     stops.insert("news");
   }
-  SUBCASE("an agent is of 0.4.0") {
+  SUBCASE("the unit has no anchor yet") {
     now.anchored = false;
     stops.clear();
   }
@@ -466,7 +466,6 @@ TEST_CASE_FIXTURE(NestedScene, "restore: an entry of a parent folder yields to a
 }
 
 TEST_CASE_FIXTURE(NestedScene, "restore: it neither splits nor merges the items of the others") {
-  now.by_writers = true;
   SUBCASE("the outer folder is an item now") then.projects["backup"].items.erase(folder("/app"));
   SUBCASE("it was one then") {
     now.projects["backup"].items = {folder("/stacks/backup"), folder("/app/notes")};

@@ -2,7 +2,6 @@
 
 #include <doctest/doctest.h>
 
-#include "state/features.h"
 #include "state/service_spec.h"
 
 using namespace kith;
@@ -36,14 +35,10 @@ std::string bind_mount(const std::string& source, const std::string& target) {
 
 }  // namespace
 
-TEST_CASE(
-    "cluster socket: a service label and a container label need new containers and a feature") {
+TEST_CASE("cluster socket: a service label and a container label need new containers") {
   for (const std::string& spec : {spec_with(kLabels, ""), spec_with("", kLabels)}) {
     CHECK(wants_cluster_socket(spec));
     CHECK(*task_template_of(spec) != *task_template_of(spec_with("", "")));
-    for (const std::string key : {"spec", "previous"})
-      CHECK(required_features(with_required_features("service/a", "{\"" + key + "\":" + spec + "}",
-                                                     "")) == Features{"cluster-socket"});
   }
   CHECK_FALSE(wants_cluster_socket(spec_with("", R"("Env":["io.kith.docker-socket=cluster"])")));
   CHECK_FALSE(wants_cluster_socket("io.kith.docker-socket"));

@@ -6,7 +6,7 @@ using namespace kith;
 
 namespace {
 
-constexpr const char* kSwap = R"({"spec":{"TaskTemplate":{"Resources":{"SwapBytes":0}}}})";
+constexpr const char* kWriter = R"({"shared_writer":{}})";
 
 Features required_after(const char* body, std::string_view before) {
   return required_features(with_required_features("service/a", body, before));
@@ -14,33 +14,22 @@ Features required_after(const char* body, std::string_view before) {
 
 }  // namespace
 
-TEST_CASE("features: a service requires a feature while its spec or previous spec uses it") {
-  const std::string stored = with_required_features("service/a", kSwap, "");
-  CHECK(required_features(stored) == Features{"memory-swap"});
-  CHECK(required_after(R"({"previous":{"TaskTemplate":{"Resources":{"MemorySwappiness":1}}}})",
-                       stored) == Features{"memory-swap"});
-  CHECK(required_after(R"({"requires":["memory-swap"],"spec":{}})", stored).empty());
-  CHECK(
-      required_after(R"({"spec":{"TaskTemplate":{"Resources":{"SwapBytes":null}}}})", "").empty());
-  CHECK(with_required_features("config/a", kSwap, "") == kSwap);
+TEST_CASE("features: a service requires a recent feature while it uses it") {
+  const std::string stored = with_required_features("service/a", kWriter, "");
+  CHECK(required_features(stored) == Features{"shared-writers"});
+  CHECK(required_after(R"({"requires":["shared-writers"],"spec":{}})", stored).empty());
+  CHECK(with_required_features("config/a", kWriter, "") == kWriter);
 }
 
-TEST_CASE("features: labels that kith 0.1.0 does not know require service-options") {
-  for (const std::string name : {"restart", "container-name", "tmpfs"})
-    CHECK(required_after((R"({"spec":{"Labels":{"io.kith.)" + name + R"(":"x"}}})").c_str(), "") ==
-          Features{"service-options"});
-  CHECK(required_after(R"({"spec":{"Labels":{"io.kith.pid":"host"}}})", "").empty());
-}
-
-TEST_CASE("features: driver options and named resources need agents that apply them") {
-  CHECK(required_after(R"({"spec":{"TaskTemplate":{"Networks":[{"DriverOpts":{"a":"b"}}]}}})",
-                       "") == Features{"endpoint-options"});
-  CHECK(required_after(R"({"spec":{"TaskTemplate":{"Networks":[{"DriverOpts":)"
-                       R"({"io.kith.ipv4-address":"10.0.0.9"}}]}}})",
-                       "") == Features{"network-options"});
-  CHECK(required_after(R"({"previous":{"TaskTemplate":{"Resources":{"Reservations":)"
-                       R"({"GenericResources":[{"NamedResourceSpec":{}}]}}}}})",
-                       "") == Features{"named-resources"});
+TEST_CASE("features: the names that 0.6.0 has listed stay, and all of them are announced") {
+  const char* listed = R"({"requires":["image-pin","projects"],"spec":{}})";
+  CHECK(with_required_features("service/a", listed, listed) == listed);
+  CHECK(required_after(R"({"requires":["image-pin"],"shared_writer":{}})", listed) ==
+        Features{"image-pin", "shared-writers"});
+  CHECK(required_features(with_required_features("copies/a", R"({"a":1})", "")) ==
+        Features{"volume-copies"});
+  const Features own = own_capabilities().features;
+  CHECK(missing_features(own, recent_features(own)).size() == 31);
 }
 
 TEST_CASE("features: templates with logic need agents that expand them") {
@@ -65,8 +54,8 @@ TEST_CASE("features: templates with logic need agents that expand them") {
   }
 }
 
-TEST_CASE("features: a use that kith 0.1.0 stored stays editable beside its agents") {
-  CHECK(required_after(kSwap, kSwap).empty());
+TEST_CASE("features: a use that an earlier release has stored stays editable beside its agents") {
+  CHECK(required_after(kWriter, kWriter).empty());
 }
 
 TEST_CASE("features: only the top-level list counts, and a malformed one is never satisfied") {

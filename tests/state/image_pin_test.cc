@@ -2,7 +2,6 @@
 
 #include <doctest/doctest.h>
 
-#include "state/features.h"
 #include "state/service_spec.h"
 
 using namespace kith;
@@ -123,15 +122,4 @@ TEST_CASE("image pin: another image is another template, but a pin of what runs 
   pin.adopted = true;
   CHECK(template_with(pin) == task_template_of(plain).value());
   CHECK(template_with({"app"}) == task_template_of(plain).value());
-}
-
-TEST_CASE("image pin: a stored pin needs its feature, and a digest in the name does not") {
-  const auto required = [](const char* field, const std::string& spec) {
-    return required_features(
-        with_required_features("service/w", "{\"" + std::string(field) + "\":" + spec + "}", {}));
-  };
-  const std::string pinned = with_image_pin(spec_with_image("app"), ImagePin{"app"});
-  CHECK(required("spec", pinned) == Features{"image-pin"});
-  CHECK(required("previous", pinned) == Features{"image-pin"});
-  CHECK(required("spec", spec_with_image("app@" + hash_of('d'))).empty());
 }

@@ -45,10 +45,7 @@ void UnitEditor::rehearse(const HostUnit& unit, const std::set<std::string>& pro
                           std::vector<NodeId> hosts, std::function<void(Rehearsed)> then) {
   const std::vector<NodeEntry> up = docker_hosts(cluster_);
   std::erase_if(hosts, [&](const NodeId& host) {
-    return std::ranges::none_of(up, [&](const NodeEntry& node) {
-      return node.view.id == host && node.info &&
-             std::ranges::count(node.info->capabilities.features, kProjectFatesFeature) != 0;
-    });
+    return std::ranges::none_of(up, [&](const NodeEntry& node) { return node.view.id == host; });
   });
   if (hosts.empty()) return then({});
   const auto answers = std::make_shared<Rehearsed>();
@@ -157,7 +154,7 @@ Status UnitEditor::make_folders(const HostUnit& before, const HostUnit& next) co
 void UnitEditor::update(const HostUnit& before, HostUnit next, const Protection* setting,
                         const Cluster::Done& done) {
   const ClusterView view = cluster_view(cluster_);
-  auto edited = edited_unit(before, std::move(next), view, cluster_.may_use(kProjectFatesFeature));
+  auto edited = edited_unit(before, std::move(next), view);
   if (!edited) return done(fail(edited.error()));
   next = std::move(*edited);
   if (next == before && setting == nullptr) return done({});
@@ -197,8 +194,7 @@ void UnitEditor::store(const HostUnit& before, const UnitDecision& decision,
 }
 
 void UnitEditor::protect(const UnitRequest& request, const Cluster::Created& done, int tries) {
-  const auto asked =
-      UnitProposal::begin(request, cluster_view(cluster_), cluster_.may_use(kProjectFatesFeature));
+  const auto asked = UnitProposal::begin(request, cluster_view(cluster_));
   if (!asked) return done(fail(asked.error()));
   look_(asked->unit(), [this, proposal = *asked, request, tries,
                         done](const Result<UnitCandidates>& found) mutable {

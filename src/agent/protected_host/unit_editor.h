@@ -35,7 +35,7 @@ class UnitEditor {
   using Rehearsed = std::map<NodeId, Result<protected_host::Verdicts>>;
 
   void survey(const StorageQuestion& question, Surveyed then);
-  /// Hosts of 0.4.0 and those that are down are not asked, and get no entry.
+  /// Hosts that are down are not asked, and get no entry.
   void rehearse(const HostUnit& unit, const std::set<std::string>& projects,
                 std::vector<NodeId> hosts, std::function<void(Rehearsed)> then);
   /// Both at once. A standby that fails to rehearse counts as silent.

@@ -36,13 +36,6 @@ uint32_t receiver_version(const Cluster& cluster, const std::string& name) {
 }
 
 Status may_add_receiver(const Cluster& cluster, const alerts::Receiver& receiver) {
-  if (!cluster.may_use(kUnattendedFeature))
-    return fail(ErrorCode::kConflict,
-                "a host's kith is too old for alerts. Upgrade every host first");
-  if (receiver.format > alerts::Format::kHeartbeat && !cluster.may_use(alerts::kFormatsFeature))
-    return fail(ErrorCode::kConflict, "a host's kith is too old for the format " +
-                                          std::string(to_string(receiver.format)) +
-                                          ". Upgrade every host first, or choose another --format");
   if (receiver_version(cluster, receiver.name) == 0 &&
       alert_receiver_count(cluster) >= alerts::kMaxReceivers)
     return fail(ErrorCode::kTooLarge, "there are " + std::to_string(alerts::kMaxReceivers) +
@@ -100,11 +93,8 @@ void AlertsApi::put(const ExchangePtr& exchange, const std::string& name) {
 void AlertsApi::store(const ExchangePtr& exchange, const alerts::Receiver& receiver) {
   const std::string& name = receiver.name;
   const uint32_t old = receiver_version(cluster_, name);
-  std::map<std::string, std::string> labels;
-  if (receiver.format > alerts::Format::kHeartbeat)
-    labels[alerts::kFormatLabel] = to_string(receiver.format);
   cluster_.create_data(DataKind::kSecret,
-                       std::string(kReceiverPrefix) + name + "." + std::to_string(old + 1), labels,
+                       std::string(kReceiverPrefix) + name + "." + std::to_string(old + 1), {},
                        to_base64(as_bytes(to_setting(receiver))), {},
                        [&cluster = cluster_, exchange, name, old](const Result<std::string>& id) {
                          if (!id) return answer_alerts(exchange, fail(id.error()));

@@ -68,13 +68,10 @@ Json resolution_json(const ResolvedImage& image) {
 void answer_resolve(const ExchangePtr& exchange, Cluster& cluster, ImageResolver& resolver) {
   auto query = image_query_of(exchange->request(), cluster);
   if (!query) return refuse_with(exchange, query.error());
-  resolver.resolve(std::move(*query),
-                   [exchange, may_pin = resolver.may_pin()](const Result<ResolvedImage>& resolved) {
-                     if (!resolved) return refuse_with(exchange, resolved.error());
-                     Json answer = resolution_json(*resolved);
-                     if (!may_pin) answer.update({{"pin", nullptr}, {"moved", false}});
-                     exchange->send_json(200, dump(answer));
-                   });
+  resolver.resolve(std::move(*query), [exchange](const Result<ResolvedImage>& resolved) {
+    if (!resolved) return refuse_with(exchange, resolved.error());
+    exchange->send_json(200, dump(resolution_json(*resolved)));
+  });
 }
 
 }  // namespace kith

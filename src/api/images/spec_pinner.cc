@@ -46,7 +46,7 @@ void SpecPinner::pin(std::string spec_json, std::optional<ServiceDoc> before, bo
   const auto store = [&](const std::optional<ImagePin>& pin) {
     done(with_image_pin(std::move(spec_json), pin));
   };
-  if (name.find('@') != std::string::npos || !resolver_.may_pin()) return store(std::nullopt);
+  if (name.find('@') != std::string::npos) return store(std::nullopt);
   if (const Json* posted = member(spec, kImagePinField)) {
     const auto pin = image_pin_from_json(dump(*posted));
     if (pin && pin->name == name) return store(pin);

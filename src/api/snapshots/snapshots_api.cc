@@ -9,7 +9,6 @@
 #include "snapshots/restic/setting_change.h"
 #include "snapshots/restic/snapshot_driver.h"
 #include "snapshots/restic/snapshot_state.h"
-#include "snapshots/restore_record.h"
 
 namespace kith {
 
@@ -115,10 +114,6 @@ class SnapshotsApi::Impl {
   }
 
   void set_up(const ExchangePtr& exchange, std::string_view body) {
-    if (!cluster_.may_use(kUnattendedFeature))
-      return exchange->send_error(
-          409,
-          "snapshots need kith 0.3.0 or later on every host. `kith node ls` shows the versions");
     if (!change_.expired())
       return exchange->send_error(409, "another `kith snapshot setup` is under way");
     const auto setting =
@@ -128,13 +123,6 @@ class SnapshotsApi::Impl {
         !schedule)
       return exchange->send_error(400, schedule.error().message);
     Json others = parse_json(body).value_or(Json::object());
-    const bool tunes = (others.contains("exclude") && !setting->exclude.empty()) ||
-                       (others.contains("options") && !setting->repository.options.empty()) ||
-                       (others.contains("limit_upload") && setting->repository.limit_upload != 0);
-    if (tunes && !cluster_.may_use(kPartialRestoreFeature))
-      return exchange->send_error(409,
-                                  "--exclude, --option and --limit-upload need kith 0.4.0 or later "
-                                  "on every host. `kith node ls` shows the versions");
     const bool default_keep = !snapshot_setting(cluster_) && !others.contains("keep");
     for (const char* key : {"at", "timezone", "keep", "exclude", "limit_upload"}) others.erase(key);
     const auto change = std::make_shared<SettingChange>(

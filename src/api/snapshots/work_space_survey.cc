@@ -23,9 +23,7 @@ Json work_space_json(const std::vector<WorkSpace>& uses) {
 
 Result<Json> uses_in(const Result<HttpResponse>& answer) {
   const auto body = body_or_error(answer);
-  if (!body)
-    return fail(body.error().code == ErrorCode::kNotFound ? "its kith is older than 0.4.0"
-                                                          : body.error().message);
+  if (!body) return fail(body.error().message);
   const Json json = parse_json(*body).value_or(Json());
   if (const Json* why = member(json, "unchecked");
       why != nullptr && why->is_array() && !why->empty())

@@ -150,8 +150,8 @@ export function MoveDialog({ task, service, hosts, onBegun, onClose }: MoveProps
           </Note>
         ))}
       <p class="muted">
-        Anonymous volumes, such as an image's VOLUME, go with a running task that is pinned or the only replica, once
-        every host has kith 0.3.0. Otherwise they stay behind, unless they have a standby copy.
+        Anonymous volumes, such as an image's VOLUME, go with a running task that is pinned or the only replica.
+        Otherwise they stay behind, unless they have a standby copy.
       </p>
     </Confirm>
   );

@@ -85,12 +85,8 @@ Duration TwoHosts::least_delay(const CopySet& set) const {
 }
 
 bool TwoHosts::hurries(const CopySet& set, Duration lag, Duration owner_down) const {
-  if (check_.verdict() != PeerCheck::Verdict::kPeerOff) return false;
-  // An agent of 0.2.0 does not pause.
-  const NodeInfo* peer = ctx_.catalog.info(peer_);
-  return peer != nullptr &&
-         std::ranges::count(peer->capabilities.features, kRivalWritesFeature) != 0 &&
-         lag <= kShortDelay && owner_down >= least_delay(set);
+  return check_.verdict() == PeerCheck::Verdict::kPeerOff && lag <= kShortDelay &&
+         owner_down >= least_delay(set);
 }
 
 void TwoHosts::report(StatusReport& report) const {

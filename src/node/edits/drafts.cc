@@ -5,7 +5,6 @@
 
 #include "node/controller.h"
 #include "node/store/replica.h"
-#include "state/removed_node.h"
 
 namespace kith {
 
@@ -22,7 +21,8 @@ Status may_write(const Context& ctx, const std::string& key, std::string_view bo
                 "this host may be a copy of another one, so it takes no changes. `kith status` "
                 "shows what to do");
   std::set<NodeId> others;
-  if (!missing_features(required_features(body), ctx.catalog.features_in_use()).empty()) {
+  if (!missing_features(recent_features(required_features(body)), ctx.catalog.features_in_use())
+           .empty()) {
     if (!ctx.life.synced)
       return fail(ErrorCode::kUnavailable,
                   "this agent does not know the versions of the other nodes yet. Try again in a "
@@ -30,13 +30,8 @@ Status may_write(const Context& ctx, const std::string& key, std::string_view bo
     for (const auto& [node, entry] : ctx.catalog.roster()) others.insert(node);
     for (const Peer& peer : ctx.members.peers()) others.insert(peer.id);
     others.erase(ctx.self());
-    if (const auto removed = node_of_removed_key(key)) others.erase(*removed);
   }
   return ctx.store.compatibility().check_write(key, body, others);
-}
-
-Status may_use(const Context& ctx, std::string_view feature, const std::string& purpose) {
-  return may_write(ctx, purpose, R"({"requires":[")" + std::string(feature) + R"("]})");
 }
 
 Result<Drafted> compatible(const Context& ctx, Result<Drafted> drafted, const DocStore& docs) {

@@ -12,9 +12,6 @@ namespace kith {
 [[nodiscard]] Drafting drafting(const Context& ctx);
 /// Refuses a body that a member would misread.
 [[nodiscard]] Status may_write(const Context& ctx, const std::string& key, std::string_view body);
-/// Whether an edit may need `feature`. An error begins with `purpose`.
-[[nodiscard]] Status may_use(const Context& ctx, std::string_view feature,
-                             const std::string& purpose);
 /// Names the features that the draft uses, and refuses it if a member would misread it.
 [[nodiscard]] Result<Drafted> compatible(const Context& ctx, Result<Drafted> drafted,
                                          const DocStore& docs);

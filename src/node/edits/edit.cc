@@ -412,13 +412,7 @@ Result<Drafted> make(const CreateNetwork& edit, const Catalog& catalog, const Do
   doc.labels = asked.labels;
   doc.options = asked.options;
   doc.created = now;
-  // An older agent would give the network another size than the other hosts.
-  if (std::ranges::none_of(catalog.roster(), [&](const auto& entry) {
-        const NodeInfo* info = catalog.info(entry.first);
-        return info != nullptr && info->engine.present &&
-               std::ranges::count(info->capabilities.features, kMtuLimitFeature) == 0;
-      }))
-    doc.max_link_mtu = kEthernetMtu;
+  doc.max_link_mtu = kEthernetMtu;
   doc.fits_tunnels = host.fits_tunnels;
   if (asked.subnet) {
     doc.subnet = *asked.subnet;

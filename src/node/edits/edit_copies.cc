@@ -70,14 +70,6 @@ Result<std::optional<Drafted>> draft_transfer(const MoveSlot& edit, const Catalo
   (*transfer)->for_link = edit.for_link;
   (*transfer)->for_wish = edit.for_wish;
   (*transfer)->to_unlinked = !by_kith && set != nullptr && set->unlinked.contains(edit.to);
-  for (const auto& [node, entry] : catalog.roster())
-    if (const NodeInfo* info = catalog.info(node);
-        info != nullptr && std::ranges::count(info->capabilities.features, kCopiesFeature) == 0)
-      return fail(ErrorCode::kInvalid,
-                  "the data of " + Subject::of(edit.slot).text() + " cannot be copied while " +
-                      info->name +
-                      " runs an older kith. Upgrade it, or add --no-copy to start on whatever " +
-                      catalog.name_of(edit.to) + " has, or empty if it has nothing");
   const std::string body = to_json(**transfer);
   return Drafted{transfer_key((*transfer)->slot), false, body, body};
 }

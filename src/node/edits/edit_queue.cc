@@ -4,9 +4,8 @@
 #include <iterator>
 #include <utility>
 
-#include <nlohmann/json.hpp>
-
 #include "base/defects.h"
+#include "base/json.h"
 #include "gossip/seal.h"
 #include "node/edits/drafts.h"
 #include "node/edits/edit_ports.h"
@@ -29,7 +28,7 @@ Edit with_network_ids(Edit edit, const Catalog& catalog) {
   if (auto* create = std::get_if<CreateService>(&edit)) json = &create->spec_json;
   if (auto* update = std::get_if<UpdateService>(&edit)) json = &update->spec_json;
   if (json == nullptr) return edit;
-  auto spec = nlohmann::ordered_json::parse(*json, nullptr, false);
+  auto spec = Json::parse(*json, nullptr, false);
   if (!spec.contains("TaskTemplate") || !spec["TaskTemplate"].contains("Networks")) return edit;
   for (auto& ref : spec["TaskTemplate"]["Networks"])
     for (const auto& [name, network] : catalog.networks())
@@ -38,15 +37,12 @@ Edit with_network_ids(Edit edit, const Catalog& catalog) {
   return edit;
 }
 
-/// Adds the mark that keeps a removed node out, unless a member is too old to honour it.
-Result<Drafted> with_removal_mark(const Context& ctx, const NodeId& node, Drafted removal) {
-  Drafted mark{removed_key(node),
-               false,
-               removal_mark(ctx.catalog.name_of(node), ctx.keys.ring().primary_id()),
-               {}};
-  const Status allowed = may_write(ctx, mark.key, mark.body);
-  if (!allowed && allowed.error().code == ErrorCode::kUnavailable) return fail(allowed.error());
-  if (allowed) removal.with.push_back(std::move(mark));
+/// Adds the mark that keeps a removed node out.
+Drafted with_removal_mark(const Context& ctx, const NodeId& node, Drafted removal) {
+  removal.with.push_back({removed_key(node),
+                          false,
+                          removal_mark(ctx.catalog.name_of(node), ctx.keys.ring().primary_id()),
+                          {}});
   return removal;
 }
 

@@ -264,10 +264,7 @@ class Plan {
           return fail(ErrorCode::kInvalid, out.name + " cannot be restored: " + host_.no_voters);
         doc->voters = host_.voters;
       }
-      // A backup has this field without requiring its feature, so that an older kith can read it.
-      std::string body = to_json(*doc);
-      doc->storage.had_data.reset();
-      out.body = with_required_features(entry.key, std::move(body), to_json(*doc));
+      out.body = with_required_features(entry.key, to_json(*doc), entry.body);
       return out;
     }
     const ServiceDoc& now = *found->second;

@@ -51,7 +51,7 @@ std::optional<BackedUpData> data_in(const ServiceDoc& doc, const StorageNeed& ne
   if (hosts.awaited(doc, item)) return doc.storage.had_data->at(item.name);
   const StorageHosts::Set holders = hosts.where([&](uint32_t host) {
     const StorageView::Host& one = hosts[host];
-    return !one.reports || hosts.used(item, host) != 0 ||
+    return hosts.used(item, host) != 0 ||
            (remembers(one, item) && one.doc->find(item)->presence != Presence::kEmpty) ||
            (one.copies != nullptr && one.copies->find(item) != nullptr);
   });

@@ -501,11 +501,6 @@ void ImageController::on(const ImagesChanged& change, Now now) {
 }
 
 void ImageController::report(StatusReport& report) const {
-  if (ctx_.life.synced && !ctx_.catalog.services().empty())
-    if (const Status usable =
-            may_use(ctx_, kImagePinFeature, "running one image per service version");
-        !usable)
-      report.notes.push_back(usable.error().message);
   for (const ImageRequest& request : wanted_) {
     const Attempt& attempt = attempts_.at(request.pin.key);
     const std::string what = "image " + request.pin.name + " is not ready for " +

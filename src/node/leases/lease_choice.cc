@@ -61,14 +61,9 @@ std::string escapes_freeze(const Context& ctx, const ServiceDoc& service) {
   return {};
 }
 
-std::string cannot_freeze(const Context& ctx, const CopySet& set, const VoterList& voters) {
+std::string cannot_freeze(const Context& ctx, const CopySet& set) {
   if (!ctx.setup.fence_fault.empty())
     return "this host cannot freeze containers: " + ctx.setup.fence_fault;
-  for (const NodeId& voter : voters.voters)
-    if (const NodeInfo* info = ctx.catalog.info(voter);
-        info != nullptr && std::ranges::count(info->capabilities.features, kShortLeaseFeature) == 0)
-      return (set.subject().is_host() ? "" : "the voter ") + info->name + " runs kith " +
-             info->version + "; upgrade it";
   for (const SlotKey& member : set.members)
     if (const ServiceDoc* service = leased_service(ctx, member.service))
       if (std::string why = escapes_freeze(ctx, *service); !why.empty()) return why;
@@ -114,7 +109,7 @@ Duration shortest_lease(Duration round_trip) {
 LeaseChoice choose_lease(const Context& ctx, const CopySet& set, const VoterList& voters,
                          const LeaseFacts& facts) {
   if (set.policy.count < 2) return {};
-  if (std::string why = cannot_freeze(ctx, set, voters); !why.empty()) return {{}, std::move(why)};
+  if (std::string why = cannot_freeze(ctx, set); !why.empty()) return {{}, std::move(why)};
   std::optional<Duration> labelled;
   for (const SlotKey& member : set.members)
     if (const ServiceDoc* service = leased_service(ctx, member.service))

@@ -11,8 +11,7 @@ namespace kith {
 NameService::NameService(Context& ctx)
     : ctx_(ctx), names_feed_([this](const TaskRecord& task) { return names_of(task); }) {}
 
-/// Its host name, and the name that Compose gives its container. Both follow from the service, so
-/// they are known for the tasks of older agents too.
+/// Its host name, and the name that Compose gives its container. Both follow from the service.
 std::vector<std::string> NameService::names_of(const TaskRecord& task) const {
   std::vector<std::string> names;
   const auto found = ctx_.catalog.services().find(task.slot.service);

@@ -40,15 +40,12 @@ bool OverlayFeed::update(const Catalog& catalog, const Swim& swim, std::optional
 void OverlayFeed::update_hosts(const Catalog& catalog, const Swim& swim) {
   const auto rostered = [&](const NodeId& node) { return catalog.roster().contains(node); };
   const auto owners = index_owners(catalog.claims(), rostered);
-  const auto before = std::exchange(view_.hosts, {});
+  view_.hosts.clear();
   for (const auto& [node, doc] : catalog.roster()) {
     OverlayHost& host = view_.hosts.try_emplace(view_.hosts.end(), node)->second;
     host.name = catalog.name_of(node);
     if (const NodeInfo* info = catalog.info(node)) {
       host.address = info->host_address;
-      const bool were_old = before.contains(node) && before.at(node).old_rules;
-      host.old_rules = info->ingress_rules == IngressRules::kOld ||
-                       (info->ingress_rules == IngressRules::kPending && were_old);
       for (const LanAddress& lan : info->addresses) host.other_addresses.push_back(lan.address);
     }
     if (const auto claim = catalog.claims().find(node); claim != catalog.claims().end())

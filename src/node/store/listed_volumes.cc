@@ -11,18 +11,9 @@
 namespace kith {
 namespace {
 
-/// An older agent would plan other sets. Until the last one is upgraded, the rest is copied.
-bool may_list(const ServiceSpec& spec, const Catalog& catalog) {
-  if (spec.labels.contains(kOneOffLabel)) return false;  // its volumes end with its container
-  const auto has_feature = [](const Features& features) {
-    return std::ranges::count(features, kAnonymousCopiesFeature) != 0;
-  };
-  const auto upgraded = [&](const auto& member) {
-    const NodeInfo* info = catalog.info(member.first);
-    return info != nullptr && has_feature(info->capabilities.features);
-  };
-  return placed_by_slot(spec) && (std::ranges::all_of(catalog.roster(), upgraded) ||
-                                  has_feature(catalog.features_in_use()));
+/// The volumes of a one-off end with its container.
+bool may_list(const ServiceSpec& spec) {
+  return placed_by_slot(spec) && !spec.labels.contains(kOneOffLabel);
 }
 
 /// The slot's task, if its anonymous volumes differ from the list and may replace it.
@@ -40,7 +31,7 @@ const TaskRecord* unlisted_task(const ServiceDoc& doc, uint32_t slot, const Cata
   const bool steady =
       set == nullptr || set->phase == kUnclaimed ||
       (set->host == task->node && (set->phase == kServing || set->phase == kCopying));
-  return steady && may_list(doc.spec, catalog) ? task : nullptr;
+  return steady && may_list(doc.spec) ? task : nullptr;
 }
 
 ListedVolume newly_listed(const std::string& name, const Catalog& catalog) {
@@ -164,11 +155,11 @@ bool has_volumes_to_carry(const SlotKey& slot, const NodeId& to, const Catalog& 
   if (!check_volumes_follow(slot, to, catalog, work)) return true;
   const TaskRecord* task = sole_task(*service->second, slot.index, catalog, work);
   return task != nullptr && task->node != to && !task->anonymous_names.empty() &&
-         may_list(service->second->spec, catalog);
+         may_list(service->second->spec);
 }
 
 void list_expected_volumes(ServiceDoc& doc, const Catalog& catalog, const Work& work) {
-  if (!may_list(doc.spec, catalog)) return;
+  if (!may_list(doc.spec)) return;
   for (uint32_t slot = 1; slot <= doc.spec.replicas; ++slot) {
     list_volumes(doc, slot, catalog, work);
     for (const MountSpec& mount : doc.spec.mounts) {
@@ -189,7 +180,7 @@ void keep_host_while_stopped(ServiceDoc& doc, const ServiceDoc& before, const Ca
       before.spec.replicas != 1)
     return;
   const TaskRecord* task = sole_task(doc, 1, catalog, work);
-  if (task == nullptr || task->anonymous_names.empty() || !may_list(doc.spec, catalog)) return;
+  if (task == nullptr || task->anonymous_names.empty() || !may_list(doc.spec)) return;
   list_volumes(doc, 1, catalog, work);
   if (is_pinned(doc.spec) || work.storage().copy_set_of(task->slot) != nullptr) return;
   doc.homes[1] = task->node;

@@ -218,13 +218,6 @@ void Replica::apply(const ObservedEffects& effects, Now now) {
     if (change.key != node_info_key(change.node)) continue;
     const NodeInfo* info = catalog_.info(change.node);
     if (info == nullptr) continue;
-    // It was downgraded, unless this is old news that came after the record.
-    if (catalog_.mesh(change.node) != nullptr &&
-        std::ranges::count(info->capabilities.features, kEncryptionFeature) == 0) {
-      const Observed* mesh = observed_.find(change.node, mesh_key(change.node));
-      if (mesh == nullptr || mesh->epoch < observed_.find(change.node, change.key)->epoch)
-        keep_mesh(change.node, {});
-    }
     if (change.node != ctx_.self())
       compatibility_.learn(change.node, {info->name, info->capabilities, {}}, now.mono);
     ctx_.peers->info_changed(*info, now);

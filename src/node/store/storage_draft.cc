@@ -103,15 +103,6 @@ PlacementView StorageDraft::view_for_choosing() const {
   return out;
 }
 
-/// kith 0.1.0 starts a slot that has no home wherever it likes. None if no such agent is left.
-NodeId StorageDraft::parking_place() const {
-  const auto reports = [&](const NodeView& node) { return reports_storage(catalog_, node.id); };
-  if (std::ranges::all_of(work_.nodes(), reports)) return {};
-  for (const NodeView& node : work_.nodes())
-    if (reports(node) && node.runs_tasks && !work_.hidden(node.id)) return node.id;
-  return {};
-}
-
 void StorageDraft::choose_homes(const PlannedHomes* planned) {
   const Assignment assignment = assign(view_for_choosing());
   for (ServiceDoc& doc : docs_) {
@@ -134,7 +125,6 @@ void StorageDraft::choose_homes(const PlannedHomes* planned) {
           !target->all_refused)
         home =
             std::ranges::binary_search(choices, target->target) ? target->target : choices.front();
-      if (home.none() && slot.waits) home = parking_place();
       if (home.none()) continue;
       doc.homes[index] = home;
       if (slot.tentative) doc.storage.tentative[index] = home;

@@ -36,7 +36,6 @@ class StorageDraft {
  private:
   [[nodiscard]] const std::vector<NodeId>& choices_of(const SlotKey& slot) const;
   [[nodiscard]] PlacementView view_for_choosing() const;
-  [[nodiscard]] NodeId parking_place() const;
 
   const Catalog& catalog_;
   const Work& work_;

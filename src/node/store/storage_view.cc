@@ -12,8 +12,7 @@ namespace {
 void add_hosts(const Catalog& catalog, std::span<const NodeView> nodes, StorageView& view) {
   std::map<NodeId, StorageView::Host> hosts;
   for (const NodeView& node : nodes)
-    hosts[node.id] = {
-        node.id, &node, nullptr, reports_storage(catalog, node.id), nullptr, catalog.info(node.id)};
+    hosts[node.id] = {node.id, &node, nullptr, nullptr, catalog.info(node.id)};
   for (const auto& [id, doc] : catalog.storage()) {
     hosts[id].id = id;
     hosts[id].doc = doc.get();
@@ -55,11 +54,6 @@ std::string home_of(const Catalog& catalog, const HostUnit& unit) {
 }
 
 }  // namespace
-
-bool reports_storage(const Catalog& catalog, const NodeId& node) {
-  const NodeInfo* info = catalog.info(node);
-  return info == nullptr || std::ranges::count(info->capabilities.features, kStorageFeature) != 0;
-}
 
 StorageView storage_view(const Catalog& catalog, std::span<const NodeView> nodes,
                          std::span<const StorageView::Service> drafts) {

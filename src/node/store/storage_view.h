@@ -12,9 +12,6 @@ namespace kith {
 [[nodiscard]] StorageView storage_view(const Catalog& catalog, std::span<const NodeView> nodes,
                                        std::span<const StorageView::Service> drafts = {});
 
-/// Whether the node's agent reports its storage. One that is not known is taken to.
-[[nodiscard]] bool reports_storage(const Catalog& catalog, const NodeId& node);
-
 /// The entry of a report for what a host has found. `kept`: what the cluster remembers of the item
 /// on that host; null: nothing.
 [[nodiscard]] StorageReport::Entry report_entry(const StorageNeed& need, const StorageFacts& facts,

@@ -29,7 +29,6 @@ class IsolationBuilder {
     for (const auto& task : records->second->tasks) {
       const auto on = std::ranges::find(task->attachments, ingress_.id, &Attachment::network);
       if (on == task->attachments.end() || !ingress_.subnet.contains(on->address)) continue;
-      if (host.old_rules) out_.hosts.insert(on->address);
       if (node != view_.self) out_.remote.insert(on->address);
       add_task(*task, on->address, node == view_.self);
     }

@@ -125,9 +125,7 @@ struct IngressContainer {
 
 /// Who may reach whom on the ingress network, which tasks of all projects share.
 struct IngressIsolation {
-  /// Reach every task, and are reached by it: the hosts' bridges, also on encrypted networks. Also
-  /// the tasks of hosts with older agents, which pass a task's connection to a published port on
-  /// under the task's address.
+  /// Reach every task, and are reached by it: the hosts' bridges, also on encrypted networks.
   std::set<Ipv4> hosts;
   /// Tasks that have another network in common, by its hash. Docker's resolver may give them each
   /// other's ingress addresses.

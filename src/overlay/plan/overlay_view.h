@@ -20,7 +20,6 @@ struct OverlayHost {
   std::optional<uint32_t> index;  ///< that it owns for sure; none: it has no slices yet
   Liveness liveness = Liveness::kDead;
   std::vector<Ipv4> other_addresses = {};
-  bool old_rules = false;  ///< see IngressRules
 };
 
 /// What one host's overlay is worked out from: the records, and this host's view of who is here.

@@ -28,7 +28,7 @@ constexpr const char* kHideClientsFix =
 /// A port that hosts relay to each other.
 struct RelayWish {
   const PortSpec* port = nullptr;
-  bool keeps_number = false;  ///< older agents relay it too, under its published number
+  bool keeps_number = false;  ///< hosts relay it under its published number in any case
 };
 
 /// The receiving host tells services apart by port alone. A port is relayed under its published

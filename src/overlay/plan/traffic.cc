@@ -244,7 +244,7 @@ class PortFacts {
       } else if (relayed) {
         backend.address = backend.for_outside = bridge_of(backend, ingress_);
       } else {
-        backend.for_outside = relay_to(backend, ingress_);
+        backend.for_outside = bridge_of(backend, ingress_);
       }
     }
     std::erase_if(backends, [](const Backend& backend) { return backend.address.none(); });
@@ -255,13 +255,6 @@ class PortFacts {
     const auto index = view_.hosts.at(replicas_.host_of(backend.address)).index;
     const auto slice = slice_of(network, index.value_or(0));
     return slice ? bridge_address(*slice) : Ipv4();
-  }
-
-  /// None if that host would not know what to do with the connection.
-  [[nodiscard]] Ipv4 relay_to(const Backend& backend, const NetworkDoc& network) const {
-    return view_.hosts.at(replicas_.host_of(backend.address)).old_rules
-               ? Ipv4()
-               : bridge_of(backend, network);
   }
 
   /// Also if its replicas are on an overlay network that this host has not heard of.
@@ -278,7 +271,7 @@ class PortFacts {
     if (!replicas_.has(network)) return;
     for (Backend backend : replicas_.of(service.id, network)) {
       backend.masked = true;
-      backend.for_outside = relay_to(backend, network);
+      backend.for_outside = bridge_of(backend, network);
       if (!backend.local) backends.push_back(backend);
     }
   }

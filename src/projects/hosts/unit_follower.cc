@@ -123,12 +123,11 @@ void UnitFollower::note_rehearsal(const std::map<std::string, std::string>& verd
   }
 }
 
-Result<HostUnit> edited_unit(const HostUnit& before, HostUnit next, const ClusterView& view,
-                             bool fates) {
+Result<HostUnit> edited_unit(const HostUnit& before, HostUnit next, const ClusterView& view) {
   const Project project = project_named(view, next.name);
   if (project.unit ? *project.unit != before : !before.projects.empty())
     return fail(ErrorCode::kConflict, "its containers have changed meanwhile. Try again");
-  return settled_unit(before, std::move(next), project, view, fates);
+  return settled_unit(before, std::move(next), project, view);
 }
 
 }  // namespace kith

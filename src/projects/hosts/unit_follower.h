@@ -52,6 +52,6 @@ class UnitFollower {
 
 /// The `settled_unit` to store. kConflict: the stored one is no longer `before`.
 [[nodiscard]] Result<HostUnit> edited_unit(const HostUnit& before, HostUnit next,
-                                           const ClusterView& view, bool fates);
+                                           const ClusterView& view);
 
 }  // namespace kith

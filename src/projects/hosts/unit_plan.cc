@@ -120,38 +120,19 @@ class UnitFitter {
     return std::max<int64_t>(bytes, -1);
   }
 
-  void check_subnets(const UnitCandidate& candidate, const HostFacts& facts,
+  /// The standby's rehearsal says whether it could run the project, also with its devices.
+  void check_standby(const std::string& name, std::vector<ProjectMount> mounts,
                      std::vector<std::string>& out) const {
-    for (const auto& [name, subnet] : candidate.fixed_subnets)
-      for (const auto& [other, network] : facts.networks)
-        for (const Ipv4Prefix& theirs : network.subnets)
-          if (other == name ? theirs != subnet : theirs.overlaps(subnet))
-            out.push_back("It has fixed addresses in " + subnet.text() + ", and network " + other +
-                          " on " + there_.name + " has " + theirs.text() +
-                          ". Give one of them another subnet");
-  }
-
-  /// The standby's rehearsal says whether it could run the project. An agent of 0.4.0 makes none,
-  /// so its names, ports, subnets and devices are compared here.
-  void check_standby(const std::string& name, const UnitCandidate& candidate,
-                     std::vector<ProjectMount> mounts, std::vector<std::string>& out) const {
-    const StorageAnswer& answer = survey_.answers.at(plan_.standby);
-    const bool rehearses = answer.host && answer.host->rehearsed;
     std::erase_if(mounts, [&](const ProjectMount& mount) {
-      return rehearses && mount.role == MountRole::kHosts && mount.item.name.starts_with("/dev/");
+      return mount.role == MountRole::kHosts && mount.item.name.starts_with("/dev/");
     });
     std::ranges::move(standby_refusals(mounts, here_, there_), std::back_inserter(out));
     // A project that is covered stays so, and the standby publishes its verdict.
-    if (!answer.host || !is_unproven(name)) return;
-    if (rehearses) {
-      const auto verdict = answer.host->rehearsed->find(name);
-      if (verdict != answer.host->rehearsed->end() && !verdict->second.empty())
-        out.insert(out.begin(), verdict->second);
-      return;
-    }
-    for (Objection& one : check_unit_project(name, candidate.summary, {there_.name, answer}))
-      out.push_back(std::move(one.text));
-    check_subnets(candidate, *answer.host, out);
+    const auto& facts = survey_.answers.at(plan_.standby).host;
+    if (!facts || !is_unproven(name)) return;
+    if (const auto verdict = facts->rehearsed.find(name);
+        verdict != facts->rehearsed.end() && !verdict->second.empty())
+      out.insert(out.begin(), verdict->second);
   }
 
   void add(const std::string& name, const UnitCandidate& candidate) {
@@ -161,7 +142,7 @@ class UnitFitter {
     std::vector<std::string> why = candidate.obstacles;
     std::ranges::move(primary_refusals(mounts, here_), std::back_inserter(why));
     const bool fits_here = why.empty();
-    if (!there_.name.empty()) check_standby(name, candidate, mounts, why);
+    if (!there_.name.empty()) check_standby(name, mounts, why);
     // What this host cannot copy itself must not become an item.
     if (!why.empty() && (!fits_here || !stays_listed(name))) return leave_behind(name, why);
     if (why.empty() && there_.name.empty() && unit.has_fates())

@@ -24,9 +24,8 @@ struct UnitCandidate {
   UnitProject summary = {};
   std::vector<ProjectMount> mounts = {};  ///< also its folder and devices
   std::set<std::string> networks = {};
-  std::set<std::string> partners = {};                   ///< names of containers
-  std::map<std::string, Ipv4Prefix> fixed_subnets = {};  ///< by network
-  std::vector<std::string> obstacles = {};               ///< whatever the standby
+  std::set<std::string> partners = {};      ///< names of containers
+  std::vector<std::string> obstacles = {};  ///< whatever the standby
   /// Bytes that containers have written outside their mounts, if that is much. Only for a plan.
   std::map<std::string, int64_t> unmounted = {};
   std::set<Caveat> caveats = {};  ///< only for a plan

@@ -3,7 +3,7 @@
 #include <algorithm>
 
 #include "base/defects.h"
-#include "base/json_path.h"
+#include "base/json.h"
 #include "base/listed.h"
 #include "base/shell_word.h"
 #include "failover/copy_sets.h"
@@ -98,7 +98,7 @@ UnitCandidates unclaimed(UnitCandidates found, const HostUnit& unit, const Clust
 void refuse_left_data(const CopySet& set, const HostUnit& unit, const std::string& name,
                       UnitCandidate& candidate, const ClusterView& view) {
   const auto ties = [&](const UnitProject& project, const StorageItem& item) {
-    return project.items.contains(item) && (!unit.by_writers || project.waits_for(item));
+    return project.items.contains(item) && project.waits_for(item);
   };
   for (const StorageItem& item : candidate.summary.items) {
     const auto left = std::ranges::find_if(set.elsewhere, [&](const StorageItem& one) {
@@ -162,13 +162,13 @@ void untie_split_parts(HostUnit& unit, const CopySet& set, const ClusterView& vi
 
 /// Gives the unit each shape that all agents know.
 void use_features(HostUnit& unit, const ClusterView& view) {
-  const auto all_know = [&](std::string_view feature) {
-    return unit.has_fates() && std::ranges::all_of(view.nodes, [&](const NodeEntry& node) {
-             return node.info && std::ranges::count(node.info->capabilities.features, feature) != 0;
-           });
+  const auto knows_rests = [](const NodeEntry& node) {
+    return node.info &&
+           std::ranges::count(node.info->capabilities.features, kParentRestsFeature) != 0;
   };
-  unit.by_writers = unit.by_writers || all_know(kWriterPartsFeature);
-  unit.has_rests = unit.has_rests || (unit.by_writers && all_know(kParentRestsFeature));
+  unit.by_writers = true;
+  unit.has_rests =
+      unit.has_rests || (unit.has_fates() && std::ranges::all_of(view.nodes, knows_rests));
 }
 
 /// Whether it lies in a parent folder, and no project has listed it for another reason. Entries
@@ -249,8 +249,7 @@ Result<UnitRequest> unit_request_from(const std::string& json) {
   return out;
 }
 
-Result<UnitProposal> UnitProposal::begin(const UnitRequest& request, const ClusterView& view,
-                                         bool fates) {
+Result<UnitProposal> UnitProposal::begin(const UnitRequest& request, const ClusterView& view) {
   const std::string self = view.name_of(view.self);
   UnitProposal out;
   out.request_ = request;
@@ -273,17 +272,11 @@ Result<UnitProposal> UnitProposal::begin(const UnitRequest& request, const Clust
     if (host.unit) out.before_ = *host.unit;
   }
   HostUnit& unit = out.unit_ = out.before_;
-  unit.anchored = unit.anchored || (fates && out.before_.projects.empty());
+  unit.anchored = unit.anchored || out.before_.projects.empty();
   use_features(unit, view);
   unit.all = unit.all || request.all;
   unit.stay = request.stay.value_or(unit.stay);
-  if (!request.return_after.empty()) {
-    if (!fates)
-      return fail(
-          ErrorCode::kInvalid,
-          "--return-after needs kith 0.5.0 on every host. `kith node ls` shows their versions");
-    unit.return_after = duration_from(request.return_after).value_or(unit.return_after);
-  }
+  unit.return_after = duration_from(request.return_after).value_or(unit.return_after);
   if (!request.all) unit.skipped.erase(*unit.chosen.insert(request.project).first);
   unit.skipped.insert(request.skip.begin(), request.skip.end());
   unit.excluded.insert(request.exclude.begin(), request.exclude.end());
@@ -516,7 +509,7 @@ UnitChanges changes_of(const HostUnit& unit, const UnitCandidates& found, const 
   std::erase_if(out.next.accepted, [&](auto& name) { return !out.next.behind.contains(name); });
   for (const auto& [name, candidate] : out.added)
     if (const UnitProject& its = candidate.summary;
-        at_home && unit.anchored && unit.behind.contains(name) && !candidate.unseen)
+        at_home && unit.behind.contains(name) && !candidate.unseen)
       out.next.behind_data[name] = {
           .folder = its.folder, .items = its.items, .files = its.files, .read_only = its.read_only};
   for (auto& [name, candidate] : out.added)
@@ -540,9 +533,9 @@ UnitChanges changes_of(const HostUnit& unit, const UnitCandidates& found, const 
 }
 
 HostUnit settled_unit(const HostUnit& before, HostUnit next, const Project& host,
-                      const ClusterView& view, bool fates) {
-  next.anchored = next.anchored || fates;
-  if (before.by_writers) keep_outer_items(before, next);
+                      const ClusterView& view) {
+  next.anchored = true;
+  keep_outer_items(before, next);
   next.joining = joining_items(before, next, items_on_standbys(host, view));
   use_features(next, view);
   const std::vector<StorageItem> earlier = before.items();
@@ -573,9 +566,8 @@ HostUnit settled_unit(const HostUnit& before, HostUnit next, const Project& host
   });
   // The first claim of a new unit is of all its items at once.
   for (const StorageItem& item : items)
-    if (next.anchored && !before.projects.empty() &&
-        (!std::ranges::binary_search(earlier, item) ||
-         (!before.has_fates() && !has_in_place(item, true))))
+    if (!before.projects.empty() && (!std::ranges::binary_search(earlier, item) ||
+                                     (!before.has_fates() && !has_in_place(item, true))))
       next.taking[item] = {view.self, generation(item)};
   std::erase_if(next.unchecked, std::not_fn(is_item));
   std::erase_if(next.deleted, [&](const StorageItem& item) {

@@ -36,9 +36,8 @@ struct UnitDecision {
 /// One request on its way: `begin`, `take`, `decide`.
 class UnitProposal {
  public:
-  /// `fates`: all agents know kProjectFatesFeature.
   [[nodiscard]] static Result<UnitProposal> begin(const UnitRequest& request,
-                                                  const ClusterView& view, bool fates);
+                                                  const ClusterView& view);
   /// It has no project if the protection is new.
   [[nodiscard]] const HostUnit& before() const { return before_; }
   /// With the choices of the request.
@@ -75,9 +74,9 @@ struct UnitChanges {
                                      const Project& host, const ClusterView& view, WallTime since);
 
 /// Completes an edit of the unit by the host that serves it, with what follows from the change of
-/// its items and from the hosts' records. `fates`: as for UnitProposal.
+/// its items and from the hosts' records.
 [[nodiscard]] HostUnit settled_unit(const HostUnit& before, HostUnit next, const Project& host,
-                                    const ClusterView& view, bool fates);
+                                    const ClusterView& view);
 /// Whether `settled_unit` will have more to do soon.
 [[nodiscard]] inline bool is_settling(const HostUnit& unit) {
   return !unit.joining.empty() || !unit.taking.empty();

@@ -101,7 +101,7 @@ Drill::Step drill_step_named(const std::string& name) {
                                       : kCheckingHome;
 }
 
-/// Older agents and commands know a restore only by the phase of its record.
+/// A restore's own record follows the operation's steps by its phase.
 void enter_phase(Operation& operation) {
   static const std::map<std::string, RestorePhase> kPhases = {
       {"discard", RestorePhase::kDownloading}, {"download", RestorePhase::kDownloading},

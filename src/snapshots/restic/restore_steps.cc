@@ -2,7 +2,7 @@
 
 #include <algorithm>
 
-#include "base/json_path.h"
+#include "base/json.h"
 #include "cluster/cluster_copies.h"
 #include "cluster/cluster_storage.h"
 #include "io/timer.h"
@@ -254,13 +254,6 @@ class RestoreSteps::Impl {
   }
 
   Status survey(const Call& call) {
-    if (const RestoreRecord& record = call.record;
-        (!record.path.empty() || !record.undoes.empty() || record.skips) &&
-        !cluster_.may_use(kPartialRestoreFeature))
-      return fail(
-          ErrorCode::kConflict,
-          "--path, --undo and --skip-damaged need kith 0.4.0 or later on every host, unless "
-          "you add --into. `kith node ls` shows the versions");
     surveys_[call.record.id] = std::make_unique<Survey>(
         loop_, cluster_, restore_question(*call.source),
         [this, reply = call.reply, record = call.record,
@@ -280,13 +273,6 @@ class RestoreSteps::Impl {
     auto fitted =
         planned ? fit_definitions(planned->record, *call.source, *site) : fail(planned.error());
     if (!fitted) return fail(fitted.error());
-    const RestoreSource rest = call.source->without_spared(planned->record);
-    for (const DataTree& tree : rest.parts.front().trees)
-      if (!tree.pieces.empty() && !cluster_.may_use(kWriterPartsFeature))
-        return fail(ErrorCode::kConflict,
-                    "only a part of " + tree.item.text() +
-                        " is to be replaced, which needs kith 0.6.0 or later on every host. "
-                        "Upgrade them, or restore single folders with --path");
     // An update cannot be rehearsed before its networks exist.
     for (const ServiceDoc& service : fitted->services)
       if (!site->definitions.services.contains(service.name))
