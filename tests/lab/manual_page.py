@@ -15,14 +15,16 @@ from systemd_host import SystemdHost
 
 
 class Page:
-    """The page's code blocks, in order. The first line of each names its hosts: `# on nas`, `# on nas and nuc`, or `# on every host`."""
+    """The page's code blocks, in order. The first line of each names its hosts: `# on nas`, `# on nas and nuc`, or `# on every host`.
+
+    A `text` block shows output, and is left out."""
 
     def __init__(self, lab: Lab, path: str, only: str = "") -> None:
         """`only`: the heading of the one section that counts."""
         self.lab = lab
         sections = re.split(r"^## ", Path(REPO, path).read_text(), flags=re.M)
         self.blocks = [(section.split("\n")[0], script) for section in sections if section.startswith(only)
-                       for script in re.findall(r"^```\w*\n(.*?)^```", section, flags=re.M | re.S)]
+                       for kind, script in re.findall(r"^```(\w*)\n(.*?)^```", section, flags=re.M | re.S) if kind != "text"]
 
     def take(self, heading: str) -> str:
         found, script = self.blocks.pop(0)
