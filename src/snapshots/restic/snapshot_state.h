@@ -53,7 +53,7 @@ struct SnapshotStatus {
 };
 [[nodiscard]] SnapshotStatus snapshot_status(const Cluster& cluster, WallTime now);
 
-/// docs/operations/monitoring.md lists their codes.
+/// docs/reference/status.md lists their codes.
 [[nodiscard]] std::vector<Symptom> snapshot_symptoms(const Cluster& cluster, WallTime now);
 
 /// Raises the project's fault. `done` comes once that is stored, or cannot be.
