@@ -20,70 +20,11 @@ Items Links::present(const Items& items, const NodeId& peer) const {
   return items;
 }
 
-void Links::Link::add_up() {
-  whole = {std::move(whole.items), whole.peer, whole.sends, false, kNever, true};
-  whole.verified = UINT64_MAX;
-  const bool all_join = std::ranges::all_of(parts, &Part::joining);
-  for (const auto& [part, joining] : parts) {
-    whole.greeted = whole.greeted || part.greeted;
-    if (!joining || all_join) whole.current_at = std::min(whole.current_at, part.current_at);
-    whole.caught_up = whole.caught_up && part.caught_up;
-    whole.total_bytes += part.total_bytes;
-    whole.read_bytes += part.read_bytes;
-    whole.sent_bytes += part.sent_bytes;
-    whole.pauses += part.pauses;
-    whole.ranges = whole.ranges || part.ranges;
-    whole.held = whole.held || part.held;
-    whole.flawed = whole.flawed || part.flawed;
-    whole.wants_room = whole.wants_room || part.wants_room;
-    whole.backlog += part.backlog;
-    whole.last_pause = std::max(whole.last_pause, part.last_pause);
-    whole.longest_pause = std::max(whole.longest_pause, part.longest_pause);
-    whole.verified = std::min(whole.verified, part.verified);
-    if (whole.error.empty()) whole.lasting = part.lasting;
-    for (const auto text : {&CopyLink::error, &CopyLink::difference, &CopyLink::flaw,
-                            &CopyLink::slowed, &CopyLink::whole_reads})
-      if ((whole.*text).empty()) whole.*text = part.*text;
-  }
-}
-
 void Links::set_orders(CopyOrders orders, Credentials credentials) {
   const std::lock_guard lock(mutex_);
   orders_ = std::move(orders);
   credentials_ = std::move(credentials);
-  auto before = std::exchange(links_, {});
-  // A part's lag outlasts a change of its items, or of those of another part.
-  const auto earlier = [&](CopyLink part) {
-    std::optional<Instant> oldest;
-    for (const auto& [key, link] : before)
-      for (const auto& [old, joining] : link.parts) {
-        if (old.peer != part.peer || old.sends != part.sends) continue;
-        if (old.items == part.items) return old;
-        if (std::ranges::find_first_of(old.items, part.items) != old.items.end())
-          oldest = std::min(oldest.value_or(kNever), old.current_at);
-      }
-    part.current_at = oldest.value_or(part.current_at);
-    return part;
-  };
-  const auto keep = [&](const auto& order, const NodeId& peer, bool sends) {
-    const auto known = before.find({order.items, peer});
-    const bool stays = known != before.end() && known->second.whole.sends == sends;
-    Link& link = links_[{order.items, peer}] = {stays ? known->second.whole
-                                                      : CopyLink{order.items, peer, sends}};
-    for (const LinkPart& part : order.parts) {
-      link.parts.push_back({earlier({part.items, peer, sends}), part.joining});
-      link.parts.back().link.part = true;
-    }
-    // A connection with all items reports to the whole link.
-    const auto same = [](const Part& a, const Part& b) {
-      return a.joining == b.joining && a.link.items == b.link.items;
-    };
-    if (!link.parts.empty() &&
-        (!stays || !std::ranges::equal(link.parts, known->second.parts, same)))
-      link.add_up();
-  };
-  for (const SendOrder& order : orders_.sends) keep(order, order.to, true);
-  for (const ReceiveOrder& order : orders_.receives) keep(order, order.from, false);
+  links_ = links_of(orders_, links_);
   changed_();
 }
 
@@ -179,21 +120,7 @@ void Links::update(const Items& items, const NodeId& peer,
   const std::lock_guard lock(mutex_);
   const auto link = links_.find({present(items, peer), peer});
   if (link == links_.end()) return;
-  std::vector<Part>& parts = link->second.parts;
-  const auto own = std::ranges::find_if(parts, [&](auto& one) { return one.link.items == part; });
-  if (own != parts.end()) {
-    change(own->link);
-    link->second.add_up();
-  } else if (!parts.empty() && is_anchor(parts.front().link.items.front()) &&
-             std::ranges::any_of(part, is_anchor)) {
-    // It is the only connection, and carries several parts.
-    change(parts.front().link);
-    link->second.whole = parts.front().link;
-    link->second.whole.items = link->first.first;
-    link->second.whole.part = false;
-  } else if (parts.empty() || part == items) {
-    change(link->second.whole);
-  }
+  link->second.update(part, part == items, change);
   changed_();
 }
 
@@ -202,7 +129,7 @@ std::vector<CopyLink> Links::all() const {
   std::vector<CopyLink> out;
   for (const auto& [key, link] : links_) {
     out.push_back(link.whole);
-    for (const Part& part : link.parts) out.push_back(part.link);
+    for (const auto& part : link.parts) out.push_back(part.link);
   }
   return out;
 }
@@ -212,7 +139,7 @@ void Links::stay_current(const Items& items, const NodeId& peer,
   const std::lock_guard lock(mutex_);
   for (auto& [key, link] : links_) {
     if (key.second != peer || key.first != present(items, peer)) continue;
-    for (Part& part : link.parts)
+    for (auto& part : link.parts)
       if (std::ranges::any_of(parts, [&](const Items* one) { return *one == part.link.items; }))
         part.link.current_at = std::max(part.link.current_at, at);
     if (!link.parts.empty()) link.add_up();

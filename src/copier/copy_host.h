@@ -20,7 +20,7 @@
 #include "copier/trackers.h"
 #include "copier/tree/freezer.h"
 #include "copier/wire.h"
-#include "state/copier_io.h"
+#include "state/link_progress.h"
 
 namespace kith::copier {
 
@@ -70,24 +70,13 @@ class Links {
   [[nodiscard]] std::vector<CopyLink> all() const;
 
  private:
-  struct Part {
-    CopyLink link;
-    bool joining = false;
-  };
-  struct Link {
-    CopyLink whole;
-    std::vector<Part> parts = {};
-
-    void add_up();
-  };
-
   [[nodiscard]] Items present(const Items& items, const NodeId& peer) const;
 
   mutable std::mutex mutex_;
   CopyOrders orders_;
   std::set<std::string> excluded_;
   std::optional<Credentials> credentials_;
-  std::map<std::pair<Items, NodeId>, Link> links_;
+  LinkTable links_;
   std::function<void()> changed_;
 };
 

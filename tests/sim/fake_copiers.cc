@@ -112,75 +112,17 @@ void FakeCopiers::command(size_t host, const CopierCommand& command) {
     disks_[host].sheltered = {left.begin(), left.end()};
 }
 
-void FakeCopiers::Link::add_up() {
-  whole = {std::move(whole.items), whole.peer, whole.sends, false, kNever, true};
-  const bool all_join = std::ranges::all_of(parts, [](const auto& one) { return one.second; });
-  for (const auto& [part, joining] : parts) {
-    whole.greeted = whole.greeted || part.greeted;
-    if (!joining || all_join) whole.current_at = std::min(whole.current_at, part.current_at);
-    whole.caught_up = whole.caught_up && part.caught_up;
-    if (whole.error.empty()) whole.error = part.error, whole.lasting = part.lasting;
-  }
-}
-
-void FakeCopiers::Link::update(const Items& connection,
-                               const std::function<void(CopyLink&)>& change) {
-  const auto own =
-      std::ranges::find_if(parts, [&](const auto& one) { return one.first.items == connection; });
-  if (own != parts.end()) {
-    change(own->first);
-    add_up();
-  } else if (!parts.empty() && is_anchor(parts.front().first.items.front()) &&
-             std::ranges::any_of(connection, is_anchor)) {
-    change(parts.front().first);
-    Items items = std::exchange(whole, parts.front().first).items;
-    whole.items = std::move(items);
-    whole.part = false;
-  } else if (parts.empty() || connection == whole.items) {
-    change(whole);
-  }
-}
-
 void FakeCopiers::set_orders(Process& process, const CopyOrders& orders) {
   process.orders = orders;
   process.news = true;
-  auto before = std::exchange(process.links, {});
-  const auto earlier = [&](CopyLink part) {
-    std::optional<Instant> oldest;
-    for (const auto& [key, link] : before)
-      for (const auto& [old, joining] : link.parts) {
-        if (old.peer != part.peer || old.sends != part.sends) continue;
-        if (old.items == part.items) return old;
-        if (std::ranges::find_first_of(old.items, part.items) != old.items.end())
-          oldest = std::min(oldest.value_or(kNever), old.current_at);
-      }
-    part.current_at = oldest.value_or(part.current_at);
-    part.part = true;
-    return part;
-  };
-  const auto keep_link = [&](const auto& order, const NodeId& peer, bool sends) -> Link& {
-    const auto known = before.find({order.items, peer});
-    const bool stays = known != before.end() && known->second.whole.sends == sends;
-    Link& link = process.links[{order.items, peer}] =
-        stays ? Link{known->second.whole, {}, known->second.streams}
-              : Link{{order.items, peer, sends}};
-    for (const LinkPart& part : order.parts)
-      link.parts.emplace_back(earlier({part.items, peer, sends}), part.joining);
-    const auto same = [](const auto& a, const auto& b) {
-      return a.second == b.second && a.first.items == b.first.items;
-    };
-    if (!link.parts.empty() &&
-        (!stays || !std::ranges::equal(link.parts, known->second.parts, same)))
-      link.add_up();
-    return link;
-  };
+  process.links = links_of(orders, process.links);
+  auto before = std::exchange(process.streams, {});
   for (const SendOrder& order : orders.sends) {
-    auto& streams = keep_link(order, order.to, true).streams;
+    auto& streams = process.streams[{order.items, order.to}] = before[{order.items, order.to}];
     const auto wanted = connections_of(order);
     std::erase_if(streams, [&](const auto& one) { return !wanted.contains(one.first); });
     for (const auto& key : wanted) streams.try_emplace(key);
   }
-  for (const ReceiveOrder& order : orders.receives) keep_link(order, order.from, false);
 }
 
 void FakeCopiers::now_and_then(World& world) {
@@ -244,13 +186,14 @@ void FakeCopiers::step(size_t host) {
                             std::move(failed)});
   }
   for (const SendOrder& order : process.orders.sends) {
-    Link& link = process.links.at({order.items, order.to});
-    for (auto& [key, stream] : link.streams) step_stream(host, order, key.first, stream, link);
+    LinkProgress& link = process.links.at({order.items, order.to});
+    for (auto& [key, stream] : process.streams.at({order.items, order.to}))
+      step_stream(host, order, key.first, stream, link);
   }
 }
 
 void FakeCopiers::step_stream(size_t host, const SendOrder& order, const Items& items,
-                              Stream& stream, Link& link) {
+                              Stream& stream, LinkProgress& link) {
   const bool woken =
       (order.hand_over != 0 || order.idle != stream.idle) && stream.step == Stream::Step::kRounds;
   const auto peer = world_.index_of(order.to);
@@ -263,7 +206,7 @@ void FakeCopiers::step_stream(size_t host, const SendOrder& order, const Items& 
   if (done) return;
   const Duration retry = std::chrono::milliseconds(500);
   stream = {.not_before = unit ? next_beat(world_.now(), 2 * retry) : world_.now() + retry};
-  link.update(items, [&](CopyLink& one) {
+  link.update(items, items == order.items, [&](CopyLink& one) {
     one.error = done.error().message;
     one.lasting = done.error().code == ErrorCode::kInvalid;
     one.caught_up = false;
@@ -423,7 +366,7 @@ void FakeCopiers::set_aside(size_t host, const StorageItem& item) {
 // --- Links -------------------------------------------------------------------------------------
 
 Status FakeCopiers::send(size_t host, const SendOrder& order, const Items& items, Stream& stream,
-                         Link& link) {
+                         LinkProgress& link) {
   using Step = Stream::Step;
   if (stream.step == Step::kOver) return {};
   Copies& ledger = disks_[host].ledger;
@@ -464,8 +407,9 @@ Status FakeCopiers::send(size_t host, const SendOrder& order, const Items& items
               world_.now() + scan_time +
                   kCopierStep * static_cast<int64_t>(rng_.below(whole ? 3 : copy_steps)),
               processes_[*peer].life, 0, exact};
-    link.update(items, [](CopyLink& one) { one.greeted = true, one.error.clear(); });
-    theirs->second.update(items, [](CopyLink& one) { one.greeted = true; });
+    link.update(items, items == order.items,
+                [](CopyLink& one) { one.greeted = true, one.error.clear(); });
+    theirs->second.update(items, items == order.items, [](CopyLink& one) { one.greeted = true; });
     return {};
   }
   if (disks_[*peer].read_only || (disks_[host].read_only && !order.idle))
@@ -480,16 +424,17 @@ Status FakeCopiers::send(size_t host, const SendOrder& order, const Items& items
   if (std::ranges::any_of(items, slow)) return {};
   const bool captures = exact || order.hand_over != 0;
   const bool cleared = !captures || !unit || unit->cleared(host, *peer, items);
-  link.update(items, [&](CopyLink& one) { one.caught_up = cleared; });
+  link.update(items, items == order.items, [&](CopyLink& one) { one.caught_up = cleared; });
   if (!captures) return {};
   stream.waits_since = cleared ? kNever : std::min(stream.waits_since, world_.now());
   if (stream.waits_since <= world_.now() - kClearanceTimeout) return fail("it has no clearance");
   if (!cleared) return stream.not_before = world_.now(), Status{};
   if (Status sent = send_capture(host, *peer, items, stream); !sent) return sent;
-  theirs->second.update(items,
+  theirs->second.update(items, items == order.items,
                         [&](CopyLink& one) { one.current_at = world_.host(*peer).now().mono; });
   if (rng_.chance(1, 200)) return fail("the acknowledgement was lost");
-  link.update(items, [&](CopyLink& one) { one.current_at = world_.host(host).now().mono; });
+  link.update(items, items == order.items,
+              [&](CopyLink& one) { one.current_at = world_.host(host).now().mono; });
   if (order.hand_over != 0) stream.step = Step::kClose, stream.not_before = Instant::min();
   return {};
 }

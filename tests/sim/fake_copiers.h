@@ -139,16 +139,6 @@ class FakeCopiers final : public Checker {
     bool idle = false;
     Instant waits_since = kNever;  ///< for a clearance
   };
-  /// As in copier::Links.
-  struct Link {
-    CopyLink whole;
-    std::vector<std::pair<CopyLink, bool>> parts = {};  ///< true: it joins
-    /// By their items, and whether each is the only one.
-    std::map<std::pair<Items, bool>, Stream> streams = {};
-
-    void add_up();
-    void update(const Items& connection, const std::function<void(CopyLink&)>& change);
-  };
   using Failed = std::map<StorageItem, std::string>;
   struct Process {
     uint64_t agent_life = 0;
@@ -161,7 +151,9 @@ class FakeCopiers final : public Checker {
     std::vector<CopyJob> jobs;
     Instant promotes_at = Instant::min();
     std::vector<CopyJobEnd> done;
-    std::map<std::pair<Items, NodeId>, Link> links;
+    LinkTable links;
+    /// Of each link that sends, by the items of each connection. True: it is the only one.
+    std::map<LinkTable::key_type, std::map<std::pair<Items, bool>, Stream>> streams;
     bool news = true;         ///< its facts may have changed
     bool probes_only = true;  ///< of `done`
     CopierFacts told;
@@ -179,9 +171,9 @@ class FakeCopiers final : public Checker {
   void set_aside(size_t host, const StorageItem& item);
 
   void step_stream(size_t host, const SendOrder& order, const Items& items, Stream& stream,
-                   Link& link);
+                   LinkProgress& link);
   [[nodiscard]] Status send(size_t host, const SendOrder& order, const Items& items, Stream& stream,
-                            Link& link);
+                            LinkProgress& link);
   [[nodiscard]] Status offer(size_t host, size_t peer, const Items& items, bool exact);
   [[nodiscard]] Status send_capture(size_t host, size_t peer, const Items& items, Stream& stream);
 
