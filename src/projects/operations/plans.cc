@@ -20,13 +20,13 @@ Plan drill_plan(const Drill& drill) {
            {"checking_standby", "checking it on " + drill.standby_name, Check{false}},
            back,
            check},
-          4,
+          check.name,
           {back, check}};
 }
 
 Plan move_plan(const MoveOrder& move) {
   Plan out{{{"move", "moving to " + move.to_name, Move{}}},
-           1,
+           "move",
            {{"cancel_move", "cancelling the move to " + move.to_name, CancelMove{}}}};
   if (!move.data_only)
     out.steps.push_back({"await_ready", "waiting for its services", AwaitReady{}});
@@ -49,7 +49,7 @@ Plan restore_plan(const MoveOrder& promotion) {
            {"define", "restoring its services", Define{}, false},
            {"await_ready", "waiting for its services", AwaitReady{}},
            {"await_standby", "waiting for its standby", AwaitStandby{}}},
-          6,
+          "swap",
           {{"unstage", "deleting the download", Unstage{}},
            {"start", "starting its services again", Start{}},
            {"await_ready", "waiting for its services", AwaitReady{true}}}};
@@ -67,7 +67,6 @@ Plan path_plan(const RestoreOrder& order) {
   named("hold")->doing = "checking the download";
   named("swap")->doing = "putting it in place";
   *named("await_ready") = {"await_ready", "waiting for its services", AwaitReady{true}};
-  out.commit = static_cast<size_t>(named("define") - out.steps.begin());
   *named("define") = {"start", "starting any stopped service", Start{}, false};
   return out;
 }
@@ -79,7 +78,7 @@ Plan protect_plan(const WayBack& way_back) {
            {"cover", "protecting its services", Cover{}},
            {"await_ready", "waiting for its services", AwaitReady{}},
            {"retire", "retiring Compose's containers", OnThisHost{kRetire}, false}},
-          way_back.takes_over ? 3U : 1U,
+          way_back.takes_over ? "await_ready" : kCommandStep,
           {{"remove", "removing its new services", RemoveObjects{}},
            {"give_back", "starting Compose's containers again", OnThisHost{kGiveBack}}}};
 }
@@ -88,7 +87,7 @@ Plan eject_plan() {
   return {{{kCommandStep, "preparing it for Compose", Command{}, false},
            {"remove", "removing its services", RemoveObjects{}, false},
            {"release", "waiting for Docker", OnThisHost{LocalWork::Job::kRelease}, false}},
-          1,
+          kCommandStep,
           {{"start", "starting its services again", Start{}},
            {"await_ready", "waiting for its services", AwaitReady{true}}}};
 }
@@ -132,6 +131,12 @@ Status check_asked(const Operation& asked) {
 }
 
 }  // namespace
+
+bool Plan::undoes_failure_in(const std::string& step) const {
+  const auto last = std::ranges::find(steps, commit, &PlannedStep::name);
+  assert(last != steps.end() || commit.empty());
+  return last != steps.end() && std::ranges::find(steps, step, &PlannedStep::name) <= last;
+}
 
 Plan plan_of(const Operation& operation) {
   switch (operation.kind) {

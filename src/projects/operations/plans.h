@@ -18,9 +18,11 @@ struct PlannedStep {
 
 struct Plan {
   std::vector<PlannedStep> steps;
-  size_t commit = 0;  ///< a failure in a step before this one is undone
+  std::string commit = {};  ///< the last step whose failure is undone; empty: none is
   /// It always runs whole. A step of it that finds nothing to undo ends at once.
   std::vector<PlannedStep> undo = {};
+
+  [[nodiscard]] bool undoes_failure_in(const std::string& step) const;
 };
 [[nodiscard]] Plan plan_of(const Operation& operation);
 

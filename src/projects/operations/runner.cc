@@ -83,9 +83,8 @@ std::optional<Next> Runner::interruption(const PlannedStep& step, const ClusterV
   }
   if (wanted_.state != Operation::State::kRunning || !step.cancellable) return std::nullopt;
   const Plan plan = plan_of(wanted_);
-  const auto then = position_in(plan, wanted_, step.name) < plan.commit
-                        ? Operation::State::kUndoing
-                        : Operation::State::kInterrupted;
+  const auto then = plan.undoes_failure_in(step.name) ? Operation::State::kUndoing
+                                                      : Operation::State::kInterrupted;
   if (signal_ == OperationSignal::kCancel) return Fail{"it was cancelled", then};
   if (const Operation* rival = view.operations.rival_of(wanted_))
     return Fail{rival->title() + " had begun on " + rival->owner_name, then};
@@ -107,7 +106,8 @@ void Runner::follow(Next next, const Plan& plan, Now now) {
     enter(course_of(plan, wanted_).at(position_in(plan, wanted_, redo->step)), now.mono);
   } else if (const auto* failure = std::get_if<Fail>(&next)) {
     wanted_.add_error(failure->error);
-    if (failure->then != kUndoing || wanted_.state == kUndoing || at >= plan.commit)
+    if (failure->then != kUndoing || wanted_.state == kUndoing ||
+        !plan.undoes_failure_in(wanted_.step))
       return end_operation(wanted_, failure->then == kUndoing ? kFailed : failure->then, now.wall);
     wanted_.state = kUndoing;
     enter(plan.undo.front(), now.mono);
