@@ -14,8 +14,6 @@ namespace kith {
 
 using WireguardKey = std::array<uint8_t, 32>;
 
-/// Agents with this feature publish a MeshRecord, and understand encrypted networks.
-constexpr std::string_view kEncryptionFeature = "encrypted-networks";
 /// The value of `node.advertise` on a host that accepts no connection from another.
 constexpr std::string_view kNoInbound = "none";
 constexpr size_t kMaxMeshPeers = 1024;

@@ -113,11 +113,6 @@ void StackImages::finish(StackPlan& plan) const {
     const Json& pin = field(answer, {"pin"});
     const std::string image = image_in(change.body);
     if (field(answer, {"pull_first"}) == true) plan.pulls.insert(image);
-    if (pin.is_null() && change.service->only_built && change.kind != ChangeKind::kCreate)
-      plan.warnings.push_back(change.at +
-                              ": a rebuilt image does not roll out until every host is upgraded; "
-                              "run `kith images push " +
-                              image + "` and `docker service update --force " + change.name + "`");
     if (pin.is_null() || has_digest(image)) continue;
     change.body[kPinField] = pin;
     if (change.kind == ChangeKind::kCreate) continue;

@@ -218,7 +218,7 @@ void PrimaryRole::confirm_edits() {
   }
 }
 
-/// By its own record. A standby before 0.4.0 has no content IDs.
+/// By its own record.
 bool PrimaryRole::has_content(const std::vector<StorageItem>& items, const NodeId& node) const {
   return std::ranges::all_of(items, [&](const StorageItem& item) {
     const PublishedCopy* record = published_by(ctx_, node, item);
@@ -379,7 +379,7 @@ NodeId PrimaryRole::fit_standby(const CopySet& set) const {
   NodeId best;
   for (const auto& [node, standby] : standbys_)
     if (runs_tasks(node, true) && !set.obstacles.contains(node) &&
-        !(standby.lead.flawed && ctx_.life.handover) &&
+        !ctx_.store.compatibility().refuses(node) && !(standby.lead.flawed && ctx_.life.handover) &&
         (best.none() || node == successor_ ||
          (standby.lead.ready && !standbys_.at(best).lead.ready)))
       best = node;

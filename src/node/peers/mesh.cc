@@ -268,7 +268,7 @@ Ways Mesh::choose_ways(std::vector<Host>& hosts, const MeshRecord& own) const {
       way = Way::kApart;
     else if (out.all_tunnelled || asks_for_all(host.record))
       way = Way::kEncrypted;
-    else if (!host.apart || (host.record == nullptr && sites_.takes_part(id)))
+    else if (!host.apart || host.record == nullptr)
       way = Way::kUnknown;
     if (way != Way::kPlain) out.to[id] = way;
     if (way == Way::kUnknown && ctx_.catalog.info(id) != nullptr) out.settled = false;

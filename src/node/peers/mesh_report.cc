@@ -54,9 +54,7 @@ void report_only_relays(const Catalog& catalog, const RecordsByShortId& present,
 
 std::string Mesh::why_down(const Host& host) const {
   const std::string name = ctx_.catalog.name_of(host.member->id);
-  if (host.record == nullptr)
-    return sites_.takes_part(host.member->id) ? "its key has not arrived"
-                                              : "its kith is too old; upgrade it";
+  if (host.record == nullptr) return "its key has not arrived";
   if (!host.record->fault.empty()) return name + " cannot encrypt: " + host.record->fault;
   if (told_ && std::ranges::count(told_->peers, host.member->id, &MeshPeer::node) == 0)
     return "by rare chance it has the tunnel address of another host; empty its data_dir, and let "
@@ -212,8 +210,7 @@ void Mesh::report(StatusReport& report) const {
     }
     entry.round_trip.reset();
     const bool planned = told_ && std::ranges::count(told_->peers, id, &MeshPeer::node) != 0;
-    const bool awaited = planned ? tunnel == nullptr || !tunnel->tested
-                                 : host.record == nullptr && sites_.takes_part(id);
+    const bool awaited = planned ? tunnel == nullptr || !tunnel->tested : host.record == nullptr;
     entry.route = awaited ? LinkEntry::Route::kUntested : LinkEntry::Route::kDown;
     if (!awaited && ways_.fault.empty() &&
         (host.member->state != MemberState::kSuspect || entry.crosses_nat))

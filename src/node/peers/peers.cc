@@ -220,8 +220,8 @@ void Peers::hear_removed(const NodeId& peer, uint64_t stream, ByteView frame, No
     still_running_[peer] = {
         "it has removed this host too. Run `kith leave` on the side whose data you give up",
         now.mono};
-  else if (std::ranges::count(said->capabilities.features, kRemovedFeature) == 0)
-    still_running_[peer] = {"its version of kith does not stop by itself. Run `kith leave` there",
+  else if (older_than_floor(said->capabilities))
+    still_running_[peer] = {"its version of kith may not stop by itself. Run `kith leave` there",
                             now.mono};
 }
 

@@ -63,24 +63,14 @@ Sites::Sites(Context& ctx, Transport& transport)
 
 // --- Finding out -------------------------------------------------------------------------------
 
-bool Sites::takes_part(const NodeId& node) const {
-  const NodeInfo* info = ctx_.catalog.info(node);
-  return info == nullptr || ctx_.catalog.mesh(node) != nullptr ||
-         std::ranges::count(info->capabilities.features, kEncryptionFeature) != 0;
-}
-
 void Sites::follow_members(Now now) {
   const std::pair changes(ctx_.members.changes(), ctx_.catalog.layout_changes());
   if (std::exchange(followed_, changes) == changes) return;
   for (const auto& [id, member] : ctx_.members.members())
-    if (id != ctx_.self() && takes_part(id))
-      watch_.know(id, member.address, member.boot, member.present(), now.mono);
-    else if (id != ctx_.self())
-      were_old_.insert(id);
-  std::erase_if(were_old_, [&](const NodeId& id) { return !ctx_.members.known(id); });
+    if (id != ctx_.self()) watch_.know(id, member.address, member.boot, member.present(), now.mono);
   std::vector<NodeId> gone;
   for (const auto& [id, peer] : watch_.peers())
-    if (!ctx_.members.known(id) || !takes_part(id)) gone.push_back(id);
+    if (!ctx_.members.known(id)) gone.push_back(id);
   for (const NodeId& id : gone) {
     watch_.forget(id);
     calls_.erase(id);
@@ -161,7 +151,7 @@ bool Sites::behind_nat() const {
 }
 
 bool Sites::reached_directly() const {
-  return !were_old_.empty() || std::ranges::any_of(watch_.peers(), [](const auto& one) {
+  return std::ranges::any_of(watch_.peers(), [](const auto& one) {
     return one.second.finding.verdict == SiteVerdict::kDirect;
   });
 }
@@ -185,11 +175,7 @@ std::optional<bool> Sites::apart(const Member& member, bool self_behind_nat) con
     return true;
   const bool self_private = is_private_address(ctx_.setup.address.host);
   const NatWatch::Peer* peer = watch_.find(member.id);
-  const bool unknown = peer == nullptr || peer->finding.verdict == SiteVerdict::kUnknown;
-  // Its upgrade does not interrupt the traffic.
-  if (!takes_part(member.id) || (unknown && were_old_.contains(member.id)))
-    return self_behind_nat && self_private && !is_private;
-  if (unknown) return std::nullopt;
+  if (peer == nullptr || peer->finding.verdict == SiteVerdict::kUnknown) return std::nullopt;
   if (peer->finding.verdict != SiteVerdict::kSilent)
     return peer->finding.verdict == SiteVerdict::kTranslated;
   // Without a sign of NAT, a firewall or a host that is down explains the silence.

@@ -36,11 +36,9 @@ class Sites {
   }
   [[nodiscard]] uint64_t changes() const { return watch_.changes() + inside_.changes() + changes_; }
 
-  /// False if its record says that its agent is too old to take part.
-  [[nodiscard]] bool takes_part(const NodeId& node) const;
   /// Some member sees this host at another address, or the configuration says so.
   [[nodiscard]] bool behind_nat() const;
-  /// Some member has answered from its own address to this host's, or is too old to be asked.
+  /// Some member has answered from its own address to this host's.
   [[nodiscard]] bool reached_directly() const;
   /// Whether its packets arrive from another address than its own.
   [[nodiscard]] bool foreign(const Member& member) const;
@@ -73,7 +71,6 @@ class Sites {
   Transport& transport_;
   NatWatch watch_;
   TunnelWatch inside_;
-  std::set<NodeId> were_old_;  ///< members that were seen with an agent that takes no part
   std::map<NodeId, Call> calls_;
   std::map<NodeId, Endpoint> seeds_;
   std::map<std::string, std::string> names_;
