@@ -162,6 +162,24 @@ TEST_CASE("doctor: each finding is named, and only a fault fails it") {
   CHECK(said.status == (expected.starts_with("FAULT") ? 1 : 0));
 }
 
+TEST_CASE("a command that meets an agent of another version names both, and what to run") {
+  ScriptedAgent agent;
+  const auto says = [&](const char* version, const std::string& text) {
+    agent.answers["/kith/v1/status"]["version"] = version;
+    const Said said = agent.run({"alerts", "ls"});
+    CHECK(said.status == 1);
+    CHECK(said.error.c_str() == Contains(text.c_str()));
+  };
+  const std::string both = "this command is kith " KITH_VERSION ", but this host's agent is kith ";
+  says(KITH_VERSION, "another build of kith " KITH_VERSION ", which lacks /kith/v1/alerts");
+  says("0.100.0", both + "0.100.0. Run the agent's own program");
+  says("0.2.0", both + "0.2.0. To upgrade the agent, run `kith install`");
+  CHECK(shows(agent.run({"status"}), both + "0.2.0"));
+  CHECK(shows(agent.run({"doctor"}), both + "0.2.0"));
+  agent.answers.clear();
+  CHECK(agent.run({"alerts", "ls"}).error.c_str() == Contains("may be Docker itself"));
+}
+
 constexpr size_t kScreen = 25;
 
 size_t times(const Said& said, const std::string& text) {

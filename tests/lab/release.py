@@ -28,7 +28,7 @@ from lan import deploy, on
 from specs import as_stored
 
 COMMITS = {"0.1.0": "5d57d9a", "0.2.0": "e449aaf", "0.3.0": "c4a09e0b", "0.4.0": "81b93323", "0.5.0": "c34e7ce1", "0.6.0": "2b228d04"}
-FIRST, SECOND, THIRD, FOURTH, FIFTH, *_, LAST = COMMITS
+FIRST, _, THIRD, FOURTH, FIFTH, *_, LAST = COMMITS
 SAMPLES = Path(REPO) / "tests" / "formats"
 SECRET = "sample secret"
 PORT, PROJECT_PORT, LOOPBACK_PORT = 8080, 8081, 8082
@@ -67,10 +67,6 @@ def binary(version: str = FIRST, optimised: bool = False) -> Path:
     return cached(f"kith-{version}" + "-optimised" * optimised, COMMITS[version], build) / "kith"
 
 
-def second_binary() -> Path:
-    return binary(SECOND)
-
-
 def third_binary() -> Path:
     return binary(THIRD)
 
@@ -88,12 +84,12 @@ def last_binary() -> Path:
 
 
 # A test lists one of these in `needs` for each release that it runs.
-BUILDERS: dict[Callable[[], Path], str] = {binary: FIRST, second_binary: SECOND, third_binary: THIRD, fourth_binary: FOURTH,
-                                           fifth_binary: FIFTH, last_binary: LAST}
+BUILDERS: dict[Callable[[], Path], str] = {binary: FIRST, third_binary: THIRD, fourth_binary: FOURTH, fifth_binary: FIFTH,
+                                           last_binary: LAST}
 
 
 def start_cluster(lab: Lab, version: str) -> None:
-    """On three hosts. The networks of 0.1.0 need an engine older than 28, and its updates a client older than 29."""
+    """On three hosts."""
     for host in lab:
         host.binary = binary(version)
     lab.start_agents()

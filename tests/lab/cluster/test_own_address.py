@@ -2,7 +2,6 @@
 
 import json
 
-import release
 from bare_host import attempt, shell, strip
 from cases import case, create, views_agree
 from copies import wait_standby
@@ -204,23 +203,3 @@ def an_address_that_two_hosts_are_given_is_named(lab):
         start(host, node={"name": host.name, "address": f"{lab.subnet}.0/24"})
     wait_met_on_the_lan(*lab)
     assert not any("the same address" in host.cli("status", check=False).stdout for host in lab)
-
-
-@case(hosts=3, agents=False, patient=True, needs=(release.fifth_binary,), seconds=300)
-def an_upgrade_changes_no_address_and_a_new_virtual_machine_meets_a_host_of_0_5_0(lab):
-    old, machine, with_vpn = lab
-    add_nat_card(machine)
-    add_vpn(with_vpn)
-    old.binary = with_vpn.binary = release.binary("0.5.0")
-    start(with_vpn)
-    start(old, engine=WITNESS)
-    wait_for(lambda: with_vpn.name in old.nodes(), 90, "the two have met")
-    with_vpn.stop_agent()
-    with_vpn.binary = None
-    with_vpn.start_agent(timeout=60)
-    wait_warning(with_vpn, f"does not reach this host at {VPN_ADDRESS}", f"Set node.address to {with_vpn.address}")
-    assert address_of(with_vpn) == VPN_ADDRESS and "node.address" in check(with_vpn)
-
-    start(machine, engine=WITNESS)
-    wait_met_on_the_lan(old, machine)
-    wait_warning(machine, f"{with_vpn.name} does not answer at {VPN_ADDRESS}", f"Set node.address to {with_vpn.address}")

@@ -3,7 +3,6 @@
 import json
 import time
 
-import release
 from cases import case, create, down, views_agree, wait_each_once, wait_settled
 from lab import wait_for
 
@@ -125,15 +124,6 @@ def idle_host_returns(lab, home, idle):
 @case(hosts=2, long=True)
 def an_idle_host_returns_and_replaces_no_task(lab):
     idle_host_returns(lab, *lab)
-
-
-@case(hosts=2, agents=False, needs=(release.second_binary,), seconds=180)
-def old_and_new_agents_agree_on_the_task_that_stays(lab):
-    new, old = lab
-    old.binary = release.second_binary()
-    lab.start_agents()
-    idle_host_returns(lab, new, old)
-    idle_host_returns(lab, old, new)
 
 
 @case(hosts=2, seconds=180)

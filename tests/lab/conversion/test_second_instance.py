@@ -1,6 +1,5 @@
 """The gate keeps Compose from starting a second instance of a converted project, and refuses nothing else."""
 
-import release
 import versions
 from cases import case
 from folders import own_folders
@@ -84,20 +83,12 @@ def compose_up_without_the_agent_starts_no_second_writer(lab):
     wait_gates([standby], False)
 
 
-@case(hosts=2, agents=False, patient=True, needs=(release.fifth_binary, versions.compose), seconds=600)
-def an_upgrade_brings_the_gate_and_a_host_that_is_reset_or_removed_loses_it(lab):
+@case(hosts=2, agents=False, patient=True, needs=(versions.compose,), seconds=600)
+def a_host_that_is_reset_or_removed_loses_the_gate(lab):
     home, standby = lab
-    for host in lab:
-        host.binary = release.fifth_binary()
     lab.start_agents(list(lab), timeout=60)
     here, _ = convert(lab)
-    for host in (standby, home):
-        assert not host.path(GATE).exists()
-        host.stop_agent()
-        host.binary = None
-        host.start_agent()
-        wait_gates([host], True)
-    assert starts(here) == 2
+    wait_gates([standby, home], True)
 
     standby.stop_agent()
     wait_for(lambda: home.nodes()["h2"] == "down", 90, "the standby is away")

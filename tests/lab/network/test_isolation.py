@@ -5,7 +5,6 @@ import itertools
 import subprocess
 import sys
 
-import release
 from cases import case
 from lan import PROTOCOLS, answered, both, container, deploy, fetch, holders, on
 from overlays import address_of
@@ -232,33 +231,3 @@ def a_port_takes_neither_a_hosts_program_nor_the_other_family(lab):
     wait_for(lambda: "a program of user 1000 listens on port 23" in faults(h2), 30, "the next agent names it too", every=0.5)
     for address, port, server in ((h2.address, 23, "git"), ("fd77::2", 23, "git"), (h2.address, 22, "sshd")):
         assert answered(h1, "tcp", address, port).server == server, (address, port)
-
-
-@case(hosts=3, agents=False, patient=True, seconds=240, br_netfilter=True, needs=(release.second_binary,))
-def ports_work_during_an_upgrade_that_isolates_running_containers(lab):
-    *hosts, client = lab
-    h1, h2 = hosts
-    move_outside(client, hosts)
-    for host in hosts:
-        host.binary = release.second_binary()
-    lab.start_agents(hosts)
-    ports, inside = {h1: 5001, h2: 5002}, {}
-    for host, port in ports.items():
-        deploy(h1, f"on{host.name}", {"web": {"ports": [f"{port}:7000"], "deploy": on(host)}})
-        inside[host] = container(host, f"on{host.name}_web")
-        serve(host, inside[host], host.name, 7000)
-    other_project = (h1, inside[h1], address_of(h2, inside[h2], "ingress"), 7000)
-    wait_for(lambda: not closed(*other_project), 10, "0.2.0 joins the projects")
-    for upgraded in hosts:
-        assert upgraded.stop_agent() == 0
-        upgraded.binary = None
-        upgraded.start_agent()
-        wait_for(lambda: "within-ingress" in upgraded.run("nft", "list", "ruleset"), 30, "it has the new rules")
-        deploy(h1, "onh1", {"web": {"ports": ["0.0.0.0:5001:7000"], "deploy": on(h1)}})
-        for entrance, home in itertools.product(hosts, hosts):
-            assert ask(client, "tcp", entrance.address, ports[home], seconds=5).server == home.name
-            assert ask(entrance, "tcp", entrance.address, ports[home], inside[entrance], seconds=5).server == home.name
-        h2.kith_docker("service", "update", "-d", "--label-add", f"after={upgraded.name}", "onh1_web")
-    wait_for(lambda: closed(*other_project), 10, "the projects are apart")
-    assert answered(client, "tcp", h1.address, 5002).client == answered(client, "tcp", h2.address, 5001).client == OUTSIDER
-    assert inside == {host: container(host, f"on{host.name}_web") for host in hosts}

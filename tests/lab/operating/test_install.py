@@ -8,7 +8,6 @@ import release
 from bare_host import attempt, download, installed, link_socket, make_deb, shell, shut_down, strip
 from cases import case, containers, create, down, slots, wait_each_once, wait_known
 from copies import wait_standby
-from host import REPO
 from installation import fail_a_stack_over, form_cluster, refused
 from lab import wait_for
 from lan import web
@@ -175,15 +174,13 @@ def an_upgrade_hides_the_key_and_the_public_routes(lab):
     wait_for(lambda: all(len(host.workers()) == 2 for host in lab), 30, "both hosts are ready")
 
 
-@case(hosts=2, agents=False, systemd=True, engine="26", client="26", needs=(release.binary,), seconds=300)
-def it_upgrades_the_first_release_and_uninstalling_keeps_the_data(lab):
+@case(hosts=2, agents=False, systemd=True, needs=(release.last_binary,), seconds=300)
+def it_upgrades_the_last_release_and_uninstalling_keeps_the_data(lab):
     host, other = lab
     lab.each(strip)
-    download(host, release.binary(), "old")
+    download(host, release.last_binary(), "old")
     unit = "/etc/systemd/system/kith.service"
-    host.path(unit).write_text(release.output_of("git", "-c", f"safe.directory={REPO}", "-C", REPO, "show",
-                                                 f"{release.COMMITS[release.FIRST]}:config/kith.service"))
-    shell(host, "cp old /usr/local/bin/kith; mkdir /etc/kith; umask 077; kith init > /etc/kith/kith.yaml; systemctl enable --now kith")
+    shell(host, "./old install")
     wait_for(host.workers, 30, "the old agent is ready")
     create(host, "notes", 1, options=("--mount", "source=notes,target=/data"))
     wait_for(lambda: host.tasks("notes")[0]["Status"]["State"] == "running", 30, "the task runs")
@@ -191,7 +188,7 @@ def it_upgrades_the_first_release_and_uninstalling_keeps_the_data(lab):
     host.docker("exec", *before, "sh", "-c", "echo kept > /data/f")
 
     shell(host, "./kith install --context")
-    assert host.kith.get("/kith/v1/status")["version"] != release.FIRST
+    assert host.kith.get("/kith/v1/status")["version"] != release.LAST
     assert "notes" in shell(host, "docker service ls")
     invitation = shell(host, "kith invite")
     typed = f"{invitation[:40]}\n{invitation[40:]}y\n"  # wrapped by the terminal, then the answer about a context

@@ -283,8 +283,10 @@ def the_index_that_the_fifth_release_took_for_an_image_stops_only_its_project(la
 
     nuc.stop_agent()
     home.cut_power(nas)
+    lab["h3"].stop_agent()
     for host in lab:
         host.binary = None
+    lab["h3"].start_agent(timeout=60)
     nuc.start_agent(timeout=60)
     home.wait_page(PORTS["wiki"], "wiki ok", 180)
     wait_for(lambda: f"{AT}/films:1" in home.run(nuc, "kith status"), 60, "status names the image", every=1)

@@ -4,7 +4,6 @@ import json
 import os
 import subprocess
 
-import release
 import versions
 from cases import case, containers, views_agree
 from lab import wait_for
@@ -209,23 +208,3 @@ def a_container_has_the_settings_that_compose_gives_it(lab):
         for field in fields.split():
             assert ours[part][field] == theirs[part][field] and ours[part][field], (field, ours[part][field], theirs[part][field])
     assert ours["Config"]["Labels"]["from"] == "file"
-
-
-@case(hosts=2, agents=False, needs=(release.binary,), seconds=240)
-def a_file_of_the_release_deploys_during_and_after_the_upgrade_and_restarts_nothing(lab):
-    for host in lab:
-        host.binary = release.binary()
-    lab.start_agents()
-    app = on(lab["h1"], container_name="app", build="./gone", volumes=["/tmp:/host:ro,z"], tmpfs=["/run:rw,noexec"],
-             expose=[80], secrets=["s"])
-    write(lab, {"compose.yaml": {"name": "Shop", "services": {"app": app}, "secrets": {"s": {"file": "s.txt"}}}, "s.txt": "sesame"})
-    deploy(lab["h1"])
-    before = containers(lab, "Shop_app")
-    for host, warned in zip(lab, (True, False)):
-        host.stop_agent()
-        host.binary = None
-        host.start_agent()
-        wait_for(lambda: views_agree(list(lab)), 30, "the hosts agree")
-        wait_for(lambda: ("until every host is upgraded" in deploy(lab["h1"]).stderr) == warned, 30, "deploy warns only of old agents")
-        assert containers(lab, "Shop_app") == before and lab["h1"].services() == ["Shop_app"]
-    assert shell(lab["h1"], "app", "cat /run/secrets/s") == "sesame"

@@ -4,9 +4,7 @@ import os
 import shutil
 import time
 
-import release
 import versions
-from agents import switch
 from app_versions import APP, build, deploy, push, running, stack_file, wait_version
 from cases import case, containers, wait_known
 from copies import slow_link
@@ -130,27 +128,6 @@ def only_unneeded_images_that_kith_fetched_are_removed(lab):
     wait_for(lambda: pulled not in h2.docker("images", "-aq", "--no-trunc"), 20, "the image that was pulled before the restart goes")
     assert {"1-kith", "4-kith", "5-kith", "mine"} <= set(tags(h2)), tags(h2)
     assert tags(h1) == list("12345")
-
-
-@case(hosts=2, agents=False, needs=(release.binary,), seconds=180)
-def services_are_pinned_once_every_host_is_upgraded_and_nothing_restarts(lab):
-    new, old = lab
-    old.binary = release.binary()
-    lab.start_agents()
-    build(new, "one")
-    path = stack_file(lab, deploy={"mode": "global"})
-    deploy(new, path)
-    wait_version(lab, "own_app", "one", 2)
-    before = containers(lab, "own_app")
-    assert "Upgrade kith on h2" in new.cli("doctor", check=False).stdout
-    switch(old, None)
-    wait_for(lambda: "pinned to the one that runs" in deploy(new, path, "--dry-run"), 30, "the cluster can pin")
-    deploy(new, path)
-    assert "Updating" not in deploy(old, path)
-    assert containers(lab, "own_app") == before
-    build(new, "two")
-    deploy(new, path)
-    wait_version(lab, "own_app", "two", 2)
 
 
 @case(hosts=2, disk_mb=2500, patient=True)

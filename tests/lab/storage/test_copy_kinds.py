@@ -3,9 +3,9 @@
 import json
 import time
 
-import release
 from cases import case, wait_known
 from copies import kept, metric, rows, wait_standby
+from databases import Sqlite
 from folders import mount_own_folder, own_folders, put
 from host import Host
 from lab import Lab, image_tar, wait_for
@@ -113,25 +113,6 @@ def anonymous_volumes_move_there_and_back(lab: Lab) -> None:
         wait_for(lambda: home.cli("volume", "rm", "--node", other.name, left["Name"]), 20, "the old copy is removed", every=1)
 
 
-@case(hosts=2, agents=False, seconds=300, patient=True, needs=(release.second_binary,))
-def anonymous_volumes_join_a_standby_of_the_second_release_after_its_upgrade(lab: Lab) -> None:
-    new, old = lab
-    old.binary = release.second_binary()
-    lab.start_agents()
-    import_image(lab)
-    new.docker("run", "--rm", "--network", "none", "-v", "db:/named", lab.image, "touch", "/named/old")  # data places the service
-    create_db(lab, "--mount", "source=db,target=/named", *LABELS[:3], "db:1")
-    db = Writer(lab, "/named/rows", "/data/rows")
-    assert wait_standby(new) is old
-    db.wait_survival(new, "loses_data")
-    old.stop_agent()
-    old.binary = new.binary
-    old.start_agent()
-    db.wait_survival(new, "yes")
-    db.moves()
-    assert kept(new) == []
-
-
 @case(hosts=2, seconds=300, disk_mb=500)
 def a_single_file_survives_a_power_cut(lab: Lab) -> None:
     bind_file(lab, *LABELS, "--label=io.kith.volume-binds=/app.db")
@@ -151,3 +132,12 @@ def a_single_file_moves_there_and_back_when_named(lab: Lab) -> None:
         assert said.returncode == 1 and f"--bind {path}" in said.stderr, said
         db.moves("--bind", "/app.db")
     assert kept(lab["h1"]) == []
+
+
+@case(hosts=2, seconds=300, patient=True)
+def a_short_interval_keeps_the_lag_of_a_steady_writer_far_below_a_second(lab: Lab) -> None:
+    db, lags = Sqlite(lab, "volume-copies=2", "volume-interval=100ms", megabytes=2), []
+    wait_standby(lab[0])
+    with db.load():
+        wait_for(lambda: lags.append(metric(db.host(), "kith_volume_copy_lag_seconds")) or len(lags) >= 10 and max(lags[-10:]) < 0.5, 60,
+                 "the lag stays low", every=0.2)

@@ -4,7 +4,6 @@ import os
 import re
 import subprocess
 
-import release
 import suggestions
 from agents import conflicts
 from cases import case, wait_known
@@ -250,17 +249,3 @@ def a_target_that_cannot_take_the_data_is_refused_and_nothing_changes(lab):
     assert re.search(r"needs 31\.\d MB, and .* has 1\d\.\d MB to spare", refused(source, *move))
     assert target.run("ls", "-A", f"{srv}/disk").split() == ["lost+found"]
     assert source.engine.containers("app")[0]["Id"] == before
-
-
-@case(hosts=2, agents=False, seconds=120, needs=(release.binary,))
-def copies_wait_until_every_host_is_upgraded(lab):
-    new, old = lab
-    old.binary = release.binary()
-    lab.start_agents()
-    fill(new, "site")
-    with_mount(new, "app", "source=site")
-    assert reads(lab, "app") == ("h1", "years")
-    assert "h2 runs an older kith" in refused(new, "app.1", "h2")
-    done = new.kith_docker("service", "update", "-d", "--label-add", "io.kith.volume-copies=2", "app", check=False)
-    assert done.returncode == 1 and "Upgrade kith on h2" in done.stderr, done
-    assert reads(lab, "app") == ("h1", "years")

@@ -7,9 +7,8 @@ import shutil
 import subprocess
 from pathlib import Path
 
-import release
 import suggestions
-from cases import case, create, wait_each_once
+from cases import case, create
 from folders import own_folders, put
 from lab import wait_for
 from service_data import fill, reads, remove, waits, with_mount
@@ -179,27 +178,6 @@ def equal_checkouts_need_no_choice_and_a_run_says_why_it_waits_for_unequal_ones(
     assert said.startswith(f"other waits for {srv}/other"), said
 
 
-@case(hosts=2, agents=False, needs=(release.fifth_binary,), seconds=240, patient=True)
-def agents_that_differ_about_two_copies_start_one_task_which_an_upgrade_keeps(lab):
-    old, new = lab
-    old.binary = release.fifth_binary()
-    for name in ("kept", "asked"):
-        leave_two_copies(old, new, name)
-    lab.start_agents()
-    with_mount(old, "kept", "source=kept")
-    assert reads(lab, "kept") == ("h1", "stale")
-    with_mount(new, "asked", "source=asked")
-    suggestions.follow(new, waits(new, "asked", "there are copies on"), "asked.1 h1")
-    assert reads(lab, "asked") == ("h1", "stale")
-
-    before = [{one["Id"] for one in host.engine.containers()} for host in lab]
-    old.kill_agent()
-    old.binary = None
-    old.start_agent()
-    status_with(old, r"Services: +2 up")
-    assert [{one["Id"] for one in host.engine.containers()} for host in lab] == before and not before[1]
-
-
 @case(hosts=2, seconds=240, patient=True)
 def status_has_the_commands_for_a_missing_label_and_a_drained_home(lab):
     first, second = lab
@@ -275,28 +253,3 @@ def an_agent_under_systemd_sees_the_volumes_and_devices_of_its_host(lab):
     waits(other, "tuner", "waits for /dev/none")
     waits(other, "films", "waits for /srv/none")
     assert json.loads(other.cli("volume", "inspect", "rows"))[0]["bytes"] == 6
-
-
-@case(hosts=3, agents=False, engine="26", client="26", needs=(release.binary,), seconds=240)
-def an_upgrade_moves_nothing_and_names_a_split_group(lab):
-    for host in lab:
-        host.binary = release.binary()
-    lab.start_agents()
-    first = lab["h1"]
-    with_mount(first, "spread", "source=own", replicas=3)
-    with_mount(first, "app", "source=site", "--constraint", "node.hostname==h1")
-    with_mount(first, "worker", "source=site", "--constraint", "node.hostname==h2")
-    for name, count in (("spread", 3), ("app", 1), ("worker", 1)):
-        wait_each_once(lab, name, count, 30)
-
-    def containers():
-        return {host.name: sorted(one["Id"] for one in host.engine.get("/containers/json")) for host in lab}
-
-    before = containers()
-    for host in lab:
-        host.kill_agent()
-        host.binary = None
-        host.start_agent()
-    wait_for(lambda: "separate copies" in first.cli("status", check=False).stdout, 60, "the split is reported", every=0.5)
-    wait_for(lambda: len(volumes(first)) == 5, 30, "every host answers", every=0.5)
-    assert containers() == before

@@ -2,7 +2,6 @@
 
 import release
 import suggestions
-from agents import switch
 from cases import case, create, views_agree
 from overlays import run_box, wait_networks
 from polling import wait_for
@@ -22,7 +21,6 @@ def oversize(host):
 @case(hosts=2, agents=False, patient=True, needs=(release.fifth_binary,), seconds=400)
 def an_upgrade_keeps_them_and_a_smaller_link_gets_a_fix_that_works(lab):
     first, second = lab
-    upgraded = first.binary
 
     def set_link(host, mtu):
         host.run("ip", "link", "set", "eth0", "mtu", mtu)
@@ -50,10 +48,9 @@ def an_upgrade_keeps_them_and_a_smaller_link_gets_a_fix_that_works(lab):
     add_network("app")
     add_network("idle")
     add_web()
-    switch(first, upgraded)
-    add_network("mixed")
-    assert sizes("mixed") == {8950}
-    switch(second, upgraded)
+    lab.each(lambda host: host.stop_agent())
+    first.binary = second.binary = None
+    lab.start_agents()
     assert sizes("idle") == {8950}, "also where the network is first used after the upgrade"
     add_network("new")
     assert sizes("new") == {1450}
@@ -61,10 +58,10 @@ def an_upgrade_keeps_them_and_a_smaller_link_gets_a_fix_that_works(lab):
     assert not oversize(first) and not oversize(second)
 
     set_link(second, "1500")
-    wait_for(lambda: len(oversize(first)) == 4, 30, "each old network has a warning")
+    wait_for(lambda: len(oversize(first)) == 3, 30, "each old network has a warning")
     advice = "\n".join(oversize(first))
     first.kith_docker("service", "rm", "web")
-    wait_for(lambda: len(oversize(first)) == 2, 60, "the warnings about app and ingress have gone")
+    wait_for(lambda: len(oversize(first)) == 1, 60, "the warnings about app and ingress have gone")
     for name in ("app", "ingress"):
         first.kith_docker(*suggestions.find(advice, f"docker network rm {name}").split()[1:], text="y\n")
     add_network("app")
@@ -73,4 +70,4 @@ def an_upgrade_keeps_them_and_a_smaller_link_gets_a_fix_that_works(lab):
         fetch = f"busybox timeout 5 busybox wget -qO- {host.address}:8080/large | wc -c"
         wait_for(lambda: int(lab.on_switch("sh", "-c", fetch)) == SIZE, 60, f"a download passes through {host.name}", every=0.5)
     assert {mtu_on(first, "app"), *(mtu_on(host, "ingress") for host in lab)} == {1450}
-    assert len(oversize(first)) == 2
+    assert len(oversize(first)) == 1

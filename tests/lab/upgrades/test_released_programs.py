@@ -81,8 +81,9 @@ def use(lab, binary):
     wait_protected(other, "mail")
 
 
-def compare_with(lab, version):
-    old = release.binary(version)
+@case(agents=False, patient=True, needs=(release.last_binary, *NEEDS), seconds=1500, **release_project.LAB)
+def every_key_and_metric_of_the_last_release_is_there_and_its_command_line_works(lab):
+    old = release.last_binary()
     release_project.start_cluster(lab, old)
     home, other, witness = lab
     diary, server = DiaryInPlace(), RestServer(lab)
@@ -103,17 +104,7 @@ def compare_with(lab, version):
         host.binary = None
         host.start_agent()  # installs the binary
         host.systemctl("restart", "kith", timeout=120)
-        wait_for(lambda: host.kith.get("/kith/v1/status")["version"] != version, 60, "the new agent answers")
+        wait_for(lambda: host.kith.get("/kith/v1/status")["version"] != release.LAST, 60, "the new agent answers")
     use(lab, old)
     for binary in (old, home.binary):
         assert missing(before, answers(lab, binary)) == [], binary
-
-
-@case(agents=False, patient=True, needs=(release.fourth_binary, *NEEDS), seconds=1500, **release_project.LAB)
-def every_key_and_metric_of_the_fourth_release_is_there_and_its_command_line_works(lab):
-    compare_with(lab, release.FOURTH)
-
-
-@case(agents=False, patient=True, needs=(release.last_binary, *NEEDS), seconds=1500, **release_project.LAB)
-def every_key_and_metric_of_the_last_release_is_there_and_its_command_line_works(lab):
-    compare_with(lab, release.LAST)

@@ -4,9 +4,7 @@ import contextlib
 import json
 import os
 import shutil
-import stat
 import time
-from pathlib import Path
 
 import images
 import outside
@@ -18,11 +16,9 @@ import suggestions
 import versions
 from agents import switch
 from cases import case, containers, create, down, views_agree, wait_each_once, wait_known, wait_settled
-from copies import COPIES, copies_folder, kept, metric, volume_path, wait_commits_copied, wait_standby
-from databases import Sqlite
+from copies import copies_folder, kept, volume_path, wait_standby
 from folders import put
-from home_projects import store, take_port, wait_fates, wait_running
-from homelab import Homelab, site, starts
+from homelab import starts
 from lab import wait_for
 from lan import deploy, on
 from outside import RestServer
@@ -63,7 +59,7 @@ def restore_on_a_new_node(host, backup, expected):
     assert host.kith.get(f"/nodes/{host.name}")["Spec"]["Labels"]["disk"] == "ssd"
 
 
-def upgrade_under_traffic(lab, ports, after_each_host=lambda host: None):
+def upgrade_under_traffic(lab, ports, after_each_host):
     hosts = list(lab)
     first = hosts[0]
     wait_settled(lab, "web", 3, 60)
@@ -106,28 +102,14 @@ def upgrade_under_traffic(lab, ports, after_each_host=lambda host: None):
     assert inside(first, "notes", "cat /data/f /scratch/f /run/secrets/word") == f"named\nanonymous\n{release.SECRET}"
 
 
-@case(hosts=3, agents=False, engine="26", client="26", patient=True, needs=(release.binary,), seconds=400)
-def a_cluster_of_the_first_release_is_upgraded_host_by_host_under_traffic(lab):
-    release.start_cluster(lab, release.FIRST)
-    first, backup = lab["h1"], os.path.join(lab.dir, "backup")
-    first.cli("backup", backup)
-    objects = release.objects(first)
-    upgrade_under_traffic(lab, [release.PORT])
-    lab.each(lambda host: host.stop_agent(), lab.others("h1"))
-    restore_on_a_new_node(first, backup, objects)
-    wait_each_once(lab, "web", 3, 60)
-
-
-def upgrade_with_copies(lab, version):
-    release.start_cluster(lab, version)
+@case(hosts=3, agents=False, br_netfilter=True, patient=True, needs=(release.last_binary,), seconds=600)
+def a_cluster_of_the_last_release_is_upgraded_host_by_host_under_traffic(lab):
+    release.start_cluster(lab, release.LAST)
     first, second, third = lab
     release.add_standby(lab)
     # A second copy goes the other way, so that each version sends to the other one.
     first.docker("volume", "create", "mail")
     (volume_path(first, "mail") / "box").touch()
-    # Each host has a whiteout that its release does not copy.
-    for primary, volume in ((first, "mail"), (second, "rows")):
-        os.mknod(volume_path(primary, volume) / "deleted", stat.S_IFCHR, 0)
     create(first, "mail", 1, options=("--constraint", "node.hostname!=h3", "--mount", "source=mail,target=/data",
                                       "--label", "io.kith.volume-copies=2", "--label", "io.kith.volume-interval=1s"))
     assert wait_standby(first, "mail") is second
@@ -152,41 +134,19 @@ def upgrade_with_copies(lab, version):
             wait_for(lambda: lab.running("plain_db") + lab.running("plain_web") == 0, 30, "it is removed")
 
     upgrade_under_traffic(lab, [release.PORT, release.PROJECT_PORT], goes_on)
-    for standby, volume in ((second, "mail"), (first, "rows")):
-        wait_for((copies_folder(standby) / f"copy-{volume}" / "deleted").is_char_device, 30, f"the whiteout in {volume} arrives")
     running = all_containers(lab)
     release.deploy_project(first)
     assert all_containers(lab) == running, "deploying the unchanged file restarts nothing"
     assert "equal to the primary" in first.cli("volume", "verify", "rows", timeout=90)
 
 
-@case(hosts=3, agents=False, br_netfilter=True, patient=True, needs=(release.second_binary,), seconds=600)
-def a_cluster_of_the_second_release_is_upgraded_host_by_host_under_traffic(lab):
-    upgrade_with_copies(lab, release.SECOND)
-
-
-@case(hosts=3, agents=False, br_netfilter=True, patient=True, needs=(release.third_binary,), seconds=600)
-def a_cluster_of_the_third_release_is_upgraded_host_by_host_under_traffic(lab):
-    upgrade_with_copies(lab, release.THIRD)
-
-
-@case(hosts=3, agents=False, br_netfilter=True, patient=True, needs=(release.fourth_binary,), seconds=600)
-def a_cluster_of_the_fourth_release_is_upgraded_host_by_host_under_traffic(lab):
-    upgrade_with_copies(lab, release.FOURTH)
-
-
-@case(hosts=3, agents=False, br_netfilter=True, patient=True, needs=(release.last_binary,), seconds=600)
-def a_cluster_of_the_last_release_is_upgraded_host_by_host_under_traffic(lab):
-    upgrade_with_copies(lab, release.LAST)
-
-
 def received_bytes(host):
     return json.loads(host.run("ip", "-j", "-s", "link", "show", "eth0"))[0]["stats64"]["rx"]["bytes"]
 
 
-def upgrade_busy_projects(lab, version, *diaries):
+def upgrade_busy_projects(lab, *diaries):
     """Then the first project fails over. Returns its snapshot from before the upgrade, which has the note "old"."""
-    release_project.start_cluster(lab, release.binary(version))
+    release_project.start_cluster(lab, release.last_binary())
     first, second, witness = lab
     homes = dict(zip((first, second), diaries))  # with two, each version sends to the other one
     for (home, project), options in zip(homes.items(), ((), (8081, "none"))):
@@ -211,7 +171,7 @@ def upgrade_busy_projects(lab, version, *diaries):
         host.binary = None
         host.start_agent()  # installs the binary
         host.systemctl("restart", "kith", timeout=120)
-        wait_for(lambda: host.kith.get("/kith/v1/status")["version"] != version, 60, "the new agent answers")
+        wait_for(lambda: host.kith.get("/kith/v1/status")["version"] != release.LAST, 60, "the new agent answers")
         for home, project in homes.items():
             wait_for(lambda: all(project_state(viewer, project.name)["voters_ready"] for viewer in lab), 90, "all can vote", every=1)
             wait_protected(home, project.name)
@@ -231,32 +191,23 @@ def upgrade_busy_projects(lab, version, *diaries):
     return snapshot
 
 
-@case(agents=False, patient=True, needs=(release.third_binary, *RESTIC), seconds=1200, **release_project.LAB)
+@case(agents=False, patient=True, needs=(release.last_binary, *RESTIC), seconds=1200, **release_project.LAB)
 def busy_protected_projects_are_upgraded_in_place_then_fail_over_and_restore_an_old_snapshot(lab):
     diary = Diary()
-    snapshot = upgrade_busy_projects(lab, release.THIRD, diary, Diary("mail"))
+    snapshot = upgrade_busy_projects(lab, diary, Diary("mail"))
     diary.run(lab["h2"], f"kith snapshot restore {diary.name} {snapshot} --yes")
     diary.check(lab["h2"], "old")
 
 
-def upgrade_a_busy_host(lab, version):
+@case(agents=False, patient=True, needs=(release.last_binary, versions.compose, *RESTIC), seconds=1200, **release_project.LAB)
+def a_busy_protected_host_of_the_last_release_is_upgraded_then_fails_over_goes_home_and_restores_an_old_snapshot(lab):
     home, diary = lab["h1"], DiaryInPlace()
-    snapshot = upgrade_busy_projects(lab, version, diary)
+    snapshot = upgrade_busy_projects(lab, diary)
     diary.write(lab["h2"], "away")
     suggestions.run(home, "kith move --all h1", limit=400)
     diary.check(home, "away")
     diary.run(home, f"kith snapshot restore {diary.name} {snapshot} --yes")
     diary.check(home, "old")
-
-
-@case(agents=False, patient=True, needs=(release.fourth_binary, versions.compose, *RESTIC), seconds=1200, **release_project.LAB)
-def a_busy_protected_host_of_the_fourth_release_is_upgraded_then_fails_over_goes_home_and_restores_an_old_snapshot(lab):
-    upgrade_a_busy_host(lab, release.FOURTH)
-
-
-@case(agents=False, patient=True, needs=(release.last_binary, versions.compose, *RESTIC), seconds=1200, **release_project.LAB)
-def a_busy_protected_host_of_the_last_release_is_upgraded_then_fails_over_goes_home_and_restores_an_old_snapshot(lab):
-    upgrade_a_busy_host(lab, release.LAST)
 
 
 @case(agents=False, patient=True, needs=(release.last_binary, versions.compose, *RESTIC), seconds=1800, **release_project.LAB)
@@ -326,119 +277,6 @@ def a_busy_host_with_a_parent_mount_and_a_reader_fails_over_during_and_after_its
     diary.run(standby, f"kith snapshot restore {diary.name} {snapshot} --yes")
     for project in projects:
         project.check(standby, "old" if project is diary else "last")
-
-
-@case(agents=False, needs=(release.fourth_binary, versions.compose), seconds=1200)
-def hosts_of_two_versions_protect_each_other_and_get_fates_with_the_last_upgrade(lab):
-    old, new, witness = lab
-    for host in lab:
-        host.binary = release.fourth_binary()
-    home = Homelab(lab)
-
-    def upgrade(host):
-        switch(host, None)
-        Path(host.dir, "home/kith").unlink()
-        Path(host.dir, "home/kith").symlink_to(Path(host.binary).absolute())
-
-    home.up("wiki", {"app": site(8001)})
-    home.up("mail", {"app": site(8002)})
-    home.protect()
-    upgrade(new)
-    upgrade(witness)
-    home.up("blog", {"app": site(8003)}, new)
-    home.run(new, "kith protect --all --yes")
-    for host, other, project, port in ((old, new, "wiki", 8001), (new, old, "blog", 8003)):
-        store(host, project, "at home")
-        wait_protected(host, project)
-        assert {one["fate"] for one in home.projects(new).values()} == {""}
-        home.cut_power(host)
-        home.wait_page(port, "at home", 180, address=other.address)
-        wait_running(other, "wiki", "mail", "blog")
-        store(other, project, "on the standby")
-        home.boot(host)
-        wait_protected(other, project)
-        home.run(host, f"kith move --all -p host-{host.name} {host.name}")
-        home.wait_page(port, "on the standby", address=host.address)
-        wait_protected(host, project)
-
-    before = starts(old), starts(new)
-    upgrade(old)
-    wait_fates(home, old, wiki="protected", mail="protected", blog="protected")
-    assert (starts(old), starts(new)) == before
-    take_port(new, 8002)
-    wait_fates(home, new, wiki="protected", mail="unfit")
-    home.cut_power(old)
-    wait_running(new, "wiki", "blog")
-    wait_fates(home, new, mail="left")
-
-
-@case(hosts=2, agents=False, patient=True, needs=(release.fifth_binary,), seconds=400)
-def copies_go_both_ways_with_the_fifth_release_and_a_short_interval_waits_for_its_upgrade(lab):
-    new, old = lab
-    old.binary = release.fifth_binary()
-    lab.start_agents()
-    db = Sqlite(lab, *COPIES, megabytes=2)
-
-    def set_interval(interval):
-        return new.kith_docker("service", "update", "-d", "--no-resolve-image", f"--label-add=io.kith.volume-interval={interval}", "db",
-                               check=False)
-
-    def copy_and_move():
-        primary, standby = db.host(), wait_standby(new)
-        db.acks.clear()
-        with db.load():
-            wait_commits_copied(db, standby)
-        primary.cli("volume", "verify", "db", timeout=90)
-        primary.cli("move", "db.1", standby.name, timeout=90)
-        assert db.check() >= db.acks[-1][1] and db.host() is standby
-
-    copy_and_move()
-    copy_and_move()
-    assert "feature short-intervals on every node. Upgrade kith on h2" in set_interval("100ms").stderr
-    switch(old, None)
-    assert "must be a time from 100 ms to 24 h" in set_interval("99ms").stderr
-    wait_for(lambda: set_interval("100ms").returncode == 0, 20, "the interval is accepted")
-    wait_standby(new)
-    lags = []
-    with db.load():
-        wait_for(lambda: lags.append(metric(db.host(), "kith_volume_copy_lag_seconds")) or len(lags) >= 10 and max(lags[-10:]) < 0.5, 60,
-                 "the lag of a steady writer stays far below a second", every=0.2)
-    copy_and_move()
-    assert kept(new) == []
-
-
-@case(hosts=2, agents=False, needs=(release.binary,), seconds=180)
-def a_new_feature_waits_for_the_last_upgrade_and_then_keeps_the_release_out(lab):
-    new, old = lab
-    old.binary = release.binary()
-    lab.start_agents()
-    spec = {"Name": "swap", "TaskTemplate": {"ContainerSpec": {"Image": lab.image}, "Placement": {"Constraints": ["node.hostname==h1"]},
-                                             "Resources": {"Limits": {"MemoryBytes": 64 << 20}, "SwapBytes": 0}}}
-
-    def submit():
-        status, answer = new.kith.raw("POST", "/services/create", json.dumps(spec).encode(), {"Content-Type": "application/json"})
-        return status, answer.decode()
-
-    status, answer = submit()
-    assert status >= 400 and "feature memory-swap" in answer and "Upgrade kith on h2" in answer, answer
-    assert new.services() == []
-    switch(old, None)
-    wait_for(lambda: submit()[0] == 201, 20, "the service is accepted")
-    wait_for(lambda: old.services() == ["swap"], 20, "it reaches the upgraded host")
-
-    old.stop_agent()
-    shutil.rmtree(old.data_dir)
-    old.binary = release.binary()
-    old.start_agent(node={"name": "late", "address": old.address})
-    refusal = "node late cannot join: the cluster uses features image-pin, memory-swap"
-    wait_for(lambda: refusal in warnings(new), 30, "status names the host")
-    assert "Upgrade kith on late" in new.cli("status", check=False).stdout
-    wait_for(lambda: old.workers() == ["late"], 30, "the released agent stays alone")
-    assert old.services() == [] and "late" not in new.nodes()
-
-    switch(old, None)
-    wait_for(lambda: old.services() == ["swap"] and "late" in new.workers(), 30, "it joins once upgraded")
-    assert "cannot join" not in warnings(new)
 
 
 def start_on_samples(lab, samples, pinned=()):
@@ -687,52 +525,3 @@ def the_sample_files_of_the_sixth_release_open_with_an_imported_swarm_which_can_
     suggestions.run(manager, "kith import swarm --undo --yes", limit=400)
     assert manager.services() == []
     assert release_swarm.inside(worker, "cat /data/rows") == ["swarm", "kith", "upgraded"]
-
-
-@case(hosts=2, agents=False, seconds=300, patient=True, needs=(release.fifth_binary,))
-def a_move_just_after_a_failure_gives_up_no_write_with_a_command_or_an_agent_of_the_fifth_release(lab):
-    primary, standby = lab
-    new, old = primary.binary, release.fifth_binary()
-    standby.binary = old
-    lab.start_agents()
-    primary.docker("run", "--rm", "--network", "none", "-v", "db:/data", lab.image, "touch", "/data/old")  # data places the service
-    create(primary, "shop_db", 1, options=("--mount", "src=db,dst=/data", "--label", "com.docker.stack.namespace=shop",
-                                           "--label", "io.kith.volume-copies=2", "--label", "io.kith.volume-interval=1s"))
-
-    def refused_move(command):
-        assert wait_standby(standby) is standby
-        primary.power_off()
-        standby.binary = command
-        said = standby.cli("move", "--stack", "shop", standby.name, timeout=90, check=False)
-        assert said.returncode == 1 and not standby.engine.running("shop_db"), said
-        return said.stderr
-
-    assert "h1 has the newest data, and does not answer" in refused_move(new)
-    primary.power_on()
-    primary.start_agent(timeout=60)
-    standby.stop_agent()
-    standby.start_agent(timeout=60)
-    wait_known(lab, "shop_db", 90)
-    assert "is out of reach" in refused_move(old)
-    assert "discards every write" in standby.cli("move", "--yes", "--stack", "shop", standby.name, timeout=90)
-    wait_for(lambda: standby.engine.running("shop_db"), 30, "it runs on the copy, now that the loss was shown")
-
-
-@case(hosts=2, agents=False, seconds=300, patient=True, needs=(release.fifth_binary,))
-def a_standby_of_the_fifth_release_that_lacks_an_anonymous_volume_stays_updatable_and_status_names_it(lab):
-    new, old = lab
-    old.binary = release.fifth_binary()
-    lab.start_agents()
-    options = ("--label", "io.kith.volume-copies=2", *(f"--mount=dst=/{letter}" for letter in "abcdefghijklmnopq"))
-    create(old, "db", 1, options=options)
-    wait_known(lab, "db", 90)
-    before = containers(lab, "db")
-    old.stop_agent()
-    old.binary = new.binary
-    old.start_agent(timeout=60)
-    named = "the standby of db.1 lacks its anonymous volume at /q"
-    wait_for(lambda: named in new.cli("status"), 60, "status names it", every=1)
-    new.kith_docker("service", "update", "-d", "--no-resolve-image", "--label-add", "tier=data", "db")
-    assert containers(lab, "db") == before
-    refused = new.kith_docker("service", "create", "-d", "--no-resolve-image", "--name", "other", *options, lab.image, check=False)
-    assert refused.returncode and "cannot copy its anonymous volume at /q" in refused.stderr, refused

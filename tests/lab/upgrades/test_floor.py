@@ -1,0 +1,137 @@
+"""Releases before the last one: the two ways to upgrade from them, and an agent that is started by hand."""
+
+import time
+
+import release
+from agents import switch
+from bare_host import attempt, download, make_deb, shell, strip
+from cases import case, containers, create, views_agree, wait_each_once
+from copies import COPIES, copies_folder, kept, wait_commits_copied, wait_standby, warnings
+from databases import Sqlite
+from installation import refused
+from polling import wait_for
+
+SYSTEMD = {"hosts": 3, "agents": False, "systemd": True, "patient": True, "seconds": 900}
+EAGER = (*COPIES, "failover=eager")
+WATCH_S = 45  # longer than a takeover's delay, and than a periodic sync
+
+
+def version(host):
+    return host.kith.get("/kith/v1/status")["version"]
+
+
+def install_the_third_release(lab):
+    """Returns a database, and the hosts in the order in which they are stopped: the primary last."""
+    for host in lab:
+        strip(host)
+        download(host, release.third_binary(), "third")
+    shell(lab[0], "./third install")
+    for host in lab.others("h1"):
+        shell(host, "./third install --join -", shell(lab[0], "kith invite"))
+    wait_for(lambda: all(len(host.workers()) == 3 for host in lab), 60, "all hosts are ready")
+    db = Sqlite(lab, *EAGER, megabytes=2)
+    primary, standby = db.host(), wait_standby(lab[0])
+    return db, [*lab.others(primary.name, standby.name), standby, primary]
+
+
+def check_no_row_is_lost(db, primary, standby):
+    assert db.check() >= db.acks[-1][1] and db.host() is primary
+    assert wait_standby(primary) is standby and kept(primary) == [] and "incompatible" not in warnings(primary)
+    assert "equal to the primary" in primary.cli("volume", "verify", "db", timeout=90)
+    primary.cli("move", "db.1", standby.name, timeout=90)
+    assert db.check() >= db.acks[-1][1] and db.host() is standby
+
+
+@case(needs=(release.third_binary, release.last_binary), **SYSTEMD)
+def the_third_release_is_refused_and_upgrades_through_the_last_one_without_an_outage(lab):
+    db, (other, standby, primary) = install_the_third_release(lab)
+    running = containers(lab, "db")
+    refusal = "which runs on h1 (0.3.0), h2 (0.3.0) and h3 (0.3.0). Without an outage: first install 0.6.0"
+    refused(other, "./kith install --force", refusal)
+    assert "but this host's agent is kith 0.3.0. To upgrade the agent" in attempt(other, "./kith volume prune --dry-run").stderr
+
+    new_package = make_deb(other)
+    other.binary = release.third_binary()
+    shell(other, f"dpkg --no-triggers -i {make_deb(other)}")
+    other.binary = None
+    done = attempt(other, f"dpkg --no-triggers -i {new_package}")
+    assert done.returncode and all(words in done.stderr for words in ("h1 (0.3.0)", "h3 (0.3.0)", "first install 0.6.0")), done
+    assert shell(other, "/usr/bin/kith --version; dpkg --no-triggers --purge kith >/dev/null") == "kith 0.3.0\n"
+
+    with db.load(0.02):
+        for host in lab:
+            download(host, release.last_binary(), "last")
+            shell(host, "./last install")
+            if host is lab[0]:
+                refused(host, "./kith install", "which runs on h2 (0.3.0) and h3 (0.3.0).")
+        for host in lab:
+            wait_for(lambda: not any(node["version"] == "0.3.0" for node in host.kith.get("/kith/v1/nodes")), 30, "it knows the versions")
+            shell(host, "./kith install")
+            assert version(host) != release.LAST
+            db.wait_commits()
+    assert containers(lab, "db") == running
+    check_no_row_is_lost(db, primary, standby)
+
+
+@case(needs=(release.third_binary,), **SYSTEMD)
+def the_third_release_upgrades_with_all_hosts_stopped_together(lab):
+    db, order = install_the_third_release(lab)
+    other, standby, primary = order
+    with db.load(0.02):
+        wait_commits_copied(db, standby)
+        for host in order:
+            host.systemctl("stop", "kith", timeout=120)
+            if host is other:
+                refused(host, "./kith install", f"which runs on {' and '.join(sorted([standby.name, primary.name]))}.")
+        for host in reversed(order):
+            shell(host, "./kith install")
+        db.wait_commits()
+    assert {version(host) for host in lab} == {shell(other, "./kith --version").split()[1]}
+    check_no_row_is_lost(db, primary, standby)
+
+
+@case(hosts=3, agents=False, patient=True, needs=(release.fourth_binary,), seconds=900)
+def beside_an_agent_of_the_fourth_release_no_task_runs_twice_and_no_copy_is_removed(lab):
+    first, second, old = lab
+    for host in lab:
+        host.binary = release.fourth_binary()
+    lab.start_agents()
+    create(first, "web", 3)
+    for name, primary, standby in (("mail", first, old), ("wiki", old, second)):
+        primary.docker("run", "--rm", "--network", "none", "-v", f"{name}:/data", lab.image, "touch", "/data/rows")
+        spare, = lab.others(primary.name, standby.name)
+        create(primary, name, 1, options=("--mount", f"src={name},dst=/data", "--constraint", f"node.hostname!={spare.name}",
+                                          *(f"--label=io.kith.{label}" for label in (*EAGER, "volume-delay=10s"))))
+        assert wait_standby(primary, name) is standby
+    wait_each_once(lab, "web", 3, 60)
+
+    def state():
+        return ({name: containers(lab, name) for name in ("web", "mail", "wiki")},
+                [(copies_folder(host) / f"copy-{name}" / "rows").stat().st_ino for host, name in ((old, "mail"), (second, "wiki"))])
+
+    def stays_as_it_is():
+        until = time.monotonic() + WATCH_S
+        wait_for(lambda: state() != before or time.monotonic() > until, 2 * WATCH_S, every=0.5)
+        assert state() == before
+        for host in lab:
+            assert "dead" not in {node["state"] for node in host.kith.get("/kith/v1/nodes")}, host.name
+        faults = first.kith.get("/kith/v1/faults")
+        assert any(one["code"] == "incompatible_host" and "h3" in one["text"] for fault in faults for one in fault["symptoms"]), faults
+
+    before = state()
+    for host in (first, second):
+        switch(host, None)
+        wait_for(lambda: host.name in host.workers(), 30, "the new agent is ready")
+    create(first, "later", 1, options=("--constraint", "node.hostname==h1"))
+    stays_as_it_is()
+    assert lab.running("later") == 1 and "later" not in old.services()
+
+    switch(old, release.fourth_binary())
+    stays_as_it_is()
+    assert "has not synced" in warnings(old)
+    assert "On h3, run `systemctl stop kith`" in first.cli("status", check=False).stdout
+
+    switch(old, None)
+    wait_for(lambda: views_agree(list(lab)) and "incompatible" not in warnings(first), 60, "it is a member like any other")
+    assert wait_standby(first, "mail") is old and wait_standby(old, "wiki") is second
+    assert state() == before and kept(first) == []
