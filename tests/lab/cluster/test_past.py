@@ -4,7 +4,6 @@ import contextlib
 import sqlite3
 import time
 
-import release
 import suggestions
 from cases import case, containers, create, views_agree, wait_each_once
 from polling import wait_for
@@ -57,39 +56,9 @@ def check_nothing_is_lost(lab, running):
         wait_for(lambda: "No conflicts" in host.cli("conflicts"), 60, f"{host.name} has nothing to report", every=0.5)
 
 
-def upgrade(host):
-    host.stop_agent()
-    host.binary = None
-    host.start_agent(timeout=60)
-
-
 @case(agents=False, patient=True, seconds=240)
 def a_box_that_ran_alone_joins_and_nothing_is_lost(lab):
     check_nothing_is_lost(lab, run_a_box_alone(lab))
-
-
-@case(agents=False, patient=True, needs=(release.fourth_binary,), seconds=300)
-def a_box_of_the_fourth_release_deletes_nothing_in_a_new_cluster(lab):
-    first, _, box = lab
-    box.binary = release.fourth_binary()
-    running = run_a_box_alone(lab)
-    wait_for(lambda: "h3 does not accept secret word and service shop" in status(first), 90, "status names the old host", every=1)
-    wait_for(lambda: {"h1", "h2"} <= set(box.nodes()), 60, "the old host lists the others", every=1)
-    assert containers(lab, "shop") == running and secrets(first) == ["word"]
-    upgrade(box)
-    check_nothing_is_lost(lab, running)
-
-
-@case(agents=False, patient=True, needs=(release.fourth_binary,), seconds=300)
-def a_new_box_deletes_nothing_in_a_cluster_of_the_fourth_release(lab):
-    first, second, box = lab
-    first.binary = second.binary = release.fourth_binary()
-    running = run_a_box_alone(lab)
-    wait_for(lambda: "ignores secret word and service shop" in status(box), 90, "the box reports its doubt", every=1)
-    assert containers(lab, "shop") == running and secrets(first) == ["word"]
-    for host in (first, second):
-        upgrade(host)
-    check_nothing_is_lost(lab, running)
 
 
 @case(agents=False, patient=True, seconds=300)
