@@ -1,6 +1,6 @@
 #pragma once
 
-// Which copies are only kept, why, and which of them a prune may remove: docs/guides/set-aside.md.
+// Which copies are only kept, why, and which of them a prune may remove: docs/guides/kept-data.md.
 
 #include <map>
 #include <memory>

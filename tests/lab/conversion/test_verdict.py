@@ -132,7 +132,7 @@ def a_project_is_whole_and_at_home(lab):
 
 @case(hosts=3, agents=False, patient=True, seconds=400)
 def an_overlay_keeps_a_project_in_reach_of_its_proxy(lab):
-    """The steps of docs/guides/converted.md#networks-that-other-projects-use."""
+    """The steps of docs/reference/stacks.md#networks-that-other-projects-use."""
     home, standby, witness = lab
     book = Notebook(lab)
     write_project(book, home, {"web": {"networks": {"proxy": {"aliases": ["${COMPOSE_PROJECT_NAME}"]}}, "volumes": ["/data"]}},
