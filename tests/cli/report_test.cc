@@ -87,16 +87,6 @@ TEST_CASE(
   CHECK(shows(agent.run({"status", "--no-trunc"}), "END"));
 }
 
-TEST_CASE("status: with an agent of 0.1.0, replica counts tell what is down") {
-  ScriptedAgent agent;
-  agent.answers.erase("/kith/v1/health");
-  agent.answers["/kith/v1/services"] =
-      Json::array({{{"name", "web"}, {"mode", "replicated"}, {"running", 1}, {"desired", 2}}});
-  const Said said = agent.run({"status"});
-  CHECK(said.out.starts_with("Services:   1 degraded\n"));
-  CHECK_FALSE(shows(said, "Failover"));
-}
-
 TEST_CASE("status: missing alerts and snapshots are no fault, but a failed run is") {
   ScriptedAgent agent;
   Json& state = agent.answers["/kith/v1/unattended"];

@@ -19,7 +19,7 @@ struct ScriptedAgent {
   std::map<std::string, Json> answers;
   /// Each replaces its path's answer once that has been given.
   std::map<std::string, Json> later_answers;
-  std::string last_target;
+  std::string last_target;  ///< but for the status, which the client asks after an unknown route
 
   Said run(std::vector<std::string> words) {
     return serve([&](const std::string& socket) {
@@ -37,7 +37,7 @@ struct ScriptedAgent {
       Loop loop;
       HttpServer server(loop, [&](const ExchangePtr& exchange) {
         const auto& request = exchange->request();
-        last_target = request.target;
+        if (request.path != "/kith/v1/status") last_target = request.target;
         auto at = answers.find(answers.contains(request.target) ? request.target : request.path);
         if (const std::string* filter = request.query_value("filters")) {
           const std::string label = filter->substr(filter->rfind('=') + 1);

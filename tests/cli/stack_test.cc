@@ -65,6 +65,18 @@ class Agent {
                              R"({"architecture":"arm","os":"linux","variant":"v7"},)"
                              R"({"architecture":"unknown","os":"unknown"}]})");
   }
+  /// The cluster in memory has no storage.
+  static bool place_anywhere(const ExchangePtr& exchange, Access) {
+    if (exchange->request().path != "/kith/v1/storage/plan") return false;
+    exchange->collect(1 << 20, [exchange](const Bytes& body) {
+      Json plan = Json::parse(R"({"services":[],"containers":[],"unchecked":[]})");
+      for (const Json& spec : Json::parse(as_text(body)))
+        plan["services"].push_back(
+            {{"name", Json::parse(spec.get<std::string>())["Name"]}, {"nodes", {"n1"}}});
+      exchange->send_json(200, dump(plan));
+    });
+    return true;
+  }
   void serve() {
     Loop loop;
     HttpServer engine(loop, answer_as_engine);
@@ -74,6 +86,7 @@ class Agent {
     ApiConfig config;
     config.socket = dir_.path("a");
     const auto server = ApiServer::open(loop, cluster, config);
+    if (server) (*server)->mount(place_anywhere);
     loop_ = &loop;
     cluster_ = &cluster;
     ready_.set_value(server.has_value());

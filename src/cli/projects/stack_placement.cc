@@ -139,9 +139,6 @@ class PlacementReader {
     const std::string code = text_at(write, "code");
     const std::string line = change.at + ": container " + text_at(container, "name") + " on " +
                              text_at(container, "node") + " writes to " + item;
-    if (!write.contains("code") && text_at(container, "state") == "running")
-      add_once(change.kind == ChangeKind::kCreate ? out_.faults : out_.warnings,
-               line + ". Upgrade this host's agent, which cannot tell if that is safe");
     if (code == "outside_writer" && item.starts_with("volume "))
       add_once(out_.warnings, line + " too");
     if (code != "second_writer") return;
