@@ -8,6 +8,7 @@
 #include <vector>
 
 #include "state/copier_io.h"
+#include "state/link_progress.h"
 #include "world.h"
 
 namespace kith::sim {
