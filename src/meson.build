@@ -15,7 +15,7 @@ endforeach
 waiting = light + unoptimized
 # Each with its sources, its options and the libraries whose headers it reads.
 libraries = {
-  'base': [base_sources, [], [xxhash]],
+  'base': [base_sources, [], [xxhash, json]],
   'io': [io_sources, light, [uv, cares, threads, llhttp, absl, json]],
   'protocols': [base_json_sources + gossip_sources + membership_sources + lease_sources + schedules_sources, light, [json, msgpack, sodium]],
   'specs': [specs_sources + database_sources, light, [json, msgpack, sodium, sqlite]],

@@ -4,9 +4,9 @@
 #include <sys/un.h>
 
 #include <fstream>
-#include <nlohmann/json.hpp>
 #include <sstream>
 
+#include "base/json.h"
 #include "io/handover.h"
 
 namespace kith {
@@ -56,10 +56,10 @@ std::vector<std::string> arguments_of_engine(const std::string& socket) {
   return arguments;
 }
 
-nlohmann::json daemon_settings(const std::vector<std::string>& arguments) {
+Json daemon_settings(const std::vector<std::string>& arguments) {
   const auto named = values_of(arguments, "--config-file");
   std::ifstream file(named.empty() ? "/etc/docker/daemon.json" : named.back());
-  return nlohmann::json::parse(file, nullptr, false);
+  return Json::parse(file, nullptr, false);
 }
 
 }  // namespace
@@ -72,7 +72,7 @@ std::vector<std::string> dns_servers_of(const std::vector<std::string>& argument
   }
   const auto settings = daemon_settings(arguments);
   if (settings.is_object())
-    for (const auto& server : settings.value("dns", nlohmann::json::array()))
+    for (const auto& server : settings.value("dns", Json::array()))
       if (server.is_string()) servers.push_back(server);
   return servers;
 }

@@ -3,9 +3,9 @@
 #include <spdlog/sinks/stdout_sinks.h>
 #include <spdlog/spdlog.h>
 #include <memory>
-#include <nlohmann/json.hpp>
 
 #include "base/escape.h"
+#include "base/json.h"
 
 namespace kith {
 namespace {
@@ -46,9 +46,7 @@ bool logs(LogLevel level) {
 }
 
 void log_line(LogLevel level, const std::string& text) {
-  const std::string line =
-      as_json ? nlohmann::json(text).dump(-1, ' ', false, nlohmann::json::error_handler_t::replace)
-              : text;
+  const std::string line = as_json ? dump(text) : text;
   spdlog::log(level_of(level), "{}", escape_controls(line));
 }
 

@@ -3,8 +3,7 @@
 #include <algorithm>
 #include <tuple>
 
-#include <nlohmann/json.hpp>
-
+#include "base/json.h"
 #include "state/action_record.h"
 #include "state/json_read.h"
 
@@ -16,10 +15,9 @@ using json_read::Value;
 constexpr int64_t kMaxCount = Incident::kEnd;
 constexpr int64_t kMaxTimeMs = int64_t{1} << 43;  // a difference fits a Duration
 
-json_read::Json incident_json(const IncidentId& id, const Incident& one) {
-  json_read::Json out = {{"key", id.key},         {"episode", id.episode},
-                         {"state", one.state},    {"flaps", one.flaps},
-                         {"began", one.began.ms}, {"changed", one.changed.ms}};
+Json incident_json(const IncidentId& id, const Incident& one) {
+  Json out = {{"key", id.key},      {"episode", id.episode}, {"state", one.state},
+              {"flaps", one.flaps}, {"began", one.began.ms}, {"changed", one.changed.ms}};
   if (one.state == Incident::State::kDone) return out;
   out.update({{"kind", one.kind},
               {"revision", one.revision},
@@ -102,7 +100,7 @@ void Incident::merge(const Incident& other) {
 }
 
 std::string to_json(const Record& record) {
-  json_read::Json out = {{"curl", record.has_curl}};
+  Json out = {{"curl", record.has_curl}};
   for (const auto& [receiver, one] : record.attempts)
     out["attempts"].push_back({{"to", receiver},
                                {"number", one.number},
@@ -118,24 +116,24 @@ std::string to_json(const Record& record) {
                              {"outcome", one.last.kind},
                              {"error", one.last.error},
                              {"answer", one.last.answer}});
-  json_read::Json& list = out["incidents"] = json_read::Json::array();
+  Json& list = out["incidents"] = Json::array();
   for (const bool done : {false, true})
     for (const auto& [id, one] : record.incidents)
       if ((one.state == Incident::State::kDone) == done) list.push_back(incident_json(id, one));
 
-  size_t size = json_read::write(out).size();
+  size_t size = dump_sorted(out).size();
   for (size_t i = list.size(); size > kMaxActionBody && i-- > 0;) {
     size -= list[i].value("details", "").size();
     list[i].erase("details");
   }
   for (; size > kMaxActionBody && !list.empty(); list.erase(list.size() - 1))
-    size -= json_read::write(list.back()).size();
-  return json_read::write(out);
+    size -= dump_sorted(list.back()).size();
+  return dump_sorted(out);
 }
 
 Record record_from_json(std::string_view body) {
   Record out;
-  const auto json = json_read::parse_object(body);
+  const auto json = parse_object(body);
   if (!json) return out;
   json_read::Fault ignored;
   const Value top(&*json, "", ignored);

@@ -6,9 +6,8 @@
 #include <charconv>
 #include <vector>
 
-#include <nlohmann/json.hpp>
-
 #include "alerts/request.h"
+#include "base/json.h"
 #include "state/json_read.h"
 
 namespace kith::alerts {
@@ -92,7 +91,7 @@ std::string without_secrets(const std::string& text, const Receiver& to) {
 /// The reason in a body of JSON or plain text. A web page has none.
 std::string reason_in(std::string_view body, const Receiver& to) {
   std::string out;
-  if (const auto json = json_read::parse_object(body)) {
+  if (const auto json = parse_object(body)) {
     json_read::Fault ignored;
     // Gotify, Telegram, Discord, Uptime Kuma, ntfy
     for (const char* key : {"errorDescription", "description", "message", "msg", "error"})
@@ -111,7 +110,7 @@ Outcome read_success(int http, std::string_view body, const Receiver& to) {
   if (body == "OK (rate limited)")
     return {kThrottled, "Healthchecks ignored the ping (it takes five a minute)",
             std::string(body)};
-  const json_read::Json json = json_read::parse_object(body).value_or(json_read::Json::object());
+  const Json json = parse_object(body).value_or(Json::object());
   for (const char* key : {"ok", "success"})
     if (json.contains(key) && json.at(key) == false)
       return {kRefused, "the server reported a failure", reason_in(body, to)};

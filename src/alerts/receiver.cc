@@ -7,8 +7,7 @@
 #include <cctype>
 #include <sstream>
 
-#include <nlohmann/json.hpp>
-
+#include "base/json.h"
 #include "base/text.h"
 #include "state/json_read.h"
 #include "state/service_spec.h"
@@ -162,7 +161,7 @@ Status check_receiver_name(std::string_view name) {
 
 Result<Receiver> parse_receiver(std::string_view name, std::string_view setting) {
   if (const Status valid = check_receiver_name(name); !valid) return fail(valid.error());
-  const auto json = json_read::parse_object(setting);
+  const auto json = parse_object(setting);
   json_read::Fault fault;
   std::map<std::string, std::string> fields;
   if (!json || !json_read::Value(&*json, "", fault).read(fields))
@@ -189,11 +188,11 @@ Result<Receiver> parse_receiver(std::string_view name, std::string_view setting)
 std::string to_setting(const Receiver& receiver) {
   std::string address = receiver.url;
   for (const std::string& header : receiver.headers) address += "\n" + header;
-  return json_read::write({{"format", to_string(receiver.format)},
-                           {"address", address},
-                           {"delay", span_setting(receiver.delay)},
-                           {"every", span_setting(receiver.every)},
-                           {"tested_by", receiver.tested_by}});
+  return dump_sorted({{"format", to_string(receiver.format)},
+                      {"address", address},
+                      {"delay", span_setting(receiver.delay)},
+                      {"every", span_setting(receiver.every)},
+                      {"tested_by", receiver.tested_by}});
 }
 
 Result<std::string> address_in_file(const std::string& bytes) {

@@ -5,10 +5,8 @@
 #include <algorithm>
 #include <cctype>
 
-#include <nlohmann/json.hpp>
-
 #include "base/bytes.h"
-#include "state/json_read.h"
+#include "base/json.h"
 
 namespace kith::alerts {
 namespace {
@@ -56,7 +54,7 @@ std::string ntfy_options(const Receiver& to, const Message& message) {
          option("data-raw", message.text.substr(title.empty() ? 0 : message.in_title));
 }
 
-json_read::Json slack_body(const Message& message) {
+Json slack_body(const Message& message) {
   std::string text;
   unsigned char before = ' ';
   for (const char c : message.text) {
@@ -69,10 +67,10 @@ json_read::Json slack_body(const Message& message) {
 }
 
 /// Discord reads all text as Markdown, except in a code block.
-json_read::Json discord_body(const Message& message) {
+Json discord_body(const Message& message) {
   std::string text = "```\n";
   for (const char c : message.text) text += c == '`' && text.back() == '`' ? '\'' : c;
-  return {{"content", text + "\n```"}, {"allowed_mentions", {{"parse", json_read::Json::array()}}}};
+  return {{"content", text + "\n```"}, {"allowed_mentions", {{"parse", Json::array()}}}};
 }
 
 /// Without `wait`, Discord reports no error for a message that it fails to save.
@@ -87,8 +85,8 @@ std::string discord_url(const Receiver& to) {
   return out + "?wait=true" + (query.empty() ? "" : "&" + query);
 }
 
-json_read::Json webhook_body(const Message& message) {
-  json_read::Json list = json_read::Json::array();
+Json webhook_body(const Message& message) {
+  Json list = Json::array();
   for (const Message::Item& item : message.items) {
     const Incident& one = item.incident;
     list.push_back({{"key", item.id.key},
@@ -110,7 +108,7 @@ json_read::Json webhook_body(const Message& message) {
           {"alerts", list}};
 }
 
-json_read::Json json_body(Format format, const Message& message) {
+Json json_body(Format format, const Message& message) {
   switch (format) {
     case Format::kSlack:
       return slack_body(message);
@@ -142,7 +140,7 @@ std::string curl_config(const Request& request) {
   if (to.is_heartbeat()) return out;
   if (to.format == Format::kNtfy) return out + ntfy_options(to, request.message);
   return out + default_header(to, "Content-Type", "application/json") +
-         option("data-raw", json_read::write(json_body(to.format, request.message)));
+         option("data-raw", dump_sorted(json_body(to.format, request.message)));
 }
 
 }  // namespace kith::alerts

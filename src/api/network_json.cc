@@ -20,10 +20,6 @@ namespace {
 
 constexpr size_t kMaxNetworkName = 63;
 
-bool is_true(const Json& value) {
-  return value.is_boolean() && value.get<bool>();
-}
-
 Json text_map(const std::map<std::string, std::string>& from) {
   Json out = Json::object();
   for (const auto& [key, value] : from) out[key] = value;
@@ -163,7 +159,7 @@ Answer<void> read_lan_pool(const Json& config, NewNetwork& out) {
     if (!out.lan->range || !out.subnet || !out.subnet->contains(*out.lan->range))
       return invalid("invalid ip-range " + range + ": it must be a part of the subnet");
   }
-  auto reserved = text_map(at(config, "AuxiliaryAddresses"), "AuxiliaryAddresses");
+  auto reserved = text_map(kith::field(config, "AuxiliaryAddresses"), "AuxiliaryAddresses");
   if (!reserved) return tl::unexpected(reserved.error());
   for (const auto& [name, text] : *reserved)
     if (const auto address = Ipv4::parse(text);
@@ -177,17 +173,17 @@ Answer<void> read_ipam(const Json& ipam, NewNetwork& out) {
   const std::string driver = text_of(member(ipam, "Driver"));
   if (!driver.empty() && driver != "default")
     return refuse(400, "IPAM.Driver: '" + driver + "': kith supports only its own IPAM driver");
-  if (const Json& options = at(ipam, "Options"); options.is_object() && !options.empty())
+  if (const Json& options = kith::field(ipam, "Options"); options.is_object() && !options.empty())
     return refuse(400, "IPAM.Options." + options.begin().key() +
                            ": kith's own IPAM driver has no options; leave it out");
-  const Json& configs = at(ipam, "Config");
+  const Json& configs = kith::field(ipam, "Config");
   if (configs.is_null() || configs.empty()) return {};
   if (!configs.is_array() || configs.size() != 1)
     return refuse(400, out.lan ? "IPAM.Config: a network of the cluster has one IPv4 subnet"
                                : "IPAM.Config: an overlay network has one IPv4 subnet");
   const Json& config = configs.front();
   for (const char* field : {"IPRange", "AuxiliaryAddresses", "AuxAddress"})
-    if (const Json& asked = at(config, field);
+    if (const Json& asked = kith::field(config, field);
         !out.lan && !asked.is_null() && !asked.empty() && asked != "")
       return refuse(400, "IPAM.Config." + std::string(field) +
                              ": kith gives each host a part of the subnet; leave it out");
@@ -229,9 +225,10 @@ std::optional<std::string> merged_networks(std::string_view engine,
   Json out = Json::array();
   for (const NetworkEntry& network : networks) out.push_back(network_object(network, false));
   for (const Json& one : *list)
-    if (member(at(one, "Labels"), kNetworkLabel) == nullptr && at(one, "Scope") != "swarm" &&
+    if (member(kith::field(one, "Labels"), kNetworkLabel) == nullptr &&
+        kith::field(one, "Scope") != "swarm" &&
         std::ranges::none_of(networks, [&](const NetworkEntry& ours) {
-          return ours.doc.lan && at(one, "Name") == name_in_engine(ours);
+          return ours.doc.lan && kith::field(one, "Name") == name_in_engine(ours);
         }))
       out.push_back(one);
   return dump(out);
@@ -273,11 +270,11 @@ Answer<std::vector<LocalNetwork>> prunable_local_networks(std::string_view unuse
   if (!all.is_array()) return refuse(502, "Docker's list of networks is not a JSON array");
   std::vector<LocalNetwork> out;
   for (const Json& one : all) {
-    const auto labels = text_map(at(one, "Labels"), "Labels");
+    const auto labels = text_map(kith::field(one, "Labels"), "Labels");
     if (!labels || labels->contains(std::string(kNetworkLabel)) ||
         !labels_allow_prune(filters, *labels))
       continue;
-    if (is_true(at(one, "ConfigOnly")) || is_true(at(one, "Ingress"))) continue;
+    if (kith::field(one, "ConfigOnly") == true || kith::field(one, "Ingress") == true) continue;
     const auto created = parse_zoned_time(text_of(member(one, "Created")), now);
     if (*cutoff && (!created || *created > **cutoff)) continue;
     out.push_back({text_of(member(one, "Id")), text_of(member(one, "Name"))});
@@ -294,8 +291,9 @@ std::string with_pruned(std::string engine, const std::vector<std::string>& name
 
 bool asks_for_overlay(std::string_view body) {
   const auto json = parse_json(body);
-  return json && (text_of(member(*json, "Driver")) == "overlay" ||
-                  text_of(member(*json, "Scope")) == "swarm" || is_true(at(*json, "Ingress")));
+  return json &&
+         (text_of(member(*json, "Driver")) == "overlay" ||
+          text_of(member(*json, "Scope")) == "swarm" || kith::field(*json, "Ingress") == true);
 }
 
 Answer<NewNetwork> parse_new_network(std::string_view body) {
@@ -303,26 +301,26 @@ Answer<NewNetwork> parse_new_network(std::string_view body) {
   if (!json) return refuse(400, json.error().message);
   NewNetwork out;
   out.name = text_of(member(*json, "Name"));
-  const bool ingress = is_true(at(*json, "Ingress"));
+  const bool ingress = kith::field(*json, "Ingress") == true;
   if (auto good = check_network_name(out.name); !good && !(ingress && out.name == kIngressNetwork))
     return tl::unexpected(good.error());
   const std::string driver = text_of(member(*json, "Driver"));
   if (driver == "macvlan" || driver == "ipvlan")
-    out.lan = LanSettings{driver, text_of(member(at(*json, "ConfigFrom"), "Network"))};
+    out.lan = LanSettings{driver, text_of(member(kith::field(*json, "ConfigFrom"), "Network"))};
   else if (driver != "overlay")
     return refuse(400,
                   "Driver: '" + driver + "' has no scope swarm; use overlay, macvlan or ipvlan");
   for (const char* field : {"ConfigOnly", "EnableIPv6"})
-    if (is_true(at(*json, field)))
+    if (kith::field(*json, field) == true)
       return refuse(400, std::string(field) +
                              ": this version of kith does not support it on overlay networks");
-  if (const Json& from = at(at(*json, "ConfigFrom"), "Network");
+  if (const Json& from = kith::field(kith::field(*json, "ConfigFrom"), "Network");
       !out.lan && !from.is_null() && from != "")
     return refuse(400, "ConfigFrom: kith does not support it on overlay networks");
-  out.attachable = is_true(at(*json, "Attachable"));
-  out.internal = is_true(at(*json, "Internal"));
-  auto labels = text_map(at(*json, "Labels"), "Labels");
-  auto options = text_map(at(*json, "Options"), "Options");
+  out.attachable = kith::field(*json, "Attachable") == true;
+  out.internal = kith::field(*json, "Internal") == true;
+  auto labels = text_map(kith::field(*json, "Labels"), "Labels");
+  auto options = text_map(kith::field(*json, "Options"), "Options");
   if (!labels) return tl::unexpected(labels.error());
   if (!options) return tl::unexpected(options.error());
   if (auto good = check_options(*options); !good && !out.lan) return tl::unexpected(good.error());
@@ -330,7 +328,8 @@ Answer<NewNetwork> parse_new_network(std::string_view body) {
     return invalid("a " + driver + " network cannot be encrypted; use an overlay network");
   out.labels = std::move(*labels);
   out.options = std::move(*options);
-  if (auto good = read_ipam(at(*json, "IPAM"), out); !good) return tl::unexpected(good.error());
+  if (auto good = read_ipam(kith::field(*json, "IPAM"), out); !good)
+    return tl::unexpected(good.error());
   if (out.lan && !out.lan->config_from.empty() && (out.subnet || !out.options.empty()))
     return invalid(
         "a network with --config-from takes its subnet and options from there; leave them out");
@@ -428,8 +427,9 @@ std::optional<std::string> with_network_names(std::string_view filters,
 std::set<std::string> abbreviated_networks(std::string_view body,
                                            const std::vector<NetworkEntry>& networks) {
   const Json json = parse_json(body).value_or(Json());
-  std::set<std::string> out = {text_of(member(at(json, "HostConfig"), "NetworkMode"))};
-  for (const auto& endpoint : at(at(json, "NetworkingConfig"), "EndpointsConfig").items())
+  std::set<std::string> out = {text_of(member(kith::field(json, "HostConfig"), "NetworkMode"))};
+  for (const auto& endpoint :
+       kith::field(kith::field(json, "NetworkingConfig"), "EndpointsConfig").items())
     out.insert(endpoint.key());
   std::erase_if(out, [&](const std::string& key) { return !abbreviates_network(networks, key); });
   return out;
@@ -450,19 +450,19 @@ Answer<std::vector<AttachWish>> wished_networks(std::string_view body,
     for (const AttachWish& other : out)
       if (other.network == network.doc.id) return;
     AttachWish one{network.doc.id};
-    one.address = Ipv4::parse(text_of(member(at(endpoint, "IPAMConfig"), "IPv4Address")));
+    one.address = Ipv4::parse(text_of(member(kith::field(endpoint, "IPAMConfig"), "IPv4Address")));
     one.mac = Mac::parse(text_of(member(endpoint, "MacAddress")));
     if (!one.mac) one.mac = Mac::parse(mac);
-    for (const Json& alias : at(endpoint, "Aliases"))
+    for (const Json& alias : kith::field(endpoint, "Aliases"))
       if (alias.is_string()) one.aliases.push_back(alias.get<std::string>());
-    one.own_dns = !at(at(*json, "HostConfig"), "Dns").empty();
+    one.own_dns = !kith::field(kith::field(*json, "HostConfig"), "Dns").empty();
     out.push_back(std::move(one));
   };
   if (connect_to != nullptr) {
-    wish(*connect_to, at(*json, "EndpointConfig"), "");
+    wish(*connect_to, kith::field(*json, "EndpointConfig"), "");
   } else {
-    const std::string mode = text_of(member(at(*json, "HostConfig"), "NetworkMode"));
-    const Json& endpoints = at(at(*json, "NetworkingConfig"), "EndpointsConfig");
+    const std::string mode = text_of(member(kith::field(*json, "HostConfig"), "NetworkMode"));
+    const Json& endpoints = kith::field(kith::field(*json, "NetworkingConfig"), "EndpointsConfig");
     if (const NetworkEntry* network = find_entry(networks, mode)) {
       const Json* endpoint = member(endpoints, mode);
       wish(*network, endpoint == nullptr ? Json() : *endpoint,
@@ -519,7 +519,7 @@ std::string with_attachments(std::string_view body, const std::vector<NetworkEnt
   for (const NetworkEntry& network : networks)
     if (servers.empty() && network.doc.id == attachments.front().network)
       servers.push_back(resolver_address(network.doc).text());
-  for (const Json& own : at(host, "Dns"))
+  for (const Json& own : kith::field(host, "Dns"))
     if (servers.empty() || own != servers.front()) servers.push_back(own);
   (void)take(host, "Dns");
   host["Dns"] = std::move(servers);

@@ -6,6 +6,11 @@
 namespace kith {
 namespace {
 
+const Json& null_value() {
+  static const Json kNull;
+  return kNull;
+}
+
 bool same_letters(std::string_view a, std::string_view b) {
   return std::equal(a.begin(), a.end(), b.begin(), b.end(), [](char x, char y) {
     return std::tolower(static_cast<unsigned char>(x)) ==
@@ -53,22 +58,83 @@ Result<Json> parse_json(std::string_view text, size_t max_values) {
   }
 }
 
+Json parse_sorted(std::string_view text) {
+  if (!check_limits(text, SIZE_MAX)) return Json::value_t::discarded;
+  return nlohmann::json::parse(text, nullptr, false);
+}
+
+std::optional<Json> parse_object(std::string_view text) {
+  Json json = parse_sorted(text);
+  if (!json.is_object()) return std::nullopt;
+  return json;
+}
+
 std::string dump(const Json& value) {
   return value.dump(-1, ' ', false, Json::error_handler_t::replace);
+}
+
+std::string dump_sorted(const Json& value) {
+  return nlohmann::json(value).dump(-1, ' ', false, Json::error_handler_t::replace);
 }
 
 const Json* member(const Json& object, std::string_view key) {
   if (!object.is_object()) return nullptr;
   const Json* found = nullptr;
-  for (const auto& [name, value] : object.items()) {
+  for (const auto& [name, value] : object.get_ref<const Json::object_t&>()) {
     if (name == key) return &value;
     if (found == nullptr && same_letters(name, key)) found = &value;
   }
   return found;
 }
 
+const Json& field(const Json& object, std::string_view key) {
+  const Json* found = member(object, key);
+  return found == nullptr ? null_value() : *found;
+}
+
+const Json& field(const Json& object, std::initializer_list<const char*> path) {
+  const Json* found = &object;
+  for (const char* key : path) found = &field(*found, key);
+  return *found;
+}
+
+const Json& at(const Json& object, std::string_view key) {
+  const auto found = object.find(key);
+  return found == object.end() ? null_value() : *found;
+}
+
 std::string text_of(const Json* value) {
-  return value != nullptr && value->is_string() ? value->get<std::string>() : std::string();
+  return value != nullptr ? text(*value) : std::string();
+}
+
+std::string text(const Json& value) {
+  return value.is_string() ? value.get<std::string>() : std::string();
+}
+
+std::string text_at(const Json& object, std::string_view key) {
+  return text(field(object, key));
+}
+
+std::vector<std::string> texts_at(const Json& object, std::string_view key) {
+  std::vector<std::string> out;
+  for (const Json& one : field(object, key)) out.push_back(text(one));
+  return out;
+}
+
+int64_t count_at(const Json& object, std::string_view key) {
+  const Json& value = field(object, key);
+  return value.is_number_integer() ? value.get<int64_t>() : 0;
+}
+
+const Json& list_at(const Json& object, std::string_view key) {
+  static const Json kEmpty = Json::array();
+  const Json& list = field(object, key);
+  return list.is_array() ? list : kEmpty;
+}
+
+std::string text(const Json& object, const char* key) {
+  const Json& value = field(object, key);
+  return value.is_string() || value.is_null() ? text(value) : dump(value);
 }
 
 std::string message_in(const std::string& body) {

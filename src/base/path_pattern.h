@@ -33,4 +33,11 @@ class PathPattern {
   std::vector<std::string> names_;
 };
 
+/// Of two mount targets.
+[[nodiscard]] inline bool same_path(std::string_view a, std::string_view b) {
+  for (std::string_view* path : {&a, &b})
+    while (path->ends_with('/')) path->remove_suffix(1);
+  return a == b;
+}
+
 }  // namespace kith

@@ -4,7 +4,7 @@
 #include <set>
 #include <utility>
 
-#include "base/json_path.h"
+#include "base/json.h"
 #include "base/listed.h"
 #include "cli/host_view.h"
 #include "cli/report.h"

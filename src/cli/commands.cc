@@ -7,7 +7,6 @@
 #include <ctime>
 
 #include "base/json.h"
-#include "base/json_path.h"
 #include "base/move_commands.h"
 #include "base/time_text.h"
 #include "cli/host_view.h"

@@ -4,7 +4,7 @@
 #include <chrono>
 
 #include "base/advice.h"
-#include "base/json_path.h"
+#include "base/json.h"
 #include "base/listed.h"
 #include "base/old_disk.h"
 #include "base/size_text.h"

@@ -1,7 +1,7 @@
 #include <array>
 #include <ctime>
 
-#include "base/json_path.h"
+#include "base/json.h"
 #include "base/size_text.h"
 #include "base/write_loss.h"
 #include "cli/report.h"
@@ -19,11 +19,6 @@ std::string local_time_text(int64_t ms) {
   return {out.data(), std::strftime(out.data(), out.size(), "%F %T %Z", &parts)};
 }
 
-int64_t ms_at(const Json& object, const char* key) {
-  const Json& value = field(object, {key});
-  return value.is_number_integer() ? value.get<int64_t>() : 0;
-}
-
 /// To the second for ten minutes.
 std::string outage_span(int64_t ms) {
   return ms < 600'000 ? std::to_string((ms + 999) / 1000) + " s"
@@ -32,21 +27,22 @@ std::string outage_span(int64_t ms) {
 
 std::string downtime_text(const Json& outage) {
   if (field(outage, {"down_ms"}).is_null()) return "still down";
-  if (ms_at(outage, "down_ms") == 0) return "-";
-  return outage_span(ms_at(outage, "down_ms")) +
+  if (count_at(outage, "down_ms") == 0) return "-";
+  return outage_span(count_at(outage, "down_ms")) +
          (field(outage, {"at_least"}) == true ? " or longer" : "");
 }
 
 /// An agent of 0.6.0 has no `loss`.
 WriteLoss loss_in(const Json& outage) {
-  if (field(outage, {"lost_ms"}).is_number()) return WriteLoss::at_most(ms_at(outage, "lost_ms"));
+  if (field(outage, {"lost_ms"}).is_number())
+    return WriteLoss::at_most(count_at(outage, "lost_ms"));
   return WriteLoss::of({}, text(outage, "loss") == WriteLoss::none().code());
 }
 
 void print_incident(const Json& incident, Format format) {
-  const int64_t began = ms_at(incident, "began_ms");
+  const int64_t began = count_at(incident, "began_ms");
   const bool lasts = field(incident, {"ended_ms"}).is_null();
-  const int64_t length = ms_at(incident, "ended_ms") - began;
+  const int64_t length = count_at(incident, "ended_ms") - began;
   print(local_time_text(began) +
         (lasts         ? ", not over yet"
          : length == 0 ? ""

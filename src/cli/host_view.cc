@@ -4,7 +4,7 @@
 #include <array>
 #include <map>
 
-#include "base/json_path.h"
+#include "base/json.h"
 #include "base/listed.h"
 #include "base/size_text.h"
 #include "base/suggest.h"

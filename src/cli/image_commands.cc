@@ -14,10 +14,6 @@
 namespace kith {
 namespace {
 
-bool is_true(const Json* value) {
-  return value != nullptr && value->is_boolean() && value->get<bool>();
-}
-
 struct Target {
   std::string name;
   std::string id;
@@ -36,7 +32,7 @@ Result<std::vector<Target>> targets(const AgentClient& agent,
   std::set<std::string> unknown(names.begin(), names.end());
   for (const Json& node : *nodes) {
     Target target{text_of(member(node, "name")), text_of(member(node, "id")),
-                  is_true(member(node, "self"))};
+                  field(node, "self") == true};
     const bool named = unknown.erase(target.name) + unknown.erase(target.id) > 0;
     const std::string state = text_of(member(node, "state"));
     const bool wanted = names.empty() ? state != "witness" && state != "left" : named;
@@ -62,7 +58,7 @@ bool send(const AgentClient& agent, const std::string& image, const Target& to,
     const auto said = parse_json(text);
     if (!said) return;
     if (const Json* error = member(*said, "error")) fault = text_of(error);
-    if (is_true(member(*said, "done"))) done = true;
+    if (field(*said, "done") == true) done = true;
     if (const Json* percent = member(*said, "percent");
         percent != nullptr && percent->is_number()) {
       came = true;

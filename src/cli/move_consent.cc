@@ -4,7 +4,7 @@
 
 #include <set>
 
-#include "base/json_path.h"
+#include "base/json.h"
 #include "base/listed.h"
 #include "base/size_text.h"
 #include "cli/projects/project.h"

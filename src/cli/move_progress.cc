@@ -9,7 +9,6 @@
 #include <utility>
 
 #include "base/json.h"
-#include "base/json_path.h"
 #include "base/listed.h"
 #include "base/size_text.h"
 #include "cli/report.h"

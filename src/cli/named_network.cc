@@ -2,7 +2,7 @@
 
 #include <algorithm>
 
-#include "base/json_path.h"
+#include "base/json.h"
 #include "io/http.h"
 
 namespace kith {

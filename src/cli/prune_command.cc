@@ -5,7 +5,7 @@
 
 #include "api/storage/volume_list.h"
 #include "base/escape.h"
-#include "base/json_path.h"
+#include "base/json.h"
 #include "base/listed.h"
 #include "base/shell_word.h"
 #include "base/size_text.h"
@@ -25,8 +25,6 @@ Result<PruneList> ask_prune(const AgentClient& agent, const PruneRequest& reques
   const auto answer =
       agent.ask("POST", "/kith/v1/volumes/prune" + (node.empty() ? "" : "?node=" + node),
                 dump(to_json(request)), AgentClient::kForEver);
-  if (!answer && unknown_route(answer.error()))
-    return fail(answer.error().message + ". A prune needs kith 0.6.0; `kith volume rm` does not");
   if (!answer) return fail(answer.error());
   const Json list = Json::parse(*answer, nullptr, false);
   if (!field(list, {"kept"}).is_array()) return fail("the agent's answer cannot be read");

@@ -6,7 +6,7 @@
 #include <filesystem>
 #include <thread>
 
-#include "base/json_path.h"
+#include "base/json.h"
 #include "cli/projects/project.h"
 #include "cli/report.h"
 #include "cli/stack_commands.h"
@@ -112,7 +112,7 @@ std::string local_zone_name() {
 
 std::string schedule_label(const compose::StackService& service, const std::string& label) {
   for (const char* labels : {"/Labels/", "/TaskTemplate/ContainerSpec/Labels/"})
-    if (const compose::Json::json_pointer at(labels + label); service.spec.contains(at))
+    if (const Json::json_pointer at(labels + label); service.spec.contains(at))
       return service.spec.at(at).get<std::string>();
   return {};
 }

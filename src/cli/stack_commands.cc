@@ -6,7 +6,7 @@
 #include <set>
 #include <sstream>
 
-#include "base/json_path.h"
+#include "base/json.h"
 #include "cli/projects/host_commands.h"
 #include "cli/projects/operations.h"
 #include "cli/projects/stack_adopt.h"

@@ -8,7 +8,7 @@
 #include "api/native/check_api.h"
 #include "api/port_ranges.h"
 #include "base/advice.h"
-#include "base/json_path.h"
+#include "base/json.h"
 #include "base/network_hints.h"
 #include "cli/named_network.h"
 #include "cli/projects/stack_data.h"

@@ -6,7 +6,6 @@
 #include <thread>
 
 #include "base/json.h"
-#include "base/json_path.h"
 #include "base/time_text.h"
 #include "cli/report.h"
 #include "cli/terminal.h"

@@ -13,7 +13,6 @@
 
 #include "base/escape.h"
 #include "base/json.h"
-#include "base/json_path.h"
 #include "cli/commands.h"
 #include "cli/host_logs.h"
 #include "cli/host_view.h"

@@ -43,16 +43,4 @@ std::string random_token() {
   return to_hex(bytes);
 }
 
-int64_t count_at(const Json& object, const char* key) {
-  const Json* value = member(object, key);
-  return value != nullptr && value->is_number_integer() ? value->get<int64_t>() : 0;
-}
-
-std::vector<std::string> texts_at(const Json& object, const char* key) {
-  std::vector<std::string> out;
-  if (const Json* list = member(object, key))
-    for (const Json& one : *list) out.push_back(text_of(&one));
-  return out;
-}
-
 }  // namespace kith

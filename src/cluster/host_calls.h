@@ -23,9 +23,6 @@ namespace kith {
 [[nodiscard]] std::vector<NodeEntry> docker_hosts(const Cluster& cluster);
 /// 16 hexadecimal digits.
 [[nodiscard]] std::string random_token();
-/// 0 unless it is an integer.
-[[nodiscard]] int64_t count_at(const Json& object, const char* key);
-[[nodiscard]] std::vector<std::string> texts_at(const Json& object, const char* key);
 
 /// A member for an owner that may be destroyed before the cluster calls it back.
 class CallbackGuard {

@@ -236,7 +236,7 @@ class ProjectReader {
     const Node entries = *found;
     document.erase("include");
     for (const Field& entry : Field(&entries, entries.place, "include", faults_).list()) {
-      const Unit included = unit_of(entry, unit);
+      const FileGroup included = unit_of(entry, unit);
       if (faults_.any()) return;
       Node theirs = read_unit(included);
       if (faults_.any()) return;

@@ -14,21 +14,6 @@
 namespace kith::copier {
 namespace {
 
-using Json = nlohmann::json;
-
-const Json& at(const Json& object, const char* key) {
-  static const Json kNull;
-  return object.is_object() && object.contains(key) ? object[key] : kNull;
-}
-
-std::string text(const Json& value) {
-  return value.is_string() ? value.get<std::string>() : "";
-}
-
-Json parsed(const std::string& body) {
-  return Json::parse(body, nullptr, false);
-}
-
 bool in_work_folder(std::string_view path) {
   for (size_t slash = 0; (slash = path.find('/', slash)) != std::string_view::npos;)
     if (is_work_folder(path.substr(++slash))) return true;
@@ -37,7 +22,7 @@ bool in_work_folder(std::string_view path) {
 
 Result<Engine::Volume> volume_in(const Result<std::string>& body, const std::string& name) {
   if (!body) return fail(body.error());
-  const Json json = parsed(*body);
+  const Json json = parse_sorted(*body);
   Engine::Volume out{text(at(json, "Mountpoint")), {}};
   if (text(at(json, "Driver")) != "local" || !at(json, "Options").empty() ||
       !out.mountpoint.starts_with('/'))
@@ -102,13 +87,13 @@ Result<std::string> Engine::ask(const char* method, const std::string& target,
   HttpResponse& response = **answer;
   if (response.status / 100 == 2 || response.status == 304) return std::move(response.body);
   return fail(response.status == 404 ? ErrorCode::kNotFound : ErrorCode::kFailed,
-              "Docker: " + text(at(parsed(response.body), "message")));
+              "Docker: " + text(at(parse_sorted(response.body), "message")));
 }
 
 Result<std::string> Engine::root_dir() const {
   const auto info = ask("GET", "/info");
   if (!info) return info;
-  const std::string root = text(at(parsed(*info), "DockerRootDir"));
+  const std::string root = text(at(parse_sorted(*info), "DockerRootDir"));
   if (!root.starts_with('/')) return fail("Docker does not say where it keeps its data");
   return root;
 }
@@ -120,7 +105,7 @@ Result<Engine::Volume> Engine::volume(const std::string& name) const {
 Result<Engine::Volume> Engine::create(const std::string& name,
                                       const std::map<std::string, std::string>& labels) const {
   return volume_in(
-      ask("POST", "/volumes/create", json_read::write({{"Name", name}, {"Labels", labels}})), name);
+      ask("POST", "/volumes/create", dump_sorted({{"Name", name}, {"Labels", labels}})), name);
 }
 
 Status Engine::remove(const std::string& name) const {
@@ -143,7 +128,7 @@ Result<std::vector<Engine::Container>> Engine::running() const {
 Result<std::vector<Engine::Container>> Engine::list_running() const {
   const auto body = ask("GET", "/containers/json");
   if (!body) return fail(body.error());
-  const Json list = parsed(*body);
+  const Json list = parse_sorted(*body);
   if (!list.is_array()) return fail("Docker's list of containers cannot be read");
   std::vector<Container> out;
   for (const Json& one : list) {
@@ -169,7 +154,7 @@ Result<std::vector<Engine::Container>> Engine::list_running() const {
 Result<std::string> Engine::freezer(const Container& container) const {
   const auto body = ask("GET", "/containers/" + container.id + "/json");
   if (!body && body.error().code != ErrorCode::kNotFound) return body;
-  const Json pid = at(at(parsed(body.value_or("")), "State"), "Pid");
+  const Json pid = at(at(parse_sorted(body.value_or("")), "State"), "Pid");
   if (!pid.is_number_integer() || pid <= 0)
     return fail(ErrorCode::kUnavailable, "container " + container.name + " has stopped");
   return freezer_of(container.id, pid.get<int>());

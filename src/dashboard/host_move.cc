@@ -4,8 +4,8 @@
 #include <utility>
 
 #include "api/lookup.h"
+#include "base/json.h"
 #include "base/json_fields.h"
-#include "base/json_path.h"
 #include "base/listed.h"
 #include "base/size_text.h"
 #include "dashboard/shared_answers.h"

@@ -16,8 +16,7 @@ std::string digest_of(std::string_view token) {
 }
 
 WallTime time_at(const Json& object, std::string_view key) {
-  const Json* value = member(object, key);
-  return {value != nullptr && value->is_number_integer() ? value->get<int64_t>() : 0};
+  return {count_at(object, key)};
 }
 
 }  // namespace

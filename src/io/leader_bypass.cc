@@ -6,17 +6,15 @@
 #include <algorithm>
 #include <filesystem>
 #include <fstream>
-#include <nlohmann/json.hpp>
 #include <sstream>
 #include <utility>
 
 #include "base/hash.h"
+#include "base/json.h"
 #include "io/network_store.h"
 
 namespace kith {
 namespace {
-
-using Noted = nlohmann::json;
 
 /// The last before Swarm's cluster volumes.
 constexpr std::string_view kLocalVolumesApi = "1.41";
@@ -33,17 +31,8 @@ bool is_about_volumes(std::string_view method, std::string_view path) {
          (path.substr(0, path.find('?')) == "/volumes" || path.starts_with("/volumes/"));
 }
 
-std::string noted_text(const Noted& object, const char* key) {
-  const auto at = object.find(key);
-  return at != object.end() && at->is_string() ? at->get<std::string>() : "";
-}
-
 std::string text_in_answer(const std::string& answer, const char* key) {
-  return noted_text(Noted::parse(answer, nullptr, false), key);
-}
-
-std::string answer_text(const Noted& json) {
-  return json.dump(-1, ' ', false, Noted::error_handler_t::replace);
+  return text_at(parse_sorted(answer), key);
 }
 
 /// Its fields differ by version.
@@ -60,16 +49,16 @@ std::string file_stamp(const std::string& path) {
 }
 
 /// In Docker's order: by ID, by name, by the start of an ID.
-Noted networks_called(const Noted& all, const std::string& key) {
+Json networks_called(const Json& all, const std::string& key) {
   for (const int rule : {0, 1, 2}) {
-    Noted found = Noted::array();
-    for (const Noted& one : all)
-      if (const std::string text = noted_text(one, rule == 1 ? "Name" : "Id");
+    Json found = Json::array();
+    for (const Json& one : all)
+      if (const std::string text = text_at(one, rule == 1 ? "Name" : "Id");
           rule == 2 ? text.starts_with(key) : text == key)
         found.push_back(one);
     if (!found.empty()) return found;
   }
-  return Noted::array();
+  return Json::array();
 }
 
 }  // namespace
@@ -170,7 +159,7 @@ void LeaderBypass::answered(HttpResponse& response) const {
   // Where no older version is accepted. Docker asks the leader only about a volume that it lacks.
   if (kind_ == Kind::kVolume && path_.starts_with("/volumes/") && response.status >= 500 &&
       text_in_answer(response.body, "message").starts_with("rpc error: ") && notes_.of_manager())
-    response = {404, {}, answer_text({{"message", "no such volume"}})};
+    response = {404, {}, dump({{"message", "no such volume"}})};
   if (response.status != 200) return;
   if (kind_ == Kind::kVersion) notes_.write("version", response.body);
   if (kind_ == Kind::kNetworks && notes_.of_manager()) notes_.write("networks", response.body);
@@ -186,31 +175,29 @@ void LeaderBypass::step_in() {
     return;
   }
   const std::string root = notes_.read("root");
-  const Noted last = Noted::parse(notes_.read("networks"), nullptr, false);
+  const Json last = parse_sorted(notes_.read("networks"));
   if (root.empty() || !last.is_array()) return;
   auto ids = stored_network_ids(root);
   if (!ids) return timer_.start(kRetry);
   // A network never changes, so one that Docker still stores is as it was listed.
-  Noted all = Noted::array();
-  for (const Noted& one : last)
-    if (ids->erase(noted_text(one, "Id")) != 0 || noted_text(one, "Scope") == "swarm")
-      all.push_back(one);
+  Json all = Json::array();
+  for (const Json& one : last)
+    if (ids->erase(text_at(one, "Id")) != 0 || text_at(one, "Scope") == "swarm") all.push_back(one);
   for (const std::string& id : *ids) {
     if (!inspected_.contains(id))
       return inspect(id, [this, id](HttpResponse network) {
         inspected_[id] = std::move(network.body);
         step_in();
       });
-    all.push_back(Noted::parse(inspected_.at(id), nullptr, false));
+    all.push_back(parse_sorted(inspected_.at(id)));
   }
-  if (kind_ == Kind::kNetworks) return answer(200, answer_text(all));
+  if (kind_ == Kind::kNetworks) return answer(200, dump(all));
   const std::string key = path_.substr(kNetworkPath.size());
-  const Noted found = networks_called(all, key);
-  if (found.empty())
-    return answer(404, answer_text({{"message", "network " + key + " not found"}}));
+  const Json found = networks_called(all, key);
+  if (found.empty()) return answer(404, dump({{"message", "network " + key + " not found"}}));
   if (found.size() > 1) return;  // Docker has the words for that
-  if (noted_text(found[0], "Scope") == "swarm") return answer(200, answer_text(found[0]));
-  inspect(noted_text(found[0], "Id"),
+  if (text_at(found[0], "Scope") == "swarm") return answer(200, dump(found[0]));
+  inspect(text_at(found[0], "Id"),
           [this](HttpResponse network) { answer(200, std::move(network.body)); });
 }
 
@@ -219,7 +206,7 @@ void LeaderBypass::inspect(const std::string& id, std::function<void(HttpRespons
   call_ = client_.request(
       {"GET", version_ + std::string(kNetworkPath) + id, {{"Host", "docker"}}, {}},
       {.timeout = 4 * kRetry}, [this, then = std::move(then)](Result<HttpResponse> network) {
-        if (!network || network->status != 200 || !Noted::accept(network->body))
+        if (!network || network->status != 200 || !Json::accept(network->body))
           return timer_.start(kRetry);
         then(std::move(*network));
       });

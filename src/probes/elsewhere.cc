@@ -2,7 +2,7 @@
 
 #include <algorithm>
 
-#include "base/json_path.h"
+#include "base/json.h"
 #include "cluster/host_calls.h"
 #include "state/copies_json.h"
 

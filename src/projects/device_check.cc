@@ -3,7 +3,7 @@
 #include <algorithm>
 #include <vector>
 
-#include "base/json_path.h"
+#include "base/json.h"
 #include "state/run_options.h"
 
 namespace kith {

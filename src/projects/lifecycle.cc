@@ -4,7 +4,7 @@
 #include <charconv>
 #include <utility>
 
-#include "base/json_path.h"
+#include "base/json.h"
 #include "state/daily_labels.h"
 #include "state/network_options.h"
 

@@ -3,7 +3,7 @@
 #include <algorithm>
 
 #include "base/defects.h"
-#include "base/json_path.h"
+#include "base/json.h"
 #include "failover/storage_groups.h"
 #include "protected_host/project_reader.h"
 #include "protected_host/translation.h"

@@ -2,7 +2,7 @@
 
 #include <algorithm>
 
-#include "base/json_path.h"
+#include "base/json.h"
 #include "base/listed.h"
 #include "protected_host/compose_text.h"
 #include "protected_host/project_reader.h"

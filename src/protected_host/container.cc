@@ -4,7 +4,7 @@
 #include <array>
 #include <charconv>
 
-#include "base/json_path.h"
+#include "base/json.h"
 #include "base/time_text.h"
 #include "state/host_paths.h"
 #include "state/leave.h"

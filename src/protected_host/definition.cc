@@ -2,7 +2,7 @@
 
 #include <algorithm>
 
-#include "base/json_path.h"
+#include "base/json.h"
 #include "state/in_place_json.h"
 
 namespace kith::protected_host {

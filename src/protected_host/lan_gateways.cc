@@ -5,7 +5,7 @@
 #include <charconv>
 
 #include "base/ipv4.h"
-#include "base/json_path.h"
+#include "base/json.h"
 
 namespace kith::protected_host {
 namespace {

@@ -5,7 +5,7 @@
 #include <cassert>
 #include <charconv>
 
-#include "base/json_path.h"
+#include "base/json.h"
 #include "base/shell_word.h"
 #include "protected_host/lan_gateways.h"
 #include "protected_host/provisions.h"

@@ -3,7 +3,7 @@
 #include <algorithm>
 
 #include "base/defects.h"
-#include "base/json_path.h"
+#include "base/json.h"
 #include "protected_host/standby_verdict.h"
 
 namespace kith::protected_host {

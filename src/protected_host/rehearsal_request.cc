@@ -1,6 +1,6 @@
 #include "protected_host/rehearsal_request.h"
 
-#include "base/json_path.h"
+#include "base/json.h"
 #include "protected_host/trials.h"
 #include "state/in_place_json.h"
 

@@ -3,7 +3,7 @@
 #include <algorithm>
 #include <array>
 
-#include "base/json_path.h"
+#include "base/json.h"
 #include "failover/part_fates.h"
 #include "protected_host/translation.h"
 #include "state/host_paths.h"

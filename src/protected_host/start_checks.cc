@@ -3,7 +3,7 @@
 #include <algorithm>
 #include <charconv>
 
-#include "base/json_path.h"
+#include "base/json.h"
 #include "base/shell_word.h"
 #include "projects/device_check.h"
 #include "protected_host/translation.h"

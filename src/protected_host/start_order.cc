@@ -3,7 +3,7 @@
 #include <algorithm>
 #include <charconv>
 
-#include "base/json_path.h"
+#include "base/json.h"
 
 namespace kith::protected_host {
 namespace {

@@ -5,7 +5,7 @@
 #include <charconv>
 #include <sstream>
 
-#include "base/json_path.h"
+#include "base/json.h"
 #include "state/host_paths.h"
 
 namespace kith::protected_host {

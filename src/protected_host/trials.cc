@@ -3,7 +3,7 @@
 #include <algorithm>
 #include <utility>
 
-#include "base/json_path.h"
+#include "base/json.h"
 #include "protected_host/translation.h"
 #include "state/host_paths.h"
 
@@ -55,7 +55,7 @@ std::string container_trial(const std::string& request, const std::set<std::stri
   out["Labels"] = {{kRehearsalLabel, "1"}};
   out["HostConfig"] = std::move(host);
   // With sorted keys: their order depends on which fields Docker has shown.
-  return nlohmann::json::parse(dump(out)).dump();
+  return dump_sorted(out);
 }
 
 std::string network_trial(const std::string& request, const Ipv4Prefix& spare) {

@@ -3,8 +3,7 @@
 #include <algorithm>
 #include <array>
 
-#include <nlohmann/json.hpp>
-
+#include "base/json.h"
 #include "schedules/service_schedule.h"
 #include "state/json_read.h"
 
@@ -15,7 +14,7 @@ constexpr auto kOutcomeWords = std::to_array<std::string_view>(
     {"starting", "running", "succeeded", "failed", "timed_out", "interrupted"});
 constexpr int64_t kMaxRunNumber = int64_t{1} << 53;  ///< also of a time
 
-json_read::Json run_json(const std::optional<ScheduledRun>& run) {
+Json run_json(const std::optional<ScheduledRun>& run) {
   if (!run) return nullptr;
   return {{"number", run->number},
           {"id", run->id},
@@ -104,7 +103,7 @@ ServiceRuns service_runs(const ServiceDoc& service, std::span<const ActionRecord
   out.since = service.updated;
   for (const ActionRecord& record : records) {
     if (service_of_runs(record.name) != service.name) continue;
-    const auto json = json_read::parse_object(record.body);
+    const auto json = parse_object(record.body);
     json_read::Fault fault;
     const json_read::Value top(json ? &*json : nullptr, "", fault);
     if (std::string id; !top["service"].read(id) || id != service.id) continue;
@@ -127,17 +126,17 @@ ServiceRuns service_runs(const ServiceDoc& service, std::span<const ActionRecord
 }
 
 ActionRecord runs_record(const ServiceDoc& service, const NodeId& host, const HostRuns& runs) {
-  json_read::Json body = {{"service", service.id},
-                          {"active", run_json(runs.active)},
-                          {"last", run_json(runs.last)},
-                          {"last_success", runs.last_success.ms}};
+  Json body = {{"service", service.id},
+               {"active", run_json(runs.active)},
+               {"last", run_json(runs.last)},
+               {"last_success", runs.last_success.ms}};
   for (const WallTime time : runs.handled) body["handled"].push_back(time.ms);
-  return {std::string(kScheduleActions) + service.name, host, json_read::write(body)};
+  return {std::string(kScheduleActions) + service.name, host, dump_sorted(body)};
 }
 
 ActionRecord run_request(const ServiceDoc& service, const NodeId& host, uint64_t number) {
   return {std::string(kScheduleActions) + service.name + "/request", host,
-          json_read::write({{"service", service.id}, {"requested", number}})};
+          dump_sorted({{"service", service.id}, {"requested", number}})};
 }
 
 std::optional<ActionRecord> since_record(const ServiceDoc& old, const ServiceDoc& updated,
@@ -149,7 +148,7 @@ std::optional<ActionRecord> since_record(const ServiceDoc& old, const ServiceDoc
   const WallTime since = service_runs(old, action_records(docs, kScheduleActions)).since;
   return ActionRecord{
       std::string(kScheduleActions) + old.name + "/since", host,
-      json_read::write({{"service", old.id}, {"update", updated.updated.ms}, {"since", since.ms}})};
+      dump_sorted({{"service", old.id}, {"update", updated.updated.ms}, {"since", since.ms}})};
 }
 
 }  // namespace kith

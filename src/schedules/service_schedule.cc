@@ -2,8 +2,7 @@
 
 #include <algorithm>
 
-#include <nlohmann/json.hpp>
-
+#include "base/json.h"
 #include "state/daily_labels.h"
 #include "state/json_read.h"
 #include "state/schedule_labels.h"
@@ -16,7 +15,7 @@ std::vector<std::string> exec_arguments(const std::string& text) {
   const size_t second = text.find_first_not_of(' ', 1);
   const bool like_list = text.starts_with('[') && second != std::string::npos &&
                          (text[second] == '"' || text[second] == ']');
-  const auto json = like_list ? json_read::parse_object("{\"list\":" + text + "}") : std::nullopt;
+  const auto json = like_list ? parse_object("{\"list\":" + text + "}") : std::nullopt;
   if (!like_list || (!json && second > 1)) return {"/bin/sh", "-c", text};
   std::vector<std::string> words;
   json_read::Fault fault;

@@ -10,7 +10,7 @@
 #include <filesystem>
 
 #include "agent/host_address.h"
-#include "base/json_path.h"
+#include "base/json.h"
 #include "cli/client.h"
 #include "cli/terminal.h"
 #include "copier/tree/files.h"

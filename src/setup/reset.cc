@@ -13,7 +13,7 @@
 #include "agent/host_identity.h"
 #include "agent/identity_file.h"
 #include "base/command_options.h"
-#include "base/json_path.h"
+#include "base/json.h"
 #include "cli/client.h"
 #include "cli/terminal.h"
 #include "copier/engine.h"

@@ -1,8 +1,8 @@
 #include "snapshots/label.h"
 
 #include <algorithm>
-#include <nlohmann/json.hpp>
 
+#include "base/json.h"
 #include "state/host_paths.h"
 #include "state/json_read.h"
 
@@ -15,9 +15,8 @@ SnapshotMode SnapshotModes::of(const std::string& target) const {
 
 Result<SnapshotModes> snapshot_modes(std::string_view spec_json) {
   SnapshotModes out;
-  const auto json = spec_json.find(kSnapshotLabel) == std::string::npos
-                        ? std::nullopt
-                        : json_read::parse_object(spec_json);
+  const auto json =
+      spec_json.find(kSnapshotLabel) == std::string::npos ? std::nullopt : parse_object(spec_json);
   if (!json) return out;
   json_read::Fault ignored;
   const json_read::Value spec(&*json, "", ignored);

@@ -62,7 +62,7 @@ struct ResticSnapshot {
   int64_t bytes = 0;
   std::map<std::string, std::string> tags;
 
-  explicit ResticSnapshot(const nlohmann::json& json) {
+  explicit ResticSnapshot(const Json& json) {
     json_read::Fault ignored;
     const json_read::Value value(&json, "", ignored);
     value["id"].read(id);
@@ -195,12 +195,12 @@ std::string short_snapshot_id(std::string_view restic_id) {
 Result<std::vector<Snapshot>> read_snapshots(std::string_view json) {
   std::map<std::string, GatheredRun> runs;
   // Element by element, because the agent's memory is locked and a repository may hold thousands.
-  const auto each = [&](int depth, nlohmann::json::parse_event_t event, nlohmann::json& value) {
-    if (depth != 1 || event != nlohmann::json::parse_event_t::object_end) return true;
+  const auto each = [&](int depth, Json::parse_event_t event, Json& value) {
+    if (depth != 1 || event != Json::parse_event_t::object_end) return true;
     gather(ResticSnapshot(value), runs);
     return false;
   };
-  if (!nlohmann::json::parse(json, each, false).is_array())
+  if (!Json::parse(json, each, false).is_array())
     return fail("restic's list of snapshots is unreadable");
   std::vector<Snapshot> out;
   for (auto& [tags, run] : runs) {

@@ -1,8 +1,8 @@
 #include "snapshots/restic_output.h"
 
-#include <nlohmann/json.hpp>
 #include <utility>
 
+#include "base/json.h"
 #include "state/json_read.h"
 
 namespace kith {
@@ -14,15 +14,15 @@ bool ResticOutput::take_output(std::string_view piece) {
   for (; (end = output_.find('\n', end)) != std::string::npos; end = line_) {
     const std::string_view line = std::string_view(output_).substr(line_, end - line_);
     std::string status;
-    if (auto json = line.starts_with(R"({"message_type":"status")") ? json_read::parse_object(line)
-                                                                    : std::nullopt) {
+    if (auto json =
+            line.starts_with(R"({"message_type":"status")") ? parse_object(line) : std::nullopt) {
       json_read::Fault ignored;
       const json_read::Value value(&*json, "", ignored);
       for (const char* key : {"bytes_done", "bytes_restored"})
         value[key].read_number(bytes_, 0, INT64_MAX);
       value["total_bytes"].read_number(total_, 0, INT64_MAX);
       for (const char* key : {"seconds_elapsed", "seconds_remaining"}) json->erase(key);
-      status = json_read::write(*json);
+      status = dump_sorted(*json);
     } else if (const size_t close = line.find("] ");
                line.starts_with('[') && close != std::string::npos &&
                line.find_first_not_of("0123456789:", 1) == close) {
@@ -53,7 +53,7 @@ void ResticOutput::complain(std::string line) {
     exit_status_ = line.substr(at + trailer_.size());
     line.resize(at);
   }
-  if (const auto json = json_read::parse_object(line)) {
+  if (const auto json = parse_object(line)) {
     json_read::Fault ignored;
     const json_read::Value value(&*json, "", ignored);
     if (!value["message"].read(line)) value["error"]["message"].read(line);

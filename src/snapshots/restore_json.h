@@ -16,12 +16,12 @@ KITH_JSON(StoredRestore, project, serial, phase, id, snapshot, parts, renames, r
           stops, of_host)
 
 /// A record without a member is written as 0.4.0 wrote it.
-inline void to_json(nlohmann::json& out, const RestoreRecord& record) {
+inline void to_json(Json& out, const RestoreRecord& record) {
   out = StoredRestore{record};
   if (!record.of_host) out.erase("of_host");
   if (record.member.empty()) out.erase("member"), out.erase("stops");
 }
-inline void from_json(const nlohmann::json& in, RestoreRecord& record) {
+inline void from_json(const Json& in, RestoreRecord& record) {
   record = in.get<StoredRestore>();
 }
 

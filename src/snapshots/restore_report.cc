@@ -2,10 +2,10 @@
 
 #include <algorithm>
 #include <array>
-#include <nlohmann/json.hpp>
 #include <utility>
 
 #include "base/escape.h"
+#include "base/json.h"
 #include "state/json_read.h"
 
 namespace kith {
@@ -57,7 +57,7 @@ void RestoreReport::take_line(const std::string& line) {
     if (!summed_up_ || !named_any_) give_up(complaint_.empty() ? "it was ended" : complaint_);
     return;
   }
-  const auto json = json_read::parse_object(line);
+  const auto json = parse_object(line);
   if (!json) {
     if (!line.empty()) complaint_ = line;
     return;

@@ -2,18 +2,16 @@
 
 #include <sodium.h>
 #include <algorithm>
-#include <nlohmann/json.hpp>
 
 #include "base/bytes.h"
+#include "base/json.h"
+#include "base/text.h"
 #include "gossip/crypto.h"
 #include "state/ingress.h"
-#include "state/json_read.h"
 #include "state/network_doc.h"
 
 namespace kith {
 namespace {
-
-using json_read::Json;
 
 constexpr int kFormat = 1;
 constexpr size_t kBackupNonce = crypto_aead_xchacha20poly1305_ietf_NPUBBYTES;
@@ -30,38 +28,30 @@ std::string id_text(const ClusterKey& key) {
   return out;
 }
 
-std::string text(const Json& object, const char* key) {
-  const auto found = object.find(key);
-  return found != object.end() && found->is_string() ? found->get<std::string>() : std::string();
-}
-
 /// A host that knows nothing of its cluster has these too.
 bool made_by_agents(const std::shared_ptr<const Document>& document) {
   return document->key.starts_with("roster/") || document->key == network_key(kIngressNetwork);
 }
 
 std::string entry_json(const Document& document) {
-  Json entry = {
-      {"key", document.key}, {"stamp", document.version.stamp.value}, {"body", document.body}};
-  try {
-    return entry.dump();
-  } catch (const Json::type_error&) {  // not UTF-8, which a JSON string cannot hold
+  Json entry = {{"key", document.key}, {"stamp", document.version.stamp.value}};
+  if (is_utf8(document.body))
+    entry["body"] = document.body;
+  else
     entry["body_base64"] = to_base64(as_bytes(document.body));
-    entry.erase("body");
-    return json_read::write(entry);
-  }
+  return dump_sorted(entry);
 }
 
 Result<Backup> entries_of(std::string_view plain, Backup out) {
-  Json payload = Json::parse(plain, nullptr, false);
+  Json payload = parse_sorted(plain);
   if (!payload.is_array()) return fail(ErrorCode::kInvalid, "its decrypted content is not a list");
   for (Json& one : payload) {
-    const auto binary = from_base64(text(one, "body_base64"));
+    const auto binary = from_base64(text_at(one, "body_base64"));
     if (!one.is_object() || !one["stamp"].is_number_unsigned() || !binary)
       return fail(ErrorCode::kInvalid, "one of its entries is not a valid object");
     Backup::Entry entry;
-    entry.key = text(one, "key");
-    entry.body = binary->empty() ? text(one, "body") : std::string(as_text(*binary));
+    entry.key = text_at(one, "key");
+    entry.body = binary->empty() ? text_at(one, "body") : std::string(as_text(*binary));
     entry.stamp.value = one["stamp"].get<uint64_t>();
     out.entries.push_back(std::move(entry));
     one = nullptr;
@@ -136,13 +126,13 @@ Backup BackupSnapshot::contents() const {
 
 BackupWriter::BackupWriter(BackupSnapshot snapshot, const ClusterKey& key)
     : snapshot_(std::move(snapshot)) {
-  header_ = json_read::write({{"kith_backup", kFormat},
-                              {"cluster", snapshot_.cluster},
-                              {"node", snapshot_.node},
-                              {"made", snapshot_.made},
-                              {"key", id_text(key)},
-                              {"documents", snapshot_.documents.size()},
-                              {"empty", std::ranges::all_of(snapshot_.documents, made_by_agents)}});
+  header_ = dump_sorted({{"kith_backup", kFormat},
+                         {"cluster", snapshot_.cluster},
+                         {"node", snapshot_.node},
+                         {"made", snapshot_.made},
+                         {"key", id_text(key)},
+                         {"documents", snapshot_.documents.size()},
+                         {"empty", std::ranges::all_of(snapshot_.documents, made_by_agents)}});
   cipher_ = std::make_unique<Cipher>(sealing_key(key), header_, unencoded_);
 }
 
@@ -182,12 +172,12 @@ std::string BackupWriter::next() {
 Result<Backup> open_backup(std::string file, std::span<const ClusterKey> keys) {
   const size_t end = file.find('\n');
   const std::string line = file.substr(0, end);
-  const auto header = json_read::parse_object(line);
+  const auto header = parse_object(line);
   if (!header || end == file.npos || !header->contains("kith_backup"))
     return fail(ErrorCode::kInvalid, "is not a kith backup");
   if ((*header)["kith_backup"] != kFormat)
     return fail(ErrorCode::kInvalid, "is a backup of format " +
-                                         json_read::write((*header)["kith_backup"]) +
+                                         dump_sorted((*header)["kith_backup"]) +
                                          ", but this kith reads only format 1. Upgrade kith");
   std::string_view body = std::string_view(file).substr(end + 1);
   while (body.ends_with('\n') || body.ends_with('\r')) body.remove_suffix(1);
@@ -195,7 +185,7 @@ Result<Backup> open_backup(std::string file, std::span<const ClusterKey> keys) {
   std::string().swap(file);  // it can be hundreds of megabytes
   if (!sealed || sealed->size() < kBackupNonce + kBackupTag)
     return fail(ErrorCode::kUnauthentic, "is damaged: its second line is truncated, or not base64");
-  const std::string id = text(*header, "key");
+  const std::string id = text_at(*header, "key");
   for (const ClusterKey& key : keys) {
     if (id_text(key) != id) continue;
     const auto plain =
@@ -207,8 +197,9 @@ Result<Backup> open_backup(std::string file, std::span<const ClusterKey> keys) {
             secret.data()) != 0)
       return fail(ErrorCode::kUnauthentic,
                   "is damaged: it was changed or cut off since it was made");
-    return entries_of(as_text(plain),
-                      {text(*header, "cluster"), text(*header, "node"), text(*header, "made"), {}});
+    return entries_of(
+        as_text(plain),
+        {text_at(*header, "cluster"), text_at(*header, "node"), text_at(*header, "made"), {}});
   }
   return fail(ErrorCode::kUnauthentic,
               "is encrypted with key " + id +

@@ -3,15 +3,13 @@
 #include <array>
 #include <limits>
 
-#include <nlohmann/json.hpp>
-
+#include "base/json.h"
 #include "state/json_read.h"
 
 namespace kith {
 namespace {
 
 using json_read::Fault;
-using json_read::Json;
 using json_read::Value;
 
 constexpr std::string_view kClaim = "claim/";
@@ -29,20 +27,20 @@ std::optional<NodeId> node_of_claim_key(std::string_view key) {
 }
 
 std::string to_json(const ClaimDoc& doc) {
-  Json json = doc.unknown.empty() ? Json::object()
-                                  : json_read::parse_object(doc.unknown).value_or(Json::object());
+  Json json =
+      doc.unknown.empty() ? Json::object() : parse_object(doc.unknown).value_or(Json::object());
   json["node"] = doc.node.hex();
   json["index"] = doc.index;
   json["ordinal"] = doc.ordinal;
   json["since"] = doc.since.ms;
   json["settled"] = doc.settled;
-  return json_read::write(json);
+  return dump_sorted(json);
 }
 
 Result<ClaimDoc> claim_from_json(std::string_view text) {
   constexpr int64_t kMost = std::numeric_limits<int64_t>::max();
   constexpr int64_t kMostIndex = 1 << 16;
-  const std::optional<Json> json = json_read::parse_object(text);
+  const std::optional<Json> json = parse_object(text);
   if (!json) return fail(ErrorCode::kInvalid, "claim record: not a JSON object");
   Fault fault;
   const Value root(&*json, "", fault);
@@ -61,7 +59,7 @@ Result<ClaimDoc> claim_from_json(std::string_view text) {
   if (fault.any()) return fail(ErrorCode::kInvalid, "claim record: " + fault.message);
   Json rest = *json;
   for (const char* key : kClaimFields) rest.erase(key);
-  doc.unknown = rest.empty() ? std::string() : json_read::write(rest);
+  doc.unknown = rest.empty() ? std::string() : dump_sorted(rest);
   return doc;
 }
 

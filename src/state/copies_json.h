@@ -4,54 +4,59 @@
 // field names are part of those formats. Heavy: for .cc files only.
 
 #include <algorithm>
-#include <nlohmann/json.hpp>
 #include <stdexcept>
 
+#include "base/json.h"
 #include "state/copier_io.h"
 #include "state/copies.h"
-#include "state/json_read.h"
 
 namespace nlohmann {
 
 template <>
 struct adl_serializer<kith::Duration> {
-  static void to_json(json& out, kith::Duration value) { out = value.count(); }
-  static void from_json(const json& in, kith::Duration& value) {
+  static void to_json(kith::Json& out, kith::Duration value) { out = value.count(); }
+  static void from_json(const kith::Json& in, kith::Duration& value) {
     value = kith::Duration(in.get<int64_t>());
   }
 };
 
 template <>
 struct adl_serializer<kith::Instant> {
-  static void to_json(json& out, kith::Instant value) { out = value.time_since_epoch(); }
-  static void from_json(const json& in, kith::Instant& value) {
+  static void to_json(kith::Json& out, kith::Instant value) { out = value.time_since_epoch(); }
+  static void from_json(const kith::Json& in, kith::Instant& value) {
     value = kith::Instant(in.get<kith::Duration>());
   }
 };
 
 }  // namespace nlohmann
 
-/// A missing field keeps its default, and an unknown one is skipped.
-#define KITH_JSON NLOHMANN_DEFINE_TYPE_NON_INTRUSIVE_WITH_DEFAULT
-
-/// The same, with one more field whose key is not its name.
-#define KITH_JSON_WITH_KEY(Type, field, key, ...)                                           \
-  inline void to_json(nlohmann::json& nlohmann_json_j, const Type& nlohmann_json_t) {       \
+#define KITH_JSON_FUNCTIONS(Type, write_more, read_more, ...)                               \
+  inline void to_json(Json& nlohmann_json_j, const Type& nlohmann_json_t) {                 \
     NLOHMANN_JSON_EXPAND(NLOHMANN_JSON_PASTE(NLOHMANN_JSON_TO, __VA_ARGS__))                \
-    nlohmann_json_j[key] = nlohmann_json_t.field;                                           \
+    write_more;                                                                             \
   }                                                                                         \
-  inline void from_json(const nlohmann::json& nlohmann_json_j, Type& nlohmann_json_t) {     \
+  inline void from_json(const Json& nlohmann_json_j, Type& nlohmann_json_t) {               \
     const Type nlohmann_json_default_obj{};                                                 \
     NLOHMANN_JSON_EXPAND(NLOHMANN_JSON_PASTE(NLOHMANN_JSON_FROM_WITH_DEFAULT, __VA_ARGS__)) \
-    nlohmann_json_t.field = nlohmann_json_j.value(key, nlohmann_json_default_obj.field);    \
+    read_more;                                                                              \
   }
+
+/// A missing field keeps its default, and an unknown one is skipped.
+#define KITH_JSON(Type, ...) KITH_JSON_FUNCTIONS(Type, , , __VA_ARGS__)
+
+/// The same, with one more field whose key is not its name.
+#define KITH_JSON_WITH_KEY(Type, field, key, ...)                                          \
+  KITH_JSON_FUNCTIONS(                                                                     \
+      Type, nlohmann_json_j[key] = nlohmann_json_t.field,                                  \
+      nlohmann_json_t.field = nlohmann_json_j.value(key, nlohmann_json_default_obj.field), \
+      __VA_ARGS__)
 
 /// An enum as its number. A number beyond `last` makes the whole text unreadable.
 #define KITH_JSON_ENUM(Type, last)                                              \
-  inline void to_json(nlohmann::json& out, Type value) {                        \
+  inline void to_json(Json& out, Type value) {                                  \
     out = static_cast<int>(value);                                              \
   }                                                                             \
-  inline void from_json(const nlohmann::json& in, Type& value) {                \
+  inline void from_json(const Json& in, Type& value) {                          \
     if (!in.is_number_integer() || in < 0 || in > static_cast<int>(Type::last)) \
       throw std::invalid_argument("unknown " #Type);                            \
     value = static_cast<Type>(in.get<int>());                                   \
@@ -59,39 +64,39 @@ struct adl_serializer<kith::Instant> {
 
 namespace kith {
 
-inline void to_json(nlohmann::json& out, const NodeId& id) {
+inline void to_json(Json& out, const NodeId& id) {
   out = id.none() ? "" : id.hex();
 }
-inline void from_json(const nlohmann::json& in, NodeId& id) {
+inline void from_json(const Json& in, NodeId& id) {
   id = NodeId::from_hex(in.get<std::string>()).value_or(NodeId{});
 }
-inline void to_json(nlohmann::json& out, const Hash128& hash) {
+inline void to_json(Json& out, const Hash128& hash) {
   out = {hash.high, hash.low};
 }
-inline void from_json(const nlohmann::json& in, Hash128& hash) {
+inline void from_json(const Json& in, Hash128& hash) {
   hash = {in.at(0), in.at(1)};
 }
-inline void to_json(nlohmann::json& out, const WallTime& time) {
+inline void to_json(Json& out, const WallTime& time) {
   out = time.ms;
 }
-inline void from_json(const nlohmann::json& in, WallTime& time) {
+inline void from_json(const Json& in, WallTime& time) {
   constexpr int64_t kLatest = int64_t{1} << 52;
   time.ms = static_cast<int64_t>(std::min<uint64_t>(in.get<uint64_t>(), kLatest));
 }
 /// A path begins with a slash, and a volume's name never does.
-inline void to_json(nlohmann::json& out, const StorageItem& item) {
+inline void to_json(Json& out, const StorageItem& item) {
   out = item.name;
 }
-inline void from_json(const nlohmann::json& in, StorageItem& item) {
+inline void from_json(const Json& in, StorageItem& item) {
   item.name = in.get<std::string>();
   item.kind = item.name.starts_with('/') ? StorageItem::Kind::kPath : StorageItem::Kind::kVolume;
 }
 
 /// A word, so that a later version can add one.
-inline void to_json(nlohmann::json& out, Backlog::Cause cause) {
+inline void to_json(Json& out, Backlog::Cause cause) {
   out = to_string(cause);
 }
-inline void from_json(const nlohmann::json& in, Backlog::Cause& cause) {
+inline void from_json(const Json& in, Backlog::Cause& cause) {
   cause = backlog_cause_from(in.get<std::string>());
 }
 
@@ -151,11 +156,11 @@ KITH_JSON(CopierFacts, up, fault, port, copies, kept, links, done, files, checke
 
 template <class T>
 [[nodiscard]] std::string json_text(const T& value) {
-  return json_read::write(nlohmann::json(value));
+  return dump_sorted(Json(value));
 }
 
 /// No field is one, and converting one beyond an integer's range is undefined.
-[[nodiscard]] inline bool has_float(const nlohmann::json& json) {
+[[nodiscard]] inline bool has_float(const Json& json) {
   return json.is_structured() ? std::any_of(json.begin(), json.end(), has_float)
                               : json.is_number_float();
 }
@@ -163,7 +168,7 @@ template <class T>
 /// `what` names the text in an error.
 template <class T>
 [[nodiscard]] Result<T> from_json_text(std::string_view text, const char* what) {
-  const auto json = json_read::parse_object(text);
+  const auto json = parse_object(text);
   if (!json) return fail(ErrorCode::kInvalid, std::string(what) + ": not a JSON object");
   if (has_float(*json))
     return fail(ErrorCode::kInvalid, std::string(what) + ": a number is not a 64-bit integer");

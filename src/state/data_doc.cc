@@ -3,15 +3,13 @@
 #include <array>
 #include <limits>
 
-#include <nlohmann/json.hpp>
-
+#include "base/json.h"
 #include "state/json_read.h"
 
 namespace kith {
 namespace {
 
 using json_read::Fault;
-using json_read::Json;
 using json_read::Value;
 
 constexpr std::array kDataFields = {"id",         "name",    "labels", "data",
@@ -35,8 +33,8 @@ std::optional<std::pair<DataKind, std::string>> data_of_key(std::string_view key
 }
 
 std::string to_json(const DataDoc& doc) {
-  Json json = doc.unknown.empty() ? Json::object()
-                                  : json_read::parse_object(doc.unknown).value_or(Json::object());
+  Json json =
+      doc.unknown.empty() ? Json::object() : parse_object(doc.unknown).value_or(Json::object());
   json["id"] = doc.id;
   json["name"] = doc.name;
   json["labels"] = Json(doc.labels);
@@ -44,12 +42,12 @@ std::string to_json(const DataDoc& doc) {
   if (!doc.templating.empty()) json["templating"] = doc.templating;
   json["created"] = doc.created.ms;
   json["updated"] = doc.updated.ms;
-  return json_read::write(json);
+  return dump_sorted(json);
 }
 
 Result<DataDoc> data_from_json(DataKind kind, std::string_view text) {
   constexpr int64_t kMost = std::numeric_limits<int64_t>::max();
-  const std::optional<Json> json = json_read::parse_object(text);
+  const std::optional<Json> json = parse_object(text);
   const std::string what = std::string(to_string(kind)) + " record: ";
   if (!json) return fail(ErrorCode::kInvalid, what + "not a JSON object");
   Fault fault;
@@ -66,7 +64,7 @@ Result<DataDoc> data_from_json(DataKind kind, std::string_view text) {
   if (fault.any()) return fail(ErrorCode::kInvalid, what + fault.message);
   Json rest = *json;
   for (const char* key : kDataFields) rest.erase(key);
-  doc.unknown = rest.empty() ? std::string() : json_read::write(rest);
+  doc.unknown = rest.empty() ? std::string() : dump_sorted(rest);
   return doc;
 }
 

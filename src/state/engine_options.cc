@@ -5,14 +5,11 @@
 #include <charconv>
 #include <optional>
 
-#include <nlohmann/json.hpp>
-
-#include "state/json_read.h"
+#include "base/json.h"
 
 namespace kith {
 namespace {
 
-using Json = nlohmann::json;
 using Parsed = std::optional<Json>;
 
 constexpr std::string_view kOptionPrefix = "io.kith.";
@@ -36,7 +33,7 @@ std::vector<std::string_view> items_of(std::string_view list) {
 
 /// Null if it is not JSON, or nested too deep.
 Json json_in(const std::string& text) {
-  const auto wrapped = json_read::parse_object(R"({"value":)" + text + "}");
+  const auto wrapped = parse_object(R"({"value":)" + text + "}");
   return wrapped && wrapped->size() == 1 ? Json(wrapped->at("value")) : Json();
 }
 

@@ -8,8 +8,7 @@
 #include <string_view>
 #include <vector>
 
-#include <nlohmann/json_fwd.hpp>
-
+#include "base/json_fwd.h"
 #include "base/result.h"
 
 namespace kith {
@@ -21,7 +20,7 @@ namespace kith {
 /// Changes `body`, that of POST /containers/create, as the labels ask. It has its mounts already.
 /// kInvalid names a label, its value and what that may be.
 [[nodiscard]] Status apply_engine_options(const std::map<std::string, std::string>& labels,
-                                          nlohmann::json& body);
+                                          Json& body);
 
 /// What `apply_engine_options` would answer.
 [[nodiscard]] Status check_engine_options(const std::map<std::string, std::string>& labels);

@@ -5,9 +5,8 @@
 #include <limits>
 #include <utility>
 
-#include <nlohmann/json.hpp>
-
 #include "base/bytes.h"
+#include "base/json.h"
 #include "gossip/crypto.h"
 #include "state/json_read.h"
 #include "state/service_spec.h"
@@ -16,7 +15,6 @@ namespace kith {
 namespace {
 
 using json_read::Fault;
-using json_read::Json;
 using json_read::Value;
 
 constexpr std::string_view kFetchedMark = "-kith-";
@@ -91,7 +89,7 @@ std::string content_of(const Value& image, bool former) {
     for (const auto& [port, nothing] : ports.items())
       parts["ExposedPorts"][port.find('/') == std::string::npos ? port + "/tcp" : port] = nothing;
   }
-  return to_hex(keyed_hash({}, "kith image", {as_bytes(json_read::write(parts))}));
+  return to_hex(keyed_hash({}, "kith image", {as_bytes(dump_sorted(parts))}));
 }
 
 std::string fetched_tag_stem(const std::string& name) {
@@ -168,7 +166,7 @@ ImageName ImageName::parse(std::string_view text) {
 }
 
 std::optional<ImageInfo> parse_image_info(std::string_view json) {
-  const std::optional<Json> parsed = json_read::parse_object(json);
+  const std::optional<Json> parsed = parse_object(json);
   Fault ignored;
   const Value image(parsed ? &*parsed : nullptr, "", ignored);
   ImageInfo out;
@@ -272,18 +270,18 @@ ImagePin pin_to_image(const std::string& name, const ImageInfo& image, const Nod
 }
 
 std::string to_json(const ImagePin& pin) {
-  return json_read::write(pin_object(pin));
+  return dump_sorted(pin_object(pin));
 }
 
 std::optional<ImagePin> image_pin_from_json(std::string_view json) {
-  const std::optional<Json> parsed = json_read::parse_object(json);
+  const std::optional<Json> parsed = parse_object(json);
   return parsed ? pin_from(&*parsed) : std::nullopt;
 }
 
 std::optional<ImageRequest> image_request_of(std::string_view spec_json) {
   constexpr auto kNone = std::string_view::npos;
   if (spec_json.find(kImagePinField) == kNone && spec_json.find('@') == kNone) return std::nullopt;
-  const std::optional<Json> parsed = json_read::parse_object(spec_json);
+  const std::optional<Json> parsed = parse_object(spec_json);
   Fault ignored;
   const Value spec(parsed ? &*parsed : nullptr, "", ignored);
   std::string name;
@@ -306,7 +304,7 @@ std::optional<ImagePin> image_pin_of(std::string_view spec_json) {
 }
 
 std::string with_image_pin(std::string spec_json, const std::optional<ImagePin>& pin) {
-  std::optional<Json> spec = json_read::parse_object(spec_json);
+  std::optional<Json> spec = parse_object(spec_json);
   if (!spec) return spec_json;
   Fault ignored;
   // Readers match keys in any letter case.
@@ -318,7 +316,7 @@ std::string with_image_pin(std::string spec_json, const std::optional<ImagePin>&
     had = true;
   }
   if (pin) (*spec)[std::string(kImagePinField)] = pin_object(*pin);
-  return pin || had ? json_read::write(*spec) : spec_json;
+  return pin || had ? dump_sorted(*spec) : spec_json;
 }
 
 }  // namespace kith

@@ -6,15 +6,11 @@
 #include <tuple>
 #include <utility>
 
-#include <nlohmann/json.hpp>
-
+#include "base/json.h"
 #include "state/in_place.h"
-#include "state/json_read.h"
 #include "state/network_options.h"
 
 namespace kith {
-
-using json_read::Json;
 
 bool uses_ingress(const ServiceSpec& spec) {
   return std::ranges::any_of(spec.ports, [](const PortSpec& port) { return !port.host_mode; });
@@ -50,7 +46,7 @@ Result<std::string> fill_in(std::string_view spec_json, Choose choose) {
   const auto spec = parse_service_spec(spec_json);
   if (!spec) return fail(spec.error());
   Own own = spec->ports;
-  std::optional<Json> json = json_read::parse_object(spec_json);
+  std::optional<Json> json = parse_object(spec_json);
   bool changed = false;
   for (size_t i = 0; i < spec->ports.size(); ++i) {
     const PortSpec& port = spec->ports[i];
@@ -62,7 +58,7 @@ Result<std::string> fill_in(std::string_view spec_json, Choose choose) {
     (*json)["EndpointSpec"]["Ports"][i]["PublishedPort"] = *chosen;
     changed = true;
   }
-  return changed ? json_read::write(*json) : std::string(spec_json);
+  return changed ? dump_sorted(*json) : std::string(spec_json);
 }
 
 }  // namespace

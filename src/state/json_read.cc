@@ -1,59 +1,11 @@
 #include "state/json_read.h"
 
-#include <algorithm>
-
-#include <nlohmann/json.hpp>
-
 namespace kith::json_read {
-namespace {
-
-char lower(char c) {
-  return c >= 'A' && c <= 'Z' ? static_cast<char>(c - 'A' + 'a') : c;
-}
-
-bool equal_but_case(std::string_view a, std::string_view b) {
-  return std::equal(a.begin(), a.end(), b.begin(), b.end(),
-                    [](char x, char y) { return lower(x) == lower(y); });
-}
-
-bool too_deep(std::string_view text) {
-  size_t depth = 0;
-  bool in_string = false;
-  for (size_t i = 0; i < text.size(); ++i) {
-    const char c = text[i];
-    if (in_string) {
-      if (c == '\\')
-        ++i;
-      else if (c == '"')
-        in_string = false;
-    } else if (c == '"') {
-      in_string = true;
-    } else if (c == '{' || c == '[') {
-      if (++depth > kMaxJsonDepth) return true;
-    } else if ((c == '}' || c == ']') && depth > 0) {
-      --depth;
-    }
-  }
-  return false;
-}
-
-}  // namespace
-
-std::optional<Json> parse_object(std::string_view text) {
-  if (too_deep(text)) return std::nullopt;
-  Json json = Json::parse(text, nullptr, false);
-  if (!json.is_object()) return std::nullopt;
-  return json;
-}
-
-std::string write(const Json& json) {
-  return json.dump(-1, ' ', false, Json::error_handler_t::replace);
-}
 
 void Fault::add(const std::string& path, const Json& value, std::string_view why) {
   constexpr size_t kMaxShown = 80;
   if (any()) return;
-  std::string shown = write(value);
+  std::string shown = dump_sorted(value);
   if (shown.size() > kMaxShown) shown = shown.substr(0, kMaxShown) + "...";
   message = path + ": " + shown + ": " + std::string(why);
 }
@@ -82,12 +34,7 @@ Value Value::operator[](std::string_view key) const {
     refuse("must be an object");
     return {nullptr, path, *fault_};
   }
-  if (const auto exact = json_->find(std::string(key)); exact != json_->end())
-    return {&*exact, path, *fault_};
-  for (auto at = json_->begin(); at != json_->end(); ++at) {
-    if (equal_but_case(at.key(), key)) return {&*at, path, *fault_};
-  }
-  return {nullptr, path, *fault_};
+  return {member(*json_, key), path, *fault_};
 }
 
 bool Value::read(std::string& out) const {

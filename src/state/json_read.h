@@ -11,22 +11,10 @@
 #include <string_view>
 #include <utility>
 
-#include <nlohmann/json_fwd.hpp>
-
+#include "base/json.h"
 #include "base/result.h"
 
 namespace kith::json_read {
-
-using Json = nlohmann::json;
-
-constexpr size_t kMaxJsonDepth = 64;
-
-/// Nothing unless `text` is an object, nested no deeper than kMaxJsonDepth: what is deeper could
-/// overflow the stack when written.
-std::optional<Json> parse_object(std::string_view text);
-
-/// One line, keys sorted; bytes that are not UTF-8 are replaced.
-std::string write(const Json& json);
 
 /// Keeps the first fault that a reader met.
 struct Fault {

@@ -3,15 +3,13 @@
 #include <array>
 #include <limits>
 
-#include <nlohmann/json.hpp>
-
+#include "base/json.h"
 #include "state/json_read.h"
 
 namespace kith {
 namespace {
 
 using json_read::Fault;
-using json_read::Json;
 using json_read::Value;
 
 constexpr std::array kFields = {"id",      "name",   "attachable", "internal",     "labels",
@@ -51,8 +49,8 @@ std::string network_key(std::string_view name) {
 }
 
 std::string to_json(const NetworkDoc& doc) {
-  Json json = doc.unknown.empty() ? Json::object()
-                                  : json_read::parse_object(doc.unknown).value_or(Json::object());
+  Json json =
+      doc.unknown.empty() ? Json::object() : parse_object(doc.unknown).value_or(Json::object());
   json["id"] = doc.id;
   json["name"] = doc.name;
   json["attachable"] = doc.attachable;
@@ -70,13 +68,13 @@ std::string to_json(const NetworkDoc& doc) {
   json["gateway"] = doc.gateway.text();
   json["vni"] = doc.vni;
   json["created"] = doc.created.ms;
-  return json_read::write(json);
+  return dump_sorted(json);
 }
 
 Result<NetworkDoc> network_from_json(std::string_view text) {
   constexpr int64_t kMost = std::numeric_limits<int64_t>::max();
   constexpr int64_t kMostVni = (1 << 24) - 1;  // RFC 7348
-  const std::optional<Json> json = json_read::parse_object(text);
+  const std::optional<Json> json = parse_object(text);
   if (!json) return fail(ErrorCode::kInvalid, "network record: not a JSON object");
   Fault fault;
   const Value root(&*json, "", fault);
@@ -103,7 +101,7 @@ Result<NetworkDoc> network_from_json(std::string_view text) {
   if (fault.any()) return fail(ErrorCode::kInvalid, "network record: " + fault.message);
   Json rest = *json;
   for (const char* key : kFields) rest.erase(key);
-  doc.unknown = rest.empty() ? std::string() : json_read::write(rest);
+  doc.unknown = rest.empty() ? std::string() : dump_sorted(rest);
   return doc;
 }
 

@@ -3,10 +3,9 @@
 #include <algorithm>
 #include <array>
 
-#include <nlohmann/json.hpp>
-
 #include "base/bytes.h"
 #include "base/ids.h"
+#include "base/json.h"
 #include "state/copies.h"
 #include "state/daily_labels.h"
 #include "state/host_paths.h"
@@ -61,13 +60,13 @@ void read_texts(const json_read::Value& list, std::vector<std::string>& out) {
 }
 
 std::string coverage_json(const Coverage& coverage) {
-  json_read::Json out = {{"member", coverage.member}, {"added", coverage.added}};
+  Json out = {{"member", coverage.member}, {"added", coverage.added}};
   if (coverage.wants_witness) out["wants_witness"] = true;
   if (!coverage.standby.empty()) out["standby"] = coverage.standby;
   if (!coverage.excluded.empty()) out["excluded"] = coverage.excluded;
   if (!coverage.files.empty()) out["files"] = coverage.files;
   if (!coverage.replaced.empty()) out["replaced"] = coverage.replaced;
-  return json_read::write(out);
+  return dump_sorted(out);
 }
 
 /// A label that the user has changed since stays.
@@ -135,20 +134,20 @@ std::string protection_config_name(std::string_view stack) {
 }
 
 std::string to_json(const Protection& protection) {
-  return json_read::write({{"directory", protection.directory},
-                           {"failover", protection.failover},
-                           {"address", protection.address},
-                           {"interval", protection.interval},
-                           {"standby", protection.standby},
-                           {"excluded", protection.excluded},
-                           {"files", protection.files},
-                           {"off", protection.off},
-                           {"home", protection.home},
-                           {"services", protection.services}});
+  return dump_sorted({{"directory", protection.directory},
+                      {"failover", protection.failover},
+                      {"address", protection.address},
+                      {"interval", protection.interval},
+                      {"standby", protection.standby},
+                      {"excluded", protection.excluded},
+                      {"files", protection.files},
+                      {"off", protection.off},
+                      {"home", protection.home},
+                      {"services", protection.services}});
 }
 
 Result<Protection> protection_from_json(std::string_view json) {
-  const auto parsed = json_read::parse_object(json);
+  const auto parsed = parse_object(json);
   if (!parsed) return fail(ErrorCode::kInvalid, "a project's setting is not a JSON object");
   json_read::Fault fault;
   const json_read::Value top(&*parsed, "", fault);
@@ -198,7 +197,7 @@ MountRole Coverage::role_of(const std::string& source, bool writes) const {
 
 std::optional<Coverage> coverage_of(const LabelMap& labels) {
   const auto label = labels.find(kProtectedLabel);
-  const auto parsed = label == labels.end() ? std::nullopt : json_read::parse_object(label->second);
+  const auto parsed = label == labels.end() ? std::nullopt : parse_object(label->second);
   if (!parsed) return std::nullopt;
   json_read::Fault fault;
   const json_read::Value top(&*parsed, "", fault);
@@ -231,7 +230,7 @@ Result<std::string> with_protection(const std::string& spec_json, const Protecti
                     " fails over with its project. Change that with `kith protect --failover`");
   if (before) remove_coverage(*before, labels);
   labels.erase(kProtectedLabel);
-  auto json = nlohmann::ordered_json::parse(spec_json, nullptr, false);
+  auto json = Json::parse(spec_json, nullptr, false);
   if (protection != nullptr) {
     Coverage coverage = cover_mounts(*spec, *protection);
     if (before && spec->replicas == 0) coverage.member = before->member;

@@ -4,9 +4,8 @@
 #include <array>
 #include <charconv>
 
-#include <nlohmann/json.hpp>
-
 #include "base/hash.h"
+#include "base/json.h"
 #include "gossip/crypto.h"
 #include "state/json_read.h"
 #include "state/voters_doc.h"
@@ -15,7 +14,6 @@ namespace kith {
 namespace {
 
 using json_read::Fault;
-using json_read::Json;
 using json_read::Value;
 
 constexpr int64_t kMaxNumber = std::numeric_limits<int64_t>::max();
@@ -29,24 +27,22 @@ template <size_t kCount>
 std::string unknown_of(const Json& json, const std::array<std::string_view, kCount>& known) {
   Json rest = json;
   for (const std::string_view key : known) rest.erase(std::string(key));
-  return rest.empty() ? std::string{} : json_read::write(rest);
+  return rest.empty() ? std::string{} : dump_sorted(rest);
 }
 
 Json begin_with_unknown(const std::string& unknown) {
-  return unknown.empty() ? Json::object()
-                         : json_read::parse_object(unknown).value_or(Json::object());
+  return unknown.empty() ? Json::object() : parse_object(unknown).value_or(Json::object());
 }
 
 /// A spec stands in the document as the object it is.
 Json embed(const std::string& text) {
   if (text.empty()) return nullptr;
-  if (std::optional<Json> object = json_read::parse_object(text)) return std::move(*object);
+  if (std::optional<Json> object = parse_object(text)) return std::move(*object);
   return text;
 }
 std::string extract(const Value& from) {
   if (!from.present()) return {};
-  return from.json()->is_string() ? from.json()->get<std::string>()
-                                  : json_read::write(*from.json());
+  return from.json()->is_string() ? from.json()->get<std::string>() : dump_sorted(*from.json());
 }
 
 void read_node(const Value& from, NodeId& out) {
@@ -252,11 +248,11 @@ std::string to_json(const ServiceDoc& doc) {
     json["rollout"] = {{"stamp", doc.rollout.stamp.value},
                        {"author", doc.rollout.author.hex()},
                        {"step", doc.rollout.step}};
-  return json_read::write(json);
+  return dump_sorted(json);
 }
 
 RolloutId rollout_of(std::string_view service_json) {
-  const std::optional<Json> json = json_read::parse_object(service_json);
+  const std::optional<Json> json = parse_object(service_json);
   Fault fault;
   RolloutId out;
   if (json) read_rollout(Value(&*json, "", fault)["rollout"], out);
@@ -264,14 +260,14 @@ RolloutId rollout_of(std::string_view service_json) {
 }
 
 uint64_t voter_group_of(std::string_view service_json) {
-  const std::optional<Json> json = json_read::parse_object(service_json);
+  const std::optional<Json> json = parse_object(service_json);
   Fault fault;
   std::string group;
   return json && Value(&*json, "", fault)["voters"].read(group) ? group_from(group) : 0;
 }
 
 Result<ServiceDoc> service_from_json(std::string_view text) {
-  const std::optional<Json> json = json_read::parse_object(text);
+  const std::optional<Json> json = parse_object(text);
   if (!json) return fail(ErrorCode::kInvalid, "service record: not a JSON object");
   Fault fault;
   const Value root(&*json, "", fault);
@@ -313,11 +309,11 @@ std::string to_json(const RosterDoc& doc) {
   if (doc.admission.key != 0)
     json["admission"] = to_hex(u64_bytes(doc.admission.key)) + to_hex(doc.admission.proof);
   if (doc.enrolled != Stamp{}) json["enrolled"] = doc.enrolled.value;
-  return json_read::write(json);
+  return dump_sorted(json);
 }
 
 Result<RosterDoc> roster_from_json(std::string_view text) {
-  const std::optional<Json> json = json_read::parse_object(text);
+  const std::optional<Json> json = parse_object(text);
   if (!json) return fail(ErrorCode::kInvalid, "roster record: not a JSON object");
   Fault fault;
   const Value root(&*json, "", fault);

@@ -2,8 +2,7 @@
 
 #include <algorithm>
 
-#include <nlohmann/json.hpp>
-
+#include "base/json.h"
 #include "gossip/shared_ring.h"
 #include "state/json_read.h"
 #include "store/doc_store.h"
@@ -26,9 +25,8 @@ std::optional<NodeId> node_of_removed_key(std::string_view key) {
 }
 
 std::string removal_mark(const std::string& name, uint64_t key_id) {
-  return json_read::write({{"name", name},
-                           {"key", key_id_text(key_id)},
-                           {"requires", json_read::Json::array({kRemovedFeature})}});
+  return dump_sorted(
+      {{"name", name}, {"key", key_id_text(key_id)}, {"requires", Json::array({kRemovedFeature})}});
 }
 
 std::vector<RemovedNode> removed_nodes(const DocStore& docs, const SharedRing& ring) {
@@ -44,7 +42,7 @@ std::vector<RemovedNode> removed_nodes(const DocStore& docs, const SharedRing& r
     if (document->deleted && docs.find(removed_key(*node)) != nullptr) continue;
     RemovedNode removed{.node = *node, .marked = !document->deleted};
     std::string key;
-    if (const auto mark = json_read::parse_object(document->body)) {
+    if (const auto mark = parse_object(document->body)) {
       json_read::Fault ignored;
       const json_read::Value fields(&*mark, "", ignored);
       fields["name"].read(removed.name);

@@ -6,8 +6,7 @@
 #include <iterator>
 #include <limits>
 
-#include <nlohmann/json.hpp>
-
+#include "base/json.h"
 #include "base/text.h"
 #include "gossip/message.h"
 #include "state/json_read.h"
@@ -17,7 +16,6 @@ namespace kith {
 namespace {
 
 using json_read::Fault;
-using json_read::Json;
 using json_read::Value;
 
 constexpr std::string_view kPrefix = "rollout/";
@@ -58,12 +56,11 @@ void keep_first(RolloutFailure& mine, const RolloutFailure& other) {
 std::string join_unknown(const std::string& a, const std::string& b) {
   if (a.empty() || a == b) return b;
   if (b.empty()) return a;
-  Json joined = json_read::parse_object(a).value_or(Json::object());
-  const Json other = json_read::parse_object(b).value_or(Json::object());
+  Json joined = parse_object(a).value_or(Json::object());
+  const Json other = parse_object(b).value_or(Json::object());
   for (const auto& [key, value] : other.items())
-    if (!joined.contains(key) || json_read::write(joined[key]) < json_read::write(value))
-      joined[key] = value;
-  return json_read::write(joined);
+    if (!joined.contains(key) || dump_sorted(joined[key]) < dump_sorted(value)) joined[key] = value;
+  return dump_sorted(joined);
 }
 
 }  // namespace
@@ -165,8 +162,8 @@ RolloutId rollout_id_of(const DocVersion& version) {
 }
 
 Document to_document(std::string_view service, const RolloutDoc& doc) {
-  Json json = doc.unknown.empty() ? Json::object()
-                                  : json_read::parse_object(doc.unknown).value_or(Json::object());
+  Json json =
+      doc.unknown.empty() ? Json::object() : parse_object(doc.unknown).value_or(Json::object());
   json["stable"] = doc.stable.text();
   json["failed"] = doc.failed.text();
   if (doc.ended) json["ended"] = true;
@@ -175,14 +172,14 @@ Document to_document(std::string_view service, const RolloutDoc& doc) {
   write_failure(json, "cause", doc.cause);
   Document out;
   out.key = rollout_key(service);
-  out.body = json_read::write(json);
+  out.body = dump_sorted(json);
   out.version = {doc.id.stamp, doc.id.author, DocVersion::hash_of_step(doc.id.step)};
   out.version.content_hash = content_hash_of(out);
   return out;
 }
 
 Result<RolloutDoc> rollout_from(const Document& document) {
-  std::optional<Json> json = json_read::parse_object(document.body);
+  std::optional<Json> json = parse_object(document.body);
   if (!json) return fail(ErrorCode::kInvalid, "rollout record: not a JSON object");
   Fault fault;
   RolloutDoc doc;
@@ -199,7 +196,7 @@ Result<RolloutDoc> rollout_from(const Document& document) {
   if (fault.any()) return fail(ErrorCode::kInvalid, "rollout record: " + fault.message);
   for (const char* key : {"stable", "failed", "ended", "last", "failure", "cause"})
     json->erase(key);
-  if (!json->empty()) doc.unknown = json_read::write(*json);
+  if (!json->empty()) doc.unknown = dump_sorted(*json);
   return doc;
 }
 

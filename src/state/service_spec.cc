@@ -6,8 +6,7 @@
 #include <optional>
 #include <utility>
 
-#include <nlohmann/json.hpp>
-
+#include "base/json.h"
 #include "state/daily_labels.h"
 #include "state/image_pin.h"
 #include "state/in_place.h"
@@ -24,7 +23,6 @@ namespace kith {
 namespace {
 
 using json_read::Fault;
-using json_read::Json;
 using json_read::Value;
 
 constexpr int64_t kMaxNumber = std::numeric_limits<int64_t>::max();
@@ -447,7 +445,7 @@ std::optional<Duration> duration_from(std::string_view text) {
 }
 
 Result<ServiceSpec> parse_service_spec(std::string_view json) {
-  const std::optional<Json> parsed = json_read::parse_object(json);
+  const std::optional<Json> parsed = parse_object(json);
   if (!parsed) return fail(ErrorCode::kInvalid, "service spec: not a JSON object");
   Fault fault;
   const Value root(&*parsed, "", fault);
@@ -506,7 +504,7 @@ Result<ServiceSpec> parse_service_spec(std::string_view json) {
 
 std::map<std::string, std::string> variables_of(std::string_view spec_json) {
   std::map<std::string, std::string> out;
-  const std::optional<Json> json = json_read::parse_object(spec_json);
+  const std::optional<Json> json = parse_object(spec_json);
   Fault ignored;
   const Value root(json ? &*json : nullptr, "", ignored);
   root["TaskTemplate"]["ContainerSpec"]["Env"].for_each([&](const Value& one) {
@@ -519,7 +517,7 @@ std::map<std::string, std::string> variables_of(std::string_view spec_json) {
 }
 
 Result<std::string> task_template_of(std::string_view spec_json) {
-  const std::optional<Json> parsed = json_read::parse_object(spec_json);
+  const std::optional<Json> parsed = parse_object(spec_json);
   if (!parsed) return fail(ErrorCode::kInvalid, "service spec: not a JSON object");
   Fault fault;
   const Value root(&*parsed, "", fault);
@@ -547,7 +545,7 @@ Result<std::string> task_template_of(std::string_view spec_json) {
   if (!host_ports.empty() && labels.contains(kPortAddressesLabel))
     result["HostAddresses"] = labels[kPortAddressesLabel];
   if (!host_ports.empty() && labels.contains(kPortFamiliesLabel))
-    if (const auto spec = parse_service_spec(json_read::write(*root.json())))
+    if (const auto spec = parse_service_spec(dump_sorted(*root.json())))
       for (const PortSpec& port : spec->ports)
         if (port.host_mode && std::ranges::any_of(port.addresses, is_wildcard_address))
           result["HostFamilies"].push_back(
@@ -561,7 +559,7 @@ Result<std::string> task_template_of(std::string_view spec_json) {
       pin && !pin->pending() && !pin->adopted && root[kImagePinField].present())
     result["Image"] = pin->key;
   prune(result);
-  return json_read::write(result);
+  return dump_sorted(result);
 }
 
 }  // namespace kith

@@ -4,9 +4,8 @@
 #include <array>
 #include <limits>
 
-#include <nlohmann/json.hpp>
-
 #include "base/hash.h"
+#include "base/json.h"
 #include "gossip/crypto.h"
 #include "state/in_place.h"
 #include "state/json_read.h"
@@ -16,7 +15,6 @@ namespace kith {
 namespace {
 
 using json_read::Fault;
-using json_read::Json;
 using json_read::Value;
 
 constexpr int64_t kMaxCount = std::numeric_limits<int64_t>::max() / 2;
@@ -141,11 +139,11 @@ std::string to_json(const StorageDoc& doc) {
     if (!kept.mount.empty()) one["mount"] = kept.mount;
     json[item.kind == StorageItem::Kind::kVolume ? "volumes" : "paths"][item.name] = std::move(one);
   }
-  return json_read::write(json);
+  return dump_sorted(json);
 }
 
 Result<StorageDoc> storage_from_json(std::string_view text) {
-  const std::optional<Json> json = json_read::parse_object(text);
+  const std::optional<Json> json = parse_object(text);
   if (!json) return fail(ErrorCode::kInvalid, "storage record: not a JSON object");
   Fault fault;
   const Value root(&*json, "", fault);

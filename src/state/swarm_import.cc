@@ -3,11 +3,9 @@
 #include <algorithm>
 #include <charconv>
 
-#include <nlohmann/json.hpp>
-
+#include "base/json.h"
 #include "state/host_paths.h"
 #include "state/job.h"
-#include "state/json_read.h"
 #include "state/records.h"
 
 namespace kith {
@@ -90,7 +88,7 @@ void keep_swarm_labels(std::map<std::string, std::string>& labels,
 std::string with_swarm_labels(const std::string& spec_json, const ServiceSpec& before) {
   if (!before.labels.contains(kSwarmIdLabel)) return spec_json;
   auto spec = parse_service_spec(spec_json);
-  auto json = json_read::parse_object(spec_json);
+  auto json = parse_object(spec_json);
   if (!spec || !json) return spec_json;
   keep_swarm_labels(spec->labels, before.labels);
   if (auto label = spec->labels.extract(kSwarmEndedLabel)) {
@@ -101,7 +99,7 @@ std::string with_swarm_labels(const std::string& spec_json, const ServiceSpec& b
     if (!slots.empty()) spec->labels[kSwarmEndedLabel] = ended_label(slots);
   }
   (*json)["Labels"] = spec->labels;
-  return json_read::write(*json);
+  return dump_sorted(*json);
 }
 
 }  // namespace kith

@@ -1,8 +1,7 @@
 #include "state/template_use.h"
 
-#include <nlohmann/json.hpp>
-
 #include "base/bytes.h"
+#include "base/json.h"
 #include "base/spec_templates.h"
 #include "base/text_template.h"
 
@@ -11,8 +10,8 @@ namespace kith {
 bool service_has_template_logic(const json_read::Value& service) {
   bool used = false;
   for (const char* spec : {"spec", "previous"})
-    if (const json_read::Json* stored = service[spec]["TaskTemplate"]["ContainerSpec"].json()) {
-      json_read::Json container = *stored;
+    if (const Json* stored = service[spec]["TaskTemplate"]["ContainerSpec"].json()) {
+      Json container = *stored;
       each_template(container, [&](const std::string&, const std::string& text) {
         used = used || has_template_logic(text);
       });

@@ -3,15 +3,11 @@
 #include <algorithm>
 #include <charconv>
 
-#include <nlohmann/json.hpp>
-
+#include "base/json.h"
 #include "gossip/crypto.h"
-#include "state/json_read.h"
 
 namespace kith {
 namespace {
-
-using json_read::Json;
 
 constexpr const char* kField = "voters";
 
@@ -38,11 +34,11 @@ uint64_t group_of_voters_key(std::string_view key) {
 std::string to_json(const VotersDoc& doc) {
   Json json = {{"number", doc.number}, {kField, Json::array()}};
   for (const NodeId& voter : doc.voters) json[kField].push_back(voter.hex());
-  return json_read::write(json);
+  return dump_sorted(json);
 }
 
 std::optional<VotersDoc> voters_from(std::string_view key, std::string_view text) {
-  const std::optional<Json> json = json_read::parse_object(text);
+  const std::optional<Json> json = parse_object(text);
   if (!json || !json->contains("number") || !(*json)["number"].is_number_unsigned() ||
       !json->contains(kField) || !(*json)[kField].is_array())
     return std::nullopt;

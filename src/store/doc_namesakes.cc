@@ -2,8 +2,8 @@
 // docs/design/state.md, "Two objects of one name".
 
 #include <algorithm>
-#include <nlohmann/json.hpp>
 
+#include "base/json.h"
 #include "state/json_read.h"
 #include "state/kinds.h"
 #include "state/network_doc.h"
@@ -18,7 +18,7 @@ Stamp beginning_of(const Document& document) {
 }
 
 std::string object_id(const Document& document) {
-  const auto body = json_read::parse_object(document.body);
+  const auto body = parse_object(document.body);
   json_read::Fault ignored;
   std::string id;
   json_read::Value(body ? &*body : nullptr, "", ignored)["id"].read(id);

@@ -8,7 +8,7 @@
 #include <filesystem>
 #include <fstream>
 
-#include "base/json_path.h"
+#include "base/json.h"
 #include "cli/import/swarm_marks.h"
 #include "state/swarm_import.h"
 

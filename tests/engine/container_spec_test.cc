@@ -340,8 +340,8 @@ TEST_CASE("container spec: engine options add to what the spec says, and bad one
 TEST_CASE("early check: runs what Docker would, unless the check keeps its own schedule") {
   using Words = std::vector<std::string>;
   const auto run = [](const std::string& check, const std::string& shell = "null") {
-    const auto command = early_command(
-        nlohmann::json::parse(R"({"Shell":)" + shell + R"(,"Healthcheck":)" + check + "}"));
+    const auto command =
+        early_command(Json::parse(R"({"Shell":)" + shell + R"(,"Healthcheck":)" + check + "}"));
     return command ? command->arguments : Words{};
   };
   CHECK(run(R"({"Test":["CMD","a","b c"]})") == Words{"a", "b c"});

@@ -13,7 +13,7 @@
 #include <filesystem>
 #include <fstream>
 #include <functional>
-#include <nlohmann/json.hpp>
+#include "base/json.h"
 
 namespace kith::test {
 namespace {
@@ -152,7 +152,7 @@ HttpResponse DockerEngine::call(const std::string& method, const std::string& pa
 }
 
 std::vector<std::string> DockerEngine::containers() {
-  const auto all = nlohmann::json::parse(call("GET", "/containers/json?all=1").body);
+  const auto all = Json::parse(call("GET", "/containers/json?all=1").body);
   std::vector<std::string> ids;
   for (const auto& one : all) ids.push_back(one["Id"]);
   return ids;

@@ -4,9 +4,9 @@
 
 #include <functional>
 #include <memory>
-#include <nlohmann/json.hpp>
 #include <string>
 #include <vector>
+#include "base/json.h"
 
 #include "../io/fixture.h"
 #include "engine/docker/docker_host.h"
@@ -14,7 +14,6 @@
 
 namespace kith::test {
 
-using Json = nlohmann::json;
 using std::chrono::milliseconds;
 using std::chrono::seconds;
 

@@ -3,9 +3,9 @@
 #include <algorithm>
 #include <cstdio>
 #include <map>
-#include <nlohmann/json.hpp>
 #include <string>
 #include <vector>
+#include "base/json.h"
 
 #include "../io/fixture.h"
 #include "state/image_pin.h"
@@ -44,7 +44,7 @@ struct FakeImage {
   /// What the containerd store has of it. Docker 28 shows the layers only of a whole one.
   enum class Stored { kWhole, kUnpacked, kIndexOnly } stored = Stored::kWhole;
 
-  [[nodiscard]] nlohmann::json inspection() const {
+  [[nodiscard]] Json inspection() const {
     if (stored != Stored::kWhole) return {{"Id", id}, {"RepoTags", tags}, {"RepoDigests", digests}};
     return {{"Id", id},
             {"RepoTags", tags},
@@ -53,7 +53,7 @@ struct FakeImage {
             {"Size", size},
             {"Metadata", {{"LastTagTime", tagged}}},
             {"RootFS", {{"Layers", {sha(digit)}}}},
-            {"Config", {{"Volumes", {{"/data", nlohmann::json::object()}}}}}};
+            {"Config", {{"Volumes", {{"/data", Json::object()}}}}}};
   }
   [[nodiscard]] ImageInfo info() const { return parse_image_info(inspection().dump()).value(); }
   [[nodiscard]] bool has_name(const std::string& name) const {
@@ -97,7 +97,7 @@ class ImageEngine {
   }
 
  private:
-  using Reply = nlohmann::json;
+  using Reply = Json;
 
   static FakeImage* find_in(std::vector<FakeImage>& all, const std::string& name) {
     const auto at = std::ranges::find_if(all, [&](const auto& one) { return one.has_name(name); });

@@ -2,11 +2,9 @@
 
 #include <doctest/doctest.h>
 
-#include <nlohmann/json.hpp>
+#include "base/json.h"
 
 namespace kith::instances_test {
-
-using Json = nlohmann::json;
 
 static Json folder(const std::string& source, const std::string& target) {
   return {{"Type", "bind"}, {"Source", source}, {"Destination", target}, {"RW", true}};

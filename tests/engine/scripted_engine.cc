@@ -13,8 +13,6 @@
 namespace kith::test {
 namespace {
 
-using Json = nlohmann::json;
-
 std::string words(const std::string& text) {
   return Json{{"message", text}}.dump();
 }

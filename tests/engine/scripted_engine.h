@@ -3,10 +3,10 @@
 #include <functional>
 #include <list>
 #include <map>
-#include <nlohmann/json.hpp>
 #include <set>
 #include <string>
 #include <vector>
+#include "base/json.h"
 
 #include "io/http_server.h"
 #include "io/loop.h"
@@ -42,12 +42,12 @@ class ScriptedEngine {
   struct Container {
     std::string id;
     std::string name;
-    nlohmann::json labels;
+    Json labels;
     std::string image;
     std::string state = "created";
     int exit_code = 0;
-    std::string posted;                              ///< what it was created with
-    nlohmann::json more = nlohmann::json::object();  ///< merged into its inspection
+    std::string posted;          ///< what it was created with
+    Json more = Json::object();  ///< merged into its inspection
   };
 
   explicit ScriptedEngine(Loop& loop);
@@ -66,13 +66,13 @@ class ScriptedEngine {
   std::list<Rule> rules;
   std::map<std::string, Container> containers;  ///< by id
   std::set<std::string> images{"box"};
-  nlohmann::json image_volumes;                    ///< Config.Volumes of every image
-  std::map<std::string, nlohmann::json> volumes;   ///< labels by name
-  nlohmann::json info = nlohmann::json::object();  ///< merged into /info
-  std::string arch = "amd64";                      ///< of /version
-  nlohmann::json networks;  ///< NetworkSettings.Networks of each new container
+  Json image_volumes;                   ///< Config.Volumes of every image
+  std::map<std::string, Json> volumes;  ///< labels by name
+  Json info = Json::object();           ///< merged into /info
+  std::string arch = "amd64";           ///< of /version
+  Json networks;                        ///< NetworkSettings.Networks of each new container
   std::string api_version = "1.41";
-  nlohmann::json generic;  ///< GenericResources of /info
+  Json generic;  ///< GenericResources of /info
   /// What a pull says, line by line; the image is there after the last, unless one is an error.
   std::vector<std::string> pull_lines;
   bool pull_ends = true;           ///< else it is silent after the last line

@@ -2,7 +2,7 @@
 
 #include <filesystem>
 #include <fstream>
-#include <nlohmann/json.hpp>
+#include "base/json.h"
 
 #include "fixture.h"
 #include "io/network_store.h"
@@ -11,7 +11,6 @@ namespace kith::leader_bypass_test {
 namespace {
 
 using Ids = std::set<std::string>;
-using Json = nlohmann::json;
 
 std::string id(char digit) {
   return std::string(64, digit);

@@ -6,7 +6,7 @@
 #include <filesystem>
 #include <fstream>
 
-#include "base/json_path.h"
+#include "base/json.h"
 #include "engine/docker/host_devices.h"
 #include "projects/device_check.h"
 #include "protected_host/provisions.h"

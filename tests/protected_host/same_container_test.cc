@@ -1,6 +1,6 @@
 #include <doctest/doctest.h>
 
-#include "base/json_path.h"
+#include "base/json.h"
 #include "protected_host/arrival.h"
 #include "protected_host/caveats.h"
 #include "protected_host/compose_text.h"

@@ -2,7 +2,7 @@
 
 #include <doctest/doctest.h>
 
-#include "base/json_path.h"
+#include "base/json.h"
 #include "failover/part_fates.h"
 #include "projects/hosts/unit_follower.h"
 

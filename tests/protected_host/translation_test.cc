@@ -2,7 +2,7 @@
 
 #include <doctest/doctest.h>
 
-#include "base/json_path.h"
+#include "base/json.h"
 #include "protected_host/arrival.h"
 
 namespace kith::protected_host::translation_test {

@@ -8,7 +8,7 @@
 
 #include "agent/agent_storage.h"
 #include "agent/log.h"
-#include "base/json_path.h"
+#include "base/json.h"
 #include "copier/control.h"
 #include "probes/cluster_view.h"
 #include "projects/protection_checks.h"
@@ -123,16 +123,11 @@ void AgentInPlace::observe(HostEvent& event) {
 void AgentInPlace::protect(const std::string& body, const Cluster::Created& done) {
   const auto request = unit_request_from(body);
   if (!request) return done(fail(request.error()));
-  const Status usable = node_.check_use(kInPlaceFeature);
-  if (!usable && usable.error().code == ErrorCode::kUnavailable) {
+  if (const Status synced = node_.check_synced(); !synced) {
     const std::vector<std::string> shared = shared_addresses(cluster_view(cluster_));
     return done(
-        fail(ErrorCode::kInvalid, shared.empty() ? usable.error().message : shared.front()));
+        fail(ErrorCode::kInvalid, shared.empty() ? synced.error().message : shared.front()));
   }
-  if (!usable)
-    return done(fail(ErrorCode::kInvalid,
-                     "protecting in place needs kith 0.4.0 on every host. `kith node ls` shows "
-                     "their versions"));
   editor_.protect(*request, done);
 }
 

@@ -5,9 +5,8 @@
 #include <charconv>
 #include <utility>
 
-#include <nlohmann/json.hpp>
-
 #include "api/words.h"
+#include "base/json.h"
 #include "base/time_text.h"
 #include "overlay/plan/engine_name.h"
 #include "state/run_options.h"
@@ -17,23 +16,6 @@ namespace {
 
 /// The project of a service that belongs to no stack.
 constexpr const char* kDefaultProject = "kith";
-
-// Not base/json.h, whose limits a container with a large port range exceeds.
-using EngineJson = nlohmann::json;
-
-const EngineJson& engine_field(const EngineJson& object, const char* key) {
-  static const EngineJson kNull;
-  const auto found = object.find(key);
-  return found == object.end() ? kNull : *found;
-}
-
-std::string engine_text(const EngineJson& value) {
-  return value.is_string() ? value.get<std::string>() : std::string();
-}
-
-std::string engine_text_at(const EngineJson& object, const char* key) {
-  return engine_text(engine_field(object, key));
-}
 
 /// nginx-proxy is configured by variables of the containers behind it. Others may hold passwords.
 bool configures_proxy(std::string_view variable) {
@@ -61,7 +43,7 @@ uint16_t port_number(std::string_view text) {
   return number;
 }
 
-void read_ports(const EngineJson& ports, ClusterContainer& out) {
+void read_ports(const Json& ports, ClusterContainer& out) {
   if (!ports.is_object()) return;
   for (const auto& [key, published] : ports.items()) {
     if (port_number(key) == 0) continue;
@@ -69,23 +51,22 @@ void read_ports(const EngineJson& ports, ClusterContainer& out) {
     auto& bindings =
         out.ports[{port_number(key), slash == std::string::npos ? "tcp" : key.substr(slash + 1)}];
     if (!published.is_array()) continue;
-    for (const EngineJson& one : published)
-      bindings.push_back(
-          {engine_text_at(one, "HostIp"), port_number(engine_text_at(one, "HostPort"))});
+    for (const Json& one : published)
+      bindings.push_back({text_at(one, "HostIp"), port_number(text_at(one, "HostPort"))});
   }
 }
 
-void read_networks(const EngineJson& networks, ClusterContainer& out) {
+void read_networks(const Json& networks, ClusterContainer& out) {
   if (!networks.is_object()) return;
   for (const auto& [name, one] : networks.items()) {
-    const EngineJson& bits = engine_field(one, "IPPrefixLen");
+    const Json& bits = at(one, "IPPrefixLen");
     out.networks[overlay_name(name)] = {
-        .id = engine_text_at(one, "NetworkID"),
-        .address = engine_text_at(one, "IPAddress"),
+        .id = text_at(one, "NetworkID"),
+        .address = text_at(one, "IPAddress"),
         .prefix_bits = bits.is_number_unsigned() ? bits.get<unsigned>() : 0,
-        .address6 = engine_text_at(one, "GlobalIPv6Address"),
-        .gateway = engine_text_at(one, "Gateway"),
-        .mac = engine_text_at(one, "MacAddress")};
+        .address6 = text_at(one, "GlobalIPv6Address"),
+        .gateway = text_at(one, "Gateway"),
+        .mac = text_at(one, "MacAddress")};
   }
 }
 
@@ -104,36 +85,35 @@ std::vector<std::string> ClusterContainer::names() const {
 }
 
 Result<ClusterContainer> parse_container(std::string_view inspected) {
-  const EngineJson json = EngineJson::parse(inspected, nullptr, false);
+  const Json json = parse_sorted(inspected);
   ClusterContainer out;
-  out.id = engine_text_at(json, "Id");
+  out.id = text_at(json, "Id");
   if (out.id.empty())
     return fail(ErrorCode::kInvalid, "Docker's answer does not describe a container");
-  out.name = engine_text_at(json, "Name");
+  out.name = text_at(json, "Name");
   if (out.name.starts_with('/')) out.name.erase(0, 1);
-  out.image_id = engine_text_at(json, "Image");
-  out.created = parse_time(engine_text_at(json, "Created"), {}).value_or(WallTime{});
-  out.network_mode = overlay_name(engine_text_at(engine_field(json, "HostConfig"), "NetworkMode"));
+  out.image_id = text_at(json, "Image");
+  out.created = parse_time(text_at(json, "Created"), {}).value_or(WallTime{});
+  out.network_mode = overlay_name(text_at(at(json, "HostConfig"), "NetworkMode"));
 
-  const EngineJson& state = engine_field(json, "State");
-  out.running = engine_text_at(state, "Status") == "running";
-  out.exited = engine_text_at(state, "Status") == "exited";
-  out.started = parse_time(engine_text_at(state, "StartedAt"), {}).value_or(WallTime{});
+  const Json& state = at(json, "State");
+  out.running = text_at(state, "Status") == "running";
+  out.exited = text_at(state, "Status") == "exited";
+  out.started = parse_time(text_at(state, "StartedAt"), {}).value_or(WallTime{});
   for (const Health health : {Health::kStarting, Health::kHealthy, Health::kUnhealthy})
-    if (engine_text_at(engine_field(state, "Health"), "Status") == health_word(health))
-      out.health = health;
+    if (text_at(at(state, "Health"), "Status") == health_word(health)) out.health = health;
 
-  const EngineJson& config = engine_field(json, "Config");
-  out.image = engine_text_at(config, "Image");
-  out.hostname = engine_text_at(config, "Hostname");
-  if (const EngineJson& labels = engine_field(config, "Labels"); labels.is_object())
-    for (const auto& [key, value] : labels.items()) out.labels[key] = engine_text(value);
-  for (const EngineJson& variable : engine_field(config, "Env"))
-    if (configures_proxy(engine_text(variable))) out.variables.push_back(engine_text(variable));
+  const Json& config = at(json, "Config");
+  out.image = text_at(config, "Image");
+  out.hostname = text_at(config, "Hostname");
+  if (const Json& labels = at(config, "Labels"); labels.is_object())
+    for (const auto& [key, value] : labels.items()) out.labels[key] = text(value);
+  for (const Json& variable : at(config, "Env"))
+    if (configures_proxy(text(variable))) out.variables.push_back(text(variable));
 
-  read_ports(engine_field(config, "ExposedPorts"), out);
-  read_ports(engine_field(engine_field(json, "NetworkSettings"), "Ports"), out);
-  read_networks(engine_field(engine_field(json, "NetworkSettings"), "Networks"), out);
+  read_ports(at(config, "ExposedPorts"), out);
+  read_ports(at(at(json, "NetworkSettings"), "Ports"), out);
+  read_networks(at(at(json, "NetworkSettings"), "Networks"), out);
   return out;
 }
 

@@ -8,7 +8,7 @@
 #include "api/exchange.h"
 #include "api/filters.h"
 #include "api/lookup.h"
-#include "base/json_path.h"
+#include "base/json.h"
 #include "io/http.h"
 #include "probes/cluster_view.h"
 #include "projects/hosts/unit_answer.h"

@@ -37,18 +37,19 @@ void normalise_mode(Json& spec) {
 }
 
 Answer<void> check_mode(const Json& spec) {
-  const Json& mode = at(spec, "Mode");
+  const Json& mode = field(spec, "Mode");
   if (mode.size() != 1 ||
       std::ranges::none_of(kModes, [&](const char* one) { return mode.contains(one); }))
     return invalid("Mode: must be one of Replicated, Global, ReplicatedJob, GlobalJob");
-  if (auto ok = check_count("replicas", at(at(mode, "Replicated"), "Replicas")); !ok) return ok;
-  const Json& job = at(mode, "ReplicatedJob");
-  if (auto ok = check_count("max concurrent", at(job, "MaxConcurrent")); !ok) return ok;
-  if (auto ok = check_count("total completions", at(job, "TotalCompletions")); !ok) return ok;
+  if (auto ok = check_count("replicas", field(field(mode, "Replicated"), "Replicas")); !ok)
+    return ok;
+  const Json& job = field(mode, "ReplicatedJob");
+  if (auto ok = check_count("max concurrent", field(job, "MaxConcurrent")); !ok) return ok;
+  if (auto ok = check_count("total completions", field(job, "TotalCompletions")); !ok) return ok;
   if (!mode.contains("ReplicatedJob") && !mode.contains("GlobalJob")) return {};
-  if (const Json& update = at(spec, "UpdateConfig"); !update.is_null() && !update.empty())
+  if (const Json& update = field(spec, "UpdateConfig"); !update.is_null() && !update.empty())
     return invalid("Jobs may not have an update config");
-  if (at(at(spec, "Labels"), "io.kith.failover") == "pinned")
+  if (field(field(spec, "Labels"), "io.kith.failover") == "pinned")
     return refuse(400,
                   "Labels: io.kith.failover=pinned: a job's tasks cannot be pinned; use eager or "
                   "manual, or a constraint");

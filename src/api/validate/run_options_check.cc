@@ -37,7 +37,8 @@ Answer<void> check_word(const std::string& field, const Json& value,
 /// This label may also be a container label. A misspelling is refused, because
 /// it would leave the container with the host's own socket.
 Status check_socket_label(const Json& spec) {
-  const Json& labels = at(at(at(spec, "TaskTemplate"), "ContainerSpec"), "Labels");
+  const Json& labels =
+      kith::field(kith::field(kith::field(spec, "TaskTemplate"), "ContainerSpec"), "Labels");
   if (!labels.is_object()) return {};
   const std::string label(kClusterSocketLabel);
   for (const auto& [name, value] : labels.items()) {
@@ -56,7 +57,8 @@ Status check_socket_label(const Json& spec) {
 Status check_schedule_labels(const Json& posted) {
   std::vector<std::string> names;
   for (const auto& [name, field] : kScheduleLabels) names.emplace_back(name);
-  const Json& labels = at(at(at(posted, "TaskTemplate"), "ContainerSpec"), "Labels");
+  const Json& labels =
+      kith::field(kith::field(kith::field(posted, "TaskTemplate"), "ContainerSpec"), "Labels");
   for (const auto& [name, value] : labels.items())
     if (name.starts_with("io.kith.") &&
         (name.starts_with(kScheduleLabel) || !nearest(name, names).empty()))
@@ -81,26 +83,27 @@ Status check_schedule_labels(const Json& posted) {
 
 Answer<void> check_privileges(const Json& privileges) {
   const std::string path = "ContainerSpec.Privileges.";
-  if (const Json& no_new = at(privileges, "NoNewPrivileges");
+  if (const Json& no_new = kith::field(privileges, "NoNewPrivileges");
       !no_new.is_null() && !no_new.is_boolean())
     return no_good(path + "NoNewPrivileges", no_new.dump() + " is neither true nor false");
-  const Json& seccomp = at(privileges, "Seccomp");
-  if (auto ok = check_word(path + "Seccomp.Mode", at(seccomp, "Mode"),
+  const Json& seccomp = kith::field(privileges, "Seccomp");
+  if (auto ok = check_word(path + "Seccomp.Mode", kith::field(seccomp, "Mode"),
                            {"default", "unconfined", "custom"});
       !ok)
     return ok;
-  const bool custom = at(seccomp, "Mode") == "custom";
+  const bool custom = kith::field(seccomp, "Mode") == "custom";
   const std::string profile = text_of(member(seccomp, "Profile"));
   if (custom != !profile.empty() || !from_base64(profile))
     return no_good(path + "Seccomp.Profile", "needs Mode custom, and must be base64");
-  return check_word(path + "AppArmor.Mode", at(at(privileges, "AppArmor"), "Mode"),
+  return check_word(path + "AppArmor.Mode",
+                    kith::field(kith::field(privileges, "AppArmor"), "Mode"),
                     {"default", "disabled"});
 }
 
 Answer<void> check_majority(const Json& spec) {
-  if (at(at(spec, "Labels"), "io.kith.failover") != "majority") return {};
+  if (kith::field(kith::field(spec, "Labels"), "io.kith.failover") != "majority") return {};
   const std::string with = " with the label io.kith.failover=majority";
-  const Json& mode = at(spec, "Mode");
+  const Json& mode = kith::field(spec, "Mode");
   if (member(mode, "ReplicatedJob") != nullptr || member(mode, "GlobalJob") != nullptr)
     return no_good("Mode",
                    "a job is not allowed" + with + ": leases are for long-running services");
@@ -108,7 +111,7 @@ Answer<void> check_majority(const Json& spec) {
     return no_good("Mode",
                    "only Replicated is allowed" + with + ": tasks of other modes never fail over");
   for (const char* config : {"UpdateConfig", "RollbackConfig"})
-    if (at(at(spec, config), "Order") == "start-first")
+    if (kith::field(kith::field(spec, config), "Order") == "start-first")
       return no_good(
           std::string(config) + ".Order",
           "only stop-first is allowed" + with + ": two tasks of one replica must never overlap");
@@ -117,8 +120,11 @@ Answer<void> check_majority(const Json& spec) {
 
 Answer<void> check_kith_labels(const Json& spec) {
   std::map<std::string, std::string> all;
-  for (const auto& [name, value] : at(spec, "Labels").items()) all[name] = value.get<std::string>();
-  const Json& memory = at(at(at(at(spec, "TaskTemplate"), "Resources"), "Limits"), "MemoryBytes");
+  for (const auto& [name, value] : kith::field(spec, "Labels").items())
+    all[name] = value.get<std::string>();
+  const Json& memory = kith::field(
+      kith::field(kith::field(kith::field(spec, "TaskTemplate"), "Resources"), "Limits"),
+      "MemoryBytes");
   const int64_t limit = memory.is_number_integer() ? memory.get<int64_t>() : 0;
   Status checked = check_label_names(all);
   if (checked) checked = check_socket_label(spec);
@@ -129,15 +135,19 @@ Answer<void> check_kith_labels(const Json& spec) {
     checked = fail(modes.error());
   if (const std::string copies(kCopiesLabel);
       checked && !all.contains(copies) &&
-      !at(at(at(at(spec, "TaskTemplate"), "ContainerSpec"), "Labels"), copies.c_str()).is_null())
+      !kith::field(
+           kith::field(kith::field(kith::field(spec, "TaskTemplate"), "ContainerSpec"), "Labels"),
+           copies.c_str())
+           .is_null())
     checked = fail(ErrorCode::kInvalid,
                    copies +
                        " is a label of the service, and copies nothing as a label of its "
                        "containers. Put it under deploy.labels, or use --label");
-  const Json& of_containers = at(at(at(spec, "TaskTemplate"), "ContainerSpec"), "Labels");
+  const Json& of_containers =
+      kith::field(kith::field(kith::field(spec, "TaskTemplate"), "ContainerSpec"), "Labels");
   for (const char* label :
        {kFloatingLabel, kPortAddressesLabel, kClientIpLabel, kPreferLabel, kApartLabel})
-    if (checked && !all.contains(label) && !at(of_containers, label).is_null())
+    if (checked && !all.contains(label) && !kith::field(of_containers, label).is_null())
       checked = fail(ErrorCode::kInvalid,
                      std::string(label) +
                          " is a label of the service, and does nothing as a label "

@@ -80,7 +80,8 @@ Refused check_mounts(const Json& mounts) {
     const std::string source = text_of(member(mount, "Source"));
     if (type == "bind" && !source.starts_with('/') && !source.starts_with("{{"))
       return invalid("invalid bind mount source, must be an absolute path: " + source);
-    const std::string propagation = text_of(member(at(mount, "BindOptions"), "Propagation"));
+    const std::string propagation =
+        text_of(member(kith::field(mount, "BindOptions"), "Propagation"));
     if (!kPropagations.contains(propagation))
       return not_yet(
           "ContainerSpec.Mounts.BindOptions.Propagation",
@@ -93,11 +94,12 @@ Refused check_mounts(const Json& mounts) {
 
 Refused check_health(const Json& health) {
   for (const char* field : {"Interval", "Timeout", "StartPeriod", "StartInterval"})
-    if (const Json& span = at(health, field);
+    if (const Json& span = kith::field(health, field);
         span.is_number() && span != 0 && span.get<double>() < kMinHealthSpan)
       return invalid("ContainerSpec: " + std::string(field) +
                      " in HealthConfig cannot be less than 1ms");
-  if (const Json& retries = at(health, "Retries"); retries.is_number() && retries.get<double>() < 0)
+  if (const Json& retries = kith::field(health, "Retries");
+      retries.is_number() && retries.get<double>() < 0)
     return invalid("ContainerSpec: Retries in HealthConfig cannot be negative");
   return {};
 }
@@ -111,15 +113,15 @@ std::string path_of_data(const std::string& target, bool secret) {
 /// Of secrets and configs: what is to be where, and nothing else there.
 Refused check_references(const Json& container) {
   std::map<std::string, std::string> targets;
-  for (const Json& mount : at(container, "Mounts"))
+  for (const Json& mount : kith::field(container, "Mounts"))
     targets[std::filesystem::path(text_of(member(mount, "Target"))).lexically_normal().string()] =
         "a mount";
   for (const bool secret : {true, false}) {
     const std::string word = secret ? "secret" : "config";
-    for (const Json& one : at(container, secret ? "Secrets" : "Configs")) {
+    for (const Json& one : kith::field(container, secret ? "Secrets" : "Configs")) {
       const std::string id = text_of(member(one, secret ? "SecretID" : "ConfigID"));
       const std::string name = text_of(member(one, secret ? "SecretName" : "ConfigName"));
-      const std::string target = text_of(member(at(one, "File"), "Name"));
+      const std::string target = text_of(member(kith::field(one, "File"), "Name"));
       if (id.empty() || name.empty() || target.empty())
         return invalid("malformed " + word + " reference: it needs an id, a name and a file");
       const auto [taken, fresh] = targets.emplace(path_of_data(target, secret), name);
@@ -138,16 +140,16 @@ Refused check_container(const Json& container) {
   if (!valid_image_reference(image))
     return invalid("ContainerSpec: \"" + image + "\" is not a valid repository/tag");
   if (auto ok = check_references(container); !ok) return ok;
-  const Json& privileges = at(container, "Privileges");
-  if (!empty(at(privileges, "CredentialSpec")))
+  const Json& privileges = kith::field(container, "Privileges");
+  if (!empty(kith::field(privileges, "CredentialSpec")))
     return not_yet("ContainerSpec.Privileges.CredentialSpec",
                    "applies only to Windows, which kith does not support");
   if (auto ok = check_privileges(privileges); !ok) return ok;
-  const Json& oom = at(container, "OomScoreAdj");
+  const Json& oom = kith::field(container, "OomScoreAdj");
   if (!oom.is_null() && (!oom.is_number_integer() || oom < -kMaxOomScore || oom > kMaxOomScore))
     return not_yet("ContainerSpec.OomScoreAdj", oom.dump() + " is not a number from -1000 to 1000");
-  if (auto ok = check_health(at(container, "Healthcheck")); !ok) return ok;
-  return check_mounts(at(container, "Mounts"));
+  if (auto ok = check_health(kith::field(container, "Healthcheck")); !ok) return ok;
+  return check_mounts(kith::field(container, "Mounts"));
 }
 
 std::string as_cpus(double nanos) {
@@ -157,38 +159,40 @@ std::string as_cpus(double nanos) {
 }
 
 Refused check_swap(const Json& resources) {
-  const Json& swappiness = at(resources, "MemorySwappiness");
+  const Json& swappiness = kith::field(resources, "MemorySwappiness");
   if (!swappiness.is_null() && (!swappiness.is_number_integer() || swappiness.get<double>() < -1 ||
                                 swappiness.get<double>() > 100))
     return invalid("Resources.MemorySwappiness: " + dump(swappiness) +
                    " is not a number from 0 to 100, or -1 for the default");
-  const Json& swap = at(resources, "SwapBytes");
+  const Json& swap = kith::field(resources, "SwapBytes");
   if (swap.is_null()) return {};
   constexpr double kMaxSwap = 0x1p62;  // leaves room to add the memory limit
   if (!swap.is_number_integer() || swap.get<double>() < -1 || swap.get<double>() > kMaxSwap)
     return invalid("Resources.SwapBytes: " + dump(swap) +
                    " is not a number of bytes, or -1 for unlimited swap");
-  if (const Json& limit = at(at(resources, "Limits"), "MemoryBytes"); limit.is_null() || limit == 0)
+  if (const Json& limit = kith::field(kith::field(resources, "Limits"), "MemoryBytes");
+      limit.is_null() || limit == 0)
     return invalid("memory swap provided, but no memory-limit was set: add --limit-memory");
   return {};
 }
 
 Refused check_resources(const Json& resources) {
   if (auto ok = check_swap(resources); !ok) return ok;
-  if (!empty(at(at(resources, "Limits"), "GenericResources")))
+  if (!empty(kith::field(kith::field(resources, "Limits"), "GenericResources")))
     return not_yet("Resources.Limits.GenericResources",
                    "these can be reserved, not limited: Resources.Reservations takes them");
-  for (const Json& asked : at(at(resources, "Reservations"), "GenericResources"))
-    if (at(asked, "DiscreteResourceSpec").is_object() == at(asked, "NamedResourceSpec").is_object())
+  for (const Json& asked : kith::field(kith::field(resources, "Reservations"), "GenericResources"))
+    if (kith::field(asked, "DiscreteResourceSpec").is_object() ==
+        kith::field(asked, "NamedResourceSpec").is_object())
       return invalid("Resources.Reservations.GenericResources: " + dump(asked) +
                      " must have either a DiscreteResourceSpec or a NamedResourceSpec");
   for (const char* side : {"Limits", "Reservations"}) {
-    const Json& one = at(resources, side);
-    const Json& cpus = at(one, "NanoCPUs");
+    const Json& one = kith::field(resources, side);
+    const Json& cpus = kith::field(one, "NanoCPUs");
     if (cpus.is_number_integer() && cpus.get<int64_t>() != 0 && cpus.get<int64_t>() < kMinNanoCpus)
       return invalid("invalid cpu value " + as_cpus(cpus.get<double>()) +
                      ": Must be at least 0.001");
-    const Json& memory = at(one, "MemoryBytes");
+    const Json& memory = kith::field(one, "MemoryBytes");
     if (memory.is_number_integer() && memory.get<int64_t>() != 0 &&
         memory.get<int64_t>() < kMinMemory)
       return invalid("invalid memory value " + memory.dump() + ": Must be at least 4MiB");
@@ -203,7 +207,7 @@ Refused check_networks(const Json& networks) {
     const std::string target = network.is_object() ? text_of(member(network, "Target")) : "";
     if (target.empty()) return invalid("networks: a target must be provided");
     if (target == "ingress") return refuse(500, "network ingress not found");
-    const Json& options = at(network, "DriverOpts");
+    const Json& options = kith::field(network, "DriverOpts");
     if (!options.is_null() &&
         (!options.is_object() || !std::ranges::all_of(options, &Json::is_string)))
       return invalid("Networks.DriverOpts: " + dump(options) +
@@ -227,27 +231,27 @@ Refused check_task(const Json& task) {
                                                "' is not container, which is all that "
                                                "kith runs");
   for (const char* field : {"PluginSpec", "NetworkAttachmentSpec"})
-    if (!empty(at(task, field)))
+    if (!empty(kith::field(task, field)))
       return not_yet("TaskTemplate." + std::string(field), "kith runs containers only");
-  if (auto ok = check_container(at(task, "ContainerSpec")); !ok) return ok;
-  if (auto ok = check_resources(at(task, "Resources")); !ok) return ok;
-  const Json& delay = at(at(task, "RestartPolicy"), "Delay");
+  if (auto ok = check_container(kith::field(task, "ContainerSpec")); !ok) return ok;
+  if (auto ok = check_resources(kith::field(task, "Resources")); !ok) return ok;
+  const Json& delay = kith::field(kith::field(task, "RestartPolicy"), "Delay");
   if (delay.is_number() && delay.get<double>() < 0)
     return invalid("TaskSpec: restart-delay cannot be negative");
-  for (const Json& constraint : at(at(task, "Placement"), "Constraints")) {
+  for (const Json& constraint : kith::field(kith::field(task, "Placement"), "Constraints")) {
     const std::string text = constraint.is_string() ? constraint.get<std::string>() : "";
     if (text.find("==") == text.npos && text.find("!=") == text.npos)
       return invalid("constraint expected one operator from ==, !=: " + text);
   }
-  return check_networks(at(task, "Networks"));
+  return check_networks(kith::field(task, "Networks"));
 }
 
 Refused check_update_config(const Json& config) {
-  const Json& ratio = at(config, "MaxFailureRatio");
+  const Json& ratio = kith::field(config, "MaxFailureRatio");
   if (ratio.is_number() && (ratio.get<double>() < 0 || ratio.get<double>() > 1))
     return invalid("TaskSpec: update-maxfailureratio cannot be less than 0 or bigger than 1");
   for (const char* field : {"Delay", "Monitor"})
-    if (at(config, field).is_number() && at(config, field).get<double>() < 0)
+    if (kith::field(config, field).is_number() && kith::field(config, field).get<double>() < 0)
       return invalid("TaskSpec: update-" +
                      std::string(field == std::string("Delay") ? "delay" : "monitor") +
                      " cannot be negative");
@@ -255,7 +259,7 @@ Refused check_update_config(const Json& config) {
 }
 
 Refused check_ports(const Json& endpoint) {
-  const Json& ports = at(endpoint, "Ports");
+  const Json& ports = kith::field(endpoint, "Ports");
   if (ports.is_null()) return {};
   if (!ports.is_array() || ports.size() > kMaxPortEntries)
     return invalid("EndpointSpec: ports must be a list of at most " +
@@ -263,14 +267,14 @@ Refused check_ports(const Json& endpoint) {
   std::set<std::string> published;
   for (const Json& port : ports) {
     for (const char* field : {"TargetPort", "PublishedPort"})
-      if (const Json& value = at(port, field);
+      if (const Json& value = kith::field(port, field);
           !value.is_null() && (!value.is_number_unsigned() || value.get<uint64_t>() > 65535))
         return invalid("EndpointSpec: " + std::string(field) + " " + value.dump() +
                        " is not a port number");
-    const Json& target = at(port, "TargetPort");
+    const Json& target = kith::field(port, "TargetPort");
     if (target.is_null() || target == 0)
       return invalid("EndpointSpec: a target port must be given");
-    const Json& host = at(port, "PublishedPort");
+    const Json& host = kith::field(port, "PublishedPort");
     if (text_of(member(port, "PublishMode")) == "ingress" &&
         text_of(member(endpoint, "Mode")) == "dnsrr")
       return invalid(
@@ -297,12 +301,12 @@ void normalise(Json& spec) {
   normalise_mode(spec);
   if (Json& task = spec["TaskTemplate"]; task.is_object()) {
     // Where clients before 1.25 put them.
-    if (empty(at(task, "Networks")) && !empty(at(spec, "Networks")))
+    if (empty(kith::field(task, "Networks")) && !empty(kith::field(spec, "Networks")))
       task["Networks"] = spec["Networks"];
     spec.erase("Networks");
     set_default(task, "ForceUpdate", 0U);
     set_if_blank(task, "Runtime", "container");
-    if (at(at(task, "ContainerSpec"), "Mounts").is_array())
+    if (kith::field(kith::field(task, "ContainerSpec"), "Mounts").is_array())
       for (Json& mount : task["ContainerSpec"]["Mounts"]) set_if_blank(mount, "Type", "bind");
   }
   for (const char* key : {"UpdateConfig", "RollbackConfig"}) {
@@ -321,20 +325,20 @@ void normalise(Json& spec) {
 }
 
 Refused check(const Json& spec) {
-  if (auto ok = check_name(at(spec, "Name")); !ok) return ok;
-  const Json& labels = at(spec, "Labels");
+  if (auto ok = check_name(kith::field(spec, "Name")); !ok) return ok;
+  const Json& labels = kith::field(spec, "Labels");
   const bool strings = labels.is_object() && std::all_of(labels.begin(), labels.end(),
                                                          [](auto& l) { return l.is_string(); });
   if (!strings) return invalid("Labels: must be a map from string to string");
   if (auto ok = check_kith_labels(spec); !ok) return ok;
   if (auto ok = check_majority(spec); !ok) return ok;
   if (auto ok = check_mode(spec); !ok) return ok;
-  if (auto ok = check_task(at(spec, "TaskTemplate")); !ok) return ok;
+  if (auto ok = check_task(kith::field(spec, "TaskTemplate")); !ok) return ok;
   if (auto ok = check_spec_templates(spec); !ok) return ok;
-  if (auto ok = check_networks(at(spec, "Networks")); !ok) return ok;
+  if (auto ok = check_networks(kith::field(spec, "Networks")); !ok) return ok;
   for (const char* key : {"UpdateConfig", "RollbackConfig"})
-    if (auto ok = check_update_config(at(spec, key)); !ok) return ok;
-  return check_ports(at(spec, "EndpointSpec"));
+    if (auto ok = check_update_config(kith::field(spec, key)); !ok) return ok;
+  return check_ports(kith::field(spec, "EndpointSpec"));
 }
 
 Refused check_ranges(const std::vector<PortSpec>& ports) {

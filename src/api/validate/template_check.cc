@@ -8,10 +8,10 @@ namespace kith {
 
 Answer<void> check_spec_templates(const Json& spec) {
   TemplateTask task{.service_name = text_of(member(spec, "Name"))};
-  for (const auto& [key, value] : at(spec, "Labels").items())
+  for (const auto& [key, value] : field(spec, "Labels").items())
     task.service_labels.emplace(key, text_of(&value));
   const TemplateScope scope = template_scope(task);
-  Json container = at(at(spec, "TaskTemplate"), "ContainerSpec");
+  Json container = field(field(spec, "TaskTemplate"), "ContainerSpec");
   std::string fault;
   each_template(container, [&](const std::string& what, const std::string& text) {
     if (!fault.empty()) return;
@@ -23,12 +23,13 @@ Answer<void> check_spec_templates(const Json& spec) {
 }
 
 Answer<std::string> templating_of(const Json& posted) {
-  const Json& templating = at(posted, "Templating");
+  const Json& templating = field(posted, "Templating");
   if (templating.is_null()) return "";
   const std::string driver = text_of(member(templating, "Name"));
   if (driver != kGoTemplates)
     return invalid("unrecognized template type '" + driver + "': only golang is supported");
-  if (!at(templating, "Options").empty()) return invalid("template driver golang has no options");
+  if (!field(templating, "Options").empty())
+    return invalid("template driver golang has no options");
   TemplateScope scope;
   scope.look_up = [](std::string_view, const std::string&) -> Result<std::string> {
     return fail(ErrorCode::kNotFound, "no service uses it yet");

@@ -2,7 +2,7 @@
 
 #include <algorithm>
 
-#include "base/json_path.h"
+#include "base/json.h"
 #include "base/shell_word.h"
 #include "cli/projects/adopted_volumes.h"
 

@@ -2,7 +2,7 @@
 
 #include <algorithm>
 
-#include "base/json_path.h"
+#include "base/json.h"
 #include "cli/import/swarm_marks.h"
 #include "cli/report.h"
 #include "placement/constraint.h"

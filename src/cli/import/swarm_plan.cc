@@ -4,7 +4,7 @@
 
 #include <algorithm>
 
-#include "base/json_path.h"
+#include "base/json.h"
 #include "base/listed.h"
 #include "base/shell_word.h"
 #include "cli/import/swarm_marks.h"

@@ -7,7 +7,7 @@
 #include <iterator>
 #include <thread>
 
-#include "base/json_path.h"
+#include "base/json.h"
 #include "cli/import/import_command.h"
 #include "cli/import/kept_volumes.h"
 #include "cli/terminal.h"

@@ -3,7 +3,7 @@
 #include <algorithm>
 #include <array>
 
-#include "base/json_path.h"
+#include "base/json.h"
 #include "base/time_text.h"
 #include "cli/import/swarm_marks.h"
 #include "cli/import/swarm_nodes.h"

@@ -4,7 +4,7 @@
 
 #include "base/bytes.h"
 #include "base/ids.h"
-#include "base/json_path.h"
+#include "base/json.h"
 #include "io/http.h"
 #include "projects/project.h"
 

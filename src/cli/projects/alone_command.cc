@@ -3,7 +3,7 @@
 #include <chrono>
 #include <thread>
 
-#include "base/json_path.h"
+#include "base/json.h"
 #include "base/listed.h"
 #include "base/size_text.h"
 #include "cli/projects/deployed_project.h"

@@ -3,7 +3,7 @@
 #include <csignal>
 #include <thread>
 
-#include "base/json_path.h"
+#include "base/json.h"
 #include "cli/named_network.h"
 #include "cli/projects/deployed_project.h"
 #include "cli/projects/project.h"

@@ -3,7 +3,7 @@
 #include <thread>
 #include <utility>
 
-#include "base/json_path.h"
+#include "base/json.h"
 #include "base/listed.h"
 #include "cli/projects/host_commands.h"
 #include "cli/projects/operations.h"

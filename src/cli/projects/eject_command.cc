@@ -5,7 +5,7 @@
 #include <filesystem>
 #include <thread>
 
-#include "base/json_path.h"
+#include "base/json.h"
 #include "base/listed.h"
 #include "cli/named_network.h"
 #include "cli/projects/eject_images.h"

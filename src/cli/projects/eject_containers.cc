@@ -6,7 +6,7 @@
 #include <cerrno>
 #include <cstring>
 
-#include "base/json_path.h"
+#include "base/json.h"
 #include "cli/projects/adopted_volumes.h"
 #include "io/http.h"
 

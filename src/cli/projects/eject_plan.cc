@@ -2,7 +2,7 @@
 
 #include <algorithm>
 
-#include "base/json_path.h"
+#include "base/json.h"
 #include "cli/projects/adopted_volumes.h"
 #include "cli/projects/move_stack.h"
 #include "cli/projects/old_containers.h"

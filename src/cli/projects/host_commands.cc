@@ -7,7 +7,7 @@
 #include <filesystem>
 #include <thread>
 
-#include "base/json_path.h"
+#include "base/json.h"
 #include "base/listed.h"
 #include "base/size_text.h"
 #include "cli/host_view.h"
@@ -57,8 +57,6 @@ Result<Json> ask_protection(const AgentClient& agent, const UnitRequest& request
     answer = agent.ask("POST", "/kith/v1/hosts/protect", to_json(request), std::chrono::minutes(3));
     if (answer || answer.error().code != ErrorCode::kConflict) break;
   }
-  if (!answer && unknown_route(answer.error()))
-    return fail("this host's agent is too old to protect in place. Upgrade it with `kith install`");
   if (!answer) return fail(answer.error());
   return Json::parse(*answer, nullptr, false);
 }
@@ -324,7 +322,7 @@ int protect_in_place(const AgentClient& agent, const StackChoice& choice) {
   if (!plan) return fail_with(plan.error());
   if (!flags.return_after.empty() && !plan->contains("return_after_ms"))
     return fail_with(
-        "this host's agent is too old for --return-after. Upgrade it with `kith install`");
+        version_mismatch(text_at(ask_json(agent, "/kith/v1/status").value_or(Json()), "version")));
   print_host_plan(*plan);
   if (!field(*plan, {"refusals"}).empty()) return refuse_protection(*plan);
   if (choice.dry_run) return 0;
@@ -385,9 +383,9 @@ int protect_project(const AgentClient& agent, const StackChoice& choice) {
 
 Result<Json> chosen_host(const AgentClient& agent, const StackChoice& choice) {
   const auto hosts = ask_list(agent, "/kith/v1/hosts?verdict=0");
-  if (!hosts && !unknown_route(hosts.error())) return hosts;
+  if (!hosts) return hosts;
   std::vector<Json> fitting;
-  for (const Json& host : hosts.value_or(Json()))
+  for (const Json& host : *hosts)
     if (choice.name.empty() || has_project(host, choice.name) ||
         text_at(host, "name") == unit_name_of(choice.name))
       fitting.push_back(host);

@@ -7,7 +7,7 @@
 #include <set>
 #include <thread>
 
-#include "base/json_path.h"
+#include "base/json.h"
 #include "cli/projects/deployed_project.h"
 #include "cli/projects/project.h"
 #include "cli/report.h"

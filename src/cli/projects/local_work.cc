@@ -1,6 +1,6 @@
 #include "cli/projects/local_work.h"
 
-#include "base/json_path.h"
+#include "base/json.h"
 #include "cli/named_network.h"
 #include "cli/projects/adopted_volumes.h"
 #include "cli/projects/old_containers.h"

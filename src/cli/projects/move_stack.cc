@@ -1,6 +1,6 @@
 #include "cli/projects/move_stack.h"
 
-#include "base/json_path.h"
+#include "base/json.h"
 #include "cli/move_consent.h"
 #include "cli/projects/host_commands.h"
 #include "cli/projects/operations.h"

@@ -1,6 +1,6 @@
 #include "cli/projects/old_containers.h"
 
-#include "base/json_path.h"
+#include "base/json.h"
 #include "base/size_text.h"
 #include "cli/projects/eject_containers.h"
 #include "io/http.h"

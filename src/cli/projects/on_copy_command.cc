@@ -1,6 +1,6 @@
 #include "cli/projects/on_copy_command.h"
 
-#include "base/json_path.h"
+#include "base/json.h"
 #include "base/listed.h"
 #include "base/size_text.h"
 #include "cli/projects/host_commands.h"
@@ -43,9 +43,6 @@ int start_project_on_copy(const AgentClient& agent, const StackChoice& choice, b
   if (!project) return fail_with(project.error());
   const std::string route = "/kith/v1/hosts/on-copy?project=" + percent_encode(*project);
   const auto plan = ask_json(agent, route);
-  if (!plan && unknown_route(plan.error()))
-    return fail_with(
-        "--on-copy needs kith 0.5.0 on every host. `kith node ls` shows their versions");
   if (!plan) return fail_with(plan.error());
   print(on_copy_words(*plan));
   if (!confirm("Start it on that copy?", yes)) return 1;

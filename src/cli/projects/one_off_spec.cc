@@ -6,7 +6,7 @@
 #include <set>
 
 #include "base/hash.h"
-#include "base/json_path.h"
+#include "base/json.h"
 #include "cli/projects/deployed_project.h"
 #include "cli/projects/lifecycle_commands.h"
 #include "cli/projects/project.h"

@@ -7,7 +7,7 @@
 #include <thread>
 
 #include "base/bytes.h"
-#include "base/json_path.h"
+#include "base/json.h"
 #include "base/shell_word.h"
 #include "base/size_text.h"
 #include "cli/projects/copy_meter.h"

@@ -5,7 +5,7 @@
 #include <set>
 #include <thread>
 
-#include "base/json_path.h"
+#include "base/json.h"
 #include "base/listed.h"
 #include "base/shell_word.h"
 #include "cli/projects/file_difference.h"

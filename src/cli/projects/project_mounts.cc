@@ -3,7 +3,7 @@
 #include <algorithm>
 #include <array>
 
-#include "base/json_path.h"
+#include "base/json.h"
 #include "copier/parents.h"
 #include "copier/project/file_io.h"
 #include "copier/tree/files.h"

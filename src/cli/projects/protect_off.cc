@@ -1,6 +1,6 @@
 // kith protect --off
 
-#include "base/json_path.h"
+#include "base/json.h"
 #include "cli/projects/host_commands.h"
 #include "cli/projects/operations.h"
 #include "cli/projects/stack_protection.h"

@@ -9,7 +9,7 @@
 #include <filesystem>
 #include <thread>
 
-#include "base/json_path.h"
+#include "base/json.h"
 #include "base/time_text.h"
 #include "cli/projects/deployed_project.h"
 #include "cli/projects/one_off_spec.h"

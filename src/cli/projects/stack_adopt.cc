@@ -5,8 +5,9 @@
 #include <future>
 
 #include "base/bytes.h"
-#include "base/json_path.h"
+#include "base/json.h"
 #include "base/listed.h"
+#include "base/path_pattern.h"
 #include "base/size_text.h"
 #include "cli/named_network.h"
 #include "cli/projects/adopted_volumes.h"

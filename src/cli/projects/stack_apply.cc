@@ -6,7 +6,7 @@
 #include <set>
 #include <thread>
 
-#include "base/json_path.h"
+#include "base/json.h"
 #include "cli/projects/adopted_volumes.h"
 #include "cli/projects/local_work.h"
 #include "cli/projects/operations.h"

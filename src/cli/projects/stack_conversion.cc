@@ -5,8 +5,9 @@
 
 #include "base/bytes.h"
 #include "base/ids.h"
-#include "base/json_path.h"
+#include "base/json.h"
 #include "base/listed.h"
+#include "base/path_pattern.h"
 #include "cli/projects/old_containers.h"
 #include "io/http.h"
 #include "state/daily_labels.h"

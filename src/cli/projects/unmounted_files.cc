@@ -4,7 +4,7 @@
 #include <array>
 #include <set>
 
-#include "base/json_path.h"
+#include "base/json.h"
 #include "state/host_paths.h"
 
 namespace kith {

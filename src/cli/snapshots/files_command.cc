@@ -1,7 +1,7 @@
 #include "cli/snapshots/files_command.h"
 
 #include "base/escape.h"
-#include "base/json_path.h"
+#include "base/json.h"
 #include "base/size_text.h"
 #include "cli/report.h"
 #include "cli/snapshots/restore_choice.h"

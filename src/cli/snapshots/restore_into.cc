@@ -6,7 +6,7 @@
 #include <cstring>
 #include <filesystem>
 
-#include "base/json_path.h"
+#include "base/json.h"
 #include "cli/terminal.h"
 #include "copier/room.h"
 #include "io/http.h"

@@ -3,7 +3,7 @@
 #include <algorithm>
 #include <thread>
 
-#include "base/json_path.h"
+#include "base/json.h"
 #include "cli/projects/host_commands.h"
 #include "cli/projects/move_stack.h"
 #include "cli/projects/operations.h"
@@ -94,8 +94,6 @@ Result<Json> RestoreClient::step(const std::string& name, const std::string& hos
   for (Duration waited{};; std::this_thread::sleep_for(kRestorePoll)) {
     const auto body = agent.ask("POST", route, to_json(record),
                                 std::max(patience, AgentClient::kPatience), registry_auth);
-    if (!body && unknown_route(body.error()))
-      return fail("this needs a newer agent. Upgrade the hosts with `kith install`");
     if (!body) return fail(body.error());
     Json answer = Json::parse(*body, nullptr, false);
     if (!answer.is_object())

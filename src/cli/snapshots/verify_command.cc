@@ -3,7 +3,7 @@
 #include <algorithm>
 #include <cmath>
 
-#include "base/json_path.h"
+#include "base/json.h"
 #include "base/size_text.h"
 #include "cli/report.h"
 #include "cli/snapshots/restore_choice.h"

@@ -1,4 +1,5 @@
 #include "copier/restore/replacements.h"
+#include "base/json.h"
 #include "copier/access.h"
 
 #include <fcntl.h>
@@ -6,7 +7,6 @@
 
 #include <algorithm>
 #include <cassert>
-#include <nlohmann/json.hpp>
 
 #include "copier/installation.h"
 #include "copier/kept.h"
@@ -23,7 +23,6 @@
 #include "io/standby_marker.h"
 #include "state/host_paths.h"
 #include "state/in_place.h"
-#include "state/json_read.h"
 
 namespace kith::copier {
 namespace {
@@ -314,11 +313,11 @@ Status disown_definition(const Swap& swap, const std::string& id) {
   if (!is_definition(swap.item) || !name_exists(path)) return {};
   const auto text = read_file(path);
   if (!text) return fail(text.error());
-  auto definition = json_read::parse_object(*text);
+  auto definition = parse_object(*text);
   if (!definition)
     return fail(ErrorCode::kInvalid, "the snapshot's record of the containers is unreadable");
   (*definition)["author"] = "restore " + id;
-  return replace_file(path, json_read::write(*definition));
+  return replace_file(path, dump_sorted(*definition));
 }
 
 Status check_undisturbed(const CopyHost& host, const Swap& swap) {

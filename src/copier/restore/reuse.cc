@@ -5,10 +5,10 @@
 
 #include <array>
 #include <ctime>
-#include <nlohmann/json.hpp>
 #include <unordered_set>
 
 #include "base/hash.h"
+#include "base/json.h"
 #include "copier/restore/linked_trees.h"
 #include "copier/room.h"
 #include "copier/tree/file_moves.h"
@@ -35,7 +35,7 @@ struct ResticLine {
   std::string mtime;
 
   explicit ResticLine(const std::string& line) {
-    const auto json = json_read::parse_object(line);
+    const auto json = parse_object(line);
     json_read::Fault ignored;
     const json_read::Value value(json ? &*json : nullptr, "", ignored);
     if (!value["path"].read(path)) value["item"].read(path);

@@ -2,16 +2,13 @@
 
 #include <algorithm>
 #include <filesystem>
-#include <nlohmann/json.hpp>
 #include <set>
 
+#include "base/json.h"
 #include "engine/docker/container_spec.h"
-#include "engine/docker/json_fields.h"
 
 namespace kith {
 namespace {
-
-using namespace json_fields;
 
 constexpr std::string_view kNamePrefix = "kith-volume-";
 /// From Docker 23, `docker volume prune` removes only volumes with this label.
@@ -77,7 +74,7 @@ Json volume_labels(const VolumeOwner& owner, const std::string& target) {
 
 std::vector<AnonymousVolume> needed_volumes(const VolumeOwner& owner, const std::string& body,
                                             const Json& image) {
-  const Json config = Json::parse(body, nullptr, false);
+  const Json config = parse_sorted(body);
   const Json& host = at(config, "HostConfig");
   std::vector<AnonymousVolume> out;
   std::set<std::string> taken = {""};
@@ -99,7 +96,7 @@ std::vector<AnonymousVolume> needed_volumes(const VolumeOwner& owner, const std:
 std::string with_volumes(const VolumeOwner& owner, const std::string& body,
                          const std::vector<AnonymousVolume>& volumes) {
   if (volumes.empty()) return body;
-  Json config = Json::parse(body, nullptr, false);
+  Json config = parse_sorted(body);
   Json& mounts = config["HostConfig"]["Mounts"];
   for (const AnonymousVolume& volume : volumes) {
     const auto given = std::find_if(mounts.begin(), mounts.end(), [&](const Json& one) {

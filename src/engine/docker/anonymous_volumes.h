@@ -6,11 +6,11 @@
 // slot and the path, so the slot's next task on this host finds it without any stored state.
 // Existing volumes depend on these names and labels: they must never change.
 
-#include <nlohmann/json_fwd.hpp>
 #include <string>
 #include <string_view>
 #include <vector>
 
+#include "base/json_fwd.h"
 #include "engine/host.h"
 
 namespace kith {
@@ -31,12 +31,12 @@ struct VolumeOwner {
   }
 };
 
-[[nodiscard]] nlohmann::json volume_labels(const VolumeOwner& owner, const std::string& target);
+[[nodiscard]] Json volume_labels(const VolumeOwner& owner, const std::string& target);
 
 /// What a container created from `body` needs. `image` is the inspection of its image.
 [[nodiscard]] std::vector<AnonymousVolume> needed_volumes(const VolumeOwner& owner,
                                                           const std::string& body,
-                                                          const nlohmann::json& image);
+                                                          const Json& image);
 
 /// `body` with these volumes mounted by name. The engine creates those that do not exist.
 [[nodiscard]] std::string with_volumes(const VolumeOwner& owner, const std::string& body,
@@ -44,6 +44,6 @@ struct VolumeOwner {
 
 /// What a container has, from its inspection or, less exactly, its entry in the container list.
 [[nodiscard]] std::vector<AnonymousVolume> mounted_volumes(const VolumeOwner& owner,
-                                                           const nlohmann::json& container);
+                                                           const Json& container);
 
 }  // namespace kith

@@ -1,13 +1,12 @@
 #include "engine/docker/container_spec.h"
 
 #include <algorithm>
-#include <nlohmann/json.hpp>
 #include <set>
 #include <sstream>
 #include <utility>
 
 #include "base/bytes.h"
-#include "engine/docker/json_fields.h"
+#include "base/json.h"
 #include "engine/task_data.h"
 #include "state/copies.h"
 #include "state/daily_labels.h"
@@ -20,8 +19,6 @@
 
 namespace kith {
 namespace {
-
-using namespace json_fields;
 
 bool filled(const Json& value) {
   return !value.is_null() && !value.empty();
@@ -111,7 +108,7 @@ void add_resources(const Json& spec, Json& host) {
 }
 
 /// `parsed`: the same ports, if any of them is bound to an address.
-void add_ports(const Json& spec, const std::vector<PortSpec>& parsed, Json& body, Json& host) {
+void add_ports(const Json& spec, const std::vector<PortSpec>& parsed, Json& body) {
   size_t place = 0;
   for (const Json& port : at(at(spec, "EndpointSpec"), "Ports")) {
     std::vector<std::string> addresses = {""};
@@ -126,7 +123,7 @@ void add_ports(const Json& spec, const std::vector<PortSpec>& parsed, Json& body
     const int number = published.is_number() ? published.get<int>() : 0;
     body["ExposedPorts"][key] = Json::object();
     for (const std::string& address : addresses)
-      host["PortBindings"][key].push_back(
+      body["HostConfig"]["PortBindings"][key].push_back(
           {{"HostIp", address}, {"HostPort", number == 0 ? "" : std::to_string(number)}});
   }
 }
@@ -212,7 +209,7 @@ Status add_run_options(const StartTask& task, const Json& spec, Json& host) {
     host["DeviceCgroupRules"].push_back(rule);
   for (const std::string& option : options->security_opt)
     if (option == "systempaths=unconfined")  // a word of clients, which the engine does not know
-      host["MaskedPaths"] = host["ReadonlyPaths"] = Json::array();
+      host.update({{"MaskedPaths", Json::array()}, {"ReadonlyPaths", Json::array()}});
     else
       host["SecurityOpt"].push_back(option);
   if (options->shm_size > 0) host["ShmSize"] = options->shm_size;
@@ -247,7 +244,7 @@ void add_generic(const GenericResources& given, Json& body) {
     body["Labels"].erase(std::string(kGenericLabel));  // nobody else's to set
     return;
   }
-  body["Labels"][kGenericLabel] = Json(given).dump(-1, ' ', false, Json::error_handler_t::replace);
+  body["Labels"][kGenericLabel] = dump(Json(given));
   std::map<std::string, std::string> variables;
   for (const std::string& written : given) {
     const GenericResource one = parse_generic_resource(written);
@@ -306,8 +303,9 @@ Json host_config(const Json& spec, const Json& container) {
 
 void add_one_off(const Json& labels, Json& body) {
   // The end of its client's input is the end of its own.
-  body["StdinOnce"] = body["AttachStdin"] = at(body, "OpenStdin") == true;
-  const Json binds = Json::parse(text(at(labels, kOneOffBindsLabel)), nullptr, false);
+  const bool open = at(body, "OpenStdin") == true;
+  body.update({{"StdinOnce", open}, {"AttachStdin", open}});
+  const Json binds = parse_sorted(text(at(labels, kOneOffBindsLabel)));
   if (binds.is_array())
     for (const Json& bind : binds) body["HostConfig"]["Binds"].push_back(text(bind));
 }
@@ -331,12 +329,12 @@ ContainerSpec image_fields(const Json& spec) {
 }  // namespace
 
 ContainerSpec image_spec(const std::string& spec_json) {
-  return image_fields(Json::parse(spec_json, nullptr, false));
+  return image_fields(parse_sorted(spec_json));
 }
 
 Result<ContainerSpec> container_spec(const StartTask& task, const std::vector<PlacedFile>& files,
                                      const GenericResources& given, ApiVersion api) {
-  const Json spec = Json::parse(task.spec_json, nullptr, false);
+  const Json spec = parse_sorted(task.spec_json);
   if (!spec.is_object()) return fail(ErrorCode::kInvalid, "the service's spec is not JSON");
   Json container = at(at(spec, "TaskTemplate"), "ContainerSpec");
   ContainerSpec out = image_fields(spec);
@@ -374,7 +372,7 @@ Result<ContainerSpec> container_spec(const StartTask& task, const std::vector<Pl
   if (labels.contains(kPortAddressesLabel) || labels.contains(kPortFamiliesLabel))
     bound = parse_service_spec(task.spec_json);
   if (!bound) return fail(bound.error());
-  add_ports(spec, bound->ports, body, body["HostConfig"]);
+  add_ports(spec, bound->ports, body);
   add_networks(spec, task, api, body, out);
   add_resolver(task, body["HostConfig"]);
   out.one_off = labels.contains(kOneOffLabel);
@@ -385,14 +383,14 @@ Result<ContainerSpec> container_spec(const StartTask& task, const std::vector<Pl
       !out.one_off && body["Labels"].contains(kStackNameLabel) && filled(at(container, "Mounts"));
   out.excluded = coverage_of(labels).value_or(Coverage{}).excluded;
   out.copied = labels.contains(std::string(kCopiesLabel));
-  out.body = body.dump(-1, ' ', false, Json::error_handler_t::replace);
+  out.body = dump(body);
   return out;
 }
 
 void tolerate_copy_rounds(ContainerSpec& spec, const Json& image) {
   constexpr int kDefaultRetries = 3;  // for which 0 stands
   if (!spec.copied) return;
-  Json body = Json::parse(spec.body, nullptr, false);
+  Json body = parse_sorted(spec.body);
   const Json& own = at(at(body, "Healthcheck"), "Retries");
   const Json& retries = own > 0 ? own : at(at(at(image, "Config"), "Healthcheck"), "Retries");
   if (retries > 0 && retries < kDefaultRetries) body["Healthcheck"]["Retries"] = kDefaultRetries;
@@ -400,7 +398,7 @@ void tolerate_copy_rounds(ContainerSpec& spec, const Json& image) {
 }
 
 void use_image(ContainerSpec& spec, std::string reference) {
-  Json body = Json::parse(spec.body, nullptr, false);
+  Json body = parse_sorted(spec.body);
   spec.reference = std::move(reference);
   body["Image"] = spec.reference;
   body["Labels"][kImageNameLabel] = spec.image;

@@ -1,9 +1,9 @@
 #pragma once
 
-#include <nlohmann/json_fwd.hpp>
 #include <string>
 #include <vector>
 
+#include "base/json_fwd.h"
 #include "base/result.h"
 #include "engine/api_version.h"
 #include "engine/docker/task_files.h"
@@ -55,7 +55,7 @@ struct ContainerSpec {
 [[nodiscard]] ContainerSpec image_spec(const std::string& spec_json);
 /// A health probe fails if it begins during the freeze of a copy round. This raises the retries of
 /// the spec, or else of the inspected image, so that one round cannot make it unhealthy.
-void tolerate_copy_rounds(ContainerSpec& spec, const nlohmann::json& image);
+void tolerate_copy_rounds(ContainerSpec& spec, const Json& image);
 /// Creates the container from `reference` instead of the spec's image name.
 void use_image(ContainerSpec& spec, std::string reference);
 

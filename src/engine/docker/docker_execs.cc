@@ -1,11 +1,10 @@
 #include "engine/docker/docker_execs.h"
 
 #include <csignal>
-#include <nlohmann/json.hpp>
 #include <utility>
 
+#include "base/json.h"
 #include "engine/docker/docker_task.h"
-#include "engine/docker/json_fields.h"
 #include "engine/guard/guard.h"
 
 namespace kith {
@@ -82,18 +81,16 @@ void DockerExecs::answer(Exec& exec, ExecNews::What what) {
 void DockerExecs::create(const CreateExec& command) {
   Exec& exec = add(command.run);
   const auto created = [this, &exec](const Result<HttpResponse>& reply) {
-    if (reply)
-      exec.news.exec_id = json_fields::text(
-          json_fields::at(nlohmann::json::parse(reply->body, nullptr, false), "Id"));
+    if (reply) exec.news.exec_id = text(at(parse_sorted(reply->body), "Id"));
     if (!exec.news.exec_id.empty()) return answer(exec, ExecNews::What::kCreated);
     exec.news.output = reply ? engine_words(*reply) : one_line(reply.error().message);
     answer(exec, ExecNews::What::kNotStarted);
   };
   exec.call = request_("POST", "/containers/" + percent_encode(command.container_id) + "/exec",
-                       json_fields::dump({{"Cmd", command.arguments},
-                                          {"User", command.user},
-                                          {"AttachStdout", true},
-                                          {"AttachStderr", true}}),
+                       dump({{"Cmd", command.arguments},
+                             {"User", command.user},
+                             {"AttachStdout", true},
+                             {"AttachStderr", true}}),
                        created);
 }
 
@@ -114,11 +111,10 @@ void DockerExecs::inspect(Exec& exec) {
 }
 
 void DockerExecs::inspected(Exec& exec, const HttpResponse& reply) {
-  using json_fields::at;
-  const auto state = nlohmann::json::parse(reply.body, nullptr, false);
+  const auto state = parse_sorted(reply.body);
   if (reply.status != 200 || !state.is_object()) return answer(exec, ExecNews::What::kLost);
   const uint32_t pid = at(state, "Pid").is_number_unsigned() ? at(state, "Pid").get<uint32_t>() : 0;
-  const std::string container = json_fields::text(at(state, "ContainerID"));
+  const std::string container = text(at(state, "ContainerID"));
   // Once the client of its output has gone, Docker may report this status for one that runs on.
   const bool given_up = pid != 0 && at(state, "ExitCode") == kCannotInvoke;
   const bool runs = at(state, "Running") == true || (given_up && runs_in(pid, container));

@@ -2,35 +2,22 @@
 
 #include <algorithm>
 #include <charconv>
-#include <nlohmann/json.hpp>
 
+#include "base/json.h"
 #include "engine/docker/docker_execs.h"
 #include "engine/docker/docker_task.h"
-#include "engine/docker/json_fields.h"
 #include "io/http.h"
 
 namespace kith {
 namespace {
 
-using Json = nlohmann::json;
-
 constexpr Duration kWatchInterval = std::chrono::milliseconds(500);
 constexpr size_t kMaxAnswer = 64u << 20;
-
-std::string string_at(const Json& object, const char* key) {
-  const auto at = object.find(key);
-  return at != object.end() && at->is_string() ? at->get<std::string>() : "";
-}
 
 int32_t exit_code_of(const std::string& digits) {
   int32_t code = 0;
   std::from_chars(digits.data(), digits.data() + digits.size(), code);
   return code;
-}
-
-int64_t number_at(const Json& object, const char* key) {
-  const auto at = object.find(key);
-  return at != object.end() && at->is_number() ? at->get<int64_t>() : 0;
 }
 
 /// `[{"NamedResourceSpec":{"Kind":"gpu","Value":"UUID1"}}, {"DiscreteResourceSpec":...}]`
@@ -43,8 +30,8 @@ GenericResources generic_of(const Json& info) {
     for (const auto& [type, spec] : one.items()) {
       if (!spec.is_object()) continue;
       const bool named = type == "NamedResourceSpec";
-      out.push_back(string_at(spec, "Kind") + "=" +
-                    (named ? string_at(spec, "Value") : std::to_string(number_at(spec, "Value"))));
+      out.push_back(text_at(spec, "Kind") + "=" +
+                    (named ? text_at(spec, "Value") : std::to_string(count_at(spec, "Value"))));
     }
   }
   return out;
@@ -57,10 +44,10 @@ bool has_security_option(const Json& info, const char* option) {
 }
 
 ImageStore image_store_of(const Json& info) {
-  ImageStore out{string_at(info, "DockerRootDir")};
-  for (const Json& row : json_fields::at(info, "DriverStatus"))
+  ImageStore out{text_at(info, "DockerRootDir")};
+  for (const Json& row : at(info, "DriverStatus"))
     if (row == Json::array({"driver-type", "io.containerd.snapshotter.v1"})) out.containerd = true;
-  out.containerd_socket = string_at(json_fields::at(info, "Containerd"), "Address");
+  out.containerd_socket = text_at(at(info, "Containerd"), "Address");
   return out;
 }
 
@@ -70,7 +57,7 @@ FileAccess file_access_of(const Json& info) {
   if (!has_security_option(info, "name=userns") || has_security_option(info, "name=rootless"))
     return out;
   // With userns-remap, the engine's data directory ends in `/<uid>.<gid>` of the remapped root.
-  const std::string dir = string_at(info, "DockerRootDir");
+  const std::string dir = text_at(info, "DockerRootDir");
   const char* const end = dir.data() + dir.size();
   const char* const dot = std::from_chars(dir.data() + (dir.rfind('/') + 1), end, out.root_uid).ptr;
   if (dot != end) std::from_chars(dot + 1, end, out.root_gid);
@@ -164,14 +151,14 @@ void DockerHost::ask_info(ApiVersion newest) {
 }
 
 void DockerHost::take_info(const std::string& body) {
-  const Json info = Json::parse(body, nullptr, false);
+  const Json info = parse_sorted(body);
   if (!info.is_object()) return lost("/info: no JSON");
   EngineUp up;
   up.info.up = true;
-  up.info.version = string_at(info, "ServerVersion");
+  up.info.version = text_at(info, "ServerVersion");
   up.info.api_version = api_.text();
-  up.info.os = string_at(info, "OSType");
-  up.info.architecture = string_at(info, "Architecture");
+  up.info.os = text_at(info, "OSType");
+  up.info.architecture = text_at(info, "Architecture");
   if (const auto labels = info.find("Labels"); labels != info.end() && labels->is_array()) {
     for (const Json& label : *labels) {
       if (!label.is_string()) continue;
@@ -181,19 +168,19 @@ void DockerHost::take_info(const std::string& body) {
           equals == std::string::npos ? "" : text.substr(equals + 1);
     }
   }
-  up.nano_cpus = number_at(info, "NCPU") * 1'000'000'000;
-  up.memory_bytes = number_at(info, "MemTotal");
+  up.nano_cpus = count_at(info, "NCPU") * 1'000'000'000;
+  up.memory_bytes = count_at(info, "MemTotal");
   up.generic = generic_ = generic_of(info);
-  up.name = string_at(info, "Name");
-  up.root_dir = string_at(info, "DockerRootDir");
-  up.apart = string_at(info, "OperatingSystem") == "Docker Desktop" ||
+  up.name = text_at(info, "Name");
+  up.root_dir = text_at(info, "DockerRootDir");
+  up.apart = text_at(info, "OperatingSystem") == "Docker Desktop" ||
              has_security_option(info, "name=rootless");
-  up.swarm_manager = json_fields::at(json_fields::at(info, "Swarm"), "ControlAvailable") == true;
+  up.swarm_manager = at(at(info, "Swarm"), "ControlAvailable") == true;
   file_access_ = file_access_of(info);
   up.info.selinux = file_access_.selinux;
   images_.engines().prefix = api_.path_prefix();
   images_.set_store(image_store_of(info));
-  log_rotation_.learn(string_at(info, "LoggingDriver"));
+  log_rotation_.learn(text_at(info, "LoggingDriver"));
   ask_architecture(std::move(up));
 }
 
@@ -203,7 +190,7 @@ void DockerHost::ask_architecture(EngineUp up) {
   const auto answered = [this, up = std::move(up)](const Result<HttpResponse>& version) mutable {
     if (!version) return lost(version.error().message);
     if (version->status >= 500) return lost("/version: " + engine_words(*version));
-    const std::string docker = string_at(Json::parse(version->body, nullptr, false), "Arch");
+    const std::string docker = text_at(parse_sorted(version->body), "Arch");
     std::string& machine = up.info.architecture;
     if (docker == "arm" && machine == "aarch64") machine = "armv7l";
     if (docker == "386" && machine == "x86_64") machine = "i686";
@@ -300,17 +287,17 @@ void DockerHost::watch_processes() {
 // --- Events ------------------------------------------------------------------------------------
 
 void DockerHost::event_line(std::string_view line) {
-  const Json event = Json::parse(line, nullptr, false);
+  const Json event = parse_sorted(line);
   if (!event.is_object()) return;
   const auto actor = event.find("Actor");
   if (actor == event.end() || !actor->is_object()) return;
   const auto attributes = actor->find("Attributes");
   if (attributes == actor->end() || !attributes->is_object()) return;
-  const std::string id = string_at(*attributes, kTaskLabel.data());
-  const std::string container = string_at(*actor, "ID");
-  const std::string action = string_at(event, "Action");
+  const std::string id = text_at(*attributes, kTaskLabel.data());
+  const std::string container = text_at(*actor, "ID");
+  const std::string action = text_at(event, "Action");
   if (listing_ && action == "die")
-    listing_->ended[container] = exit_code_of(string_at(*attributes, "exitCode"));
+    listing_->ended[container] = exit_code_of(text_at(*attributes, "exitCode"));
   if (listing_ && action == "destroy") listing_->removed.insert(container);
   constexpr std::string_view kHealthStatus = "health_status: ";
   Health health = Health::kNone;
@@ -327,7 +314,7 @@ void DockerHost::event_line(std::string_view line) {
   } else if (action == "kill") {
     task.signalled = true;
   } else if (action == "die") {
-    const int32_t exit_code = exit_code_of(string_at(*attributes, "exitCode"));
+    const int32_t exit_code = exit_code_of(text_at(*attributes, "exitCode"));
     if (task.signalled && task.phase == Task::Phase::kRunning && leased(task))
       return await_restart(task, exit_code);
     on_end_of(task, exit_code);

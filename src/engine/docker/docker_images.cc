@@ -4,17 +4,15 @@
 #include <unistd.h>
 
 #include <algorithm>
-#include <nlohmann/json.hpp>
 #include <set>
 #include <utility>
 
-#include "engine/docker/json_fields.h"
+#include "base/json.h"
 #include "io/http.h"
 
 namespace kith {
 namespace {
 
-using namespace json_fields;
 using Outcome = ImageFetched::Outcome;
 
 /// Docker does not flush the layers that it unpacks. After a power cut it would still list the
@@ -29,7 +27,7 @@ bool flush_images(const ImageStore& store) {
 
 /// Not an array unless the engine answered with one.
 Json body_of(const Result<HttpResponse>& answer) {
-  return answer && answer->status == 200 ? Json::parse(answer->body, nullptr, false) : Json();
+  return answer && answer->status == 200 ? parse_sorted(answer->body) : Json();
 }
 
 std::vector<FetchedImage> fetched_images(const Json& list) {
@@ -228,7 +226,7 @@ void DockerImages::read_events(ByteView data) {
   using enum ImagesChanged::What;
   event_line_ += as_text(data);
   for (size_t end = 0; (end = event_line_.find('\n')) != std::string::npos;) {
-    const Json event = Json::parse(event_line_.substr(0, end), nullptr, false);
+    const Json event = parse_sorted(event_line_.substr(0, end));
     event_line_.erase(0, end + 1);
     const std::string action = text(at(event, "Action"));
     if (action == "tag") on_event_(ImagesChanged{kTagAdded});

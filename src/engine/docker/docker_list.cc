@@ -1,16 +1,13 @@
 #include <algorithm>
 #include <charconv>
 #include <ctime>
-#include <nlohmann/json.hpp>
 
+#include "base/json.h"
 #include "engine/docker/docker_task.h"
-#include "engine/docker/json_fields.h"
 #include "io/http.h"
 
 namespace kith {
 namespace {
-
-using namespace json_fields;
 
 template <class T>
 T number(const std::string& digits) {
@@ -178,7 +175,7 @@ Result<ContainerInfo> summary_info(const Json& one) {
 }  // namespace
 
 Result<ContainerInfo> container_info(const std::string& inspected) {
-  const Json json = Json::parse(inspected, nullptr, false);
+  const Json json = parse_sorted(inspected);
   const Json& config = at(json, "Config");
   const Json& state = at(json, "State");
   auto info = labelled_info(text(at(json, "Id")), at(config, "Labels"));
@@ -217,7 +214,7 @@ void DockerHost::list() {
 }
 
 void DockerHost::listed(const std::string& body) {
-  const Json all = Json::parse(body, nullptr, false);
+  const Json all = parse_sorted(body);
   if (!all.is_array()) return lost("container list: no JSON");
   for (const Json& one : all) {
     auto info = summary_info(one);

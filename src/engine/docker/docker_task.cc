@@ -2,19 +2,16 @@
 
 #include <algorithm>
 #include <fstream>
-#include <nlohmann/json.hpp>
 #include <sstream>
 
+#include "base/json.h"
 #include "base/text.h"
-#include "engine/docker/json_fields.h"
 #include "engine/guard/fence.h"
 #include "engine/task_data.h"
 #include "io/http.h"
 
 namespace kith {
 namespace {
-
-using Json = nlohmann::json;
 
 bool is_removed(const Result<HttpResponse>& answer) {
   return answer && (answer->status == 204 || answer->status == 404);
@@ -63,7 +60,7 @@ std::string one_line(std::string text) {
 }
 
 std::string engine_words(const HttpResponse& response) {
-  const Json body = Json::parse(response.body, nullptr, false);
+  const Json body = parse_sorted(response.body);
   if (body.is_object() && body.contains("message") && body["message"].is_string())
     return one_line(body["message"].get<std::string>());
   return "HTTP " + std::to_string(response.status);
@@ -189,11 +186,11 @@ void DockerHost::create(Task& task, bool retried) {
 
 void DockerHost::created(Task& task, bool retried, Result<HttpResponse> answer) {
   if (answer && answer->status == 201) {
-    const Json body = Json::parse(answer->body, nullptr, false);
+    const Json body = parse_sorted(answer->body);
     if (body.is_object() && body.contains("Id") && body["Id"].is_string())
       task.container = body["Id"].get<std::string>();
-    for (const Json& warning : json_fields::at(body, "Warnings"))
-      task.warning += (task.warning.empty() ? "" : " ") + json_fields::text(warning);
+    for (const Json& warning : at(body, "Warnings"))
+      task.warning += (task.warning.empty() ? "" : " ") + text(warning);
   }
   if (!answer) {
     looks_left_ = kLooksForLate;  // it may be made yet, when nobody waits for it any more

@@ -1,9 +1,9 @@
 // DockerHost: the steps of a start that give a task the anonymous volumes of its slot.
 
 #include <algorithm>
-#include <nlohmann/json.hpp>
 #include <tuple>
 
+#include "base/json.h"
 #include "engine/docker/docker_task.h"
 
 namespace kith {
@@ -17,7 +17,7 @@ void DockerHost::find_volumes(Task& task) {
     if (answer->status / 100 == 3)  // the engine redirects paths with `..` or `//`
       return failed(task, TaskState::kPreparing, "invalid reference format: " + task.spec.image);
     if (answer->status != 200) return failed(task, TaskState::kPreparing, engine_words(*answer));
-    const auto image = nlohmann::json::parse(answer->body, nullptr, false);
+    const auto image = parse_sorted(answer->body);
     if (!image.is_object())
       return failed(task, TaskState::kPreparing,
                     "the inspection of image " + task.spec.image + " is not JSON");

@@ -1,17 +1,14 @@
 #include "engine/docker/early_check.h"
 
 #include <algorithm>
-#include <nlohmann/json.hpp>
 #include <utility>
 
-#include "engine/docker/json_fields.h"
+#include "base/json.h"
 #include "io/http.h"
 
 namespace kith {
 
-std::optional<HealthCommand> early_command(const nlohmann::json& config) {
-  using json_fields::at;
-  using json_fields::text;
+std::optional<HealthCommand> early_command(const Json& config) {
   constexpr Duration kDockerDefault = std::chrono::seconds(30);  // of interval and timeout
   const auto& check = at(config, "Healthcheck");
   const auto time = [&](std::string_view key, Duration unset) -> Duration {
@@ -54,7 +51,7 @@ void EarlyCheck::resume() {
   if (read_now().mono - began_ > kGiveUpAfter) return;
   if (!command_) return ask("GET", container_path_ + "/json", "", &EarlyCheck::inspected);
   if (!exec_path_.empty()) return ask("GET", exec_path_ + "/json", "", &EarlyCheck::polled);
-  ask("POST", container_path_ + "/exec", json_fields::dump({{"Cmd", command_->arguments}}),
+  ask("POST", container_path_ + "/exec", dump({{"Cmd", command_->arguments}}),
       &EarlyCheck::created);
 }
 
@@ -64,26 +61,26 @@ void EarlyCheck::ask(std::string method, std::string path, std::string body, Ste
                      if (!answer)
                        return timer_.start(kSlowPause);  // the run may still be under way
                      if (answer->status / 100 != 2) return pause();
-                     (this->*next)(nlohmann::json::parse(answer->body, nullptr, false));
+                     (this->*next)(parse_sorted(answer->body));
                    });
 }
 
-void EarlyCheck::inspected(const nlohmann::json& container) {
-  command_ = early_command(json_fields::at(container, "Config"));
+void EarlyCheck::inspected(const Json& container) {
+  command_ = early_command(at(container, "Config"));
   if (command_) resume();
 }
 
-void EarlyCheck::created(const nlohmann::json& exec) {
-  exec_path_ = "/exec/" + percent_encode(json_fields::text(json_fields::at(exec, "Id")));
+void EarlyCheck::created(const Json& exec) {
+  exec_path_ = "/exec/" + percent_encode(text(at(exec, "Id")));
   run_began_ = read_now().mono;
   ask("POST", exec_path_ + "/start", R"({"Detach":true})", &EarlyCheck::polled);
 }
 
-void EarlyCheck::polled(const nlohmann::json& exec) {
+void EarlyCheck::polled(const Json& exec) {
   constexpr Duration kShortestPoll = std::chrono::milliseconds(20);
   const Duration took = read_now().mono - run_began_;
-  const auto& code = json_fields::at(exec, "ExitCode");
-  if (!code.is_number() || json_fields::at(exec, "Running") == true)
+  const auto& code = at(exec, "ExitCode");
+  if (!code.is_number() || at(exec, "Running") == true)
     return timer_.start(std::clamp(took / 4, kShortestPoll, kSlowPause));
   passed_ = code == 0 && command_ && took <= command_->timeout;
   if (!passed_) return pause();

@@ -1,11 +1,11 @@
 #pragma once
 
 #include <functional>
-#include <nlohmann/json_fwd.hpp>
 #include <optional>
 #include <string>
 #include <vector>
 
+#include "base/json_fwd.h"
 #include "engine/docker/volume_links.h"
 #include "io/timer.h"
 
@@ -18,7 +18,7 @@ struct HealthCommand {
 
 /// The health check in an inspected container's `Config`, which includes its image's. Nothing if
 /// there is none, or if it is to run only on Docker's schedule.
-[[nodiscard]] std::optional<HealthCommand> early_command(const nlohmann::json& config);
+[[nodiscard]] std::optional<HealthCommand> early_command(const Json& config);
 
 /// Runs a starting container's health check through `exec` until it passes once. Docker does not
 /// count these runs. An exec cannot be killed, so no run starts before the last one has ended.
@@ -41,13 +41,13 @@ class EarlyCheck {
   [[nodiscard]] bool passed() const { return passed_; }
 
  private:
-  using Step = void (EarlyCheck::*)(const nlohmann::json& answer);
+  using Step = void (EarlyCheck::*)(const Json& answer);
 
   void resume();
   void ask(std::string method, std::string path, std::string body, Step next);
-  void inspected(const nlohmann::json& container);
-  void created(const nlohmann::json& exec);
-  void polled(const nlohmann::json& exec);
+  void inspected(const Json& container);
+  void created(const Json& exec);
+  void polled(const Json& exec);
   void pause();
 
   EngineRequest request_;

@@ -7,15 +7,10 @@
 #include <filesystem>
 #include <utility>
 
-#include <nlohmann/json.hpp>
-
-#include "engine/docker/json_fields.h"
+#include "base/json.h"
 
 namespace kith {
 namespace {
-
-using json_fields::at;
-using json_fields::Json;
 
 constexpr uintmax_t kLargestCdiFile = uintmax_t{4} << 20U;
 
@@ -26,7 +21,7 @@ constexpr DockerRelease kNvidiaGpusByCdi{29, 2};
 constexpr DockerRelease kAmdGpusByCdi{29, 3};
 
 DockerRelease docker_release(const Json& info) {
-  const std::string text = json_fields::text(at(info, "ServerVersion"));
+  const std::string text = kith::text(at(info, "ServerVersion"));
   const char* const end = text.data() + text.size();
   DockerRelease out;
   if (const char* dot = std::from_chars(text.data(), end, out.first).ptr; dot != end)
@@ -74,8 +69,8 @@ std::map<std::string, std::string> devices_in_cdi_folders(const Json& folders,
   std::map<std::string, std::string> out;
   for (const Json& folder : folders) {
     std::error_code failed;
-    for (fs::directory_iterator file(root + json_fields::text(folder), failed), end;
-         !failed && file != end; file.increment(failed)) {
+    for (fs::directory_iterator file(root + text(folder), failed), end; !failed && file != end;
+         file.increment(failed)) {
       const fs::path type = file->path().extension();
       // Only a regular file has a size.
       if (std::error_code unknown;
@@ -116,14 +111,14 @@ void choose_gpu_vendor(const Json& info, const std::string& root, HostDevices& o
 }  // namespace
 
 HostDevices read_host_devices(std::string_view info, const std::string& root) {
-  const Json said = Json::parse(info, nullptr, false);
+  const Json said = parse_sorted(info);
   const Json& folders = at(said, "CDISpecDirs");
   HostDevices out{.has_cdi = !folders.empty(), .named = devices_in_cdi_folders(folders, root)};
   // Only Docker knows which files it accepts. It leaves out an empty list.
   if (docker_release(said) >= kListsDevices) {
     std::map<std::string, std::string> listed;
     for (const Json& one : at(said, "DiscoveredDevices")) {
-      const std::string name = json_fields::text(at(one, "ID"));
+      const std::string name = text(at(one, "ID"));
       listed[name] = out.named[name];
     }
     out.named = std::move(listed);

@@ -1,16 +1,14 @@
 #include "engine/docker/image_archive.h"
 
 #include <algorithm>
-#include <nlohmann/json.hpp>
 #include <utility>
 
+#include "base/json.h"
 #include "engine/docker/docker_task.h"
-#include "engine/docker/json_fields.h"
+#include "engine/docker/image_pull.h"
 #include "state/image_pin.h"
 
 namespace kith {
-
-using namespace json_fields;
 
 void ImageArchive::read(ByteView bytes) {
   const auto keep = [this](std::string_view more) {
@@ -26,7 +24,7 @@ void ImageArchive::read(ByteView bytes) {
 ImageArchive::State ImageArchive::state() const {
   if (status_ != 200) return State::kRefused;
   if (!tar_.reached()) return State::kUnfinished;
-  const Json images = Json::parse(text_.substr(0, text_.find('\0')), nullptr, false);
+  const Json images = parse_sorted(text_.substr(0, text_.find('\0')));
   const auto has = [&](const Json& file) { return members_.contains(text(file)); };
   const auto has_files = [&](const Json& image) {
     const Json& layers = at(image, "Layers");
@@ -66,7 +64,7 @@ LoadedImage loaded_image(const Result<HttpResponse>& answer) {
   LoadedImage out;
   for (std::string_view rest = answer->body; !rest.empty() && out.error.empty();) {
     const size_t end = std::min(rest.find('\n'), rest.size());
-    const Json line = Json::parse(rest.substr(0, end), nullptr, false);
+    const Json line = parse_sorted(rest.substr(0, end));
     const std::string said = one_line(text(at(line, "stream")));
     if (said.starts_with(kLoaded) && out.id.empty()) out.id = said.substr(kLoaded.size());
     out.error = said.starts_with("Error unpacking") ? said : one_line(progress_error(line));

@@ -1,36 +1,30 @@
 #include "engine/docker/image_fetch.h"
 
 #include <algorithm>
-#include <nlohmann/json.hpp>
 #include <utility>
 
+#include "base/json.h"
 #include "engine/docker/docker_task.h"
-#include "engine/docker/json_fields.h"
 #include "io/http.h"
 
 namespace kith {
 namespace {
 
-using Json = nlohmann::json;
-
 ImageFacts image_facts(const std::string& body) {
-  const Json json = Json::parse(body, nullptr, false);
+  const Json json = parse_sorted(body);
   ImageFacts out;
   if (!json.is_object()) return out;
-  const auto text = [&](const char* key) {
-    const auto at = json.find(key);
-    return at != json.end() && at->is_string() ? at->get<std::string>() : std::string();
-  };
-  out.id = text("Id");
-  const Json& digests = json_fields::at(json, "RepoDigests");
-  out.name = digests.empty() ? out.id : json_fields::text(digests.front());
+  out.id = text_at(json, "Id");
+  const Json& digests = at(json, "RepoDigests");
+  out.name = digests.empty() ? out.id : text(digests.front());
   if (const auto size = json.find("Size"); size != json.end() && size->is_number_unsigned())
     out.size = size->get<uint64_t>();
-  const std::string made = text("Created");
+  const std::string made = text_at(json, "Created");
   const auto layers = json.find("RootFS");
   if (!made.empty() && !made.starts_with("0001") && layers != json.end() && layers->is_object() &&
       layers->contains("Layers")) {
-    out.content = made + text("Os") + text("Architecture") + (*layers)["Layers"].dump();
+    out.content =
+        made + text_at(json, "Os") + text_at(json, "Architecture") + (*layers)["Layers"].dump();
     // Some builds have the same time always. From API 1.52, Docker leaves out empty fields.
     const Json config = json.value("Config", Json::object());
     for (const char* key : {"Env", "Cmd", "Entrypoint", "WorkingDir", "User"})

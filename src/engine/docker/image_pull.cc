@@ -1,17 +1,14 @@
 #include "engine/docker/image_pull.h"
 
 #include <algorithm>
-#include <nlohmann/json.hpp>
 #include <utility>
 
+#include "base/json.h"
 #include "engine/docker/docker_task.h"
-#include "engine/docker/json_fields.h"
 #include "io/http.h"
 
 namespace kith {
 namespace {
-
-using namespace json_fields;
 
 constexpr uint32_t kDownloaded = 50;  // percent of a layer's way; the rest is unpacking
 constexpr uint32_t kUnpacked = 100;
@@ -61,7 +58,7 @@ void ImagePull::read(ByteView data) {
 
 // An error comes as a line of progress too, after an answer of 200.
 void ImagePull::read_line(std::string_view line) {
-  const Json json = Json::parse(line, nullptr, false);
+  const Json json = parse_sorted(line);
   if (!json.is_object()) return;
   for (const std::string& words : {progress_error(json), text(at(json, "message"))})
     if (!words.empty()) error_ = one_line(words);
@@ -95,6 +92,11 @@ void ImagePull::end(const Status& status) {
     error_ = "pull of " + image_ + ": HTTP " + std::to_string(status_);
   const Done done = std::move(done_);
   done(error_.empty() ? Status{} : Status{fail(error_)});
+}
+
+std::string progress_error(const Json& line) {
+  if (std::string deprecated = text(at(line, "error")); !deprecated.empty()) return deprecated;
+  return text(at(at(line, "errorDetail"), "message"));
 }
 
 }  // namespace kith

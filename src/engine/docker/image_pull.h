@@ -6,6 +6,7 @@
 #include <string>
 #include <string_view>
 
+#include "base/json_fwd.h"
 #include "io/http_client.h"
 
 namespace kith {
@@ -41,5 +42,8 @@ class ImagePull {
   std::map<std::string, uint32_t> layers_;  ///< percent done
   HttpCall call_;
 };
+
+/// The error in one line of a pull's or load's progress; empty if the line reports none.
+[[nodiscard]] std::string progress_error(const Json& line);
 
 }  // namespace kith

@@ -1,15 +1,12 @@
 #include "engine/docker/image_supply.h"
 
-#include <nlohmann/json.hpp>
 #include <utility>
 
+#include "base/json.h"
 #include "engine/docker/docker_task.h"
-#include "engine/docker/json_fields.h"
 #include "io/http.h"
 
 namespace kith {
-
-using namespace json_fields;
 
 ImageSupply::ImageSupply(ImageEngines& engines, ImageRequest request, Progress progress, Done done)
     : engines_(engines),
@@ -26,7 +23,7 @@ ImageSupply::ImageSupply(ImageEngines& engines, ImageRequest request, Progress p
 
 void ImageSupply::ask_registry() {
   const auto answered = [this](const Result<HttpResponse>& answer) {
-    const Json known = Json::parse(answer ? answer->body : "", nullptr, false);
+    const Json known = parse_sorted(answer ? answer->body : "");
     pin_ = pin_to_digest(pin_.name, text(at(at(known, "Descriptor"), "digest")));
     if (pin_.pending()) return fall_back();
     search_here();
@@ -41,7 +38,7 @@ void ImageSupply::fall_back() {
   pin_ = deployed_;
   const Json filters = {{"reference", Json::array({fetched_tag_pattern(pin_.name)})}};
   const auto listed = [this](const Result<HttpResponse>& answer) {
-    const Json list = Json::parse(answer ? answer->body : "", nullptr, false);  // newest first
+    const Json list = parse_sorted(answer ? answer->body : "");  // newest first
     if (!list.is_array() || list.empty()) return use_deployed();
     call_ = engines_.ask("GET", "/images/" + percent_encode(text(at(list[0], "Id"))) + "/json",
                          [this](const Result<HttpResponse>& image) { consider_fetched(image); });

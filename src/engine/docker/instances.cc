@@ -1,12 +1,11 @@
 #include "engine/docker/instances.h"
 
 #include <algorithm>
-#include <nlohmann/json.hpp>
 #include <set>
 
 #include "base/bytes.h"
+#include "base/json.h"
 #include "engine/docker/container_spec.h"
-#include "engine/docker/json_fields.h"
 #include "engine/docker/path_survey.h"
 #include "state/host_paths.h"
 #include "state/image_pin.h"
@@ -14,8 +13,6 @@
 
 namespace kith {
 namespace {
-
-using namespace json_fields;
 
 Instance instance_of(const Json& container) {
   const auto label = [&](std::string_view key) { return text(at(at(container, "Labels"), key)); };
@@ -72,7 +69,7 @@ std::string compose_service_name(const std::string& project, const std::string& 
 }
 
 Result<std::vector<Instance>> listed_instances(const std::string& body) {
-  const Json all = Json::parse(body, nullptr, false);
+  const Json all = parse_sorted(body);
   if (!all.is_array()) return fail("Docker's list of containers is not a JSON list");
   std::vector<Instance> out;
   for (const Json& container : all) out.push_back(instance_of(container));

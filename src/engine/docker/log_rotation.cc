@@ -2,9 +2,7 @@
 
 #include <utility>
 
-#include <nlohmann/json.hpp>
-
-#include "engine/docker/json_fields.h"
+#include "base/json.h"
 
 namespace kith {
 namespace {
@@ -44,8 +42,7 @@ void LogRotation::create_probe() {
 }
 
 void LogRotation::probe_inspected(const Result<HttpResponse>& answer) {
-  using json_fields::at;
-  const auto probe = nlohmann::json::parse(answer ? answer->body : "", nullptr, false);
+  const auto probe = parse_sorted(answer ? answer->body : "");
   for (const auto& option : at(at(at(probe, "HostConfig"), "LogConfig"), "Config").items())
     default_options_.insert(option.key());
   state_ = answer && answer->status == 200 ? State::kKnown : State::kUnanswered;
@@ -54,22 +51,21 @@ void LogRotation::probe_inspected(const Result<HttpResponse>& answer) {
 }
 
 std::string LogRotation::applied_to(const std::string& body) {
-  using json_fields::at;
   if (state_ == State::kUnanswered) learn(default_driver_);
-  auto container = nlohmann::json::parse(body, nullptr, false);
-  const nlohmann::json log = at(at(container, "HostConfig"), "LogConfig");
-  const std::string driver = json_fields::text(at(log, "Type"));
+  auto container = parse_sorted(body);
+  const Json log = at(at(container, "HostConfig"), "LogConfig");
+  const std::string driver = text(at(log, "Type"));
   const auto is_set = [&](const char* option) {
     return at(log, "Config").contains(option) || default_options_.contains(option);
   };
   if ((driver.empty() ? default_driver_ : driver) != kJsonFileDriver || is_set("max-size"))
     return body;
-  auto options = at(log, "Config").is_object() ? at(log, "Config") : nlohmann::json::object();
+  auto options = at(log, "Config").is_object() ? at(log, "Config") : Json::object();
   options["max-size"] = kLogFileSize;
   if (!is_set("max-file")) options["max-file"] = kLogFiles;
   container["HostConfig"]["LogConfig"] = {{"Type", kJsonFileDriver},
                                           {"Config", std::move(options)}};
-  return json_fields::dump(container);
+  return dump(container);
 }
 
 }  // namespace kith

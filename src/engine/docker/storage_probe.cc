@@ -1,14 +1,13 @@
 #include "engine/docker/storage_probe.h"
 
 #include <algorithm>
-#include <nlohmann/json.hpp>
 #include <utility>
 
 #include "base/hash.h"
+#include "base/json.h"
 #include "engine/docker/anonymous_volumes.h"
 #include "engine/docker/docker_task.h"
 #include "engine/docker/host_devices.h"
-#include "engine/docker/json_fields.h"
 #include "engine/docker/path_survey.h"
 #include "io/http.h"
 #include "io/standby_marker.h"
@@ -18,7 +17,6 @@
 namespace kith {
 namespace {
 
-using namespace json_fields;
 using Kind = StorageItem::Kind;
 
 constexpr Duration kEngineTime = std::chrono::seconds(20);
@@ -49,7 +47,7 @@ bool stands_in(const Json& volume) {
 
 std::vector<StorageUser> users_in(const std::string& body) {
   std::vector<StorageUser> out;
-  const Json containers = Json::parse(body, nullptr, false);
+  const Json containers = parse_sorted(body);
   if (!containers.is_array()) return out;
   for (const Json& container : containers) {
     const Json& names = at(container, "Names");
@@ -78,7 +76,7 @@ std::vector<StorageUser> users_in(const std::string& body) {
 /// By its name, with or without kith's suffix, or by its ID. One of Swarm is of no use to a task.
 bool has_local_network(const std::string& list, const std::string& name) {
   constexpr size_t kShortId = 12;
-  return std::ranges::any_of(Json::parse(list, nullptr, false), [&](const Json& one) {
+  return std::ranges::any_of(parse_sorted(list), [&](const Json& one) {
     return text(at(one, "Scope")) != "swarm" &&
            (overlay_name(text(at(one, "Name"))) == name ||
             (name.size() >= kShortId && text(at(one, "Id")).starts_with(name)));
@@ -87,7 +85,7 @@ bool has_local_network(const std::string& list, const std::string& name) {
 
 HostFacts networks_in(const std::string& body) {
   HostFacts out;
-  for (const Json& one : Json::parse(body, nullptr, false)) {
+  for (const Json& one : parse_sorted(body)) {
     HostFacts::Network& network = out.networks[text(at(one, "Name"))];
     network = {text(at(one, "Driver")), at(one, "Labels").contains("io.kith.network")};
     for (const Json& config : at(at(one, "IPAM"), "Config"))
@@ -98,7 +96,7 @@ HostFacts networks_in(const std::string& body) {
 }
 
 void add_network_members(const std::string& containers, HostFacts& out) {
-  for (const Json& one : Json::parse(containers, nullptr, false))
+  for (const Json& one : parse_sorted(containers))
     for (auto& [name, network] : out.networks)
       if (at(at(one, "NetworkSettings"), "Networks").contains(name))
         for (const Json& path : at(one, "Names")) network.containers.insert(text(path).erase(0, 1));
@@ -160,7 +158,7 @@ void StorageProbe::follow_events() {
 }
 
 void StorageProbe::event_line(std::string_view line) {
-  const Json event = Json::parse(line, nullptr, false);
+  const Json event = parse_sorted(line);
   const bool anonymous =
       text(at(event, "Type")) == "volume" && named_by_engine(text(at(at(event, "Actor"), "ID")));
   if (!anonymous && !settle_.active()) settle_.start(kSettle);
@@ -258,7 +256,7 @@ void StorageProbe::next_step(Job& job) {
 }
 
 void StorageProbe::take_list(Job& job, const std::string& body) {
-  const Json list = Json::parse(body, nullptr, false);
+  const Json list = parse_sorted(body);
   if (!list.is_object()) {
     job.fault = Error{ErrorCode::kUnavailable, "Docker's list of volumes is not JSON"};
     return;
@@ -275,7 +273,7 @@ void StorageProbe::take_list(Job& job, const std::string& body) {
 }
 
 void StorageProbe::take_volume(Job& job, const StorageItem& item, const std::string& body) {
-  const Json volume = Json::parse(body, nullptr, false);
+  const Json volume = parse_sorted(body);
   StorageFacts& facts = job.answer.items[item];
   facts.presence = Presence::kMissing;
   if (stands_in(volume)) return;

@@ -1,16 +1,13 @@
 #include "engine/docker/volume_links.h"
 
 #include <algorithm>
-#include <nlohmann/json.hpp>
 #include <utility>
 
+#include "base/json.h"
 #include "engine/docker/docker_task.h"
-#include "engine/docker/json_fields.h"
 
 namespace kith {
 namespace {
-
-using namespace json_fields;
 
 std::string link_name(const std::string& key) {
   return key + ".link";
@@ -22,7 +19,7 @@ std::string link_path(const std::string& key) {
 
 /// Empty unless the answer describes a link.
 std::string linked_name(const HttpResponse& answer) {
-  return text(at(at(Json::parse(answer.body, nullptr, false), "Labels"), kVolumeLinkLabel));
+  return text(at(at(parse_sorted(answer.body), "Labels"), kVolumeLinkLabel));
 }
 
 }  // namespace

@@ -2,15 +2,12 @@
 
 #include <algorithm>
 #include <charconv>
-#include <nlohmann/json.hpp>
 #include <utility>
 
+#include "base/json.h"
 #include "engine/docker/container_spec.h"
-#include "engine/docker/json_fields.h"
 
 namespace kith {
-
-using namespace json_fields;
 
 VolumeRemover::VolumeRemover(Loop& loop, EngineRequest request, Ready ready, Duration poll)
     : request_(std::move(request)),
@@ -48,7 +45,7 @@ void VolumeRemover::start_next() {
 }
 
 void VolumeRemover::on_listed(const RemoveVolumes& removal, const std::string& body) {
-  const Json list = Json::parse(body, nullptr, false);
+  const Json list = parse_sorted(body);
   for (const Json& volume : at(list, "Volumes")) {
     const Json& labels = at(volume, "Labels");
     VolumeOwner owner;

@@ -1,9 +1,9 @@
 #include "overlay/lan/lan_networks.h"
 
 #include <algorithm>
-#include <nlohmann/json.hpp>
 #include <utility>
 
+#include "base/json.h"
 #include "io/http.h"
 #include "overlay/plan/engine_name.h"
 #include "overlay/vxlan/engine_networks.h"
@@ -17,20 +17,20 @@ constexpr const char* kLanLabel = "io.kith.lan-network";
 }  // namespace
 
 std::string lan_create_body(const NetworkDoc& network, bool suffixed) {
-  nlohmann::json body = {{"Name", engine_network_name(network.name, suffixed)},
-                         {"CheckDuplicate", true},
-                         {"Driver", network.lan->driver}};
+  Json body = {{"Name", engine_network_name(network.name, suffixed)},
+               {"CheckDuplicate", true},
+               {"Driver", network.lan->driver}};
   if (!network.lan->config_from.empty()) {
     body["ConfigFrom"]["Network"] = network.lan->config_from;
     return body.dump();  // Docker allows no labels here
   }
   // kNetworkLabel hides it from lists and prunes. Its empty value tells it from an overlay's.
   body["Labels"] = {{kNetworkLabel, ""}, {kLanLabel, std::to_string(network.created.ms)}};
-  nlohmann::json config = {{"Subnet", network.subnet.text()},
-                           {"Gateway", network.gateway.text()},
-                           {"AuxiliaryAddresses", network.lan->reserved}};
+  Json config = {{"Subnet", network.subnet.text()},
+                 {"Gateway", network.gateway.text()},
+                 {"AuxiliaryAddresses", network.lan->reserved}};
   if (network.lan->range) config["IPRange"] = network.lan->range->text();
-  body["IPAM"] = {{"Driver", "default"}, {"Config", nlohmann::json::array({config})}};
+  body["IPAM"] = {{"Driver", "default"}, {"Config", Json::array({config})}};
   body["Options"] = network.options;
   body["Internal"] = network.internal;
   return body.dump();
@@ -77,7 +77,7 @@ void LanNetworks::list() {
 }
 
 void LanNetworks::compare(const std::string& listed) {
-  const auto all = nlohmann::json::parse(listed, nullptr, false);
+  const auto all = parse_sorted(listed);
   std::map<std::string, NetworkDoc> missing;
   for (const LanNetwork& network : *wanted_)
     if (auto doc = network_from_json(network.document)) missing[network.name] = std::move(*doc);
@@ -87,13 +87,12 @@ void LanNetworks::compare(const std::string& listed) {
   for (const auto& [name, doc] : missing) sources[name] = doc.lan->config_from;
   for (const auto& one : all) {
     if (!one.is_object() || !one.contains("Name") || !one["Name"].is_string()) continue;
-    if (one.value("Scope", nlohmann::json()) == "swarm") continue;
+    if (one.value("Scope", Json()) == "swarm") continue;
     const std::string engine_name = one["Name"];
     const std::string name = overlay_name(engine_name);
-    const auto label = nlohmann::json::json_pointer("/Labels") / kLanLabel;
+    const auto label = Json::json_pointer("/Labels") / kLanLabel;
     const auto wanted = missing.find(name);
-    const auto source =
-        one.value(nlohmann::json::json_pointer("/ConfigFrom/Network"), nlohmann::json());
+    const auto source = one.value(Json::json_pointer("/ConfigFrom/Network"), Json());
     const auto made = made_from_.find(name);
     const bool ours = one.contains(label) || (made != made_from_.end() && source == made->second);
     const bool current =

@@ -2,28 +2,15 @@
 
 #include <algorithm>
 #include <charconv>
-#include <nlohmann/json.hpp>
 
+#include "base/json.h"
 #include "overlay/plan/engine_name.h"
 
 namespace kith {
 namespace {
 
-using Json = nlohmann::json;
-
 constexpr const char* kBridgeOption = "com.docker.network.bridge.name";
 constexpr std::string_view kTask = "io.kith.task";
-
-const Json& at(const Json& object, std::string_view key) {
-  static const Json kNothing;
-  if (!object.is_object()) return kNothing;
-  const auto found = object.find(std::string(key));
-  return found == object.end() ? kNothing : *found;
-}
-
-std::string text(const Json& value) {
-  return value.is_string() ? value.get<std::string>() : "";
-}
 
 /// Called in the order of the networks' names.
 void read_local_endpoint(const std::string& name, const Json& endpoint, HostContainer& out) {
@@ -87,7 +74,7 @@ std::string create_body(const HostNetwork& network, bool suffixed) {
 
 std::set<std::string> suffixed_names(const std::string& body) {
   std::set<std::string> out;
-  const Json all = Json::parse(body, nullptr, false);
+  const Json all = parse_sorted(body);
   for (const Json& one : all)
     if (const std::string name = text(at(one, "Name"));
         name.ends_with(kEngineNameSuffix) ||
@@ -97,13 +84,13 @@ std::set<std::string> suffixed_names(const std::string& body) {
 }
 
 bool has_swarm_networks(const std::string& body) {
-  const Json all = Json::parse(body, nullptr, false);
+  const Json all = parse_sorted(body);
   return std::any_of(all.begin(), all.end(),
                      [](const Json& one) { return text(at(one, "Scope")) == "swarm"; });
 }
 
 Result<std::vector<EngineNetwork>> engine_networks(const std::string& body) {
-  const Json all = Json::parse(body, nullptr, false);
+  const Json all = parse_sorted(body);
   if (!all.is_array()) return fail("network list: no JSON");
   std::vector<EngineNetwork> out;
   for (const Json& one : all) {
@@ -123,7 +110,7 @@ Result<std::vector<EngineNetwork>> engine_networks(const std::string& body) {
 
 Result<std::vector<HostContainer>> host_containers(const std::string& body,
                                                    const std::vector<EngineNetwork>& networks) {
-  const Json all = Json::parse(body, nullptr, false);
+  const Json all = parse_sorted(body);
   if (!all.is_array()) return fail("container list: no JSON");
   std::vector<HostContainer> out;
   for (const Json& one : all) {
@@ -145,7 +132,7 @@ Result<std::vector<HostContainer>> host_containers(const std::string& body,
 
 void add_names(const std::string& body, const std::vector<EngineNetwork>& networks,
                HostContainer& container) {
-  const Json told = Json::parse(body, nullptr, false);
+  const Json told = parse_sorted(body);
   container.sandbox = text(at(at(told, "NetworkSettings"), "SandboxKey"));
   if (!container.task_id.empty()) return;  // its names are in its service
   container.hostname = text(at(at(told, "Config"), "Hostname"));
@@ -159,13 +146,13 @@ void add_names(const std::string& body, const std::vector<EngineNetwork>& networ
 }
 
 std::string engine_words(int status, const std::string& body) {
-  std::string words = text(at(Json::parse(body, nullptr, false), "message"));
+  std::string words = text(at(parse_sorted(body), "message"));
   std::ranges::replace(words, '\n', ' ');
   return words.empty() ? "HTTP " + std::to_string(status) : words;
 }
 
 bool concerns_networks(std::string_view line) {
-  const Json event = Json::parse(line, nullptr, false);
+  const Json event = parse_sorted(line);
   const std::string type = text(at(event, "Type"));
   const std::string action = text(at(event, "Action"));
   if (type == "network") return true;

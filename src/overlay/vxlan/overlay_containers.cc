@@ -3,8 +3,7 @@
 #include <algorithm>
 #include <utility>
 
-#include <nlohmann/json.hpp>
-
+#include "base/json.h"
 #include "io/http.h"
 #include "overlay/plan/engine_name.h"
 #include "overlay/vxlan/overlay_driver.h"
@@ -106,11 +105,11 @@ void OverlayDriver::connect_moved(const HostNetwork& network) {
   ContainerMove move = at->second;
   for (const ContainerMove& newer : network.moves)
     if (newer.container == move.container) move = newer;
-  const nlohmann::json body = {{"Container", move.container},
-                               {"EndpointConfig",
-                                {{"IPAMConfig", {{"IPv4Address", move.address.text()}}},
-                                 {"MacAddress", move.mac.text()},
-                                 {"Aliases", move.aliases}}}};
+  const Json body = {{"Container", move.container},
+                     {"EndpointConfig",
+                      {{"IPAMConfig", {{"IPv4Address", move.address.text()}}},
+                       {"MacAddress", move.mac.text()},
+                       {"Aliases", move.aliases}}}};
   ask("POST",
       "/networks/" +
           percent_encode(engine_network_name(network.name, suffixed_.contains(network.name))) +
@@ -134,12 +133,12 @@ void OverlayDriver::connect_moved(const HostNetwork& network) {
 void OverlayDriver::list_containers() {
   // A network that this pass made is not in the list yet, nor is anybody on it.
   if (engine_networks_.empty()) return tell_containers({});
-  nlohmann::json networks = nlohmann::json::array();
+  Json networks = Json::array();
   for (const EngineNetwork& network : engine_networks_) {
     networks.push_back(network.engine_id);
     networks.push_back(network.name);  // a container that never ran has no id of it yet
   }
-  const std::string filters = nlohmann::json{{"network", networks}}.dump();
+  const std::string filters = Json{{"network", networks}}.dump();
   ask("GET", "/containers/json?all=1&filters=" + percent_encode(filters), "",
       [this](const HttpResponse& answer) {
         auto containers = answer.status == 200

@@ -4,7 +4,7 @@
 #include <cassert>
 
 #include "base/defects.h"
-#include "base/json_path.h"
+#include "base/json.h"
 #include "failover/copy_sets.h"
 #include "failover/part_fates.h"
 #include "failover/unit_moves.h"

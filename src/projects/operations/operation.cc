@@ -8,10 +8,10 @@
 
 namespace kith {
 
-inline void to_json(nlohmann::json& out, const Drill& drill) {
+inline void to_json(Json& out, const Drill& drill) {
   out = drill_text(drill);
 }
-inline void from_json(const nlohmann::json& in, Drill& drill) {
+inline void from_json(const Json& in, Drill& drill) {
   const auto parsed = parse_drill(in.get<std::string>());
   if (!parsed) throw std::invalid_argument("its drill is damaged");
   drill = *parsed;
@@ -79,7 +79,7 @@ std::string_view to_string(Operation::State state) {
 }
 
 std::string to_json(const Operation& operation) {
-  nlohmann::json out = operation;
+  Json out = operation;
   out["format"] = kOperationFormat;
   if (!operation.of_host) out.erase("of_host");
   if (operation.kind != Operation::Kind::kDrill) out.erase("drill");
@@ -89,13 +89,13 @@ std::string to_json(const Operation& operation) {
   if (operation.move.loss == MoveOrder::Loss::kUnstated) out["move"].erase("loss");
   if (operation.move.to.none()) out.erase("move");
   if (!operation.by_command()) out.erase("way_back");
-  return json_read::write(out);
+  return dump_sorted(out);
 }
 
 Result<Operation> operation_from_json(std::string_view json) {
   constexpr Duration kLongestPatience = std::chrono::hours(24 * 365);
-  const auto object = json_read::parse_object(json);
-  if (object && object->value("format", nlohmann::json()) != kOperationFormat)
+  const auto object = parse_object(json);
+  if (object && object->value("format", Json()) != kOperationFormat)
     return fail(ErrorCode::kInvalid, "an operation: its format is not 1");
   auto operation = from_json_text<Operation>(json, "an operation");
   if (!operation) return operation;

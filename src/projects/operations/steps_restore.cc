@@ -4,7 +4,7 @@
 #include <algorithm>
 #include <utility>
 
-#include "base/json_path.h"
+#include "base/json.h"
 #include "base/shell_word.h"
 #include "projects/hosts/unit_status.h"
 #include "projects/lifecycle.h"

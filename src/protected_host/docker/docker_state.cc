@@ -2,7 +2,7 @@
 
 #include <algorithm>
 
-#include "base/json_path.h"
+#include "base/json.h"
 #include "copier/tree/files.h"
 #include "io/http.h"
 #include "io/loop.h"

@@ -9,7 +9,7 @@
 #include <filesystem>
 #include <future>
 
-#include "base/json_path.h"
+#include "base/json.h"
 #include "copier/places.h"
 #include "copier/tree/files.h"
 #include "io/command.h"

@@ -7,7 +7,7 @@
 #include <numeric>
 #include <tuple>
 
-#include "base/json_path.h"
+#include "base/json.h"
 #include "base/time_text.h"
 #include "copier/tree/files.h"
 #include "io/http_client.h"

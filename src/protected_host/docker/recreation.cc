@@ -5,7 +5,7 @@
 #include <mutex>
 #include <shared_mutex>
 
-#include "base/json_path.h"
+#include "base/json.h"
 #include "io/http.h"
 #include "io/in_parallel.h"
 #include "io/standby_marker.h"

@@ -4,7 +4,7 @@
 
 #include <algorithm>
 
-#include "base/json_path.h"
+#include "base/json.h"
 #include "copier/places.h"
 #include "copier/tree/files.h"
 #include "io/http.h"

@@ -11,7 +11,7 @@
 #include <filesystem>
 #include <sstream>
 
-#include "base/json_path.h"
+#include "base/json.h"
 #include "copier/tree/files.h"
 #include "engine/docker/host_devices.h"
 

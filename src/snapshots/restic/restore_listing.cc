@@ -1,6 +1,6 @@
 #include "snapshots/restic/restore_listing.h"
 
-#include "base/json_path.h"
+#include "base/json.h"
 #include "base/listed.h"
 #include "snapshots/restic/snapshot_state.h"
 #include "state/host_paths.h"
