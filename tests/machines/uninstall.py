@@ -13,6 +13,11 @@ from testbed import Testbed
 # The user's own files, and those that Debian and Docker write.
 NOT_KITHS = re.compile(r"file (/var/data$|/var/data/(shop|site)|/root/\.docker|/var/lib/systemd|/var/lib/dhcp|/var/cache"
                        r"|(/var)?/tmp/systemd-private-)")
+# Folders that other programs' manuals and completions share.
+SHARED_FOLDER = re.compile(r"file /usr/local/share/"
+                           r"(man/man1|bash-completion(/completions)?|zsh(/site-functions)?|fish(/vendor_completions.d)?)$")
+# The kernel clears this when any WireGuard device comes up, and names an idle worker after its last job.
+KERNELS_OWN = re.compile(r"sysctl net.ipv4.conf.all.send_redirects |process \[kworker/")
 # iptables makes a built-in chain for the first rule in it, and keeps it when it is empty again.
 EMPTY_CHAIN = re.compile(r"nftables (table ip6? (raw|filter) {|chain (INPUT|PREROUTING|OUTPUT) {|type filter hook .* policy accept;)$")
 
@@ -20,7 +25,8 @@ EMPTY_CHAIN = re.compile(r"nftables (table ip6? (raw|filter) {|chain (INPUT|PRER
 def _changes(lab: Testbed, guest: Guest) -> list[str]:
     before, after = lab.pristine[guest.name], survey.take(guest)
     return [f"{guest.name} {'has' if line in after else 'lacks'} {line}" for line in sorted(before ^ after)
-            if "kith" in line or not (NOT_KITHS.match(line) or EMPTY_CHAIN.match(line))]
+            if not KERNELS_OWN.match(line)
+            and ("kith" in line or not any(rule.match(line) for rule in (NOT_KITHS, SHARED_FOLDER, EMPTY_CHAIN)))]
 
 
 def nothing_is_left(lab: Testbed) -> None:

@@ -123,8 +123,12 @@ class LeftoverSearch {
     if (elsewhere_ != nullptr && one.why.empty()) one.why = elsewhere_->why_needed(item, copy);
     if (elsewhere_ != nullptr && one.why.empty()) one.remove = discarding({item});
     if (path == places.standby(item, copy)) one.paths = {hiding_place(path)};
-    if (!one.paths.empty() && item.kind == StorageItem::Kind::kPath && is_standby_marker(marker))
-      one.paths.push_back(marker);
+    if (!one.paths.empty() && is_standby_marker(marker)) {
+      if (item.kind == StorageItem::Kind::kPath)
+        one.paths.push_back(marker);
+      else
+        one.volume = item.name;
+    }
     keeps_standby_ = keeps_standby_ || (!one.remove && !copy.at_own_path);
   }
 

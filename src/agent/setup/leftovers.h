@@ -17,6 +17,7 @@ struct Leftover {
   /// Null: it stays. Call them in their order, and only while no copier runs.
   std::function<Status()> remove = {};
   std::vector<std::string> paths = {};  ///< of a copy that nothing but kith uses
+  std::string volume = {};              ///< Docker's volume that only holds the link to that copy
 };
 
 /// It reads this host's Docker and the copier's ledger, and changes nothing. Without `elsewhere`,

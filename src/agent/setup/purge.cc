@@ -108,16 +108,18 @@ std::string leftovers_text(const Config& config, const Purge* purge) {
            ".kith-standby-* beside the protected ones.\n";
   bool may_go = false;
   std::string paths;
+  std::string volumes;
   for (const Leftover& one : *all) {
     out += leftover_line(one);
     may_go = may_go || one.why.empty();
     for (const std::string& path : one.paths) paths += " " + shell_word(path);
+    if (!one.volume.empty()) volumes += " " + shell_word(one.volume);
   }
   if (purge != nullptr && !paths.empty())
     out +=
         "The copies in this list may be the only ones, and can hold passwords. If you do not need "
         "them, run as root:\n  rm -rf" +
-        paths + "\n";
+        paths + (volumes.empty() ? "" : " && docker volume rm" + volumes) + "\n";
   if (purge != nullptr && !own.empty())
     out += std::string("If this host leaves for good") +
            (all->empty() ? "" : ", and you need no copy in this list") +

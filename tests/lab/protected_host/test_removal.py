@@ -175,6 +175,7 @@ def a_purge_removes_only_what_another_host_has(lab):
     assert running(nas) == {"vault-app-1", "notes-app-1", "todo-app-1", "photos-app-1"}
     home.run(nuc, re.search(r"^  (rm -rf .*)", said, re.M)[1])
     assert holders("vault") + holders("diary") + holders("notes") + holders("todo") == []
+    assert "_rows" not in nuc.docker("volume", "ls", "-q"), "a volume without its data keeps Compose from starting"
     rest = re.findall(r"^  (rm -rf .*)", said, re.M)[1]
     assert rest.split()[2:4] == ["/etc/kith", "/var/lib/kith"], said
     root = nuc.engine.get("/info")["DockerRootDir"]
