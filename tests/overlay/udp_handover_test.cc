@@ -22,7 +22,7 @@ TEST_CASE("udp handover: a port is released when its rule goes, or a program kee
   CHECK(released_udp_ports({}, occupied).empty());
 }
 
-TEST_CASE("udp handover: each new listener is reported once, at its second poll") {
+TEST_CASE("udp handover: each new listener is reported at growing intervals, and then no more") {
   UdpHandovers handovers;
   handovers.watch({PortProtocol::kUdp, 51800, 100}, kStart);
   const std::map<HostListener, uint32_t> others = {{{PortProtocol::kTcp, 51820}, 0},
@@ -31,9 +31,9 @@ TEST_CASE("udp handover: each new listener is reported once, at its second poll"
   with[kOnVpn] = with[{PortProtocol::kUdp, 51820, {}, Ipv6Bytes{}}] = 0;
   for (int owner = 0; owner < 2; ++owner) {
     for (int i = 0; i < 3; ++i) CHECK(handovers.poll(others, kStart).empty());
-    CHECK(handovers.poll(with, kStart).empty());
-    CHECK(handovers.poll(with, kStart) == Ports{kVpn});
-    for (int i = 0; i < 3; ++i) CHECK(handovers.poll(with, kStart).empty());
+    for (int i = 1; i < 70; ++i)
+      CHECK(handovers.poll(with, kStart) ==
+            (i == 2 || i == 4 || i == 8 || i == 16 ? Ports{kVpn} : Ports{}));
   }
 }
 

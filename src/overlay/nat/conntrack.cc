@@ -1,7 +1,9 @@
 #include "overlay/nat/conntrack.h"
 
 #include <arpa/inet.h>
+#include <fcntl.h>
 #include <netinet/in.h>
+#include <sched.h>
 
 #include <linux/netfilter/nf_conntrack_common.h>
 #include <linux/netfilter/nf_conntrack_tcp.h>
@@ -13,11 +15,14 @@
 #include <cerrno>
 #include <cstring>
 #include <fstream>
+#include <functional>
 #include <map>
 #include <string>
+#include <thread>
 #include <utility>
 #include <vector>
 
+#include "io/handover.h"
 #include "overlay/netlink/host_listeners.h"
 #include "overlay/netlink/netlink_bytes.h"
 #include "overlay/netlink/netlink_socket.h"
@@ -158,6 +163,41 @@ class StaleUdp {
   std::map<Ipv4, bool> addresses_;
 };
 
+/// `is_stale` is given each flow of the calling thread's network namespace. How many were deleted.
+Result<size_t> delete_flows(const std::function<bool(ByteView)>& is_stale) {
+  auto socket = NetlinkSocket::open(NETLINK_NETFILTER);
+  if (!socket) return fail(socket.error());
+  std::vector<NetlinkBytes> deletions;
+  const auto list = [&](const nlmsghdr&, ByteView message) {
+    if (message.size() < kFixedHeader) return;
+    const ByteView connection = message.subspan(kFixedHeader);
+    if (is_stale(connection)) deletions.push_back(deletion_of(connection));
+  };
+  if (auto listed = socket->scan(request(IPCTNL_MSG_CT_GET), list); !listed)
+    return fail(listed.error());
+  const size_t count = deletions.size();
+  if (auto sent = send_deletions(*socket, std::move(deletions)); !sent) return fail(sent.error());
+  return count;
+}
+
+/// Swarm balances its ingress ports in a namespace of its own. A flow that it remembers there from
+/// before still expects its answers from the old task.
+Result<size_t> delete_in_swarms_ingress(const std::set<PortKey>& ports) {
+  const BoundSocket space(::open("/run/docker/netns/ingress_sbox", O_RDONLY | O_CLOEXEC));
+  const auto is_stale = [&](ByteView connection) {
+    const ByteView original = find_attribute(connection, CTA_TUPLE_ORIG);
+    const ByteView protocol =
+        find_attribute(find_attribute(original, CTA_TUPLE_PROTO), CTA_PROTO_NUM);
+    return !protocol.empty() && protocol[0] == IPPROTO_UDP &&
+           std::ranges::count(ports, ends_of_tuple(original).peer_port, &PortKey::port) != 0;
+  };
+  Result<size_t> out = 0;
+  std::thread([&] {
+    if (::setns(space.fd(), CLONE_NEWNET) == 0) out = delete_flows(is_stale);
+  }).join();
+  return out;
+}
+
 /// TCP that is open, or that only the client has closed.
 bool client_waits(ByteView connection) {
   const ByteView tcp = find_attribute(find_attribute(connection, CTA_PROTOINFO), CTA_PROTOINFO_TCP);
@@ -182,22 +222,14 @@ void keep_half_closed_connections() {
 Result<size_t> forget_connections(const std::set<Ipv4>& gone, const NewlyLed& led,
                                   const Ruleset& rules) {
   if (gone.empty() && led.empty()) return 0;
-  auto socket = NetlinkSocket::open(NETLINK_NETFILTER);
-  if (!socket) return fail(socket.error());
-  std::vector<NetlinkBytes> deletions;
   StaleUdp stale(led, rules);
-  const auto list = [&](const nlmsghdr&, ByteView message) {
-    if (message.size() < kFixedHeader) return;
-    const ByteView connection = message.subspan(kFixedHeader);
-    if (is_forgotten(connection, gone, led.unrelayed, rules.doubted) ||
-        is_left_behind(connection, led) || stale.contains(connection))
-      deletions.push_back(deletion_of(connection));
-  };
-  if (auto listed = socket->scan(request(IPCTNL_MSG_CT_GET), list); !listed)
-    return fail(listed.error());
-  const size_t count = deletions.size();
-  if (auto sent = send_deletions(*socket, std::move(deletions)); !sent) return fail(sent.error());
-  return count;
+  const auto count = delete_flows([&](ByteView connection) {
+    return is_forgotten(connection, gone, led.unrelayed, rules.doubted) ||
+           is_left_behind(connection, led) || stale.contains(connection);
+  });
+  if (!count || led.bound.empty()) return count;
+  const auto more = delete_in_swarms_ingress(led.bound);
+  return more ? *count + *more : more;
 }
 
 Result<std::vector<TrackedTcp>> tracked_connections_to(const std::set<Ipv4>& backends) {

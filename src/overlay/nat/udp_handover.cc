@@ -1,6 +1,7 @@
 #include "overlay/nat/udp_handover.h"
 
 #include <algorithm>
+#include <bit>
 #include <utility>
 
 namespace kith {
@@ -23,7 +24,7 @@ void UdpHandovers::watch(const PortKey& port, Instant now) {
 
 std::set<PortKey> UdpHandovers::poll(const std::map<HostListener, uint32_t>& listeners,
                                      Instant now) {
-  constexpr unsigned kPollsToSettle = 2;
+  constexpr unsigned kLastPoll = 16;
   std::set<PortKey> out;
   for (auto& [key, watched] : ports_) {
     auto before = std::exchange(watched.polls, {});
@@ -33,8 +34,8 @@ std::set<PortKey> UdpHandovers::poll(const std::map<HostListener, uint32_t>& lis
          ++at) {
       const uint16_t port = at->first.port;
       watched.until = now + kPatience;
-      watched.polls[port] = std::min(before[port], kPollsToSettle) + 1;
-      if (watched.polls[port] == kPollsToSettle) out.insert({key.protocol, port, 1, key.address});
+      const unsigned polls = watched.polls[port] = std::min(before[port], kLastPoll) + 1;
+      if (polls > 1 && std::has_single_bit(polls)) out.insert({key.protocol, port, 1, key.address});
     }
   }
   std::erase_if(ports_, [&](const auto& one) { return one.second.until <= now; });

@@ -25,7 +25,7 @@ class UdpHandovers {
 
   /// Ignored beyond kMaxPorts.
   void watch(const PortKey& port, Instant now);
-  /// Call once a second. Gives the ports whose new listener is in this poll and the one before:
+  /// Call once a second. Gives the ports whose new listener is in its poll 2, 4, 8 or 16:
   /// Swarm binds a port before its load balancer is ready, and a flow begun meanwhile stays broken.
   [[nodiscard]] std::set<PortKey> poll(const std::map<HostListener, uint32_t>& listeners,
                                        Instant now);
