@@ -36,7 +36,8 @@ class MovePlanner {
           "it " +
           Reason{ReasonCode::kOtherShare, wish_.slot, hosts_.name(to_), {}, lacking.front().second}
               .text());
-    if (const StorageNeed* need = wish_.no_copy ? nullptr : host_data_left())
+    if (const StorageNeed* need = host_data_left();
+        need != nullptr && !wish_.no_copy && !has_data_to_carry())
       return refuse("a template names " + need->item.text() + " after " +
                     hosts_.name(*hosts_.find(need->host)) +
                     ", so a copy would not be mounted. Bring the data there under that host's name,"
@@ -129,6 +130,10 @@ class MovePlanner {
       add_flaws(outlook, out);
     else if (*planned || wish_.no_copy)
       add_newer_data(outlook, services, out);
+    if (const StorageNeed* need = wish_.no_copy ? nullptr : host_data_left())
+      out.text += (out.text.empty() ? "" : " ") + ("A template names " + need->item.text()) +
+                  " after its host, so that data stays there and is not mounted on " +
+                  hosts_.name(to_) + ".";
     add_missing_shares(out);
     add_second_writers(out);
     return out.text.empty() ? std::nullopt : std::optional(out);
@@ -294,11 +299,14 @@ class MovePlanner {
     return false;
   }
 
-  /// Data that only the present host's tasks mount. Null if there is none, or if the move has other
-  /// data to carry.
+  bool has_data_to_carry() const {
+    return std::ranges::any_of(group_, [](const StorageUnit& unit) {
+      return std::ranges::any_of(unit.service->needs->items, &StorageNeed::data);
+    });
+  }
+
+  /// Data that only the present host's tasks mount. Null if there is none.
   const StorageNeed* host_data_left() const {
-    for (const StorageUnit& unit : group_)
-      if (std::ranges::any_of(unit.service->needs->items, &StorageNeed::data)) return nullptr;
     const auto from = starts_on();
     for (const StorageUnit& unit : group_)
       for (const StorageNeed& need : unit.service->needs->of_hosts)

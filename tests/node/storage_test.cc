@@ -93,6 +93,9 @@ TEST_CASE("storage plan: one host's own data neither draws all replicas nor forb
     const auto move =
         plan_transfer(view, plan_storage(view), {.slot = {"db", 1, {}}, .to = node_id(1)});
     CHECK((move || move.error().message.find("a template names") == std::string::npos));
+    const auto left =
+        discarded_writes(view, plan_storage(view), {.slot = {"db", 1, {}}, .to = node_id(1)});
+    CHECK(move.has_value() == (left && left->text.find("volume own-n3") != std::string::npos));
   }
 }
 
