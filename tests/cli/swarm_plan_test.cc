@@ -559,8 +559,74 @@ TEST_CASE_FIXTURE(Scene, "swarm import: the way back gives a pending replica no 
   db_task()["Status"] = {{"State", "pending"}};
   tasks.erase(0);
   import();
+  volumes.erase(1);
   kith_tasks.emplace_back(kith_task("h2"))["state"] = "pending";
   CHECK(plan_way_back(*this).services[0].record.homes == std::vector<std::string>{""});
+}
+
+TEST_CASE_FIXTURE(Scene, "swarm import: the way back follows the data of a replica that waits") {
+  db_task()["Status"] = {{"State", "pending"}};
+  tasks.erase(0);
+  import();
+  kith_tasks.emplace_back(kith_task("h2"))["state"] = "pending";
+  CHECK(plan_way_back(*this).services[0].record.homes == std::vector{text_at(nodes[1], "ID")});
+}
+
+TEST_CASE_FIXTURE(Scene, "swarm import: the way back needs a node that Swarm gives the task") {
+  std::string words;
+  SUBCASE("a label that only kith has") {
+    constrain("node.labels.disk==ssd");
+    import();
+    kith_nodes[1]["Spec"]["Labels"]["disk"] = "ssd";
+    words = "node update --label-add disk=ssd 57yj";
+  }
+  SUBCASE("a drained node") {
+    import();
+    nodes[1]["Spec"]["Labels"][kMarkLabel] = "drain";
+    words = "node update --label-add kith.import=active 57yj";
+  }
+  CHECK(plan_way_back(*this).refusals.empty());
+  kith_tasks.push_back(kith_task("h2"));
+  CHECK(says(plan_way_back(*this).refusals, words));
+}
+
+TEST_CASE_FIXTURE(Scene, "swarm import: the way back follows the data once its old node is gone") {
+  import();
+  nodes.erase(1);
+  kith_tasks.push_back(kith_task("h1"));
+  const Plan plan = plan_way_back(*this);
+  CHECK(plan.refusals.empty());
+  CHECK(plan.services[0].record.homes == std::vector{text_at(nodes[0], "ID")});
+}
+
+TEST_CASE_FIXTURE(Scene, "swarm import: the way back knows a newer image under the same tag") {
+  import();
+  Json& running =
+      containers["k2"].emplace_back(container("1", "db", "running", {{"io.kith.service", "db"}}));
+  running["ImageID"] = "sha256:new";
+  std::string& known = image_ids["k2"][text_at(db()["TaskTemplate"]["ContainerSpec"], "Image")];
+  known = "sha256:old";
+  CHECK(says(plan_way_back(*this).refusals, "--image sha256:new db`"));
+  known = "sha256:new";
+  CHECK(plan_way_back(*this).refusals.empty());
+}
+
+TEST_CASE_FIXTURE(Scene, "swarm import: the way back waits for a job") {
+  import();
+  db()["Mode"] = {{"ReplicatedJob", Json::object()}};
+  db()["Labels"].erase(kMarkLabel);
+  kith_tasks.push_back(kith_task("h2"));
+  CHECK(says(plan_way_back(*this).refusals, "the job is running on h2"));
+}
+
+TEST_CASE_FIXTURE(Scene, "swarm import: only nodes that Swarm could prefer are paused for a slot") {
+  Service db = service("db");
+  const std::string first = text_at(nodes[1], "ID");
+  db.record.homes = {first, "second", first};
+  CHECK(rivals_of("second", *this, db, 2).empty());
+  add_task(2, "running", "running");
+  tasks[0]["NodeID"] = "second";
+  CHECK(rivals_of(first, *this, db, 3) == std::set<std::string>{"second"});
 }
 
 }  // namespace kith::swarm::plan_test

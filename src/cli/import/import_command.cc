@@ -34,6 +34,7 @@ using Clock = std::chrono::steady_clock;
 constexpr auto kImportPoll = std::chrono::milliseconds(100);
 constexpr const char* kTestNetwork = "kith-import-test";
 constexpr auto kQuietWait = std::chrono::seconds(10);  ///< before a wait says what it is for
+constexpr auto kPlacementWait = std::chrono::seconds(30);
 
 void announce(const std::string& line) {
   print(line + "\n");
@@ -147,6 +148,24 @@ class Importer {
     return {};
   }
 
+  Status read_images() {
+    facts_.image_ids.clear();
+    for (const Json& service : facts_.swarm.services) {
+      const Json& container = field(service, {"Spec", "TaskTemplate", "ContainerSpec"});
+      if (field(container, {"Mounts"}).empty()) continue;
+      const std::string image = text_at(container, "Image");
+      for (const auto& [host, containers] : facts_.containers) {
+        if (facts_.image_ids[host].contains(image)) continue;
+        const auto answer =
+            kith_.ask("GET", "/images/" + image + "/json?kith-node=" + host, {}, kQuietWait);
+        if (!answer && answer.error().code != ErrorCode::kNotFound) return fail(answer.error());
+        facts_.image_ids[host][image] =
+            text_at(Json::parse(answer.value_or(""), nullptr, false), "Id");
+      }
+    }
+    return {};
+  }
+
   /// Swarm does not list `host` and `bridge`, which services name by an ID too.
   Status read_unlisted_networks() {
     for (const Json& service : facts_.swarm.services)
@@ -166,18 +185,18 @@ class Importer {
     Json info;
     Json volumes;
     const std::string local = "/networks?filters=" + percent_encode(R"({"scope":["local"]})");
-    const Status read =
-        in_order({[&] { return fetch(docker_, "/info", info); },
-                  [&] { return check_manager(facts_.info = field(info, {"Swarm"})); },
-                  [&] { return fetch(docker_, "/nodes", facts_.nodes); },
-                  [&] { return fetch_objects(docker_, facts_.swarm); },
-                  [&] { return read_unlisted_networks(); },
-                  [&] { return fetch_objects(kith_, facts_.kith); },
-                  [&] { return fetch(kith_, "/kith/v1/volumes?sizes=0", volumes); },
-                  [&] { return fetch(kith_, "/kith/v1/tasks", facts_.kith_tasks); },
-                  [&] { return fetch(kith_, "/nodes", facts_.kith_nodes); },
-                  [&] { return fetch(kith_, local, facts_.local_networks); },
-                  [&] { return read_running(); }, [&] { return read_storage(); }});
+    const Status read = in_order(
+        {[&] { return fetch(docker_, "/info", info); },
+         [&] { return check_manager(facts_.info = field(info, {"Swarm"})); },
+         [&] { return fetch(docker_, "/nodes", facts_.nodes); },
+         [&] { return fetch_objects(docker_, facts_.swarm); },
+         [&] { return read_unlisted_networks(); },
+         [&] { return fetch_objects(kith_, facts_.kith); },
+         [&] { return fetch(kith_, "/kith/v1/volumes?sizes=0", volumes); },
+         [&] { return fetch(kith_, "/kith/v1/tasks", facts_.kith_tasks); },
+         [&] { return fetch(kith_, "/nodes", facts_.kith_nodes); },
+         [&] { return fetch(kith_, local, facts_.local_networks); }, [&] { return read_running(); },
+         [&] { return read_storage(); }, [&] { return choice_.undo ? read_images() : Status{}; }});
     if (!read) return read;
     facts_.volumes = field(volumes, {"volumes"});
     facts_.docker_socket = docker_.socket();
@@ -300,15 +319,17 @@ class Importer {
   // --- Steps of both directions ------------------------------------------------------------------
 
   /// `pending` names what it waits for, or nothing.
-  Status await(const std::function<Result<std::string>()>& pending) const {
+  Status await(const std::function<Result<std::string>()>& pending,
+               std::chrono::seconds limit = std::chrono::seconds::max()) const {
+    limit = std::min(limit, std::chrono::seconds(choice_.timeout_s));
     const auto begun = Clock::now();
     for (auto said = begun;; std::this_thread::sleep_for(kImportPoll)) {
       const auto what = pending();
       if (!what) return fail(what.error());
       if (what->empty()) return {};
       const auto now = Clock::now();
-      if (now - begun > std::chrono::seconds(choice_.timeout_s))
-        return fail("gave up after " + std::to_string(choice_.timeout_s) + " s of waiting for " +
+      if (now - begun > limit)
+        return fail("gave up after " + std::to_string(limit.count()) + " s of waiting for " +
                     *what + ".");
       if (now - said < kQuietWait) continue;
       said = now;
@@ -593,55 +614,81 @@ class Importer {
     }
   }
 
-  /// Swarm has no constraint for one slot. So each is added while only its own node takes tasks.
+  /// `paused`: the IDs of nodes that take no task for now.
+  Status open_nodes(const std::set<std::string>& paused = {}) const {
+    return each_node([&](const Node& node) {
+      const std::string open = node.resumes ? "active" : node.availability;
+      return mark_node(node, paused.contains(node.id) && open == "active" ? "pause" : open, false);
+    });
+  }
+
+  /// Swarm has no constraint for one slot. So each is added while Swarm would choose its node.
   Status place_slots(const Service& service) {
     const std::vector<std::string>& homes = service.record.homes;
-    if (service.stage == Service::Stage::kUntouched || !service.pinned ||
-        std::set(homes.begin(), homes.end()).size() < 2)
-      return {};
-    // A pending slot competes with the later ones. That is harmless unless each has its own data.
-    const bool any_slot = std::ranges::count(homes, "") != 0 &&
-                          std::ranges::none_of(service.parsed.mounts, [](const MountSpec& mount) {
-                            return mount.source.find(".Task.") != std::string::npos;
-                          });
     for (uint32_t slot = 1; slot <= homes.size(); ++slot) {
-      const Node* home = plan_.node(homes[slot - 1]);
+      const std::string& home = homes[slot - 1];
       const auto pending = [&]() -> Result<std::string> {
         if (const Status read = read_running(); !read) return fail(read.error());
         // Swarm has deleted the old tasks, and a new one may have ended already.
         std::set<uint32_t> placed;
         for (const Json* task : swarm_tasks(facts_, service.id))
-          if (const std::string node = text_at(*task, "NodeID");
-              any_slot ? node == home->id : !node.empty())
-            placed.insert(count_at(*task, {"Slot"}));
-        const auto wanted = std::count(homes.begin(), homes.begin() + slot, home->id);
-        const bool done =
-            any_slot ? std::cmp_greater_equal(placed.size(), wanted) : placed.contains(slot);
-        return done ? "" : "Swarm to place " + service.name + "." + std::to_string(slot);
+          if (text_at(*task, "NodeID") == home) placed.insert(count_at(*task, {"Slot"}));
+        if (std::cmp_less(placed.size(), std::count(homes.begin(), homes.begin() + slot, home)))
+          return "Swarm to place " + service.name + "." + std::to_string(slot);
+        return std::string();
       };
-      if (home == nullptr || pending() == "") continue;
+      if (!takes_tasks(plan_.node(home), service) || pending() == "") continue;
       const size_t there = count_tasks(service, [](const Json&) { return true; });
-      const uint32_t replicas = std::max(slot, static_cast<uint32_t>(there));
-      if (Status done = in_order(
-              {[&] {
-                 return each_node([&](const Node& one) { return mark_node(one, "pause", false); });
-               },
-               [&] { return mark_node(*home, "active", false); },
-               [&] { return set_spec(service, returning_spec(plan_, service, replicas)); },
-               [&] { return await(pending); }});
-          !done)
-        return done;
+      const auto replicas = static_cast<uint32_t>(std::clamp<size_t>(there, slot, homes.size()));
+      const auto rivals = rivals_of(home, facts_, service, replicas);
+      const Status done =
+          in_order({[&] { return rivals.empty() ? Status{} : open_nodes(rivals); },
+                    [&] { return set_spec(service, returning_spec(plan_, service, replicas)); },
+                    [&] { return await(pending, kPlacementWait); }});
+      if (const Status opened = rivals.empty() ? Status{} : open_nodes(); !done || !opened)
+        return done ? opened : done;
     }
     return {};
   }
 
-  Result<std::string> pending_starts() {
+  /// In three turns, so that a replica with data finds what it depends on, and one that was pending
+  /// takes no other's port or memory. A service that Swarm cannot place holds up no other.
+  Status start_in_swarm() {
+    const auto turn_of = [](const Service& service) {
+      return has_several_homes(service) ? 1 : service.record.idle != 0 ? 2 : 0;
+    };
+    Status outcome;
+    std::vector<const Service*> started;
+    for (const int turn : {0, 1, 2}) {
+      const size_t before = started.size();
+      for (const Service& service : plan_.services) {
+        if (service.stage == Service::Stage::kUntouched || turn_of(service) != turn) continue;
+        const Status done = in_order(
+            {[&] { return turn == 1 ? place_slots(service) : Status{}; },
+             [&] {
+               return set_spec(service, returning_spec(plan_, service, service.record.replicas));
+             }});
+        if (done) started.push_back(&service);
+        if (outcome) outcome = done;
+      }
+      if (started.size() != before)
+        (void)await([&] { return pending_starts(started); }, kQuietWait);
+    }
+    // Its last hosts are only a wish for a service without data.
+    for (const Service* service : started)
+      if (!service->pinned && pending_starts({service}) != "")
+        if (Status lifted = set_spec(*service, service->original); !lifted) return lifted;
+    return outcome ? await([&] { return pending_starts(started); }) : outcome;
+  }
+
+  Result<std::string> pending_starts(const std::vector<const Service*>& started_ones) {
     Json services;
     if (const Status read = fetch(docker_, "/services?status=1", services); !read)
       return fail(read.error());
     if (const Status read = read_running(); !read) return fail(read.error());
-    for (const Service& service : plan_.services) {
-      if (service.stage == Service::Stage::kUntouched || !service.record.ran) continue;
+    for (const Service* next : started_ones) {
+      const Service& service = *next;
+      if (!service.record.ran) continue;
       size_t wanted = 1;
       for (const Json& one : services)
         if (one["ID"] == service.id)
@@ -680,26 +727,18 @@ class Importer {
         [&] { return await([&] { return pending_stops(); }); },
         [&] {
           remove_objects(true);  // Swarm may need their subnets
-          announce("Starting the services in Swarm.");
-          return each_service([&](const Service& service) { return place_slots(service); });
+          return announce("Starting the services in Swarm."), open_nodes();
         },
-        [&] {
-          return each_node(
-              [&](const Node& one) { return mark_node(one, one.availability, false); });
-        },
-        [&] {
-          return each_marked([&](const Service& service) {
-            return set_spec(service, returning_spec(plan_, service, service.record.replicas));
-          });
-        },
-        [&] { return await([&] { return pending_starts(); }); },
+        [&] { return start_in_swarm(); },
         [&] { return announce("Removing the marks of the import."), each_marked(restore); },
         [&] { return each_marked(restore); },  // for `docker service rollback`
         [&] { return remove_objects(false), mark_secrets(false); },
         [&] {
           return each_node([&](const Node& node) {
-            return update_spec(docker_, "/nodes/" + node.id,
-                               [](Json& spec) { spec["Labels"].erase(kMarkLabel); });
+            return update_spec(docker_, "/nodes/" + node.id, [&](Json& spec) {
+              spec["Availability"] = node.availability;
+              spec["Labels"].erase(kMarkLabel);
+            });
           });
         },
     });

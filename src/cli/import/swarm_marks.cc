@@ -1,6 +1,7 @@
 #include "cli/import/swarm_marks.h"
 
 #include <algorithm>
+#include <span>
 
 #include "base/json_path.h"
 #include "base/listed.h"
@@ -78,22 +79,45 @@ uint32_t held_replicas(const Service& service) {
   return service.parsed.restart.delay > RestartPolicy{}.delay ? 0 : service.record.replicas;
 }
 
+bool takes_tasks(const Node* node, const Service& service) {
+  return node != nullptr && swarm_admits(*node, service.record.constraints) &&
+         (node->availability == "active" || node->resumes);
+}
+
+bool has_several_homes(const Service& service) {
+  const std::vector<std::string>& homes = service.record.homes;
+  return service.pinned && std::set(homes.begin(), homes.end()).size() > 1;
+}
+
 Json returning_spec(const Plan& plan, const Service& service, uint32_t replicas) {
   Json spec = marked_spec(service, replicas);
-  const std::vector<std::string>& homes = service.record.homes;
+  const auto homes = std::span(service.record.homes).first(replicas);
   // kith may have run it on a host that Swarm does not allow.
   for (const std::string& home : homes)
-    if (const Node* node = plan.node(home);
-        !service.pinned && node != nullptr &&
-        (node->availability != "active" || !swarm_admits(*node, service.record.constraints)))
-      return spec;
+    if (!service.pinned && !home.empty() && !takes_tasks(plan.node(home), service)) return spec;
   // A slot that has never been placed needs no host. Any other without a home may go anywhere.
   const auto unknown = static_cast<size_t>(std::ranges::count(homes, ""));
-  if (!service.bound || unknown == homes.size() || unknown > service.record.idle) return spec;
+  if (unknown == homes.size() || unknown > service.record.idle) return spec;
   for (const Node& node : plan.nodes)
     if (std::ranges::count(homes, node.id) == 0)
       spec["TaskTemplate"]["Placement"]["Constraints"].push_back("node.id!=" + node.id);
   return spec;
+}
+
+std::set<std::string> rivals_of(const std::string& home, const Facts& facts, const Service& service,
+                                uint32_t slot) {
+  std::map<std::string, size_t> tasks;
+  for (const Json* task : swarm_tasks(facts, service.id))
+    if (is_wanted(*task) && (is_live(*task) || (*task)["DesiredState"] == "ready"))
+      ++tasks[text_at(*task, "NodeID")];
+  // A preference outranks the count, and a task that is not restarted may stop counting.
+  const bool by_count =
+      field(service.original, {"TaskTemplate", "Placement", "Preferences"}).empty() &&
+      service.parsed.restart.condition != RestartCondition::kNone;
+  std::set<std::string> out;
+  for (const std::string& other : std::span(service.record.homes).first(slot))
+    if (other != home && !(by_count && tasks[other] > tasks[home])) out.insert(other);
+  return out;
 }
 
 bool is_task_of(const Json& container, const Service& service, Side side) {

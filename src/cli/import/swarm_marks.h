@@ -3,6 +3,7 @@
 // How the import stops a service in Swarm, and what it records there: src/cli/import/README.md.
 
 #include <optional>
+#include <set>
 #include <string>
 
 #include "cli/import/swarm_plan.h"
@@ -26,8 +27,16 @@ constexpr const char* kHoldConstraint = "node.id==moved-to-kith";
 [[nodiscard]] Json held_spec(const Service& service, uint32_t replicas);
 /// The replicas with which the import holds it.
 [[nodiscard]] uint32_t held_replicas(const Service& service);
-/// For Swarm: the service with its record, kept to the hosts that have its data or its clients.
+/// Whether Swarm gives the service's tasks to that node on the way back. `node` may be null.
+[[nodiscard]] bool takes_tasks(const Node* node, const Service& service);
+/// Whether each of its slots has to be given to its own node.
+[[nodiscard]] bool has_several_homes(const Service& service);
+/// For Swarm: the service with its record, kept to the homes of its first `replicas` slots.
 [[nodiscard]] Json returning_spec(const Plan& plan, const Service& service, uint32_t replicas);
+/// The nodes to pause, so that Swarm gives the service's next task to `home`. It chooses the node
+/// with the fewest of them. The others stay active, and so get their own failed tasks back.
+[[nodiscard]] std::set<std::string> rivals_of(const std::string& home, const Facts& facts,
+                                              const Service& service, uint32_t slot);
 
 enum class Side : uint8_t { kSwarm, kKith };
 [[nodiscard]] bool is_task_of(const Json& container, const Service& service, Side side);

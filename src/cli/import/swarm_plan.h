@@ -23,6 +23,8 @@ struct Node {
   std::string host_id = {};  ///< of kith; empty: it has none
   std::string host = {};
   NodeView view = {};  ///< what constraints see under Swarm
+  /// It was paused, and is active during the way back because a replica has its data there.
+  bool resumes = false;
 
   /// What its host gets in kith: the user's labels, and the node's identity.
   [[nodiscard]] std::map<std::string, std::string> host_labels() const;

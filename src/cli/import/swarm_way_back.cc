@@ -67,6 +67,11 @@ std::set<std::string> published_ports(const ServiceSpec& spec) {
   return out;
 }
 
+/// Slots count from 0 here.
+std::string slot_name(const Service& service, size_t slot) {
+  return service.name + "." + std::to_string(slot + 1);
+}
+
 class WayBack {
  public:
   explicit WayBack(const Facts& facts) : facts_(facts), plan_(read_swarm(facts)) {
@@ -86,8 +91,11 @@ class WayBack {
     for (const Json& host : facts_.hosts) check_answers(host);
     for (Service& service : plan_.services) {
       check_rivals(service);
+      const bool had_ended = service.ended;
       // Before the import is done, a last use is one of an earlier import.
       if (!follow_tasks(service) && service.pinned && plan_.done) follow_copies(service);
+      renew_global_tasks(service, had_ended);
+      check_homes(service);
       if (const Json* there = named(facts_.kith.services, service.name))
         compare(service, spec_of(*there));
       else if (plan_.done && !service.ended && has_tasks(service.parsed))
@@ -167,6 +175,30 @@ class WayBack {
     }
   }
 
+  /// The image that it runs in kith, unless Swarm would run the same. A tag may have a newer image
+  /// in kith, so the hosts' IDs decide where they are known.
+  [[nodiscard]] std::string other_image(const Service& service, const ServiceSpec& now) const {
+    const std::string& then = service.parsed.image;
+    const bool same_name = is_same_image(then, now.image);
+    bool same_id = false;
+    for (const auto& [host, ids] : facts_.image_ids)
+      for (const Json& container : facts_.containers.at(host)) {
+        if (!is_task_of(container, service, Side::kKith) || container["State"] != "running" ||
+            !ids.contains(then))
+          continue;
+        const std::string used = text_at(container, "Image");
+        const bool by_digest = used.find('@') != std::string::npos;
+        if (ids.at(then) == container["ImageID"])
+          same_id = true;
+        else if (!same_name)
+          return now.image;
+        else if (!ids.at(then).empty() || (by_digest && then.find('@') != std::string::npos &&
+                                           !then.ends_with(used.substr(used.find('@')))))
+          return by_digest ? used : text_at(container, "ImageID");
+      }
+    return same_name || same_id ? "" : now.image;
+  }
+
   /// `now`: its spec in kith.
   void compare(const Service& service, const ServiceSpec& now) {
     const ServiceSpec& then = service.parsed;
@@ -184,11 +216,12 @@ class WayBack {
       changes.push_back("writes to " + mount.source);
       options += " --mount-add " + mount_option(mount);
     }
-    if (!is_same_image(then.image, now.image) && !in_kith.empty()) {
-      changes.push_back("runs " + now.image + " instead of " + then.image);
-      options += " --image " + shell_word(now.image);
-    } else if (!is_same_image(then.image, now.image)) {
-      plan_.note(service, "Swarm runs it with the image " + then.image + ", not " + now.image);
+    const std::string image = other_image(service, now);
+    if (!image.empty() && !in_kith.empty()) {
+      changes.push_back("runs " + image + " instead of " + then.image);
+      options += " --image " + shell_word(image);
+    } else if (!image.empty()) {
+      plan_.note(service, "Swarm runs it with the image " + then.image + ", not " + image);
     }
     if (!changes.empty())
       plan_.refuse(service, "in kith it " + listed(changes) +
@@ -251,13 +284,14 @@ class WayBack {
       home = node == plan_.nodes.end() ? "" : node->id;
       return;
     }
-    if (home.empty()) home = (node == plan_.nodes.end() ? plan_.nodes.front() : *node).id;
+    if (plan_.node(home) == nullptr)
+      home = (node == plan_.nodes.end() ? plan_.nodes.front() : *node).id;
     if (plan_.host_of(home) != host)
       plan_.refuse(service,
                    "its data is now on " + host +
                        (service.in_kith ? ". Bring" : ". Deploy it in kith again, and bring") +
-                       " it back with `kith move " + service.name + "." + std::to_string(slot + 1) +
-                       " " + plan_.host_of(home) + "`, with `--bind` for each of its folders");
+                       " it back with `kith move " + slot_name(service, slot) + " " +
+                       plan_.host_of(home) + "`, with `--bind` for each of its folders");
   }
 
   /// False if kith has no task of the service, and so says nothing about its hosts.
@@ -273,11 +307,15 @@ class WayBack {
           (task["state"] == "running" && (!service.replicated || service.record.replicas != 0));
       for (size_t slot = 0; slot < service.record.homes.size(); ++slot)
         // A replica that has always been pending has no data on the host that it waits for.
-        if (task["slot"] == service.name + "." + std::to_string(slot + 1) &&
+        if (task["slot"] == slot_name(service, slot) &&
             !(task["state"] == "pending" && service.record.idle != 0 &&
-              service.record.homes[slot].empty()))
+              service.record.homes[slot].empty() && !has_unused_data(service, slot, host)))
           settle_slot(service, slot, host);
-      if (task["state"] == "running" && !is_job(service.parsed)) follow_run(service, task);
+      if (task["state"] != "running") continue;
+      if (is_job(service.parsed))
+        plan_.refuse(service, "the job is running on " + host + ". Wait until it has ended");
+      else
+        follow_run(service, task);
     }
     follow_volumes(service);
     return any;
@@ -290,12 +328,76 @@ class WayBack {
     ended.erase(text_at(task, "slot").substr(service.name.size() + 1));
     if (node != plan_.nodes.end()) ended.erase(node->id);
     service.record.ended = ended_label(ended);
-    // Only a new task template makes Swarm replace a global task that it does not restart.
-    const bool had_ended = std::exchange(service.ended, false);
-    if (!service.replicated &&
-        (had_ended || service.parsed.restart.condition == RestartCondition::kNone))
+    service.ended = false;
+  }
+
+  /// Only a new task template makes Swarm replace a global task that it does not restart.
+  static void renew_global_tasks(Service& service, bool had_ended) {
+    const RestartPolicy& restart = service.parsed.restart;
+    if (!service.replicated && !service.ended &&
+        (service.stage == Service::Stage::kHeld || service.in_kith) &&
+        (had_ended || restart.condition != RestartCondition::kAny || restart.max_attempts != 0))
       service.original["TaskTemplate"]["ForceUpdate"] =
           count_at(service.original, {"TaskTemplate", "ForceUpdate"}) + 1;
+  }
+
+  [[nodiscard]] bool runs_in_kith(const Service& service, size_t slot) const {
+    return std::ranges::any_of(facts_.kith_tasks, [&](const Json& task) {
+      return task["slot"] == slot_name(service, slot) && task["desired"] == "running" &&
+             task["state"] != "pending";
+    });
+  }
+
+  /// The options of `docker node update` that make a node like its host in kith.
+  [[nodiscard]] std::string like_its_host(const Node& node) const {
+    std::string out;
+    if (node.availability == "drain") out = " --label-add " + std::string(kMarkLabel) + "=active";
+    for (const Json& host : facts_.kith_nodes)
+      for (const auto& [key, value] : labels_in(field(host, {"Spec", "Labels"})))
+        if (host["ID"] == node.host_id && !node.host_labels().contains(key))
+          out += " --label-add " + shell_word(key + "=" + value);
+    return out;
+  }
+
+  /// Swarm has to be able to start each replica that runs, where it has its data.
+  void check_homes(const Service& service) {
+    const std::string leave =
+        "To leave it in kith, run " + facts_.in_swarm("service rm " + service.name);
+    const bool own_data = std::ranges::any_of(service.parsed.mounts, [](const MountSpec& mount) {
+      return mount.source.find(".Task.") != std::string::npos;
+    });
+    std::string pending;
+    for (size_t slot = 0; slot < service.record.homes.size(); ++slot) {
+      const auto node = std::ranges::find(plan_.nodes, service.record.homes[slot], &Node::id);
+      Node* home = node == plan_.nodes.end() ? nullptr : &*node;
+      const std::string name = slot_name(service, slot);
+      const bool runs = runs_in_kith(service, slot);
+      if (home != nullptr && service.pinned && home->availability == "pause" &&
+          (runs || service.record.idle == 0) && !std::exchange(home->resumes, true))
+        plan_.notes.push_back("node " + home->name + " is paused in Swarm. It is active until " +
+                              name + " has started, so global services and jobs may start there");
+      if (takes_tasks(home, service)) {
+        if (!service.pinned || pending.empty()) continue;
+        const std::string swap =
+            "Swarm may give the host of " + name + " to " + pending + ", which has none";
+        if (own_data) return plan_.refuse(service, swap + " and other volumes. " + leave);
+        return plan_.note(service, swap + ", as at each restart under Swarm");
+      }
+      if (!runs) {
+        pending = name;
+      } else if (service.pinned && home != nullptr) {
+        const std::string options = like_its_host(*home);
+        plan_.refuse(
+            service,
+            name + " has its data on " + home->name + ", where Swarm would not start it. " +
+                (options.empty()
+                     ? leave
+                     : "Run " + facts_.in_swarm("node update" + options + " " + home->id)));
+      } else if (service.bound && !service.pinned) {
+        plan_.note(service, "Swarm cannot run " + name +
+                                " on its host in kith, so its clients need another address");
+      }
+    }
   }
 
   /// For an import that follows an interrupted way back.
@@ -319,6 +421,17 @@ class WayBack {
           if (source_in_slot(plan_, service, mount, slot) == source &&
               plan_.host_of(service.record.homes[slot]) == host)
             return true;
+    return false;
+  }
+
+  /// Whether the host has data of that slot which no other would use.
+  [[nodiscard]] bool has_unused_data(const Service& service, size_t slot,
+                                     const std::string& host) const {
+    for (const MountSpec& mount : service.parsed.mounts) {
+      const std::string source = source_in_slot(plan_, service, mount, slot);
+      for (const Json* row : facts_.copies_of(source))
+        if ((*row)["node"] == host && !used_on(source, host)) return true;
+    }
     return false;
   }
 

@@ -332,7 +332,11 @@ class Run:
             self.fault("--undo", "the import", f"kith still has the services {left}")
 
     def specs(self) -> dict[str, Json]:
-        return {f"service {one['Spec']['Name']}": one["Spec"] for one in self.swarm.api.get("/services")}
+        specs = {f"service {one['Spec']['Name']}": one["Spec"] for one in self.swarm.api.get("/services")}
+        for spec in specs.values():
+            if "Global" in spec["Mode"]:  # only this counter makes Swarm start a global task again that it does not restart
+                spec["TaskTemplate"].pop("ForceUpdate", None)
+        return specs
 
     def all_stages(self) -> None:
         self.swarm.create()

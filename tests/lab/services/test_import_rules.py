@@ -178,6 +178,32 @@ def the_way_back_follows_changed_data_and_leaves_what_kith_needs(lab):
     assert inside(lab, "db", "cat /data/rows /run/secrets/key") == ["new\nvalue"]
 
 
+@case(hosts=3, patient=True, br_netfilter=True, seconds=500)
+def the_way_back_starts_each_replica_where_it_ran(lab):
+    manager, _, third = lab
+    swarms.form(lab)
+    for host in list(lab)[1:]:
+        swarms.update(manager, "node", "--label-add", "disk=ssd", host.name)
+    on_second = ("--constraint", "node.hostname==h2", "-p", "mode=host,published=8080,target=80")
+    # Each start of the first replica fails once. If both failed at one instant, Swarm itself could swap their hosts.
+    fails_once = f"if [ $SLOT = 2 ] || rm /data/failed; then {IDLE}; else touch /data/failed; exit 1; fi"
+    swarms.create(manager, "db", "--replicas", "2", "--constraint", "node.labels.disk==ssd", "--restart-delay", "1s",
+                  "--mount", "src=rows-{{.Task.Slot}},dst=/data", "-e", "SLOT={{.Task.Slot}}", command=("sh", "-c", fails_once))
+    swarms.create(manager, "web", *on_second)
+    swarms.wait_settled(manager)
+    wait_for(lambda: inside(lab, "db", "ls /data; pidof sleep | wc -w") == ["1", "1"], 120, "each replica has started again")
+    inside(lab, "db", "echo $SLOT > /data/rows")
+    swarms.create(manager, "idle", *on_second)
+    swarms.run(manager)
+
+    swarms.update(manager, "node", "--label-rm", "disk", third.name)
+    refusal = swarms.run(manager, "--undo", status=1)
+    suggestions.follow(manager, refusal, "--label-add")
+    swarms.run(manager, "--undo")
+    wait_for(lambda: sorted(inside(lab, "db", "echo $SLOT $(cat /data/rows)")) == ["1 1", "2 2"], 60, "each replica has its rows")
+    assert (hosts_of(lab, "web"), hosts_of(lab, "idle")) == (["h2"], [])
+
+
 @case(hosts=4, agents=False, patient=True, br_netfilter=True, seconds=600)
 def each_refusal_ends_with_the_command_that_it_suggests(lab):
     manager, second, lost, outside = lab
