@@ -239,8 +239,13 @@ void Assigner::place_among(const Candidates& candidates, bool refused_too, const
     if (placing.tree && placing.candidates.bar[slot.at_node] == Bar::kNone)
       placing.tree->add(placing.tree->leaf(slot.at_node), 1);
   }
-  for (SlotTarget& slot : slots)
-    if (unplaced(slot)) place_slot(placing, slot);
+  // A slot that has never run must not take the room of one that has its data on a host.
+  const auto is_settled = [&](const SlotTarget& slot) {
+    return doc.homes.contains(slot.slot.index) && !doc.storage.tentative.contains(slot.slot.index);
+  };
+  for (const bool settled : {true, false})
+    for (SlotTarget& slot : slots)
+      if (unplaced(slot) && is_settled(slot) == settled) place_slot(placing, slot);
 }
 
 /// While a new service's copies come up, each node knows of others: what it has not heard of yet

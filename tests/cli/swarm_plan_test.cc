@@ -549,7 +549,9 @@ TEST_CASE_FIXTURE(Scene,
   };
   CHECK(placement()["Constraints"].back() == "node.id!=" + text_at(nodes[1], "ID"));
   task["node"] = "h2";
-  CHECK(placement() == before);
+  CHECK(placement()["Constraints"].size() == before["Constraints"].size() + 1);
+  CHECK(
+      placement()["Constraints"].back().get<std::string>().starts_with("node.id!=back-from-kith"));
   containers["k2"].emplace_back(container(
       "1", "house", "running"))["NetworkSettings"]["Networks"]["app.kith-overlay"] = Json::object();
   CHECK(says(plan_way_back(*this).notes, "kith keeps its own for the container house"));

@@ -27,6 +27,22 @@ TEST_CASE("assign: an imported slot starts on the host that it had, as long as t
   }
 }
 
+TEST_CASE("assign: a slot that has never run leaves a full host to the one that has") {
+  PlacementView view = cluster(1);
+  ServiceDoc& db = view.services.emplace_back(service("db", 2));
+  db.spec.max_replicas_per_node = 1;
+  db.homes[2] = node_id(1);
+  SUBCASE("with data") {
+    db.spec.failover = Failover::kPinned;
+    db.homes[1] = db.storage.tentative[1] = node_id(1);
+  }
+  SUBCASE("imported") {
+    db.spec.labels["kith.swarm.id"] = "abc";
+  }
+  CHECK(target(assign(view), "db", 1).none());
+  CHECK(target(assign(view), "db", 2) == node_id(1));
+}
+
 TEST_CASE("assign: ten replicas on five equal nodes are two each") {
   PlacementView view = cluster(5);
   for (int i = 0; i < 20; ++i) {

@@ -677,7 +677,9 @@ class Importer {
     // Its last hosts are only a wish for a service without data.
     for (const Service* service : started)
       if (!service->pinned && pending_starts({service}) != "")
-        if (Status lifted = set_spec(*service, service->original); !lifted) return lifted;
+        if (Status lifted = set_spec(*service, unbound_spec(*service, service->record.replicas));
+            !lifted)
+          return lifted;
     return outcome ? await([&] { return pending_starts(started); }) : outcome;
   }
 
@@ -730,8 +732,16 @@ class Importer {
           return announce("Starting the services in Swarm."), open_nodes();
         },
         [&] { return start_in_swarm(); },
-        [&] { return announce("Removing the marks of the import."), each_marked(restore); },
-        [&] { return each_marked(restore); },  // for `docker service rollback`
+        // Twice, so that `docker service rollback` finds no mark.
+        [&] {
+          announce("Removing the marks of the import.");
+          return each_marked([&](const Service& service) {
+            const auto waits = [](const Json& task) { return text_at(task, "NodeID").empty(); };
+            if (count_tasks(service, waits) == 0) return restore(service);
+            return set_spec(service, renewing_pending(service.original, service));
+          });
+        },
+        [&] { return each_marked(restore); },
         [&] { return remove_objects(false), mark_secrets(false); },
         [&] {
           return each_node([&](const Node& node) {

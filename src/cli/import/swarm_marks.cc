@@ -89,8 +89,19 @@ bool has_several_homes(const Service& service) {
   return service.pinned && std::set(homes.begin(), homes.end()).size() > 1;
 }
 
+Json renewing_pending(Json spec, const Service& service) {
+  if (service.replicated)
+    spec["TaskTemplate"]["Placement"]["Constraints"].push_back("node.id!=back-from-kith-" +
+                                                               std::to_string(service.version));
+  return spec;
+}
+
+Json unbound_spec(const Service& service, uint32_t replicas) {
+  return renewing_pending(marked_spec(service, replicas), service);
+}
+
 Json returning_spec(const Plan& plan, const Service& service, uint32_t replicas) {
-  Json spec = marked_spec(service, replicas);
+  Json spec = unbound_spec(service, replicas);
   const auto homes = std::span(service.record.homes).first(replicas);
   // kith may have run it on a host that Swarm does not allow.
   for (const std::string& home : homes)

@@ -31,6 +31,11 @@ constexpr const char* kHoldConstraint = "node.id==moved-to-kith";
 [[nodiscard]] bool takes_tasks(const Node* node, const Service& service);
 /// Whether each of its slots has to be given to its own node.
 [[nodiscard]] bool has_several_homes(const Service& service);
+/// Adds a constraint that every node meets. Swarm forgets a pending task at each update of its
+/// service, unless another task template makes it replace that task.
+[[nodiscard]] Json renewing_pending(Json spec, const Service& service);
+/// For Swarm: the service with its record, and free to run where it could before.
+[[nodiscard]] Json unbound_spec(const Service& service, uint32_t replicas);
 /// For Swarm: the service with its record, kept to the homes of its first `replicas` slots.
 [[nodiscard]] Json returning_spec(const Plan& plan, const Service& service, uint32_t replicas);
 /// The nodes to pause, so that Swarm gives the service's next task to `home`. It chooses the node

@@ -51,6 +51,7 @@ struct Service {
   };
   std::string id;
   std::string name;
+  uint32_t version = 0;  ///< in Swarm, when it was read
   Stage stage = Stage::kUntouched;
   Json original = {};       ///< Swarm's spec before the import
   ServiceSpec parsed = {};  ///< of `original`; blank if kith cannot read that

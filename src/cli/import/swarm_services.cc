@@ -72,7 +72,10 @@ class ServiceReader {
   ServiceReader(const Facts& facts, Plan& plan, const Json& json)
       : facts_(facts),
         plan_(plan),
-        service_{.id = text_at(json, "ID"), .name = object_name(json), .original = json["Spec"]},
+        service_{.id = text_at(json, "ID"),
+                 .name = object_name(json),
+                 .version = count_at(json, {"Version", "Index"}),
+                 .original = json["Spec"]},
         record_(service_.record),
         tasks_(swarm_tasks(facts, service_.id)) {}
 

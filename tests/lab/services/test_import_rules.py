@@ -202,6 +202,8 @@ def the_way_back_starts_each_replica_where_it_ran(lab):
     swarms.run(manager, "--undo")
     wait_for(lambda: sorted(inside(lab, "db", "echo $SLOT $(cat /data/rows)")) == ["1 1", "2 2"], 60, "each replica has its rows")
     assert (hosts_of(lab, "web"), hosts_of(lab, "idle")) == (["h2"], [])
+    manager.docker("service", "rm", "web")
+    wait_for(lambda: hosts_of(lab, "idle") == ["h2"], 60, "Swarm starts the pending task once the port is free")
 
 
 @case(hosts=4, agents=False, patient=True, br_netfilter=True, seconds=600)
