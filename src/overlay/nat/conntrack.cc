@@ -193,7 +193,10 @@ Result<size_t> delete_in_swarms_ingress(const std::set<PortKey>& ports) {
   };
   Result<size_t> out = 0;
   std::thread([&] {
-    if (::setns(space.fd(), CLONE_NEWNET) == 0) out = delete_flows(is_stale);
+    if (::setns(space.fd(), CLONE_NEWNET) != 0) return;
+    // Without it, IPVS drops a flow to a removed task for five minutes.
+    std::ofstream("/proc/sys/net/ipv4/vs/expire_nodest_conn") << 1;
+    out = delete_flows(is_stale);
   }).join();
   return out;
 }
