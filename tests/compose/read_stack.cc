@@ -8,7 +8,7 @@
 
 #include "cli/projects/stack_input.h"
 
-using kith::compose::Json;
+using kith::Json;
 
 namespace {
 

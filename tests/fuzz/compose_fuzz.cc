@@ -35,7 +35,7 @@ extern "C" int LLVMFuzzerTestOneInput(const uint8_t* data, size_t size) {
   for (const auto& service : stack->services) {
     must(service.name.starts_with(stack->name + "_") && service.name.size() <= 63);
     must(!service.spec["TaskTemplate"]["ContainerSpec"]["Image"].get<std::string>().empty());
-    (void)service.spec.dump(-1, ' ', false, compose::Json::error_handler_t::replace);
+    (void)service.spec.dump(-1, ' ', false, Json::error_handler_t::replace);
   }
   return 0;
 }
