@@ -109,7 +109,7 @@ Status spare_unprotected(RestoreRecord& record, const RestoreSource& source,
   return {};
 }
 
-/// The unit runs, and all agents know how to stop single projects of it.
+/// The unit runs, and each of its projects has its own fate.
 bool stops_single_projects(const RestoreRecord& record, const RestoreSite& site) {
   const HostUnit& present = unit_in(site.definitions, record.project);
   const auto serves_it = [&](const CopySet& set) {

@@ -326,8 +326,7 @@ TEST_CASE_FIXTURE(Home, "unit request: an outer item stays whole when its reader
   HostUnit next = *unit;
   next.projects.erase("backup");
   const auto items = [&] {
-    return user_items(
-        settled_unit(*unit, next, project_named(seen, unit->name), seen, true).items());
+    return user_items(settled_unit(*unit, next, project_named(seen, unit->name), seen).items());
   };
   CHECK(items() == std::vector{outer});
   next.excluded = {"/srv/films"};
@@ -343,7 +342,7 @@ TEST_CASE_FIXTURE(Home, "unit request: a deleted entry stays listed while a host
   next.deleted = {data_of("dump"), data_of("mail")};
   const auto deleted = [&] {
     const ClusterView seen = view();
-    return settled_unit(*unit, next, project_named(seen, unit->name), seen, true).deleted;
+    return settled_unit(*unit, next, project_named(seen, unit->name), seen).deleted;
   };
   CHECK(deleted() == std::set{data_of("dump")});
   for (auto& [node, doc] : docs) doc.copies.erase(data_of("dump"));
@@ -752,18 +751,17 @@ TEST_CASE_FIXTURE(Home, "unit request: the wait before the way home has limits")
   };
   for (const Json& bad : {Json("4s"), Json("25h"), Json("soon"), Json("10"), Json(10)})
     CHECK(asking(bad).error().message == Contains("must be a time from 5s to 24h"));
-  CHECK(UnitProposal::begin(*asking("90s"), view(), true)->unit().return_after == 90s);
-  CHECK(UnitProposal::begin(*asking("90s"), view(), false).error().message == Contains("0.5.0"));
+  CHECK(UnitProposal::begin(*asking("90s"), view())->unit().return_after == 90s);
   unit->return_after = 1h;
-  CHECK(UnitProposal::begin(*asking(""), view(), true)->unit().return_after == 1h);
+  CHECK(UnitProposal::begin(*asking(""), view())->unit().return_after == 1h);
 }
 
 TEST_CASE_FIXTURE(Home, "unit request: a plan is made again if the unit has changed meanwhile") {
-  const UnitProposal proposal = *UnitProposal::begin({.all = true}, view(), true);
+  const UnitProposal proposal = *UnitProposal::begin({.all = true}, view());
   CHECK_FALSE(proposal.is_outdated(view()));
   unit->projects["mail"].starting = true;
   CHECK(proposal.is_outdated(view()));
-  CHECK_FALSE(UnitProposal::begin({.all = true}, view(), true)->is_outdated(view()));
+  CHECK_FALSE(UnitProposal::begin({.all = true}, view())->is_outdated(view()));
 }
 
 TEST_CASE_FIXTURE(Home, "unit request: a shared address is the reason for a silent standby") {
@@ -773,7 +771,7 @@ TEST_CASE_FIXTURE(Home, "unit request: a shared address is the reason for a sile
     report.warn_here("address_shared", "10.0.2.15", "both have 10.0.2.15");
     return report;
   };
-  const UnitProposal proposal = *UnitProposal::begin({.all = true}, seen, true);
+  const UnitProposal proposal = *UnitProposal::begin({.all = true}, seen);
   SurveyOutcome survey{{{kNas, {}}}, {{kNuc, "is down"}}};
   CHECK(proposal.decide(seen, survey).refusals == std::vector<std::string>{"both have 10.0.2.15"});
   survey = {{{kNas, {}}, {kNuc, {}}}, {}};

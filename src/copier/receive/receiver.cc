@@ -117,15 +117,15 @@ class Receiver {
       greeting.digests.push_back(whole ? own->digest : Hash128{});
     }
     update([](CopyLink& link) { link.greeted = true; });
-    if (resumes_by_round()) return wire_.send({.kind = kGreeting, .round = offer_.round});
     const auto sizes = wire_.ask(greeting, kSizes);
     if (!sizes) return fail(sizes.error());
-    if (sizes->items != items_) return fail(ErrorCode::kInvalid, "damaged copy data: the sizes");
+    if (sizes->items != items_ || sizes->digests.empty() || sizes->whiteouts.empty())
+      return fail(ErrorCode::kInvalid, "damaged copy data: the sizes");
     measured_ = !sizes->names.empty();
     auto bases = prepare_standby(host_, offer_, *sizes, wire_);
     if (!bases) return fail(bases.error());
     bases_ = std::move(*bases);
-    const auto stages = gather_stages(sizes->arrivals);
+    const auto stages = gather_stages();
     if (!stages) return fail(stages.error());
     Message done{.kind = kDone, .items = items_, .copies = own_copies()};
     done.arrivals = std::ranges::any_of(*stages, std::not_fn(&std::string::empty));
@@ -135,8 +135,8 @@ class Receiver {
       done.whiteouts.push_back(manifest.whiteouts());
       if (bases_.apart[i])
         done.apart.push_back(items_[i]);
-      else if (sizes->digests.empty() || sizes->digests[i] != manifest.digest() ||
-               (!sizes->whiteouts.empty() && sizes->whiteouts[i] != manifest.whiteouts()))
+      else if (sizes->digests[i] != manifest.digest() ||
+               sizes->whiteouts[i] != manifest.whiteouts())
         if (Status sent = manifest.describe(static_cast<uint8_t>(i), wire_); !sent) return sent;
     }
     const Status sent = wire_.send(done);
@@ -144,13 +144,13 @@ class Receiver {
   }
 
   /// By item: the stage if it has arrivals, or else nothing. All other stages are removed.
-  Result<std::vector<std::string>> gather_stages(bool wanted) {
+  Result<std::vector<std::string>> gather_stages() {
     std::vector<std::string> stages;
     for (size_t i = 0; i < items_.size(); ++i) {
       const Copy copy = *host_.ledger.find(items_[i]);
       const bool journaled =
           !bases_.apart[i] && (copy.whole() || copy.at_own_path || bases_.rewinds[i]);
-      stages.push_back(wanted && journaled ? host_.places.stage(items_[i], copy) : "");
+      stages.push_back(journaled ? host_.places.stage(items_[i], copy) : "");
     }
     if (!gather_arrivals(stages, Journal::draft(journal_path(host_, items_))))
       std::ranges::fill(stages, "");
@@ -203,23 +203,6 @@ class Receiver {
       note_primarys_disk(bases_.trackers[i]->manifest, offer_.copies[i].disk);
     }
     return {};
-  }
-
-  /// A primary of 0.2.0 reads all its files again after a list.
-  bool resumes_by_round() {
-    const auto has_round = [&](const StorageItem& item) {
-      const auto own = host_.ledger.find(item);
-      return own && own->role == CopyRole::kStandby && own->round == offer_.round;
-    };
-    if (offer_.manifests || !offer_.exact || offer_.round == 0 ||
-        !std::ranges::all_of(items_, has_round))
-      return false;
-    auto bases =
-        prepare_standby(host_, offer_, {.bytes = std::vector<int64_t>(items_.size())}, wire_);
-    if (!bases || !std::ranges::all_of(items_, has_round) || !remove_stages(host_, items_))
-      return false;
-    bases_ = std::move(*bases);
-    return true;
   }
 
   [[nodiscard]] bool all_whole() const {

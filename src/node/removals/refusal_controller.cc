@@ -120,8 +120,8 @@ void RefusalController::report(StatusReport& report) const {
     report.warn_here(
         "objects_refused", host,
         host + " does not accept " + doubts_text(keys) +
-            ", which it may have removed while the hosts were apart. If it runs a kith "
-            "before 0.5.0, upgrade it. `kith conflicts` shows how to keep or remove each",
+            ", which it may have removed while the hosts were apart. `kith conflicts` shows "
+            "how to keep or remove each",
         host);
 }
 

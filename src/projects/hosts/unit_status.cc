@@ -92,16 +92,12 @@ Objections standby_objections(const Project& host, const std::string& name,
     const HostAnswer* evidence = view.evidence(node);
     if (evidence == nullptr || !view.reaches(node)) continue;
     const CheckedHost standby{view.name_of(node), evidence->answer};
-    // Without fates the standby may be of 0.4.0, which publishes no verdict.
     const auto& verdicts = copies_on(view, node).unfit;
     const auto verdict = verdicts.find(host.unit->definition(name));
     if (part == nullptr && verdict != verdicts.end() && verdict->second != kNoVerdict)
       out.push_back({unfit_code(*host.unit, {name}, copies_on(view, node)),
                      refusal_text(verdict->second), false, standby.name});
-    else if (part == nullptr)
-      std::ranges::move(check_unit_project(name, host.unit->projects.at(name), standby),
-                        std::back_inserter(out));
-    else if (part->state != PartFate::State::kUnfit)
+    else if (part != nullptr && part->state != PartFate::State::kUnfit)
       std::ranges::move(check_data_users({.name = name, .copied = part->items}, standby),
                         std::back_inserter(out));
   }
