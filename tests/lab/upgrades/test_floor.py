@@ -6,7 +6,7 @@ import release
 from agents import switch
 from bare_host import attempt, download, make_deb, shell, strip
 from cases import case, containers, create, views_agree, wait_each_once
-from copies import COPIES, copies_folder, kept, wait_commits_copied, wait_standby, warnings
+from copies import COPIES, copies_folder, kept, volume_path, wait_commits_copied, wait_standby, warnings
 from databases import Sqlite
 from installation import refused
 from polling import wait_for
@@ -107,7 +107,8 @@ def beside_an_agent_of_the_fourth_release_no_task_runs_twice_and_no_copy_is_remo
 
     def state():
         return ({name: containers(lab, name) for name in ("web", "mail", "wiki")},
-                [(copies_folder(host) / f"copy-{name}" / "rows").stat().st_ino for host, name in ((old, "mail"), (second, "wiki"))])
+                [{file.stat().st_ino for folder in (copies_folder(host), volume_path(host, "wiki")) for file in folder.rglob("rows")}
+                 for host in (old, second)])
 
     def stays_as_it_is():
         until = time.monotonic() + WATCH_S
@@ -119,6 +120,7 @@ def beside_an_agent_of_the_fourth_release_no_task_runs_twice_and_no_copy_is_remo
         assert any(one["code"] == "incompatible_host" and "h3" in one["text"] for fault in faults for one in fault["symptoms"]), faults
 
     before = state()
+    assert [len(files) for files in before[1]] == [2, 1], before
     for host in (first, second):
         switch(host, None)
         wait_for(lambda: host.name in host.workers(), 30, "the new agent is ready")
@@ -126,12 +128,27 @@ def beside_an_agent_of_the_fourth_release_no_task_runs_twice_and_no_copy_is_remo
     stays_as_it_is()
     assert lab.running("later") == 1 and "later" not in old.services()
 
+    def upgrade():
+        switch(old, None)
+        wait_for(lambda: views_agree(list(lab)) and "incompatible" not in warnings(first), 60, "it is a member like any other")
+        assert wait_standby(first, "mail") is old and wait_standby(old, "wiki") is second
+        assert state() == before and kept(first) == []
+
+    # A feature in use must not make the old agent refuse the others.
+    upgrade()
+    create(first, "logic", 0, options=("--env", "A={{len `a`}}"))
     switch(old, release.fourth_binary())
     stays_as_it_is()
     assert "has not synced" in warnings(old)
     assert "On h3, run `systemctl stop kith`" in first.cli("status", check=False).stdout
+    upgrade()
 
-    switch(old, None)
-    wait_for(lambda: views_agree(list(lab)) and "incompatible" not in warnings(first), 60, "it is a member like any other")
-    assert wait_standby(first, "mail") is old and wait_standby(old, "wiki") is second
-    assert state() == before and kept(first) == []
+    # It was off during a failover, and still takes itself for the primary.
+    old.power_off()
+    wait_for(lambda: second.engine.running("wiki") and lab.running("web", [first, second]) == 3, 90, "the others take over")
+    old.binary = release.fourth_binary()
+    old.power_on()
+    before = state()
+    old.start_agent(timeout=60)
+    wait_for(lambda: "incompatible" in warnings(first), 30, "it is back")
+    stays_as_it_is()
