@@ -71,7 +71,7 @@ struct World {
     StorageView storage;
     for (const NodeView& node : view.nodes)
       storage.hosts.push_back(
-          {node.id, &node, nullptr, true, copies.contains(node.id) ? &copies[node.id] : nullptr});
+          {node.id, &node, nullptr, copies.contains(node.id) ? &copies[node.id] : nullptr});
     std::deque<StorageReport> reports;
     for (const ServiceEntry& entry : services) {
       if (!needs.contains(entry.doc.name)) continue;

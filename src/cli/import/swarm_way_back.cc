@@ -188,7 +188,7 @@ class WayBack {
           continue;
         const std::string used = text_at(container, "Image");
         const bool by_digest = used.find('@') != std::string::npos;
-        if (ids.at(then) == container["ImageID"])
+        if (ids.at(then) == text_at(container, "ImageID"))
           same_id = true;
         else if (!same_name)
           return now.image;
