@@ -154,6 +154,15 @@ TEST_CASE("api: a node is drained and labelled, under its lock") {
             .ask("POST", "/nodes/ant/update?version=1",
                  R"({"Role":"worker","Availability":"active"})")
             .status == 501);
+  bench.cluster.node(0).view.role = NodeRole::kWorker;
+  const std::string stale_role =
+      R"({"Role":"manager","Availability":"active","Labels":{"kith.swarm.role":"worker"}})";
+  CHECK(bench
+            .ask("POST",
+                 "/nodes/ant/update?version=" + dump(bench.get("/nodes/ant")["Version"]["Index"]),
+                 stale_role)
+            .status == 200);
+  CHECK(bench.get("/nodes/ant")["Spec"]["Labels"]["kith.swarm.role"] == "worker");
   const HttpResponse alive = bench.ask("DELETE", "/nodes/cat");
   CHECK(alive.status == 400);
   CHECK(bench.words(alive) == "rpc error: code = FailedPrecondition desc = node " +

@@ -49,6 +49,10 @@ Answer<NodeUpdate> parse_node_update(const std::string& body, const NodeView& no
   if (!labels->is_object()) return refuse(400, "Labels: must be a map from string to string");
   for (const auto& [name, value] : labels->items()) {
     if (!value.is_string()) return refuse(400, "Labels: must be a map from string to string");
+    // A change of the role's label outranks `Role`, which a client posts back as it has read it.
+    const auto before = node.labels.find(name);
+    if (before == node.labels.end() || before->second != value.get<std::string>())
+      out.labels.erase(name);
     out.labels.emplace(name, value.get<std::string>());
   }
   return out;
