@@ -15,6 +15,7 @@
 #include "failover/policy.h"
 #include "failover/shared_writers.h"
 #include "placement/constraint.h"
+#include "placement/eligibility.h"
 #include "placement/wishes.h"
 #include "state/daily_labels.h"
 
@@ -433,6 +434,7 @@ StorageRules::Location StorageRules::locate(const Set& claimed) const {
   if (!out.by_data) std::erase_if(out.best, std::not_fn(rostered));
   if (!out.waits) keep_startable(out);
   if (out.waits) return out;
+  if (!out.by_data) prefer_large_enough(out);
   out.by_data ? prefer_restored_home(out) : prefer_existing(out);
   const Set equals = out.best;
   prefer_origin(out);
@@ -675,6 +677,16 @@ void StorageRules::prefer_restored_home(Location& out) const {
     if (const auto home = hosts_.find(written->second); contains(out.best, home))
       out.best = {*home};
   }
+}
+
+/// No other preference may choose a host that could never run it.
+void StorageRules::prefer_large_enough(Location& out) const {
+  Set large = out.best;
+  for (const StorageUnit& unit : group_)
+    std::erase_if(large, [&](uint32_t host) {
+      return too_small(*hosts_[host].node, unit.doc().spec.reservations);
+    });
+  if (!large.empty()) out.best = std::move(large);
 }
 
 /// Somebody has prepared an empty volume or folder.

@@ -87,6 +87,7 @@ class StorageRules {
   void follow_host_data(const Set& claimed, Location& out) const;
   void keep_startable(Location& out) const;
   void prefer_restored_home(Location& out) const;
+  void prefer_large_enough(Location& out) const;
   void prefer_existing(Location& out) const;
   void prefer_origin(Location& out) const;
 

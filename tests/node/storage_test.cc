@@ -270,6 +270,18 @@ TEST_CASE("storage plan: a new service does not start on the files under a bare 
   CHECK_FALSE(is_ruled_out());
 }
 
+TEST_CASE("storage plan: the deploying host is not preferred if it could never run the task") {
+  Site site;
+  ServiceDoc& doc = site.add(mounting("db", folder("/srv/db")));
+  doc.storage.origin = node_id(1);
+  for (const uint32_t host : {1U, 2U, 3U})
+    site.found[host][{Kind::kPath, "/srv/db"}] = Presence::kEmpty;
+  CHECK(site.where("db") == "n1");
+  for (NodeView& node : site.nodes) node.memory_bytes = 1;
+  doc.spec.reservations.generic["gpu"] = site.nodes[1].generic["gpu"] = 1;
+  CHECK(site.where("db") == "n2");
+}
+
 TEST_CASE("storage plan: a sidecar follows its partner if a partition has split their group") {
   Site site;
   for (const auto& [name, host] : {std::pair("backup", 1U), {"db", 2U}}) {
