@@ -243,9 +243,21 @@ void Assigner::place_among(const Candidates& candidates, bool refused_too, const
   const auto is_settled = [&](const SlotTarget& slot) {
     return doc.homes.contains(slot.slot.index) && !doc.storage.tentative.contains(slot.slot.index);
   };
-  for (const bool settled : {true, false})
-    for (SlotTarget& slot : slots)
-      if (unplaced(slot) && is_settled(slot) == settled) place_slot(placing, slot);
+  const bool exclusive = doc.spec.max_replicas_per_node != 0 ||
+                         std::ranges::any_of(doc.spec.ports, &PortSpec::host_mode);
+  std::set<NodeId> awaited;
+  for (SlotTarget& slot : slots) {
+    if (!unplaced(slot) || !is_settled(slot)) continue;
+    place_slot(placing, slot);
+    if (exclusive && !slot.waits_for.none()) awaited.insert(slot.waits_for);
+  }
+  for (SlotTarget& slot : slots) {
+    if (!unplaced(slot) || is_settled(slot)) continue;
+    if (awaited.contains(slot.waits_for))
+      slot.waiting = Waiting::kHomeAway;
+    else
+      place_slot(placing, slot);
+  }
 }
 
 /// While a new service's copies come up, each node knows of others: what it has not heard of yet

@@ -35,6 +35,9 @@ TEST_CASE("assign: a slot that has never run leaves a full host to the one that 
   SUBCASE("with data") {
     db.spec.failover = Failover::kPinned;
     db.homes[1] = db.storage.tentative[1] = node_id(1);
+    db.spec.storage.blocked = {2};  // its data is being checked
+    CHECK(target(assign(view), "db", 1).none());
+    db.spec.storage.blocked.clear();
   }
   SUBCASE("imported") {
     db.spec.labels["kith.swarm.id"] = "abc";
