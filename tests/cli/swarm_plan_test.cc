@@ -606,10 +606,11 @@ TEST_CASE_FIXTURE(Scene, "swarm import: the way back knows a newer image under t
   Json& running =
       containers["k2"].emplace_back(container("1", "db", "running", {{"io.kith.service", "db"}}));
   running["ImageID"] = "sha256:new";
-  std::string& known = image_ids["k2"][text_at(db()["TaskTemplate"]["ContainerSpec"], "Image")];
-  known = "sha256:old";
+  images["k2"]["sha256:new"] = "new";
+  std::string& known = images["k2"][text_at(db()["TaskTemplate"]["ContainerSpec"], "Image")];
+  known = "old";
   CHECK(says(plan_way_back(*this).refusals, "--image sha256:new db`"));
-  known = "sha256:new";
+  known = "new";
   CHECK(plan_way_back(*this).refusals.empty());
 }
 
@@ -617,7 +618,7 @@ TEST_CASE_FIXTURE(Scene, "swarm import: the way back waits for a job") {
   import();
   db()["Mode"] = {{"ReplicatedJob", Json::object()}};
   db()["Labels"].erase(kMarkLabel);
-  kith_tasks.push_back(kith_task("h2"));
+  kith_tasks.emplace_back(kith_task("h2"))["desired"] = "complete";
   CHECK(says(plan_way_back(*this).refusals, "the job is running on h2"));
 }
 

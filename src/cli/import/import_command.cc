@@ -9,6 +9,7 @@
 #include <utility>
 
 #include "api/native/check_api.h"
+#include "base/hash.h"
 #include "base/json_path.h"
 #include "base/listed.h"
 #include "cli/import/kept_volumes.h"
@@ -148,20 +149,27 @@ class Importer {
     return {};
   }
 
+  Status read_image(const std::string& host, const std::string& name) {
+    if (facts_.images[host].contains(name)) return {};
+    const auto answer =
+        kith_.ask("GET", "/images/" + name + "/json?kith-node=" + host, {}, kQuietWait);
+    if (!answer && answer.error().code != ErrorCode::kNotFound) return fail(answer.error());
+    const Json image = Json::parse(answer.value_or(""), nullptr, false);
+    const std::string content = dump(field(image, {"RootFS"})) + dump(field(image, {"Config"}));
+    facts_.images[host][name] = answer ? std::to_string(stable_hash(content)) : "";
+    return {};
+  }
+
   Status read_images() {
-    facts_.image_ids.clear();
+    facts_.images.clear();
     for (const Json& service : facts_.swarm.services) {
-      const Json& container = field(service, {"Spec", "TaskTemplate", "ContainerSpec"});
-      if (field(container, {"Mounts"}).empty()) continue;
-      const std::string image = text_at(container, "Image");
-      for (const auto& [host, containers] : facts_.containers) {
-        if (facts_.image_ids[host].contains(image)) continue;
-        const auto answer =
-            kith_.ask("GET", "/images/" + image + "/json?kith-node=" + host, {}, kQuietWait);
-        if (!answer && answer.error().code != ErrorCode::kNotFound) return fail(answer.error());
-        facts_.image_ids[host][image] =
-            text_at(Json::parse(answer.value_or(""), nullptr, false), "Id");
-      }
+      const Json& spec = field(service, {"Spec", "TaskTemplate", "ContainerSpec"});
+      if (field(spec, {"Mounts"}).empty()) continue;
+      for (const auto& [host, containers] : facts_.containers)
+        for (const Json& container : containers)
+          for (const std::string& name : {text_at(spec, "Image"), text_at(container, "ImageID")})
+            if (label_at(container, "io.kith.service") == object_name(service))
+              if (Status read = read_image(host, name); !read) return read;
     }
     return {};
   }
@@ -300,19 +308,21 @@ class Importer {
     }
     print(nodes.indented() + services.indented());
     for (const char* kind : {"network", "secret", "config"}) {
-      std::string names;
+      std::vector<std::string> names;
       for (const Object& object : plan_.objects)
-        if (object.kind == kind) names += " " + object.name();
+        if (object.kind == kind) names.push_back(object.name());
       if (!names.empty())
-        announce((choice_.undo ? "kith removes the " : "kith creates the ") +
-                 (kind + ("s" + names)));
+        announce((choice_.undo ? "kith removes the " : "kith creates the ") + std::string(kind) +
+                 (names.size() == 1 ? " " : "s ") + listed(names) + ".");
     }
     for (const std::string& note : plan_.notes) announce("Note: " + note + ".");
     if (choice_.undo)
       announce(
           "Each service stops in kith and starts in Swarm, as it was defined there. Later "
           "changes to its definition in kith are lost.");
-    else if (plan_.refusals.empty() && !plan_.done)
+    else if (plan_.refusals.empty() && plan_.done)
+      announce("The swarm is imported already. This run restarts none of kith's services.");
+    else if (plan_.refusals.empty())
       announce("Each service is down from its stop in Swarm until its start in kith.");
   }
 
@@ -734,7 +744,7 @@ class Importer {
         [&] { return start_in_swarm(); },
         // Twice, so that `docker service rollback` finds no mark.
         [&] {
-          announce("Removing the marks of the import.");
+          announce("Removing the import's labels and constraints from Swarm.");
           return each_marked([&](const Service& service) {
             const auto waits = [](const Json& task) { return text_at(task, "NodeID").empty(); };
             if (count_tasks(service, waits) == 0) return restore(service);

@@ -36,9 +36,9 @@ struct Facts {
   // Of each kith host that has answered, by its ID.
   std::map<std::string, Json> containers = {};  ///< Docker's list of all of them
   std::map<std::string, Json> storage = {};     ///< `items` of a probe for `data_sources`
-  /// Only on the way back: the ID of each image that Swarm names for a service with mounts.
-  /// It is empty where the host lacks the image.
-  std::map<std::string, std::map<std::string, std::string>> image_ids = {};
+  /// Only on the way back, of the services with mounts: a hash of the layers and settings of each
+  /// image that Swarm names, or that kith runs, by that name or ID. Empty where the host lacks it.
+  std::map<std::string, std::map<std::string, std::string>> images = {};
   std::string docker_socket = {};
   std::string kith_socket = {};
 

@@ -380,7 +380,8 @@ class ImportPlanner {
       plan_.note(service,
                  "it has data on its host, so it waits for that host instead of failing over. "
                  "Swarm would start it elsewhere without that data. The label "
-                 "io.kith.volume-copies=2 gives it a standby");
+                 "io.kith.volume-copies=2 gives it a standby, and with io.kith.failover=majority "
+                 "that takes over by itself");
     else if (service.shared && is_plain_single(parsed) &&
              std::ranges::count_if(facts_.hosts, is_member) < kHostsForLease)
       plan_.note(service,
@@ -502,7 +503,9 @@ Status check_manager(const Json& info) {
   const std::string state = text_at(info, "LocalNodeState");
   if (state == "locked") return fail("the swarm is locked. Run `docker swarm unlock` first");
   if (state.empty() || state == "inactive")
-    return fail("this host's Docker is in no swarm. Run the command on a manager");
+    return fail(
+        "this host's Docker is in no swarm. Run the command on a manager. Once all "
+        "managers have left the swarm, an import cannot be undone");
   if (state != "active" || !text_at(info, "Error").empty())
     return fail("the swarm does not work on this host: " + state + ". " + text_at(info, "Error"));
   if (field(info, {"ControlAvailable"}) == true) return {};

@@ -91,6 +91,7 @@ class WayBack {
     for (const Json& host : facts_.hosts) check_answers(host);
     for (Service& service : plan_.services) {
       check_rivals(service);
+      check_job(service);
       const bool had_ended = service.ended;
       // Before the import is done, a last use is one of an earlier import.
       if (!follow_tasks(service) && service.pinned && plan_.done) follow_copies(service);
@@ -158,6 +159,14 @@ class WayBack {
           users.push_back("the container " + listed_name(container));
   }
 
+  /// Swarm would not run it to its end.
+  void check_job(const Service& service) {
+    for (const Json& task : facts_.kith_tasks)
+      if (is_job(service.parsed) && task["service"] == service.name && task["state"] == "running")
+        return plan_.refuse(service, "the job is running on " + text_at(task, "node") +
+                                         ". Wait until it has ended");
+  }
+
   /// The way back stops only the services that Swarm knows.
   void check_rivals(const Service& service) {
     if (!has_tasks(service.parsed)) return;
@@ -176,27 +185,29 @@ class WayBack {
   }
 
   /// The image that it runs in kith, unless Swarm would run the same. A tag may have a newer image
-  /// in kith, so the hosts' IDs decide where they are known.
+  /// in kith, so the hosts' images decide where they are known.
   [[nodiscard]] std::string other_image(const Service& service, const ServiceSpec& now) const {
     const std::string& then = service.parsed.image;
     const bool same_name = is_same_image(then, now.image);
-    bool same_id = false;
-    for (const auto& [host, ids] : facts_.image_ids)
+    bool same_content = false;
+    for (const auto& [host, images] : facts_.images)
       for (const Json& container : facts_.containers.at(host)) {
+        const std::string id = text_at(container, "ImageID");
         if (!is_task_of(container, service, Side::kKith) || container["State"] != "running" ||
-            !ids.contains(then))
+            !images.contains(then) || !images.contains(id))
           continue;
         const std::string used = text_at(container, "Image");
         const bool by_digest = used.find('@') != std::string::npos;
-        if (ids.at(then) == container["ImageID"])
-          same_id = true;
+        const bool known = !images.at(then).empty();
+        if (known && images.at(then) == images.at(id))
+          same_content = true;
         else if (!same_name)
           return now.image;
-        else if (!ids.at(then).empty() || (by_digest && then.find('@') != std::string::npos &&
-                                           !then.ends_with(used.substr(used.find('@')))))
-          return by_digest ? used : text_at(container, "ImageID");
+        else if (known || (by_digest && then.find('@') != std::string::npos &&
+                           !then.ends_with(used.substr(used.find('@')))))
+          return by_digest ? used : id;
       }
-    return same_name || same_id ? "" : now.image;
+    return same_name || same_content ? "" : now.image;
   }
 
   /// `now`: its spec in kith.
@@ -237,8 +248,8 @@ class WayBack {
     for (const Json& task : facts_.kith_tasks)
       if (task["service"] == service.name && task["desired"] == "running")
         hosts.insert(text_at(task, "node"));
-    plan_.note(service, "Swarm runs only " + std::to_string(service.parsed.replicas) + " of its " +
-                            std::to_string(now.replicas) + " replicas" +
+    plan_.note(service, "Swarm will run only " + std::to_string(service.parsed.replicas) +
+                            " of its " + std::to_string(now.replicas) + " replicas" +
                             (written_mounts(now).empty()
                                  ? ""
                                  : ". Their data is on " + listed({hosts.begin(), hosts.end()}) +
@@ -311,11 +322,7 @@ class WayBack {
             !(task["state"] == "pending" && service.record.idle != 0 &&
               service.record.homes[slot].empty() && !has_unused_data(service, slot, host)))
           settle_slot(service, slot, host);
-      if (task["state"] != "running") continue;
-      if (is_job(service.parsed))
-        plan_.refuse(service, "the job is running on " + host + ". Wait until it has ended");
-      else
-        follow_run(service, task);
+      if (task["state"] == "running" && !is_job(service.parsed)) follow_run(service, task);
     }
     follow_volumes(service);
     return any;

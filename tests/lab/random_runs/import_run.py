@@ -133,9 +133,18 @@ class Run:
                 if (one.final or overdue) and self.new([one]):
                     self.faults.append((stage.name, one))
                     self.say(f"{one.subject}: {one.text}")
+                    self.note_view(stage, one.subject)
             time.sleep(POLL_S)
         self.write_marks(stage.name)
         self.say(f"compared after {stage.name}")
+
+    def note_view(self, stage: Stage, subject: str) -> None:
+        """kith's own view of a service with a fault, for the logs."""
+        if stage.under_kith and subject.startswith("service "):
+            host, name = self.lab[min(stage.up)], subject.split()[1]
+            for words in (("service", "ps", name), ("explain", name), ("node", "ls", "--format", "json")):
+                done = host.cli(*words, check=False, timeout=SETUP_S)
+                self.transcript.append(f"# kith {' '.join(words)}\n{done.stdout}{done.stderr}")
 
     def write_marks(self, stage: str) -> None:
         """From now on, any other copy of a task's data is outdated."""

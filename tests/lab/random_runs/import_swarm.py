@@ -2,6 +2,7 @@
 
 import functools
 import io
+import os
 import json
 import os
 import re
@@ -30,6 +31,7 @@ BINDFS = ("bindfs", "libfuse2")
 def image_tar() -> bytes:
     with tempfile.TemporaryDirectory() as folder, io.BytesIO() as buffer:
         subprocess.run(["cc", "-static", "-Os", "-s", "-o", f"{folder}/task", Path(__file__).with_name("import_task.c")], check=True)
+        os.utime(f"{folder}/task", (0, 0))  # the same image on each host
         with tarfile.open(fileobj=buffer, mode="w") as tar:
             tar.add(f"{folder}/task", "task")
         return buffer.getvalue()
@@ -233,6 +235,10 @@ class Swarm:
         ports += [Port("tcp", int(one[5:]), False) for one in spec["TaskTemplate"]["ContainerSpec"]["Env"] if one.startswith("PORT=")]
         slots = {one.get("Slot", 0) for one in self.api.get("/tasks", filters={"service": [found["ID"]], "desired-state": ["running"]})}
         most = 1 if any(not port.on_every_host for port in ports) else spec["TaskTemplate"].get("Placement", {}).get("MaxReplicas", 0)
+        internal = {one["Name"] for one in self.world.networks if one.get("Internal")}
+        joined = {one["Target"] for one in attachments(service.spec)}
+        if joined and joined <= internal and not any(port.on_every_host for port in ports):
+            ports = []  # Docker publishes no port of a container that is only on internal networks
         return Record(service.name, service.kind, allowed_hosts(spec, self.api.get("/nodes")),
                       mode.get("Replicas", mode.get("TotalCompletions", 0)), most, max(slots, default=0) > len(slots), ports)
 
