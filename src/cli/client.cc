@@ -41,8 +41,9 @@ std::string version_mismatch(const std::string& of_agent) {
   const int order = strverscmp(of_agent.c_str(), KITH_VERSION);
   if (order == 0) return {};
   return "this command is kith " KITH_VERSION ", but this host's agent is kith " + of_agent +
-         (order < 0 ? ". To upgrade the agent, run `kith install` with this program"
-                    : ". Run the agent's own program, which `systemctl cat kith` names");
+         (order < 0
+              ? ". To upgrade the agent, run `kith install` with this program"
+              : ". Run the agent's own program, which `kith install` or the package has installed");
 }
 
 Result<Json> ask_json(const AgentClient& agent, const std::string& target) {

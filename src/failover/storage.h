@@ -27,6 +27,7 @@ struct StorageView {
     const StorageDoc* doc = nullptr;  ///< null: nothing is remembered
     const CopiesDoc* copies = nullptr;
     const NodeInfo* info = nullptr;
+    bool incompatible = false;  ///< it learns of no service
   };
   /// A task that is present, also on a host that is down.
   struct Task {

@@ -55,12 +55,11 @@ bool StorageHosts::keeps(uint32_t host) const {
 }
 
 bool StorageHosts::usable(uint32_t host) const {
-  const NodeView* node = view_.hosts[host].node;
-  return present(host) && node->availability == Availability::kActive && node->runs_tasks;
+  return answers(host) && view_.hosts[host].node->availability == Availability::kActive;
 }
 
 bool StorageHosts::answers(uint32_t host) const {
-  return present(host) && view_.hosts[host].node->runs_tasks;
+  return present(host) && view_.hosts[host].node->runs_tasks && !view_.hosts[host].incompatible;
 }
 
 StorageHosts::Set StorageHosts::suiting(const ServiceSpec& spec) const {

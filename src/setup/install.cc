@@ -210,13 +210,16 @@ Status check_same_cluster(Plan& plan) {
 /// packaging/debian/preinst has the same refusal.
 Status check_floor(const Plan& plan) {
   std::set<std::string> outdated;
+  size_t own = 0;  // the restart of the last such host is no worse than its stop
   const auto nodes = ask_list(AgentClient(plan.config.api.socket), "/kith/v1/nodes");
   for (const Json& node : nodes.value_or(Json())) {
     const std::string state = text_at(node, "state");
     const std::string version = text_at(node, "version");
     if (state != "dead" && state != "left" && !version.empty() &&
-        strverscmp(version.c_str(), kOldestPeer) < 0)
+        strverscmp(version.c_str(), kOldestPeer) < 0) {
       outdated.insert(text_at(node, "name") + " (" + version + ")");
+      own += field(node, {"self"}) == true ? 1 : 0;
+    }
   }
   if (!nodes || plan.invited) {
     Config cluster = plan.invited ? plan.invited->shared : plan.config;
@@ -225,11 +228,12 @@ Status check_floor(const Plan& plan) {
       cluster.key = key->secret;
     outdated.merge(outdated_hosts(cluster));
   }
-  if (outdated.empty()) return {};
+  if (outdated.size() == own) return {};
   return fail(std::string("kith " KITH_VERSION " cannot run beside a kith older than ") +
               kOldestPeer + ", which runs on " + listed({outdated.begin(), outdated.end()}) +
               ". Without an outage: first install " + kOldestPeer +
-              " on one host at a time. Or, with an outage: run `systemctl stop kith` on every such "
+              " on one host at a time. Or, with an outage: run " + plan.init.command("stop") +
+              " on every such "
               "host, standbys first, and then install this version in the reverse order");
 }
 

@@ -214,9 +214,7 @@ constexpr auto kCapabilityFields = [](auto& field, auto& capabilities) {
 constexpr auto kGreetingFields = [](auto& field, auto& greeting) {
   field("name", greeting.name);
   kCapabilityFields(field, greeting.capabilities);
-  // Up to 0.6.0 this was "in_use". An agent that finds an unknown feature there takes the sender
-  // for dead.
-  field("uses", greeting.in_use);
+  field("in_use", greeting.in_use);
   field("clock", greeting.clock.ms);
 };
 

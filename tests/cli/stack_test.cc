@@ -170,7 +170,7 @@ TEST_CASE(
   CHECK(kept("s_a").empty());
   const Said done = agent.deploy(kStack, {"--with-registry-auth"});
   CHECK_MESSAGE(done.status == 0, done.error);
-  CHECK(done.out == "Updating service s_a\n");
+  CHECK(done.out.ends_with("\nUpdating service s_a\n"));
   CHECK(kept("s_a") == R"({"serveraddress":"reg.example:5000","username":"me","password":"s:1"})");
   CHECK(kept("s_b").empty());
   // A helper that cannot tell is named before anything is written.

@@ -113,6 +113,7 @@ TEST_CASE("sim: an agent older than the last release is never dead, and no task 
   world->run_for(10min);
   CHECK(world->count("dead") == 0);
   CHECK(world->runs_exactly("later", 1));
+  CHECK(std::ranges::count(world->host(0).node().work().nodes(), true, &NodeView::ready) == 2);
   CHECK(world->host(2).node().documents().find_any("service/later") == nullptr);
   CHECK(status_says(*world, 0, "node n3 is incompatible, because its kith is older than 0.6.0"));
   REQUIRE(world->remove(0, "later").result);

@@ -38,7 +38,6 @@ std::string after_loss(const Change& change, const Json& service) {
   const Json& mode = field(change.body, {"Mode"});
   if (mode.contains("Global") || mode.contains("GlobalJob"))
     return "keeps running on the other hosts";
-  if (!service.contains("survival")) return "unknown: upgrade this host's agent";
   return text_at(service, "survival") == "yes" ? "fails over" : text_at(service, "survival_reason");
 }
 

@@ -101,8 +101,9 @@ Status SendConnection::learn(const Message& greeting, Sources sources) {
   });
   const auto answer = wire_.ask(sizes, Message::Kind::kDone, &list);
   if (!answer) return fail(answer.error());
-  if (answer->items != job_.items || answer->copies.empty() || answer->whiteouts.empty())
+  if (answer->items != job_.items || answer->copies.empty())
     return fail("its copier has sent something unexpected");
+  if (answer->whiteouts.empty()) return fail("its kith is older than 0.6.0. Upgrade it");
   items_.theirs = answer->copies;
   apart_ = answer->apart;
   for (size_t i = 0; i < job_.items.size(); ++i) {

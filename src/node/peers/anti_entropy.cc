@@ -240,9 +240,16 @@ bool AntiEntropy::has_only_refused_peers() const {
                              [&](const Peer& peer) { return refuses(peer.id); });
 }
 
+/// A refused peer must learn that its copy is outdated, or it would serve from it.
 const DocStore& AntiEntropy::documents_for(uint64_t stream) {
-  talks_[stream].refused = refuses(streams_.links().peer(stream));
-  return talks_[stream].refused ? no_documents_ : ctx_.store.docs();
+  Talk& talk = talks_[stream];
+  talk.refused = refuses(streams_.links().peer(stream));
+  if (!talk.refused) return ctx_.store.docs();
+  std::vector<Document> copies;
+  for (const Document* one : ctx_.store.docs().list(kCopiesPrefix)) copies.push_back(*one);
+  talk.copies = std::make_unique<DocStore>(DocStoreConfig{});
+  talk.copies->restore(std::move(copies), {}, {});
+  return *talk.copies;
 }
 
 void AntiEntropy::begin(uint64_t stream, LinkPurpose purpose) {

@@ -81,13 +81,14 @@ class AntiEntropy final : private SyncSink {
   };
   /// A link's business beyond its secrecy.
   struct Talk {
+    std::unique_ptr<DocStore> copies;  ///< what `session` has instead of the store, if `refused`
     std::unique_ptr<SyncSession> session;
     Instant begun{};          ///< of `session`, where the peer asked for it
     bool whole = false;       ///< the peer spoke of its roster: this is no mere fetch
     bool roster_due = false;  ///< ours follows, once the peer has said all of its own
     std::set<NodeId> alike;   ///< of whom the peer's roster has the alive that is here
     bool counted = false;     ///< its exchange is over and was taken note of
-    bool refused = false;     ///< the peer is, so `session` is over `no_documents_`
+    bool refused = false;     ///< the peer was, when `session` began
     std::vector<std::string> keys;
   };
 
@@ -114,7 +115,6 @@ class AntiEntropy final : private SyncSink {
   Transport& transport_;
   const Inventories& inventories_;
   std::function<void()> on_synced_;
-  const DocStore no_documents_{{}};
   std::vector<Seed> seeds_;
   std::map<uint64_t, Talk> talks_;
   RootWatch roots_;

@@ -280,6 +280,8 @@ void Peers::send_greeting(uint64_t stream, Now now) {
   const NodeId peer = streams_.links().peer(stream);
   Greeting greeting = ctx_.store.compatibility().greeting(ctx_.setup.name);
   greeting.clock = now.wall;
+  // A member that lacks one of them would refuse this node, and take it for dead.
+  if (ctx_.catalog.roster().contains(peer)) greeting.in_use.clear();
   Introduction introduction = history_.introduce(peer);
   identity_.introduce(peer, introduction);
   streams_.send_frame(stream, kGreetingFrame, encode(greeting, introduction));
@@ -353,7 +355,7 @@ bool Peers::screen_peer(uint64_t stream, ByteView frame, Now now) {
   return false;
 }
 
-/// False if the frame is used up: it was a greeting, or on the API stream of a refused peer.
+/// False if the frame is used up: it was a greeting, or its sender is refused what it asks.
 bool Peers::screen_frame(uint64_t stream, ByteView frame, Now now) {
   const NodeId peer = streams_.links().peer(stream);
   const bool greeting = frame[0] == kGreetingFrame;
@@ -365,7 +367,9 @@ bool Peers::screen_frame(uint64_t stream, ByteView frame, Now now) {
   versions.learn(peer, *said, now.mono);
   const bool api =
       frame[0] == kTunnelFrame || streams_.links().purpose(stream) == LinkPurpose::kTunnel;
-  if (!api || !versions.refuses(peer)) return !greeting;
+  if (!versions.refuses(peer) || (!api && ctx_.catalog.roster().contains(peer))) return !greeting;
+  // A caller hangs up by itself: a reset from here would discard our greeting, with the reason.
+  if (!api && streams_.links().purpose(stream) == LinkPurpose::kServe) return false;
   tunnels_.end_tunnels_with(peer, versions.refusal(peer));
   streams_.links().drop(stream, now, ctx_.out.streams);
   return false;

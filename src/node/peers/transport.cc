@@ -24,10 +24,13 @@ bool unsigned_yet(const MemberRumor& rumor) {
   return rumor.signature == Signature{};
 }
 
-bool is_of_a_document(const Rumor& rumor) {
-  if (const auto* record = std::get_if<RecordRumor>(&rumor)) return !node_of_key(record->key);
+/// What a refused peer does not get.
+bool is_withheld(const Rumor& rumor) {
+  const auto* record = std::get_if<RecordRumor>(&rumor);
   const auto* offer = std::get_if<OfferRumor>(&rumor);
-  return offer != nullptr && !node_of_key(offer->key);
+  if (record == nullptr && offer == nullptr) return false;
+  const std::string& key = record != nullptr ? record->key : offer->key;
+  return !node_of_key(key) && !key.starts_with(kCopiesPrefix);
 }
 
 }  // namespace
@@ -135,7 +138,7 @@ void Transport::send(const NodeId& to, const Endpoint& address, Message message,
     disseminator_.piggyback(message, now.mono);
     if (message.rumors.size() != before) plain = encode(message);
   }
-  if (ctx_.store.compatibility().refuses(to) && std::erase_if(message.rumors, is_of_a_document) > 0)
+  if (ctx_.store.compatibility().refuses(to) && std::erase_if(message.rumors, is_withheld) > 0)
     plain = encode(message);
   // An answer goes back the way that the question came.
   post(to, address, plain,

@@ -3,6 +3,7 @@
 #include <algorithm>
 
 #include "node/store/keys.h"
+#include "node/store/replica.h"
 
 namespace kith {
 namespace {
@@ -28,6 +29,8 @@ Result<uint64_t> Tunnels::open(const NodeId& to, Now now) {
   if (to == ctx_.self()) return fail(ErrorCode::kInvalid, "a node cannot connect to itself");
   if (member == nullptr || !member->present() || ctx_.keys.banned(to))
     return fail(ErrorCode::kUnavailable, "node " + ctx_.catalog.name_of(to) + " is unreachable");
+  if (std::string why = ctx_.store.compatibility().refusal(to); !why.empty())
+    return fail(ErrorCode::kUnavailable, std::move(why));
   const uint64_t stream = streams_.dial(member->address, to, LinkPurpose::kTunnel, now);
   if (stream == 0) return fail(ErrorCode::kUnavailable, "too many connections to other nodes");
   tunnels_[stream] = to;

@@ -24,10 +24,37 @@ std::string unreadable_text(std::string key, const Features& missing) {
          ". Upgrade kith on this host";
 }
 
+/// Names the node's containers whose service is removed, or whose slot runs on another host too.
+std::string surplus_text(const Catalog& catalog, const NodeId& node) {
+  const auto tasks = catalog.tasks().find(node);
+  if (tasks == catalog.tasks().end()) return {};
+  const auto elsewhere = [&](const TaskIndex::Entry& other) {
+    return other.record->node != node && other.record->state == TaskState::kRunning;
+  };
+  std::string containers;
+  for (const auto& [id, task] : tasks->second)
+    if (const SlotKey& slot = task.record->slot;
+        task.record->state == TaskState::kRunning &&
+        (!catalog.services().contains(slot.service) ||
+         std::ranges::any_of(catalog.tasks_by_slot()->of(slot), elsewhere)))
+      containers += (containers.empty() ? "" : ", ") + slot.text();
+  if (containers.empty()) return {};
+  return ". It still runs " + containers +
+         ", which the cluster has removed or has started elsewhere. The upgrade stops that";
+}
+
 }  // namespace
 
 bool older_than_floor(const Capabilities& of) {
   return std::ranges::count(of.features, kOldestPeerFeature) == 0;
+}
+
+bool is_incompatible(const Catalog& catalog, const NodeId& node) {
+  static const Features kKnown = own_capabilities().features;
+  const NodeInfo* info = catalog.info(node);
+  if (info == nullptr || info->capabilities.features == kKnown) return false;
+  const Features lacking = missing_features(catalog.features_in_use(), info->capabilities.features);
+  return older_than_floor(info->capabilities) || missing_features(lacking, kKnown) != lacking;
 }
 
 bool streams_only(ByteView envelope) {
@@ -73,7 +100,7 @@ std::string Compatibility::name_of(const NodeId& peer) const {
 std::map<std::string, std::string> Compatibility::refusals() const {
   std::map<std::string, std::string> out;
   for (const auto& [peer, other] : others_)
-    if (refuses(peer)) out[name_of(peer)] = refusal(peer);
+    if (refuses(peer)) out[name_of(peer)] = refusal(peer) + surplus_text(*catalog_, peer);
   return out;
 }
 
@@ -90,8 +117,8 @@ std::string Compatibility::refusal(const NodeId& peer) const {
            (outdated_here ? "this host" : name);
   if (older_than_floor(theirs) && !older_than_floor(own_))
     return "node " + name + " is incompatible, because its kith is older than " + kOldestPeer +
-           ". It gets no changes, and its tasks and copies are left alone. On " + name +
-           ", run `systemctl stop kith`, and then `kith install` with kith " KITH_VERSION;
+           ". It gets no changes, and no data is copied to or from it. On " + name +
+           ", run `kith install` with kith " KITH_VERSION;
   if (const Features lacking = missing_features(said.in_use, own_.features); !lacking.empty())
     return "this host cannot join node " + name + ": the cluster uses " + features_text(lacking) +
            ", which this version of kith lacks. Upgrade kith on this host";

@@ -16,6 +16,8 @@ namespace kith {
 constexpr const char* kOldestPeer = "0.6.0";
 constexpr std::string_view kOldestPeerFeature = "writer-parts";
 [[nodiscard]] bool older_than_floor(const Capabilities& of);
+/// By the node's own record, so that all hosts agree. Placement gives it no new work.
+[[nodiscard]] bool is_incompatible(const Catalog& catalog, const NodeId& node);
 
 /// Keeps agents of different versions from harming each other. It decides which peers are refused,
 /// which documents may be written, and which services must be left alone.
@@ -35,11 +37,12 @@ class Compatibility {
   /// Forgets peers that are not on the roster and have stopped trying to join.
   void expire(Instant now);
   /// A refused peer stays a member, and exchanges probes, leases, keys and observed state, so that
-  /// neither side starts what the other runs. It gets no document and no API stream.
+  /// neither side starts what the other runs. It gets no API stream, and of the documents only the
+  /// hosts' records of their copies. One that is not on the roster gets nothing.
   [[nodiscard]] bool refuses(const NodeId& peer) const { return !refusal(peer).empty(); }
   /// The cause and the fix; empty if the peer is not refused.
   [[nodiscard]] std::string refusal(const NodeId& peer) const;
-  /// Each refusal, by the name of the peer.
+  /// Each refusal, with the peer's tasks that should have stopped, by the name of the peer.
   [[nodiscard]] std::map<std::string, std::string> refusals() const;
 
   /// A sync skipped a record. `key` names it if it is a document of a newer format, else is empty.

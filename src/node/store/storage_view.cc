@@ -4,6 +4,7 @@
 #include <tuple>
 
 #include "engine/plan.h"
+#include "node/store/compatibility.h"
 #include "state/protection.h"
 
 namespace kith {
@@ -71,6 +72,7 @@ StorageView storage_view(const Catalog& catalog, std::span<const NodeView> nodes
 
   StorageView view;
   add_hosts(catalog, nodes, view);
+  for (StorageView::Host& host : view.hosts) host.incompatible = is_incompatible(catalog, host.id);
   for (auto& [name, service] : services) {
     if (service.needs->empty() && !partners.contains(service.doc->name)) continue;
     add_records(catalog, service);

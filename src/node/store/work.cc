@@ -5,6 +5,7 @@
 
 #include "base/defects.h"
 #include "base/hash.h"
+#include "node/store/compatibility.h"
 #include "node/store/liveness.h"
 #include "node/store/storage_view.h"
 #include "placement/constraint.h"
@@ -143,6 +144,7 @@ void Work::tell_of_nodes(const std::set<NodeId>& ids, const Catalog& catalog, In
     }
     nodes.push_back(node_view(entry->second, catalog.info(id), liveness_->at(id)));
     nodes.back().expected = volume_hosts_.expect(nodes.back(), catalog.info(id), now);
+    if (is_incompatible(catalog, id)) nodes.back().ready = false;
     if (!with_roles_.empty()) nodes.back().role = labelled_role(nodes.back());
     if (const MeshRecord* mesh = catalog.mesh(id)) add_tunnels(*mesh, nodes.back());
     if (defective(Defect::kPlacementOfSelf) && id == self_) nodes.back().weight *= 2;
@@ -251,6 +253,8 @@ void Work::update(const Catalog& catalog, Catalog::News news, const Swim& swim, 
                   Instant now) {
   const bool members_changed = swim_changes_ != swim.changes();
   volume_hosts_.overdue(now, news.nodes);
+  for (const NodeView& node : nodes())  // the feature that it lacks may be out of use
+    if (!node.ready && !news.services.empty()) news.nodes.insert(node.id);
   settle_roles(catalog, news.nodes);
   settle_liveness(catalog, swim, news.nodes);
   tell_of_nodes(news.nodes, catalog, now);

@@ -5,7 +5,7 @@ import time
 import release
 from agents import switch
 from bare_host import attempt, download, make_deb, shell, strip
-from cases import case, containers, create, views_agree, wait_each_once
+from cases import case, containers, create, down, views_agree, wait_each_once
 from copies import COPIES, copies_folder, kept, volume_path, wait_commits_copied, wait_standby, warnings
 from databases import Sqlite
 from installation import refused
@@ -20,15 +20,19 @@ def version(host):
     return host.kith.get("/kith/v1/status")["version"]
 
 
-def install_the_third_release(lab):
-    """Returns a database, and the hosts in the order in which they are stopped: the primary last."""
+def install(lab, binary):
     for host in lab:
         strip(host)
-        download(host, release.third_binary(), "third")
-    shell(lab[0], "./third install")
+        download(host, binary, "old")
+    shell(lab[0], "./old install")
     for host in lab.others("h1"):
-        shell(host, "./third install --join -", shell(lab[0], "kith invite"))
-    wait_for(lambda: all(len(host.workers()) == 3 for host in lab), 60, "all hosts are ready")
+        shell(host, "./old install --join -", shell(lab[0], "kith invite"))
+    wait_for(lambda: all(len(host.workers()) == len(lab.others()) for host in lab), 60, "all hosts are ready")
+
+
+def install_the_third_release(lab):
+    """Returns a database, and the hosts in the order in which they are stopped: the primary last."""
+    install(lab, release.third_binary())
     db = Sqlite(lab, *EAGER, megabytes=2)
     primary, standby = db.host(), wait_standby(lab[0])
     return db, [*lab.others(primary.name, standby.name), standby, primary]
@@ -43,21 +47,9 @@ def check_no_row_is_lost(db, primary, standby):
 
 
 @case(needs=(release.third_binary, release.last_binary), **SYSTEMD)
-def the_third_release_is_refused_and_upgrades_through_the_last_one_without_an_outage(lab):
-    db, (other, standby, primary) = install_the_third_release(lab)
+def the_third_release_upgrades_through_the_last_one_without_an_outage(lab):
+    db, (_, standby, primary) = install_the_third_release(lab)
     running = containers(lab, "db")
-    refusal = "which runs on h1 (0.3.0), h2 (0.3.0) and h3 (0.3.0). Without an outage: first install 0.6.0"
-    refused(other, "./kith install --force", refusal)
-    assert "but this host's agent is kith 0.3.0. To upgrade the agent" in attempt(other, "./kith volume prune --dry-run").stderr
-
-    new_package = make_deb(other)
-    other.binary = release.third_binary()
-    shell(other, f"dpkg --no-triggers -i {make_deb(other)}")
-    other.binary = None
-    done = attempt(other, f"dpkg --no-triggers -i {new_package}")
-    assert done.returncode and all(words in done.stderr for words in ("h1 (0.3.0)", "h3 (0.3.0)", "first install 0.6.0")), done
-    assert shell(other, "/usr/bin/kith --version; dpkg --no-triggers --purge kith >/dev/null") == "kith 0.3.0\n"
-
     with db.load(0.02):
         for host in lab:
             download(host, release.last_binary(), "last")
@@ -65,7 +57,7 @@ def the_third_release_is_refused_and_upgrades_through_the_last_one_without_an_ou
             if host is lab[0]:
                 refused(host, "./kith install", "which runs on h2 (0.3.0) and h3 (0.3.0).")
         for host in lab:
-            wait_for(lambda: not any(node["version"] == "0.3.0" for node in host.kith.get("/kith/v1/nodes")), 30, "it knows the versions")
+            wait_for(lambda: not any(one["version"] == "0.3.0" for one in host.kith.get("/kith/v1/nodes")), 30)
             shell(host, "./kith install")
             assert version(host) != release.LAST
             db.wait_commits()
@@ -90,6 +82,37 @@ def the_third_release_upgrades_with_all_hosts_stopped_together(lab):
     check_no_row_is_lost(db, primary, standby)
 
 
+@case(needs=(release.fourth_binary,), **SYSTEMD | {"hosts": 2})
+def the_command_and_the_package_refuse_until_no_other_outdated_host_is_up(lab):
+    first, second = lab
+    install(lab, release.fourth_binary())
+    refusal = "which runs on h1 (0.4.0) and h2 (0.4.0). Without an outage: first install 0.6.0"
+    refused(first, "./kith install --force", refusal)
+    assert "but this host's agent is kith 0.4.0. To upgrade the agent" in attempt(first, "./kith volume prune --dry-run").stderr
+
+    upgrade = f"dpkg --no-triggers -i {make_deb(second)}"
+    second.binary = release.fourth_binary()
+    shell(second, f"dpkg --no-triggers -i {make_deb(second)}")
+    done = attempt(second, upgrade)
+    assert done.returncode and refusal.replace(" and ", ", ") in done.stderr, done
+    assert shell(second, "/usr/bin/kith --version") == "kith 0.4.0\n"
+
+    first.systemctl("stop", "kith", timeout=120)
+    refused(first, "./kith install", "which runs on h2.")
+    wait_for(lambda: down(second, "h1"), 60, "h1 is down")
+    shell(second, upgrade)
+    shell(first, "./kith install")
+    wait_for(lambda: len(first.workers()) == 2 and version(first) == version(second) != "0.4.0", 60, "both are upgraded")
+
+
+def add_copied(lab, name, primary, standby, *labels):
+    primary.docker("run", "--rm", "--network", "none", "-v", f"{name}:/data", lab.image, "touch", "/data/rows")
+    spare, = lab.others(primary.name, standby.name)
+    create(primary, name, 1, options=("--mount", f"src={name},dst=/data", "--constraint", f"node.hostname!={spare.name}",
+                                      *(f"--label=io.kith.{label}" for label in (*EAGER, "volume-delay=10s", *labels))))
+    assert wait_standby(primary, name) is standby
+
+
 @case(hosts=3, agents=False, patient=True, needs=(release.fourth_binary,), seconds=900)
 def beside_an_agent_of_the_fourth_release_no_task_runs_twice_and_no_copy_is_removed(lab):
     first, second, old = lab
@@ -97,12 +120,8 @@ def beside_an_agent_of_the_fourth_release_no_task_runs_twice_and_no_copy_is_remo
         host.binary = release.fourth_binary()
     lab.start_agents()
     create(first, "web", 3)
-    for name, primary, standby in (("mail", first, old), ("wiki", old, second)):
-        primary.docker("run", "--rm", "--network", "none", "-v", f"{name}:/data", lab.image, "touch", "/data/rows")
-        spare, = lab.others(primary.name, standby.name)
-        create(primary, name, 1, options=("--mount", f"src={name},dst=/data", "--constraint", f"node.hostname!={spare.name}",
-                                          *(f"--label=io.kith.{label}" for label in (*EAGER, "volume-delay=10s"))))
-        assert wait_standby(primary, name) is standby
+    add_copied(lab, "mail", first, old)
+    add_copied(lab, "wiki", old, second)
     wait_each_once(lab, "web", 3, 60)
 
     def state():
@@ -124,7 +143,7 @@ def beside_an_agent_of_the_fourth_release_no_task_runs_twice_and_no_copy_is_remo
     for host in (first, second):
         switch(host, None)
         wait_for(lambda: host.name in host.workers(), 30, "the new agent is ready")
-    create(first, "later", 1, options=("--constraint", "node.hostname==h1"))
+    create(first, "later", 1, options=("--mount", "src=later,dst=/data"))
     stays_as_it_is()
     assert lab.running("later") == 1 and "later" not in old.services()
 
@@ -140,7 +159,8 @@ def beside_an_agent_of_the_fourth_release_no_task_runs_twice_and_no_copy_is_remo
     switch(old, release.fourth_binary())
     stays_as_it_is()
     assert "has not synced" in warnings(old)
-    assert "On h3, run `systemctl stop kith`" in first.cli("status", check=False).stdout
+    assert "On h3, run `kith install`" in first.cli("status", check=False).stdout
+    assert "h3 is incompatible" in first.cli("volume", "ls", check=False).stderr
     upgrade()
 
     # It was off during a failover, and still takes itself for the primary.
@@ -152,3 +172,33 @@ def beside_an_agent_of_the_fourth_release_no_task_runs_twice_and_no_copy_is_remo
     old.start_agent(timeout=60)
     wait_for(lambda: "incompatible" in warnings(first), 30, "it is back")
     stays_as_it_is()
+
+
+@case(hosts=3, agents=False, patient=True, needs=(release.fourth_binary,), seconds=600)
+def an_agent_of_the_fourth_release_that_has_started_alone_serves_from_no_outdated_copy(lab):
+    first, second, old = lab
+    for host in lab:
+        host.binary = release.fourth_binary()
+    lab.start_agents()
+    add_copied(lab, "mail", first, old, "volume-max-lag=20s")
+    add_copied(lab, "wiki", old, second)
+    for host in (first, second):
+        switch(host, None)
+        wait_for(lambda: host.name in host.workers(), 30, "the new agent is ready")
+    old.power_off()
+    wait_for(lambda: second.engine.running("wiki"), 90, "the standby takes over")
+    old.power_on()
+    old.unplug()
+    old.start_agent()
+    wait_for(lambda: old.workers() == ["h3"], 60, "it acts alone")
+    lab.heal("h3")
+    wait_for(lambda: "incompatible" in warnings(first) and not old.engine.running("wiki") and second.engine.running("wiki"), 60,
+             "it gives way")
+    wait_for(lambda: "too old" in warnings(first), 60, "its copy of mail is too old")
+    assert "older than 0.6.0. Upgrade it" in warnings(first)
+
+    first.power_off()
+    until = time.monotonic() + WATCH_S
+    wait_for(lambda: old.engine.running("mail") or time.monotonic() > until, 2 * WATCH_S, every=0.5)
+    assert not old.engine.running("mail") and not old.engine.running("wiki") and second.engine.running("wiki")
+    assert (copies_folder(old) / "copy-mail" / "rows").exists()
