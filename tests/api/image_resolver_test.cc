@@ -323,7 +323,9 @@ TEST_CASE("images: a service without a pin gets that of its running container") 
   Hosts t;
   t.own.images = t.other.images = {pushed('1')};
   t.own.registry = {pushed('2')};
-  t.bench.cluster.create_service(dump(Hosts::spec()), [](const auto& id) { REQUIRE(id); });
+  Json unpinned = Hosts::spec();
+  unpinned["TaskTemplate"]["Runtime"] = "container";
+  t.bench.cluster.create_service(dump(unpinned), [](const auto& id) { REQUIRE(id); });
   t.bench.cluster.raw_tasks().clear();
   CHECK(t.resolve()["pin"].is_null());  // nothing says what it runs
 
