@@ -393,6 +393,10 @@ std::optional<uint32_t> StorageRules::origin_of_paths(const StorageUnit& unit) c
       !unit.doc().spec.prefer.empty() && origin && !preferred(*origin) &&
       std::ranges::any_of(suiting(), preferred))
     return std::nullopt;
+  if (const auto origin = hosts_.find(unit.doc().storage.origin);
+      origin && hosts_[*origin].node != nullptr &&
+      too_small(*hosts_[*origin].node, unit.doc().spec.reservations))
+    return std::nullopt;
   const bool several = unit.doc().spec.replicas > 1 || is_global(unit.doc().spec);
   for (const StorageNeed& need : unit.service->needs->items) {
     if (need.item.kind != Kind::kPath || need.system || !unit.uses(need)) continue;
