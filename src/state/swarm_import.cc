@@ -72,7 +72,7 @@ bool is_host_data(const MountSpec& mount) {
   const bool of_system = path.starts_with("/etc/") || path.starts_with("/var/run/") ||
                          path_within(path, "/lib/modules") ||
                          path_within(path, "/usr/share/zoneinfo");
-  return ties_to_host(mount) && !(of_system && system_path(path));
+  return ties_to_host(mount) && !path.ends_with(".sock") && !(of_system && system_path(path));
 }
 
 bool is_as_imported(const ServiceDoc& service) {

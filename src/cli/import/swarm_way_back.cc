@@ -27,7 +27,7 @@ std::map<std::string, MountSpec> written_mounts(const ServiceSpec& spec) {
   std::map<std::string, MountSpec> out;
   for (const MountSpec& mount : spec.mounts)
     if ((is_host_data(mount) || is_shared_volume(mount)) && !mount.read_only &&
-        !is_anonymous_volume(mount.source) && !mount.source.ends_with(".sock"))
+        !is_anonymous_volume(mount.source))
       out[mount.target] = mount;
   return out;
 }
@@ -268,12 +268,16 @@ class WayBack {
       return is_wanted(*task) && state_of(*task) == "pending";
     };
     if (is_job(service.parsed) && std::ranges::any_of(swarm_tasks(facts_, service.id), is_due))
-      plan_.note(service, "the job was updated in Swarm since the import, so Swarm runs it again");
+      plan_.note(service,
+                 "Swarm runs the job again. It was updated there since the import, or it had "
+                 "failed and the manager has restarted");
     if (service.replicated && now.replicas > service.parsed.replicas) note_surplus(service, now);
     const RestartPolicy& restart = service.parsed.restart;
     if (!has_tasks(now) && has_tasks(service.parsed) && !service.ended)
       plan_.note(service, "it is stopped in kith, and Swarm starts it again");
     else if (!service.ended && has_tasks(service.parsed) &&
+             (service.replicated || service.record.ran ||
+              restart.condition != RestartCondition::kNone) &&
              (restart.condition != RestartCondition::kAny || restart.max_attempts != 0 ||
               restart.delay > RestartPolicy{}.delay))
       plan_.note(service,
@@ -338,12 +342,21 @@ class WayBack {
     service.ended = false;
   }
 
-  /// Only a new task template makes Swarm replace a global task that it does not restart.
-  static void renew_global_tasks(Service& service, bool had_ended) {
+  /// Only a new task template makes Swarm replace a global task that it does not restart. That runs
+  /// those that have ended too, so it needs a task that runs, or that the import has stopped.
+  void renew_global_tasks(Service& service, bool had_ended) const {
     const RestartPolicy& restart = service.parsed.restart;
-    if (!service.replicated && !service.ended &&
-        (service.stage == Service::Stage::kHeld || service.in_kith) &&
-        (had_ended || restart.condition != RestartCondition::kAny || restart.max_attempts != 0))
+    if (service.replicated || service.ended ||
+        (service.stage != Service::Stage::kHeld && !service.in_kith) ||
+        (!had_ended && restart.condition == RestartCondition::kAny && restart.max_attempts == 0))
+      return;
+    const auto runs = [&](const Json& task) {
+      return task["service"] == service.name && task["desired"] == "running" &&
+             task["state"] == "running";
+    };
+    service.record.ran =
+        service.in_kith ? std::ranges::any_of(facts_.kith_tasks, runs) : service.record.ran;
+    if (service.record.ran)
       service.original["TaskTemplate"]["ForceUpdate"] =
           count_at(service.original, {"TaskTemplate", "ForceUpdate"}) + 1;
   }

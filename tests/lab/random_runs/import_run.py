@@ -325,7 +325,16 @@ class Run:
                 return self.compare(self.stage("a change of volumes"), runs)
 
     def go_back(self, specs: dict[str, Json]) -> None:
-        runs = len(self.sight.runs)
+        runs, stage = len(self.sight.runs), self.stage("--undo", under_kith=False)
+        self.transcript += [f"# Swarm's task {one['ServiceID']}.{one.get('Slot')} of {one['CreatedAt']} on {one.get('NodeID')}: "
+                            f"{one['DesiredState']}, {one['Status']['State']} at {one['Status']['Timestamp']}, "
+                            f"{one['Spec']['ContainerSpec']['Env'][0]}, update {one['Spec'].get('ForceUpdate')}"
+                            for one in self.swarm.api.get("/tasks")]
+        # A manager that restarts gives a failed job new tasks, with or without an import.
+        for name, service in self.swarm.services.items():
+            if "ReplicatedJob" in service.spec["Mode"]:
+                states = [one["Status"]["State"] for one in self.swarm.api.get("/tasks", filters={"service": [name]})]
+                stage.runs[name] = states.count("pending") if "failed" in states else 0
         status, output = self.command("--undo")
         for refusal in checks.refusals(output):
             self.say(f"refused: {refusal}")
@@ -335,7 +344,7 @@ class Run:
         if status != 0:
             raise Ended(f"--undo exits with {status}: {output.partition('kith: ')[2]}")
         self.plan += output
-        self.compare(self.stage("--undo", under_kith=False), runs)
+        self.compare(stage, runs)
         self.faults += [("--undo", one) for one in checks.compare_definitions(specs, self.specs())]
         if left := self.manager.services():
             self.fault("--undo", "the import", f"kith still has the services {left}")

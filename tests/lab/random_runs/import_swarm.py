@@ -189,7 +189,9 @@ class Swarm:
             self.change_service(name, functools.partial(force, self.services[name]))
             if what == "roll back":
                 self.settle()
-                self.manager.docker("service", "rollback", "-d", name)
+                done = self.manager.docker("service", "rollback", "-d", name, check=False)
+                # Swarm rolls back no service whose networks are in the older field.
+                assert done.returncode == 0 or "networks must be migrated" in done.stderr, done.stderr
 
     def live(self, say: Callable[[str], None]) -> None:
         """Before each event, the tasks write to their data, so that a move leaves an outdated volume behind."""
