@@ -574,8 +574,14 @@ ServiceDoc StoragePlan::limited(ServiceDoc doc) const {
   const ServiceStorage* storage = find(doc.name);
   if (storage == nullptr) return doc;
   doc.spec.storage = storage->limits;
-  for (const auto& [index, slot] : storage->slots)
-    if (!slot.home.none()) doc.homes[index] = slot.home;
+  for (const auto& [index, slot] : storage->slots) {
+    if (slot.home.none()) continue;
+    doc.homes[index] = slot.home;
+    if (slot.tentative)
+      doc.storage.tentative[index] = slot.home;
+    else
+      doc.storage.tentative.erase(index);
+  }
   return doc;
 }
 

@@ -322,7 +322,7 @@ TEST_CASE_FIXTURE(Scene,
   CHECK(after.original["TaskTemplate"]["Placement"]["Constraints"].empty());
   const Json back = returning_spec(plan_import(*this), after, 1);
   CHECK(back["TaskTemplate"]["Placement"]["Constraints"] ==
-        Json::array({"node.id!=" + text_at(nodes[0], "ID")}));
+        Json::array({"node.id!=back-from-kith-0", "node.id!=" + text_at(nodes[0], "ID")}));
 }
 
 TEST_CASE_FIXTURE(Scene, "swarm import: another run brings back nothing that was removed in kith") {
@@ -580,7 +580,7 @@ TEST_CASE_FIXTURE(Scene, "swarm import: the way back needs a node that Swarm giv
     constrain("node.labels.disk==ssd");
     import();
     kith_nodes[1]["Spec"]["Labels"]["disk"] = "ssd";
-    words = "node update --label-add disk=ssd 57yj";
+    words = "node update --label-add 'disk=ssd' 57yj";
   }
   SUBCASE("a drained node") {
     import();

@@ -86,7 +86,7 @@ TEST_CASE("storage plan: one host's own data neither draws all replicas nor forb
     CHECK(site.where("db", 1) + site.where("db", 2) + site.where("db", 3) != "n3n3n3");
   }
   SUBCASE("a move") {
-    site.add(mounting("db", own + "," + volume("rows")));
+    site.add(mounting("db", own + "," + volume("rows"))).homes[1] = node_id(3);
     site.has(3, Kind::kVolume, "own-n3");
     site.has(3, Kind::kVolume, "rows");
     const StorageView view = site.view();
@@ -280,6 +280,17 @@ TEST_CASE("storage plan: the deploying host is not preferred if it could never r
   for (NodeView& node : site.nodes) node.memory_bytes = 1;
   doc.spec.reservations.generic["gpu"] = site.nodes[1].generic["gpu"] = 1;
   CHECK(site.where("db") == "n2");
+}
+
+TEST_CASE("storage plan: a new replica leaves the only host to the one that has its data there") {
+  Site site;
+  ServiceDoc& doc = site.add(mounting("db", volume("rows-{{.Task.Slot}}"), kTwo));
+  doc.spec.constraints = {"node.hostname==n1"};
+  doc.homes[2] = node_id(1);
+  site.has(1, Kind::kVolume, "rows-2");
+  const ServiceDoc planned = site.plan().limited(doc);
+  CHECK(planned.homes.size() == 2);
+  CHECK(planned.storage.tentative == std::map<uint32_t, NodeId>{{1, node_id(1)}});
 }
 
 TEST_CASE("storage plan: a sidecar follows its partner if a partition has split their group") {

@@ -224,7 +224,8 @@ void Work::replan_storage(const Catalog& catalog, Catalog::News& news, bool memb
     return;
   const StoragePlan before = std::exchange(storage_, plan_storage(storage_view(catalog, nodes())));
   const auto same_homes = [](const auto& a, const auto& b) {
-    return a.first == b.first && a.second.home == b.second.home;
+    return a.first == b.first && a.second.home == b.second.home &&
+           a.second.tentative == b.second.tentative;
   };
   for (const auto& [name, now] : storage_.services)
     if (const ServiceStorage* was = before.find(name);

@@ -139,8 +139,12 @@ class Run:
         self.say(f"compared after {stage.name}")
 
     def note_view(self, stage: Stage, subject: str) -> None:
-        """kith's own view of a service with a fault, for the logs."""
-        if stage.under_kith and subject.startswith("service "):
+        """The cluster's own view of a service with a fault, for the logs."""
+        if not stage.under_kith and subject.startswith("service "):
+            self.transcript.append(self.manager.docker("service", "ps", "--no-trunc", subject.split()[1], check=False).stdout)
+            self.transcript += [f"# {one.id} on {one.host.name}: {one.about['State']} {one.about['NetworkSettings']['Networks']}"
+                                for one in self.sight.containers.values() if one.service == subject.split()[1] and not one.under_kith]
+        elif subject.startswith("service "):
             host, name = self.lab[min(stage.up)], subject.split()[1]
             for words in (("service", "ps", name), ("explain", name), ("node", "ls", "--format", "json")):
                 done = host.cli(*words, check=False, timeout=SETUP_S)
