@@ -16,6 +16,12 @@ EAGER = (*COPIES, "failover=eager")
 WATCH_S = 45  # longer than a takeover's delay, and than a periodic sync
 
 
+class SqliteUnderSystemd(Sqlite):
+    def place(self):
+        found, = [(host, one["Id"]) for host in self.hosts for one in host.engine.containers("db")]
+        return found
+
+
 def version(host):
     return host.kith.get("/kith/v1/status")["version"]
 
@@ -33,7 +39,7 @@ def install(lab, binary):
 def install_the_third_release(lab):
     """Returns a database, and the hosts in the order in which they are stopped: the primary last."""
     install(lab, release.third_binary())
-    db = Sqlite(lab, *EAGER, megabytes=2)
+    db = SqliteUnderSystemd(lab, *EAGER, megabytes=2)
     primary, standby = db.host(), wait_standby(lab[0])
     return db, [*lab.others(primary.name, standby.name), standby, primary]
 
