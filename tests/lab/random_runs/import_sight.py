@@ -37,6 +37,10 @@ class Container:
         self.pid = self.about["State"]["Pid"]
         self.proc = host.path(f"/proc/{self.pid}")
         self.under_kith = "io.kith.task" in self.labels
+        # If replicas start at once on a new macvlan network, Docker can take one for ended and release its address. Swarm replaces it.
+        networks = self.about["NetworkSettings"]["Networks"]
+        if not self.under_kith and "lan" in networks and not networks["lan"]["IPAddress"]:
+            raise ProcessLookupError(f"{self.id} is ending")
         self.mounts = {place: one for place in (LOCAL, SHARED, ANONYMOUS) for one in self.about["Mounts"]
                        if one["Destination"].startswith(place)}
 
