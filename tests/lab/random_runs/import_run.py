@@ -328,17 +328,23 @@ class Run:
                 self.change_volume(record.name, volume)
                 return self.compare(self.stage("a change of volumes"), runs)
 
+    def is_held(self, name: str) -> bool:
+        return "kith.import" in self.swarm.api.get(f"/services/{name}")["Spec"]["Labels"]
+
     def go_back(self, specs: dict[str, Json]) -> None:
         runs, stage = len(self.sight.runs), self.stage("--undo", under_kith=False)
         self.transcript += [f"# Swarm's task {one['ServiceID']}.{one.get('Slot')} of {one['CreatedAt']} on {one.get('NodeID')}: "
                             f"{one['DesiredState']}, {one['Status']['State']} at {one['Status']['Timestamp']}, "
                             f"{one['Spec']['ContainerSpec']['Env'][0]}, update {one['Spec'].get('ForceUpdate')}"
                             for one in self.swarm.api.get("/tasks")]
-        # A manager that restarts gives a failed job new tasks, with or without an import.
-        for name, service in self.swarm.services.items():
-            if "ReplicatedJob" in service.spec["Mode"]:
-                states = [one["Status"]["State"] for one in self.swarm.api.get("/tasks", filters={"service": [name]})]
-                stage.runs[name] = states.count("pending") if "failed" in states else 0
+        # With or without an import, a manager that restarts gives a failed job new tasks. It also updates an ended replica again
+        # if a node's reboot has made a task from before the last update its newest.
+        for name, record in self.records.items():
+            tasks = self.swarm.api.get("/tasks", filters={"service": [name]})
+            states = [one["Status"]["State"] for one in tasks]
+            updated = len({one["Spec"].get("ForceUpdate") for one in tasks}) > 1
+            if (record.kind is Kind.JOB and "failed" in states) or (record.kind is Kind.ONE_SHOT and updated and not self.is_held(name)):
+                stage.runs[name] = states.count("pending")
         status, output = self.command("--undo")
         for refusal in checks.refusals(output):
             self.say(f"refused: {refusal}")
