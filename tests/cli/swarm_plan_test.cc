@@ -203,6 +203,13 @@ TEST_CASE_FIXTURE(Scene, "swarm import: a node is the host that has its containe
   CHECK(refuses("node h2 does not answer"));
 }
 
+TEST_CASE_FIXTURE(Scene,
+                  "swarm import: a node with only a plain container is found by its address") {
+  db_task()["Status"] = {{"State", "running"}};
+  containers["k2"] = Json::array();
+  CHECK(plan_import(*this).nodes[1].host == "h2");
+}
+
 TEST_CASE_FIXTURE(Scene, "swarm import: what it cannot take over is refused") {
   std::string words;
   SUBCASE("a node that is down") {

@@ -36,6 +36,7 @@ const Json* find_host(const Facts& facts, const Json& node) {
   for (const Json& task : facts.tasks)
     if (text_at(task, "NodeID") == id && state_of(task) == "running")
       running.insert(task_container(task));
+  running.erase("");  // the attachment of a plain container
   const std::string address = text_at(field(node, {"Status"}), "Addr");
   const Json* alike = nullptr;
   for (const Json& host : facts.hosts) {

@@ -204,8 +204,14 @@ class Swarm:
             say(f"under Swarm: {what} {name}")
         if self.world.plain_container:
             node, network = self.world.plain_container
-            self.lab[node].docker("run", "-d", "--name", PLAIN_CONTAINER, "--restart", "unless-stopped", "--network", network,
-                                  "-e", f"APP={PLAIN_CONTAINER}", IMAGE, "/task", "serve", timeout=SETUP_S)
+            host = self.lab[node]
+
+            def start() -> str:  # Docker can remove the network from a node while a container is attached to it
+                host.docker("rm", "-f", PLAIN_CONTAINER, check=False)
+                return str(host.docker("run", "-d", "--name", PLAIN_CONTAINER, "--restart", "unless-stopped", "--network", network,
+                                       "-e", f"APP={PLAIN_CONTAINER}", IMAGE, "/task", "serve", timeout=SETUP_S))
+
+            wait_for(start, SETUP_S, "the plain container runs", every=1)
         for one in self.world.nodes:
             if one.spec["Availability"] == "pause":
                 self.change_node(one.name, one.spec)
