@@ -14,6 +14,10 @@ namespace {
 
 constexpr const char* kKeeperPrefix = "kith-kept-";
 
+bool is_periodic(const Service& service) {
+  return service.parsed.restart.delay > RestartPolicy{}.delay;
+}
+
 Json marked_spec(const Service& service, uint32_t replicas) {
   const Record& record = service.record;
   Json spec = service.original;
@@ -76,7 +80,7 @@ Json held_spec(const Service& service, uint32_t replicas) {
 // Neither a constraint nor a drain ends a task that waits for its restart delay. Scaling does, but
 // it also deletes the logs of the old tasks.
 uint32_t held_replicas(const Service& service) {
-  return service.parsed.restart.delay > RestartPolicy{}.delay ? 0 : service.record.replicas;
+  return is_periodic(service) ? 0 : service.record.replicas;
 }
 
 bool takes_tasks(const Node* node, const Service& service) {
@@ -90,7 +94,8 @@ bool has_several_homes(const Service& service) {
 }
 
 Json renewing_pending(Json spec, const Service& service) {
-  if (service.replicated)
+  // Another task template would also end the restart delay of a task that has no node yet.
+  if (service.replicated && !is_periodic(service))
     spec["TaskTemplate"]["Placement"]["Constraints"].push_back("node.id!=back-from-kith-" +
                                                                std::to_string(service.version));
   return spec;
@@ -102,6 +107,7 @@ Json unbound_spec(const Service& service, uint32_t replicas) {
 
 Json returning_spec(const Plan& plan, const Service& service, uint32_t replicas) {
   Json spec = unbound_spec(service, replicas);
+  if (is_periodic(service) && !service.bound) return spec;
   const auto homes = std::span(service.record.homes).first(replicas);
   // kith may have run it on a host that Swarm does not allow.
   for (const std::string& home : homes)

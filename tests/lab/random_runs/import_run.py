@@ -348,7 +348,14 @@ class Run:
         status, output = self.command("--undo")
         for refusal in checks.refusals(output):
             self.say(f"refused: {refusal}")
-            suggestions.follow(self.manager, refusal, "kith ")
+            if "which has none and other volumes" not in refusal:
+                suggestions.follow(self.manager, refusal, "kith ")
+                continue
+            # Swarm cannot be told which of two pending slots gets a host.
+            subject = checks.subject_of(refusal)
+            self.swarm.remove(subject)
+            self.manager.kith.call("DELETE", f"/services/{subject.split()[1]}")
+            del self.records[subject.split()[1]], self.definitions[subject], specs[subject]
         if checks.refusals(output):
             status, output = self.command("--undo")
         if status != 0:
