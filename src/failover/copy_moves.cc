@@ -73,6 +73,9 @@ class MovePlanner {
     if (wish_.no_copy ? !replicated() && whole_standbys(hosts_[to_], items_).empty() : !from_)
       return std::nullopt;
     if (!wish_.no_copy && from_ == to_) return stay();
+    if (hosts_[to_].incompatible) return refuse("that node's kith is too old. Upgrade it first");
+    if (!wish_.no_copy && hosts_[*from_].incompatible && hosts_.present(*from_))
+      return refuse("the kith on " + hosts_.name(*from_) + " is too old. Upgrade it first");
     if (!hosts_.usable(to_))
       return refuse("that node is drained or paused, or its Docker does not answer");
     if (wish_.no_copy) return transfer(TransferDoc::Mode::kTake);

@@ -234,7 +234,8 @@ Status check_floor(const Plan& plan) {
               ". Without an outage: first install " + kOldestPeer +
               " on one host at a time. Or, with an outage: run " + plan.init.command("stop") +
               " on every such "
-              "host, standbys first, and then install this version in the reverse order");
+              "host, standbys first, and then install this version in the reverse order. Read "
+              "docs/operations/upgrading.md first");
 }
 
 Status make_plan(const InstallOptions& options, Plan& plan) {

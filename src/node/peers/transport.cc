@@ -7,6 +7,7 @@
 #include "node/edits/edit_queue.h"
 #include "node/store/keys.h"
 #include "node/store/replica.h"
+#include "schedules/runs.h"
 
 namespace kith {
 namespace {
@@ -30,7 +31,8 @@ bool is_withheld(const Rumor& rumor) {
   const auto* offer = std::get_if<OfferRumor>(&rumor);
   if (record == nullptr && offer == nullptr) return false;
   const std::string& key = record != nullptr ? record->key : offer->key;
-  return !node_of_key(key) && !key.starts_with(kCopiesPrefix);
+  return !node_of_key(key) && !key.starts_with(kCopiesPrefix) &&
+         !key.starts_with(std::string(kActionPrefix).append(kScheduleActions));
 }
 
 }  // namespace
