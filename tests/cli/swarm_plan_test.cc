@@ -568,17 +568,17 @@ TEST_CASE_FIXTURE(Scene, "swarm import: the way back gives a pending replica no 
   db_task()["Status"] = {{"State", "pending"}};
   tasks.erase(0);
   import();
-  volumes.erase(1);
   kith_tasks.emplace_back(kith_task("h2"))["state"] = "pending";
   CHECK(plan_way_back(*this).services[0].record.homes == std::vector<std::string>{""});
 }
 
-TEST_CASE_FIXTURE(Scene, "swarm import: the way back follows the data of a replica that waits") {
-  db_task()["Status"] = {{"State", "pending"}};
-  tasks.erase(0);
-  import();
-  kith_tasks.emplace_back(kith_task("h2"))["state"] = "pending";
-  CHECK(plan_way_back(*this).services[0].record.homes == std::vector{text_at(nodes[1], "ID")});
+TEST_CASE_FIXTURE(Scene, "swarm import: a pending replica has no home where another one runs") {
+  db()["Mode"]["Replicated"]["Replicas"] = 2;
+  add_task(2, "shutdown", "shutdown");
+  add_task(2, "pending", "running");
+  tasks[0].erase("NodeID");
+  tasks[0]["Status"].erase("ContainerStatus");
+  CHECK(service("db").record.homes == std::vector<std::string>{text_at(nodes[1], "ID"), ""});
 }
 
 TEST_CASE_FIXTURE(Scene, "swarm import: the way back needs a node that Swarm gives the task") {

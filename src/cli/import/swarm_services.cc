@@ -34,6 +34,10 @@ bool is_running(const Json* task) {
   return state_of(*task) == "running";
 }
 
+bool is_pending(const Json* task) {
+  return is_wanted(*task) && state_of(*task) == "pending" && text_at(*task, "NodeID").empty();
+}
+
 /// Whether Swarm starts no further task in the slot, or only after its restart delay. `tasks`: the
 /// slot's, oldest first.
 std::optional<EndedInSwarm> end_of_slot(const Service& service, const Tasks& tasks) {
@@ -199,6 +203,12 @@ class ServiceReader {
         if (Json volumes = anonymous_volumes(*last); !volumes.empty())
           record_.anonymous[i] = std::move(volumes);
     }
+    // A pending slot has no claim to the host that another has taken since.
+    for (size_t i = 0; i < slots.size(); ++i)
+      if (std::ranges::any_of(tasks_with("Slot", slots[i]), is_pending) &&
+          std::ranges::any_of(tasks_with("NodeID", record_.homes[i]), is_running) &&
+          std::ranges::none_of(tasks_with("Slot", slots[i]), is_running))
+        record_.homes[i].clear();
     if (!service_.replicated)
       for (const Node& node : plan_.nodes)
         read_slot(node.id, tasks_with("NodeID", node.id),

@@ -324,7 +324,7 @@ class WayBack {
         // A replica that has always been pending has no data on the host that it waits for.
         if (task["slot"] == slot_name(service, slot) &&
             !(task["state"] == "pending" && service.record.idle != 0 &&
-              service.record.homes[slot].empty() && !has_unused_data(service, slot, host)))
+              service.record.homes[slot].empty()))
           settle_slot(service, slot, host);
       if (task["state"] == "running" && !is_job(service.parsed)) follow_run(service, task);
     }
@@ -441,17 +441,6 @@ class WayBack {
           if (source_in_slot(plan_, service, mount, slot) == source &&
               plan_.host_of(service.record.homes[slot]) == host)
             return true;
-    return false;
-  }
-
-  /// Whether the host has data of that slot which no other would use.
-  [[nodiscard]] bool has_unused_data(const Service& service, size_t slot,
-                                     const std::string& host) const {
-    for (const MountSpec& mount : service.parsed.mounts) {
-      const std::string source = source_in_slot(plan_, service, mount, slot);
-      for (const Json* row : facts_.copies_of(source))
-        if ((*row)["node"] == host && !used_on(source, host)) return true;
-    }
     return false;
   }
 
