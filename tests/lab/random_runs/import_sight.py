@@ -205,7 +205,7 @@ class Sight:
 
     def _read_run(self, host: Host, service: str, container: str) -> None:
         """Under Swarm, a job's first run on a volume leaves the mark that later runs must find."""
-        for _ in range(20):  # Docker reports the start a moment before the program runs
+        for _ in range(200):  # Docker reports the start before the program runs, on a busy machine by seconds
             with contextlib.suppress(*GONE):
                 run, one = self.task(host, container), self.containers[container]
                 if not run.under_kith and run.data.get(LOCAL) == "":
