@@ -201,10 +201,11 @@ def an_agent_of_the_fourth_release_that_has_started_alone_serves_from_no_outdate
     wait_for(lambda: "incompatible" in warnings(first) and not old.engine.running("wiki") and second.engine.running("wiki"), 60,
              "it gives way")
     wait_for(lambda: "too old" in warnings(first), 60, "its copy of mail is too old")
-    assert "older than 0.6.0. Upgrade it" in warnings(first)
+    assert "no data is copied to or from it" in warnings(first)
 
     first.power_off()
     until = time.monotonic() + WATCH_S
     wait_for(lambda: old.engine.running("mail") or time.monotonic() > until, 2 * WATCH_S, every=0.5)
     assert not old.engine.running("mail") and not old.engine.running("wiki") and second.engine.running("wiki")
     assert (copies_folder(old) / "copy-mail" / "rows").exists()
+    assert "incompatible" in warnings(second) and "still runs" not in warnings(second), warnings(second)
