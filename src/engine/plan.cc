@@ -166,6 +166,11 @@ class Planner {
     if (last == view_.peers.end() || last->hidden || !view_.facts.place ||
         view_.absent_for >= kTakeoverStep)
       return false;
+    // So does a task that an update ends during a long restart delay. It is a piece of work.
+    if (service_->spec.restart.delay > RestartPolicy{}.delay &&
+        last->record->state == TaskState::kShutdown &&
+        last->record->generation != service_->generation)
+      return true;
     const Failover policy = service_->spec.failover;
     return last->record->state == TaskState::kOrphaned &&
            (policy == Failover::kManual ||

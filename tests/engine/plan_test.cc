@@ -90,6 +90,17 @@ struct JobScene : Scene {
 
 }  // namespace
 
+TEST_CASE("a periodic task that an update has ended on another host gets time for its successor") {
+  Scene scene;
+  scene.service.spec.restart.delay = std::chrono::hours(1);
+  scene.view.facts.target = kMe;
+  scene.view.facts.place = 0;
+  scene.copy(6, 1, TaskState::kShutdown).generation = scene.service.generation + 1;
+  CHECK(scene.nothing());
+  scene.view.absent_for = kTakeoverStep;
+  CHECK(scene.only(ActionKind::kStart, 1));
+}
+
 TEST_CASE("a job's slot that has completed is not started, and a copy that is left ends") {
   JobScene scene;
   scene.complete("0-1");
