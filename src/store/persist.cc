@@ -186,7 +186,7 @@ Bytes blob_at(sqlite3_stmt* row, int column) {
   const auto size = static_cast<size_t>(sqlite3_column_bytes(row, column));
   return data == nullptr ? Bytes{} : Bytes(data, data + size);
 }
-std::string text_at(sqlite3_stmt* row, int column) {
+std::string column_text(sqlite3_stmt* row, int column) {
   const auto* data = reinterpret_cast<const char*>(sqlite3_column_text(row, column));
   return data == nullptr
              ? std::string{}
@@ -220,7 +220,7 @@ Result<std::map<std::string, Bytes>> Database::Impl::meta() {
   if (!rows) return fail(error());
   int code = SQLITE_ROW;
   while ((code = sqlite3_step(rows.get())) == SQLITE_ROW)
-    found.emplace(text_at(rows.get(), 0), blob_at(rows.get(), 1));
+    found.emplace(column_text(rows.get(), 0), blob_at(rows.get(), 1));
   if (code != SQLITE_DONE) return fail(error());
   return found;
 }
@@ -332,7 +332,7 @@ Result<LoadedState> Database::load() {
     if (!rows) return fail(impl_->error());
     int code = SQLITE_ROW;
     while ((code = sqlite3_step(rows.get())) == SQLITE_ROW) {
-      const std::string row = text_at(rows.get(), 0);
+      const std::string row = column_text(rows.get(), 0);
       const Bytes stored = blob_at(rows.get(), 1);
       const auto plain = impl_->at_rest.open(row, stored);
       if (!plain) {  // of the identity before this one; others may still have it
