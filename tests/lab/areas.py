@@ -16,20 +16,21 @@ OLD_VERSIONS = ("0.1.0", "0.2.0", "0.3.0")
 
 # The longest beginning that a changed path has decides. A path with none of them touches no area.
 TOUCHED_BY = {
-    "cluster": "src/gossip/ src/membership/ src/state/ src/store/ src/node/edits/ src/node/peers/ src/node/removals/ src/node/store/ src/api/native/",
-    "services": "src/compose/ src/engine/ src/placement/ src/schedules/ src/state/ src/store/ src/node/edits/ src/node/images/ src/node/rollouts/ "
-                "src/node/schedules/ src/node/tasks/ src/api/cluster_socket/ src/api/docker/ src/api/images/ src/api/logs/ "
-                "src/api/schedules/ src/api/validate/ src/cli/import/ config/stacks/ docs/reference/compose.md",
+    "cluster": "src/gossip/ src/membership/ src/state/ src/store/ src/node/edits/ src/node/peers/ src/node/removals/ src/node/store/ "
+               "src/api/native/",
+    "services": "src/compose/ src/engine/ src/placement/ src/schedules/ src/state/ src/store/ src/node/edits/ src/node/images/ "
+                "src/node/rollouts/ src/node/schedules/ src/node/tasks/ src/api/cluster_socket/ src/api/docker/ src/api/images/ "
+                "src/api/logs/ src/api/schedules/ src/api/validate/ src/cli/import/ config/stacks/ docs/reference/compose.md",
     "network": "src/overlay/ src/node/namespaces/ src/node/networks/ config/stacks/ config/kith-wireguard.service",
     "storage": "src/engine/ src/engine/guard/ src/failover/ src/lease/ src/placement/ src/copier/ src/node/copies/ src/node/leases/ "
                "src/node/storage/ src/api/storage/",
     "conversion": "src/compose/ src/projects/ src/copier/project/ src/node/projects/ src/api/projects/ src/cli/projects/",
-    "protected_host": "src/engine/guard/ src/failover/ src/protected_host/ src/projects/ src/copier/ src/copier/project/ src/agent/protected_host/ "
-                      "src/history/ src/node/copies/ src/node/projects/ src/api/projects/ src/cli/projects/ docs/guides/failover.md "
-                      "docs/guides/without-kith.md tests/lab/random_runs/",
+    "protected_host": "src/engine/guard/ src/failover/ src/protected_host/ src/projects/ src/copier/ src/copier/project/ "
+                      "src/agent/protected_host/ src/history/ src/node/copies/ src/node/projects/ src/api/projects/ src/cli/projects/ "
+                      "docs/guides/failover.md docs/guides/without-kith.md tests/lab/random_runs/",
     "snapshots": "src/snapshots/ src/api/restores/ src/api/snapshots/ src/cli/snapshots/",
-    "operating": "src/alerts/ src/dashboard/ src/report/ src/setup/ src/api/alerts/ src/api/health/ src/api/native/ config/ "
-                 "packaging/ docs/getting-started.md docs/guides/cluster.md",
+    "operating": "src/alerts/ src/dashboard/ src/report/ src/setup/ src/api/alerts/ src/api/health/ src/api/native/ config/ packaging/ "
+                 "docs/getting-started.md docs/guides/cluster.md",
     "upgrades": "src/state/ src/store/ tests/formats/",
 }
 SHARED_BY_ALL = ("src/", "tests/lab/", "meson.build")

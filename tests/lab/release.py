@@ -28,7 +28,7 @@ from lan import deploy, on
 from specs import as_stored
 
 COMMITS = {"0.1.0": "5d57d9a", "0.2.0": "e449aaf", "0.3.0": "c4a09e0b", "0.4.0": "81b93323", "0.5.0": "c34e7ce1", "0.6.0": "2b228d04"}
-FIRST, _, THIRD, FOURTH, FIFTH, *_, LAST = COMMITS
+FIRST, _, THIRD, FOURTH, FIFTH, *_LATER, LAST = COMMITS
 SAMPLES = Path(REPO) / "tests" / "formats"
 SECRET = "sample secret"
 PORT, PROJECT_PORT, LOOPBACK_PORT = 8080, 8081, 8082

@@ -2,7 +2,6 @@
 
 import functools
 import io
-import os
 import json
 import os
 import re
