@@ -6,6 +6,8 @@
 #include <utility>
 
 #include "gossip/crypto.h"
+#include "node/peers/frames.h"
+#include "state/features.h"
 
 namespace kith::sim {
 
@@ -191,7 +193,9 @@ void Adversary::stream_data(size_t, uint64_t stream, Bytes bytes) {
   if (!at->second.channel->receive(bytes, frames, answer)) return;
   at->second.frames += frames.size();
   if (!answer.empty()) write(stream, std::move(answer));
-  if (before || !at->second.channel->established() || !at->second.join) return;
+  if (before || !at->second.channel->established()) return;
+  frame(stream, kGreetingFrame, encode(Greeting{"liar", own_capabilities(), {}}));
+  if (!at->second.join) return;
   Message hello;
   hello.body = Gossip{};
   hello.rumors = {alive()};
