@@ -584,10 +584,10 @@ TEST_CASE_FIXTURE(Scene, "swarm import: a pending replica has no home where anot
 TEST_CASE_FIXTURE(Scene, "swarm import: the way back needs a node that Swarm gives the task") {
   std::string words;
   SUBCASE("a label that only kith has") {
-    constrain("node.labels.disk==ssd");
+    constrain("node.labels.gpu==yes");
     import();
-    kith_nodes[1]["Spec"]["Labels"]["disk"] = "ssd";
-    words = "node update --label-add 'disk=ssd' 57yj";
+    kith_nodes[1]["Spec"]["Labels"]["gpu"] = "yes";
+    words = "node update --label-add 'gpu=yes' 57yj";
   }
   SUBCASE("a drained node") {
     import();
