@@ -137,7 +137,7 @@ TEST_CASE("container spec: each field stands where Swarm's executor puts it") {
     const Json body = Json::parse(made->body);
     const Json::json_pointer at(row.at);
     REQUIRE(body.contains(at));
-    CHECK(body[at] == Json::parse(row.out));
+    CHECK(dump_sorted(body[at]) == dump_sorted(Json::parse(row.out)));
   }
 }
 
@@ -319,7 +319,7 @@ TEST_CASE("container spec: engine options add to what the spec says, and bad one
                "io.kith.device-write-iops": "/dev/a:5"}})");
   const Json body = body_of(spec);
   CHECK(body["HostConfig"]["Binds"].dump() == R"(["/a:/b:rw,Z"])");
-  CHECK(body["ExposedPorts"].dump() == R"({"53/udp":{},"80/tcp":{}})");
+  CHECK(dump_sorted(body["ExposedPorts"]) == R"({"53/udp":{},"80/tcp":{}})");
   CHECK(body["HostConfig"]["DeviceRequests"].size() == 2);
   CHECK(body["HostConfig"]["BlkioDeviceWriteIOps"].dump() == R"([{"Path":"/dev/a","Rate":5}])");
   for (const auto& [label, value] :
