@@ -70,6 +70,8 @@ enum class Defect : uint8_t {
   kLossEndsAtSuspicion,    ///< the history forgets what a primary writes while it is cut off
   kLossOfAnchor,           ///< ... gives each project the lag of the anchor
   kTakeoverLosesNothing,   ///< ... takes a copy that is recent for one with the last write
+  kRepliesGoUnannounced,   ///< replies go at the bound, before the voters know
+  kListOutlivesItsTerm,    ///< a voter keeps the synchronous parts of an earlier term or agent
 
   // Of leases: tests/models finds these.
   kLeaseTimedFromReply,        ///< it begins when the majority has answered

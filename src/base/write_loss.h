@@ -23,6 +23,7 @@ struct WriteLoss {
   };
   Kind kind = Kind::kUnknown;
   int64_t ms = 0;
+  bool no_commit = false;  ///< of kAtMost: no client was told of a commit among them
   auto operator<=>(const WriteLoss&) const = default;
 
   [[nodiscard]] static WriteLoss none() { return {Kind::kNone}; }

@@ -1,6 +1,7 @@
 #include "lease/asker.h"
 
 #include <algorithm>
+#include <cassert>
 #include <utility>
 
 #include "base/hash.h"
@@ -55,10 +56,11 @@ void LeaseAsker::Slot::count(const Vote& vote, const VoterList& list) {
   if (votes.size() < list.majority()) return;
   const auto refusals = std::ranges::count(votes, Instant::min(), &Vote::until);
   if (std::cmp_greater_equal(refusals, list.majority())) return end_term();
-  const auto of_majority = [&](Instant Vote::*time) {
-    std::ranges::sort(votes, std::greater{}, time);
-    return votes[list.majority() - 1].*time;
+  const auto of_majority = [&](auto field) {
+    std::ranges::sort(votes, std::greater{}, field);
+    return votes[list.majority() - 1].*field;
   };
+  confirmed = std::max(confirmed, of_majority(&Vote::counter));
   until = std::max(until, of_majority(&Vote::until));
   if (const Instant asked = of_majority(&Vote::asked); asked > renewed) {
     renewed = asked;
@@ -159,11 +161,12 @@ void LeaseAsker::won(Slot& slot, Instant now) const {
   slot.held_from = counter_;
   slot.votes.clear();
   slot.outbid = false;
+  if (round.standing == Standing::kSeeking) slot.inherited = round.announced.value_or(Announcement{});
   slot.doubted_since = kNever;
 }
 
 void LeaseAsker::hear(const NodeId& from, const LeaseWord& word, const VoterList& list, Instant now,
-                      Outgoing& out) {
+                      Outgoing& out, const Announcement& announced) {
   const auto at = slots_.find(word.slot);
   if (at == slots_.end() || word.boot != boot_ || !list.has(from)) return;
   Slot& slot = at->second;
@@ -189,6 +192,11 @@ void LeaseAsker::hear(const NodeId& from, const LeaseWord& word, const VoterList
     round.accepts.insert(from);
   else
     round.promises[from] = word.voter;
+  if (!round.proposed) {
+    if (!round.announced) round.announced = announced;
+    std::erase_if(*round.announced,
+                  [&](uint64_t one) { return std::ranges::count(announced, one) == 0; });
+  }
   ++round.replies;
   size_t count = round.proposed ? round.accepts.size() : round.promises.size();
   if (defective(Defect::kLeaseCountsReplies)) count = round.replies;
@@ -205,18 +213,25 @@ void LeaseAsker::hear(const NodeId& from, const LeaseWord& word, const VoterList
 Instant LeaseAsker::renewal_due(Instant now) const {
   Instant due = kNever;
   for (const auto& [key, slot] : slots_)
-    if (now < slot.until) due = std::min(due, slot.renewed + renewal_interval(slot.kind.length));
-  return sent_.empty() ? due : std::max(due, sent_.back().at + kUrgentResend);
+    if (now < slot.until)
+      due = std::min(due, slot.confirmed < announced_from_
+                              ? Instant::min()
+                              : slot.renewed + renewal_interval(slot.kind.length));
+  return sent_.empty() || sent_.back().renewal.counter < announced_from_
+             ? due
+             : std::max(due, sent_.back().at + kUrgentResend);
 }
 
 void LeaseAsker::renew(const VoterList& list, Instant now, Outgoing& out) {
   std::erase_if(sent_, [&](const Sent& one) { return now >= one.at + one.renewal.kind.length; });
   std::map<LeaseKind, std::vector<Renewal>> by_kind;
+  uint64_t announced = 0;
+  for (const uint64_t one : announced_) announced = hash_combine(announced, one);
   for (const auto& [key, slot] : slots_) {
     if (now >= slot.until) continue;
     std::vector<Renewal>& all = by_kind[slot.kind];
-    if (all.empty() || all.back().slots.size() == kMaxRenewed)
-      all.push_back({Renewal::Say::kRenew, ++counter_, boot_, 0, slot.kind});
+    if (all.empty() || all.back().slots.size() + announced_.size() == kMaxRenewed)
+      all.push_back({Renewal::Say::kRenew, ++counter_, boot_, announced, slot.kind, {}, announced_});
     all.back().slots.push_back(key);
     all.back().batch = hash_combine(all.back().batch, key);
   }
@@ -225,7 +240,7 @@ void LeaseAsker::renew(const VoterList& list, Instant now, Outgoing& out) {
       const bool known = std::ranges::any_of(
           sent_, [&](const Sent& one) { return one.renewal.batch == renewal.batch; });
       sent_.push_back({now, renewal});
-      if (known) renewal.slots.clear();
+      if (known) renewal.slots.clear(), renewal.announced.clear();
       for (const NodeId& voter : list.voters) out.renewals.emplace_back(voter, renewal);
     }
 }
@@ -240,7 +255,7 @@ void LeaseAsker::hear(const NodeId& from, const Renewal& answer, const VoterList
     return;
   }
   const Instant asked = defective(Defect::kLeaseTimedFromReply) ? now : sent->at;
-  const Vote granted{from, asked, lease_end(asked, sent->renewal.kind.length)};
+  const Vote granted{from, asked, lease_end(asked, sent->renewal.kind.length), answer.counter};
   const Vote denied{from, Instant::min(), Instant::min()};
   for (const LeaseKey key : sent->renewal.slots) {
     const auto at = slots_.find(key);
@@ -249,6 +264,23 @@ void LeaseAsker::hear(const NodeId& from, const Renewal& answer, const VoterList
     if (now < at->second.until || defective(Defect::kLeaseRenewsLapsed))
       at->second.count(std::ranges::count(answer.slots, key) == 0 ? granted : denied, list);
   }
+}
+
+void LeaseAsker::announce(Announcement announced) {
+  assert(announced.size() <= kMaxAnnounced);
+  if (announced == announced_) return;
+  announced_ = std::move(announced);
+  announced_from_ = counter_ + 1;
+}
+
+bool LeaseAsker::is_announced(LeaseKey slot) const {
+  const auto at = slots_.find(slot);
+  return at != slots_.end() && at->second.confirmed >= std::max<uint64_t>(announced_from_, 1);
+}
+
+bool LeaseAsker::inherits(LeaseKey slot, uint64_t announced) const {
+  const auto at = slots_.find(slot);
+  return at != slots_.end() && std::ranges::count(at->second.inherited, announced) != 0;
 }
 
 // --- Time --------------------------------------------------------------------------------------

@@ -34,8 +34,9 @@ class LeaseAsker {
 
   /// From now on these. Of any other nothing runs here any more: its lease is given back.
   void want(const std::map<LeaseKey, LeaseWant>& slots, const VoterList& list, Outgoing& out);
+  /// `announced`: as in LeaseMessage.
   void hear(const NodeId& from, const LeaseWord& word, const VoterList& list, Instant now,
-            Outgoing& out);
+            Outgoing& out, const Announcement& announced = {});
   void hear(const NodeId& from, const Renewal& answer, const VoterList& list, Instant now,
             Outgoing& out);
   void advance(const VoterList& list, Instant now, Outgoing& out);
@@ -48,6 +49,13 @@ class LeaseAsker {
   /// The term of its containers is over, whatever the clock of this host says: that of a virtual
   /// machine stands still while it is paused.
   [[nodiscard]] bool lost(LeaseKey slot) const;
+
+  /// With each renewal from now on. The next one is due at once.
+  void announce(Announcement announced);
+  /// A majority has renewed that lease with the last announcement, or with none if there was none.
+  [[nodiscard]] bool is_announced(LeaseKey slot) const;
+  /// What all the voters that have begun this host's term knew of the holder before it.
+  [[nodiscard]] bool inherits(LeaseKey slot, uint64_t announced) const;
 
  private:
   enum class Standing : uint8_t { kSeeking, kHeld, kLapsed, kLost };
@@ -63,12 +71,14 @@ class LeaseAsker {
     std::set<NodeId> accepts;
     std::set<NodeId> doubters;  ///< know of another term, or cannot rule one out
     size_t replies = 0;         ///< of this phase, repeated ones too
+    std::optional<Announcement> announced;  ///< in each promise
   };
   /// A voter's last answer to a renewal. Both are Instant::min() if it has refused.
   struct Vote {
     NodeId voter;
     Instant asked;
     Instant until;
+    uint64_t counter = 0;  ///< of the renewal; 0 if it has refused
   };
   struct Slot {
     LeaseKind kind;
@@ -81,6 +91,8 @@ class LeaseAsker {
     Instant next_try = Instant::min();
     bool outbid = false;  ///< its last round was, and has been repeated at once
     Instant doubted_since = kNever;
+    uint64_t confirmed = 0;  ///< a majority has granted a renewal with at least this counter
+    Announcement inherited;
 
     [[nodiscard]] Standing standing(Instant now) const;
     [[nodiscard]] Instant round_due(Instant now) const;
@@ -108,6 +120,8 @@ class LeaseAsker {
   uint64_t counter_ = 0;   ///< of the last ballot or renewal
   std::deque<Sent> sent_;  ///< renewals whose answers would still count, the oldest first
   Instant seen_ = Instant::min();
+  Announcement announced_;
+  uint64_t announced_from_ = 0;  ///< the first counter after `announce`
 };
 
 }  // namespace kith

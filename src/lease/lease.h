@@ -95,7 +95,12 @@ struct LeaseWord {
   bool continues = false;  ///< of a proposal: it begins no new term
 };
 
-constexpr size_t kMaxRenewed = 120;  ///< slots of one renewal, so that it fits a datagram
+/// Slots and announcements of one renewal, so that it fits a datagram.
+constexpr size_t kMaxRenewed = 120;
+constexpr size_t kMaxAnnounced = 100;
+
+/// What a holder has the voters tell its successor, as numbers: docs/design/commits.md.
+using Announcement = std::vector<uint64_t>;
 
 /// Renews many leases of one kind in one round trip.
 struct Renewal {
@@ -107,9 +112,10 @@ struct Renewal {
   Say say = Say::kRenew;
   uint64_t counter = 0;
   uint64_t boot = 0;
-  uint64_t batch = 0;  ///< a hash of the slots
+  uint64_t batch = 0;  ///< a hash of the slots and of `announced`
   LeaseKind kind;
   std::vector<LeaseKey> slots = {};
+  Announcement announced = {};  ///< only with the slots of kRenew
 };
 
 enum class SuccessionSay : uint8_t { kPrepare, kPromise, kRefuse, kAccept, kAccepted };
@@ -133,6 +139,8 @@ struct LeaseMessage {
   std::optional<VoterList> newer;  ///< for who holds an earlier one
   uint64_t epoch = 0;              ///< of the sender; it orders the starts of its agent
   std::optional<Renewal> renewal = {};
+  /// With a single word, which is a promise: by the slot's last holder.
+  Announcement announced = {};
 };
 
 }  // namespace kith

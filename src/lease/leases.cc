@@ -135,10 +135,14 @@ void Leases::hear_words(const NodeId& from, const LeaseMessage& message, Instant
   for (const LeaseWord& word : message.words) {
     const bool of_voter = word.say == LeaseSay::kPromise || word.say == LeaseSay::kAccepted ||
                           word.say == LeaseSay::kRefuse || word.say == LeaseSay::kTaken;
-    if (of_voter)
-      asker_.hear(from, word, list_, now, asked);
-    else if (votes)
-      if (const auto said = voter_.hear(sender, word, now)) answer.message.words.push_back(*said);
+    if (of_voter) asker_.hear(from, word, list_, now, asked, message.announced);
+    const auto said = !of_voter && votes ? voter_.hear(sender, word, now) : std::nullopt;
+    if (!said) continue;
+    LeaseSend alone{from, this->message()};
+    if (word.say == LeaseSay::kPrepare && said->say == LeaseSay::kPromise)
+      alone.message.announced = voter_.announced(word.slot);
+    (alone.message.announced.empty() ? answer : out.sends.emplace_back(std::move(alone)))
+        .message.words.push_back(*said);
   }
   if (!answer.message.words.empty() || answer.message.renewal)
     out.sends.push_back(std::move(answer));

@@ -47,6 +47,12 @@ class Leases {
   [[nodiscard]] Instant next_deadline() const;
   [[nodiscard]] Instant until(LeaseKey slot) const { return asker_.until(slot); }
   [[nodiscard]] bool lost(LeaseKey slot) const { return asker_.lost(slot); }
+  // As in LeaseAsker.
+  void announce(Announcement announced) { asker_.announce(std::move(announced)); }
+  [[nodiscard]] bool is_announced(LeaseKey slot) const { return asker_.is_announced(slot); }
+  [[nodiscard]] bool inherits(LeaseKey slot, uint64_t announced) const {
+    return asker_.inherits(slot, announced);
+  }
   void cut_off(Instant now) { voter_.cut_off(now); }
 
   /// Whether this node, if it is a voter, answers those who ask for a lease.

@@ -39,6 +39,20 @@ void LeaseVoter::Grant::give(const Ballot& ballot, uint64_t sender_epoch, Durati
   released = false;
 }
 
+void LeaseVoter::Grant::announce(const Sender& from, uint64_t counter,
+                                 std::shared_ptr<const Announcement> list) {
+  const std::pair at(from.epoch, counter);
+  if (from.host == announcer && at < announced_at) return;
+  announced = std::move(list);
+  announcer = from.host;
+  announced_at = at;
+}
+
+Announcement LeaseVoter::announced(LeaseKey slot) const {
+  const auto at = grants_.find(slot);
+  return at == grants_.end() || !at->second.announced ? Announcement{} : *at->second.announced;
+}
+
 LeaseVoter::LeaseVoter(uint64_t boot, Instant started)
     : boot_(boot),
       silent_until_(defective(Defect::kLeaseGrantsAfterRestart) ? started : started + kLeaseTime),
@@ -46,6 +60,7 @@ LeaseVoter::LeaseVoter(uint64_t boot, Instant started)
 
 void LeaseVoter::vouch_from(Instant now) {
   if (!defective(Defect::kLeaseVouchesBeforeStart)) vouches_since_ = now;
+  for (auto& [slot, grant] : grants_) grant.announced.reset();
 }
 
 LeaseVoter::Grant* LeaseVoter::grant_of(LeaseKey slot, Instant now) {
@@ -110,6 +125,10 @@ void LeaseVoter::propose(Grant& grant, const Sender& from, Instant now, LeaseWor
   word.say = promised && length <= kLeaseTime ? LeaseSay::kAccepted : LeaseSay::kRefuse;
   if (word.say == LeaseSay::kRefuse) return;
   grant.promised = ballot;
+  // The containers of a new term, or of a new agent, run before the first renewal.
+  if ((!word.continues || !same_run(grant.accepted, ballot)) &&
+      !defective(Defect::kListOutlivesItsTerm))
+    grant.announce(from, word.counter, nullptr);
   grant.give(ballot, from.epoch, length == Duration{} ? kLeaseTime : length, now);
   if (word.continues) return;
   grant.term_began = now;
@@ -121,15 +140,18 @@ std::optional<Renewal> LeaseVoter::renew(const Sender& from, const Renewal& aske
   if (asked.kind.length > kLeaseTime) return std::nullopt;
   if (!asked.slots.empty()) {
     if (batches_.size() >= kMaxBatches) batches_.clear();  // those in use are sent again
-    batches_[{from.host, asked.batch}] = asked.slots;
+    batches_[{from.host, asked.batch}] = {asked.slots,
+                                          std::make_shared<const Announcement>(asked.announced)};
   }
   Renewal answer{Renewal::Say::kUnknown, asked.counter, asked.boot, asked.batch, asked.kind};
   const auto batch = batches_.find({from.host, asked.batch});
   if (batch == batches_.end()) return answer;
   answer.say = Renewal::Say::kRenewed;
-  for (const LeaseKey slot : batch->second)
+  for (const LeaseKey slot : batch->second.slots)
     if (Grant* grant = grant_of(slot, now); grant == nullptr || !extend(*grant, from, asked, now))
       answer.slots.push_back(slot);
+    else  // Before its start, this voter may have confirmed a later one.
+      grant->announce(from, asked.counter, silent(now) ? nullptr : batch->second.announced);
   return answer;
 }
 
@@ -157,6 +179,7 @@ void LeaseVoter::release(const NodeId& from, const LeaseWord& word) {
   if (!same && !defective(Defect::kLeaseAnyRelease)) return;
   held.counter = word.counter;
   at->second.released = true;
+  at->second.announced.reset();
 }
 
 }  // namespace kith

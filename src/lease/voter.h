@@ -1,6 +1,7 @@
 #pragma once
 
 #include <map>
+#include <memory>
 #include <utility>
 
 #include "lease/lease.h"
@@ -29,6 +30,9 @@ class LeaseVoter {
   [[nodiscard]] std::optional<LeaseWord> hear(const Sender& from, const LeaseWord& word,
                                               Instant now);
   [[nodiscard]] std::optional<Renewal> renew(const Sender& from, const Renewal& asked, Instant now);
+  /// The newest of the slot's last term. Empty if this voter may have missed one that it has
+  /// confirmed.
+  [[nodiscard]] Announcement announced(LeaseKey slot) const;
   [[nodiscard]] bool silent(Instant now) const { return now < silent_until_; }
   /// Terms may have begun until now without this voter, as under another list.
   void vouch_from(Instant now);
@@ -36,6 +40,10 @@ class LeaseVoter {
   void cut_off(Instant now) { cut_off_at_ = now; }
 
  private:
+  struct Batch {
+    std::vector<LeaseKey> slots;
+    std::shared_ptr<const Announcement> announced;
+  };
   struct Grant {
     Ballot promised;
     Ballot accepted;     ///< of the last holder, with its highest counter
@@ -46,7 +54,12 @@ class LeaseVoter {
     Instant touched;
     bool released = false;
     bool freezes = false;
+    std::shared_ptr<const Announcement> announced;
+    NodeId announcer;
+    std::pair<uint64_t, uint64_t> announced_at;  ///< its epoch and its counter
 
+    /// Unless it has a later one. Datagrams can overtake each other.
+    void announce(const Sender& from, uint64_t counter, std::shared_ptr<const Announcement> list);
     [[nodiscard]] bool runs(Instant now) const;
     void give(const Ballot& ballot, uint64_t sender_epoch, Duration length, Instant now);
   };
@@ -66,7 +79,7 @@ class LeaseVoter {
   Instant vouches_since_;
   Instant cut_off_at_ = Instant::min();
   std::map<LeaseKey, Grant> grants_;
-  std::map<std::pair<NodeId, uint64_t>, std::vector<LeaseKey>> batches_;
+  std::map<std::pair<NodeId, uint64_t>, Batch> batches_;
 };
 
 }  // namespace kith

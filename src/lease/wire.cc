@@ -25,8 +25,11 @@ class Writer {
     for (const uint64_t value : {one.counter, one.boot, one.batch}) number(value);
     span(one.kind.length);
     byte(one.kind.freezes ? 1 : 0);
-    byte(one.slots.size());
-    for (const LeaseKey slot : one.slots) number(slot);
+    numbers(one.slots);
+  }
+  void numbers(const std::vector<uint64_t>& values) {
+    byte(values.size());
+    for (const uint64_t value : values) number(value);
   }
   void node(const NodeId& id) { out_.insert(out_.end(), id.key.begin(), id.key.end()); }
   void nodes(const std::vector<NodeId>& ids) {
@@ -86,8 +89,12 @@ class Reader {
   Renewal renewal() {
     const auto say = static_cast<Renewal::Say>(byte(static_cast<size_t>(Renewal::Say::kUnknown)));
     Renewal out{say, counter(), number(), number(), {span(), byte(1) != 0}};
-    out.slots.resize(byte(kMaxRenewed));
-    for (LeaseKey& slot : out.slots) slot = number();
+    out.slots = numbers(kMaxRenewed);
+    return out;
+  }
+  std::vector<uint64_t> numbers(size_t most) {
+    std::vector<uint64_t> out(byte(most));
+    for (uint64_t& value : out) value = number();
     return out;
   }
   NodeId node() {
@@ -138,6 +145,7 @@ constexpr size_t kHasSuccession = 1;
 constexpr size_t kHasNewer = 2;
 constexpr size_t kHasSpans = 4;
 constexpr size_t kHasRenewal = 8;
+constexpr size_t kHasAnnouncement = 16;
 
 }  // namespace
 
@@ -151,8 +159,9 @@ Bytes encode(const LeaseMessage& message) {
     for (const uint64_t number : {word.slot, word.counter, word.boot, word.voter, word.highest})
       out.number(number);
   }
+  const Announcement& announced = message.renewal ? message.renewal->announced : message.announced;
   out.byte((message.succession ? kHasSuccession : 0) | (message.newer ? kHasNewer : 0) | kHasSpans |
-           (message.renewal ? kHasRenewal : 0));
+           (message.renewal ? kHasRenewal : 0) | (announced.empty() ? 0 : kHasAnnouncement));
   if (message.succession) {
     out.byte(static_cast<size_t>(message.succession->say));
     out.number(message.succession->counter);
@@ -167,6 +176,7 @@ Bytes encode(const LeaseMessage& message) {
     out.byte(word.continues ? 1 : 0);
   }
   if (message.renewal) out.renewal(*message.renewal);
+  if (!announced.empty()) out.numbers(announced);
   return out.take();
 }
 
@@ -204,6 +214,8 @@ Result<LeaseMessage> decode_lease_message(ByteView bytes) {
     }
   }
   if ((parts & kHasRenewal) != 0) out.renewal = in.renewal();
+  if ((parts & kHasAnnouncement) != 0)
+    (out.renewal ? out.renewal->announced : out.announced) = in.numbers(kMaxAnnounced);
   if (!in.good()) return fail(ErrorCode::kInvalid, "not a message about leases");
   return out;
 }

@@ -1,6 +1,7 @@
 #pragma once
 
 #include <functional>
+#include <map>
 #include <span>
 #include <string>
 #include <string_view>
@@ -12,6 +13,7 @@
 
 namespace kith {
 
+struct CopiesDoc;
 struct CopySet;
 struct Drafting;
 struct FailoverInput;
@@ -62,6 +64,8 @@ class Controller {
   [[nodiscard]] virtual bool hands_over() const { return false; }
   /// Adds to the record that this node is about to publish.
   virtual void describe(NodeInfo&) {}
+  /// Adds to this host's record of copies.
+  virtual void describe_copies(CopiesDoc&) const {}
   /// Adds what it knows that a failover needs.
   virtual void describe_failover(FailoverInput&) const {}
   /// Adds to what edits are checked against.
@@ -99,6 +103,28 @@ class LocalLeases {
   [[nodiscard]] virtual std::span<const NodeId> voters_of(const CopySet& set) const = 0;
   /// A member runs here, or may, beyond what its voters have granted.
   [[nodiscard]] virtual bool waived(const CopySet& set) const = 0;
+  /// The voters that have given this host the set's leases all knew that CopyLink::sender as
+  /// synchronous.
+  [[nodiscard]] virtual bool was_synchronous(const CopySet& set, uint64_t sender) const = 0;
+};
+
+/// Tells the voters which links are synchronous, with the renewals of this host's leases.
+/// LeaseController implements it.
+class Announcer {
+ public:
+  /// By the slot whose lease carries them: CopyLink::sender of each. The lease of such a slot is
+  /// kept, even if its list is empty.
+  using Senders = std::map<SlotKey, std::vector<uint64_t>>;
+
+  virtual ~Announcer() = default;
+  virtual void announce(Senders senders, Now now) = 0;
+  /// A majority has renewed that lease with the last announcement.
+  [[nodiscard]] virtual bool is_announced(const SlotKey& slot) const = 0;
+  [[nodiscard]] virtual bool holds(const SlotKey& slot) const = 0;
+  /// Another host has had the lease, or this one has given it back.
+  [[nodiscard]] virtual bool has_lost(const SlotKey& slot) const = 0;
+  /// Containers may run under a lease whose voters know only what an earlier agent has announced.
+  [[nodiscard]] virtual bool inherits_announcement() const = 0;
 };
 
 }  // namespace kith

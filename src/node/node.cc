@@ -16,6 +16,7 @@
 #include "node/leases/shared_writer_controller.h"
 #include "node/namespaces/namespace_controller.h"
 #include "node/networks/network_controller.h"
+#include "node/output/output_controller.h"
 #include "node/projects/files_controller.h"
 #include "node/projects/homecoming_controller.h"
 #include "node/projects/lost_link_controller.h"
@@ -50,6 +51,7 @@ Node::Node(NodeSetup setup, Rng rng, Now now, NodeEffects& out)
       networks_(std::make_shared<NetworkController>(core_.context, *tasks_)),
       images_(std::make_shared<ImageController>(core_.context)),
       storage_(std::make_shared<StorageController>(core_.context, *tasks_)),
+      output_(std::make_shared<OutputController>(core_.context, *tasks_, *leases_)),
       copies_(std::make_shared<CopyController>(core_.context, *tasks_, *leases_)),
       files_(std::make_shared<FilesController>(core_.context, *tasks_)),
       operations_(std::make_shared<OperationController>(core_.context,
@@ -71,6 +73,7 @@ Node::Node(NodeSetup setup, Rng rng, Now now, NodeEffects& out)
       std::make_shared<AnonymousController>(ctx),
       std::make_shared<DeviceController>(ctx),
       storage_,
+      output_,
       copies_,
       files_,
       std::make_shared<NamespaceController>(ctx, *tasks_),
@@ -108,6 +111,7 @@ void Node::drain(NodeEffects& out) {
   move_to(core_.out.copier, out.copier);
   move_to(core_.out.calls, out.calls);
   move_to(core_.out.arp, out.arp);
+  if (core_.out.output) out.output = std::exchange(core_.out.output, std::nullopt);
   if (core_.out.overlay) out.overlay = std::exchange(core_.out.overlay, std::nullopt);
   if (core_.out.names) out.names = std::exchange(core_.out.names, std::nullopt);
   if (core_.out.traffic) out.traffic = std::exchange(core_.out.traffic, std::nullopt);
@@ -217,9 +221,16 @@ void Node::stops_later(const std::set<std::string>& projects, Now now, NodeEffec
 void Node::copier(const CopierFacts& facts, Now now, NodeEffects& out) {
   core_.now = now;
   leases_->handle(facts);
+  output_->handle(facts);
   copies_->handle(facts);
   storage_->data_replaced(facts.replaced);
   files_->handle(facts);
+  drain(out);
+}
+
+void Node::output(const OutputEvent& event, Now now, NodeEffects& out) {
+  core_.now = now;
+  output_->handle(event);
   drain(out);
 }
 
@@ -430,8 +441,13 @@ void Node::stop_for_good(Leave how, Now now) {
 }
 
 void Node::go_on_leaving(Now now) {
+  // Both ask the voters, at the same time.
+  const auto ready_to_stop = [&] {
+    const bool withdrawn = output_->ready_to_stop();
+    return leases_->ready_to_stop(now) && withdrawn;
+  };
   if (stopping_) {
-    if (leases_->ready_to_stop(now)) core_.out.stop = "";
+    if (ready_to_stop()) core_.out.stop = "";
     return;
   }
   // Docker has yet to say what runs.
@@ -471,7 +487,7 @@ void Node::go_on_leaving(Now now) {
     if (now.mono < core_.life.handover->until && ((!alone && (busy || telling)) || saving)) return;
     if (agent_only || core_.life.ends_by(Leave::kShutdown)) {
       // No goodbye: it is expected back, and keeps its standby copies.
-      if (!agent_only || leases_->ready_to_stop(now)) core_.out.stop = "";
+      if (!agent_only || ready_to_stop()) core_.out.stop = "";
       return;
     }
     stop_for_good(core_.life.handover->then, now);

@@ -20,6 +20,7 @@ class CopyController;
 class FilesController;
 class ImageController;
 class LeaseController;
+class OutputController;
 class NetworkController;
 class OperationController;
 class StorageController;
@@ -61,6 +62,7 @@ class Node final : private Peers::Listener {
   void mesh(const MeshFacts& facts, Now now, NodeEffects& out);
   void images(const ImageEvent& event, Now now, NodeEffects& out);
   void copier(const CopierFacts& facts, Now now, NodeEffects& out);
+  void output(const OutputEvent& event, Now now, NodeEffects& out);
   /// Replaces what this host has found before, as a standby.
   void projects_checked(UnfitProjects unfit, Now now);
   /// As in NodeInfo, by their names.
@@ -185,6 +187,7 @@ class Node final : private Peers::Listener {
   std::shared_ptr<NetworkController> networks_;
   std::shared_ptr<ImageController> images_;
   std::shared_ptr<StorageController> storage_;
+  std::shared_ptr<OutputController> output_;
   std::shared_ptr<CopyController> copies_;
   std::shared_ptr<FilesController> files_;
   std::shared_ptr<OperationController> operations_;

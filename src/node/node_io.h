@@ -158,6 +158,7 @@ struct NodeEffects {
   std::vector<HostCommand> commands;
   std::vector<ImageCommand> images;
   std::vector<CopierCommand> copier;
+  std::optional<OutputOrders> output;
   std::vector<OperationCall> calls;
   std::optional<HostOverlay> overlay;  ///< what is to be there from now on
   std::optional<NamesServed> names;

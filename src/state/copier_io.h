@@ -12,6 +12,7 @@
 #include "state/backlog.h"
 #include "state/file_bundle.h"
 #include "state/lineage.h"
+#include "state/output_commit.h"
 
 namespace kith {
 
@@ -157,6 +158,13 @@ struct CopyLink {
   bool flawed = false;
   /// Of the end that sends: why a promotion would show a copy to other users.
   std::string exposure = {};
+  /// Both ends have it. It names one sender of one copier, and is 0 on the standby once that has
+  /// closed the connection.
+  uint64_t sender = 0;
+  // Of the end that sends:
+  Instant slow_at = Instant::min();  ///< a round took half of kLongestReplyWait
+  Duration round_trip{};             ///< the shortest, in whole milliseconds
+  bool sd_card = false;              ///< the standby writes to one
   bool operator==(const CopyLink&) const = default;
 };
 
@@ -183,6 +191,7 @@ struct CopierFacts {
   std::vector<IgnoredData> ignored = {};
   /// Only links have stayed current since then, and probes have passed. Not sent by the copier.
   bool routine = false;
+  OutputFacts output = {};
 };
 
 /// None unless this host has a whole standby or closed copy of the item.

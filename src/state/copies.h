@@ -14,6 +14,7 @@
 #include "state/backlog.h"
 #include "state/file_bundle.h"
 #include "state/lineage.h"
+#include "state/output_commit.h"
 
 namespace kith {
 
@@ -104,6 +105,7 @@ struct CopiesDoc {
   UnfitProjects unfit = {};
   std::vector<PublishedBacklog> backlogs = {};  ///< only for people; no decision rests on them
   std::vector<ExposedCopy> exposed = {};
+  std::vector<PublishedSync> sync = {};
   bool operator==(const CopiesDoc&) const = default;
 
   [[nodiscard]] const PublishedCopy* find(const StorageItem& item) const;

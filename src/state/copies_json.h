@@ -100,6 +100,13 @@ inline void from_json(const Json& in, Backlog::Cause& cause) {
   cause = backlog_cause_from(in.get<std::string>());
 }
 
+inline void to_json(Json& out, AsyncCause cause) {
+  out = to_string(cause);
+}
+inline void from_json(const Json& in, AsyncCause& cause) {
+  cause = async_cause_from(in.get<std::string>());
+}
+
 KITH_JSON_ENUM(CopyRole, kClosed)
 KITH_JSON_ENUM(KeptCopy::Form, kGoodFiles)
 KITH_JSON_ENUM(StandbyState, kStale)
@@ -133,8 +140,9 @@ KITH_JSON(Backlog, cause, bytes_left, bytes_per_second)
 KITH_JSON(PublishedBacklog, item, standby, backlog, current_at)
 KITH_JSON(ExposedCopy, item, standby, why)
 KITH_JSON(AloneStart, decisions, ended)
+KITH_JSON(PublishedSync, item, cause, detail, since, fallbacks, mostly_waits)
 KITH_JSON(CopiesDoc, node, name, port, copies, kept, troubles, files, ignored, alone, lost_branches,
-          unfit, backlogs, exposed)
+          unfit, backlogs, exposed, sync)
 KITH_JSON(ChosenHost, node, decisions, unlinked)
 KITH_JSON(TransferDoc, slot, service_id, from, to, mode, items, decisions, moves, refused, for_link,
           to_unlinked, leaves, for_wish, chosen)
@@ -149,10 +157,16 @@ KITH_JSON_WITH_KEY(CopyJob, at_own_path, "in_place", id, kind, items, rank, roun
                    host, parts, elsewhere)
 KITH_JSON(CopyLink, items, peer, sends, greeted, current_at, caught_up, total_bytes, read_bytes,
           sent_bytes, pauses, last_pause, error, lasting, verified, difference, flaw, slowed,
-          longest_pause, part, ranges, whole_reads, held, backlog, wants_room, flawed, exposure)
+          longest_pause, part, ranges, whole_reads, held, backlog, wants_room, flawed, exposure,
+          sender, slow_at, round_trip, sd_card)
 KITH_JSON(CopyJobEnd, id, error, lasting, differs, failed)
+KITH_JSON(OutputOrder, id, items, standbys, containers, inside, announced)
+KITH_JSON_ENUM(OutputProgress::Stage, kRefused)
+KITH_JSON(OutputProgress::Starts, descriptor, size)
+KITH_JSON(OutputProgress, order, stage, obstacle, slot, queues, queue_numbers, starts, waited)
+KITH_JSON(OutputFacts, pid, slots, marks, orders)
 KITH_JSON(CopierFacts, up, fault, port, copies, kept, links, done, files, checked, replaced,
-          ignored)
+          ignored, output)
 
 template <class T>
 [[nodiscard]] std::string json_text(const T& value) {

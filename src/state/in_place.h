@@ -154,6 +154,8 @@ struct HostUnit {
   bool by_writers = false;
   /// False until all agents have kParentRestsFeature. A parent folder's entries are items then.
   bool has_rests = false;
+  /// The owner's choices of `--sync` and `--no-sync`, by project. They precede CopyPolicy::sync.
+  std::map<std::string, bool> sync = {};
   bool operator==(const HostUnit&) const = default;
 
   [[nodiscard]] std::string service() const { return name + "_containers"; }
@@ -219,6 +221,7 @@ struct UnitFiles {
   std::string fresh = top + "/fresh";
   std::string refused = top + "/refused";  ///< by the gate
   std::string owed = top + "/owed";        ///< kith has yet to start them
+  std::string starts = top + "/starts";    ///< by project: OutputProgress::Starts
 
   [[nodiscard]] std::string clearance(const StorageItem& definition) const;
 };

@@ -142,6 +142,13 @@ struct StorageNeed {
 
 struct HostUnit;
 /// What the labels `io.kith.volume-*` ask for.
+/// Whether replies wait for the standbys: state/output_commit.h.
+enum class SyncChoice : uint8_t {
+  kAuto,  ///< unless a standby is distant, or has an SD card
+  kOn,
+  kOff,
+};
+
 struct CopyPolicy {
   uint32_t count = 1;  ///< with the primary
   Duration interval = std::chrono::seconds(10);
@@ -152,6 +159,7 @@ struct CopyPolicy {
   std::string project = {};  ///< the protected stack whose data it runs and fails over with
   std::string standby = {};  ///< the name of the preferred host
   std::shared_ptr<const HostUnit> unit = {};  ///< null unless it is protected in place
+  SyncChoice sync = SyncChoice::kAuto;
 };
 
 struct StorageNeeds {

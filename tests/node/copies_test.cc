@@ -127,6 +127,7 @@ struct CopyBench : Bench {
   }
 
   struct NoLeases final : LocalLeases {
+    bool was_synchronous(const CopySet&, uint64_t) const override { return false; }
     [[nodiscard]] std::span<const NodeId> voters_of(const CopySet&) const override { return {}; }
     [[nodiscard]] bool waived(const CopySet&) const override { return false; }
   } leases;

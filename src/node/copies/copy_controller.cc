@@ -327,6 +327,7 @@ void CopyController::reconcile(Now now) {
     add_to_record(*set, part, doc);
   }
   alone_.update(doc);
+  for (const auto& controller : ctx_.controllers) controller->describe_copies(doc);
   record_.want(std::move(doc));
   if (orders_ ? *orders_ != orders : !mine.empty())
     ctx_.out.copier.emplace_back(*(orders_ = std::move(orders)));

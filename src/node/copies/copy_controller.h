@@ -31,7 +31,7 @@ class CopyController final : public Controller {
   static constexpr Duration kRetry = std::chrono::seconds(3);
 
   CopyController(Context& ctx, const LocalTasks& tasks, const LocalLeases& leases)
-      : ctx_(ctx), tasks_(tasks), record_(ctx), alone_(ctx, leases) {}
+      : ctx_(ctx), tasks_(tasks), record_(ctx), alone_(ctx, leases), promotions_(ctx, leases) {}
 
   void handle(const CopierFacts& facts);
   void handle(UnfitProjects unfit);
@@ -118,7 +118,7 @@ class CopyController final : public Controller {
   const LocalTasks& tasks_;
   CopiesRecord record_;
   AloneRuns alone_;
-  PromotionLog promotions_{ctx_};
+  PromotionLog promotions_;
   CopierFacts facts_;
   UnfitProjects unfit_projects_;
   Attendance attendance_;

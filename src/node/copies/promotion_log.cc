@@ -81,6 +81,12 @@ Promotion PromotionLog::judge_one(const CopySet& set, const std::string& key,
                  ? WriteLoss::none()
                  : WriteLoss::at_most(
                        std::chrono::ceil<std::chrono::milliseconds>(stopped - *copied).count());
+  const auto was_synchronous = [&](const StorageItem& item) {
+    const CopyLink* link = part_link(facts, set, set.owner(), &item);
+    return link != nullptr && link->sender != 0 && leases_.was_synchronous(set, link->sender);
+  };
+  out.loss.no_commit = out.loss.bound() && set.how == kFailover && !out.presumed &&
+                       std::ranges::all_of(data.items, was_synchronous);
   return out;
 }
 

@@ -5,7 +5,7 @@
 #include <string>
 
 #include "failover/storage.h"
-#include "node/context.h"
+#include "node/controller.h"
 #include "projects/promotions.h"
 
 namespace kith {
@@ -20,7 +20,7 @@ class PromotionLog {
     Instant leased_since;  ///< this host has the lease; kNever: it has none
   };
 
-  explicit PromotionLog(Context& ctx) : ctx_(ctx) {}
+  PromotionLog(Context& ctx, const LocalLeases& leases) : ctx_(ctx), leases_(leases) {}
 
   /// Before the job that makes this host the set's primary.
   [[nodiscard]] Promotions judge(const CopySet& set, const CopyJob& job, const CopierFacts& facts,
@@ -39,6 +39,7 @@ class PromotionLog {
                                     const Ending& ending) const;
 
   Context& ctx_;
+  const LocalLeases& leases_;
   /// By item: what a start on its copy would give up, as of the last takeover. The connection that
   /// has measured it ends then.
   std::map<StorageItem, Promotion> left_;

@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <utility>
 
+#include "base/hash.h"
 #include "engine/plan.h"
 #include "node/store/replica.h"
 #include "node/store/work.h"
@@ -84,7 +85,37 @@ Holdings::Wants Holdings::plan(const std::vector<LeaseWish>& wishes, const Lease
   for (const auto& [name, unit] : units_)
     for (const Slot& slot : unit.slots)
       out[slot.group][slot.hash] = {slot.want.until, slot.want.occupied, unit.kind};
+  for (const auto& [key, slot] : announcing_) out[slot.group].try_emplace(slot.hash, slot.want);
   return out;
+}
+
+std::map<uint64_t, Announcement> Holdings::announce(const Announcer::Senders& senders) {
+  std::erase_if(announcing_, [&](const auto& one) { return !senders.contains(one.first); });
+  for (const auto& [name, unit] : units_)
+    for (const Slot& slot : unit.slots)
+      if (senders.contains(slot.key))
+        announcing_.try_emplace(slot.key,
+                                Slot{slot.key, slot.group, {Instant::min(), true, unit.kind}});
+  std::map<uint64_t, Announcement> out;
+  // Each counts only for the lease whose renewals can withdraw it.
+  for (const auto& [key, slot] : announcing_)
+    for (const uint64_t sender : senders.at(key))
+      out[slot.group].push_back(hash_combine(slot.hash, sender));
+  return out;
+}
+
+bool Holdings::was_synchronous(const CopySet& set, uint64_t sender) const {
+  const auto unit = units_.find(set.slot());
+  return unit != units_.end() && std::ranges::any_of(unit->second.slots, [&](const Slot& slot) {
+           return groups_.at(slot.group).inherits(slot.hash, hash_combine(slot.hash, sender));
+         });
+}
+
+const Leases* Holdings::leases_of(const SlotKey& slot) const {
+  if (const auto at = announcing_.find(slot); at != announcing_.end())
+    return &groups_.at(at->second.group);
+  const auto at = group_by_slot_.find(slot);
+  return at == group_by_slot_.end() ? nullptr : &groups_.at(at->second);
 }
 
 Instant Holdings::common_deadline(const LeaseGroup& unit) const {

@@ -27,6 +27,11 @@ class Holdings {
   [[nodiscard]] std::vector<LocalTasks::Lease> deadlines();
   /// See LocalLeases.
   [[nodiscard]] bool waived(const CopySet& set) const;
+  [[nodiscard]] bool was_synchronous(const CopySet& set, uint64_t sender) const;
+  /// From now on each plan keeps these leases. Gives what each group of voters is to be told.
+  [[nodiscard]] std::map<uint64_t, Announcement> announce(const Announcer::Senders& senders);
+  /// Null unless the last plan has that lease.
+  [[nodiscard]] const Leases* leases_of(const SlotKey& slot) const;
   /// A container that runs now would be frozen before `when`.
   [[nodiscard]] bool freezes_before(Instant when) const;
 
@@ -57,6 +62,7 @@ class Holdings {
   const Groups& groups_;
   std::map<SlotKey, LeaseGroup> units_;
   std::map<SlotKey, uint64_t> group_by_slot_;
+  std::map<SlotKey, Slot> announcing_;
 };
 
 }  // namespace kith

@@ -288,6 +288,35 @@ void LeaseController::renew_leases(Now now) {
   tasks_.renewed(holdings_.deadlines(), now);
 }
 
+void LeaseController::announce(Senders senders, Now) {
+  std::map<uint64_t, Announcement> announced = holdings_.announce(senders);
+  for (auto& [group, leases] : leases_) leases.announce(std::move(announced[group]));
+  planned_at_.reset();
+}
+
+bool LeaseController::is_announced(const SlotKey& slot) const {
+  const Leases* leases = holdings_.leases_of(slot);
+  return leases != nullptr && leases->is_announced(slot.hash());
+}
+
+bool LeaseController::holds(const SlotKey& slot) const {
+  const Leases* leases = holdings_.leases_of(slot);
+  return leases != nullptr && ctx_.now.mono < leases->until(slot.hash());
+}
+
+bool LeaseController::has_lost(const SlotKey& slot) const {
+  const Leases* leases = holdings_.leases_of(slot);
+  return leases == nullptr || leases->lost(slot.hash());
+}
+
+bool LeaseController::inherits_announcement() const {
+  return std::ranges::any_of(tasks_.lease_wishes(), [&](const LeaseWish& wish) {
+    const CopySet* set = ctx_.work.storage().copy_set_of(wish.slot);
+    return wish.occupied && wish.until > ctx_.now.mono - kLeaseStall && !is_announced(wish.slot) &&
+           (set == nullptr || set->alone.none());
+  });
+}
+
 void LeaseController::handle(const CopierFacts& copier) {
   facts_.copied_at.clear();
   for (const CopyLink& link : copier.links)

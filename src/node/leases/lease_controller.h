@@ -15,7 +15,7 @@ namespace kith {
 
 /// The leases of majority services, as a voter and as a host that runs them. The first such service
 /// waits at its gate until the hosts have agreed on the voters.
-class LeaseController final : public Controller, public LocalLeases, private EditGate {
+class LeaseController final : public Controller, public LocalLeases, public Announcer, private EditGate {
  public:
   /// Reads the votes in `ctx.setup.loaded`.
   LeaseController(Context& ctx, LocalTasks& tasks, Now now);
@@ -51,6 +51,15 @@ class LeaseController final : public Controller, public LocalLeases, private Edi
 
   [[nodiscard]] std::span<const NodeId> voters_of(const CopySet& set) const override;
   [[nodiscard]] bool waived(const CopySet& set) const override { return holdings_.waived(set); }
+  [[nodiscard]] bool was_synchronous(const CopySet& set, uint64_t sender) const override {
+    return holdings_.was_synchronous(set, sender);
+  }
+
+  void announce(Senders senders, Now now) override;
+  [[nodiscard]] bool is_announced(const SlotKey& slot) const override;
+  [[nodiscard]] bool holds(const SlotKey& slot) const override;
+  [[nodiscard]] bool has_lost(const SlotKey& slot) const override;
+  [[nodiscard]] bool inherits_announcement() const override;
 
  private:
   [[nodiscard]] bool blocks(const Edit& edit) const override;

@@ -1,0 +1,119 @@
+#include "node/output/output_wish.h"
+
+#include <algorithm>
+
+#include "failover/next_step.h"
+#include "overlay/plan/address_plan.h"
+
+namespace kith {
+namespace {
+
+/// A standby whose last round is older than two intervals and this has missed one.
+constexpr Duration kRoundSlack = std::chrono::seconds(5);
+
+/// One project's `--no-sync` decides for all that share its data.
+SyncChoice choice_for(const CopySet& set, const std::set<std::string>& projects) {
+  SyncChoice out = SyncChoice::kAuto;
+  for (const std::string& project : projects) {
+    const auto own = set.policy.unit->sync.find(project);
+    out = std::max(out, own == set.policy.unit->sync.end() ? set.policy.sync
+                        : own->second                      ? SyncChoice::kOn
+                                                           : SyncChoice::kOff);
+  }
+  return out;
+}
+
+/// The virtual IPs of the members whose only task is in the set.
+std::vector<std::string> own_virtual_ips(const Context& ctx, const CopySet& set) {
+  std::vector<std::string> out;
+  for (const SlotKey& member : set.members) {
+    const auto service = ctx.catalog.services().find(member.service);
+    if (service == ctx.catalog.services().end()) continue;
+    const ServiceDoc& doc = *service->second;
+    if (doc.spec.replicas != 1 || is_global(doc.spec)) continue;
+    for (const auto& [id, wished] : doc.addresses)
+      if (const auto network = network_by_id(ctx.catalog.networks(), id)) {
+        const auto all = service_addresses(*network, ctx.catalog.services());
+        if (all.contains(doc.id)) out.push_back(all.at(doc.id).text());
+      }
+  }
+  return out;
+}
+
+/// Adds the standbys, or what is wrong with one.
+void add_standbys(const Context& ctx, const CopySet& set, const CopierFacts& facts,
+                  SyncChoice choice, PartOutput::Wish& wish) {
+  using enum AsyncCause;
+  const std::vector<StorageItem>& items = wish.terms.order.items;
+  if (set.record.standbys.empty()) wish.obstacle = kNoCurrentCopy;
+  for (const auto& [node, state] : set.record.standbys) {
+    const CopyLink* link = part_link(facts, set, node, &items.front());
+    const bool current = link != nullptr && link->items == items && link->caught_up &&
+                         link->error.empty() && !link->flawed &&
+                         link->current_at > ctx.now.mono - 2 * set.policy.interval - kRoundSlack;
+    const bool by_default = choice == SyncChoice::kAuto && link != nullptr;
+    const AsyncCause cause = by_default && link->sd_card                     ? kSdCard
+                             : by_default && link->round_trip > kNearStandby ? kDistant
+                             : current                                       ? kNone
+                                                                             : kNoCurrentCopy;
+    if (cause != kNone) {
+      wish.obstacle = cause;
+      wish.detail = ctx.catalog.name_of(node);
+      return;
+    }
+    wish.terms.order.standbys.push_back(node);
+    wish.terms.senders.push_back(link->sender);
+    wish.slow_at = std::max(wish.slow_at, link->slow_at);
+  }
+}
+
+}  // namespace
+
+std::map<StorageItem, PartOutput::Wish> output_wishes(const Context& ctx, const CopySet& set,
+                                                      const CopierFacts& facts,
+                                                      const LocalTasks& tasks,
+                                                      const Announcer& leases) {
+  if (set.primary != ctx.self() || set.policy.count < 2 || set.items.empty()) return {};
+  PartOutput::Wish common;
+  PartOutput::Terms& terms = common.terms;
+  bool runs = false;
+  bool settled = set.phase == CopySet::Phase::kServing || set.phase == CopySet::Phase::kCopying;
+  tasks.each_task([&](const TaskRecord& task) {
+    if (!set.has(task.slot)) return;
+    settled = settled && task.state != TaskState::kStarting && !task.frozen;
+    if (task.state != TaskState::kRunning) return;
+    runs = true;
+    if (set.alone.none() && leases.holds(task.slot))
+      terms.lease = std::min(terms.lease.value_or(task.slot), task.slot);
+    if (set.policy.unit) return;
+    terms.order.containers.push_back(task.container_id);
+    terms.processes.push_back(task.pid);
+  });
+  if (!runs) return {};
+  terms.order.announced = terms.lease.has_value();
+
+  std::map<StorageItem, PartOutput::Wish> out;
+  const auto add = [&](const std::vector<StorageItem>& items, SyncChoice choice) {
+    PartOutput::Wish& wish = out[items.front()] = common;
+    wish.terms.order.items = items;
+    if (choice == SyncChoice::kOff) wish.obstacle = AsyncCause::kOff;
+    if (wish.obstacle == AsyncCause::kNone) add_standbys(ctx, set, facts, choice, wish);
+    if (wish.obstacle == AsyncCause::kNone && !settled) wish.obstacle = AsyncCause::kStarting;
+  };
+  if (!set.policy.unit) {
+    terms.order.inside = own_virtual_ips(ctx, set);
+    add(set.items, set.policy.sync);
+    return out;
+  }
+  const auto project_runs = [&](const std::string& name) {
+    const auto project = set.policy.unit->projects.find(name);
+    return project != set.policy.unit->projects.end() && project->second.runs;
+  };
+  for (const PartFate& part : set.fates)
+    if (part.state != PartFate::State::kLeft && !user_items(part.items).empty() &&
+        std::ranges::any_of(part.projects, project_runs))
+      add(part.items, choice_for(set, part.projects));
+  return out;
+}
+
+}  // namespace kith

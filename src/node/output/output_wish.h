@@ -1,0 +1,18 @@
+#pragma once
+
+#include <map>
+
+#include "failover/storage.h"
+#include "node/controller.h"
+#include "node/output/part_output.h"
+
+namespace kith {
+
+/// For each part of the set that runs on this host, by its first item.
+[[nodiscard]] std::map<StorageItem, PartOutput::Wish> output_wishes(const Context& ctx,
+                                                                    const CopySet& set,
+                                                                    const CopierFacts& facts,
+                                                                    const LocalTasks& tasks,
+                                                                    const Announcer& leases);
+
+}  // namespace kith
