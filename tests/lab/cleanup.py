@@ -11,6 +11,7 @@ from linux import Cgroups, kill_if_same, loop_devices, start_time
 
 PREFIX = "kl-"
 BASE = os.environ.get("KITH_LAB_DIR", "/tmp")  # short: a unix socket's path holds 107 bytes
+MEMORY = "/dev/shm"  # a lab whose disks are in memory has a second folder here
 _lock = threading.Lock()
 
 
@@ -75,6 +76,7 @@ def owned(name):
 
 def remove(folder, cgroups):
     cgroups.remove()
+    shutil.rmtree(os.path.join(MEMORY, cgroups.name), ignore_errors=True)
     deadline = time.monotonic() + 10
     while os.path.exists(folder):
         shutil.rmtree(folder, ignore_errors=True)
@@ -107,8 +109,7 @@ def leaks(name):
     found = []
     folder = os.path.join(BASE, name)
     cgroups = Cgroups(name)
-    if os.path.exists(folder):
-        found.append(f"folder {folder}")
+    found += [f"folder {path}" for path in (folder, os.path.join(MEMORY, name)) if os.path.exists(path)]
     for pid in cgroups.processes():
         found.append(f"process {pid} in a control group of {name}")
     found += [f"control group {root}" for root in cgroups.roots()]

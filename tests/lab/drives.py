@@ -17,6 +17,7 @@ from collections.abc import Iterator
 from pathlib import Path
 from typing import Any
 
+from cleanup import MEMORY
 from linux import loop_devices
 from polling import wait_for
 
@@ -57,13 +58,18 @@ class Drive:
         self.host, self.folders, self.kind = host, folders, host.lab.file_system
         if self.kind not in (kinds := ["ext4"] if host.name in host.lab.systemd else list(KINDS)):
             raise ValueError(f"the disk of {host.name} cannot have '{self.kind}'; choose from {', '.join(kinds)}")
-        self.image, self.mount_point = f"{host.dir}/{name}.{self.kind}", f"{host.dir}/{name}"
+        if host.lab.disks_in_memory and host.name in host.lab.systemd:
+            raise ValueError(f"the disk of {host.name} cannot be in memory, because that host boots systemd")
+        self.image_name = f"{host.lab.id}/{host.name}/{name}.{self.kind}"
+        self.image = os.path.join(MEMORY if host.lab.disks_in_memory else os.path.dirname(host.lab.dir), self.image_name)
+        self.mount_point = f"{host.dir}/{name}"
+        os.makedirs(os.path.dirname(self.image), 0o700, exist_ok=True)
         with open(self.image, "wb") as file:
             file.truncate(megabytes << 20)
         subprocess.run([f"mkfs.{self.kind}", "-q", *KINDS[self.kind][0], self.image], check=True, stdout=subprocess.DEVNULL)
 
     def wait_released(self) -> None:
-        wait_for(lambda: not loop_devices(os.path.relpath(self.image, f"{self.host.lab.dir}/..")), 60, "the last boot releases the disk")
+        wait_for(lambda: not loop_devices(self.image_name), 60, "the last boot releases the disk")
 
     def mount(self) -> None:
         self.wait_released()

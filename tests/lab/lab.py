@@ -100,7 +100,7 @@ def end_in_order_on_signals():
 class Lab(Faults):
     def __init__(self, hosts=5, names=None, subnet="10.77.0", ipv6=False, engine=None, client=None, br_netfilter=False,
                  images=(), systemd=False, patient=False, disk_mb=0, data_disk_mb=0, cgroup_driver="cgroupfs", openrc=(),
-                 traits=(), file_system="ext4", lean=False, witness=False, clear_text=False):
+                 traits=(), file_system="ext4", lean=False, witness=False, clear_text=False, disks_in_memory=False):
         """`ipv6`: the hosts have IPv6 addresses only. `br_netfilter`: the module is loaded at boot.
 
         `engine`, `client`: exactly these versions (versions.py) instead of the run's. Raises Unavailable if a download fails.
@@ -110,6 +110,7 @@ class Lab(Faults):
         `disk_mb`: each host has a disk of that size, which loses unsynced writes in a power cut (drives.py).
         `data_disk_mb`: and a second one, for the folders of projects.
         `file_system`: of those disks: "ext4", "xfs" or "btrfs".
+        `disks_in_memory`: a sync of those disks does not wait for this machine's. They lose unsynced writes all the same.
         `cgroup_driver`: Docker's; "systemd" needs hosts that boot it.
         `traits`: how the first hosts differ (unlike.py), or a function that returns that.
         `lean`: Docker has no seccomp profile and no IPv6 rules, which makes each boot and each container's start cheaper.
@@ -121,7 +122,7 @@ class Lab(Faults):
         unlike.prepare(self.traits)
         self.cgroup_driver = cgroup_driver
         self.disk_mb, self.data_disk_mb = disk_mb, data_disk_mb
-        self.file_system = file_system
+        self.file_system, self.disks_in_memory = file_system, disks_in_memory
         self.patient = patient
         self.lean, self.witness = lean, witness
         self.daemon = versions.engine(engine) if engine else versions.default_engine()
