@@ -42,7 +42,8 @@ void LeaseVoter::Grant::give(const Ballot& ballot, uint64_t sender_epoch, Durati
 void LeaseVoter::Grant::announce(const Sender& from, uint64_t counter,
                                  std::shared_ptr<const Announcement> list) {
   const std::pair at(from.epoch, counter);
-  if (from.host == announcer && at < announced_at) return;
+  // It may be the newest all the same, since epochs begin anew with a restored disk.
+  if (from.host == announcer && at < announced_at) return announced.reset();
   announced = std::move(list);
   announcer = from.host;
   announced_at = at;

@@ -58,7 +58,7 @@ class LeaseVoter {
     NodeId announcer;
     std::pair<uint64_t, uint64_t> announced_at;  ///< its epoch and its counter
 
-    /// Unless it has a later one. Datagrams can overtake each other.
+    /// Datagrams can overtake each other, so an earlier one than the last leaves no list.
     void announce(const Sender& from, uint64_t counter, std::shared_ptr<const Announcement> list);
     [[nodiscard]] bool runs(Instant now) const;
     void give(const Ballot& ballot, uint64_t sender_epoch, Duration length, Instant now);

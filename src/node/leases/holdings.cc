@@ -95,7 +95,7 @@ std::map<uint64_t, Announcement> Holdings::announce(const Announcer::Senders& se
     for (const Slot& slot : unit.slots)
       if (senders.contains(slot.key))
         announcing_.try_emplace(slot.key,
-                                Slot{slot.key, slot.group, {Instant::min(), true, unit.kind}});
+                                Slot{slot.key, slot.group, {Instant::min(), false, unit.kind}});
   std::map<uint64_t, Announcement> out;
   // Each counts only for the lease whose renewals can withdraw it.
   for (const auto& [key, slot] : announcing_)
@@ -106,9 +106,14 @@ std::map<uint64_t, Announcement> Holdings::announce(const Announcer::Senders& se
 
 bool Holdings::was_synchronous(const CopySet& set, uint64_t sender) const {
   const auto unit = units_.find(set.slot());
-  return unit != units_.end() && std::ranges::any_of(unit->second.slots, [&](const Slot& slot) {
-           return groups_.at(slot.group).inherits(slot.hash, hash_combine(slot.hash, sender));
-         });
+  if (unit == units_.end()) return false;
+  // A member may have run in a later term of its own lease than the one that had the entry.
+  const std::vector<Slot>& slots = unit->second.slots;
+  return std::ranges::any_of(slots, [&](const Slot& carrier) {
+    return std::ranges::all_of(slots, [&](const Slot& slot) {
+      return groups_.at(slot.group).inherits(slot.hash, hash_combine(carrier.hash, sender));
+    });
+  });
 }
 
 const Leases* Holdings::leases_of(const SlotKey& slot) const {

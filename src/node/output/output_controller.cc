@@ -74,14 +74,19 @@ void OutputController::reconcile(Now now) {
 }
 
 bool OutputController::is_withdrawn(const Part& part) const {
-  const SlotKey& lease = *part.output.terms().lease;
-  if (leases_.is_announced(lease) || leases_.has_lost(lease)) return true;
-  bool may_reply = false;
+  const std::vector<LeaseWish> wishes = tasks_.lease_wishes();
+  bool runs = false;
+  bool lapsed = false;
   tasks_.each_task([&](const TaskRecord& task) {
-    may_reply = may_reply || (task.state == TaskState::kRunning && has_member(part.members, task.slot));
+    if (task.state == TaskState::kRunning && has_member(part.members, task.slot) &&
+        ends_with_lease(ctx_, wishes, task.slot))
+      (leases_.holds(task.slot) ? runs : lapsed) = true;
   });
+  // An heir may have promised that no commit is lost, so what waits ends with its container.
+  if (lapsed) return false;
   // A new term begins without the list, and the present one would go on with it.
-  return !may_reply && !leases_.holds(lease);
+  const SlotKey& lease = *part.output.terms().lease;
+  return leases_.is_announced(lease) || (!runs && !leases_.holds(lease));
 }
 
 void OutputController::advance(Now now) {
@@ -125,8 +130,13 @@ void OutputController::carry_out() {
 
 Result<Reason> OutputController::hold_start(StartTask& start) {
   bool waits = false;
+  const CopySet* set = ctx_.work.storage().copy_set_of(start.slot);
   for (auto& [item, part] : parts_) {
-    if (!part.output.has_order() || !has_member(part.members, start.slot)) continue;
+    // By the data, since it may have joined the set after the order.
+    const std::vector<StorageItem>& items = part.output.terms().order.items;
+    if (!part.output.has_order() || set == nullptr ||
+        std::ranges::find_first_of(items, set->items) == items.end())
+      continue;
     part.output.withdraw(AsyncCause::kStarting, {}, ctx_.now);
     waits = waits || part.output.has_order();
   }

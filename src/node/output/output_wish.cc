@@ -2,6 +2,7 @@
 
 #include <algorithm>
 
+#include "engine/plan.h"
 #include "failover/next_step.h"
 #include "overlay/plan/address_plan.h"
 
@@ -40,6 +41,15 @@ std::vector<std::string> own_virtual_ips(const Context& ctx, const CopySet& set)
   return out;
 }
 
+/// A member's sockets could repeat a reply after the lease has ended, and no fence would drop it.
+bool escapes_fence(const Context& ctx, const CopySet& set) {
+  return std::ranges::any_of(set.members, [&](const SlotKey& member) {
+    const auto service = ctx.catalog.services().find(member.service);
+    return service == ctx.catalog.services().end() || !needs_lease(*service->second) ||
+           std::ranges::count(service->second->spec.networks, "host", &NetworkRef::target) != 0;
+  });
+}
+
 /// Adds the standbys, or what is wrong with one.
 void add_standbys(const Context& ctx, const CopySet& set, const CopierFacts& facts,
                   SyncChoice choice, PartOutput::Wish& wish) {
@@ -69,6 +79,13 @@ void add_standbys(const Context& ctx, const CopySet& set, const CopierFacts& fac
 
 }  // namespace
 
+bool ends_with_lease(const Context& ctx, const std::vector<LeaseWish>& wishes,
+                     const SlotKey& slot) {
+  const auto wish = std::ranges::find(wishes, slot, &LeaseWish::slot);
+  const CopySet* set = ctx.work.storage().copy_set_of(slot);
+  return wish != wishes.end() && wish->occupied && (set == nullptr || set->alone != ctx.self());
+}
+
 std::map<StorageItem, PartOutput::Wish> output_wishes(const Context& ctx, const CopySet& set,
                                                       const CopierFacts& facts,
                                                       const LocalTasks& tasks,
@@ -78,12 +95,14 @@ std::map<StorageItem, PartOutput::Wish> output_wishes(const Context& ctx, const 
   PartOutput::Terms& terms = common.terms;
   bool runs = false;
   bool settled = set.phase == CopySet::Phase::kServing || set.phase == CopySet::Phase::kCopying;
+  const std::vector<LeaseWish> wishes = tasks.lease_wishes();
   tasks.each_task([&](const TaskRecord& task) {
     if (!set.has(task.slot)) return;
-    settled = settled && task.state != TaskState::kStarting && !task.frozen;
+    // Its start may have passed OutputController::hold_start.
+    settled = settled && task.state >= TaskState::kRunning && !task.frozen;
     if (task.state != TaskState::kRunning) return;
     runs = true;
-    if (set.alone.none() && leases.holds(task.slot))
+    if (set.leased() && ends_with_lease(ctx, wishes, task.slot) && leases.holds(task.slot))
       terms.lease = std::min(terms.lease.value_or(task.slot), task.slot);
     if (set.policy.unit) return;
     terms.order.containers.push_back(task.container_id);
@@ -103,6 +122,7 @@ std::map<StorageItem, PartOutput::Wish> output_wishes(const Context& ctx, const 
   if (!set.policy.unit) {
     terms.order.inside = own_virtual_ips(ctx, set);
     add(set.items, set.policy.sync);
+    if (escapes_fence(ctx, set)) out.begin()->second.terms.senders.clear();
     return out;
   }
   const auto project_runs = [&](const std::string& name) {
