@@ -222,6 +222,8 @@ std::string CauseView::note_on(const Json& project, const std::string& trouble) 
     if (container.value() == "stopped") stopped.push_back(container.key());
   if (state_in_place(project) == "up" || state_in_place(project) == "degraded")
     add(listed(stopped), "Not running: ");
+  if (const auto sync = sync_answer_from(field(project, {"sync"})))
+    add(sync->synchronous ? "Synchronous" : sync->remark(text_at(project, "protection")));
   add(text_at(project, "address"), "Address ");
   add(listed(strings_in(field(project, {"shares_with"}))), "Fails over together with ");
   add(listed(strings_in(field(project, {"excluded"}))), "Not copied: ");

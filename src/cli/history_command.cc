@@ -35,7 +35,7 @@ std::string downtime_text(const Json& outage) {
 /// An agent of 0.6.0 has no `loss`.
 WriteLoss loss_in(const Json& outage) {
   if (field(outage, {"lost_ms"}).is_number())
-    return WriteLoss::at_most(count_at(outage, "lost_ms"));
+    return WriteLoss::at_most(count_at(outage, "lost_ms"), field(outage, {"no_commit"}) == true);
   return WriteLoss::of({}, text(outage, "loss") == WriteLoss::none().code());
 }
 

@@ -14,6 +14,9 @@
 namespace kith {
 namespace {
 
+/// A longer cause of several projects stands only in the first one's row.
+constexpr size_t kLongestRepeated = 40;
+
 std::string own_note(const ProtectedProject& project) {
   std::string out;
   for (const HostFinding& one : project.findings) add_sentence(out, one.text);
@@ -113,6 +116,7 @@ std::string troubled_projects(const ProtectedHost& host) {
 
 std::string host_table(const ProtectedHost& host, Format format, const std::string& only) {
   Table table({"PROJECT", "STATE", "PROTECTION", "LAG", "NOTE"});
+  std::map<std::string, std::string> first_with;  // by remark
   for (const ProtectedProject& one : host.projects) {
     if (!only.empty() && one.name != only) continue;
     std::string protection = one.protection;
@@ -120,9 +124,17 @@ std::string host_table(const ProtectedHost& host, Format format, const std::stri
     const bool idle = protection == "down" || protection == "stopped" || one.state == "moving";
     // The lag of a project that does not run is the age of a copy, which its note gives.
     const bool lags = one.lag_ms && one.state != "down" && one.state != "moving";
-    table.add({one.name, one.state.empty() ? "-" : one.state, idle ? "-" : protection,
-               lags ? span_text(std::chrono::milliseconds(*one.lag_ms)) : "-",
-               one_line(own_note(one), kWarningWidth, format)});
+    std::string lag = lags ? span_text(std::chrono::milliseconds(*one.lag_ms)) : "-";
+    std::string note = own_note(one);
+    if (one.sync && !idle) {
+      if (one.sync->synchronous) lag = "synchronous";
+      const std::string remark = one.sync->remark(one.protection);
+      const std::string& first = first_with.emplace(remark, one.name).first->second;
+      if (const std::string same = "Asynchronous like " + first; !remark.empty())
+        add_sentence(note, first == one.name || remark.size() <= kLongestRepeated ? remark : same);
+    }
+    table.add({one.name, one.state.empty() ? "-" : one.state, idle ? "-" : protection, lag,
+               one_line(note, kWarningWidth, format)});
   }
   return table.indented();
 }

@@ -484,8 +484,21 @@ class CommandLine {
             "--failover", flags.failover,
             "The default, auto, is automatic with three or more hosts, and manual with two")
         ->check(CLI::IsMember({"auto", "majority", "eager", "manual"}));
+    protect->add_flag_callback(
+        "--sync", [&flags] { flags.sync = "true"; },
+        "Wait also for a distant standby or an SD card");
+    protect
+        ->add_flag_callback(
+            "--no-sync", [&flags] { flags.sync = "false"; },
+            "Reply before the standby has a commit")
+        ->excludes("--sync");
+    protect
+        ->add_flag_callback(
+            "--auto-sync", [&flags] { flags.sync = "auto"; }, "Undo --sync or --no-sync")
+        ->excludes("--sync", "--no-sync");
     protect->add_flag("--off", flags.off, "End the protection")
-        ->excludes("--address", "--exclude", "--include", "--failover", "--all", "--in-place");
+        ->excludes("--address", "--exclude", "--include", "--failover", "--all", "--in-place",
+                   "--sync", "--no-sync", "--auto-sync");
     protect->add_flag("--dry-run", o.stack.dry_run, "Only show the plan");
     protect->add_flag("-y,--yes", flags.yes, "Do not ask");
     protect->add_flag("--force", o.stack.force, "Replace newer or other project files with these");

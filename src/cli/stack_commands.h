@@ -25,6 +25,7 @@ struct ProtectChoice {
   std::vector<std::string> skip = {};
   std::optional<bool> stay = {};
   std::string return_after = {};
+  std::string sync = {};  ///< `true`, `false` or `auto`
 };
 
 /// Of `kith deploy`, `kith diff` and `kith protect`.

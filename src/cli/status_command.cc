@@ -106,6 +106,30 @@ void print_survival(const Json& services, const Json& nodes, const CauseView& vi
   print(table.indented());
 }
 
+/// Of the services with a standby that are in no project's row.
+void print_service_sync(const Json& status, Format format) {
+  Table table({"SERVICE", "LAG", "NOTE"});
+  size_t count = 0;
+  for (const Json& one : field(status, {"project_sync"})) {
+    const std::string slot = text_at(one, "slot");
+    const auto sync = sync_answer_from(field(one, {"sync"}));
+    if (!sync || text_at(one, "project") != slot) continue;
+    std::optional<Duration> lag;
+    for (const Json& copy : field(status, {"project_copies"}))
+      if (const Json& ms = field(copy, {"lag_ms"}); text_at(copy, "slot") == slot && ms.is_number())
+        lag = std::max<std::optional<Duration>>(lag, std::chrono::milliseconds(ms.get<int64_t>()));
+    ++count;
+    table.add({slot,
+               sync->synchronous ? "synchronous"
+               : lag             ? span_text(*lag)
+                                 : "-",
+               one_line(sync->remark("protected"), kWarningWidth, format)});
+  }
+  if (count == 0) return;
+  print_field("Standbys", "for " + counted(count, "service"));
+  print(table.indented());
+}
+
 /// Its lasting risks are warnings, unless they follow from a failed host.
 bool warns_of(const HostFinding& risk, const CauseView& view) {
   return !risk.passing && view.causes().empty();
@@ -351,6 +375,7 @@ int show_status(const AgentClient& agent, bool verbose, Format format) {
   }
   if (!projects->empty()) print_field("Projects", std::to_string(projects->size()));
   print(view.project_table());
+  print_service_sync(*status, format);
   for (const ProtectedHost& host : *hosts)
     print_outlook(host, view, !only_hosts || hosts->size() > 1);
   print_survival(*services, *nodes, view, verbose, format);

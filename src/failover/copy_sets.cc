@@ -95,6 +95,7 @@ class CopyPlanner {
       policy.interval = std::min(policy.interval, own.interval);
       policy.delay = std::max(policy.delay, own.delay);
       policy.max_lag = std::min(policy.max_lag, own.max_lag);
+      policy.sync = std::max(policy.sync, own.sync);
       policy.binds.insert(policy.binds.end(), own.binds.begin(), own.binds.end());
       const uint64_t since =
           hash_combine(stable_hash(unit.doc().id), unit.doc().storage.copies_since) >> 16;

@@ -31,7 +31,9 @@ Json outage_json(const std::string& name, const Outage& outage, int64_t began) {
        json_fields::write(outage.loss.value_or(WriteLoss{}).bound()), outage.first_hand,
        outage.at_least, outage.loss ? Json(static_cast<int>(outage.loss->kind)) : Json(),
        outage.timed ? 1 : 0, outage.presumed ? 1 : 0, static_cast<int>(outage.started_by)});
-  if (outage.data) out.push_back(*outage.data);
+  const bool no_commit = outage.loss && outage.loss->no_commit;
+  if (outage.data || no_commit) out.push_back(json_fields::write(outage.data));
+  if (no_commit) out.push_back(1);
   return out;
 }
 
@@ -46,7 +48,7 @@ Outage read_outage(const Json& list, int64_t began) {
              .presumed = stored_number(at(9)) == 1,
              .started_by = stored_choice(at(10), StartedBy::kRestore, StartedBy::kNone)};
   if (const auto lost_ms = stored_number(at(4)); lost_ms || stored_number(at(7)))
-    out.loss = WriteLoss::of(lost_ms, list.size() > 7 && list[7] == 0);
+    out.loss = WriteLoss::of(lost_ms, list.size() > 7 && list[7] == 0, stored_number(at(12)) == 1);
   if (at(11) != nullptr && list[11].is_number_unsigned()) out.data = list[11].get<uint64_t>();
   return out;
 }
@@ -105,7 +107,7 @@ std::optional<Account> read_account(const Json& json, const NodeId& witness) {
 }  // namespace
 
 void Outage::add_loss(const Outage& other) {
-  loss = std::max(loss, other.loss);
+  if (other.loss) loss = WriteLoss::worst(loss.value_or(WriteLoss::none()), *other.loss);
   presumed = presumed || other.presumed;
   started_by = std::max(started_by, other.started_by);
 }

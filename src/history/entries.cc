@@ -245,7 +245,7 @@ std::string losses_of(const Entry& entry) {
   for (const auto& [name, outage] : entry.outages()) {
     const WriteLoss loss = outage.loss.value_or(WriteLoss{});
     if (loss.kind != WriteLoss::Kind::kUnknown)
-      known = std::max(known, std::optional(loss));
+      known = WriteLoss::worst(known.value_or(WriteLoss::none()), loss);
     else if (outage.loss || outage.down_ms)
       unknown.add(name);
   }
@@ -279,6 +279,7 @@ Json outage_answer(const std::string& name, const Outage& outage) {
           {"ran_on", outage.ran_on},
           {"loss", loss.code()},
           {"lost_ms", json_fields::write(loss.bound())},
+          {"no_commit", loss.no_commit},
           {"loss_text", loss.text()},
           {"started_by", code_json(words_of(kStartWords, outage.started_by))}};
 }

@@ -17,7 +17,7 @@ std::string promotions_json(const Promotions& promotions) {
   for (const auto& [key, one] : promotions)
     out[key] = Json::array({one.branch, one.parent, one.from.hex(), one.at_ms,
                             json_fields::write(one.loss.bound()), one.loss.is_none(), one.presumed,
-                            one.on_copy, one.outlived_agent});
+                            one.on_copy, one.outlived_agent, one.loss.no_commit});
   return dump({{"workloads", std::move(out)}});
 }
 
@@ -45,7 +45,8 @@ Promotions promotions_in(const std::string& body) {
     one.from = NodeId::from_hex(text_of(&list[2])).value_or(NodeId{});
     json_fields::read(list[3], one.at_ms);
     one.at_ms = std::clamp<int64_t>(one.at_ms, 0, int64_t{1} << 43);
-    one.loss = list[4].is_number_integer() ? WriteLoss::at_most(list[4].get<int64_t>())
+    const bool no_commit = list.size() > kPromotionFields && list[kPromotionFields] == true;
+    one.loss = list[4].is_number_integer() ? WriteLoss::at_most(list[4].get<int64_t>(), no_commit)
                                            : WriteLoss::of({}, list[5] == true);
     one.presumed = list[6] == true;
     one.on_copy = list[7] == true;
@@ -57,7 +58,7 @@ Promotions promotions_in(const std::string& body) {
 WriteLoss worst_loss(const Promotions& promotions) {
   if (promotions.empty()) return {};
   WriteLoss out = WriteLoss::none();
-  for (const auto& [key, one] : promotions) out = std::max(out, one.loss);
+  for (const auto& [key, one] : promotions) out = WriteLoss::worst(out, one.loss);
   return out;
 }
 

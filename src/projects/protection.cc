@@ -9,6 +9,7 @@
 #include "failover/next_step.h"
 #include "projects/hosts/unit_status.h"
 #include "projects/protection_checks.h"
+#include "report/sync_answer.h"
 #include "snapshots/definitions.h"
 
 namespace kith {
@@ -42,12 +43,19 @@ class ProjectJudge {
       if (name != kClusterProject &&
           (project.setting || !project.services.empty() ||
            (project.operation != nullptr && project.operation->active())))
-        out.push_back(project.unit == nullptr ? judge(project)
-                                              : unit_status(project, judge(project), view_));
+        out.push_back(project.unit == nullptr ? judge(project) : judge_unit(project));
     return out;
   }
 
  private:
+  [[nodiscard]] ProjectStatus judge_unit(const Project& host) const {
+    ProjectStatus out = unit_status(host, judge(host), view_);
+    for (ProjectStatus& member : out.members)
+      for (const SyncEntry& entry : report_.sync)
+        if (entry.slot == out.slot && entry.project == member.name) member.sync = entry;
+    return out;
+  }
+
   /// Each kind of objection is left out while there is one that may cause it.
   [[nodiscard]] ProjectStatus judge(const Project& project) const {
     const std::string& name = project.name;
@@ -151,6 +159,14 @@ class ProjectJudge {
         out.objections.push_back(
             {std::string(problem.name()), problem.text(), ends_by_itself(problem)});
     if (!set.has_fates()) describe_progress(set, out);
+    if (!set.policy.unit) describe_sync(set, out);
+  }
+
+  /// A stack with several sets is synchronous only with all of them.
+  void describe_sync(const CopySet& set, ProjectStatus& out) const {
+    const auto entry = std::ranges::find(report_.sync, set.name(), &SyncEntry::slot);
+    if (entry != report_.sync.end() && (!out.sync || out.sync->state.cause < entry->state.cause))
+      out.sync = *entry;
   }
 
   /// The first copy and the lag of the whole set. With fates, each project has its own.
@@ -300,6 +316,7 @@ Json to_json(const ProjectStatus& project) {
               {"lag_ms", nullptr},
               {"copying", nullptr},
               {"backlog", backlog_json(project.backlog)},
+              {"sync", sync_json(project.sync)},
               {"objections", std::move(objections)},
               {"directory", setting.directory},
               {"home", setting.home},

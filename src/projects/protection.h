@@ -59,6 +59,8 @@ struct ProjectStatus {
   std::string data_on = {};                        ///< the host with its newest data
   std::vector<ProjectStatus> members = {};         ///< of a unit
   Backlog backlog = {};  ///< of the standby that lacks the most; of a unit, the sum of its parts'
+  /// Nothing while it does not run or its primary does not say, and for a unit as a whole.
+  std::optional<SyncEntry> sync = {};
 
   /// Completes "The project ...".
   [[nodiscard]] std::string summary() const;

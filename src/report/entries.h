@@ -19,6 +19,7 @@
 #include "state/backlog.h"
 #include "state/data_doc.h"
 #include "state/network_doc.h"
+#include "state/output_commit.h"
 #include "state/records.h"
 #include "state/storage.h"
 
@@ -248,6 +249,15 @@ struct ProjectCopyEntry {
   std::optional<Duration> lag = {};  ///< as in CopyStanding
   Backlog backlog = {};
 };
+/// Whether a project that runs is synchronous, as its primary has published it.
+struct SyncEntry {
+  std::string project;  ///< as in ProjectCopyEntry
+  std::string slot;
+  PublishedSync state = {};
+  std::string text = {};  ///< why it is asynchronous, with the fix; empty if it is synchronous
+
+  [[nodiscard]] bool synchronous() const { return state.cause == AsyncCause::kNone; }
+};
 /// One set of volumes and folders that is captured together.
 struct CopySetEntry {
   std::string slot;
@@ -286,6 +296,7 @@ struct StatusReport {
   std::chrono::milliseconds clock_skew = {};
   std::map<std::string, std::string> operations = {};  ///< the progress of this host's, by ID
   std::vector<ProjectCopyEntry> project_copies = {};
+  std::vector<SyncEntry> sync = {};
 
   /// `subject` begins the warning: `service db `.
   void warn(const std::string& subject, const Reason& reason) {

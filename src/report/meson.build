@@ -1,1 +1,1 @@
-report_sources = files('answers.cc', 'event_summary.cc')
+report_sources = files('answers.cc', 'event_summary.cc', 'sync_answer.cc')

@@ -7,8 +7,10 @@
 #include "state/copies.h"
 #include "state/in_place.h"
 #include "state/json_read.h"
+#include "state/protection.h"
 #include "state/shared_writer.h"
 #include "state/swarm_import.h"
+#include "state/sync_choice.h"
 #include "state/template_use.h"
 
 namespace kith {
@@ -52,6 +54,18 @@ bool has_rests(const Value& service) {
   return host_unit_in(labels).value_or(HostUnit{}).has_rests;
 }
 
+bool service_chooses_sync(const Value& service) {
+  std::map<std::string, std::string> labels;
+  service["spec"]["Labels"].read(labels);
+  return labels.contains(kSyncLabel) || !host_unit_in(labels).value_or(HostUnit{}).sync.empty();
+}
+
+bool setting_chooses_sync(const Value& config) {
+  std::map<std::string, std::string> labels;
+  config["labels"].read(labels);
+  return protection_in(labels).value_or(Protection{}).sync != Protection{}.sync;
+}
+
 // Every supported release has these. They are still announced, because 0.6.0 refuses a peer that
 // lacks one in use.
 const Features& common_features() {
@@ -78,6 +92,8 @@ constexpr std::array kFeatures = {
             [](const Value& doc) { return doc["shared_writer"].present(); }},
     Feature{kSwarmLabelsFeature, "service/",
             [](const Value& doc) { return doc["spec"]["Labels"][kSwarmIdLabel].present(); }},
+    Feature{"sync-choice", "service/", service_chooses_sync},
+    Feature{"sync-choice", "config/", setting_chooses_sync},
 };
 
 Features used_features(std::string_view key, std::string_view body) {

@@ -60,7 +60,7 @@ KITH_JSON(UnitProject, folder, containers, ports, sites, items, files, images, w
 KITH_JSON(Taking, host, after, on_copy)
 KITH_JSON(HostUnit, name, origin, all, stay, chosen, skipped, excluded, accepted, projects, behind,
           shares, joining, task, restore, anchored, return_after, unchecked, taking, unfit,
-          behind_on, removed, deleted, behind_data, home, by_writers, has_rests)
+          behind_on, removed, deleted, behind_data, home, by_writers, has_rests, sync)
 KITH_JSON(Clearance, serial, peers, items)
 
 std::string_view to_string(Ailment ailment) {

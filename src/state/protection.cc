@@ -12,6 +12,7 @@
 #include "state/json_read.h"
 #include "state/network_options.h"
 #include "state/service_spec.h"
+#include "state/sync_choice.h"
 
 namespace kith {
 namespace {
@@ -122,6 +123,10 @@ void add_coverage(Coverage coverage, const Protection& protection, bool witnesse
     set(kPolicyLabel, !automatic ? protection.failover : witnessed ? "majority" : "manual");
     if (const std::string copies(kCopiesLabel); own(copies) != "3") set(copies, "2");
     if (own("io.kith.volume-interval").empty()) set("io.kith.volume-interval", protection.interval);
+    // A bad value stays, and is refused.
+    const auto sync =
+        labels.contains(kSyncLabel) ? sync_choice_from(own(kSyncLabel)) : SyncChoice::kAuto;
+    if (sync && sync_choice_from(protection.sync) > sync) set(kSyncLabel, protection.sync);
   }
   labels[kProtectedLabel] = coverage_json(coverage);
 }
@@ -134,16 +139,13 @@ std::string protection_config_name(std::string_view stack) {
 }
 
 std::string to_json(const Protection& protection) {
-  return dump_sorted({{"directory", protection.directory},
-                      {"failover", protection.failover},
-                      {"address", protection.address},
-                      {"interval", protection.interval},
-                      {"standby", protection.standby},
-                      {"excluded", protection.excluded},
-                      {"files", protection.files},
-                      {"off", protection.off},
-                      {"home", protection.home},
-                      {"services", protection.services}});
+  Json out = {{"directory", protection.directory}, {"failover", protection.failover},
+              {"address", protection.address},     {"interval", protection.interval},
+              {"standby", protection.standby},     {"excluded", protection.excluded},
+              {"files", protection.files},         {"off", protection.off},
+              {"home", protection.home},           {"services", protection.services}};
+  if (protection.sync != Protection{}.sync) out["sync"] = protection.sync;
+  return dump_sorted(out);
 }
 
 Result<Protection> protection_from_json(std::string_view json) {
@@ -162,7 +164,11 @@ Result<Protection> protection_from_json(std::string_view json) {
   top["off"].read(out.off);
   top["home"].read(out.home);
   read_texts(top["services"], out.services);
+  top["sync"].read(out.sync);
   if (fault.any()) return fail(ErrorCode::kInvalid, "a project's setting: " + fault.message);
+  if (!sync_choice_from(out.sync))
+    return fail(ErrorCode::kInvalid,
+                "a project's setting: sync '" + out.sync + "' must be true, false or auto");
   return out;
 }
 

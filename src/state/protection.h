@@ -35,6 +35,7 @@ struct Protection {
   // Releases before 0.4.0 leave these empty.
   std::string home = {};                   ///< the name of the host where its owner expects it
   std::vector<std::string> services = {};  ///< of its last deployment, without jobs
+  std::string sync = "auto";               ///< or `true` or `false`, as in kSyncLabel
   bool operator==(const Protection&) const = default;
 };
 [[nodiscard]] std::string protection_config_name(std::string_view stack);

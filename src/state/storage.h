@@ -141,14 +141,14 @@ struct StorageNeed {
 };
 
 struct HostUnit;
-/// What the labels `io.kith.volume-*` ask for.
-/// Whether replies wait for the standbys: state/output_commit.h.
+/// Whether replies wait for the standbys: state/output_commit.h. Of two, the greater one counts.
 enum class SyncChoice : uint8_t {
   kAuto,  ///< unless a standby is distant, or has an SD card
   kOn,
   kOff,
 };
 
+/// What the labels `io.kith.volume-*` ask for.
 struct CopyPolicy {
   uint32_t count = 1;  ///< with the primary
   Duration interval = std::chrono::seconds(10);

@@ -97,6 +97,37 @@ TEST_CASE_FIXTURE(LeftAgent, "left project: protect warns of it, and fails only 
   CHECK_FALSE(has(own.out, "is protected"));
 }
 
+TEST_CASE_FIXTURE(LeftAgent, "sync: protect shows the choices, and an earlier agent takes none") {
+  Json& plan = answers["/kith/v1/hosts/protect"] = {
+      {"name", "host-nas"},
+      {"primary", "nuc"},
+      {"standby", "nas"},
+      {"projects", Json::array({member("mail", false), member("wiki", false)})}};
+  answers["/kith/v1/status"]["version"] = "0.6.0";
+  const Said refused = run({"protect", "--all", "--no-sync", "--dry-run"});
+  CHECK(refused.status == 1);
+  CHECK_MESSAGE(has(refused.error, "0.6.0"), refused.error);
+  plan.update({{"sync", "false"}, {"project_sync", {{"wiki", true}}}});
+  const Said said = run({"protect", "--sync", "-p", "wiki", "--dry-run"});
+  CHECK_MESSAGE(said.status == 0, said.error);
+  CHECK_MESSAGE(has(said.out, "an SD card: wiki.\n"), said.out);
+  CHECK(has(said.out, "can lose the last commits: mail.\n"));
+  for (const char* other : {"--no-sync", "--auto-sync", "--off"})
+    CHECK(run({"protect", "--sync", other}).status == 2);
+}
+
+TEST_CASE_FIXTURE(LeftAgent, "sync: the history says no commit, and only if the agent does") {
+  Json outage = {{"name", "wiki"}, {"down_ms", 9000}, {"loss", "at_most"}, {"lost_ms", 4000}};
+  const auto shown = [&] {
+    const Json incident = {{"began_ms", 1}, {"ended_ms", 2}, {"outages", Json::array({outage})}};
+    answers["/kith/v1/history"] = Json::array({incident});
+    return run({"history"}).out;
+  };
+  CHECK(has(shown(), "up to 4 s\n"));
+  outage["no_commit"] = true;
+  CHECK(has(shown(), "no commit\n"));
+}
+
 /// A current agent, whose protected host has twelve projects and snapshots.
 struct HostAgent : test::ScriptedAgent {
   ProtectedHost host{.name = "host-nas",
@@ -181,6 +212,35 @@ TEST_CASE_FIXTURE(HostAgent, "protected host: status has at most 25 lines, and s
     for (const char* word : {"host-nas", "Services:", "1 service", "As above"})
       CHECK_MESSAGE(!has(said, word), said);
   CHECK(has(ask({"status", "--format", "json"}).out, "host-nas_containers"));
+}
+
+TEST_CASE_FIXTURE(HostAgent, "sync: status has the lag and its cause once, and warns of nothing") {
+  const std::string zfs = "Asynchronous on nas: its data is on ZFS, which has no tracepoints";
+  host.projects[0].sync = {.synchronous = true};
+  host.projects[1].sync = {.cause = "starting", .text = "Asynchronous for a moment"};
+  host.projects[2].sync = host.projects[3].sync = {.cause = "unsupported", .text = zfs};
+  const Json held = {{"synchronous", true}};
+  answers["/kith/v1/projects"].push_back(
+      {{"name", "shop"}, {"protection", "protected"}, {"sync", held}});
+  answers["/kith/v1/status"]["project_sync"] =
+      Json::array({{{"project", "db.1"}, {"slot", "db.1"}, {"sync", held}},
+                   {{"project", "shop"}, {"slot", "shop_db.1"}, {"sync", held}}});
+  const Said said = ask({"status"});
+  INFO(said.out);
+  const auto row = [&](const std::string& name) {
+    const size_t at = said.out.find("\n  " + name + " ");
+    return at == std::string::npos ? "" : said.out.substr(at, said.out.find('\n', at + 1) - at);
+  };
+  CHECK(said.status == 0);
+  CHECK_FALSE(has(said.out, "WARNING"));
+  CHECK(row("blog").ends_with(" synchronous"));
+  CHECK(row("dns").ends_with(" 1 s"));
+  CHECK(has(row("films"), " 1 s "));
+  CHECK(row("films").ends_with(zfs));
+  CHECK(row("house").ends_with("Asynchronous like films"));
+  CHECK(row("shop").ends_with(" Synchronous"));
+  CHECK(row("db.1").ends_with(" synchronous"));
+  CHECK(row("shop_db.1") == "");
 }
 
 TEST_CASE_FIXTURE(HostAgent, "protected host: doctor fails for an outage, and not for a move") {

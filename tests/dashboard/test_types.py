@@ -18,6 +18,7 @@ WRITERS = {
     "Unattended Snapshot Schedule Run": ["api/health/unattended.cc", "api/schedules/schedule_status.cc"],
     "StoredSnapshot": ["api/snapshots/snapshots_api.cc"],
     "Project": ["projects/protection.cc", "api/projects/project_json.cc"],
+    "SyncAnswer": ["report/sync_answer.h"],
     "Drill": ["projects/operations/drill_record.cc"],
     "Operation": ["projects/operations/operation_report.cc"],
     "Incident Outage": ["history/entries.cc"],

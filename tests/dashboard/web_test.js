@@ -4,6 +4,7 @@ import assert from "node:assert/strict";
 import test from "node:test";
 import { MAX_SPANS, paint } from "../../src/dashboard/web/ansi";
 import { appLink, projectLinks, proxyLinks } from "../../src/dashboard/web/app_link";
+import { syncRemark, worstLag } from "../../src/dashboard/web/lag";
 import { LogDecoder } from "../../src/dashboard/web/log_decoder";
 import { isBehind, isTold, protectionStatus, serviceStatus, taskStatus, worstFirst } from "../../src/dashboard/web/status";
 import { duration, visible } from "../../src/dashboard/web/text";
@@ -18,6 +19,26 @@ function frame(stream, text) {
   header.writeUInt32BE(body.length, 4);
   return Buffer.concat([header, body]);
 }
+
+test("the lag is synchronous only if every running project is", () => {
+  const held = { lag_ms: 9000, sync: { synchronous: true, cause: "", text: "" } };
+  const off = { lag_ms: 2000, sync: { synchronous: false, cause: "off", text: "Asynchronous by choice" } };
+  const stopped = { lag_ms: 1000, sync: null };
+  assert.equal(worstLag([held, stopped]).text, "synchronous");
+  assert.equal(worstLag([held, off, stopped]).text, worstLag([off]).text);
+  assert.equal(worstLag([stopped]).synchronous, false);
+  assert.equal(worstLag([held, { ...off, lag_ms: null }]), null);
+  assert.equal(worstLag([]), null);
+});
+
+test("a cause of being asynchronous is shown unless it passes or is told already", () => {
+  const remark = (cause, protection) => syncRemark({ sync: { cause, text: "why" }, protection });
+  assert.equal(remark("sd_card", "at_risk"), "why");
+  assert.equal(remark("no_current_copy", "protected"), "why");
+  assert.equal(remark("no_current_copy", "at_risk"), "");
+  assert.equal(remark("starting", "protected"), "");
+  assert.equal(syncRemark({ sync: null, protection: "protected" }), "");
+});
 
 test("a log gives the same lines wherever its chunks end", () => {
   const at = Date.UTC(2026, 0, 2, 3, 4, 5, 678);

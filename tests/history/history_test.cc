@@ -679,6 +679,38 @@ TEST_CASE("history: a loss outlasts restarts, and a handover before the outage e
   CHECK(hosts.only()["outages"][0]["lost_ms"] == 4000);
 }
 
+TEST_CASE("history: no commit is lost only if that holds for each loss of the entry") {
+  Hosts hosts(3);
+  hosts.give_data();
+  hosts.power_off(0);
+  hosts.run(10);
+  hosts.promote("web", 1, 0, WriteLoss::at_most(4000, true));
+  bool own = true;
+  std::string clause = "no commit was lost.";
+  SUBCASE("it is the only one") {}
+  SUBCASE("another workload was asynchronous") {
+    hosts.all[1].losses.push_back({"host-h0/wiki", 1, id_of(0), WriteLoss::at_most(900)});
+    clause = "up to 4 s of writes may be lost.";
+  }
+  SUBCASE("a second takeover was asynchronous") {
+    hosts.run(2);
+    hosts.all[2].losses.push_back({"web", 77, id_of(0), WriteLoss::at_most(900)});
+    own = false, clause = "up to 4 s of writes may be lost.";
+  }
+  hosts.start("web", 1);
+  hosts.run(30);
+  for (const size_t i : {1U, 2U}) hosts.restart(i);
+  hosts.run(30);
+  const Json entry = hosts.only();
+  CHECK_MESSAGE(entry["summary"].get<std::string>().ends_with(clause), entry["summary"]);
+  const Json& outage = entry["outages"][0];
+  CHECK(outage["name"] == "web");
+  CHECK(outage["loss"] == "at_most");
+  CHECK(outage["lost_ms"] == 4000);
+  CHECK(outage["no_commit"] == own);
+  CHECK(outage["loss_text"] == (own ? "no commit" : "up to 4 s"));
+}
+
 TEST_CASE("history: a workload that is stopped has its loss in the entry of that failover") {
   Hosts hosts(3);
   hosts.power_off(0);

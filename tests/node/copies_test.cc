@@ -160,8 +160,32 @@ TEST_CASE("copy labels: a wrong one is refused with its value and the fix") {
   CHECK(text(with("max-lag", "15s")) == Contains("at least twice the interval"));
   CHECK(text(with("binds", "/srv/other")) == Contains("'/srv/other' is not a folder or file"));
   CHECK(text(with("binds", "/")) == Contains("system folder"));
+  CHECK(text(with("sync", "yes")) == Contains("'yes' must be true, false or auto"));
   CHECK(text(with("copys", "2")) == Contains("io.kith.volume-copys is unknown"));
   CHECK(bench.ctx.catalog.services().empty());
+}
+
+TEST_CASE("copies: of the services that share data, one that is not to wait decides") {
+  const auto choice = [](const std::string& first, const std::string& second) {
+    const auto spec = [](const std::string& value) {
+      return database(kTwoCopies +
+                      (value.empty() ? "" : R"(,"io.kith.volume-sync":")" + value + '"'));
+    };
+    std::string other = spec(second);
+    other.replace(other.find(R"("db")"), 4, R"("app")");
+    Site site;
+    site.add(spec(first)).homes[1] = node_id(1);
+    site.add(other).homes[1] = node_id(1);
+    site.has(1, Kind::kVolume, "rows");
+    const StoragePlan plan = site.plan();
+    REQUIRE(plan.copy_sets.size() == 1);
+    return plan.copy_sets[0].policy.sync;
+  };
+  CHECK(choice("", "auto") == SyncChoice::kAuto);
+  CHECK(choice("true", "") == SyncChoice::kOn);
+  CHECK(choice("", "true") == SyncChoice::kOn);
+  CHECK(choice("true", "false") == SyncChoice::kOff);
+  CHECK(choice("false", "true") == SyncChoice::kOff);
 }
 
 TEST_CASE("copies: a copy is given up for room only when it is too old, and after its alert") {

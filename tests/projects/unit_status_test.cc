@@ -756,6 +756,32 @@ TEST_CASE_FIXTURE(Home, "unit request: the wait before the way home has limits")
   CHECK(UnitProposal::begin(*asking(""), view())->unit().return_after == 1h);
 }
 
+TEST_CASE_FIXTURE(Home, "unit request: --no-sync is for the host or one project, and stays") {
+  const auto decide = [&](const Json& body) {
+    const UnitRequest request = *unit_request_from(to_json(*unit_request_from(dump(body))));
+    return UnitProposal::begin(request, view())->decide(view(), {{{kNas, {}}, {kNuc, {}}}, {}});
+  };
+  using Choices = std::map<std::string, bool>;
+  UnitDecision made = decide({{"project", "mail"}, {"sync", false}});
+  CHECK(made.plan.unit.sync == Choices{{"mail", false}});
+  CHECK(made.setting.sync == "auto");
+  unit->sync = made.plan.unit.sync;
+  made = decide({{"all", true}, {"sync", "true"}});
+  CHECK(made.setting.sync == "true");
+  CHECK(Json::parse(made.json)["project_sync"] == Json{{"mail", false}});
+  auto config = std::make_shared<DataDoc>(*setting.doc);
+  config->labels[kProtectionLabel] = to_json(made.setting);
+  setting.doc = config;
+  CHECK(decide({{"all", true}}).setting.sync == "true");
+  CHECK(decide({{"project", "mail"}}).plan.unit.sync == unit->sync);
+  CHECK(decide({{"project", "mail"}, {"sync", "auto"}}).plan.unit.sync.empty());
+  CHECK(changes_of(*unit, {}, project_named(view(), unit->name), view(), {}).next.sync ==
+        unit->sync);
+  for (const Json& bad : {Json("no"), Json(0)})
+    CHECK(unit_request_from(dump({{"all", true}, {"sync", bad}})).error().message ==
+          Contains(dump(bad) + " must be true, false or auto"));
+}
+
 TEST_CASE_FIXTURE(Home, "unit request: a plan is made again if the unit has changed meanwhile") {
   const UnitProposal proposal = *UnitProposal::begin({.all = true}, view());
   CHECK_FALSE(proposal.is_outdated(view()));
@@ -893,6 +919,24 @@ TEST_CASE_FIXTURE(Owner, "owner: a project has only its own findings, lag and co
   CHECK(host.projects[1].containers.at(0).name == "wiki");
 }
 
+TEST_CASE_FIXTURE(Owner, "owner: an asynchronous project says why, and is protected all the same") {
+  ClusterView seen = view();
+  seen.status = [&] {
+    return StatusReport{.sync = {{"mail", set.name(), {{}, AsyncCause::kSlowRounds}, "why"},
+                                 {"wiki", "other.1", {{}, AsyncCause::kOff}},
+                                 {"wiki", set.name(), {{}, AsyncCause::kNone}}}};
+  };
+  const ProtectedHost host = told(seen);
+  CHECK(host.projects.at(0).sync.value().text == "why");
+  CHECK(host.projects[0].findings.empty());
+  CHECK(host.projects[0].protection == "protected");
+  CHECK(host.projects.at(1).sync.value().synchronous);
+  const ProjectStatus whole = project_statuses(seen).at(0);
+  CHECK(to_json(whole)["sync"].is_null());
+  CHECK(to_json(whole.members.at(0))["sync"]["cause"] == "slow_rounds");
+  CHECK_FALSE(told().projects.at(0).sync);
+}
+
 TEST_CASE_FIXTURE(Owner, "owner: a project that was stopped is not down with its host") {
   for (auto& [name, project] : unit->projects) project.runs = name == "mail";
   nodes.front().view.liveness = Liveness::kDead;
@@ -955,6 +999,14 @@ TEST_CASE_FIXTURE(Owner, "owner: a failover is told with its time, its loss and 
     records.front().body = to_json(record);
     CHECK(told().story == Contains("run on nuc, and no writes were lost. "));
     CHECK(told().last_failover.value().loss == "none");
+  }
+  SUBCASE("all projects were synchronous") {
+    FailoverRecord record{service.doc.id, 5, "nas", now.wall.ms - 60'000, 900};
+    record.no_commit = true;
+    records.front().body = to_json(record);
+    CHECK(told().story == Contains("run on nuc, and no commit was lost. "));
+    CHECK(told().last_failover.value().loss == "at_most");
+    CHECK(told().last_failover.value().no_commit);
   }
   SUBCASE("a project has stayed behind") {
     unit->behind["house"] = "It uses a device";
@@ -1088,6 +1140,13 @@ TEST_CASE("unit: a version that differs only by the witness holds no choice of t
   ServiceSpec now = before;
   now.failover = Failover::kManual;
   CHECK(have_same_choices(before, now));
+  now.labels["io.kith.volume-sync"] = "false";
+  CHECK_FALSE(have_same_choices(before, now));
+  now.labels.clear();
+  HostUnit hurried = *before.unit;
+  hurried.sync["wiki"] = false;
+  now.unit = std::make_shared<const HostUnit>(hurried);
+  CHECK_FALSE(have_same_choices(before, now));
   HostUnit skipping = *before.unit;
   skipping.skipped = {"wiki"};
   now.unit = std::make_shared<const HostUnit>(skipping);

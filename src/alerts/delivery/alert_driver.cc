@@ -5,6 +5,7 @@
 
 #include "alerts/delivery/alert_facts.h"
 #include "alerts/delivery/alert_state.h"
+#include "alerts/delivery/sync_alert.h"
 #include "probes/cluster_view.h"
 
 namespace kith {
@@ -61,6 +62,7 @@ void AlertDriver::tick() {
         cluster_, [] {}, std::min<Duration>(facts.site.delay() / 2, std::chrono::minutes(1)));
     facts.faults =
         faults_to_send(cluster_, faults_(now.wall, writers_.symptoms(cluster_, now.mono)));
+    add_sync_faults(cluster_.status().sync, now.wall, facts.faults);
     facts.events = events_to_send(cluster_, alerts_set_up(cluster_, now.wall));
     for (const ClusterEvent& event : promotions)
       if (auto failover = failover_in(event, cluster_)) facts.events.push_back(*failover);

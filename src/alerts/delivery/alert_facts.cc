@@ -94,6 +94,8 @@ WriteLoss recorded_loss(Cluster& cluster, const CopySet& set) {
 /// Of two hosts' texts for one alert, the later in the alphabet counts. So "unknown" comes first.
 std::string loss_details(WriteLoss loss, const std::string& from) {
   if (loss.is_none()) return "Writes on " + from + " were all copied, so none was lost.";
+  if (loss.no_commit)
+    return "Writes on " + from + " were copied up to the last commit, so no commit was lost.";
   return loss.bound() ? "Writes of the last " + loss.span() + " on " + from + " may be missing."
                       : "The last writes on " + from + " may be missing. How many is unknown.";
 }
@@ -193,7 +195,8 @@ std::optional<alerts::Event> failover_in(const ClusterEvent& event, Cluster& clu
   const auto& about = event.attributes;
   WriteLoss loss;
   if (about.contains("lost_ms"))
-    loss = WriteLoss::at_most(std::strtoll(about.at("lost_ms").c_str(), nullptr, 10));
+    loss = WriteLoss::at_most(std::strtoll(about.at("lost_ms").c_str(), nullptr, 10),
+                              about.contains("no_commit"));
   else if (about.contains("loss") && about.at("loss") == WriteLoss::none().code())
     loss = WriteLoss::none();
   return failover_event(cluster, *set, about.at("generation"), about.at("from"), about.at("node"),

@@ -116,6 +116,24 @@ void write_project_copies(std::span<const ProjectCopyEntry> copies, Writer& out)
       out.value(cause, labels(copy) + "," + label("cause", to_string(copy.backlog.cause)), 1);
 }
 
+void write_project_sync(std::span<const SyncEntry> entries, Writer& out) {
+  if (entries.empty()) return;
+  const auto labels = [](const SyncEntry& one) {
+    return label("project", one.project) + "," + label("slot", one.slot);
+  };
+  const std::string state = "kith_project_synchronous";
+  out.head(state, "gauge", "1 while replies wait until the standbys have each commit.");
+  for (const SyncEntry& one : entries) out.value(state, labels(one), one.synchronous() ? 1 : 0);
+  const std::string cause = "kith_project_asynchronous_cause";
+  out.head(cause, "gauge", "1 while the project is asynchronous for that cause.");
+  for (const SyncEntry& one : entries)
+    if (!one.synchronous())
+      out.value(cause, labels(one) + "," + label("cause", to_string(one.state.cause)), 1);
+  const std::string fallbacks = "kith_project_sync_fallbacks_total";
+  out.head(fallbacks, "counter", "How often a reply has waited too long for a standby.");
+  for (const SyncEntry& one : entries) out.value(fallbacks, labels(one), one.state.fallbacks);
+}
+
 void write_health(std::span<const ServiceHealth> services, Writer& out) {
   const auto each = [&](const std::string& name, const char* help, auto number) {
     out.head(name, "gauge", help);
@@ -246,6 +264,7 @@ std::string metrics_text(const ClusterReader& cluster, const ClusterStorage* sto
 
   write_copies(status, out);
   write_project_copies(status.project_copies, out);
+  write_project_sync(status.sync, out);
   std::optional<FailoverInput> placement;
   if (storage != nullptr) placement.emplace(storage->placement());
   write_health(service_health(services, tasks, nodes, placement ? &*placement : nullptr, now), out);

@@ -15,6 +15,7 @@
 #include "projects/service_view.h"
 #include "report/answers.h"
 #include "report/event_summary.h"
+#include "report/sync_answer.h"
 #include "state/kinds.h"
 #include "state/voters_doc.h"
 
@@ -144,6 +145,9 @@ std::string status_json(const StatusReport& status, std::span<const NodeEntry> n
          {"lag_ms",
           one.lag ? Json(std::chrono::ceil<std::chrono::milliseconds>(*one.lag).count()) : Json()},
          {"backlog", backlog_json(one.backlog)}});
+  Json sync = Json::array();
+  for (const SyncEntry& one : status.sync)
+    sync.push_back({{"project", one.project}, {"slot", one.slot}, {"sync", sync_json(one)}});
   return dump(Json{{"cluster", status.cluster},
                    {"cluster_id", status.cluster_id},
                    {"version", KITH_VERSION},
@@ -167,6 +171,7 @@ std::string status_json(const StatusReport& status, std::span<const NodeEntry> n
                    {"problems", std::move(problems)},
                    {"copy_sets", status.copy_sets.size()},
                    {"project_copies", std::move(copies)},
+                   {"project_sync", std::move(sync)},
                    {"warnings", status.warnings}});
 }
 

@@ -81,6 +81,25 @@ std::string unmounted_line(const Json& plan) {
          (named.empty() ? "" : " `docker diff` lists those of " + listed(named) + ".") + "\n";
 }
 
+/// The owner's choices of --sync and --no-sync.
+std::string sync_lines(const Json& plan) {
+  std::string out;
+  for (const bool on : {true, false}) {
+    std::vector<std::string> names;
+    for (const Json& project : field(plan, {"projects"})) {
+      const std::string name = text_at(project, "name");
+      const Json& own = field(plan, {"project_sync", name.c_str()});
+      if (own.is_null() ? text_at(plan, "sync") == (on ? "true" : "false") : own == on)
+        names.push_back(name);
+    }
+    if (names.empty()) continue;
+    out += (on ? "With --sync, replies wait also for a distant standby or an SD card: "
+               : "With --no-sync, a failover can lose the last commits: ") +
+           listed(names) + ".\n";
+  }
+  return out;
+}
+
 void print_host_plan(const Json& plan) {
   const std::string primary = text_at(plan, "primary");
   const std::string standby = text_at(plan, "standby");
@@ -110,6 +129,7 @@ void print_host_plan(const Json& plan) {
         {"shares", "Network shares, which are not copied: "}})
     if (const auto names = strings_in(field(plan, {key})); !names.empty())
       text += title + listed(names) + ".\n";
+  text += sync_lines(plan);
   for (const Json& one : field(plan, {"warnings"})) text += text_at(one, "message") + ".\n";
   if (field(plan, {"refusals"}).empty() && standby.empty()) {
     text +=
@@ -317,10 +337,12 @@ int protect_in_place(const AgentClient& agent, const StackChoice& choice) {
                       absolute_sources(flags.include),
                       flags.stay,
                       true,
-                      flags.return_after};
+                      flags.return_after,
+                      flags.sync};
   auto plan = ask_protection(agent, request);
   if (!plan) return fail_with(plan.error());
-  if (!flags.return_after.empty() && !plan->contains("return_after_ms"))
+  if ((!flags.return_after.empty() && !plan->contains("return_after_ms")) ||
+      (!flags.sync.empty() && !plan->contains("sync")))
     return fail_with(
         version_mismatch(text_at(ask_json(agent, "/kith/v1/status").value_or(Json()), "version")));
   print_host_plan(*plan);
@@ -358,6 +380,10 @@ int protect_in_place(const AgentClient& agent, const StackChoice& choice) {
 }
 
 int protect_project(const AgentClient& agent, const StackChoice& choice) {
+  if (!choice.protect.sync.empty())
+    if (const std::string project = running_project(agent, choice).value_or("");
+        unit_or_project(agent, project) != project)
+      return protect_in_place(agent, choice);
   const std::string name = offers_in_place(choice) ? project_of_compose(agent, choice) : "";
   if (name.empty()) return deploy_stack(agent, choice);
   print(

@@ -89,6 +89,14 @@ Result<std::optional<StackProtection>> StackProtection::choose(const AgentClient
   setting.failover =
       flags.failover.empty() ? file.failover.value_or(setting.failover) : flags.failover;
   setting.address = flags.address.empty() ? file.address.value_or(setting.address) : flags.address;
+  if (!flags.sync.empty()) {
+    // An earlier agent would store the choice and ignore it.
+    const auto status = ask_json(agent, "/kith/v1/status");
+    if (!status) return fail(status.error());
+    if (!status->contains("project_sync"))
+      return fail(version_mismatch(text_at(*status, "version")));
+    setting.sync = flags.sync;
+  }
   if (setting.address == "none") setting.address.clear();
   if (!setting.address.empty() && !Ipv4::parse(setting.address))
     return fail("'" + setting.address +
@@ -215,6 +223,9 @@ void StackProtection::print_plan(const std::string& runner) const {
             ". They form one unit, which fails over once each of them is protected.\n";
   if (field(plan_, {"sd_card"}) == true)
     text += "Changes are copied every 10 s, to spare an SD card.\n";
+  if (setting_.sync == "true")
+    text += "With --sync, replies wait also for a distant standby or an SD card.\n";
+  if (setting_.sync == "false") text += "With --no-sync, a failover can lose the last commits.\n";
   if (text_at(plan_, "failover") == "manual" && !standby.empty())
     text += setting_.failover == "auto" ? "With two hosts, a failover takes one command.\n"
                                         : "A failover takes one command.\n";

@@ -61,6 +61,7 @@ export type Outage = {
   ran_on: string;
   began_ms: number;
   loss: "none" | "at_most" | "unknown";
+  no_commit: boolean;
   loss_text: string;
 };
 
@@ -185,11 +186,15 @@ export type Project = {
   directory: string;
   drill: Drill | null;
   backlog: { text: string } | null;
+  sync: SyncAnswer | null;
   away: string;
   operation: Operation | null;
   /** Of a protected host, and of each of its projects: the name of the former. */
   unit: string;
 };
+
+/** `text`: why a project is asynchronous, with the fix. */
+export type SyncAnswer = { synchronous: boolean; cause: string; text: string };
 
 // projects/hosts/protected_host.h explains the fields of these.
 
@@ -223,6 +228,7 @@ export type ProtectedProject = {
   stopped: string[];
   containers: ProtectedContainer[];
   data: string[];
+  sync: SyncAnswer | null;
 };
 
 export type LastFailover = { from: string; to: string; at_ms: number; lost_ms: number | null; current: boolean };

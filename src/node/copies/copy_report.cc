@@ -13,6 +13,7 @@
 #include "node/copies/part_checks.h"
 #include "node/copies/primary_role.h"
 #include "node/store/work.h"
+#include "projects/sync_report.h"
 #include "report/answers.h"
 #include "report/copy_warning.h"
 #include "state/copy_standing.h"
@@ -207,15 +208,13 @@ ItemsByProject items_by_project(const Context& ctx, const CopySet& set) {
 void report_projects(const Context& ctx, const CopySet& set, const CopierFacts& facts,
                      StatusReport& report) {
   const auto projects = items_by_project(ctx, set);
+  const CopiesDoc* primary =
+      ctx.work.hidden(set.primary) ? nullptr : with_copies(ctx, set.primary).copies;
+  if (primary != nullptr) report_sync(set, *primary, projects, report);
   for (const auto& [node, state] : set.record.standbys) {
     const std::string there = ctx.catalog.name_of(node);
-    const CopyWitness witness{
-        ctx.self(),
-        node,
-        ctx.now,
-        &facts,
-        ctx.work.hidden(set.primary) ? nullptr : with_copies(ctx, set.primary).copies,
-        with_copies(ctx, node).copies};
+    const CopyWitness witness{ctx.self(), node,    ctx.now,
+                              &facts,     primary, with_copies(ctx, node).copies};
     for (const auto& [project, items] : projects) {
       const CopyStanding standing = witness.standing(items);
       report.project_copies.push_back({project, set.name(), there, standing.lag, standing.backlog});

@@ -35,6 +35,7 @@ bool projects_run(const Context& ctx, const CopySet& set, const TaskRecord& task
 std::map<std::string, std::string> loss_attributes(WriteLoss loss) {
   std::map<std::string, std::string> out = {{"loss", loss.code()}};
   if (loss.bound()) out["lost_ms"] = std::to_string(loss.ms);
+  if (loss.no_commit) out["no_commit"] = "true";
   return out;
 }
 

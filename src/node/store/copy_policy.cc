@@ -8,6 +8,7 @@
 #include "node/store/storage_needs.h"
 #include "state/copies.h"
 #include "state/protection.h"
+#include "state/sync_choice.h"
 #include "state/unit_service.h"
 
 namespace kith {
@@ -57,11 +58,16 @@ Status read_label(const ServiceDoc& doc, const std::string& label, const std::st
   if (key == "max-lag") return read_time(label, value, 5s, policy.max_lag);
   if (key == "binds" && doc.spec.labels.contains(kProtectedLabel)) return {};
   if (key == "binds") return read_binds(doc, label, value, policy.binds);
+  if (label == kSyncLabel) {
+    const auto choice = sync_choice_from(value);
+    if (!choice) return bad_label(label, value, "must be true, false or auto");
+    policy.sync = *choice;
+    return {};
+  }
   if (label != kCopiesLabel)
-    return fail(
-        ErrorCode::kInvalid,
-        "label " + label +
-            " is unknown. There are io.kith.volume-copies, -interval, -binds, -delay and -max-lag");
+    return fail(ErrorCode::kInvalid, "label " + label +
+                                         " is unknown. There are io.kith.volume-copies, -interval, "
+                                         "-binds, -delay, -max-lag and -sync");
   if (value != "1" && value != "2" && value != "3")
     return bad_label(label, value, "must be 1, 2 or 3");
   policy.count = static_cast<uint32_t>(value[0] - '0');

@@ -9,8 +9,8 @@ KITH_FIELDS(ProtectedContainer, name, id, service, image, state, health, status,
             proxy_labels)
 KITH_FIELDS(HostFinding, code, text, passing)
 KITH_FIELDS(ProtectedProject, name, folder, state, protection, fate, host, behind, lag_ms, backlog,
-            findings, stopped, containers, sites, data)
-KITH_FIELDS(LastFailover, from, to, at_ms, lost_ms, current, loss)
+            findings, stopped, containers, sites, data, sync)
+KITH_FIELDS(LastFailover, from, to, at_ms, lost_ms, current, loss, no_commit)
 KITH_FIELDS(ProtectedHost, name, service, home, runs_on, standbys, address, state, protection,
             failover, lost_host, story, outlook, risks, last_failover, returns_at_ms, operation,
             excluded, projects)

@@ -12,6 +12,7 @@
 #include <vector>
 
 #include "base/json_fwd.h"
+#include "report/sync_answer.h"
 
 namespace kith {
 
@@ -64,6 +65,7 @@ struct ProtectedProject {
   std::vector<ProtectedContainer> containers = {};
   std::vector<std::string> sites = {};  ///< the host names that a proxy serves for it
   std::vector<std::string> data = {};   ///< the paths and the names of volumes that are copied
+  std::optional<SyncAnswer> sync = {};
 };
 
 struct LastFailover {
@@ -73,6 +75,7 @@ struct LastFailover {
   std::optional<int64_t> lost_ms = {};  ///< the writes of this long before that may be missing
   bool current = false;                 ///< it is why the projects are where they are
   std::string loss = "unknown";         ///< WriteLoss::code
+  bool no_commit = false;               ///< as in WriteLoss
 };
 
 struct ProtectedHost {

@@ -97,10 +97,11 @@ class HostDescription {
     const bool current = of_primary && copy != nullptr && copy->copy.lineage.branch() == one.branch;
     if (current) outdated_ = one.outdated;
     std::optional<LastFailover>& last = out_.last_failover;
+    const WriteLoss loss = WriteLoss::of(one.lost_ms, one.lossless, one.no_commit);
     if (!last || std::pair(current, one.at_ms) > std::pair(last->current, last->at_ms))
-      last = LastFailover{one.from,  view_.name_of(record.host),
-                          one.at_ms, one.lost_ms,
-                          current,   WriteLoss::of(one.lost_ms, one.lossless).code()};
+      last = LastFailover{
+          one.from,      view_.name_of(record.host), one.at_ms, one.lost_ms, current, loss.code(),
+          loss.no_commit};
   }
 
   // --- The state ---------------------------------------------------------------------------------
@@ -162,6 +163,7 @@ class HostDescription {
     const UnitProject& summary = unit_.projects.at(member.name);
     out.folder = summary.folder;
     if (member.lag) out.lag_ms = std::chrono::ceil<std::chrono::milliseconds>(*member.lag).count();
+    if (member.sync) out.sync = sync_answer(*member.sync);
     // A finding says more about a fault than its backlog does.
     if (member.backlog && out_.state != "moving" &&
         (member.backlog.cause != Backlog::Cause::kFault || out.findings.empty()))
@@ -308,10 +310,12 @@ class HostDescription {
     if (left.size() < unit_.projects.size()) {
       out += those + " run on " + out_.runs_on;
       if (const LastFailover* last = failover()) {
-        const WriteLoss loss = WriteLoss::of(last->lost_ms, last->loss == WriteLoss::none().code());
-        out += !loss.bound() ? ", and " + loss.clause()
-                             : ", with data from at most " + loss.span() + " before" +
-                                   (last->from == out_.home ? "" : " " + last->from + " failed");
+        const WriteLoss loss =
+            WriteLoss::of(last->lost_ms, last->loss == WriteLoss::none().code(), last->no_commit);
+        out += !loss.bound() || loss.no_commit
+                   ? ", and " + loss.clause()
+                   : ", with data from at most " + loss.span() + " before" +
+                         (last->from == out_.home ? "" : " " + last->from + " failed");
       }
       out += ". ";
       if (!outdated_.empty())

@@ -22,7 +22,7 @@ int64_t plausible_ms(int64_t ms) {
 
 }  // namespace
 
-KITH_FIELDS(FailoverRecord, service_id, branch, from, at_ms, lost_ms, outdated, lossless)
+KITH_FIELDS(FailoverRecord, service_id, branch, from, at_ms, lost_ms, outdated, lossless, no_commit)
 KITH_FIELDS(ReturnRecord, service_id, wait_ms, due_ms)
 
 std::string FailoverRecord::name(const std::string& unit) {

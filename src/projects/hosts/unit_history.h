@@ -25,7 +25,8 @@ struct FailoverRecord {
   int64_t at_ms = 0;
   std::optional<int64_t> lost_ms = {};
   std::vector<std::string> outdated = {};  ///< projects that it took without their newest images
-  bool lossless = false;  ///< it has proof. Without that and `lost_ms`, the loss is unknown.
+  bool lossless = false;   ///< it has proof. Without that and `lost_ms`, the loss is unknown.
+  bool no_commit = false;  ///< as in WriteLoss
 
   [[nodiscard]] static std::string name(const std::string& unit);
 };

@@ -16,6 +16,7 @@
 #include "state/host_facts.h"
 #include "state/host_paths.h"
 #include "state/parent_rest.h"
+#include "state/sync_choice.h"
 
 namespace kith {
 namespace {
@@ -207,6 +208,7 @@ std::string to_json(const UnitRequest& request) {
                {"include", request.include},
                {"stay", request.stay ? Json(*request.stay) : Json()},
                {"return_after", request.return_after},
+               {"sync", request.sync},
                {"dry_run", request.dry_run}});
 }
 
@@ -230,13 +232,18 @@ Result<UnitRequest> unit_request_from(const std::string& json) {
                   names("include"),
                   stay.is_boolean() ? std::optional(stay == true) : std::nullopt,
                   field(*posted, {"dry_run"}) == true,
-                  text_at(*posted, "return_after")};
+                  text_at(*posted, "return_after"),
+                  text_at(*posted, "sync")};
   if (const Json& given = field(*posted, {"return_after"}); !given.is_null() && given != "")
     if (const auto wait = duration_from(out.return_after);
         !wait || *wait < Homecoming::kShortestWait || *wait > Homecoming::kLongestWait)
       return fail(ErrorCode::kInvalid, "--return-after " +
                                            (given.is_string() ? out.return_after : dump(given)) +
                                            " must be a time from 5s to 24h, such as 90s or 10m");
+  const Json& sync = field(*posted, {"sync"});
+  if (sync.is_boolean()) out.sync = dump(sync);
+  if (!sync.is_null() && sync != "" && !sync_choice_from(out.sync))
+    return fail(ErrorCode::kInvalid, "sync " + dump(sync) + " must be true, false or auto");
   if (!out.all && out.project.empty())
     return fail(ErrorCode::kInvalid, "name a project, or ask for all");
   if (!out.address.empty() && out.address != "none" && !Ipv4::parse(out.address))
@@ -278,6 +285,10 @@ Result<UnitProposal> UnitProposal::begin(const UnitRequest& request, const Clust
   unit.stay = request.stay.value_or(unit.stay);
   unit.return_after = duration_from(request.return_after).value_or(unit.return_after);
   if (!request.all) unit.skipped.erase(*unit.chosen.insert(request.project).first);
+  if (const auto sync = sync_choice_from(request.sync); sync && !request.all) {
+    unit.sync[request.project] = sync == SyncChoice::kOn;
+    if (sync == SyncChoice::kAuto) unit.sync.erase(request.project);
+  }
   unit.skipped.insert(request.skip.begin(), request.skip.end());
   unit.excluded.insert(request.exclude.begin(), request.exclude.end());
   for (const std::string& name : request.include)
@@ -334,6 +345,7 @@ UnitDecision UnitProposal::decide(const ClusterView& view, const SurveyOutcome& 
   out.setting.standby = view.name_of(out.plan.standby);
   if (out.plan.sd_card) out.setting.interval = "10s";
   if (!request_.failover.empty()) out.setting.failover = request_.failover;
+  if (request_.all && !request_.sync.empty()) out.setting.sync = request_.sync;
   if (!request_.address.empty())
     out.setting.address = request_.address == "none" ? "" : request_.address;
   unit.accepted.clear();
@@ -443,6 +455,8 @@ std::string UnitProposal::json_of(const UnitDecision& decision, const ClusterVie
                                                                                  : "manual"},
                {"address", decision.setting.address},
                {"stay", unit.stay},
+               {"sync", decision.setting.sync},
+               {"project_sync", unit.sync},
                {"return_after_ms",
                 (unit.return_after == Duration{} ? Homecoming::kFirstWait : unit.return_after) /
                     std::chrono::milliseconds(1)},
@@ -619,9 +633,13 @@ bool have_same_choices(const ServiceSpec& one, const ServiceSpec& other) {
   // The failover policy follows the witness. What the owner wants is in the protection's config.
   const auto choices = [](const HostUnit& unit, const ServiceSpec& spec) {
     return std::tie(unit.all, unit.stay, unit.return_after, unit.chosen, unit.skipped,
-                    unit.excluded, spec.floating);
+                    unit.excluded, unit.sync, spec.floating);
   };
-  return one.unit && other.unit && choices(*one.unit, one) == choices(*other.unit, other);
+  const auto sync = [](const ServiceSpec& spec) {
+    return spec.labels.contains(kSyncLabel) ? spec.labels.at(kSyncLabel) : "";
+  };
+  return one.unit && other.unit && choices(*one.unit, one) == choices(*other.unit, other) &&
+         sync(one) == sync(other);
 }
 
 NodeId last_holder(const std::string& unit,

@@ -22,6 +22,7 @@ struct UnitRequest {
   std::optional<bool> stay = {};
   bool dry_run = false;
   std::string return_after = {};  ///< a duration, such as `90s`
+  std::string sync = {};          ///< `true`, `false` or `auto`; without `all`, only for `project`
 };
 [[nodiscard]] std::string to_json(const UnitRequest& request);
 [[nodiscard]] Result<UnitRequest> unit_request_from(const std::string& json);

@@ -12,7 +12,8 @@ function incidentStatus({ planned, ended_ms }: Incident): Status {
   return ended_ms === null ? { tone: "bad", word: "ongoing" } : { tone: "idle", word: "ended" };
 }
 
-function lossText({ loss, loss_text }: Outage): string {
+function lossText({ loss, no_commit, loss_text }: Outage): string {
+  if (no_commit) return "It lost no commit.";
   if (loss === "at_most") return `It may have lost ${loss_text} of writes.`;
   return loss === "none" ? "It lost no writes." : "It is unknown whether it lost writes.";
 }

@@ -4,7 +4,7 @@ import { projectLinks } from "../app_link";
 import { fresh } from "../poll";
 import { projectLink } from "../route";
 import { isWell, memberProtection, memberStatus } from "../status";
-import { span, withoutDigest } from "../text";
+import { withoutDigest } from "../text";
 import type { ContainerPort, ProtectedHost, ProtectedProject, State } from "../types";
 import { volumeName } from "../volume_names";
 import { Badge, Card, Empty, Facts } from "../widgets";
@@ -46,7 +46,7 @@ export function MemberPage({ state, host, project, container }: Props) {
         facts={[
           ["Open", projectLinks(project, host, state.hosts).length > 0 && <MemberLinks key="links" {...member} />],
           [status.word === "down" ? "Its data is on" : "Runs on", project.host],
-          ["Lag", lag !== null && span(lag)],
+          ["Lag", lag?.text ?? false],
           ["Folder", project.folder],
           ["Copied", project.data.map((name) => volumeName(name, state.anonymous)).join("\n")],
         ]}

@@ -4,9 +4,10 @@ import { useState } from "preact/hooks";
 import { post } from "../api";
 import { appLink } from "../app_link";
 import { Confirm } from "../dialog";
+import { syncRemark, worstLag } from "../lag";
 import { fresh, type Polled, usePoll } from "../poll";
 import { isBehind, isWell, protectionStatus, survivalStatus } from "../status";
-import { listed, sentence, sizeOf, span } from "../text";
+import { listed, sentence, sizeOf } from "../text";
 import { Ago } from "../times";
 import type { Drill, Primaries, Project, Risks, State } from "../types";
 import { volumeName } from "../volume_names";
@@ -156,8 +157,10 @@ function Situation({ project, state }: Props) {
 }
 
 export function Protection({ project, state }: Props) {
-  const { drill, primary, standbys, lag_ms, backlog, away, excluded, shares_with } = project;
+  const { drill, primary, standbys, backlog, away, excluded, shares_with } = project;
   const linked = standbys.length > 0 && [primary, ...standbys].every((name) => isWell(name, state.hosts));
+  const lag = linked ? worstLag([project]) : null;
+  const remark = syncRemark(project);
   return (
     <div class="protection">
       <div class="figures">
@@ -170,9 +173,9 @@ export function Protection({ project, state }: Props) {
             <dt>Standby</dt>
             <HostsOfRole names={standbys} state={state} />
           </div>
-          <div title="A power cut now would lose the writes of this time">
+          <div title={lag?.title}>
             <dt>Lag</dt>
-            <dd>{linked && lag_ms !== null ? span(lag_ms) : "–"}</dd>
+            <dd>{lag?.text ?? "–"}</dd>
           </div>
           <div>
             <dt>Last drill</dt>
@@ -188,6 +191,11 @@ export function Protection({ project, state }: Props) {
         </p>
       )}
       {linked && backlog && !project.summary.includes(backlog.text) && <p class="muted">{backlog.text}.</p>}
+      {remark && (
+        <p class="muted">
+          <Sentence text={sentence(remark)} />
+        </p>
+      )}
       <DrillError drill={drill} />
       {shares_with.length > 0 && <p class="muted">Fails over together with {listed(shares_with)}.</p>}
       {excluded.length > 0 && (

@@ -4,6 +4,7 @@ import { useState } from "preact/hooks";
 import { post } from "../api";
 import { projectLinks } from "../app_link";
 import { Confirm } from "../dialog";
+import { type Lag, syncRemark, worstLag } from "../lag";
 import { fresh, usePoll } from "../poll";
 import { projectLink } from "../route";
 import {
@@ -16,7 +17,7 @@ import {
   takesTasks,
   worstFirst,
 } from "../status";
-import { count, sentence, span, withoutDigest } from "../text";
+import { count, sentence, withoutDigest } from "../text";
 import { Ago } from "../times";
 import type { MovePreview, Project, ProtectedHost, ProtectedProject, State } from "../types";
 import { AppLink, Badge, Bar, Card, Icon, Note, Progress, Sentence } from "../widgets";
@@ -33,11 +34,16 @@ export function memberRow(projects: Project[], host: ProtectedHost, { name }: Pr
   return projects.find((row) => row.unit === host.name && row.name === name);
 }
 
-/** Null unless it is being copied now. That of a project which was left is the age of another copy. */
-export function lagOf({ host, state, project, row }: MemberProps): number | null {
-  const linked =
-    host.standbys.length > 0 && [host.runs_on, ...host.standbys].every((name) => isWell(name, state.hosts));
-  return linked && !project.behind && project.fate !== "left" ? (project.lag_ms ?? row?.lag_ms ?? null) : null;
+/** The worst of those that are being copied now. That of a project which was left is the age of another copy. */
+export function lagOf(...members: MemberProps[]): Lag | null {
+  const copied = ({ host, state, project }: MemberProps) =>
+    host.standbys.length > 0 &&
+    [host.runs_on, ...host.standbys].every((name) => isWell(name, state.hosts)) &&
+    !project.behind &&
+    project.fate !== "left";
+  return worstLag(
+    members.filter(copied).map(({ project, row }) => ({ ...project, lag_ms: project.lag_ms ?? row?.lag_ms ?? null })),
+  );
 }
 
 export function MemberLinks({ host, state, project, most }: MemberProps & { most?: number }) {
@@ -59,7 +65,8 @@ export function MemberNotes({ project, row }: MemberProps) {
   const untold = (text: string) => text && !findings.some((finding) => finding.text.includes(text));
   const waits =
     behind && project.state === "down" ? [`It is not protected, so it waits for ${project.host || "its host"}`] : [];
-  const notes = [...waits, ...findings.map((finding) => finding.text), ...[behind, backlog].filter(untold)];
+  const more = [behind, backlog, syncRemark(project)].filter(untold);
+  const notes = [...waits, ...findings.map((finding) => finding.text), ...more];
   return (
     <>
       {notes.length > 0 && (
@@ -103,7 +110,7 @@ function MemberRow(props: MemberProps) {
         <MemberLinks {...props} most={LINKS_IN_ROW} />
       </div>
       <div class="safety">
-        {lag !== null && <small title="A power cut now would lose the writes of this time">{span(lag)} behind</small>}
+        {lag && <small title={lag.title}>{lag.synchronous ? lag.text : `${lag.text} behind`}</small>}
         {own && protection.word !== status.word && <Badge status={protection} />}
       </div>
       <ul class="containers">
@@ -197,7 +204,7 @@ function Outlook({ host: { outlook, risks, last_failover } }: { host: ProtectedH
 }
 
 /** `row`: the host in GET /kith/v1/projects, which has its drill and its last operation. */
-function Summary({ host, state, row, lags }: Props & { row?: Project; lags: number[] }) {
+function Summary({ host, state, row, lag }: Props & { row?: Project; lag: Lag | null }) {
   const [moving, setMoving] = useState(false);
   const [begun, setBegun] = useState("");
   const { home, runs_on, standbys, operation, excluded } = host;
@@ -218,7 +225,7 @@ function Summary({ host, state, row, lags }: Props & { row?: Project; lags: numb
           </div>
           <div title="Of the project with the longest lag">
             <dt>Lag</dt>
-            <dd>{lags.length > 0 ? span(Math.max(...lags)) : "–"}</dd>
+            <dd>{lag?.text ?? "–"}</dd>
           </div>
           <div>
             <dt>Last drill</dt>
@@ -265,7 +272,7 @@ export function HostCard({ host, state, projects }: Props & { projects: Project[
   );
   return (
     <Card title={`Projects of ${host.home}`} aside={aside}>
-      <Summary host={host} state={state} row={row} lags={members.flatMap((member) => lagOf(member) ?? [])} />
+      <Summary host={host} state={state} row={row} lag={lagOf(...members)} />
       <ul class="rows">
         {worstFirst(members, ({ project }) => [memberStatus(project, state.hosts).word]).map((member) => (
           <MemberRow key={member.project.name} {...member} />
