@@ -6,7 +6,7 @@ if not get_option('defects')
   lease_core += files('../../src/base/defects.cc')
 endif
 test('models', executable('test_models',
-  files('founding_test.cc', 'lease.cc', 'lease_script.cc', 'lease_test.cc', 'lease_world.cc', 'rollout.cc',
+  files('announcement_test.cc', 'founding_test.cc', 'lease.cc', 'lease_script.cc', 'lease_test.cc', 'lease_world.cc', 'rollout.cc',
         'rollout_check.cc', 'rollout_test.cc', 'rollout_world.cc') + lease_core,
   include_directories: inc, cpp_args: '-DKITH_DEFECTS',
   dependencies: [base, test_deps], link_args: exe_link_args, override_options: computing),
