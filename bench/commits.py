@@ -22,7 +22,7 @@ from pathlib import Path
 from sides import Lab, wait_for
 
 import release
-from commit_rig import LAB, STORES, Load, Rig
+from commit_rig import LAB, STORES, Rig
 from copies import slow_link
 from runner import positive
 from takeover import Figures, processor_time, show
@@ -40,7 +40,7 @@ def milliseconds(teller: Teller, verb: str, seconds: float) -> float:
 
 def standby_sync_ms(rig: Rig) -> float:
     """Overwriting one block and syncing it, which is the least that a standby can do."""
-    path, times = rig.file(rig.standby, "../sync-probe"), []
+    path, times = rig.standby.path(Path(rig.folder).with_name("sync-probe")), []
     with open(path, "wb", buffering=0) as file:
         for _ in range(40):
             begun = time.monotonic()
@@ -97,13 +97,14 @@ def replicate_postgres(rig: Rig) -> None:
     rig.standby.add_image("postgres")
     rig.compose("postgres", "stop db")
     folder, source = DATABASES["postgres"][0], rig.primary.engine.get("/volumes/postgres_rows")["Mountpoint"]
-    subprocess.run(["cp", "-a", rig.primary.path(source), rig.file(rig.standby, "../replica")], check=True)
-    rig.file(rig.standby, "../replica/standby.signal").touch()
+    replica = Path(rig.folder).with_name("replica")
+    subprocess.run(["cp", "-a", rig.primary.path(source), rig.standby.path(replica)], check=True)
+    rig.standby.path(replica / "standby.signal").touch()
     with open(rig.primary.path(f"{source}/postgresql.auto.conf"), "a") as settings:
         settings.write("synchronous_standby_names = '*'\n")
     rig.write("postgres/compose.override.yaml", "services: {db: {ports: ['5432:5432']}}")
     rig.compose("postgres", "up -d")
-    rig.standby.docker("run", "-d", "--network=host", f"--volume={rig.folder}/../replica:{folder}", "lab/postgres:1", "sh", "-c",
+    rig.standby.docker("run", "-d", "--network=host", f"--volume={replica}:{folder}", "lab/postgres:1", "sh", "-c",
                        f"{TRUSTING_POSTGRES} -c 'primary_conninfo=host={rig.primary.address} user=postgres'")
     query = ("exec", "postgres-db-1", "psql", "-U", "postgres", "-Atc", "select sync_state from pg_stat_replication")
     wait_for(lambda: rig.primary.docker(*query).strip() == "sync", 60, "PostgreSQL's standby is synchronous", every=0.5)
@@ -153,7 +154,7 @@ def synchronous_share(rig: Rig, seconds: float) -> float:
     """Under ten requests a second of each kind."""
     rig.choose_sync(True)
     samples, end = [], time.monotonic() + seconds
-    with Load({rig.stores[0]: rig.teller(rig.stores[0])}, clients=1, rest=0.1) as load:
+    with rig.load(0.2) as load:
         while time.monotonic() < end:
             samples.append(bool(rig.sync_states()[rig.stores[0]].get("synchronous")))
             time.sleep(0.25)
@@ -163,6 +164,9 @@ def synchronous_share(rig: Rig, seconds: float) -> float:
 
 def idle_ratio(rig: Rig, binary: Path, asked: argparse.Namespace) -> float:
     """Of all of kith's processes on three hosts. Both clusters run at the same time."""
+    def spent(lab: Lab) -> float:
+        return sum(processor_time(host.agent.pid) for host in lab)
+
     with new_lab(asked) as lab:
         for host in lab:
             host.binary = binary.absolute()
@@ -172,9 +176,9 @@ def idle_ratio(rig: Rig, binary: Path, asked: argparse.Namespace) -> float:
         ratios = []
         for turn in range(asked.turns):
             labs, seconds = {"this build": rig.lab, RELEASE: lab}, 5 * asked.seconds
-            before = {name: sum(processor_time(host.agent.pid) for host in one) for name, one in labs.items()}
+            before = {name: spent(one) for name, one in labs.items()}
             time.sleep(seconds)
-            used = {name: 100 * (sum(processor_time(host.agent.pid) for host in one) - before[name]) / seconds for name, one in labs.items()}
+            used = {name: 100 * (spent(one) - before[name]) / seconds for name, one in labs.items()}
             ratios.append(show(f"turn {turn + 1}, idle % of a core", used)["this build"] / used[RELEASE])
     return statistics.median(ratios)
 

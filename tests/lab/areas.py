@@ -23,11 +23,11 @@ TOUCHED_BY = {
                 "src/api/logs/ src/api/schedules/ src/api/validate/ src/cli/import/ config/stacks/ docs/reference/compose.md",
     "network": "src/overlay/ src/node/namespaces/ src/node/networks/ config/stacks/ config/kith-wireguard.service",
     "storage": "src/engine/ src/engine/guard/ src/failover/ src/lease/ src/placement/ src/copier/ src/node/copies/ src/node/leases/ "
-               "src/node/storage/ src/api/storage/",
+               "src/node/output/ src/node/storage/ src/api/storage/",
     "conversion": "src/compose/ src/projects/ src/copier/project/ src/node/projects/ src/api/projects/ src/cli/projects/",
     "protected_host": "src/engine/guard/ src/failover/ src/protected_host/ src/projects/ src/copier/ src/copier/project/ "
-                      "src/agent/protected_host/ src/history/ src/node/copies/ src/node/projects/ src/api/projects/ src/cli/projects/ "
-                      "docs/guides/failover.md docs/guides/without-kith.md tests/lab/random_runs/",
+                      "src/agent/protected_host/ src/history/ src/node/copies/ src/node/output/ src/node/projects/ src/api/projects/ "
+                      "src/cli/projects/ docs/guides/failover.md docs/guides/without-kith.md tests/lab/random_runs/",
     "snapshots": "src/snapshots/ src/api/restores/ src/api/snapshots/ src/cli/snapshots/",
     "operating": "src/alerts/ src/dashboard/ src/report/ src/setup/ src/api/alerts/ src/api/health/ src/api/native/ config/ packaging/ "
                  "docs/getting-started.md docs/guides/cluster.md",

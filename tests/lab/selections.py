@@ -31,6 +31,7 @@ QUICK = (
     "operations: an adoption and an ejection end without",
     "verdict: the dry run",
     # protected_host
+    "commits: a reply waits",
     "home: a project that was left",
     "in_place: a host is protected",
     # snapshots

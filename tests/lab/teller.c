@@ -263,6 +263,8 @@ static void import(long megabytes) {
   for (unsigned long noise = getpid(); megabytes > 0; --megabytes) {
     for (size_t i = 0; i < sizeof megabyte / sizeof *megabyte; ++i) megabyte[i] = noise = noise * 6364136223846793005UL + 1;
     require(write(file, megabyte, sizeof megabyte) == sizeof megabyte, "import");
+    /* No sync. It keeps the pages from piling up, behind which a commit on the same disk would wait without kith too. */
+    sync_file_range(file, 0, 0, SYNC_FILE_RANGE_WAIT_BEFORE | SYNC_FILE_RANGE_WRITE);
   }
   close(file);
 }

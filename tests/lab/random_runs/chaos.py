@@ -4,6 +4,7 @@
     ./run chaos --in-place --life [--seed N] [--steps N] [--alerts] [--only KIND,...] [--skip KIND,...]
     ./run chaos --in-place --options [--seed N] [--seeds N] [--only OPTION,...] [--skip OPTION,...] [--plan]
     ./run chaos --import [--seed N] [--seeds N] [--jobs N] [--plan]
+    ./run chaos --commits [--seed N] [--cuts N] [--file-system NAME] [--only KIND,...] [--skip KIND,...] [--plan]
 
 A seed also picks how the hosts differ, unless --equal-hosts is given.
 """
@@ -26,9 +27,10 @@ import release
 import unlike
 import versions
 from downloads import Unavailable
+from drives import KINDS as FILE_SYSTEMS
 from host import REPO
 from lab import Lab
-from random_runs import import_draw, import_run, life, option_run
+from random_runs import commit_cuts, import_draw, import_run, life, option_run
 from random_runs.alert_watch import AlertWatch
 from random_runs.chaos_checks import CHECKS
 from random_runs.chaos_client import Users
@@ -188,7 +190,8 @@ def conclude(run: Callable[[], list[bool]]) -> int:
 
 def main() -> int:
     parser = argparse.ArgumentParser(prog="./run chaos", description="Ordinary trouble on real hosts, judged by what a user sees.",
-                                     epilog=f"Kinds: {', '.join(KINDS)}. With --life: {', '.join(STEPS)}.")
+                                     epilog=f"Kinds: {', '.join(KINDS)}. With --life: {', '.join(STEPS)}. "
+                                            f"With --commits: {', '.join(commit_cuts.KINDS)}.")
     parser.add_argument("--seed", type=int, default=random.SystemRandom().randrange(10**6), metavar="N", help="default: a random one")
     parser.add_argument("--events", "--steps", type=positive, metavar="N", help="default: 12, or 60 with --life")
     parser.add_argument("--hosts", type=int, choices=(2, 3), default=3, help="with 2 there is no witness, and failover is eager")
@@ -196,6 +199,9 @@ def main() -> int:
     parser.add_argument("--life", action="store_true", help="with --in-place: a long life of one host, compared with a plain twin")
     parser.add_argument("--options", action="store_true", help="with --in-place: 20 projects with Docker's options fail over and return")
     parser.add_argument("--import", dest="swarm", action="store_true", help="a random Swarm is imported, and must behave as before")
+    parser.add_argument("--commits", action="store_true", help="a primary is lost again and again, and `no commit` must never be wrong")
+    parser.add_argument("--cuts", type=positive, metavar="N", help="with --commits; default: 10")
+    parser.add_argument("--file-system", choices=FILE_SYSTEMS, help="with --commits; default: ext4")
     parser.add_argument("--seeds", type=positive, default=1, metavar="N", help="with --options or --import: so many seeds from --seed on")
     parser.add_argument("--jobs", type=positive, metavar="N", help="with --import: so many seeds side by side; default: one for each core")
     parser.add_argument("--equal-hosts", action="store_true", help="by default, the seed picks how the hosts differ")
@@ -206,9 +212,21 @@ def main() -> int:
     parser.add_argument("--plan", action="store_true", help="print the events and end")
     asked = parser.parse_args()
     seeds = range(asked.seed, asked.seed + asked.seeds)
+    given = {name for name, value in vars(asked).items() if value != parser.get_default(name)}
+    if asked.commits:
+        if given - {"commits", "seed", "cuts", "file_system", "only", "skip", "plan"}:
+            parser.error("--commits takes only --seed, --cuts, --file-system, --only, --skip and --plan")
+        cuts = commit_cuts.plan(asked.seed, asked.cuts or 10, choose(parser, asked, list(commit_cuts.KINDS)))
+        file_system = asked.file_system or "ext4"
+        print(f"seed {asked.seed}, {len(cuts)} cuts on {file_system}", flush=True)
+        if asked.plan:
+            print("\n".join(f"{number}. {cut}" for number, cut in enumerate(cuts, 1)))
+            return 0
+        return conclude(lambda: commit_cuts.run(cuts, file_system, LOGS / f"seed-{asked.seed}-commits-{file_system}"))
+    if asked.cuts or asked.file_system:
+        parser.error("--cuts and --file-system need --commits")
     if asked.swarm:
-        if any(value != parser.get_default(name) for name, value in vars(asked).items()
-               if name not in ("swarm", "seed", "seeds", "jobs", "plan")):
+        if given - {"swarm", "seed", "seeds", "jobs", "plan"}:
             parser.error("--import takes only --seed, --seeds, --jobs and --plan")
         if asked.plan:
             print("\n".join(f"seed {seed}\n{import_draw.draw(seed).describe()}" for seed in seeds))
