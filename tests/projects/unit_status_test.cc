@@ -922,9 +922,11 @@ TEST_CASE_FIXTURE(Owner, "owner: a project has only its own findings, lag and co
 TEST_CASE_FIXTURE(Owner, "owner: an asynchronous project says why, and is protected all the same") {
   ClusterView seen = view();
   seen.status = [&] {
-    return StatusReport{.sync = {{"mail", set.name(), {{}, AsyncCause::kSlowRounds}, "why"},
-                                 {"wiki", "other.1", {{}, AsyncCause::kOff}},
-                                 {"wiki", set.name(), {{}, AsyncCause::kNone}}}};
+    StatusReport report;
+    report.sync = {{"mail", set.name(), {{}, AsyncCause::kSlowRounds}, "why"},
+                   {"wiki", "other.1", {{}, AsyncCause::kOff}},
+                   {"wiki", set.name(), {{}, AsyncCause::kNone}}};
+    return report;
   };
   const ProtectedHost host = told(seen);
   CHECK(host.projects.at(0).sync.value().text == "why");
