@@ -31,6 +31,7 @@ libraries = {
   'engine_docker': [engine_docker_sources, waiting, [uv, json, yaml, threads]],
   'volume_tree': [tree_sources, [], [sqlite, xxhash, threads]],
   'copier': [copier_sources, waiting, [uv, json, sodium, threads]],
+  'output': [output_sources, waiting, [uv, json, sodium, threads]],
   'reporting': [alerts_sources + alert_delivery_sources + cluster_sources + probes_sources + dashboard_sources, waiting, [uv, json, sodium, threads]],
   'data_drivers': [restic_sources + protected_host_docker_sources, waiting, [uv, json, threads]],
   'api': [api_sources, waiting, [uv, json, threads]],
@@ -56,7 +57,7 @@ compose = declare_dependency(link_with: lib['compose'], dependencies: [base, jso
 overlay_dns = declare_dependency(link_with: lib['overlay_dns'], dependencies: [plans, io])
 overlay_drivers = declare_dependency(link_with: [lib['overlay_drivers'], lib['netlink']], dependencies: overlay_dns)
 engine_docker = declare_dependency(link_with: lib['engine_docker'], dependencies: overlay_drivers)
-copier = declare_dependency(link_with: [lib['copier'], lib['volume_tree']], dependencies: [state, io, sodium, xxhash])
+copier = declare_dependency(link_with: [lib['copier'], lib['output'], lib['volume_tree']], dependencies: [overlay_drivers, state, io, sodium, xxhash])
 api = declare_dependency(link_with: [lib['api'], lib['reporting'], lib['data_drivers']], dependencies: [projects, engine_docker, copier])
 cli = declare_dependency(link_with: lib['cli'], dependencies: [api, compose])
 config = declare_dependency(link_with: [lib['config'], lib['netlink']], dependencies: [state, io])

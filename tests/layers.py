@@ -64,6 +64,8 @@ SINGLE |= {(folder, '#include "overlay/plan/engine_name.h"') for folder in ("eng
 SINGLE |= {(folder, '#include "store/doc_store.h"') for folder in ("state", "engine")}
 # The fencing watchdog drops a container's packets.
 SINGLE |= {("engine", f'#include "overlay/nat/{name}.h"') for name in ("nft_batch", "nft_socket")}
+# The copier has the kernel hold a container's packets.
+SINGLE |= {("copier", f'#include "overlay/{name}.h"') for name in ("bpf/bpf", "nat/nft_batch", "netlink/netlink_bytes", "netlink/netlink_socket")}
 
 # A core takes (input, now) and returns effects: no sockets, clocks, files, threads, chance of its own.
 # Subfolders count by themselves: engine/docker is a driver.

@@ -377,6 +377,10 @@ void Agent::open_storage(const Identity& identity) {
         node_->copier(facts, wake(), effects_);
         soon();
       },
+      [this](const OutputEvent& event) {
+        node_->output(event, wake(), effects_);
+        soon();
+      },
       [this](Edit one, Created done) { edit(std::move(one), std::move(done)); });
   storage_ = std::make_unique<AgentStorage>(
       loop_, *this, *node_, *copies_, config_.engine.docker_socket, config_.data_dir,
@@ -598,6 +602,7 @@ void Agent::carry_out() {
     for (const ImageCommand& command : effects.images) docker_->images().run(command);
   if (in_place_) in_place_->refresh();
   if (history_) history_->refresh();
+  if (effects.output) copies_->output().follow(std::move(*effects.output));
   for (const CopierCommand& command : effects.copier) copies_->link().run(command);
   for (const OperationCall& call : effects.calls) calls_->run(call);
   if (effects.mesh) mesh_->driver().want(std::move(*effects.mesh));

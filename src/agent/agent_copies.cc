@@ -18,7 +18,7 @@ auto without_result(std::function<void(Status)> done) {
 }  // namespace
 
 AgentCopies::AgentCopies(Loop& loop, Node& node, const Config& config, const Identity& identity,
-                         CopierLink::Told tell, Submit submit)
+                         CopierLink::Told tell, OutputKeeper::Told tell_output, Submit submit)
     : node_(node),
       submit_(std::move(submit)),
       data_dir_(config.data_dir),
@@ -36,7 +36,12 @@ AgentCopies::AgentCopies(Loop& loop, Node& node, const Config& config, const Ide
              std::chrono::milliseconds(config.volumes.max_freeze_ms),
              config.data_dir},
       link_(
-          loop, own_copier_socket(config.api.socket), [this] { return setup(); }, std::move(tell)),
+          loop, own_copier_socket(config.api.socket), [this] { return setup(); },
+          [this, tell = std::move(tell)](const CopierFacts& facts) {
+            tell(facts);
+            output_.handle(facts);
+          }),
+      output_(loop, link_, std::move(tell_output)),
       data_(loop, node, link_) {}
 
 void AgentCopies::stage(const std::string& id, std::vector<DataTree> trees, StageOrder order,

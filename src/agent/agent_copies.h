@@ -6,6 +6,7 @@
 #include "agent/config.h"
 #include "agent/copier_link.h"
 #include "agent/data_jobs.h"
+#include "agent/output_keeper.h"
 #include "cluster/cluster_copies.h"
 #include "node/node.h"
 
@@ -16,12 +17,13 @@ class AgentCopies final : public ClusterCopies {
  public:
   using Submit = std::function<void(Edit, std::function<void(Result<std::string>)>)>;
 
-  /// `tell` hands the copier's facts to the node.
+  /// `tell` hands the copier's facts to the node, and `tell_output` what becomes of its orders.
   AgentCopies(Loop& loop, Node& node, const Config& config, const Identity& identity,
-              CopierLink::Told tell, Submit submit);
+              CopierLink::Told tell, OutputKeeper::Told tell_output, Submit submit);
 
   void engine_up(const EngineUp& up);
   [[nodiscard]] CopierLink& link() { return link_; }
+  [[nodiscard]] OutputKeeper& output() { return output_; }
 
   [[nodiscard]] const StoragePlan& plan() const override { return node_.work().storage(); }
   [[nodiscard]] const std::map<NodeId, std::shared_ptr<const CopiesDoc>>& records() const override {
@@ -83,6 +85,7 @@ class AgentCopies final : public ClusterCopies {
   std::string data_dir_;
   copier::CopierSetup setup_;  ///< without the keys
   CopierLink link_;
+  OutputKeeper output_;
   DataJobs data_;
 };
 

@@ -75,6 +75,17 @@ void CopierLink::run(const CopierCommand& command) {
   send({});
 }
 
+void CopierLink::hold_output(OutputOrders orders) {
+  if (!std::exchange(output_, std::move(orders)) && wanted_) retry_.start({});
+  if (stream_)
+    stream_.write(encode(copier::ControlLine{.setup = sent_setup_, .output = {*output_}}));
+}
+
+void CopierLink::request_round(uint64_t output_order) {
+  if (stream_)
+    stream_.write(encode(copier::ControlLine{.setup = sent_setup_, .rounds = {output_order}}));
+}
+
 void CopierLink::refresh() {
   if (stream_ && (!facts_.up || setup_() != sent_setup_)) send({});
 }
@@ -114,6 +125,7 @@ void CopierLink::want() {
 void CopierLink::reach() {
   if (child_ != 0 && waitpid(child_, nullptr, WNOHANG) != 0) child_ = 0;
   if (setup_().docker_root.empty()) return lost("Docker has not answered yet");
+  if (!output_) return lost("the agent waits for the voters to renew its leases");
   const bool unit = has_unit();
   // One that an earlier agent has started would keep the ledger locked, as after an upgrade.
   if (unit && under_openrc()) dismiss_copier(own_socket_);
@@ -210,7 +222,8 @@ void CopierLink::send(std::vector<CopyJob> jobs) {
                                            std::move(jobs),
                                            std::exchange(unsent_files_, {}),
                                            std::exchange(unsent_checks_, {}),
-                                           std::exchange(unsent_data_, {})}));
+                                           std::exchange(unsent_data_, {}),
+                                           {*output_}}));
 }
 
 void CopierLink::send_probes() {

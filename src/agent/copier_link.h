@@ -28,6 +28,9 @@ class CopierLink {
   /// Connects without a command.
   void want();
   void run(const CopierCommand& command);
+  /// It reaches no copier before the first call: see OutputOrders.
+  void hold_output(OutputOrders orders);
+  void request_round(uint64_t output_order);
   /// Passes a changed setup on, such as a new cluster key.
   void refresh();
   /// A job that the node knows nothing of. `done` is never called from within this.
@@ -78,6 +81,7 @@ class CopierLink {
   int child_ = 0;
   copier::CopierSetup sent_setup_;
   CopyOrders orders_;
+  std::optional<OutputOrders> output_;
   /// These are large, and so are sent only once.
   std::vector<FileOrders> unsent_files_;
   std::map<uint64_t, FileBundle> unsent_checks_;

@@ -26,7 +26,7 @@ KITH_JSON(DataJob, id, kind, name, trees, expected, except, stage, items, highes
 KITH_JSON(DataJobEnd, id, error, checkpoint, staged, kept, work)
 KITH_JSON(CopierSetup, version, engine_socket, docker_root, port, bytes_per_second, cluster,
           identity, keys, scrub_bytes_per_second, scrub_interval, ranges, max_freeze, data_dir)
-KITH_JSON(ControlLine, setup, orders, jobs, files, checks, data)
+KITH_JSON(ControlLine, setup, orders, jobs, files, checks, data, output, rounds)
 KITH_JSON(RoutineFacts, current, probed)
 
 std::string encode(const RoutineFacts& routine) {

@@ -36,11 +36,13 @@ struct CopierSetup {
 /// Each line repeats the setup, because keys change.
 struct ControlLine {
   CopierSetup setup;
-  std::vector<CopyOrders> orders;  ///< at most one
-  std::vector<CopyJob> jobs;
+  std::vector<CopyOrders> orders = {};  ///< at most one
+  std::vector<CopyJob> jobs = {};
   std::vector<FileOrders> files = {};          ///< at most one
   std::map<uint64_t, FileBundle> checks = {};  ///< by FileCheck::id
   std::vector<DataJob> data = {};
+  std::vector<OutputOrders> output = {};  ///< at most one
+  std::vector<uint64_t> rounds = {};      ///< the output orders whose commits want one now
 };
 
 /// Stands for CopierFacts in which nothing else has changed.

@@ -5,7 +5,6 @@
 #include <sys/resource.h>
 #include <sys/socket.h>
 #include <sys/stat.h>
-#include <sys/syscall.h>
 #include <sys/wait.h>
 #include <unistd.h>
 
@@ -29,6 +28,7 @@
 #include "copier/send/zfs_snapshots.h"
 #include "copier/startup.h"
 #include "copier/unattended.h"
+#include "copier/urgency.h"
 #include "io/readable.h"
 #include "io/stream.h"
 #include "io/timer.h"
@@ -39,6 +39,8 @@ namespace {
 
 /// Between two reports that differ only in their counts of bytes.
 constexpr Duration kReportPause = std::chrono::milliseconds(250);
+/// For RoutineChanges.
+constexpr Duration kRoutinePause = std::chrono::seconds(1);
 /// What the links tell within this goes into one report.
 constexpr Duration kGatherTime = std::chrono::milliseconds(15);
 /// After a round, the memory that is free by then goes back to the kernel.
@@ -51,11 +53,8 @@ constexpr size_t kMaxReceivers = kMaxInPlaceItems + 64;
 /// config/kith-last-round.service waits for it.
 constexpr const char* kSendingLock = "/run/kith/sending.lock";
 
-void lower_priority() {
-  constexpr int kBestEffortLowest = 2 << 13 | 7;
-  constexpr int kOfProcess = 1;
-  setpriority(PRIO_PROCESS, 0, 10);
-  syscall(SYS_ioprio_set, kOfProcess, 0, kBestEffortLowest);
+void yield_to_services() {
+  lower_priority();
   // An agent that starts this process passes on its own protection.
   if (FILE* score = std::fopen("/proc/self/oom_score_adj", "we")) {
     (void)std::fputs("0", score);
@@ -176,6 +175,8 @@ class Copier {
         follow_orders(*credentials);
         report(true);
       }
+      for (const OutputOrders& output : line->output) host_->output.follow(output);
+      for (const uint64_t order : line->rounds) host_->output.request(order);
       for (const CopyJob& job : line->jobs) start(job);
       for (const DataJob& job : line->data) start(job);
       keep_files(*line, credentials->identity.id());
@@ -205,9 +206,7 @@ class Copier {
     Database::spill_to(folder);
     host_.emplace(setup, std::move(*state),
                   read_file("/proc/sys/kernel/random/boot_id").value_or("unknown").substr(0, 36),
-                  freezer_, [this] {
-                    if (!told_.exchange(true)) loop_.post([this] { report_soon(); });
-                  });
+                  freezer_, [this] { changed(); });
     review_ledger(*host_);
     std::thread([this] {
       replay_log(*host_);
@@ -355,16 +354,29 @@ class Copier {
       }).detach();
   }
 
+  /// From any thread.
+  void changed() {
+    if (!RoutineChanges::on_this_thread()) {
+      if (!told_.exchange(true)) loop_.post([this] { report_soon(); });
+    } else if (!told_routine_.exchange(true)) {
+      loop_.post([this] {
+        if (!report_.active()) report_.start(kRoutinePause);
+      });
+    }
+  }
+
   void report_soon() {
     if (!gather_.active()) gather_.start(kGatherTime);
   }
 
   void report(bool in_full) {
     if (!has_agent()) return;
-    told_ = false;
+    told_ = told_routine_ = false;
     gather_.stop();
     const std::vector<IgnoredData> ignored = host_->rehearsal.ignored();
     if (std::exchange(reported_ignored_, ignored) != ignored) in_full = true;
+    const OutputFacts output = host_->output.facts();
+    if (std::exchange(reported_output_, output) != output) in_full = true;
     const uint64_t serial =
         host_->ledger.serial();  // before the state, so that no change is missed
     if (!in_full && serial == reported_serial_ && report_routine(host_->links.all())) return;
@@ -372,9 +384,10 @@ class Copier {
     const LedgerState state = host_->ledger.state();
     std::vector<CopyLink> links = host_->links.all();
     report_.stop();
-    agent_.write(encode(CopierFacts{
-        true, fault_, port_, state.copies, state.kept, links, std::exchange(done_, {}),
-        file_reports_, std::exchange(checked_, {}), std::exchange(replaced_, {}), ignored}));
+    agent_.write(
+        encode(CopierFacts{true, fault_, port_, state.copies, state.kept, links,
+                           std::exchange(done_, {}), file_reports_, std::exchange(checked_, {}),
+                           std::exchange(replaced_, {}), ignored, false, output}));
     if (std::exchange(reported_serial_, serial) != serial && !trim_.active())
       trim_.start(kTrimAfter);
     reported_links_ = std::move(links);
@@ -443,6 +456,8 @@ class Copier {
   std::vector<FileCheck> checked_;
   Items replaced_;
   std::atomic<bool> told_ = false;
+  std::atomic<bool> told_routine_ = false;
+  OutputFacts reported_output_;
   uint64_t reported_serial_ = 0;  ///< of the ledger
   std::vector<IgnoredData> reported_ignored_;
   std::vector<CopyLink> reported_links_;
@@ -457,7 +472,7 @@ class Copier {
 int run_copier(const std::string& socket) {
   while (waitpid(-1, nullptr, WNOHANG) > 0) continue;  // watchdogs from before start_over
   const Freezer freezer(split_path(socket).first);
-  lower_priority();
+  yield_to_services();
   Loop loop;
   std::optional<Copier> copier;
   const Signals signals(loop, {SIGTERM}, [&](int) {

@@ -12,6 +12,7 @@
 #include "copier/clearance.h"
 #include "copier/control.h"
 #include "copier/file_mounts.h"
+#include "copier/output/output_holds.h"
 #include "copier/places.h"
 #include "copier/receive/quiet_streams.h"
 #include "copier/receive/round_log.h"
@@ -142,7 +143,8 @@ struct CopyHost {
         scrub_interval(setup.scrub_interval),
         max_freeze(setup.max_freeze),
         boot(std::move(boot_id)),
-        freezer(shared_freezer) {}
+        freezer(shared_freezer),
+        output(*this, changed) {}
 
   /// Of Docker's userns-remap, which shows in the name of its data folder; empty: none.
   [[nodiscard]] std::string user_mapping() const;
@@ -172,6 +174,7 @@ struct CopyHost {
   const Freezer& freezer;
   /// So that sequence numbers follow the instants. Only within a change of the ledger.
   std::map<StorageItem, Instant> captured_at;
+  OutputHolds output;
 };
 
 /// Opens each copy, wherever it is.

@@ -142,6 +142,12 @@ Result<std::vector<Engine::Container>> Engine::list_running() const {
                                    at(one, "State") == "restarting"});
     container.project = text(at(at(one, "Labels"), "com.docker.compose.project"));
     if (container.project.empty()) container.project = container.name;
+    container.joins_network =
+        text(at(at(one, "HostConfig"), "NetworkMode")).starts_with("container:");
+    for (const Json& network : at(at(one, "NetworkSettings"), "Networks"))
+      for (const char* key : {"IPAddress", "GlobalIPv6Address"})
+        if (std::string address = text(at(network, key)); !address.empty())
+          container.addresses.push_back(std::move(address));
     for (const Json& mount : at(one, "Mounts"))
       (at(mount, "RW") == false ? container.reads : container.writes)
           .push_back(Json(text(at(mount, at(mount, "Type") == "volume" ? "Name" : "Source")))
@@ -151,13 +157,18 @@ Result<std::vector<Engine::Container>> Engine::list_running() const {
   return out;
 }
 
-Result<std::string> Engine::freezer(const Container& container) const {
+Result<int> Engine::process(const Container& container) const {
   const auto body = ask("GET", "/containers/" + container.id + "/json");
-  if (!body && body.error().code != ErrorCode::kNotFound) return body;
+  if (!body && body.error().code != ErrorCode::kNotFound) return fail(body.error());
   const Json pid = at(at(parse_sorted(body.value_or("")), "State"), "Pid");
   if (!pid.is_number_integer() || pid <= 0)
     return fail(ErrorCode::kUnavailable, "container " + container.name + " has stopped");
-  return freezer_of(container.id, pid.get<int>());
+  return pid.get<int>();
+}
+
+Result<std::string> Engine::freezer(const Container& container) const {
+  const auto pid = process(container);
+  return pid ? freezer_of(container.id, *pid) : fail(pid.error());
 }
 
 }  // namespace kith::copier

@@ -27,6 +27,8 @@ class Engine {
     std::vector<StorageItem> reads;
     bool restarting = false;   ///< it has no process
     std::string project = {};  ///< of Compose, or else its name
+    std::vector<std::string> addresses = {};
+    bool joins_network = false;  ///< of another container
 
     [[nodiscard]] const std::string& shown() const { return service.empty() ? name : service; }
     /// It has the item, or a folder in it, mounted. `path`: where the item really is.
@@ -52,6 +54,8 @@ class Engine {
   [[nodiscard]] Status remove(const std::string& name) const;
   /// As of a moment during the call. Threads that ask at once share an answer.
   [[nodiscard]] Result<std::vector<Container>> running() const;
+  /// Its first one. kUnavailable: it has just stopped.
+  [[nodiscard]] Result<int> process(const Container& container) const;
   /// The file that freezes it. kUnavailable: it has just stopped.
   [[nodiscard]] Result<std::string> freezer(const Container& container) const;
 

@@ -6,7 +6,7 @@ tree_sources = files('long_paths.cc', 'sqlite_file.cc',
   'tree/open_files.cc', 'tree/ops.cc', 'tree/repair.cc', 'tree/root.cc', 'tree/scrubber.cc',
   'tree/touched.cc', 'tree/exec_hold.cc', 'tree/pass_plan.cc', 'tree/stillness.cc',
   'tree/event_history.cc', 'tree/second_readings.cc',
-  'ranges/block_set.cc', 'ranges/extent_map.cc', 'ranges/tracepoints.cc', 'ranges/write_trace.cc',
+  'ranges/block_set.cc', 'ranges/extent_map.cc', 'ranges/trace_format.cc', 'ranges/tracepoints.cc', 'ranges/write_trace.cc',
   'ranges/range_support.cc', 'ranges/traced_file.cc', 'ranges/changed_ranges.cc',
   'tree/new_pages.cc', 'tree/arrivals.cc', 'tree/removals.cc')
 copier_sources = files('archive.cc', 'control.cc', 'copier.cc', 'copy_host.cc', 'engine.cc', 'folder_probe.cc', 'jobs.cc', 'ledger.cc',
@@ -26,4 +26,12 @@ copier_sources = files('archive.cc', 'control.cc', 'copier.cc', 'copy_host.cc', 
   'send/send_connection.cc', 'send/send_round.cc', 'send/send_state.cc', 'send/sent_items.cc',
   'send/backlog_meter.cc', 'send/lag_cause.cc', 'receive/round_log.cc', 'receive/shortage.cc',
   'checkpoint/busy_files.cc', 'checkpoint/checkpoint_source.cc', 'checkpoint/checkpoint_store.cc', 'checkpoint/checkpoint_tally.cc', 'checkpoint/checkpoint_view.cc', 'work_space.cc',
-  'unattended.cc', 'privacy.cc')
+  'unattended.cc', 'privacy.cc', 'urgency.cc')
+
+output_object = custom_target('output_program', input: 'output/output_program.c', output: 'output_program.o',
+  depend_files: 'output/output_map.h',
+  command: [bpf_compiler, bpf_args, '-O2', '-Wall', '-Wextra', '-Werror', '-c', '@INPUT@', '-o', '@OUTPUT@'])
+output_programs = custom_target('output_programs', input: output_object, output: 'output_programs.h',
+  command: [import('python').find_installation(), files('../overlay/bpf/embed_programs.py'), '@INPUT@', '@OUTPUT@'])
+output_sources = files('output/packet_queue.cc', 'output/commit_marks.cc', 'output/output_holds.cc', 'output/part_containers.cc',
+  'output/part_hold.cc', 'output/slots.cc') + [output_programs]

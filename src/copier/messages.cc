@@ -9,7 +9,7 @@ KITH_JSON_ENUM(Message::Kind, kDone)
 KITH_JSON_WITH_KEY(Message, at_own_path, "in_place", kind, text, items, copies, bytes, round, exact,
                    lasting, bases, last, manifests, digests, patched, kept, parents, parts, set,
                    keep, behind, apart, stream, no_room, arrivals, names, changed, whiteouts,
-                   must_follow, exposure)
+                   must_follow, exposure, sender, sd_card)
 
 std::string encode(const Message& message) {
   return json_text(message);

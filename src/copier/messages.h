@@ -54,7 +54,8 @@ struct Message {
   std::vector<StorageItem> set = {};  ///< of an offer whose `items` are only a part of its order's
   /// Of a mark: the standby keeps what it has of these, as earlier content.
   std::vector<StorageItem> keep = {};
-  /// Of kCommit and kCurrent: writes may have been left out, so the lag goes on growing.
+  /// Of kCommit and kCurrent: the lag goes on growing, because writes may have been left out, or
+  /// because the round has had no mark.
   bool behind = false;
   /// Of the answer to kSizes: the standby has its own version of these, and gets no op for them.
   std::vector<StorageItem> apart = {};
@@ -77,6 +78,8 @@ struct Message {
   std::vector<StorageItem> must_follow = {};
   /// Of the answer to a mark or a commit: a promotion would show a copy to other users.
   std::string exposure = {};
+  uint64_t sender = 0;   ///< of an offer: as in CopyLink
+  bool sd_card = false;  ///< of a greeting: the same
 };
 
 /// Whether trying again is of no use until a user has changed something.

@@ -7,6 +7,7 @@
 #include <sys/socket.h>
 
 #include <algorithm>
+#include <array>
 #include <cerrno>
 
 #include "base/hash.h"
@@ -66,12 +67,13 @@ Message quiet_message(const Bytes& frame) {
   return out;
 }
 
-tl::unexpected<Error> broken() {
+}  // namespace
+
+tl::unexpected<Error> Wire::broken() {
+  closed_by_peer = closed_by_peer || errno == ECONNRESET || errno == EPIPE;
   if (errno == EAGAIN || errno == EINPROGRESS) errno = ETIMEDOUT;
   return fail("the connection to its copier broke: " + std::generic_category().message(errno));
 }
-
-}  // namespace
 
 Status Wire::connect(const Endpoint& address, const NodeId& peer) {
   const auto to = to_sockaddr(address);
@@ -132,6 +134,14 @@ void Wire::note_round_trip() {
   if (socklen_t size = sizeof info;
       getsockopt(socket_.get(), IPPROTO_TCP, TCP_INFO, &info, &size) == 0)
     window_.note_round_trip(std::chrono::microseconds(info.tcpi_rtt));
+}
+
+Duration Wire::round_trip() const {
+  constexpr size_t kLeastRoundTrip = 37;  // tcpi_min_rtt, which the C library's tcp_info lacks
+  std::array<uint32_t, kLeastRoundTrip + 1> info{};
+  socklen_t size = sizeof info;
+  (void)getsockopt(socket_.get(), IPPROTO_TCP, TCP_INFO, info.data(), &size);
+  return std::chrono::microseconds(info[kLeastRoundTrip]);
 }
 
 /// Gives how much may be written now.

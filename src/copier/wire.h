@@ -34,6 +34,7 @@ class Wire final : public OpSink {
   /// Called with the size of each batch before it is sent; it may wait.
   std::function<Status(size_t)> before_batch;
   bool refused_for_room = false;  ///< the last message was a refusal with Message::no_room
+  bool closed_by_peer = false;    ///< and not by a power cut or a partition
 
   /// Leaves out whiteouts unless a message of the other end has had Message::whiteouts.
   [[nodiscard]] Status put(const Op& op) override;
@@ -48,6 +49,8 @@ class Wire final : public OpSink {
   [[nodiscard]] int descriptor() const { return socket_.get(); }
   /// Whether the other host has acknowledged all that was sent.
   [[nodiscard]] bool delivered() const;
+  /// The shortest of the last minutes.
+  [[nodiscard]] Duration round_trip() const;
   /// Fails if the other end has refused, or is gone.
   [[nodiscard]] Status check_silent();
   /// Sends a message, and receives the answer of that kind.
@@ -57,6 +60,8 @@ class Wire final : public OpSink {
   void refuse(const Error& why);
 
  private:
+  /// By errno.
+  [[nodiscard]] tl::unexpected<Error> broken();
   [[nodiscard]] Status shake_hands();
   [[nodiscard]] Status read_more();
   void note_round_trip();

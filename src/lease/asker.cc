@@ -161,7 +161,8 @@ void LeaseAsker::won(Slot& slot, Instant now) const {
   slot.held_from = counter_;
   slot.votes.clear();
   slot.outbid = false;
-  if (round.standing == Standing::kSeeking) slot.inherited = round.announced.value_or(Announcement{});
+  if (round.standing == Standing::kSeeking)
+    slot.inherited = round.announced.value_or(Announcement{});
   slot.doubted_since = kNever;
 }
 
@@ -231,7 +232,8 @@ void LeaseAsker::renew(const VoterList& list, Instant now, Outgoing& out) {
     if (now >= slot.until) continue;
     std::vector<Renewal>& all = by_kind[slot.kind];
     if (all.empty() || all.back().slots.size() + announced_.size() == kMaxRenewed)
-      all.push_back({Renewal::Say::kRenew, ++counter_, boot_, announced, slot.kind, {}, announced_});
+      all.push_back(
+          {Renewal::Say::kRenew, ++counter_, boot_, announced, slot.kind, {}, announced_});
     all.back().slots.push_back(key);
     all.back().batch = hash_combine(all.back().batch, key);
   }

@@ -69,8 +69,8 @@ class LeaseAsker {
     std::optional<Instant> proposed;
     std::map<NodeId, uint64_t> promises;  ///< with the voter's start
     std::set<NodeId> accepts;
-    std::set<NodeId> doubters;  ///< know of another term, or cannot rule one out
-    size_t replies = 0;         ///< of this phase, repeated ones too
+    std::set<NodeId> doubters;              ///< know of another term, or cannot rule one out
+    size_t replies = 0;                     ///< of this phase, repeated ones too
     std::optional<Announcement> announced;  ///< in each promise
   };
   /// A voter's last answer to a renewal. Both are Instant::min() if it has refused.

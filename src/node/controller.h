@@ -121,8 +121,6 @@ class Announcer {
   /// A majority has renewed that lease with the last announcement.
   [[nodiscard]] virtual bool is_announced(const SlotKey& slot) const = 0;
   [[nodiscard]] virtual bool holds(const SlotKey& slot) const = 0;
-  /// Another host has had the lease, or this one has given it back.
-  [[nodiscard]] virtual bool has_lost(const SlotKey& slot) const = 0;
   /// Containers may run under a lease whose voters know only what an earlier agent has announced.
   [[nodiscard]] virtual bool inherits_announcement() const = 0;
 };

@@ -34,6 +34,13 @@ needs() {
   [ -e "$files/open/$1" ] || shut=$1
   projects="$projects $1"
 }
+# While a project is synchronous, this waits until the voters know that it is not.
+announce() {
+  for project in $projects; do
+    [ -e "$files/starts/$project" ] && echo >>"$files/starts/$project"
+  done
+  return 0
+}
 unit() {
   files=$run/$1 lasting=$run/definitions/../fresh/$1 refusal=$2 projects_of=$3 projects='' shut=''
   shift 3
@@ -47,7 +54,7 @@ unit() {
       if [ -e "$files/permit" ] && [ "$shut" ]; then
         refusal="\"kith: project $shut waits for its data. kith then starts it, and \`kith status\` says why it waits\""
       elif [ -e "$files/permit" ]; then
-        [ -e "$files/live/$id" ] && return 0
+        [ -e "$files/live/$id" ] && announce && return 0
         for project in ${projects:-''}; do
           true >"$files/fresh/$id.$project" || shut=$project/
           # For the next boot, if it may be an update of its own project.
@@ -55,7 +62,7 @@ unit() {
             [ -e "$files/owed/$id" ] || { true >"$lasting/$id.$project" && sync "$lasting/$id.$project"; } 2>/dev/null ;;
           esac
         done
-        [ -z "$shut" ] && true >"$files/live/$id" && return 0
+        [ -z "$shut" ] && true >"$files/live/$id" && announce && return 0
       fi ;;
     start)
       [ -e "$files/live/$id" ] || [ -e "$files/live/$id.shut" ] || return 0

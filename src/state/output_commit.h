@@ -33,7 +33,8 @@ enum class AsyncCause : uint8_t {
 [[nodiscard]] std::string_view to_string(AsyncCause cause);
 [[nodiscard]] AsyncCause async_cause_from(std::string_view word);
 
-/// What a primary says of one part that runs. It is only for people: the history goes by the voters.
+/// What a primary says of one part that runs. It is only for people: the history goes by the
+/// voters.
 struct PublishedSync {
   StorageItem item;  ///< the part's first
   AsyncCause cause = AsyncCause::kStarting;
@@ -56,8 +57,8 @@ struct OutputOrder {
   bool announced = false;  ///< the voters will know of it, so it has to outlast this agent's lease
   bool operator==(const OutputOrder&) const = default;
 };
-/// Replaces the orders before it. An agent leaves the copier of an earlier one alone until the first,
-/// because that may still hold replies that the voters know of.
+/// Replaces the orders before it. An agent leaves the copier of an earlier one alone until the
+/// first, because that may still hold replies that the voters know of.
 using OutputOrders = std::vector<OutputOrder>;
 
 struct OutputEvent {

@@ -1,17 +1,17 @@
 #include "copier/ranges/tracepoints.h"
 
-#include <linux/mount.h>
 #include <linux/perf_event.h>
 #include <sys/epoll.h>
 #include <sys/ioctl.h>
 #include <sys/mman.h>
-#include <sys/syscall.h>
 #include <unistd.h>
 
 #include <algorithm>
 #include <array>
 #include <cstring>
 #include <optional>
+
+#include "copier/ranges/trace_format.h"
 
 namespace kith::copier {
 namespace {
@@ -22,46 +22,17 @@ size_t page_size() {
   return static_cast<size_t>(sysconf(_SC_PAGESIZE));
 }
 
-/// Of a tracepoint's record. Layouts differ between kernels.
-struct TraceField {
-  size_t offset = 0;
-  size_t size = 0;  ///< 0: there is no such field
-
-  static TraceField named(const std::string& format, const std::string& name) {
-    const size_t at = format.find(" " + name + ";\toffset:");
-    if (at == std::string::npos) return {};
-    const auto after = [&](std::string_view key) {
-      return std::strtoul(&format[format.find(key, at) + key.size()], nullptr, 10);
-    };
-    const TraceField field{after("offset:"), after("\tsize:")};
-    return (field.size == 4 || field.size == 8) && field.offset < kLongestSample / 2 ? field
-                                                                                     : TraceField{};
-  }
-
-  [[nodiscard]] uint64_t in(const uint8_t* record) const {
-    uint32_t narrow = 0;
-    uint64_t wide = 0;
-    size == 4 ? std::memcpy(&narrow, record + offset, 4) : std::memcpy(&wide, record + offset, 8);
-    return narrow | wide;
-  }
-};
-
-/// Where tracefs is not mounted, this mounts it in no folder.
-Fd open_tracefs() {
-  if (auto usual = open_root("/sys/kernel/tracing"); usual && open_folder(usual->get(), "events"))
-    return std::move(*usual);
-  const Fd context(static_cast<int>(syscall(SYS_fsopen, "tracefs", FSOPEN_CLOEXEC)));
-  if (!context ||
-      syscall(SYS_fsconfig, context.get(), FSCONFIG_CMD_CREATE, nullptr, nullptr, 0) != 0)
-    return Fd();
-  return Fd(
-      static_cast<int>(syscall(SYS_fsmount, context.get(), FSMOUNT_CLOEXEC, MOUNT_ATTR_RDONLY)));
+/// Of a number that `read_field` can take from a sample.
+bool is_readable(const TraceField& field) {
+  return (field.size == 4 || field.size == 8) && field.offset < kLongestSample / 2;
 }
 
-Fd open_perf_event(perf_event_attr& attributes, int processor) {
-  attributes.size = sizeof attributes;
-  return Fd(static_cast<int>(
-      syscall(SYS_perf_event_open, &attributes, -1, processor, -1, PERF_FLAG_FD_CLOEXEC)));
+uint64_t read_field(const TraceField& field, const uint8_t* record) {
+  uint32_t narrow = 0;
+  uint64_t wide = 0;
+  field.size == 4 ? std::memcpy(&narrow, record + field.offset, 4)
+                  : std::memcpy(&wide, record + field.offset, 8);
+  return narrow | wide;
 }
 
 }  // namespace
@@ -74,7 +45,8 @@ struct Tracepoints::Point {
   TraceField length;
 
   [[nodiscard]] Event read(const uint8_t* record) const {
-    Event event{inode.in(record), position.in(record), length.in(record), kind};
+    Event event{read_field(inode, record), read_field(position, record), read_field(length, record),
+                kind};
     if (kind == Event::Kind::kDirtying) {
       // It has no length. A folio is aligned to its size, and at most as large as a huge page.
       const uint64_t bits = event.offset | page_size() / 8;
@@ -119,15 +91,12 @@ Status Tracepoints::find_points() {
   if (!tracefs) return errno_fault("open", "tracefs");
   const auto add = [&](Event::Kind kind, const char* name, const char* position,
                        const char* length) {
-    const std::string format =
-        read_file("/proc/self/fd/" + std::to_string(tracefs.get()) + "/events/" + name + "/format")
-            .value_or("");
-    const size_t id = format.find("\nID:");
-    if (id == std::string::npos) return false;
-    const Point point{kind, std::strtoull(&format[id + 4], nullptr, 10),
-                      TraceField::named(format, "ino"), TraceField::named(format, position),
-                      TraceField::named(format, length)};
-    if (point.inode.size == 0 || point.position.size == 0 || point.length.size == 0) return false;
+    const auto format = TraceFormat::read(tracefs, name);
+    if (!format) return false;
+    const Point point{kind, format->id, format->field("ino"), format->field(position),
+                      format->field(length)};
+    if (!is_readable(point.inode) || !is_readable(point.position) || !is_readable(point.length))
+      return false;
     return points_.push_back(point), true;
   };
   const bool cached = add(kDirtying, "writeback/writeback_dirty_folio", "index", "index") ||

@@ -1,5 +1,6 @@
 #include "copier/receive/receiver.h"
 
+#include <sys/sysmacros.h>
 #include <unistd.h>
 
 #include <algorithm>
@@ -13,6 +14,8 @@
 #include "copier/receive/shortage.h"
 #include "copier/receive/standby.h"
 #include "copier/scrubs.h"
+#include "copier/tree/capturer.h"
+#include "copier/urgency.h"
 #include "io/loop.h"
 
 namespace kith::copier {
@@ -30,6 +33,12 @@ constexpr size_t kExposureBytes = 2500;
 Instant next_check() {
   const Instant now = read_now().mono;
   return now + kCheckEvery - now.time_since_epoch() % kCheckEvery;
+}
+
+bool is_on_sd_card(const std::string& path) {
+  constexpr unsigned kMmcDevices = 179;
+  struct stat info {};
+  return stat(path.c_str(), &info) == 0 && major(info.st_dev) == kMmcDevices;
 }
 
 class Receiver {
@@ -51,7 +60,13 @@ class Receiver {
     host_.quiet_streams.close(stream_);
     const Error why = end(done.error());
     note_age();
-    if (session_.check()) update([&](CopyLink& link) { link.error = why.message; });
+    if (session_.check())
+      update([&](CopyLink& link) {
+        link.error = why.message;
+        // Its rules may have ended with it, while its containers go on.
+        if (wire_.closed_by_peer) link.sender = 0;
+      });
+    if (round_ != 0) wait_for_next_tick();
     hold.reset();
     wire_.refuse(why);
   }
@@ -109,14 +124,17 @@ class Receiver {
                      .manifests = true,
                      .parts = true};
     greeting.stream = stream_;
+    greeting.sd_card = is_on_sd_card(host_.places.folder());
     for (size_t i = 0; i < items_.size(); ++i) {
       const auto own = host_.ledger.find(items_[i]);
       if (own && !may_follow(*own, offer_.copies[i].rank))
         return fail("it has a copy of " + items_[i].text() + " from a later primary");
-      const bool whole = own && own->whole() && !host_.places.locate(items_[i], *own).empty();
+      const std::string place = own ? host_.places.locate(items_[i], *own) : "";
+      greeting.sd_card = greeting.sd_card || is_on_sd_card(place);
+      const bool whole = !place.empty() && own->whole();
       greeting.digests.push_back(whole ? own->digest : Hash128{});
     }
-    update([](CopyLink& link) { link.greeted = true; });
+    update([&](CopyLink& link) { link.greeted = true, link.sender = offer_.sender; });
     const auto sizes = wire_.ask(greeting, kSizes);
     if (!sizes) return fail(sizes.error());
     if (sizes->items != items_ || sizes->digests.empty() || sizes->whiteouts.empty())
@@ -322,7 +340,16 @@ class Receiver {
     for (bool checked = false;; checked = true) {
       const auto message = wire_.receive(&round);
       if (!message) return fail(message.error());
-      if (message->kind == kCommit) return commit(round, *message);
+      // A round without a mark is one that replies wait for.
+      if (!checked) urgency_.note_round(message->kind == kCommit, read_now().mono);
+      if (message->kind == kCommit && !checked) {
+        const RoutineChanges routine;
+        return commit(round, *message);
+      }
+      if (message->kind == kCommit) {
+        const Status committed = commit(round, *message);
+        return committed ? check_copies(false) : committed;
+      }
       if (message->kind == kVerify && round.empty()) return verify();
       if (message->kind == kCurrent && round.empty() && all_whole())
         return message->behind ? void() : stays_current(marked_), Status{};
@@ -394,7 +421,7 @@ class Receiver {
           return one->manifest.database().can_return_to_disk();
         }))
       return fail("its disk takes writes again, so its copier reconnects");
-    return check_copies(false);
+    return {};
   }
 
   /// `time` is by the primary's clock. NTP slews each clock by 0.05% at most.
@@ -460,6 +487,7 @@ class Receiver {
   const Items& items_;
   const Items& set_;  ///< of the order
   Now marked_{Instant::min(), {}};
+  Urgency urgency_;
   Bases bases_;
   Scrubs scrubs_{host_, items_, bases_.trackers};
   uint64_t round_ = 0;  ///< the last one that was committed

@@ -48,7 +48,8 @@ std::string ItemWatch::racer(Instant now) const {
 bool ItemWatch::wants_keeping(const Changes::Moved& moved, bool stopped, Instant now) {
   constexpr int64_t kManyNames = 1000;
   constexpr Duration kKeepEvery = std::chrono::hours(1);
-  const bool wiped = moved.emptied || (moved.removed >= kManyNames && moved.renamed == 0);
+  const int64_t removed = moved.removed + (now < removed_until_ ? removed_ : 0);
+  const bool wiped = moved.emptied || (removed >= kManyNames && moved.renamed == 0);
   if (stopped ? !kept_in_stop_ && (moved.removed != 0 || moved.rewritten)
               : wiped && now >= keep_again_at_) {
     keeping_ = true;
@@ -56,6 +57,14 @@ bool ItemWatch::wants_keeping(const Changes::Moved& moved, bool stopped, Instant
     if (!stopped) keep_again_at_ = now + kKeepEvery;
   }
   return keeping_;
+}
+
+bool ItemWatch::may_be_wiped(const Changes::Moved& moved, Instant now) {
+  constexpr int64_t kFewNames = 16;
+  if (now >= removed_until_) removed_ = 0, removed_until_ = now + std::chrono::seconds(1);
+  if (moved.removed > kFewNames || wants_keeping(moved, false, now)) return true;
+  removed_ += moved.removed;
+  return false;
 }
 
 }  // namespace kith::copier

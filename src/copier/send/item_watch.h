@@ -33,6 +33,8 @@ class ItemWatch {
   /// Whether the standby should keep what it has before it gets these changes.
   /// `stopped`: the services' last writes were sent before.
   [[nodiscard]] bool wants_keeping(const Changes::Moved& moved, bool stopped, Instant now);
+  /// Before a brief round, many of which can share one `rm -r`. True: it takes a whole round.
+  [[nodiscard]] bool may_be_wiped(const Changes::Moved& moved, Instant now);
 
  private:
   std::optional<Error> error_;
@@ -45,6 +47,8 @@ class ItemWatch {
   bool keeping_ = false;  ///< until the round has arrived
   bool kept_in_stop_ = false;
   Instant keep_again_at_ = Instant::min();
+  int64_t removed_ = 0;  ///< by the brief rounds before `removed_until_`
+  Instant removed_until_ = Instant::min();
 };
 
 }  // namespace kith::copier

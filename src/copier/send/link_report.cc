@@ -29,9 +29,21 @@ void LinkReport::show_backlog(CopyLink& link) const {
   if (job_.share.shows_progress()) link.backlog = meter_.backlog();
 }
 
-void LinkReport::greeted() {
+void LinkReport::has_round_trip(Duration time) {
+  const Duration rounded = std::chrono::floor<std::chrono::milliseconds>(time);
+  if (std::exchange(round_trip_, rounded) != rounded)
+    update([&](CopyLink& link) { link.round_trip = rounded; });
+}
+
+void LinkReport::was_slow(Instant ended) {
+  update([&](CopyLink& link) { link.slow_at = ended; });
+}
+
+void LinkReport::greeted(uint64_t sender, bool sd_card) {
   update([&](CopyLink& link) {
     link.greeted = true;
+    link.sender = sender;
+    link.sd_card = sd_card;
     // The agent waits longer for a link that works.
     if (job_.order.idle && items_.complete()) clear_own_error(link);
   });

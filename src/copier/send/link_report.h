@@ -16,7 +16,8 @@ class LinkReport {
   LinkReport(const Assignment& job, const SentItems& items) : job_(job), items_(items) {}
 
   // Of a connection:
-  void greeted();
+  void greeted(uint64_t sender, bool sd_card);
+  void has_round_trip(Duration time);
   /// The size of the trees that the first round has to read.
   void measured(int64_t bytes);
   void sent(int64_t bytes);
@@ -37,6 +38,8 @@ class LinkReport {
   void flowed(int64_t read, int64_t sent, int64_t round_bytes);
   void paused(Duration time);
   void slowed(const std::string& why);
+  /// Too slow for replies to wait for it.
+  void was_slow(Instant ended);
   /// The standby has these trees as of `marked`.
   void captured(Sources sources, Instant marked);
   /// Nothing had changed by then.
@@ -72,6 +75,7 @@ class LinkReport {
   BacklogMeter meter_;
   std::string shown_;  ///< the last error that it gave the link
   Instant current_at_ = read_now().mono;
+  std::optional<Duration> round_trip_;
   int64_t error_ends_at_ = 0;
   uint64_t verified_ = 0;
   bool damage_ = false;  ///< since the last verify

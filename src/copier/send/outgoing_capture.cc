@@ -48,9 +48,7 @@ Status OutgoingCapture::send(Instant overdue, bool last) {
   Status captured = take(*sources, overdue);
   unswept_ = {};
   if (!captured) return captured;
-  for (const Source& source : *sources)
-    if (Status sent = source.changes.manifest().send_pending(source.how.item, *this); !sent)
-      return sent;
+  if (Status sent = send_pending(*sources); !sent) return sent;
   const bool routine =
       !first_ && !last && !job_.order.idle && connection_.round_bytes() < kLargeRound;
   if (Status sent = connection_.end_capture(last); !sent) return sent;
@@ -65,6 +63,50 @@ Status OutgoingCapture::send(Instant overdue, bool last) {
   state_.report.captured(*sources, state_.marked);
   state_.scrubs.settle();
   return {};
+}
+
+Status OutgoingCapture::send_pending(Sources sources) {
+  for (const Source& source : sources)
+    if (Status sent = source.changes.manifest().send_pending(source.how.item, *this); !sent)
+      return sent;
+  return {};
+}
+
+Result<std::optional<Changes::Moved>> OutgoingCapture::send_briefly(
+    std::vector<std::string> freezers) {
+  connection_.end_quiet();
+  const auto sources = items_.open();
+  if (!sources) return fail(sources.error());
+  if (!items_.complete() || items_.displaced() || !connection_.has_clearance()) return std::nullopt;
+  freezers_ = std::move(freezers);
+  auto moved = take_briefly(*sources);
+  freezers_.reset();
+  if (!moved || !*moved) return moved;
+  Status sent = send_pending(*sources);
+  if (sent) sent = connection_.end_brief_capture();
+  if (!sent) return fail(sent.error());
+  for (const Source& source : *sources) source.changes.commit(Manifest::Write::kLater);
+  return moved;
+}
+
+Result<std::optional<Changes::Moved>> OutgoingCapture::take_briefly(Sources sources) {
+  auto moved = capturer_.look_briefly(sources);
+  if (!moved || !*moved) return moved;
+  // Only a mark can have the standby keep what it has.
+  for (const Source& source : sources)
+    if (items_.watches[source.how.item].may_be_wiped(source.changes.last_look(), begun_))
+      return std::nullopt;
+  const auto taken = capturer_.take_briefly(sources, *this, **moved);
+  if (!taken) return fail(taken.error());
+  return *taken ? *moved : std::nullopt;
+}
+
+Result<std::vector<std::string>> OutgoingCapture::writers() {
+  return freezers_ ? *freezers_ : items_.writers.freezers();
+}
+
+Result<OpenFiles> OutgoingCapture::open_files() {
+  return freezers_ ? items_.writers.open_files_with(*freezers_) : items_.writers.open_files();
 }
 
 Status OutgoingCapture::send_loosely(Sources sources) {

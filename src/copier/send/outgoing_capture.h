@@ -16,6 +16,10 @@ class OutgoingCapture final : public OpSink, public InstantCapturer::Owner {
   [[nodiscard]] Result<Changes::Moved> look(Sources sources) { return capturer_.look(sources); }
   /// Until the standby has it. From `overdue` on it accepts a long pause. `last`: of a handover.
   [[nodiscard]] Status send(Instant overdue, bool last);
+  /// A few changes, without a mark. `freezers`: of all its writers. Gives what its first look has
+  /// found, or nothing if `send` has to go on from there.
+  [[nodiscard]] Result<std::optional<Changes::Moved>> send_briefly(
+      std::vector<std::string> freezers);
   /// Of a move: one pass, which is of no instant.
   [[nodiscard]] Status send_loosely(Sources sources);
 
@@ -31,8 +35,8 @@ class OutgoingCapture final : public OpSink, public InstantCapturer::Owner {
 
   // InstantCapturer::Owner
   Status attempt(bool sends) override;
-  Result<std::vector<std::string>> writers() override { return items_.writers.freezers(); }
-  Result<OpenFiles> open_files() override { return items_.writers.open_files(); }
+  Result<std::vector<std::string>> writers() override;
+  Result<OpenFiles> open_files() override;
   Result<bool> taken(Instant at) override;
   Status sleep(Duration time) override;
   bool accepts_race(uint8_t item) override;
@@ -47,6 +51,8 @@ class OutgoingCapture final : public OpSink, public InstantCapturer::Owner {
   void frozen(const std::vector<std::string>& /*writers*/) override { frozen_ = true; }
   void paused(Duration time) override;
 
+  [[nodiscard]] Result<std::optional<Changes::Moved>> take_briefly(Sources sources);
+  [[nodiscard]] Status send_pending(Sources sources);
   void confirm(Sources sources, bool last);
   [[nodiscard]] Status take(Sources sources, Instant overdue);
   [[nodiscard]] BacklogMeter::Work next_work() const;
@@ -64,6 +70,7 @@ class OutgoingCapture final : public OpSink, public InstantCapturer::Owner {
   Sources unswept_;                             ///< until the first pass of a connection
   Duration max_freeze_ = job_.host.max_freeze;  ///< of the present try
   Duration pause_{};
+  std::optional<std::vector<std::string>> freezers_;  ///< of a brief capture, which asks no Docker
   bool frozen_ = false;        ///< nothing may wait for the network meanwhile
   bool awaits_pause_ = false;  ///< it was refused one, and goes on
 };

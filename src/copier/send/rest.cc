@@ -28,7 +28,7 @@ Status Rest::run() {
   assert(!state_.job.exact() || !connection_.has_ops());
   SentItems& items = state_.items;
   // A sleep within the round may have taken the wake-up of a new order.
-  while (!written_ && state_.job.stands() && !items.replaced()) {
+  while (!written_ && !state_.is_awaited() && state_.job.stands() && !items.replaced()) {
     const auto wait = state_.job.exact() && !items.displaced() ? state_.scrubs.advance()
                                                                : Duration(std::chrono::seconds(1));
     // The next round deals with an item that has just gone.
@@ -50,7 +50,7 @@ Result<bool> Rest::doze() {
     // Between two looks, so that it misses none.
     const auto end =
         job.host.lookout.doze(connection_.post(*still_), state_.confirm_at + job.order.interval / 2,
-                              [&] { return !written_ && job.stands(); });
+                              [&] { return !written_ && !state_.is_awaited() && job.stands(); });
     if (!end) return still_.reset(), dozed;
     state_.marked = end->current_at;
     if (Status silent = connection_.check_silent(); !silent) return fail(silent.error());

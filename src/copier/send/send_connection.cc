@@ -40,7 +40,8 @@ Result<Message> SendConnection::offer() {
                     .exact = job_.exact(),
                     .manifests = true,
                     .parents = parents_of(job_.items, !job_.exact()),
-                    .set = job_.items == set ? Items{} : set},
+                    .set = job_.items == set ? Items{} : set,
+                    .sender = state_.id},
                    Message::Kind::kGreeting);
 }
 
@@ -50,7 +51,7 @@ Result<Items> SendConnection::open() {
   if (greeting->items != job_.items || greeting->copies.empty())
     return fail("its copier has sent something unexpected");
   stream_ = greeting->stream;
-  state_.report.greeted();
+  state_.report.greeted(state_.id, greeting->sd_card);
   items_.theirs = greeting->copies;
   if (Items added = items_.added(); !added.empty()) return added;
   if (Status alone = job_.exact() ? Status{} : items_.writers.check(false); !alone)
@@ -133,7 +134,14 @@ Status SendConnection::await_clearance() {
     state_.report.awaits_clearance();
     if (read_now().mono >= until) return fail(now.error());
     if (Status slept = job_.session.sleep(kClearancePoll); !slept) return slept;
+    clearance_wait_ += kClearancePoll;
   }
+}
+
+bool SendConnection::has_clearance() {
+  auto now = read_clearances(job_.items, job_.to);
+  if (now) clearances_ = std::move(*now);
+  return now.has_value();
 }
 
 bool SendConnection::still_cleared() const {
@@ -193,13 +201,18 @@ Status SendConnection::end_capture(bool last) {
   quiet_under_.reset();
   if (!commits && items_.complete() && job_.order.interval <= kLongestQuietInterval)
     quiet_under_ = job_.order;
-  Status sent = commits ? commit(last)
+  Status sent = commits ? commit(last, items_.behind())
                         : wire_.send({.kind = Message::Kind::kCurrent, .behind = items_.behind()});
   worked_ = worked_ || sent.has_value();
+  state_.report.has_round_trip(wire_.round_trip());
   return sent;
 }
 
-Status SendConnection::commit(bool last) {
+Status SendConnection::end_brief_capture() {
+  return uncommitted_.ops || items_.capture != acknowledged_ ? commit(false, true) : Status{};
+}
+
+Status SendConnection::commit(bool last, bool behind) {
   const uint64_t round = random_number();
   std::vector<Copy> copies = items_.capture;
   for (const auto& [index, why] : items_.left_out()) {
@@ -213,7 +226,7 @@ Status SendConnection::commit(bool last) {
                                  .copies = copies,
                                  .round = round,
                                  .last = last,
-                                 .behind = items_.behind(),
+                                 .behind = behind,
                                  .must_follow = last ? job_.order.must_follow : Items{}});
   state_.refused.commit = !durable && durable.error().code == ErrorCode::kRefused;
   if (!durable) return durable;

@@ -23,6 +23,10 @@ class SendConnection {
 
   /// Waits until the definitions among the items may be sent.
   [[nodiscard]] Status await_clearance();
+  /// The same without waiting.
+  [[nodiscard]] bool has_clearance();
+  /// Since the last call.
+  [[nodiscard]] Duration take_clearance_wait() { return std::exchange(clearance_wait_, {}); }
   /// Whether they still have those clearances.
   [[nodiscard]] bool still_cleared() const;
 
@@ -30,6 +34,8 @@ class SendConnection {
   [[nodiscard]] Status put(const Op& op);
   /// Commits the capture, or tells the standby that it has it already. `last`: of a handover.
   [[nodiscard]] Status end_capture(bool last);
+  /// The same for one without a mark, which does not shorten the standby's lag.
+  [[nodiscard]] Status end_brief_capture();
   [[nodiscard]] Status verify();
 
   /// Whether a look that finds nothing may be followed by `send_quiet`. After a stall, or if the
@@ -63,7 +69,7 @@ class SendConnection {
   [[nodiscard]] Status learn(const Message& greeting, Sources sources);
   [[nodiscard]] Status learn_arrivals();
   [[nodiscard]] Status keep(Op op);
-  [[nodiscard]] Status commit(bool last);
+  [[nodiscard]] Status commit(bool last, bool behind);
   [[nodiscard]] Status ask_for_flaw(const Message& question);
 
   SendState& state_;
@@ -74,6 +80,7 @@ class SendConnection {
   Items apart_;          ///< as in Message
   std::vector<int64_t> sizes_;
   std::vector<uint64_t> clearances_;  ///< before the instant of the last capture
+  Duration clearance_wait_{};
   struct Uncommitted {
     bool ops = false;
     int64_t bytes = 0;

@@ -15,6 +15,10 @@ constexpr Duration kLeastPatience = std::chrono::seconds(2);
 /// A first round that takes longer is followed by another at once.
 constexpr Duration kBriefFirstRound = std::chrono::seconds(1);
 
+/// Each brief round reads all files again that those before it have read, until a whole round.
+constexpr Duration kSettlesWithin = std::chrono::seconds(1);
+constexpr Duration kSettlesSoon = std::chrono::milliseconds(100);
+
 /// The sets of a host wake together, so that they share a report to the agent, an answer from
 /// Docker and a flush on the standby.
 Instant next_round(Instant begun, Duration interval) {
@@ -33,6 +37,41 @@ SendRound::SendRound(SendState& state, SendConnection& connection, Cause cause)
       capture_(state, connection, first_) {}
 
 Result<Rest::Plan> SendRound::update() {
+  if (ticket_ && ticket_->has_commits())
+    for (const TrackerHold& tracker : items_.trackers) tracker->changes.doubt_racing_stores();
+  const auto brief = send_brief();
+  if (!brief) return fail(brief.error());
+  if (!*brief) state_.settle_at = kNever;
+  auto plan = *brief ? std::move(**brief) : send_whole();
+  const Instant now = read_now().mono;
+  if (!first_ && now - begun_ - connection_.take_clearance_wait() > kLongestReplyWait / 2)
+    state_.report.was_slow(now);
+  return plan;
+}
+
+void SendRound::cover_commits() const {
+  if (ticket_ && items_.complete()) ticket_->redeem();
+}
+
+/// Nothing: it takes a whole round.
+Result<std::optional<Rest::Plan>> SendRound::send_brief() {
+  if (cause_ != Cause::kReplies || !ticket_ || begun_ >= state_.settle_at || job_.order.idle ||
+      job_.order.frozen != state_.last_capture.frozen ||
+      job_.freeze_alarms != state_.last_capture.freeze_alarms)
+    return std::nullopt;
+  const RoutineChanges routine;
+  const auto moved = capture_.send_briefly(ticket_->freezers());
+  if (!moved) return fail(moved.error());
+  if (!*moved) return std::nullopt;
+  cover_commits();
+  state_.settle_at = std::min(
+      state_.settle_at, InstantCapturer::wants_settling(**moved)
+                            ? begun_ + kSettlesSoon
+                            : next_round(begun_, std::min(job_.order.interval, kSettlesWithin)));
+  return Rest::Plan{state_.settle_at - read_now().mono};
+}
+
+Result<Rest::Plan> SendRound::send_whole() {
   const Duration before = thread_time();
   const Duration interval = job_.order.interval;
   const auto quiet = send_quiet();
@@ -56,6 +95,7 @@ Result<Rest::Plan> SendRound::update() {
     return fail(read.error());
   if (Status sent = capture_.send(begun_ + std::max(2 * interval, kLeastPatience), false); !sent)
     return fail(sent.error());
+  cover_commits();
   const bool outdated = first_ && read_now().mono - begun_ >= kBriefFirstRound;
   state_.report.caught_up(!outdated);
   if (Status done = verifies ? connection_.verify() : Status{}; !done) return fail(done.error());
@@ -73,6 +113,7 @@ Result<bool> SendRound::send_quiet() {
   const auto moved = sources ? capture_.look(*sources) : fail(sources.error());
   if (!moved) return fail(moved.error());
   if (moved->any || !items_.complete() || !items_.content_flaw().empty()) return false;
+  cover_commits();
   for (const Source& source : *sources) source.changes.commit(Manifest::Write::kLater);
   if (Status sent = connection_.send_quiet(begun_); !sent) return fail(sent.error());
   state_.marked = begun_;

@@ -12,6 +12,7 @@ class SendRound {
     kConnection,  ///< it is the first of its connection
     kTimer,       ///< or a new order, or the lookout
     kWrite,
+    kReplies,  ///< they wait for it
   };
 
   SendRound(SendState& state, SendConnection& connection, Cause cause);
@@ -24,6 +25,9 @@ class SendRound {
   [[nodiscard]] Result<bool> hand_over();
 
  private:
+  [[nodiscard]] Result<std::optional<Rest::Plan>> send_brief();
+  [[nodiscard]] Result<Rest::Plan> send_whole();
+  void cover_commits() const;
   [[nodiscard]] Result<bool> send_quiet();
   void note_stillness(Sources sources, WallTime looked);
   [[nodiscard]] Result<bool> removal_goes_on();
@@ -38,6 +42,7 @@ class SendRound {
   const Cause cause_;
   const bool first_ = cause_ == Cause::kConnection;
   const Instant begun_ = read_now().mono;
+  const std::optional<OutputHolds::Ticket> ticket_ = job_.host.output.ticket(job_.items, job_.to);
   OutgoingCapture capture_;
   std::optional<Stillness> still_;
 };

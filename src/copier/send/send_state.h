@@ -8,6 +8,7 @@
 #include "copier/send/link_report.h"
 #include "copier/send/pacing.h"
 #include "copier/send/round_budget.h"
+#include "copier/urgency.h"
 #include "io/loop.h"
 
 namespace kith::copier {
@@ -40,6 +41,8 @@ struct SendState {
   [[nodiscard]] Status read_order();
   /// The standby has the services' last writes, so any further change is the owner's.
   [[nodiscard]] bool stopped() const;
+  /// Replies wait for a round.
+  [[nodiscard]] bool is_awaited() const { return job.host.output.wants_round(job.items, job.to); }
   void report_failure(const Error& error, const Setback& setback);
   /// Sets `confirm_at`, for all sets together.
   void confirmed(Instant now);
@@ -53,6 +56,9 @@ struct SendState {
   InstantCapturer::Experience experience;
   Instant confirm_at = read_now().mono + kConfirmEvery;
   Instant whole_round_at = read_now().mono + kRoundAtRestEvery;
+  Instant settle_at = kNever;               ///< a whole round is due, after brief ones
+  const uint64_t id = random_number() | 1;  ///< CopyLink::sender
+  Urgency urgency;
   Instant marked;  ///< the standby's lag counts from here, once it has the capture
 
   uint64_t committed_round = 0;

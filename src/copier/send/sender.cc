@@ -88,6 +88,7 @@ class Sender {
         handed_over_ = closed.value_or(false);
         return closed ? Status{} : fail(closed.error());
       }
+      state_.urgency.note_round(cause == kReplies, read_now().mono);
       state_.report.begin_round(read_now().mono);
       auto plan = exact ? round.update() : round.pass(last_pass);
       if (!plan) return fail(plan.error());
@@ -96,13 +97,14 @@ class Sender {
       if (connection.reopens()) return {};
       Rest rest(state_, connection, std::move(*plan));
       if (Status rested = rest.run(); !rested) return rested;
-      cause = rest.ended_at_write() ? kWrite : kTimer;
+      cause = state_.is_awaited() ? kReplies : rest.ended_at_write() ? kWrite : kTimer;
       if (cause == kWrite) std::this_thread::sleep_for(kTransactionEnds);
     }
   }
 
   SendState state_;
   const Assignment& job_ = state_.job;
+  const std::shared_ptr<void> woken_ = job_.host.output.wake(job_.items, job_.session);
   Items added_;
   bool handed_over_ = false;
 };

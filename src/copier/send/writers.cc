@@ -77,6 +77,13 @@ Result<std::vector<std::string>> SetWriters::ask_briefly(bool outsiders) {
   return groups;
 }
 
+Result<OpenFiles> SetWriters::open_files_with(std::vector<std::string> freezers) const {
+  for (const auto& [container, freezer] : known_)
+    if (std::ranges::count(freezers, freezer) == 0) freezers.push_back(freezer);
+  mounts_.note(freezers);
+  return open_files_of(processes_of(freezers));
+}
+
 Result<OpenFiles> SetWriters::open_files() {
   const auto groups = ask_briefly(true);
   return groups ? open_files_of(processes_of(*groups)) : fail(groups.error().message);

@@ -32,6 +32,8 @@ class SetWriters {
   /// Also of outside containers. Rounds can go on without them, so it does not wait long for
   /// Docker.
   [[nodiscard]] Result<OpenFiles> open_files();
+  /// The same without Docker: of these freezers, and of those of its last answer.
+  [[nodiscard]] Result<OpenFiles> open_files_with(std::vector<std::string> freezers) const;
   /// The outside container that could write to the item at the last call; empty if there was none.
   [[nodiscard]] std::string outsider(const StorageItem& item) const {
     return outsiders_.contains(item) ? outsiders_.at(item) : "";

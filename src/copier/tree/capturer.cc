@@ -294,6 +294,7 @@ class Capturer {
       changes_.ranges().trace(root_, fd.get(), info);
     TracedFile* const traced =
         info.st_size < ChangedRanges::kLargeFile ? nullptr : changes_.ranges().find(inode);
+    if (how_.running) await_writes(fd.get());
     if (traced != nullptr && !settles_) traced->collect(read_now().mono);
     if (Status settled = settles_ ? settle(fd.get(), traced) : Status{}; !settled)
       return failed(path, settled.error());
@@ -315,7 +316,7 @@ class Capturer {
                     may_skip_holes(fd.get(), info),
                     {known ? Op::Kind::kPut : Op::Kind::kReplace, how_.item, path, *entry},
                     known ? &known->entry : nullptr};
-    sent.frozen = how_.frozen && !how_.of_snapshot;
+    sent.frozen = how_.frozen && !how_.of_snapshot && !how_.running;
     if (traced != nullptr) sent.blocks = traced->plan(fd.get(), known, info);
     // Space that was only reserved counts as allocated, and is reported as a hole.
     if (const uint64_t read_whole =
@@ -441,6 +442,12 @@ void wait_for_next_tick(const timespec& ctime) {
     const timespec pause{0, 500'000};
     nanosleep(&pause, nullptr);
   }
+}
+
+void wait_for_next_tick() {
+  timespec now{};
+  clock_gettime(CLOCK_REALTIME, &now);
+  wait_for_next_tick(now);
 }
 
 Status send_changes(Changes& changes, const Root& root, OpSink& sink, const Pass& how) {

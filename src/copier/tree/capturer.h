@@ -29,6 +29,8 @@ struct Pass {
   /// Of a frozen pass: the root is a snapshot from the freeze in which the last look was made, and
   /// the writers run again. Events since then are for the next look.
   bool of_snapshot = false;
+  /// Of a frozen pass: the writers run after all. Only events show that they have written.
+  bool running = false;
 };
 
 /// Sends what the last look has found, but for the manifest's pending entries. After any other
@@ -43,5 +45,7 @@ struct Pass {
 /// Timestamps come from the coarse clock, so a write within the same tick would leave the stamp as
 /// it is.
 void wait_for_next_tick(const timespec& ctime);
+/// The same for all that was written until now.
+void wait_for_next_tick();
 
 }  // namespace kith::copier

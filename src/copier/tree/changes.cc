@@ -1,6 +1,7 @@
 #include "copier/tree/changes.h"
 
 #include <algorithm>
+#include <ctime>
 #include <sstream>
 
 #include "io/loop.h"
@@ -296,7 +297,7 @@ bool Changes::wants_open_files(Now now) {
   collect();
   if (file_system_ == FileSystem::kZfs && (!opened_.empty() || !manifest_.note(kOpenNote).empty()))
     return true;
-  return opened_lost_ || opened_.size() > kFewOpened ||
+  return opened_lost_ || opened_.size() > kFewOpened || (doubts_stores_ && read_unlisted_) ||
          ((!opened_.empty() || lists_again_ || !watch_) &&
           now.mono >= listed_at_.mono + kListEvery);
 }
@@ -312,6 +313,8 @@ void Changes::set_open_files(const Result<OpenFiles>& files, Now now) {
       for (const Manifest::Row& row : manifest_.with_inode(inode))
         note_event(row.path, Notices::kClosed);
   open_ = *files;
+  read_unlisted_ = false;
+  std::erase_if(unraced_, [&](uint64_t inode) { return !is_open(inode); });
   lists_again_ = opened_lost_ || !opened_.empty();
   opened_before_ = std::exchange(opened_, {});
   opened_before_lost_ = opened_lost_ || opened_before_.size() > kFewOpened;
@@ -350,9 +353,14 @@ Result<Changes::Moved> Changes::look(const Root& root, bool brief, Instant until
         if (file_system_ == FileSystem::kZfs && row.known.stamped() &&
             (row.known.trust != Trust::kConfirmed || open_.mapped.contains(inode)))
           manifest_.set_trust(row.path, Trust::kUnread);
+        // The ranges of a traced file name each store.
+        if (doubts_stores_ && row.known.trust == Trust::kRecent && !unraced_.contains(inode) &&
+            ranges_.find(inode) == nullptr)
+          manifest_.set_trust(row.path, Trust::kUnread);
         open_here += std::to_string(inode) + " ";
       }
     manifest_.set_note(kOpenNote, open_here);
+    doubts_stores_ = false;
     for (const auto* paths : {&stored_to_, &opened_, &opened_before_})
       for (const std::string& path : *paths)
         if (suspects_.emplace(path, false).second) only_opened.push_back(path);
@@ -460,6 +468,12 @@ void Changes::roll_back() {
 
 Trust Changes::trust_in(const struct stat& info, bool was_unread) {
   if (at_rest_) return Trust::kConfirmed;
+  read_unlisted_ = read_unlisted_ || !is_open(info.st_ino);
+  if (is_open(info.st_ino) &&
+      decltype(frozen_at_)(info.st_ctim.tv_sec, info.st_ctim.tv_nsec) < frozen_at_)
+    unraced_.insert(info.st_ino);
+  else
+    unraced_.erase(info.st_ino);
   // So it is read whole after a restart.
   if (const TracedFile* traced = ranges_.find(info.st_ino);
       traced != nullptr && traced->unaudited())
@@ -538,6 +552,12 @@ void Changes::doubt_open(const OpenFiles& files) {
   for (const uint64_t inode : files.writable)
     for (const Manifest::Row& row : manifest_.with_inode(inode))
       manifest_.set_trust(row.path, Trust::kUnread);
+}
+
+void Changes::note_freeze() {
+  timespec now{};
+  clock_gettime(CLOCK_REALTIME_COARSE, &now);
+  frozen_at_ = {now.tv_sec, now.tv_nsec};
 }
 
 void Changes::doubt_all() {

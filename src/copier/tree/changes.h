@@ -120,6 +120,11 @@ class Changes {
   /// Has each file read again that may have got a store without an event since it was read.
   /// `files`: of the frozen writers.
   void doubt_open(const OpenFiles& files);
+  /// The next look has each open file read again whose last reading may have raced with a store.
+  /// A commit since then may have promised that store.
+  void doubt_racing_stores() { doubts_stores_ = true; }
+  /// The writers are frozen, so each store that has moved a stamp has dirtied its page too.
+  void note_freeze();
 
   // For a pass:
   /// What the last look has found.
@@ -190,6 +195,11 @@ class Changes {
   bool opened_lost_ = true;
   bool lists_again_ = false;
   bool opened_before_lost_ = true;
+
+  bool doubts_stores_ = false;
+  bool read_unlisted_ = true;  ///< a file that was read since the last list may have been open
+  std::pair<int64_t, int64_t> frozen_at_;  ///< the last time, by the clock of the stamps
+  std::set<uint64_t> unraced_;  ///< of `open_`: read after a freeze that followed their change
 };
 
 }  // namespace kith::copier

@@ -2,7 +2,6 @@
 
 #include <algorithm>
 
-#include "copier/tree/capturer.h"
 #include "copier/tree/file_moves.h"
 
 namespace kith::copier {
@@ -197,9 +196,6 @@ Status Follower::stamp() {
     now.trust = right ? Trust::kConfirmed : Trust::kUnread;
     manifest_.put(row->path, now, row->known);
   }
-  timespec time{};
-  clock_gettime(CLOCK_REALTIME, &time);
-  wait_for_next_tick(time);
   return manifest_.health();
 }
 

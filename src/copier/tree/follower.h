@@ -29,7 +29,7 @@ class Follower {
   [[nodiscard]] Fd open_base(const std::string& path, const Manifest::Known& known) const;
   /// While nothing has been applied: checks again the files that the round builds on.
   [[nodiscard]] Status check_bases() const;
-  /// Once all has been applied: records the new stamps.
+  /// Once all has been applied: records the new stamps. They show a write only from the next tick.
   [[nodiscard]] Status stamp();
 
  private:

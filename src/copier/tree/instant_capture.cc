@@ -194,6 +194,9 @@ Result<Changes::Moved> InstantCapturer::look_at_all(Sources sources, bool brief,
     if (source.changes.blind()) walks += thread_time() - before;
     sum.any = sum.any || moved->any;
     sum.bytes += moved->bytes;
+    sum.for_names += moved->for_names;
+    sum.removed += moved->removed;
+    sum.renamed += moved->renamed;
     if (is_on_zfs(source)) on_zfs_ += moved->bytes;
   }
   experience.walk_time = walks;
@@ -334,6 +337,8 @@ Result<bool> InstantCapturer::frozen_pass(Sources sources, HeldOps& held, Durati
         if (!first_torn(owner_, sources).empty())
           return fail(ErrorCode::kUnavailable, "a commit is under way");
         owner_.frozen(*writers);
+        experience.frozen_at = at;
+        for (const Source& source : sources) source.changes.note_freeze();
         return read_frozen(sources, held, budget, at, snapshots->get());
       },
       pause, budget > kSlowestFreeze ? Freezer::Lane::kLocal : lane_);
@@ -345,6 +350,63 @@ Result<bool> InstantCapturer::frozen_pass(Sources sources, HeldOps& held, Durati
   if (!read || !after || *after != *writers) return false;
   auto whole = by_snapshots ? read_snapshots(sources, **snapshots, held) : true;
   return whole && *whole ? owner_.taken(at) : whole;
+}
+
+bool InstantCapturer::wants_settling(const Changes::Moved& moved) {
+  constexpr int64_t kFewNames = 1 << 20;
+  return moved.for_names > kFewNames;
+}
+
+Result<std::optional<Changes::Moved>> InstantCapturer::look_briefly(Sources sources) {
+  list_open_files(sources, false);
+  const auto moved = look_at_all(sources, true, read_now().mono + kPauseBudget);
+  if (!moved && moved.error().code != ErrorCode::kUnavailable) return fail(moved.error());
+  if (!moved || moved->bytes > readable_in(kPauseBudget / 2)) return std::nullopt;
+  return *moved;
+}
+
+/// Two readings without an event show one instant, if the second finds no store.
+Result<bool> InstantCapturer::read_running(Sources sources, OpSink& sink) {
+  bool differs = false;
+  OpCallback noting([&](const Op& op) { return differs = true, sink.put(op); }, &sink);
+  const auto read = [&]() -> Result<bool> {
+    for (const Source& source : sources) {
+      Pass how = source.how;
+      how.frozen = how.running = true;
+      const Status sent = send_changes(source.changes, source.root, noting, how);
+      if (!sent && sent.error().code == ErrorCode::kUnavailable) return false;
+      if (!sent) return owner_.failed_at(how.item), fail(sent.error());
+    }
+    return std::ranges::all_of(sources, [](const Source& one) { return one.changes.quiet(); });
+  };
+  if (auto calm = read(); !calm || !*calm) return calm;
+  const Instant at = read_now().mono;
+  const auto again = look_briefly(sources);
+  if (!again) return fail(again.error());
+  if (!*again || !first_torn(owner_, sources).empty()) return false;
+  differs = false;
+  if (auto calm = read(); !calm || !*calm) return calm;
+  return differs ? false : owner_.taken(at);
+}
+
+Result<bool> InstantCapturer::take_briefly(Sources sources, OpSink& sink,
+                                           const Changes::Moved& moved) {
+  constexpr Duration kStaysBusy = std::chrono::milliseconds(200);
+  constexpr Duration kBetweenBarriers = std::chrono::seconds(1);
+  const Instant now = read_now().mono;
+  if (!moved.any) return first_torn(owner_, sources).empty() ? owner_.taken(now) : false;
+  // Only after a freeze can a pass settle an open file for good.
+  const bool freezes = now < experience.busy_until ||
+                       (wants_settling(moved) && now >= experience.frozen_at + kBetweenBarriers);
+  if (!freezes) {
+    if (auto taken = read_running(sources, sink); !taken || *taken) return taken;
+    experience.busy_until = now + kStaysBusy;
+  }
+  HeldOps held(sink, spill_folder_);
+  auto taken = frozen_pass(sources, held, kPauseBudget, false);
+  if (!taken && taken.error().code == ErrorCode::kRefused) taken = false;
+  const Status sent = taken ? held.send() : Status{};
+  return sent ? taken : fail(sent.error());
 }
 
 Status InstantCapturer::take(Sources sources, OpSink& sink, Instant overdue) {

@@ -55,6 +55,8 @@ class InstantCapturer {
     bool took_snapshots = false;      ///< for the last capture
     std::string snapshot_fault = {};  ///< why the last try has failed
     Instant snapshots_again_at = Instant::min();
+    Instant busy_until = Instant::min();  ///< brief captures freeze at once
+    Instant frozen_at = Instant::min();
   };
 
   /// What the owner of a round does for it.
@@ -104,6 +106,14 @@ class InstantCapturer {
   /// kRefused from Owner::refuse_pause: the longest pause would not be enough. The sink then has
   /// all that the manifests have, so another call can go on from there.
   [[nodiscard]] Status take(Sources sources, OpSink& sink, Instant overdue);
+  /// After a look, for a few changes: it waits for no clock and no disk, so a later `take` has to
+  /// read those files again. False: that has to go on from here.
+  [[nodiscard]] Result<bool> take_briefly(Sources sources, OpSink& sink,
+                                          const Changes::Moved& moved);
+  /// For `take_briefly`. Nothing if there is too much to examine.
+  [[nodiscard]] Result<std::optional<Changes::Moved>> look_briefly(Sources sources);
+  /// Whether that look has found more files than are worth reading again and again.
+  [[nodiscard]] static bool wants_settling(const Changes::Moved& moved);
   /// The two steps of `take` that need no freeze.
   [[nodiscard]] Result<Changes::Moved> look(Sources sources);
   [[nodiscard]] Status pass(Sources sources, OpSink& sink);
@@ -120,6 +130,7 @@ class InstantCapturer {
  private:
   class HeldOps;
 
+  [[nodiscard]] Result<bool> read_running(Sources sources, OpSink& sink);
   void list_open_files(Sources sources, bool anyway);
   [[nodiscard]] Result<Changes::Moved> look_at_all(Sources sources, bool brief, Instant until);
   /// `at`: when the writers were frozen. With `snapshots`, it reads no tree on ZFS.

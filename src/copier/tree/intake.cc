@@ -2,6 +2,7 @@
 
 #include <unistd.h>
 
+#include "copier/tree/capturer.h"
 #include "copier/tree/file_moves.h"
 
 namespace kith::copier {
@@ -174,6 +175,8 @@ Status Intake::seal() {
 
 Status Intake::finish(Manifest::Write write) {
   if (Status stamped = follower_.stamp(); !stamped) return stamped;
+  // After routine rounds, the end of the connection waits.
+  if (write == Manifest::Write::kNow) wait_for_next_tick();
   for (const auto& [path, why] : std::exchange(refusals_, {}))
     if (manifest_.find(path))
       manifest_.set_flaw(

@@ -760,6 +760,7 @@ void CopyController::promote(const CopySet& set, Part& part, CopyJob job) {
         record.branch = own(lead.front())->lineage.branch();
         record.lost_ms = loss.bound();
         record.lossless = loss.is_none();
+        record.no_commit = loss.no_commit;
         (void)ctx_.edits.submit(
             WriteAction{{FailoverRecord::name(unit->name), ctx_.self(), to_json(record)}},
             [](bool) {});

@@ -82,6 +82,8 @@ Promotion PromotionLog::judge_one(const CopySet& set, const std::string& key,
                  : WriteLoss::at_most(
                        std::chrono::ceil<std::chrono::milliseconds>(stopped - *copied).count());
   const auto was_synchronous = [&](const StorageItem& item) {
+    if (const PartFate* fate = set.fate_of(item); fate != nullptr && fate->projects.empty())
+      return true;  // no project writes to it
     const CopyLink* link = part_link(facts, set, set.owner(), &item);
     return link != nullptr && link->sender != 0 && leases_.was_synchronous(set, link->sender);
   };
@@ -135,7 +137,8 @@ Promotions PromotionLog::judge_parts(const CopySet& set, const CopyJob& job,
     for (const StorageItem& item : data.items) {
       if (!on_copy || !takes(job, item)) continue;
       const Promotion left = left_.contains(item) ? left_.at(item) : Promotion{};
-      one.loss = std::max(one.loss, whole_copy(facts, item) == nullptr ? WriteLoss{} : left.loss);
+      one.loss =
+          WriteLoss::worst(one.loss, whole_copy(facts, item) == nullptr ? WriteLoss{} : left.loss);
       one.presumed = one.presumed || left.presumed;
       if (!left.from.none()) one.from = left.from;
     }

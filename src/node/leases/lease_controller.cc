@@ -304,11 +304,6 @@ bool LeaseController::holds(const SlotKey& slot) const {
   return leases != nullptr && ctx_.now.mono < leases->until(slot.hash());
 }
 
-bool LeaseController::has_lost(const SlotKey& slot) const {
-  const Leases* leases = holdings_.leases_of(slot);
-  return leases == nullptr || leases->lost(slot.hash());
-}
-
 bool LeaseController::inherits_announcement() const {
   return std::ranges::any_of(tasks_.lease_wishes(), [&](const LeaseWish& wish) {
     const CopySet* set = ctx_.work.storage().copy_set_of(wish.slot);

@@ -15,7 +15,10 @@ namespace kith {
 
 /// The leases of majority services, as a voter and as a host that runs them. The first such service
 /// waits at its gate until the hosts have agreed on the voters.
-class LeaseController final : public Controller, public LocalLeases, public Announcer, private EditGate {
+class LeaseController final : public Controller,
+                              public LocalLeases,
+                              public Announcer,
+                              private EditGate {
  public:
   /// Reads the votes in `ctx.setup.loaded`.
   LeaseController(Context& ctx, LocalTasks& tasks, Now now);
@@ -58,7 +61,6 @@ class LeaseController final : public Controller, public LocalLeases, public Anno
   void announce(Senders senders, Now now) override;
   [[nodiscard]] bool is_announced(const SlotKey& slot) const override;
   [[nodiscard]] bool holds(const SlotKey& slot) const override;
-  [[nodiscard]] bool has_lost(const SlotKey& slot) const override;
   [[nodiscard]] bool inherits_announcement() const override;
 
  private:

@@ -84,7 +84,9 @@ Result<BpfObject> BpfObject::make_map(const BpfMapShape& shape) {
 }
 
 Result<BpfObject> BpfObject::load(std::string_view name, std::span<const uint64_t> instructions,
-                                  std::span<const BpfMapUse> uses, const Maps& maps) {
+                                  std::span<const BpfMapUse> uses, const Maps& maps,
+                                  uint32_t type) {
+  static_assert(kForTc == BPF_PROG_TYPE_SCHED_CLS);
   std::vector<uint64_t> code(instructions.begin(), instructions.end());
   for (const BpfMapUse& use : uses) {
     const auto map = std::ranges::find(maps, use.map, &Maps::value_type::first);
@@ -95,7 +97,7 @@ Result<BpfObject> BpfObject::load(std::string_view name, std::span<const uint64_
     std::memcpy(&code[use.instruction], &load, sizeof load);
   }
   bpf_attr attributes{};
-  attributes.prog_type = BPF_PROG_TYPE_SCHED_CLS;
+  attributes.prog_type = type;
   attributes.insn_cnt = static_cast<uint32_t>(code.size());
   attributes.insns = address(code.data());
   attributes.license = address("");
@@ -185,12 +187,12 @@ int BpfObject::detach_from(int device, uint32_t list) const {
   return bpf(BPF_PROG_DETACH, attributes) == 0 ? 0 : errno;
 }
 
-int BpfObject::set(ByteView key, ByteView value) const {
+int BpfObject::set(ByteView key, ByteView value, uint64_t flags) const {
   bpf_attr attributes{};
   attributes.map_fd = static_cast<uint32_t>(fd_);
   attributes.key = address(key.data());
   attributes.value = address(value.data());
-  attributes.flags = BPF_ANY;
+  attributes.flags = flags;
   return bpf(BPF_MAP_UPDATE_ELEM, attributes) == 0 ? 0 : errno;
 }
 

@@ -33,10 +33,12 @@ class BpfObject {
  public:
   [[nodiscard]] static Result<BpfObject> make_map(const BpfMapShape& shape);
   using Maps = std::vector<std::pair<std::string_view, const BpfObject*>>;
-  /// Of the kind that tc runs. Fails with what the kernel has against it.
+  static constexpr uint32_t kForTc = 3;  ///< BPF_PROG_TYPE_SCHED_CLS
+  /// `type`: BPF_PROG_TYPE_*. Fails with what the kernel has against it.
   [[nodiscard]] static Result<BpfObject> load(std::string_view name,
                                               std::span<const uint64_t> instructions,
-                                              std::span<const BpfMapUse> uses, const Maps& maps);
+                                              std::span<const BpfMapUse> uses, const Maps& maps,
+                                              uint32_t type = kForTc);
   /// Whether programs and maps that another process made can be had. Needs CAP_SYS_ADMIN.
   [[nodiscard]] static Status may_find();
   [[nodiscard]] static BpfObject none() { return BpfObject(-1); }
@@ -63,7 +65,7 @@ class BpfObject {
   [[nodiscard]] int detach_from(int device, uint32_t list) const;
 
   // Of a map, likewise.
-  [[nodiscard]] int set(ByteView key, ByteView value) const;
+  [[nodiscard]] int set(ByteView key, ByteView value, uint64_t flags = 0) const;
   int erase(ByteView key) const;
   /// Of one with BPF_MAP_TYPE_HASH, all at once: keys, and values in the same order.
   [[nodiscard]] Status read(size_t key_size, size_t value_size, Bytes& keys, Bytes& values) const;

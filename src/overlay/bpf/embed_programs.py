@@ -25,9 +25,9 @@ def main(source, target):
     name_of = lambda section: text(content(sections[names]), section[0])
     lines = ["#pragma once", "", '#include "overlay/bpf/bpf.h"', "", "namespace kith {"]
     for number, section in enumerate(sections):
-        if not name_of(section).startswith("tc/"):
+        if not name_of(section).startswith(("tc/", "output/")):
             continue
-        name = "".join(part.capitalize() for part in name_of(section).removeprefix("tc/").split("_"))
+        name = "".join(part.capitalize() for part in name_of(section).partition("/")[2].split("_"))
         words = struct.unpack(f"<{section[5] // 8}Q", content(section))
         lines.append(f"constexpr uint64_t k{name}[] = {{{', '.join(f'{word:#x}' for word in words)}}};")
         uses = []

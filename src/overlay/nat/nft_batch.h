@@ -114,6 +114,12 @@ class NftBatch {
   /// The rule goes on only if the route to the source does not lead to the device that the packet
   /// came from. For the hook prerouting.
   void only_without_way_back();
+  /// The rule goes on only for the sockets of this cgroup v2, which lies that deep.
+  void only_control_group(uint64_t id, uint32_t level);
+  /// The rule goes on only if that BPF socket filter gives more than zero.
+  void only_chosen_by(int program);
+  /// Through iptables' target, since some kernels lack the expression `queue`.
+  void to_queue(uint16_t number);
   /// The rule goes on only if the set has the key that begins in the register.
   void in(std::string_view set, NftRegister at = NftRegister::k0);
   /// Goes to the chain that the map has for the key; the rule goes on if it has none.

@@ -6,6 +6,9 @@
 #include <linux/netfilter/nf_conntrack_common.h>
 #include <linux/netfilter/nf_nat.h>
 #include <linux/netfilter/nf_tables.h>
+#include <linux/netfilter/nf_tables_compat.h>
+#include <linux/netfilter/xt_NFQUEUE.h>
+#include <linux/netfilter/xt_bpf.h>
 #include <linux/netlink.h>
 
 #include <algorithm>
@@ -180,6 +183,37 @@ void NftBatch::to_transparent_socket(uint16_t port) {
   number(NFTA_TPROXY_FAMILY, NFPROTO_IPV6);
   number(NFTA_TPROXY_REG_ADDR, static_cast<uint32_t>(NftRegister::k0));
   number(NFTA_TPROXY_REG_PORT, static_cast<uint32_t>(NftRegister::k4));
+  close_expression(nests);
+}
+
+void NftBatch::only_control_group(uint64_t id, uint32_t level) {
+  const auto nests = open_expression("socket");
+  number(NFTA_SOCKET_KEY, NFT_SOCKET_CGROUPV2);
+  number(NFTA_SOCKET_DREG, static_cast<uint32_t>(NftRegister::k0));
+  number(NFTA_SOCKET_LEVEL, level);
+  close_expression(nests);
+  equals(bytes_of(id));
+}
+
+void NftBatch::only_chosen_by(int program) {
+  xt_bpf_info_v1 match{};
+  match.mode = XT_BPF_MODE_FD_ELF;
+  match.fd = program;
+  const auto nests = open_expression("match");
+  text(NFTA_MATCH_NAME, "bpf");
+  number(NFTA_MATCH_REV, 1);
+  attribute(NFTA_MATCH_INFO, bytes_of(match));
+  close_expression(nests);
+}
+
+void NftBatch::to_queue(uint16_t number_of_queue) {
+  struct alignas(uint64_t) Padded {
+    xt_NFQ_info_v3 target;
+  } info{{number_of_queue, 1, 0}};
+  const auto nests = open_expression("target");
+  text(NFTA_TARGET_NAME, "NFQUEUE");
+  number(NFTA_TARGET_REV, 3);
+  attribute(NFTA_TARGET_INFO, bytes_of(info));
   close_expression(nests);
 }
 
