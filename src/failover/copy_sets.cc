@@ -570,9 +570,9 @@ class CopyPlanner {
     std::optional<std::tuple<uint64_t, uint64_t, uint64_t, uint32_t>> best;
     for (uint32_t host = 0; host < hosts_.size(); ++host) {
       const NodeId& id = hosts_[host].id;
-      if (!hosts_.usable(host) || set_.unfit.contains(id) ||
-          !has_whole_copy(hosts_[host], set_.lead()))
-        continue;
+      // An incompatible host decides for itself. A primary of this version calls its copy stale.
+      const bool acts = hosts_.usable(host) || (hosts_[host].incompatible && hosts_.keeps(host));
+      if (!acts || set_.unfit.contains(id) || !has_whole_copy(hosts_[host], set_.lead())) continue;
       const PublishedCopy& record = *record_on(hosts_[host], set_.lead().front());
       const auto state = set_.record.standbys.find(id);
       const bool followed =

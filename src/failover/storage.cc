@@ -282,12 +282,18 @@ class StoragePlanner {
       if (!beside.none() && beside != lead.home)
         follow(unit, hosts_.find(beside), rules, {},
                "it shares a namespace with " + partner->text());
-      else if (chosen_failover(unit.doc().spec) == Failover::kEager && host &&
-               !hosts_.usable(*host))
+      else if (chosen_failover(unit.doc().spec) == Failover::kEager && host && !serves(unit, *host))
         plan_alone(unit, StorageRules(hosts_, {&unit, 1}));  // the user has asked for a failover
       else
         follow(unit, host, rules, follower_waits, together);
     }
+  }
+
+  /// An incompatible host gets no new task, but goes on with those that it has.
+  bool serves(const StorageUnit& unit, uint32_t host) const {
+    return hosts_.usable(host) || (hosts_[host].incompatible && hosts_.keeps(host) &&
+                                   std::ranges::count(unit.service->tasks, hosts_[host].id,
+                                                      &StorageView::Task::node) != 0);
   }
 
   Reason check_home(const StorageUnit& unit, uint32_t host, const StorageRules& rules,
@@ -344,7 +350,7 @@ class StoragePlanner {
                                          : rules.check(unit, *host, start);
     if (!out.waits || out.waits.passing()) out.limits.hosts->push_back(hosts_[*host].id);
     if (!out.waits) out.startable = *out.limits.hosts;
-    if (!out.waits && !hosts_.usable(*host))
+    if (!out.waits && !serves(unit, *host))
       out.waits = {Code::kGroupHostUnusable,
                    unit.key(),
                    hosts_.name(*host),

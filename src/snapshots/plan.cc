@@ -411,7 +411,9 @@ class SnapshotPlanner {
   }
 
   void add_empty_part() {
-    const auto able = hosts_.where([this](uint32_t host) { return up(hosts_[host].id); });
+    // An incompatible host would store outdated definitions, or not know the project.
+    const auto able = hosts_.where(
+        [this](uint32_t host) { return up(hosts_[host].id) && !hosts_[host].incompatible; });
     if (able.empty()) return object("no reachable host runs Docker");
     const NodeId host = rank_hosts(view_.project, hosts_.ids(able)).front();
     out_.parts.push_back({host, name(host)});

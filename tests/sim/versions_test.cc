@@ -1,8 +1,9 @@
 // Agents with different features and protocol versions in one cluster.
 
+#include "copied.h"
 #include "node/store/compatibility.h"
-#include "people.h"
-#include "scenario.h"
+#include "snapshots/records.h"
+#include "snapshots/setting.h"
 
 namespace kith::sim {
 namespace {
@@ -10,6 +11,13 @@ namespace {
 /// The last release as far as this one knows it, and a release before that.
 const Capabilities kWithoutFeatures{1, kProtocolWithFeatures, {std::string(kOldestPeerFeature)}};
 const Capabilities kOutdated{1, kProtocolWithFeatures, {}};
+
+/// A release before the floor that can read the records of copies.
+Capabilities outdated_with_copies() {
+  Capabilities out = own_capabilities();
+  std::erase(out.features, kOldestPeerFeature);
+  return out;
+}
 
 CreateService with_logic() {
   return {R"({"Name":"logic","Mode":{"Replicated":{"Replicas":3}},"TaskTemplate":{
@@ -124,6 +132,74 @@ TEST_CASE("sim: an agent older than the last release is never dead, and no task 
   within(*world, 60s, "it is a member like any other", [&] { return world->converged(); });
   CHECK_FALSE(status_says(*world, 0, "incompatible"));
   sound(*world);
+}
+
+TEST_CASE("sim: an incompatible host learns of scheduled runs and of the snapshots' setting") {
+  const auto world = settled(797, 3);
+  restart_as(*world, 2, kOutdated);
+  world->run_for(10s);
+  const std::string setting = std::string(kSnapshotSecretPrefix) + "2";
+  REQUIRE(world
+              ->ask(0, CreateService{R"({"Name":"cron","Labels":{"io.kith.schedule":"* * * * *"},
+      "TaskTemplate":{"ContainerSpec":{"Image":"once"}}})"})
+              .result);
+  for (const std::string& name : {setting, std::string("password")})
+    REQUIRE(world->ask(0, CreateData{DataKind::kSecret, name, {}, "e30="}).result);
+  REQUIRE(world->ask(0, WriteAction{{kControlAction, world->host(0).id(), "{}"}}).result);
+  world->run_for(2min);
+  const DocStore& known = world->host(2).node().documents();
+  CHECK_FALSE(action_records(known, "schedule/").empty());
+  CHECK(action_records(known, kControlAction).size() == 1);
+  CHECK(known.find("secret/" + setting) != nullptr);
+  CHECK(known.find("secret/password") == nullptr);
+}
+
+TEST_CASE("sim: an incompatible standby reads at once that its copy is too old for a failover") {
+  Copied at(798, 3, "hasty");
+  restart_as(at.world, at.second, outdated_with_copies());
+  at.world.run_for(20s);
+  const CopiesDoc& primary =
+      *at.world.host(at.second).node().catalog().copies().at(at.world.host(at.first).id());
+  CHECK(primary.find(at.item)->standbys.at(at.world.host(at.second).id()) == StandbyState::kStale);
+  CHECK(refused(at.world.ask(at.first, MoveSlot{{at.name, 1, {}}, at.world.host(at.second).id()}),
+                "too old. Upgrade it first"));
+
+  at.world.host(at.first).crash();
+  at.world.run_for(60s);
+  CHECK(at.where().empty());
+  CHECK(status_says(at.world, 3 - at.first - at.second,
+                    "starts it on the copy that " + at.world.host(at.second).name() + " has"));
+}
+
+TEST_CASE("sim: a service on an incompatible primary is not said to wait, and cannot be moved") {
+  Copied at(799, 3, "hasty");
+  restart_as(at.world, at.first, outdated_with_copies());
+  at.world.run_for(20s);
+  CHECK(at.where() == std::vector{at.first});
+  CHECK_FALSE(status_says(at.world, at.second, "waits for"));
+  CHECK(
+      refused(at.move(at.second), "the kith on " + at.world.host(at.first).name() + " is too old"));
+}
+
+TEST_CASE("sim: the fault of an incompatible host names its surplus tasks only while it is up") {
+  const auto world = settled(800, 3);
+  REQUIRE(world->create(0, "web", 3).result);
+  within(*world, 20s, "it runs", [&] { return world->runs_exactly("web", 3); });
+  restart_as(*world, 2, kOutdated);
+  world->run_for(10s);
+  CHECK_FALSE(status_says(*world, 0, "still runs"));
+  const Node& node = world->host(0).node();
+  REQUIRE(world
+              ->ask(0, UpdateService{node.catalog().services().at("web")->id,
+                                     index_of(node.documents(), service_key("web")),
+                                     R"({"Name":"web","Mode":{"Replicated":{"Replicas":0}},
+          "TaskTemplate":{"ContainerSpec":{"Image":"nginx"}}})"})
+              .result);
+  world->run_for(20s);
+  CHECK(status_says(*world, 0, "It still runs web."));
+  world->host(2).crash();
+  world->run_for(60s);
+  CHECK_FALSE(status_says(*world, 0, "still runs"));
 }
 
 TEST_CASE("sim: a drain starts no second task beside one on an agent older than the last release") {

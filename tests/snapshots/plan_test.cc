@@ -109,6 +109,15 @@ TEST_CASE_FIXTURE(Project, "plan: another host reports that the data's host is d
   CHECK(plan.actor == nodes[1].id);
 }
 
+TEST_CASE_FIXTURE(Project, "plan: an incompatible host stores no project that has no data") {
+  add("web", {});
+  for (const size_t outdated : {0, 1}) {
+    storage.hosts[outdated].incompatible = true;
+    storage.hosts[1 - outdated].incompatible = false;
+    CHECK(plan_snapshot(view).actor == nodes[1 - outdated].id);
+  }
+}
+
 TEST_CASE_FIXTURE(Project, "plan: only an undisputed primary is read") {
   ServiceDoc& doc = add("db", {"/db"});
   CopySet& set = places.copy_sets.emplace_back(CopySet{CopySet::Phase::kServing, {{"db", 1, {}}}});

@@ -119,8 +119,9 @@ class Receiver {
     update([](CopyLink& link) { link.greeted = true; });
     const auto sizes = wire_.ask(greeting, kSizes);
     if (!sizes) return fail(sizes.error());
-    if (sizes->items != items_ || sizes->digests.empty() || sizes->whiteouts.empty())
-      return fail(ErrorCode::kInvalid, "damaged copy data: the sizes");
+    if (sizes->items != items_) return fail(ErrorCode::kInvalid, "damaged copy data: the sizes");
+    if (sizes->digests.empty() || sizes->whiteouts.empty())
+      return fail(ErrorCode::kInvalid, "the primary's kith is older than 0.6.0. Upgrade it");
     measured_ = !sizes->names.empty();
     auto bases = prepare_standby(host_, offer_, *sizes, wire_);
     if (!bases) return fail(bases.error());

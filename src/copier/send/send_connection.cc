@@ -47,8 +47,8 @@ Result<Message> SendConnection::offer() {
 Result<Items> SendConnection::open() {
   const auto greeting = offer();
   if (!greeting) return fail(greeting.error());
-  if (greeting->items != job_.items || greeting->copies.empty())
-    return fail("its copier has sent something unexpected");
+  if (greeting->items != job_.items) return fail("its copier has sent something unexpected");
+  if (greeting->copies.empty()) return fail("its kith is older than 0.6.0. Upgrade it");
   stream_ = greeting->stream;
   state_.report.greeted();
   items_.theirs = greeting->copies;

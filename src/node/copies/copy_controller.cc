@@ -81,6 +81,11 @@ bool has_copier(const Context& ctx, const NodeId& node) {
   return !ctx.work.hidden(node) && (!at || ctx.work.nodes()[*at].engine.up);
 }
 
+/// A link to an incompatible host fails for that cause, which has a fault of its own.
+bool link_should_work(const Context& ctx, const NodeId& node) {
+  return has_copier(ctx, node) && !is_incompatible(ctx.catalog, node);
+}
+
 /// Without its branch and its loss. Nothing unless this host takes a unit over without a handover.
 std::optional<FailoverRecord> failover_record(const Context& ctx, const CopySet& set,
                                               WallTime lost) {
@@ -586,7 +591,7 @@ void CopyController::add_to_record(const CopySet& set, Part& part, CopiesDoc& do
   const bool stale = facts_.up && facts_of(set, part).too_old(set);
   part.stale_since = stale ? std::min(part.stale_since, ctx_.now.mono) : kNever;
   part.checks.describe(set, facts_, doc, [&](const NodeId& node) {
-    return has_copier(ctx_, node) ? ctx_.catalog.name_of(node) : "";
+    return link_should_work(ctx_, node) ? ctx_.catalog.name_of(node) : "";
   });
   const auto primary = ctx_.catalog.copies().find(set.primary);
   const bool heard = primary != ctx_.catalog.copies().end() && has_copier(ctx_, set.primary);
@@ -632,7 +637,7 @@ std::string CopyController::trouble(const CopySet& set, const Part& part) const 
   if (part.fitness.silent(ctx_.now.mono)) return Fitness::kSilence;
   for (const CopyLink& link : facts_.links)
     if (link.sends && !link.error.empty() && part_link(facts_, set, link.peer) == &link &&
-        has_copier(ctx_, link.peer))
+        link_should_work(ctx_, link.peer))
       return "copying to " + ctx_.catalog.name_of(link.peer) + ": " + link.error;
   for (const CopyLink& link : facts_.links)
     if (!link.flaw.empty() && part_link(facts_, set, link.peer) == &link)

@@ -281,8 +281,10 @@ void PrimaryRole::follow_link(const CopySet& set, const NodeId& node, const Copi
     return info != nullptr && !info->store_fault.empty() && host.id != ctx_.self() &&
            is_reachable(host);
   };
+  // An incompatible standby takes over by its own rules, unless it reads that its copy is too old.
   const bool stale =
-      lag > set.policy.max_lag || (standby.lagged_before && has_run_ && set.leased()) ||
+      is_incompatible(ctx_.catalog, node) || lag > set.policy.max_lag ||
+      (standby.lagged_before && has_run_ && set.leased()) ||
       (lag > set.policy.max_lag / 2 && set.leased() && lag > set.policy.interval + kFewRounds &&
        std::ranges::any_of(ctx_.work.nodes(), cannot_store));
   const StandbyState state =

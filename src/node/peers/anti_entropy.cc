@@ -5,9 +5,9 @@
 
 #include "base/defects.h"
 #include "node/edits/edit_queue.h"
+#include "node/peers/refused_peers.h"
 #include "node/store/keys.h"
 #include "node/store/replica.h"
-#include "schedules/runs.h"
 
 namespace kith {
 namespace {
@@ -241,15 +241,12 @@ bool AntiEntropy::has_only_refused_peers() const {
                              [&](const Peer& peer) { return refuses(peer.id); });
 }
 
-/// A refused peer must learn that its copy is outdated, or it would serve from it. It would also
-/// repeat each scheduled run that it does not hear of.
 const DocStore& AntiEntropy::documents_for(uint64_t stream) {
   Talk& talk = talks_[stream];
   talk.refused = refuses(streams_.links().peer(stream));
   if (!talk.refused) return ctx_.store.docs();
   std::vector<Document> copies;
-  for (const std::string& prefix :
-       {std::string(kActionPrefix).append(kScheduleActions), std::string(kCopiesPrefix)})
+  for (const std::string& prefix : prefixes_for_refused_peers())
     for (const Document* one : ctx_.store.docs().list(prefix)) copies.push_back(*one);
   talk.copies = std::make_unique<DocStore>(DocStoreConfig{});
   talk.copies->restore(std::move(copies), {}, {});

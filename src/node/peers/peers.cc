@@ -7,6 +7,7 @@
 #include "node/peers/member_events.h"
 #include "node/store/disk_queue.h"
 #include "node/store/replica.h"
+#include "node/store/work.h"
 #include "state/removed_node.h"
 
 namespace kith {
@@ -17,6 +18,31 @@ constexpr const char* kRemovedMeta = "removed";
 constexpr size_t kMaxRemovalNotes = 8;
 /// A removed node that runs on calls more often than this.
 constexpr Duration kStillRunning = std::chrono::minutes(5);
+
+/// Names the host's containers whose slot is removed, or runs on another host too.
+std::string surplus_text(const Context& ctx, const std::string& host) {
+  const auto node = std::ranges::find(ctx.work.nodes(), host, &NodeView::name);
+  if (node == ctx.work.nodes().end() || !ctx.catalog.tasks().contains(node->id)) return {};
+  const auto runs = [&](const TaskRecord& task) {
+    return task.state == TaskState::kRunning && !ctx.work.hidden(task.node);
+  };
+  const auto elsewhere = [&](const TaskIndex::Entry& other) {
+    return other.record->node != node->id && runs(*other.record);
+  };
+  const auto removed = [&](const SlotKey& slot) {
+    const auto service = ctx.catalog.services().find(slot.service);
+    return service == ctx.catalog.services().end() || slot.index > service->second->spec.replicas;
+  };
+  std::string containers;
+  for (const auto& [id, task] : ctx.catalog.tasks().at(node->id))
+    if (const SlotKey& slot = task.record->slot;
+        runs(*task.record) &&
+        (removed(slot) || std::ranges::any_of(ctx.catalog.tasks_by_slot()->of(slot), elsewhere)))
+      containers += (containers.empty() ? "" : ", ") + slot.text();
+  if (containers.empty()) return {};
+  return ". It still runs " + containers +
+         ", which the cluster has removed or has started elsewhere. The upgrade stops that";
+}
 
 }  // namespace
 
@@ -90,7 +116,7 @@ void Peers::report(StatusReport& report) const {
   history_.report(report);
   identity_.report(report);
   for (const auto& [name, why] : ctx_.store.compatibility().refusals())
-    report.warn_here("incompatible_host", name, why);
+    report.warn_here("incompatible_host", name, why + surplus_text(ctx_, name));
   if (removed_) report.warn_here("host_removed", {}, removal());
   size_t notes = 0;
   for (const RemovedNode& node : removed_nodes(ctx_.store.docs(), ctx_.keys.ring())) {

@@ -5,9 +5,9 @@
 
 #include "gossip/root_watch.h"
 #include "node/edits/edit_queue.h"
+#include "node/peers/refused_peers.h"
 #include "node/store/keys.h"
 #include "node/store/replica.h"
-#include "schedules/runs.h"
 
 namespace kith {
 namespace {
@@ -31,8 +31,9 @@ bool is_withheld(const Rumor& rumor) {
   const auto* offer = std::get_if<OfferRumor>(&rumor);
   if (record == nullptr && offer == nullptr) return false;
   const std::string& key = record != nullptr ? record->key : offer->key;
-  return !node_of_key(key) && !key.starts_with(kCopiesPrefix) &&
-         !key.starts_with(std::string(kActionPrefix).append(kScheduleActions));
+  return !node_of_key(key) &&
+         std::ranges::none_of(prefixes_for_refused_peers(),
+                              [&](const std::string& prefix) { return key.starts_with(prefix); });
 }
 
 }  // namespace

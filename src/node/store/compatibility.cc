@@ -24,25 +24,6 @@ std::string unreadable_text(std::string key, const Features& missing) {
          ". Upgrade kith on this host";
 }
 
-/// Names the node's containers whose service is removed, or whose slot runs on another host too.
-std::string surplus_text(const Catalog& catalog, const NodeId& node) {
-  const auto tasks = catalog.tasks().find(node);
-  if (tasks == catalog.tasks().end()) return {};
-  const auto elsewhere = [&](const TaskIndex::Entry& other) {
-    return other.record->node != node && other.record->state == TaskState::kRunning;
-  };
-  std::string containers;
-  for (const auto& [id, task] : tasks->second)
-    if (const SlotKey& slot = task.record->slot;
-        task.record->state == TaskState::kRunning &&
-        (!catalog.services().contains(slot.service) ||
-         std::ranges::any_of(catalog.tasks_by_slot()->of(slot), elsewhere)))
-      containers += (containers.empty() ? "" : ", ") + slot.text();
-  if (containers.empty()) return {};
-  return ". It still runs " + containers +
-         ", which the cluster has removed or has started elsewhere. The upgrade stops that";
-}
-
 }  // namespace
 
 bool older_than_floor(const Capabilities& of) {
@@ -100,7 +81,7 @@ std::string Compatibility::name_of(const NodeId& peer) const {
 std::map<std::string, std::string> Compatibility::refusals() const {
   std::map<std::string, std::string> out;
   for (const auto& [peer, other] : others_)
-    if (refuses(peer)) out[name_of(peer)] = refusal(peer) + surplus_text(*catalog_, peer);
+    if (refuses(peer)) out[name_of(peer)] = refusal(peer);
   return out;
 }
 

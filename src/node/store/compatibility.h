@@ -37,12 +37,12 @@ class Compatibility {
   /// Forgets peers that are not on the roster and have stopped trying to join.
   void expire(Instant now);
   /// A refused peer stays a member, and exchanges probes, leases, keys and observed state, so that
-  /// neither side starts what the other runs. It gets no API stream, and of the documents only the
-  /// hosts' records of their copies. One that is not on the roster gets nothing.
+  /// neither side starts what the other runs. It gets no API stream, and of the documents only
+  /// those in peers/refused_peers.h. One that is not on the roster gets nothing.
   [[nodiscard]] bool refuses(const NodeId& peer) const { return !refusal(peer).empty(); }
   /// The cause and the fix; empty if the peer is not refused.
   [[nodiscard]] std::string refusal(const NodeId& peer) const;
-  /// Each refusal, with the peer's tasks that should have stopped, by the name of the peer.
+  /// Each refusal, by the name of the peer.
   [[nodiscard]] std::map<std::string, std::string> refusals() const;
 
   /// A sync skipped a record. `key` names it if it is a document of a newer format, else is empty.

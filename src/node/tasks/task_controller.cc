@@ -15,6 +15,32 @@
 #include "node/store/work.h"
 
 namespace kith {
+namespace {
+
+/// An incompatible agent places by what it last knew, and starts a vacant slot at once or after a
+/// whole number of takeover steps. Beside one, this host takes its turn half a step later, so that
+/// each side sees the other's task in time. Returns the next of those turns.
+Instant start_after_incompatible_hosts(const Context& ctx, Situation& situation, Instant now) {
+  const auto incompatible = [&](const NodeView& node) {
+    return node.id != ctx.self() && !node.ready && !ctx.work.hidden(node.id) &&
+           is_incompatible(ctx.catalog, node.id);
+  };
+  Instant next = kNever;
+  if (std::ranges::none_of(ctx.work.nodes(), incompatible)) return next;
+  for (auto& [slot, facts] : situation.slots) {
+    const Instant vacant = ctx.work.pending_since(slot);
+    if (vacant == kNever || !facts.place || !slot.node.none()) continue;
+    const ServiceDoc& service = *situation.services.at(slot.service);
+    const Instant turn = vacant + kTakeoverStep * *facts.place + kTakeoverStep / 2;
+    // A lease or the record of runs keeps those from starting twice.
+    if (now >= turn || needs_lease(service) || is_scheduled(service.spec)) continue;
+    facts.unstartable = true;
+    next = std::min(next, turn);
+  }
+  return next;
+}
+
+}  // namespace
 
 TaskController::TaskController(Context& ctx, Work& work)
     : ctx_(ctx),
@@ -38,6 +64,7 @@ void TaskController::reconcile(Now now) {
           ctx_.store.compatibility().refuses(other.record->node))
         facts.move_to = {};
   make_way(situation, now.mono);
+  next_way_ = std::min(next_way_, start_after_incompatible_hosts(ctx_, situation, now.mono));
   name_moves(situation, now);
   ReconcileEffects effects;
   reconciler_.update(std::move(situation), now, effects);

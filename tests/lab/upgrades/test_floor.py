@@ -1,6 +1,7 @@
 """Releases before the last one: the two ways to upgrade from them, and an agent that is started by hand."""
 
 import time
+from collections import Counter
 
 import release
 from agents import switch
@@ -111,11 +112,11 @@ def the_command_and_the_package_refuse_until_no_other_outdated_host_is_up(lab):
     wait_for(lambda: len(first.workers()) == 2 and version(first) == version(second) != "0.4.0", 60, "both are upgraded")
 
 
-def add_copied(lab, name, primary, standby, *labels):
+def add_copied(lab, name, primary, standby):
     primary.docker("run", "--rm", "--network", "none", "-v", f"{name}:/data", lab.image, "touch", "/data/rows")
     spare, = lab.others(primary.name, standby.name)
     create(primary, name, 1, options=("--mount", f"src={name},dst=/data", "--constraint", f"node.hostname!={spare.name}",
-                                      *(f"--label=io.kith.{label}" for label in (*EAGER, "volume-delay=10s", *labels))))
+                                      *(f"--label=io.kith.{label}" for label in (*EAGER, "volume-delay=10s"))))
     assert wait_standby(primary, name) is standby
 
 
@@ -128,6 +129,8 @@ def beside_an_agent_of_the_fourth_release_no_task_runs_twice_and_no_copy_is_remo
     create(first, "web", 3)
     add_copied(lab, "mail", first, old)
     add_copied(lab, "wiki", old, second)
+    for job in ("joba", "jobb"):
+        create(first, job, 1, "true", options=("--label", "io.kith.schedule=* * * * *"))
     wait_each_once(lab, "web", 3, 60)
 
     def state():
@@ -149,9 +152,19 @@ def beside_an_agent_of_the_fourth_release_no_task_runs_twice_and_no_copy_is_remo
     for host in (first, second):
         switch(host, None)
         wait_for(lambda: host.name in host.workers(), 30, "the new agent is ready")
+    due = (time.time() // 60 + 1) * 60
     create(first, "later", 1, options=("--mount", "src=later,dst=/data"))
     stays_as_it_is()
     assert lab.running("later") == 1 and "later" not in old.services()
+    assert "the kith on h3 is too old" in second.cli("move", "wiki.1", "h2", check=False, timeout=30).stderr
+    said = warnings(first)
+    assert "primary's kith is older" in said and not any(text in said for text in ("damaged", "waits for", "copying to h3")), said
+
+    # A host that has not heard of a run stands in for it after 15 or 30 s.
+    wait_for(lambda: time.time() > due + 50, 120, every=0.5)
+    runs = [event["name"] for host in lab for event in host.recent_events()
+            if event["action"] == "run" and event["attributes"].get("node") == host.name and 0 <= event["at_ms"] / 1000 - due < 60]
+    assert sorted(runs) == ["joba", "jobb"], runs
 
     def upgrade():
         switch(old, None)
@@ -165,6 +178,7 @@ def beside_an_agent_of_the_fourth_release_no_task_runs_twice_and_no_copy_is_remo
     switch(old, release.fourth_binary())
     stays_as_it_is()
     assert "has not synced" in warnings(old)
+    assert "Connection refused" not in warnings(first)
     assert "On h3, run `kith install`" in first.cli("status", check=False).stdout
     assert "h3 is incompatible" in first.cli("volume", "ls", check=False).stderr
     upgrade()
@@ -180,19 +194,43 @@ def beside_an_agent_of_the_fourth_release_no_task_runs_twice_and_no_copy_is_remo
     stays_as_it_is()
 
 
-@case(hosts=3, agents=False, patient=True, needs=(release.fourth_binary,), seconds=600)
-def an_agent_of_the_fourth_release_that_has_started_alone_serves_from_no_outdated_copy(lab):
+@case(hosts=3, agents=False, patient=True, needs=(release.fourth_binary,), seconds=900)
+def an_agent_of_the_fourth_release_that_acts_starts_no_second_replica_and_serves_from_no_outdated_copy(lab):
     first, second, old = lab
     for host in lab:
         host.binary = release.fourth_binary()
     lab.start_agents()
-    add_copied(lab, "mail", first, old, "volume-max-lag=20s")
+    add_copied(lab, "mail", first, old)
     add_copied(lab, "wiki", old, second)
+    create(first, "many", 12, options=("--stop-grace-period", "1s"))
+    wait_each_once(lab, "many", 12, 60)
     for host in (first, second):
         switch(host, None)
         wait_for(lambda: host.name in host.workers(), 30, "the new agent is ready")
+
+    def mail_waits():
+        until = time.monotonic() + WATCH_S
+        wait_for(lambda: old.engine.running("mail") or time.monotonic() > until, 2 * WATCH_S, every=0.5)
+        assert not old.engine.running("mail")
+
+    # It has run on while the others were replaced, so it takes part in a failover.
+    wait_for(lambda: "too old" in warnings(second), 30, "its copy of mail is too old")
+    cut = time.time()
+    first.power_off()
+    wait_each_once(lab, "many", 12, 90, [second, old])
+    mail_waits()
+    started = Counter(name.rsplit(".", 1)[0] for host in (second, old) for name in host.docker(
+        "events", f"--since={cut}", f"--until={time.time()}", "--filter=event=start", "--format={{.Actor.Attributes.name}}").split())
+    assert set(started.values()) == {1}, started
+    assert "on the copy that h3 has" in warnings(second) and "still runs" not in warnings(second), warnings(second)
+    first.power_on()
+    first.start_agent(timeout=60)
+    wait_for(lambda: first.engine.running("mail"), 90, "the primary is back")
+
+    # It starts alone after a failover.
     old.power_off()
     wait_for(lambda: second.engine.running("wiki"), 90, "the standby takes over")
+    assert "still runs" not in warnings(second), warnings(second)
     old.power_on()
     old.unplug()
     old.start_agent()
@@ -204,8 +242,7 @@ def an_agent_of_the_fourth_release_that_has_started_alone_serves_from_no_outdate
     assert "no data is copied to or from it" in warnings(first)
 
     first.power_off()
-    until = time.monotonic() + WATCH_S
-    wait_for(lambda: old.engine.running("mail") or time.monotonic() > until, 2 * WATCH_S, every=0.5)
-    assert not old.engine.running("mail") and not old.engine.running("wiki") and second.engine.running("wiki")
+    mail_waits()
+    assert not old.engine.running("wiki") and second.engine.running("wiki")
     assert (copies_folder(old) / "copy-mail" / "rows").exists()
     assert "incompatible" in warnings(second) and "still runs" not in warnings(second), warnings(second)
