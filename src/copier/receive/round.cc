@@ -117,7 +117,7 @@ Status Round::take(const Op& op) {
     return fail(ErrorCode::kInvalid, "damaged copy data: no such volume");
   if (Status opened = open(); !opened) return opened;
   if (op.kind == Op::Kind::kKeep) return keep(op);
-  // 0.2.0 sends one barrier for all items.
+  // All items share the journal, so a barrier holds for all of them.
   if (op.kind == Op::Kind::kBarrier) return journal_.size() != 0 ? journal_.put(op) : Status{};
   if (op.kind == Op::Kind::kReplace && read_now().mono >= checkpoint_at_)
     if (Status synced = checkpoint(); !synced) return synced;
