@@ -546,7 +546,7 @@ def fail_over_and_move_home(home, browser):
     browser.wait_text(".protection", "At home on nas Standby nuc", 180)
     browser.wait_text(".verdict", "2 projects protected", 180)
     browser.click("nav a", "History")
-    wait_for(lambda: any(re.match(r"photos was down for .* s, and then ran on nuc\. It lost up to ", text)
+    wait_for(lambda: any(re.match(r"photos was down for .* s, and then ran on nuc\. It may have lost ", text)
                          for text in browser.texts(".incident li")), 60, "the failover is in the history")
     shoot_for_owner(browser, "history")
     browser.click("nav a", "Apps")
