@@ -166,11 +166,6 @@ class Planner {
     if (last == view_.peers.end() || last->hidden || !view_.facts.place ||
         view_.absent_for >= kTakeoverStep)
       return false;
-    // So does a task that an update ends during a long restart delay. It is a piece of work.
-    if (service_->spec.restart.delay > RestartPolicy{}.delay &&
-        last->record->state == TaskState::kShutdown &&
-        last->record->generation != service_->generation)
-      return true;
     const Failover policy = service_->spec.failover;
     return last->record->state == TaskState::kOrphaned &&
            (policy == Failover::kManual ||
@@ -488,13 +483,17 @@ bool finished(const ServiceDoc& service, const SlotKey& slot, Generation wanted,
   if (last == nullptr || present(*last)) return false;
   const RestartPolicy& policy = service.spec.restart;
   const auto did_the_work = [&](const TaskRecord* task) {
-    if (task->slot != slot || task->service_id != service.id || task->state != TaskState::kComplete)
-      return false;
+    if (task->slot != slot || task->service_id != service.id) return false;
+    const bool complete = task->state == TaskState::kComplete;
     // An update that has failed or not reached the slot is no reason to run the old spec again.
-    if (wanted != service.generation) return task == last || task->generation == wanted;
+    if (wanted != service.generation)
+      return complete && (task == last || task->generation == wanted);
     // Nor is a duplicate that was stopped in favour of this task.
-    return task->generation == wanted && last->generation == wanted &&
-           last->state == TaskState::kShutdown && last->created < task->since;
+    const bool failed_for_good =
+        task->state == TaskState::kFailed && policy.condition == RestartCondition::kNone;
+    return (complete || failed_for_good) && task->generation == wanted &&
+           last->generation == wanted && last->state == TaskState::kShutdown &&
+           last->created < task->since;
   };
   if (policy.condition != RestartCondition::kAny && std::ranges::any_of(records, did_the_work))
     return true;

@@ -17,6 +17,46 @@ bool ending(const Task& task) {
   return task.phase == TaskPhase::kLeading || task.phase == TaskPhase::kStopping;
 }
 
+/// Its tasks may end by design, so that each run is a piece of work. Any host may start the next.
+bool works_in_runs(const ServiceDoc* service) {
+  if (service == nullptr) return false;
+  const ServiceSpec& spec = service->spec;
+  return spec.mode == ServiceMode::kReplicated && !is_scheduled(spec) &&
+         spec.failover == Failover::kEager &&
+         (spec.restart.condition != RestartCondition::kAny ||
+          spec.restart.delay > RestartPolicy{}.delay);
+}
+
+/// Puts the host of the last run before the target. Hosts can disagree on the target of an empty
+/// slot, and the record of a successor can arrive after the end of a run. Two would then do the
+/// work. A periodic task that is updated while it waits leaves no record of its host.
+void follow_last_run(SlotView& view, const std::deque<TaskRecord>& history) {
+  SlotFacts& facts = view.facts;
+  if (!works_in_runs(view.service) || !facts.place) return;
+  const ServiceDoc& service = *view.service;
+  PeerCopy last;
+  const auto consider = [&](const PeerCopy& copy) {
+    if (copy.record->service_id == service.id &&
+        (last.record == nullptr || outranks(*copy.record, *last.record)))
+      last = copy;
+  };
+  std::ranges::for_each(view.peers, consider);
+  for (const TaskRecord& task : history) consider({.record = &task});
+  const bool mine = last.record != nullptr && last.record->node == view.self;
+  const bool periodic = service.spec.restart.delay > RestartPolicy{}.delay;
+  const bool has_run =
+      last.record == nullptr
+          ? periodic && settled_generation(service) != service.generation
+          : (mine || !last.hidden) && (last.record->state == TaskState::kComplete ||
+                                       last.record->state == TaskState::kFailed ||
+                                       (periodic && last.record->generation != service.generation));
+  if (!has_run) return;
+  const bool first =
+      mine && (facts.place == 0U || (service.spec.prefer.empty() && service.spec.apart.empty()));
+  facts.target = first ? view.self : NodeId{};
+  facts.place = first ? 0 : *facts.place + 1;
+}
+
 std::string why_of(const Action& action, const SlotKey& slot) {
   if (action.kind == ActionKind::kYield) return "the task on another host stays";
   if (action.kind == ActionKind::kDrop) return "a healthy task runs elsewhere";
@@ -114,14 +154,15 @@ Instant Reconciler::next_deadline() const {
     consider(local.provisional_until);
     if (local.refused) consider(local.retry_at + kRefusalLasts);
     const SlotFacts facts = facts_of(slot);
+    const ServiceDoc* service = service_of(slot);
     if (local.absent_since && facts.place) {
       const Instant turn =
           *local.absent_since + kTakeoverStep * std::max<uint32_t>(*facts.place, 1);
       consider(turn);
       if (local.leased) consider(turn + kLeaseTime);
+      if (works_in_runs(service)) consider(turn + kTakeoverStep);
     }
     if (local.leased && !local.tasks.empty()) consider(local.holds_until());
-    const ServiceDoc* service = service_of(slot);
     if (service && local.open_since) consider(*local.open_since + rollout_config(*service).delay);
   }
   next_ = next;
@@ -325,7 +366,10 @@ SlotView Reconciler::view_of(const SlotKey& slot, LocalSlot& local, Instant now)
   // A finished slot was not missed. After an update its target gets the first turn again.
   if (std::exchange(local.was_finished, done) && !done && local.absent_since)
     local.absent_since = now;
-  if (local.absent_since) view.absent_for = now - *local.absent_since;
+  if (local.absent_since) {
+    view.absent_for = now - *local.absent_since;
+    follow_last_run(view, local.history);
+  }
   view.can_start = !done && can_start(view, local, now);
   return view;
 }

@@ -90,15 +90,20 @@ struct JobScene : Scene {
 
 }  // namespace
 
-TEST_CASE("a periodic task that an update has ended on another host gets time for its successor") {
+TEST_CASE("a task that has failed for good is not run again for a duplicate that it has stopped") {
   Scene scene;
-  scene.service.spec.restart.delay = std::chrono::hours(1);
-  scene.view.facts.target = kMe;
-  scene.view.facts.place = 0;
-  scene.copy(6, 1, TaskState::kShutdown).generation = scene.service.generation + 1;
-  CHECK(scene.nothing());
-  scene.view.absent_for = kTakeoverStep;
-  CHECK(scene.only(ActionKind::kStart, 1));
+  scene.service.spec.restart.condition = RestartCondition::kNone;
+  TaskRecord& failed = scene.copy(6, 1, TaskState::kFailed);
+  TaskRecord& stopped = scene.copy(7, 1, TaskState::kShutdown);
+  failed.desired = stopped.desired = TaskState::kShutdown;
+  failed.since.ms = 1000;
+  const auto is_finished = [&] {
+    return finished(scene.service, scene.view.slot, scene.service.generation,
+                    std::vector<const TaskRecord*>{&failed, &stopped});
+  };
+  CHECK(is_finished());
+  scene.service.spec.restart.condition = RestartCondition::kOnFailure;
+  CHECK_FALSE(is_finished());
 }
 
 TEST_CASE("a job's slot that has completed is not started, and a copy that is left ends") {

@@ -60,6 +60,55 @@ TEST_CASE("reconciler: a slot that had ended under Swarm runs when Swarm would r
   CHECK(bench.sent<StartTask>().size() == 1);
 }
 
+TEST_CASE("reconciler: the host of a slot's last run has the first turn for the next") {
+  Bench bench;
+  bench.doc.spec.restart.condition = RestartCondition::kNone;
+  bench.doc.spec.labels["kith.swarm.ended"] = "1=complete";
+  bench.up();
+  bench.facts.target = Bench::me();
+  bench.facts.place = 0;
+  bench.update();
+  bench.facts.target.key[0] = 2;
+  bench.facts.place = 1;
+  bench.roll(Generation{1} << 32);
+  CHECK(bench.sent<StartTask>().size() == 1);
+}
+
+TEST_CASE("reconciler: the others wait one turn longer, for the record of that run") {
+  for (const uint32_t place : {0U, 1U})
+    for (const std::string_view last : {"periodic", "one-shot", "no record"}) {
+      CAPTURE(place);
+      CAPTURE(last);
+      Bench bench;
+      bench.up();
+      TaskRecord ended;
+      ended.id = "ended";
+      ended.slot = bench.slot;
+      ended.service_id = bench.doc.id;
+      ended.generation = bench.doc.generation;
+      ended.node.key[0] = 2;
+      ended.state = TaskState::kComplete;
+      ended.desired = TaskState::kShutdown;
+      if (last != "no record") bench.peers = {std::make_shared<const TaskRecord>(ended)};
+      if (last == "one-shot")
+        bench.doc.spec.restart.condition = RestartCondition::kNone;
+      else
+        bench.doc.spec.restart.delay = 1h;
+      bench.facts.target = place == 0 ? Bench::me() : ended.node;
+      bench.facts.place = place;
+      if (last == "periodic")
+        bench.update();
+      else
+        bench.roll(2);
+      CHECK(bench.sent<StartTask>().empty());
+      bench.pass(place * kTakeoverStep);
+      CHECK(bench.sent<StartTask>().empty());
+      CHECK(bench.reconciler.next_deadline() == bench.now + kTakeoverStep);
+      bench.pass(kTakeoverStep);
+      CHECK(bench.sent<StartTask>().size() == 1);
+    }
+}
+
 TEST_CASE("reconciler: a task waits for its dependency, for a bounded time") {
   Bench bench;
   ServiceDoc& db = bench.others.emplace_back();
