@@ -329,7 +329,7 @@ test -e /data/rows || echo stale >> /shared/faults
 sleep 1d & wait"""
 FORTH = ("To go back", "Creating networks", "Pausing", "Stopping Swarm", "Draining", "Created db")
 # The steps of the way back, and where the user goes next.
-BACK = [(step, side) for step in ("Stopping the services", "Starting the services", "Removing the marks") for side in ("swarm", "kith")]
+BACK = [(step, side) for step in ("Stopping the services", "Starting the services", "Removing the import") for side in ("swarm", "kith")]
 
 
 def kill_at(host, words, *options):

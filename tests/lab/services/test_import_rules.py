@@ -3,9 +3,10 @@
 import json
 from pathlib import Path
 
+import app_versions
 import suggestions
 import swarms
-from cases import case
+from cases import case, slots
 from lab import wait_for
 
 IDLE = "trap exit TERM; sleep 1d & wait"
@@ -177,6 +178,15 @@ def the_way_back_follows_changed_data_and_leaves_what_kith_needs(lab):
     swarms.run(manager)
     assert inside(lab, "db", "cat /data/rows /run/secrets/key") == ["new\nvalue"]
 
+    # The tag gets another image, which has never run on the data.
+    image = manager.engine.containers("db")[0]["ImageID"]
+    app_versions.build(manager, "newer", lab.image)
+    suggestions.follow(manager, swarms.run(manager, "--undo", status=1), f"--image {image}")
+    swarms.run(manager, "--undo")
+    container, = manager.engine.containers("db")
+    assert container["ImageID"] == image and "io.kith.task" not in container["Labels"]
+    assert inside(lab, "db", "cat /data/rows") == ["new"]
+
 
 @case(hosts=3, patient=True, br_netfilter=True, seconds=500)
 def the_way_back_starts_each_replica_where_it_ran(lab):
@@ -204,6 +214,44 @@ def the_way_back_starts_each_replica_where_it_ran(lab):
     assert (hosts_of(lab, "web"), hosts_of(lab, "idle")) == (["h2"], [])
     manager.docker("service", "rm", "web")
     wait_for(lambda: hosts_of(lab, "idle") == ["h2"], 60, "Swarm starts the pending task once the port is free")
+
+
+@case(hosts=2, patient=True, br_netfilter=True, seconds=400)
+def a_replica_that_swarm_would_not_start_on_its_data_gets_its_node_or_stays_in_kith(lab):
+    manager = lab[0]
+    swarms.form(lab)
+    for host in lab:
+        swarms.update(manager, "node", "--label-add", "cell=yes", host.name)
+    swarms.create(manager, "cells", "--replicas", "2", "--replicas-max-per-node", "1", "--constraint", "node.labels.cell==yes",
+                  "--mount", "src=cell-{{.Task.Slot}},dst=/data")
+    swarms.create(manager, "removed")
+    swarms.wait_settled(manager)
+    (first,), (second,) = (slots(lab, "cells")[slot] for slot in (1, 2))
+    swarms.update(manager, "node", "--availability", "drain", first)
+    wait_for(lambda: hosts_of(lab, "cells") == [second], 60, "the first replica is pending")
+    swarms.update(manager, "node", "--label-rm", "cell", first)
+    for name, host in (("drained", first), ("nowhere", "gone")):
+        swarms.create(manager, name, "--constraint", f"node.hostname=={host}", "--mount", f"src={name},dst=/data")
+    swarms.run(manager)
+
+    manager.kith_docker("node", "update", "--availability", "active", first)
+    manager.kith_docker("service", "update", "-d", "--constraint-rm", "node.hostname==gone",
+                        "--constraint-add", f"node.hostname=={second}", "nowhere")
+    manager.kith_docker("service", "rm", "removed")
+    for name in ("drained", "nowhere", "cells"):
+        wait_for(lambda: inside(lab, name, f"echo {name} | tee /data/rows") == [name], 60, f"{name} runs in kith", every=0.5)
+
+    def staying():
+        return {one["Id"] for host in lab for name in ("nowhere", "cells") for one in host.engine.containers(name)}
+
+    before, refusal = staying(), swarms.run(manager, "--undo", status=1)
+    for part in ("--label-add kith.import=active", "service rm nowhere", "service rm cells", "service rm removed"):
+        suggestions.follow(manager, refusal, part)
+    swarms.run(manager, "--undo")
+    assert [one["Spec"]["Name"] for one in manager.engine.get("/services")] == ["drained"]
+    assert hosts_of(lab, "drained") == [first] and inside(lab, "drained", "cat /data/rows") == ["drained"]
+    assert manager.engine.get(f"/nodes/{first}")["Spec"]["Availability"] == "active"
+    assert sorted(manager.services()) == ["cells", "nowhere"] and staying() == before
 
 
 @case(hosts=4, agents=False, patient=True, br_netfilter=True, seconds=600)
