@@ -432,6 +432,18 @@ TEST_CASE_FIXTURE(Scene, "swarm import: only a service for managers gets kith's 
   CHECK(source() == "/var/run/docker.sock");
 }
 
+TEST_CASE_FIXTURE(Scene, "swarm import: kith's socket outside /run pins no service on a share") {
+  share("/mnt/gluster/db");
+  kith_socket = "/srv/kith.sock";
+  for (Json& node : nodes) node["Spec"]["Role"] = "manager";
+  db()["Mode"]["Replicated"]["Replicas"] = 2;
+  db()["TaskTemplate"]["ContainerSpec"]["Mounts"].push_back(
+      {{"Type", "bind"}, {"Source", "/var/run/docker.sock"}, {"Target", "/var/run/docker.sock"}});
+  const ServiceSpec spec = *parse_service_spec(dump(service("db").spec));
+  CHECK(spec.mounts.back().source == kith_socket);
+  CHECK(spec.failover == Failover::kEager);
+}
+
 TEST_CASE_FIXTURE(Scene, "swarm import: a service on shared storage keeps its failover") {
   share("/mnt/gluster/db");
   CHECK_FALSE(service("db").pinned);
@@ -627,6 +639,27 @@ TEST_CASE_FIXTURE(Scene, "swarm import: the way back waits for a job") {
   db()["Labels"].erase(kMarkLabel);
   kith_tasks.emplace_back(kith_task("h2"))["desired"] = "complete";
   CHECK(says(plan_way_back(*this).refusals, "the job is running on h2"));
+}
+
+TEST_CASE_FIXTURE(Scene, "swarm import: the way back names an ended task that Swarm runs again") {
+  const Json original = db();
+  Json task = db_task();
+  import();
+  db() = original;
+  db()["Mode"] = {{"Global", Json::object()}};
+  db()["TaskTemplate"]["RestartPolicy"] = {{"Condition", "none"}};
+  constrain("node.hostname==h2");
+  task["DesiredState"] = "shutdown";
+  task["Status"]["State"] = "complete";
+  for (const int update : {0, 1}) {
+    db()["TaskTemplate"]["ForceUpdate"] = update;
+    task["Spec"] = db()["TaskTemplate"];
+    task["CreatedAt"] = task["UpdatedAt"] = "2030-01-01T00:00:0" + std::to_string(update) + "Z";
+    tasks.push_back(task);
+  }
+  CHECK_FALSE(says(plan_way_back(*this).notes, "once more"));
+  tasks[0]["UpdatedAt"] = "2030-01-01T00:00:01.5Z";
+  CHECK(says(plan_way_back(*this).notes, "db: Swarm runs it once more on h2"));
 }
 
 TEST_CASE_FIXTURE(Scene, "swarm import: only nodes that Swarm could prefer are paused for a slot") {

@@ -615,6 +615,26 @@ class Importer {
     return std::string();
   }
 
+  /// The containers of the tasks that `stop_both` makes Swarm drop.
+  [[nodiscard]] std::set<std::string> old_containers() const {
+    std::set<std::string> out;
+    for (const Service& service : plan_.services)
+      if (service.replicated && service.stage == Service::Stage::kHeld)
+        for (const Json* task : swarm_tasks(facts_, service.id)) out.insert(task_container(*task));
+    return out;
+  }
+
+  /// A node removes a dropped task's networks before its container. If a new task loses its network
+  /// while it starts, Docker can count it as failed and still let it run.
+  Result<std::string> pending_removals(const std::set<std::string>& old) {
+    if (const Status read = read_running(); !read) return fail(read.error());
+    for (const auto& [host, containers] : facts_.containers)
+      for (const Json& container : containers)
+        if (old.contains(text_at(container, "Id")))
+          return "Swarm to remove the container " + listed_name(container);
+    return std::string();
+  }
+
   void remove_objects(bool networks) const {
     for (const Object& object : plan_.objects) {
       if ((object.kind == "network") != networks) continue;
@@ -727,6 +747,7 @@ class Importer {
     const auto restore = [&](const Service& service) {
       return set_spec(service, service.original);
     };
+    std::set<std::string> old;
     const Status status = in_order({
         [&] { return replan(); },  // the question may have been open for long
         [&] { return check_refusals(); },
@@ -736,8 +757,9 @@ class Importer {
           announce("Stopping the services in kith.");
           return each_service([&](Service& service) { return stop_both(service); });
         },
-        [&] { return await([&] { return pending_stops(); }); },
+        [&] { return old = old_containers(), await([&] { return pending_stops(); }); },
         [&] {
+          (void)await([&] { return pending_removals(old); }, kQuietWait);
           remove_objects(true);  // Swarm may need their subnets
           return announce("Starting the services in Swarm."), open_nodes();
         },

@@ -371,8 +371,9 @@ class ImportPlanner {
                                 facts_.in_swarm("service update -d --label-rm io.kith.failover " +
                                                 service.name) +
                                 ", and add that again after the import");
-    if (service.shared && has_data)
-      service.spec["Labels"][kSwarmSharedLabel] = std::to_string(tying_mounts(parsed));
+    if (service.shared && has_data)  // its mounts may now have kith's socket
+      service.spec["Labels"][kSwarmSharedLabel] =
+          std::to_string(tying_mounts(parse_service_spec(dump(service.spec)).value_or(parsed)));
     if (!service.replicated || parsed.replicas == 0 || nodes_for(service).size() < 2) return;
     constexpr int kHostsForLease = 3;
     const auto is_member = [](const Json& host) { return host["state"] != "left"; };

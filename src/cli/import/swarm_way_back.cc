@@ -96,6 +96,7 @@ class WayBack {
       // Before the import is done, a last use is one of an earlier import.
       if (!follow_tasks(service) && service.pinned && plan_.done) follow_copies(service);
       renew_global_tasks(service, had_ended);
+      note_reruns(service);
       check_homes(service);
       if (const Json* there = named(facts_.kith.services, service.name))
         compare(service, spec_of(*there));
@@ -359,6 +360,30 @@ class WayBack {
     if (service.record.ran)
       service.original["TaskTemplate"]["ForceUpdate"] =
           count_at(service.original, {"TaskTemplate", "ForceUpdate"}) + 1;
+  }
+
+  /// A node that restarts reports its old tasks again, and Swarm takes the last report for the
+  /// newest task. At the node's next update it replaces that task if its template is outdated.
+  void note_reruns(const Service& service) {
+    if (service.replicated || !service.ended || is_job(service.parsed)) return;
+    const auto written = [](const Json* task) {
+      const std::string time = text_at(*task, "UpdatedAt");
+      return time.substr(0, time.find('Z'));
+    };
+    std::vector<std::string> names;
+    for (const Node& node : plan_.nodes) {
+      Tasks tasks = swarm_tasks(facts_, service.id);
+      std::erase_if(tasks, [&](const Json* task) { return text_at(*task, "NodeID") != node.id; });
+      if (!tasks.empty() && takes_tasks(&node, service) &&
+          field(*std::ranges::max(tasks, {}, written), {"Spec"}) != field(*tasks.back(), {"Spec"}))
+        names.push_back(node.name);
+    }
+    if (!names.empty())
+      plan_.note(service, "Swarm runs it once more on " + listed(names) +
+                              ", as at any update of a node that has restarted with a task from "
+                              "before the service's last update. To prevent that, run " +
+                              facts_.in_swarm("service rm " + service.name) +
+                              ", which leaves it in kith");
   }
 
   [[nodiscard]] bool runs_in_kith(const Service& service, size_t slot) const {
