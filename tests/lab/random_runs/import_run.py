@@ -331,20 +331,31 @@ class Run:
     def is_held(self, name: str) -> bool:
         return "kith.import" in self.swarm.api.get(f"/services/{name}")["Spec"]["Labels"]
 
+    def outdated_nodes(self, record: Record, tasks: list[Json]) -> int:
+        """The nodes on which the task that Swarm has written last is from before the service's last update."""
+        last = {one["NodeID"]: one["Spec"].get("ForceUpdate") for one in sorted(tasks, key=lambda one: one["UpdatedAt"].rstrip("Z"))}
+        wanted = self.swarm.api.get(f"/services/{record.name}")["Spec"]["TaskTemplate"].get("ForceUpdate")
+        return sum(last.get(self.swarm.ids[host], wanted) != wanted for host in record.allowed)
+
     def go_back(self, specs: dict[str, Json]) -> None:
         runs, stage = len(self.sight.runs), self.stage("--undo", under_kith=False)
         self.transcript += [f"# Swarm's task {one['ServiceID']}.{one.get('Slot')} of {one['CreatedAt']} on {one.get('NodeID')}: "
                             f"{one['DesiredState']}, {one['Status']['State']} at {one['Status']['Timestamp']}, "
                             f"{one['Spec']['ContainerSpec']['Env'][0]}, update {one['Spec'].get('ForceUpdate')}"
                             for one in self.swarm.api.get("/tasks")]
-        # With or without an import, a manager that restarts gives a failed job new tasks. It also updates an ended replica again
-        # if a node's reboot has made a task from before the last update its newest.
+        # With or without an import, a manager that restarts gives a failed job new tasks. And Swarm takes the task that a node has
+        # reported last for the newest, also one from before the last update. It replaces such a replica when a manager restarts, and
+        # such a global task at the node's next update.
+        reruns = []
         for name, record in self.records.items():
             tasks = self.swarm.api.get("/tasks", filters={"service": [name]})
             states = [one["Status"]["State"] for one in tasks]
             updated = len({one["Spec"].get("ForceUpdate") for one in tasks}) > 1
             if (record.kind is Kind.JOB and "failed" in states) or (record.kind is Kind.ONE_SHOT and updated and not self.is_held(name)):
                 stage.runs[name] = states.count("pending")
+            elif record.kind is Kind.GLOBAL_ONE_SHOT and not self.is_held(name) and (outdated := self.outdated_nodes(record, tasks)):
+                stage.runs[name] = outdated
+                reruns.append(record)
         status, output = self.command("--undo")
         for refusal in checks.refusals(output):
             self.say(f"refused: {refusal}")
@@ -360,6 +371,9 @@ class Run:
             status, output = self.command("--undo")
         if status != 0:
             raise Ended(f"--undo exits with {status}: {output.partition('kith: ')[2]}")
+        for record in reruns:
+            if f"{record.subject}: Swarm runs it once more" not in output:
+                self.fault("--undo", record.subject, "the plan does not say that Swarm runs it again")
         self.plan += output
         self.compare(stage, runs)
         self.faults += [("--undo", one) for one in checks.compare_definitions(specs, self.specs())]
