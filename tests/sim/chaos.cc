@@ -51,6 +51,7 @@ class Player {
       case FaultKind::kOperation:
       case FaultKind::kPast:
       case FaultKind::kLife:
+      case FaultKind::kCommits:
         return;
       case FaultKind::kBlackout:
         return blackout();

@@ -71,6 +71,14 @@ UnitChecker::UnitChecker(World& world, FakeCopiers& copiers, UnitHost::Fleet& fl
     at.removing = std::bind_front(&UnitChecker::check_removal, this, host);
     at.editing = std::bind_front(&UnitChecker::check_edit, this, host);
   }
+  copiers.output.containers = [this](size_t host, const std::vector<StorageItem>& items) {
+    std::set<std::string> out;
+    for (const auto& [id, one] : docker(host).containers())
+      for (const auto& [mount, writes] : one.mounts)
+        if (one.active() && writes && std::ranges::count(items, data_at(mount)) != 0)
+          out.insert(id);
+    return out;
+  };
   copiers.unit = {
       [this](size_t host, size_t peer, const std::vector<StorageItem>& items) {
         return fleet_.hosts[host]->cleared(world_.host(peer).id(), items);
@@ -475,6 +483,7 @@ void UnitChecker::write(size_t host, const Inspected& container) {
     }
     check_content(host, item);
     note_write(host, item, wishes_.at(container.project).app, version_of(container));
+    copiers_.output.written(host, container.id, item, contents_[item].writes.back());
   }
 }
 

@@ -117,6 +117,10 @@ std::vector<DefectCase> all() {
       {Defect::kLossEndsAtSuspicion, "loss-ends-at-suspicion", "history", life()},
       {Defect::kLossOfAnchor, "loss-of-anchor", "history", life()},
       {Defect::kTakeoverLosesNothing, "takeover-loses-nothing", "history", life()},
+      {Defect::kRepliesGoUnannounced, "replies-go-unannounced", "commits",
+       lasting(chaos({kCommits}, 3))},
+      {Defect::kListOutlivesItsTerm, "list-outlives-its-term", "commits",
+       lasting(chaos({kCommits}, 3))},
   };
 }
 

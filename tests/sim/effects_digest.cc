@@ -36,9 +36,9 @@ void EffectsDigest::mix(const char* kind, uint64_t hash, Instant now) {
 
 void EffectsDigest::add(const NodeEffects& effects, Instant now) {
   // A new kind of effect fails to compile here.
-  const auto& [datagrams, streams, persists, tunnels, commands, images, copier, calls, overlay,
-               names, traffic, paths, lost, floating, arp, lans, mesh, edits, attached, events,
-               stop] = effects;
+  const auto& [datagrams, streams, persists, tunnels, commands, images, copier, output, calls,
+               overlay, names, traffic, paths, lost, floating, arp, lans, mesh, edits, attached,
+               events, stop] = effects;
   for (const auto& one : datagrams) mix("datagram", hash_all(one.to, one.bytes.size()), now);
   for (const auto& one : streams) mix("stream", hash_stream(one), now);
   for (const auto& one : persists) mix("disk write", hash_persist(one), now);
@@ -47,6 +47,7 @@ void EffectsDigest::add(const NodeEffects& effects, Instant now) {
   for (const auto& one : images) mix("image command", hash_of(one), now);
   for (const auto& one : copier) mix("copier command", hash_of(one), now);
   for (const auto& one : calls) mix("operation call", one.id, now);
+  if (output) mix("output orders", hash_of(output), now);
   if (overlay) mix("overlay", hash_of(overlay), now);
   if (names) mix("DNS addresses", hash_of(names), now);
   if (floating) mix("floating addresses", hash_of(floating), now);

@@ -65,20 +65,53 @@ FakeCopiers& add_copiers(World& world) {
   world.watch(std::move(made));
   world.watch(check_succession(copiers));
   world.watch(check_lineage(world, copiers));
+  world.watch(check_commits(world, copiers));
   return copiers;
 }
 
 FakeCopiers::FakeCopiers(World& world)
     : Checker("copiers"),
+      output(world),
       world_(world),
       rng_(world.rng().split()),
       disks_(world.size()),
-      processes_(world.size()) {
-  for (size_t host = 0; host < world.size(); ++host)
+      processes_(world.size()),
+      unsent_(world.size()) {
+  for (size_t host = 0; host < world.size(); ++host) {
     world.host(host).copier = std::bind_front(&FakeCopiers::command, this, host);
+    world.host(host).output = std::bind_front(&FakeCopiers::order_output, this, host);
+  }
+  output.containers = [this](size_t host, const Items& items) {
+    std::set<std::string> out;
+    for (const auto& [id, container] : world_.host(host).engine().containers())
+      if (container.info.status == ContainerStatus::kRunning &&
+          std::ranges::find_first_of(container.writes, items) != container.writes.end())
+        out.insert(container.info.container_id);
+    return out;
+  };
+}
+
+void FakeCopiers::stepped(World& world, size_t host) {
+  if (world.host(host).up()) return;
+  processes_[host].lost_power = true;
+  output.lose_power(host);
+}
+
+/// A connection that ends in any other way leaves the standby's CopyLink::sender, as silence does.
+void FakeCopiers::close_connections(size_t host) {
+  for (size_t peer = 0; peer < processes_.size(); ++peer)
+    for (auto& [key, link] : processes_[peer].links) {
+      if (link.whole.sends || key.second != world_.host(host).id() || !world_.connected(host, peer))
+        continue;
+      link.whole.sender = 0;
+      for (LinkProgress::Part& part : link.parts) part.link.sender = 0;
+      processes_[peer].news = true;
+    }
 }
 
 void FakeCopiers::kill(size_t host) {
+  if (!processes_[host].lost_power) close_connections(host);
+  output.copier_ended(host);
   // The real ledger has reserved sequence numbers, and lacks the digest of the last capture.
   for (auto& [item, copy] : disks_[host].ledger)
     if (copy.role == CopyRole::kPrimary &&
@@ -96,8 +129,21 @@ void FakeCopiers::kill(size_t host) {
   if (same_agent) report(host);
 }
 
-void FakeCopiers::command(size_t host, const CopierCommand& command) {
+void FakeCopiers::order_output(size_t host, const OutputOrders& orders) {
   if (processes_[host].agent_life != world_.host(host).lives()) kill(host);
+  output.order(host, orders);
+  const auto [life, commands] = std::exchange(unsent_[host], {});
+  if (life == world_.host(host).lives())
+    for (const CopierCommand& one : commands) command(host, one);
+}
+
+void FakeCopiers::command(size_t host, const CopierCommand& command) {
+  if (!output.has_orders(host)) {
+    auto& [life, commands] = unsent_[host];
+    if (std::exchange(life, world_.host(host).lives()) != world_.host(host).lives())
+      commands.clear();
+    return commands.push_back(command);
+  }
   Process& process = processes_[host];
   process.wanted = true;
   if (const auto* job = std::get_if<CopyJob>(&command)) {
@@ -129,11 +175,14 @@ void FakeCopiers::now_and_then(World& world) {
   if (world.now() < next_step_) return;
   next_step_ = world.now() + kCopierStep;
   for (size_t host = 0; host < world.size(); ++host) {
-    if (processes_[host].agent_life != world.host(host).lives()) kill(host);
+    // Only a copier with rules outlasts its agent here.
+    if (processes_[host].agent_life != world.host(host).lives() && !output.copier_has_rules(host))
+      kill(host);
     follow_docker(host);
   }
   for (size_t host = 0; host < world.size(); ++host) step(host);
   for (size_t host = 0; host < world.size(); ++host) report(host);
+  for (size_t host = 0; host < world.size(); ++host) output.step(host);
 }
 
 /// Containers create volumes and write to them, in bursts. Users delete volumes.
@@ -157,16 +206,16 @@ void FakeCopiers::follow_docker(size_t host) {
       if (engine.storage().presence(item) == Presence::kShared) continue;
       events.written(host, item, last_write_);
       disk.volumes.at(item).writes.push_back(last_write_);
+      output.written(host, container.info.container_id, item, last_write_);
     }
   }
 }
 
 void FakeCopiers::step(size_t host) {
   Process& process = processes_[host];
-  if (!process.wanted || hung.contains(host) || !world_.host(host).agent_up() ||
-      world_.now() < process.starts_at)
-    return;
+  if (!process.wanted || hung.contains(host) || world_.now() < process.starts_at) return;
   if (!std::exchange(process.up, true)) process.news = true;
+  output.add_rules(host);
   for (const CopyJob& job : std::exchange(process.jobs, {})) {
     if (job.kind == CopyJob::Kind::kPromote && world_.now() < process.promotes_at) {
       process.jobs.push_back(job);
@@ -199,7 +248,10 @@ void FakeCopiers::step_stream(size_t host, const SendOrder& order, const Items& 
   const auto peer = world_.index_of(order.to);
   const bool broken =
       stream.step == Stream::Step::kCopy && (!peer || processes_[*peer].life != stream.peer_life);
-  if (world_.now() < stream.not_before && !woken && !broken) return;
+  stream.for_replies = world_.now() < stream.not_before && !woken && !broken;
+  if (stream.for_replies &&
+      (stream.step != Stream::Step::kRounds || !output.wants_round(host, order.to, items)))
+    return;
   processes_[host].news = true;
   if (peer) processes_[*peer].news = true;
   const Status done = send(host, order, items, stream, link);
@@ -215,6 +267,7 @@ void FakeCopiers::step_stream(size_t host, const SendOrder& order, const Items& 
 
 void FakeCopiers::report(size_t host) {
   Process& process = processes_[host];
+  if (process.agent_life != world_.host(host).lives()) return;
   if (!std::exchange(process.news, false) && unit) return;
   CopierFacts facts;
   const std::vector<KeptCopy>& kept = disks_[host].kept;
@@ -407,9 +460,11 @@ Status FakeCopiers::send(size_t host, const SendOrder& order, const Items& items
               world_.now() + scan_time +
                   kCopierStep * static_cast<int64_t>(rng_.below(whole ? 3 : copy_steps)),
               processes_[*peer].life, 0, exact};
-    link.update(items, items == order.items,
-                [](CopyLink& one) { one.greeted = true, one.error.clear(); });
-    theirs->second.update(items, items == order.items, [](CopyLink& one) { one.greeted = true; });
+    const uint64_t sender =
+        stable_hash(items.front().name, hash_combine(processes_[host].life, host << 16 | *peer));
+    const auto greet = [&](CopyLink& one) { one.greeted = true, one.sender = sender; };
+    link.update(items, items == order.items, [&](CopyLink& one) { greet(one), one.error.clear(); });
+    theirs->second.update(items, items == order.items, greet);
     return {};
   }
   if (disks_[*peer].read_only || (disks_[host].read_only && !order.idle))
@@ -419,9 +474,10 @@ Status FakeCopiers::send(size_t host, const SendOrder& order, const Items& items
   };
   stream.step = Step::kRounds;
   stream.idle = order.idle;
-  stream.not_before =
-      unit ? next_beat(world_.now(), order.interval) : world_.now() + order.interval;
-  if (std::ranges::any_of(items, slow)) return {};
+  if (!stream.for_replies)
+    stream.not_before =
+        unit ? next_beat(world_.now(), order.interval) : world_.now() + order.interval;
+  if (std::ranges::any_of(items, slow) || hung.contains(*peer)) return stream.slow = true, Status{};
   const bool captures = exact || order.hand_over != 0;
   const bool cleared = !captures || !unit || unit->cleared(host, *peer, items);
   link.update(items, items == order.items, [&](CopyLink& one) { one.caught_up = cleared; });
@@ -432,9 +488,12 @@ Status FakeCopiers::send(size_t host, const SendOrder& order, const Items& items
   if (Status sent = send_capture(host, *peer, items, stream); !sent) return sent;
   theirs->second.update(items, items == order.items,
                         [&](CopyLink& one) { one.current_at = world_.host(*peer).now().mono; });
-  if (rng_.chance(1, 200)) return fail("the acknowledgement was lost");
-  link.update(items, items == order.items,
-              [&](CopyLink& one) { one.current_at = world_.host(host).now().mono; });
+  if (!stream.for_replies && rng_.chance(1, 200)) return fail("the acknowledgement was lost");
+  link.update(items, items == order.items, [&](CopyLink& one) {
+    one.current_at = world_.host(host).now().mono;
+    if (std::exchange(stream.slow, false)) one.slow_at = one.current_at;
+  });
+  output.round_ended(host, order.to, items);
   if (order.hand_over != 0) stream.step = Step::kClose, stream.not_before = Instant::min();
   return {};
 }

@@ -7,6 +7,7 @@
 #include <set>
 #include <vector>
 
+#include "fake_output.h"
 #include "state/copier_io.h"
 #include "state/link_progress.h"
 #include "world.h"
@@ -79,9 +80,11 @@ class FakeCopiers final : public Checker {
     std::function<void(size_t host, const StorageItem&)> sets_aside;
   };
   std::optional<UnitHooks> unit;
+  FakeOutput output;
 
   explicit FakeCopiers(World& world);
 
+  void stepped(World& world, size_t host) override;
   void now_and_then(World& world) override;
   void kill(size_t host);
   /// Adds each copy, and each connection that is behind, to the history.
@@ -139,6 +142,8 @@ class FakeCopiers final : public Checker {
     bool exact = false;
     bool idle = false;
     Instant waits_since = kNever;  ///< for a clearance
+    bool for_replies = false;      ///< this round is not due yet
+    bool slow = false;             ///< a round has not ended
   };
   using Failed = std::map<StorageItem, std::string>;
   struct Process {
@@ -146,6 +151,7 @@ class FakeCopiers final : public Checker {
     uint64_t life = 0;
     bool wanted = false;
     bool up = false;
+    bool lost_power = false;
     Instant starts_at = Instant::min();
     CopyOrders orders;
     std::optional<Items> left;  ///< of the orders that it has followed last
@@ -161,6 +167,8 @@ class FakeCopiers final : public Checker {
   };
 
   void command(size_t host, const CopierCommand& command);
+  void order_output(size_t host, const OutputOrders& orders);
+  void close_connections(size_t host);
   void set_orders(Process& process, const CopyOrders& orders);
   void follow_docker(size_t host);
   void step(size_t host);
@@ -192,6 +200,8 @@ class FakeCopiers final : public Checker {
   Rng rng_;
   std::vector<Disk> disks_;
   std::vector<Process> processes_;
+  /// By host: the commands of an agent that may not reach the copier yet, with its life.
+  std::vector<std::pair<uint64_t, std::vector<CopierCommand>>> unsent_;
   uint64_t last_write_ = 0;
   Instant next_step_ = Instant::min();
 };
@@ -207,6 +217,7 @@ inline constexpr std::array<std::string_view, 13> kPhaseNames = {
 /// those that know only services which stay with their data.
 FakeCopiers& add_copiers(World& world);
 [[nodiscard]] std::unique_ptr<Checker> check_lineage(World& world, FakeCopiers& copiers);
+[[nodiscard]] std::unique_ptr<Checker> check_commits(World& world, FakeCopiers& copiers);
 [[nodiscard]] std::unique_ptr<Checker> check_succession(const FakeCopiers& copiers);
 
 }  // namespace kith::sim

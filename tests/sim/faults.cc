@@ -14,7 +14,7 @@ constexpr std::array<std::string_view, kFaultKinds> kNames = {
     "loss",     "reorder", "link",      "clock",  "full",     "losedisk",  "clone",
     "exit",     "vanish",  "unhealthy", "engine", "slowpull", "badstart",  "flood",
     "drain",    "leave",   "noderm",    "rotate", "storage",  "wipe",      "copier",
-    "blackout", "worn",    "operation", "owner",  "past",     "life"};
+    "blackout", "worn",    "operation", "owner",  "past",     "life",      "commits"};
 
 constexpr size_t kHostsOfOnePace = 10;  ///< more hosts, more faults at a time
 constexpr size_t kMaxPace = 4;

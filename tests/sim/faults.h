@@ -46,8 +46,9 @@ enum class FaultKind : uint8_t {
   kOwner,      ///< as kCopier, but all edits are by the owner of a host that is protected in place
   kPast,       ///< in the place of all others: past.h
   kLife,       ///< in the place of all others: life.h
+  kCommits,    ///< in the place of all others: commit_scene.h
 };
-constexpr size_t kFaultKinds = 34;
+constexpr size_t kFaultKinds = 35;
 
 [[nodiscard]] std::string_view name_of(FaultKind kind);
 [[nodiscard]] std::optional<FaultKind> fault_kind(std::string_view name);

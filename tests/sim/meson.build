@@ -3,12 +3,13 @@ sim_lib = static_library('sim',
   files('adversary.cc', 'copied_hosts.cc', 'check_addresses.cc', 'check_documents.cc', 'check_growth.cc', 'check_jobs.cc', 'check_leases.cc', 'check_limits.cc', 'check_lineage.cc', 'check_membership.cc',
         'check_moves.cc', 'check_placement.cc', 'check_rollouts.cc', 'check_slots.cc', 'check_starts.cc', 'check_stops.cc', 'check_storage.cc', 'check_takeovers.cc', 'checker.cc', 'defects.cc', 'effects_digest.cc', 'event_queue.cc',
         'fake_copiers.cc', 'fake_disk.cc', 'fake_engine.cc', 'fake_storage.cc', 'faults.cc', 'history.cc', 'made_signatures.cc', 'check_objects.cc', 'past.cc', 'network.cc', 'people.cc', 'people_copies.cc',
-        'rollout_bound.cc', 'scale.cc', 'sim_host.cc', 'world.cc', 'world_look.cc', 'check_forecast.cc', 'check_schedules.cc', 'fake_execs.cc', 'check_succession.cc'),
+        'rollout_bound.cc', 'scale.cc', 'sim_host.cc', 'world.cc', 'world_look.cc', 'check_forecast.cc', 'check_schedules.cc', 'fake_execs.cc', 'check_succession.cc',
+        'fake_output.cc', 'check_commits.cc'),
   dependencies: [node, sodium, unfuzzed])
 # A host that is protected in place, and the runs that can have one.
 sim_unit = static_library('sim_unit',
   files('chaos.cc', 'check_choices.cc', 'check_history.cc', 'check_unit.cc', 'fake_calls.cc', 'fake_docker.cc', 'fake_restores.cc', 'fake_unit.cc', 'keeper_driver.cc',
-        'life.cc', 'owner_operations.cc', 'unit_host.cc', 'wishes.cc'),
+        'life.cc', 'owner_operations.cc', 'unit_host.cc', 'wishes.cc', 'commit_scene.cc'),
   dependencies: [node, unfuzzed], override_options: get_option('defects') ? [] : computing)
 sim = declare_dependency(link_with: [sim_unit, sim_lib], dependencies: [node])
 
@@ -51,6 +52,6 @@ test('sim_operations', executable('test_operations', files('fake_crypto.cc', 'op
   dependencies: [sim, sodium, test_deps], link_args: exe_link_args + wrapped, override_options: computing),
   suite: 'sim', timeout: 600, priority: 1)
 
-test('sim_fates', executable('test_fates', files('fake_crypto.cc', 'fates_test.cc', 'history_test.cc'),
+test('sim_fates', executable('test_fates', files('fake_crypto.cc', 'fates_test.cc', 'history_test.cc', 'commits_test.cc'),
   dependencies: [sim, sodium, test_deps], link_args: exe_link_args + wrapped, override_options: computing),
   suite: 'sim', timeout: 600, priority: 1)

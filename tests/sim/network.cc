@@ -52,6 +52,13 @@ Duration Network::transit(const LinkQuality& link) {
   return link.delay + Duration(jitter == 0 ? 0 : static_cast<int64_t>(rng_.below(jitter)));
 }
 
+bool Network::is_clear(size_t from, size_t to) const {
+  const LinkQuality& link = of(from, to);
+  return !is_cut(from, to) && !no_datagrams_.contains({from, to}) && link.loss_percent == 0 &&
+         link.delay + link.jitter <= LinkQuality{}.delay + LinkQuality{}.jitter &&
+         stalled_for(from) <= Duration{} && stalled_for(to) <= Duration{};
+}
+
 bool Network::passes(size_t from, size_t to) {
   return !is_cut(from, to) && user_->host_up(to) && user_->host_up(from) &&
          !rng_.chance(of(from, to).loss_percent, 100);

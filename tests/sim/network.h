@@ -97,6 +97,8 @@ class Network {
   /// Datagrams from one to the other are dropped, streams pass: a firewall.
   void block_datagrams(size_t from, size_t to) { no_datagrams_.insert({from, to}); }
   [[nodiscard]] bool is_cut(size_t from, size_t to) const { return cuts_.contains({from, to}); }
+  /// No fault touches datagrams in this direction.
+  [[nodiscard]] bool is_clear(size_t from, size_t to) const;
 
   /// Told of every datagram as it is sent: an eavesdropper.
   std::function<void(size_t from, const Endpoint& to, const Bytes& bytes)> tap;

@@ -12,6 +12,7 @@
 #include <sstream>
 #include <thread>
 
+#include "commit_scene.h"
 #include "defects.h"
 #include "history.h"
 #include "life.h"
@@ -129,7 +130,9 @@ Outcome run(const RunShape& shape, bool stop_at_violation, const std::string& hi
   }
   outcome.chaos_at = shape.kinds == std::vector{FaultKind::kOperation} ? play_project_story(world)
                      : shape.kinds == std::vector{FaultKind::kPast} ? play_past(world, shape.length)
-                     : shape.is_life()                              ? play_life(world, shape)
+                     : shape.kinds == std::vector{FaultKind::kCommits}
+                         ? play_commits(world, shape.length)
+                     : shape.is_life() ? play_life(world, shape)
                                        : play(world, shape, stop_at_violation);
   outcome.lasted = world.now().time_since_epoch() - outcome.chaos_at;
   outcome.violations = world.violations();

@@ -263,6 +263,7 @@ void SimHost::carry_out(NodeEffects&& effects) {
     if (const auto* start = std::get_if<StartTask>(&command)) observer_->starting(index_, *start);
     engine_.run(command);
   }
+  if (output && effects.output) output(*effects.output);
   if (copier) std::ranges::for_each(effects.copier, copier);
   if (images) std::ranges::for_each(effects.images, images);
   if (calls) std::ranges::for_each(effects.calls, calls);

@@ -136,6 +136,8 @@ class SimHost final : private NodeWatcher {
   void take(Input input);
   /// Gets the node's commands for its copier.
   std::function<void(const CopierCommand&)> copier;
+  /// Gets its orders about replies, before those commands.
+  std::function<void(const OutputOrders&)> output;
   /// Gets its commands about images.
   std::function<void(const ImageCommand&)> images;
   /// Gets the calls of its operations.

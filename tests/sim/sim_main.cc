@@ -39,6 +39,7 @@ constexpr char kHelp[] =
                    `operation`, alone and with --nodes 3: one operation on a project, and one crash.
                    `past`, alone and with 3 nodes or more: months in the life of a cluster.
                    `life`, alone and with --nodes 3: months in the life of a protected host.
+                   `commits`, alone and with 3 nodes or more: takeovers of a synchronous workload.
   --steps N        of a life [200]
   --only LIST      of the faults drawn, these by number (what a shrunk run replays)
   --drawn-for N    hosts the faults are drawn for [--nodes]; a host beyond --nodes wraps round
@@ -194,9 +195,10 @@ Options parse(int argc, char** argv) {
   if (std::ranges::count(shape.kinds, FaultKind::kOperation) != 0 &&
       (shape.kinds.size() != 1 || shape.hosts != 3))
     refuse("--faults operation takes no other kind, and needs --nodes 3");
-  if (std::ranges::count(shape.kinds, FaultKind::kPast) != 0 &&
-      (shape.kinds.size() != 1 || shape.hosts < 3))
-    refuse("--faults past takes no other kind, and needs 3 nodes or more");
+  for (const FaultKind kind : {FaultKind::kPast, FaultKind::kCommits})
+    if (std::ranges::count(shape.kinds, kind) != 0 && (shape.kinds.size() != 1 || shape.hosts < 3))
+      refuse("--faults " + std::string(name_of(kind)) +
+             " takes no other kind, and needs 3 nodes or more");
   if (std::ranges::count(shape.kinds, FaultKind::kLife) != 0 &&
       (!shape.is_life() || shape.hosts != kHostsOfALife))
     refuse("--faults life takes no other kind, and needs --nodes 3");
@@ -369,7 +371,8 @@ int main_of(int argc, char** argv) {
   });
   print_judged(judged);
   const bool scheduled = options.shape.kinds != std::vector{FaultKind::kOperation} &&
-                         options.shape.kinds != std::vector{FaultKind::kPast};
+                         options.shape.kinds != std::vector{FaultKind::kPast} &&
+                         options.shape.kinds != std::vector{FaultKind::kCommits};
   if (first_failed && options.shrink && scheduled) make_smaller(*first_failed, options);
   std::printf("%zu seeds, %zu failed\n", options.seeds, failed);
   return failed == 0 ? 0 : 1;
