@@ -162,12 +162,12 @@ void LeaseAsker::won(Slot& slot, Instant now) const {
   slot.votes.clear();
   slot.outbid = false;
   if (round.standing == Standing::kSeeking)
-    slot.inherited = round.announced.value_or(Announcement{});
+    slot.inherited = round.announced.value_or(LeaseAnnouncement{});
   slot.doubted_since = kNever;
 }
 
 void LeaseAsker::hear(const NodeId& from, const LeaseWord& word, const VoterList& list, Instant now,
-                      Outgoing& out, const Announcement& announced) {
+                      Outgoing& out, const LeaseAnnouncement& announced) {
   const auto at = slots_.find(word.slot);
   if (at == slots_.end() || word.boot != boot_ || !list.has(from)) return;
   Slot& slot = at->second;
@@ -268,7 +268,7 @@ void LeaseAsker::hear(const NodeId& from, const Renewal& answer, const VoterList
   }
 }
 
-void LeaseAsker::announce(Announcement announced) {
+void LeaseAsker::announce(LeaseAnnouncement announced) {
   assert(announced.size() <= kMaxAnnounced);
   if (announced == announced_) return;
   announced_ = std::move(announced);

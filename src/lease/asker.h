@@ -36,7 +36,7 @@ class LeaseAsker {
   void want(const std::map<LeaseKey, LeaseWant>& slots, const VoterList& list, Outgoing& out);
   /// `announced`: as in LeaseMessage.
   void hear(const NodeId& from, const LeaseWord& word, const VoterList& list, Instant now,
-            Outgoing& out, const Announcement& announced = {});
+            Outgoing& out, const LeaseAnnouncement& announced = {});
   void hear(const NodeId& from, const Renewal& answer, const VoterList& list, Instant now,
             Outgoing& out);
   void advance(const VoterList& list, Instant now, Outgoing& out);
@@ -51,7 +51,7 @@ class LeaseAsker {
   [[nodiscard]] bool lost(LeaseKey slot) const;
 
   /// With each renewal from now on. The next one is due at once.
-  void announce(Announcement announced);
+  void announce(LeaseAnnouncement announced);
   /// A majority has renewed that lease with the last announcement, or with none if there was none.
   [[nodiscard]] bool is_announced(LeaseKey slot) const;
   /// What all the voters that have begun this host's term knew of the holder before it.
@@ -69,9 +69,9 @@ class LeaseAsker {
     std::optional<Instant> proposed;
     std::map<NodeId, uint64_t> promises;  ///< with the voter's start
     std::set<NodeId> accepts;
-    std::set<NodeId> doubters;              ///< know of another term, or cannot rule one out
-    size_t replies = 0;                     ///< of this phase, repeated ones too
-    std::optional<Announcement> announced;  ///< in each promise
+    std::set<NodeId> doubters;                   ///< know of another term, or cannot rule one out
+    size_t replies = 0;                          ///< of this phase, repeated ones too
+    std::optional<LeaseAnnouncement> announced;  ///< in each promise
   };
   /// A voter's last answer to a renewal. Both are Instant::min() if it has refused.
   struct Vote {
@@ -92,7 +92,7 @@ class LeaseAsker {
     bool outbid = false;  ///< its last round was, and has been repeated at once
     Instant doubted_since = kNever;
     uint64_t confirmed = 0;  ///< a majority has granted a renewal with at least this counter
-    Announcement inherited;
+    LeaseAnnouncement inherited;
 
     [[nodiscard]] Standing standing(Instant now) const;
     [[nodiscard]] Instant round_due(Instant now) const;
@@ -120,7 +120,7 @@ class LeaseAsker {
   uint64_t counter_ = 0;   ///< of the last ballot or renewal
   std::deque<Sent> sent_;  ///< renewals whose answers would still count, the oldest first
   Instant seen_ = Instant::min();
-  Announcement announced_;
+  LeaseAnnouncement announced_;
   uint64_t announced_from_ = 0;  ///< the first counter after `announce`
 };
 

@@ -100,7 +100,7 @@ constexpr size_t kMaxRenewed = 120;
 constexpr size_t kMaxAnnounced = 100;
 
 /// What a holder has the voters tell its successor, as numbers: docs/design/commits.md.
-using Announcement = std::vector<uint64_t>;
+using LeaseAnnouncement = std::vector<uint64_t>;
 
 /// Renews many leases of one kind in one round trip.
 struct Renewal {
@@ -115,7 +115,7 @@ struct Renewal {
   uint64_t batch = 0;  ///< a hash of the slots and of `announced`
   LeaseKind kind;
   std::vector<LeaseKey> slots = {};
-  Announcement announced = {};  ///< only with the slots of kRenew
+  LeaseAnnouncement announced = {};  ///< only with the slots of kRenew
 };
 
 enum class SuccessionSay : uint8_t { kPrepare, kPromise, kRefuse, kAccept, kAccepted };
@@ -140,7 +140,7 @@ struct LeaseMessage {
   uint64_t epoch = 0;              ///< of the sender; it orders the starts of its agent
   std::optional<Renewal> renewal = {};
   /// With a single word, which is a promise: by the slot's last holder.
-  Announcement announced = {};
+  LeaseAnnouncement announced = {};
 };
 
 }  // namespace kith

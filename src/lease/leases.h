@@ -48,7 +48,7 @@ class Leases {
   [[nodiscard]] Instant until(LeaseKey slot) const { return asker_.until(slot); }
   [[nodiscard]] bool lost(LeaseKey slot) const { return asker_.lost(slot); }
   // As in LeaseAsker.
-  void announce(Announcement announced) { asker_.announce(std::move(announced)); }
+  void announce(LeaseAnnouncement announced) { asker_.announce(std::move(announced)); }
   [[nodiscard]] bool is_announced(LeaseKey slot) const { return asker_.is_announced(slot); }
   [[nodiscard]] bool inherits(LeaseKey slot, uint64_t announced) const {
     return asker_.inherits(slot, announced);

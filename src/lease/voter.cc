@@ -40,7 +40,7 @@ void LeaseVoter::Grant::give(const Ballot& ballot, uint64_t sender_epoch, Durati
 }
 
 void LeaseVoter::Grant::announce(const Sender& from, uint64_t counter,
-                                 std::shared_ptr<const Announcement> list) {
+                                 std::shared_ptr<const LeaseAnnouncement> list) {
   const std::pair at(from.epoch, counter);
   // It may be the newest all the same, since epochs begin anew with a restored disk.
   if (from.host == announcer && at < announced_at) return announced.reset();
@@ -49,9 +49,9 @@ void LeaseVoter::Grant::announce(const Sender& from, uint64_t counter,
   announced_at = at;
 }
 
-Announcement LeaseVoter::announced(LeaseKey slot) const {
+LeaseAnnouncement LeaseVoter::announced(LeaseKey slot) const {
   const auto at = grants_.find(slot);
-  return at == grants_.end() || !at->second.announced ? Announcement{} : *at->second.announced;
+  return at == grants_.end() || !at->second.announced ? LeaseAnnouncement{} : *at->second.announced;
 }
 
 LeaseVoter::LeaseVoter(uint64_t boot, Instant started)
@@ -141,8 +141,8 @@ std::optional<Renewal> LeaseVoter::renew(const Sender& from, const Renewal& aske
   if (asked.kind.length > kLeaseTime) return std::nullopt;
   if (!asked.slots.empty()) {
     if (batches_.size() >= kMaxBatches) batches_.clear();  // those in use are sent again
-    batches_[{from.host, asked.batch}] = {asked.slots,
-                                          std::make_shared<const Announcement>(asked.announced)};
+    batches_[{from.host, asked.batch}] = {
+        asked.slots, std::make_shared<const LeaseAnnouncement>(asked.announced)};
   }
   Renewal answer{Renewal::Say::kUnknown, asked.counter, asked.boot, asked.batch, asked.kind};
   const auto batch = batches_.find({from.host, asked.batch});

@@ -32,7 +32,7 @@ class LeaseVoter {
   [[nodiscard]] std::optional<Renewal> renew(const Sender& from, const Renewal& asked, Instant now);
   /// The newest of the slot's last term. Empty if this voter may have missed one that it has
   /// confirmed.
-  [[nodiscard]] Announcement announced(LeaseKey slot) const;
+  [[nodiscard]] LeaseAnnouncement announced(LeaseKey slot) const;
   [[nodiscard]] bool silent(Instant now) const { return now < silent_until_; }
   /// Terms may have begun until now without this voter, as under another list.
   void vouch_from(Instant now);
@@ -42,7 +42,7 @@ class LeaseVoter {
  private:
   struct Batch {
     std::vector<LeaseKey> slots;
-    std::shared_ptr<const Announcement> announced;
+    std::shared_ptr<const LeaseAnnouncement> announced;
   };
   struct Grant {
     Ballot promised;
@@ -54,12 +54,13 @@ class LeaseVoter {
     Instant touched;
     bool released = false;
     bool freezes = false;
-    std::shared_ptr<const Announcement> announced;
+    std::shared_ptr<const LeaseAnnouncement> announced;
     NodeId announcer;
     std::pair<uint64_t, uint64_t> announced_at;  ///< its epoch and its counter
 
     /// Datagrams can overtake each other, so an earlier one than the last leaves no list.
-    void announce(const Sender& from, uint64_t counter, std::shared_ptr<const Announcement> list);
+    void announce(const Sender& from, uint64_t counter,
+                  std::shared_ptr<const LeaseAnnouncement> list);
     [[nodiscard]] bool runs(Instant now) const;
     void give(const Ballot& ballot, uint64_t sender_epoch, Duration length, Instant now);
   };

@@ -159,7 +159,8 @@ Bytes encode(const LeaseMessage& message) {
     for (const uint64_t number : {word.slot, word.counter, word.boot, word.voter, word.highest})
       out.number(number);
   }
-  const Announcement& announced = message.renewal ? message.renewal->announced : message.announced;
+  const LeaseAnnouncement& announced =
+      message.renewal ? message.renewal->announced : message.announced;
   out.byte((message.succession ? kHasSuccession : 0) | (message.newer ? kHasNewer : 0) | kHasSpans |
            (message.renewal ? kHasRenewal : 0) | (announced.empty() ? 0 : kHasAnnouncement));
   if (message.succession) {

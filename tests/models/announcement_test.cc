@@ -55,7 +55,7 @@ struct ThreeVoters {
     LeaseEffects effects;
     hosts.at(host)->want({{kSlot, {until, until != Instant::min(), kShort}}}, effects);
   }
-  void announce(Announcement list) {
+  void announce(LeaseAnnouncement list) {
     hosts[kHolder]->announce(std::move(list));
     pass(10ms);
   }
@@ -215,7 +215,7 @@ TEST_CASE_FIXTURE(ThreeVoters, "announcement: it ends with a release or another 
 TEST_CASE("announcement: the longest list fits each datagram, and follows what 0.6.0 reads") {
   const NodeId voter{{2}};
   Leases holder({1, NodeId{{1}}, 1, Instant{}}, {0, {voter}}, {}, Rng(1), Instant{});
-  Announcement list(kMaxAnnounced);
+  LeaseAnnouncement list(kMaxAnnounced);
   std::iota(list.begin(), list.end(), 1);
   std::map<LeaseKey, LeaseWant> slots;
   for (LeaseKey key = 0; key < 2 * kMaxRenewed + 1; ++key)
@@ -239,7 +239,7 @@ TEST_CASE("announcement: the longest list fits each datagram, and follows what 0
     if (back->renewal) renewed += back->renewal->slots.size();
     CHECK_FALSE(decode_lease_message(ByteView(bytes).first(bytes.size() - 1)));
 
-    Announcement& carried = message.renewal ? message.renewal->announced : message.announced;
+    LeaseAnnouncement& carried = message.renewal ? message.renewal->announced : message.announced;
     carried.push_back(0);
     CHECK_FALSE(decode_lease_message(encode(message)));
     // Only the flag for it differs.

@@ -77,17 +77,23 @@ Result<std::vector<Fd>> lock_groups(const std::vector<std::string>& freezers, Du
   return locks;
 }
 
-/// Gets twice the lane, plus 1 before each freeze and plus 0 after it.
+/// What the child process is told before and after each freeze.
+struct FreezeNotice {
+  uint32_t lane;
+  uint32_t limit_ms;  ///< 0: it is over
+};
+
 [[noreturn]] void watch(int pipe, const std::array<std::string, 2>& notes) {
   setsid();  // out of reach of Ctrl-Z, and of a kill of the parent's process group
   for (const int number : {SIGTERM, SIGINT, SIGHUP}) (void)std::signal(number, SIG_IGN);
-  constexpr int kLookEveryMs = 250;
+  constexpr int kLookEveryMs = 100;
   for (std::array<Instant, 2> due = {kNever, kNever};;) {
     pollfd waits{pipe, POLLIN, 0};
     if (poll(&waits, 1, std::ranges::min(due) == kNever ? -1 : kLookEveryMs) > 0) {
-      uint8_t told = 0;
-      if (read(pipe, &told, 1) != 1) break;
-      due.at(told / 2U) = told % 2 != 0 ? read_now().mono + Freezer::kLongest : kNever;
+      FreezeNotice told{};
+      if (read(pipe, &told, sizeof told) != sizeof told) break;
+      due.at(told.lane) =
+          told.limit_ms != 0 ? read_now().mono + std::chrono::milliseconds(told.limit_ms) : kNever;
     }
     for (size_t lane = 0; lane < due.size(); ++lane)
       if (read_now().mono >= due[lane]) thaw_noted(notes[lane]), due[lane] = kNever;
@@ -186,11 +192,13 @@ Status Freezer::while_frozen(const std::vector<std::string>& freezers, Duration 
     if (!asked_to_freeze(freezer)) note += ours.emplace_back(freezer) + "\n";
   if (!write_text(path, note, O_CREAT | O_TRUNC)) return errno_fault("write", path);
   // Without its watchdog, the note and the next process remain.
-  const auto tell = [&](int frozen) {
-    const auto told = static_cast<uint8_t>(2 * static_cast<int>(lane) + frozen);
-    return write(to_watchdog_.get(), &told, 1) == 1;
+  const auto tell = [&](Duration limit) {
+    const FreezeNotice told{static_cast<uint32_t>(lane),
+                            static_cast<uint32_t>(limit / std::chrono::milliseconds(1))};
+    return write(to_watchdog_.get(), &told, sizeof told) == sizeof told;
   };
-  tell(1);
+  // Such freezes come so often that a copier which hangs may well do so in one.
+  tell(lane == Lane::kRounds && patience <= kUsualPause ? 5 * kUsualPause : kLongest);
   const Hurry hurry;
   const Instant begun = read_now().mono;
   Status done;
@@ -211,7 +219,7 @@ Status Freezer::while_frozen(const std::vector<std::string>& freezers, Duration 
   for (const std::string& freezer : ours) set_frozen(freezer, false);
   pause = read_now().mono - begun;
   unlink(path.c_str());
-  tell(0);
+  tell({});
   return done;
 }
 

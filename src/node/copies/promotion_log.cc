@@ -82,8 +82,9 @@ Promotion PromotionLog::judge_one(const CopySet& set, const std::string& key,
                  : WriteLoss::at_most(
                        std::chrono::ceil<std::chrono::milliseconds>(stopped - *copied).count());
   const auto was_synchronous = [&](const StorageItem& item) {
-    if (const PartFate* fate = set.fate_of(item); fate != nullptr && fate->projects.empty())
-      return true;  // no project writes to it
+    if (const PartFate* fate = set.fate_of(item);
+        fate != nullptr && (fate->projects.empty() || user_items(fate->items).empty()))
+      return true;  // no container writes to it
     const CopyLink* link = part_link(facts, set, set.owner(), &item);
     return link != nullptr && link->sender != 0 && leases_.was_synchronous(set, link->sender);
   };

@@ -89,14 +89,14 @@ Holdings::Wants Holdings::plan(const std::vector<LeaseWish>& wishes, const Lease
   return out;
 }
 
-std::map<uint64_t, Announcement> Holdings::announce(const Announcer::Senders& senders) {
+std::map<uint64_t, LeaseAnnouncement> Holdings::announce(const Announcer::Senders& senders) {
   std::erase_if(announcing_, [&](const auto& one) { return !senders.contains(one.first); });
   for (const auto& [name, unit] : units_)
     for (const Slot& slot : unit.slots)
       if (senders.contains(slot.key))
         announcing_.try_emplace(slot.key,
                                 Slot{slot.key, slot.group, {Instant::min(), false, unit.kind}});
-  std::map<uint64_t, Announcement> out;
+  std::map<uint64_t, LeaseAnnouncement> out;
   // Each counts only for the lease whose renewals can withdraw it.
   for (const auto& [key, slot] : announcing_)
     for (const uint64_t sender : senders.at(key))

@@ -29,7 +29,7 @@ class Holdings {
   [[nodiscard]] bool waived(const CopySet& set) const;
   [[nodiscard]] bool was_synchronous(const CopySet& set, uint64_t sender) const;
   /// From now on each plan keeps these leases. Gives what each group of voters is to be told.
-  [[nodiscard]] std::map<uint64_t, Announcement> announce(const Announcer::Senders& senders);
+  [[nodiscard]] std::map<uint64_t, LeaseAnnouncement> announce(const Announcer::Senders& senders);
   /// Null unless the last plan has that lease.
   [[nodiscard]] const Leases* leases_of(const SlotKey& slot) const;
   /// A container that runs now would be frozen before `when`.

@@ -289,7 +289,7 @@ void LeaseController::renew_leases(Now now) {
 }
 
 void LeaseController::announce(Senders senders, Now) {
-  std::map<uint64_t, Announcement> announced = holdings_.announce(senders);
+  std::map<uint64_t, LeaseAnnouncement> announced = holdings_.announce(senders);
   for (auto& [group, leases] : leases_) leases.announce(std::move(announced[group]));
   planned_at_.reset();
 }
