@@ -202,6 +202,11 @@ NodeRole labelled_role(const NodeView& node) {
                                                              : NodeRole::kWorker;
 }
 
+bool takes_name(const NodeView& other, const NodeView& node) {
+  return other.name != node.name &&
+         folded(label_of(other.labels, kSwarmHostnameLabel)) == folded(node.name);
+}
+
 bool matches(const Constraint& constraint, const NodeView& node) {
   const std::string wanted = folded(constraint.value);
   const auto is = [&](bool same) { return same == constraint.equal; };
@@ -210,7 +215,7 @@ bool matches(const Constraint& constraint, const NodeView& node) {
       return is(node.id.docker_id() == wanted || node.id.hex() == wanted ||
                 label_of(node.labels, kSwarmIdLabel) == wanted);
     case Constraint::Key::kHostname:
-      return is(folded(node.name) == wanted ||
+      return is((folded(node.name) == wanted && !node.name_taken) ||
                 folded(label_of(node.labels, kSwarmHostnameLabel)) == wanted);
     case Constraint::Key::kAddress: {
       const auto subnet = parse_subnet(constraint.value);

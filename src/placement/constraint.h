@@ -44,6 +44,8 @@ constexpr size_t kMaxConstraints = 256;  ///< of one service
 [[nodiscard]] std::string_view role_word(const NodeView& node);
 /// In a cluster in which some node has kSwarmRoleLabel.
 [[nodiscard]] NodeRole labelled_role(const NodeView& node);
+/// For NodeView::name_taken. A host takes no name from itself, or from its reinstall.
+[[nodiscard]] bool takes_name(const NodeView& other, const NodeView& node);
 
 /// `node.id` takes the id as Docker's clients see it, or the key in hexadecimal; `node.ip` takes an
 /// address or a subnet; `node.platform.arch` knows amd64 as x86_64 and arm64 as aarch64.

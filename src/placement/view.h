@@ -44,6 +44,7 @@ struct NodeView {
   uint32_t stable = 0;
   bool expected = false;  ///< it reboots, or its Docker does: slots wait for their volumes there
   NodeRole role = NodeRole::kBoth;
+  bool name_taken = false;  ///< `name` was another node's host name under Swarm, and means that one
   bool operator==(const NodeView&) const = default;
 };
 

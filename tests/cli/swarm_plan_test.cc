@@ -432,6 +432,19 @@ TEST_CASE_FIXTURE(Scene, "swarm import: only a service for managers gets kith's 
   CHECK(source() == "/var/run/docker.sock");
 }
 
+TEST_CASE_FIXTURE(Scene,
+                  "swarm import: a host name keeps its meaning if kith gives it to another") {
+  std::swap(hosts[0]["name"], hosts[1]["name"]);
+  std::swap(kith_nodes[0]["Description"], kith_nodes[1]["Description"]);
+  constrain("node.hostname==h2");
+  CHECK_FALSE(refuses("constraint"));
+  CHECK(notes("host h2: in a constraint, that name means h1"));
+  Json own = swarm.services[0];
+  own["Spec"]["Name"] = "own";
+  kith.services.push_back(own);
+  CHECK(refuses("kith's own service own"));
+}
+
 TEST_CASE_FIXTURE(Scene, "swarm import: kith's socket outside /run pins no service on a share") {
   share("/mnt/gluster/db");
   kith_socket = "/srv/kith.sock";

@@ -91,6 +91,19 @@ TEST_CASE("constraint: an imported node has its role, ID and host name of Swarm"
     CHECK_MESSAGE(first_unmet({unmet}, host), unmet);
 }
 
+TEST_CASE("constraint: a host name of Swarm means only the host that had it") {
+  NodeView first = node(1);
+  NodeView second = node(2);
+  first.labels = {{"kith.swarm.hostname", "N2"}};
+  CHECK_FALSE(takes_name(second, first));
+  second.name_taken = takes_name(first, second);
+  CHECK_FALSE(first_unmet({"node.hostname==n2"}, first));
+  CHECK(first_unmet({"node.hostname==n2"}, second));
+  CHECK_FALSE(first_unmet({"node.hostname!=n2"}, second));
+  first.name = "n2";  // the second is its reinstall
+  CHECK_FALSE(takes_name(first, second));
+}
+
 TEST_CASE("constraint: a malformed one is invalid and is named") {
   for (const std::string text :
        {"", "node.labels.disk", "node.labels.disk = ssd", "== ssd",

@@ -147,6 +147,11 @@ std::vector<Host> hosts_of(const Facts& facts, const Plan& plan) {
     }
     host.after.role = labelled_role(host.after);
   }
+  for (Host& host : out)
+    for (const Host& other : out) {
+      host.before.name_taken |= takes_name(other.before, host.before);
+      host.after.name_taken |= takes_name(other.after, host.after);
+    }
   return out;
 }
 

@@ -75,6 +75,11 @@ class ImportPlanner {
         plan_.notes.push_back("host " + host.after.name + " is not in the swarm. It counts as a " +
                               std::string(role_word(host.after)) +
                               ", so services may run there too");
+    for (const Host& host : hosts_)
+      for (const Host& other : hosts_)
+        if (takes_name(other.after, host.after))
+          plan_.notes.push_back("host " + host.after.name + ": in a constraint, that name means " +
+                                other.after.name + ", which has it in Swarm");
   }
 
   /// The hosts' new labels must change nothing for a service that kith runs already.

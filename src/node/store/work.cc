@@ -120,7 +120,8 @@ void Work::settle_liveness(const Catalog& catalog, const Swim& swim, std::set<No
   });
 }
 
-/// The first node with a role changes all others, and so does the last one that loses it.
+/// The first node with a role changes all others, and so does the last one that loses it. A host
+/// name of Swarm can take any other node's name.
 void Work::settle_roles(const Catalog& catalog, std::set<NodeId>& touched) {
   const bool had_none = with_roles_.empty();
   for (const NodeId& id : touched)
@@ -129,13 +130,27 @@ void Work::settle_roles(const Catalog& catalog, std::set<NodeId>& touched) {
       with_roles_.insert(id);
     else
       with_roles_.erase(id);
-  if (had_none != with_roles_.empty())
+  const auto swarm_name = [](const std::map<std::string, std::string>& labels) {
+    return labels.contains(kSwarmHostnameLabel) ? labels.at(kSwarmHostnameLabel) : "";
+  };
+  const auto renamed = [&](const NodeId& id) {
+    const auto known = placer_.find(id);
+    const auto entry = catalog.roster().find(id);
+    return (known ? swarm_name(nodes()[*known].labels) : "") !=
+               (entry != catalog.roster().end() ? swarm_name(entry->second.labels) : "") ||
+           (known && with_roles_.contains(id) && nodes()[*known].name != catalog.name_of(id));
+  };
+  if (had_none != with_roles_.empty() || (!had_none && std::ranges::any_of(touched, renamed)))
     for (const auto& [id, entry] : catalog.roster()) touched.insert(id);
 }
 
 void Work::tell_of_nodes(const std::set<NodeId>& ids, const Catalog& catalog, Instant now) {
   std::vector<NodeView> nodes;
   nodes.reserve(ids.size());
+  std::vector<NodeView> imported;
+  if (!ids.empty())
+    for (const NodeId& id : with_roles_)
+      imported.push_back(node_view(catalog.roster().at(id), catalog.info(id), Liveness::kAlive));
   for (const NodeId& id : ids) {
     const auto entry = catalog.roster().find(id);
     if (entry == catalog.roster().end()) {
@@ -146,6 +161,8 @@ void Work::tell_of_nodes(const std::set<NodeId>& ids, const Catalog& catalog, In
     nodes.back().expected = volume_hosts_.expect(nodes.back(), catalog.info(id), now);
     if (is_incompatible(catalog, id)) nodes.back().ready = false;
     if (!with_roles_.empty()) nodes.back().role = labelled_role(nodes.back());
+    for (const NodeView& other : imported)
+      nodes.back().name_taken |= takes_name(other, nodes.back());
     if (const MeshRecord* mesh = catalog.mesh(id)) add_tunnels(*mesh, nodes.back());
     if (defective(Defect::kPlacementOfSelf) && id == self_) nodes.back().weight *= 2;
   }
