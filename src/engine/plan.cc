@@ -167,6 +167,12 @@ class Planner {
         view_.absent_for >= kTakeoverStep)
       return false;
     const Failover policy = service_->spec.failover;
+    // So does a task that an update ends during a long restart delay. The turns of an eager slot
+    // allow for that already.
+    if (policy != Failover::kEager && service_->spec.restart.delay > RestartPolicy{}.delay &&
+        last->record->state == TaskState::kShutdown &&
+        last->record->generation != service_->generation)
+      return true;
     return last->record->state == TaskState::kOrphaned &&
            (policy == Failover::kManual ||
             (policy == Failover::kEager && last->record->exclusive_volumes));

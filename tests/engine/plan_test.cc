@@ -90,6 +90,18 @@ struct JobScene : Scene {
 
 }  // namespace
 
+TEST_CASE("a manual periodic task that an update has ended elsewhere gets time for its successor") {
+  Scene scene;
+  scene.service.spec.failover = Failover::kManual;
+  scene.service.spec.restart.delay = std::chrono::hours(1);
+  scene.view.facts.target = kMe;
+  scene.view.facts.place = 0;
+  scene.copy(6, 1, TaskState::kShutdown).generation = scene.service.generation + 1;
+  CHECK(scene.nothing());
+  scene.view.absent_for = kTakeoverStep;
+  CHECK(scene.only(ActionKind::kStart, 1));
+}
+
 TEST_CASE("a task that has failed for good is not run again for a duplicate that it has stopped") {
   Scene scene;
   scene.service.spec.restart.condition = RestartCondition::kNone;
