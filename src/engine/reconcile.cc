@@ -381,6 +381,16 @@ bool Reconciler::can_start(const SlotView& view, const LocalSlot& local, Instant
     return own.record->backing_off && own.record->generation != view.service->generation;
   });
   if ((now < local.not_before && !mended) || index_.size() >= kMaxLocalTasks) return false;
+  // Placement counts only targets. A duplicate here may yet be the task that stays.
+  const uint32_t most = view.service->spec.max_replicas_per_node;
+  if (most != 0 && local.absent_since && view.service->spec.failover != Failover::kPinned) {
+    const auto is_here = [&](const Task& task) { return occupies(*view.service, task.record); };
+    uint32_t here = 0;
+    for (auto at = slots_.lower_bound({view.slot.service, 0, {}});
+         at != slots_.end() && at->first.service == view.slot.service; ++at)
+      if (std::ranges::any_of(at->second.tasks, is_here)) ++here;
+    if (here >= most) return false;
+  }
   return !local.refused;
 }
 

@@ -109,6 +109,24 @@ TEST_CASE("reconciler: the others wait one turn longer, for the record of that r
     }
 }
 
+TEST_CASE("reconciler: a duplicate counts towards the replicas that a node may have") {
+  Bench bench;
+  bench.doc.spec.replicas = 2;
+  bench.doc.spec.max_replicas_per_node = 1;
+  const std::string duplicate = bench.run();
+  bench.slot.index = 2;  // placement has seated the first slot on another host
+  bench.update();
+  CHECK(bench.sent<StartTask>().empty());
+  bench.slot.index = 1;
+  bench.facts.evicted = true;
+  bench.update();
+  CHECK(bench.reconciler.tasks().at(0).desired == TaskState::kShutdown);
+  bench.slot.index = 2;
+  bench.facts.evicted = false;
+  bench.update();
+  CHECK(bench.sent<StartTask>().size() == 1);
+}
+
 TEST_CASE("reconciler: a task waits for its dependency, for a bounded time") {
   Bench bench;
   ServiceDoc& db = bench.others.emplace_back();

@@ -63,6 +63,31 @@ TEST_CASE("sim: a new service starts where its volume already is") {
   }
 }
 
+TEST_CASE("sim: a network that appears on all hosts at once starts each replica once") {
+  const StorageItem lan{StorageItem::Kind::kNetwork, "lan"};
+  auto world = with_data(790, lan, {});
+  REQUIRE(world
+              ->ask(0, CreateService{R"({"Name":"dns","Mode":{"Replicated":{"Replicas":3}},
+      "TaskTemplate":{"ContainerSpec":{"Image":"dns"},"Networks":[{"Target":"lan"}],
+      "Placement":{"MaxReplicas":1}}})"})
+              .result);
+  waits(*world, "dns", 0, "network lan");
+  for (size_t i = 0; i < world->size(); ++i) {
+    world->host(i).engine().storage().put(lan);
+    world->host(i).take(
+        [](Node& node, Now now, NodeEffects& out) { node.host(StorageChanged{}, now, out); });
+  }
+  std::set<std::string> started;
+  within(*world, 30s, "all run", [&] {
+    for (size_t i = 0; i < world->size(); ++i)
+      for (const TaskRecord& task : world->tasks_of(i)) started.insert(task.id);
+    return world->runs_exactly("dns", 3);
+  });
+  CHECK(started.size() == 3);
+  CHECK(hosts_of(*world, "dns").size() == 3);
+  sound(*world);
+}
+
 TEST_CASE("sim: replicas share a volume that exists, and get one each of a new one") {
   for (const bool exists : {true, false}) {
     auto world = with_data(718, kVolume, exists ? std::vector<size_t>{2} : std::vector<size_t>{});

@@ -464,10 +464,32 @@ class Importer {
     return {};
   }
 
+  /// A host can create a macvlan network only once Swarm's has gone there. Until then, its slots
+  /// would go to other hosts, and get other addresses.
+  std::string pending_networks(const Service& service) const {
+    StorageQuestion question;
+    for (const Json& attachment : field(service.spec, {"TaskTemplate", "Networks"}))
+      if (const Json* network = named(facts_.swarm.networks, text_at(attachment, "Target"));
+          network != nullptr && !is_predefined(*network) &&
+          text_at(*network, "Driver") != "overlay")
+        question.items.push_back({StorageItem::Kind::kNetwork, object_name(*network)});
+    const std::vector<std::string>& homes = service.record.homes;
+    for (const Node& node : plan_.nodes) {
+      if (question.items.empty() || std::ranges::count(homes, node.id) == 0) continue;
+      const auto answer = kith_.ask("POST", "/kith/v1/storage/probe?node=" + node.host_id,
+                                    question_json(question), kQuietWait);
+      const Json items = field(Json::parse(answer.value_or(""), nullptr, false), {"items"});
+      const auto exists = [](const Json& item) { return text_at(item, "is") == "data"; };
+      if (items.empty() || !std::ranges::all_of(items, exists))
+        return node.host + " to create the networks of " + service.name;
+    }
+    return {};
+  }
+
   /// Each starts as soon as it has stopped, so that a slow one delays no other. But a task that is
   /// pending under Swarm must not get the port or the memory of one that runs, so its service
-  /// waits.
-  Result<std::string> start_stopped() {
+  /// waits. `last_stop`: when a task of Swarm last ran, after which networks get kQuietWait.
+  Result<std::string> start_stopped(Clock::time_point& last_stop) {
     if (const Status read = read_running(); !read) return fail(read.error());
     std::string pending;
     std::vector<Service*> in_turn;
@@ -478,7 +500,13 @@ class Importer {
       Service& service = *next;
       if (const std::string host = still_on(plan_, facts_, service, Side::kSwarm); !host.empty()) {
         pending = "Swarm to stop " + service.name + " on " + host;
+        last_stop = Clock::now();
       } else if (!service.spec.is_null() && (service.record.idle == 0 || pending.empty())) {
+        if (std::string what = pending_networks(service);
+            !what.empty() && Clock::now() < last_stop + kQuietWait) {
+          pending = std::move(what);
+          continue;
+        }
         const auto made =
             kith_.ask("POST", "/services/create", dump(std::exchange(service.spec, {})),
                       AgentClient::kPatience, logins_[service.name]);
@@ -557,7 +585,10 @@ class Importer {
           });
         },
         [&] { return announce("Draining Swarm's nodes."), mark_all("drain", done); },
-        [&] { return await([&] { return start_stopped(); }); },
+        [&] {
+          auto last_stop = Clock::now();
+          return await([&] { return start_stopped(last_stop); });
+        },
         [&] { return mark_all("drain", true); },
         [&] {
           deadline = Clock::now() + std::chrono::seconds(choice_.timeout_s);

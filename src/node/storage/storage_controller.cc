@@ -162,6 +162,19 @@ void StorageController::data_replaced(const std::vector<StorageItem>& items) {
   storage_changed();
 }
 
+/// A network or a share can appear on all hosts at once. Each sees its own report first, and would
+/// take the first slot.
+void StorageController::amend(Situation& situation) const {
+  for (auto& [slot, facts] : situation.slots) {
+    const auto looked = looked_.find(slot.service);
+    if (looked == looked_.end() || ctx_.now.mono >= looked->second.placed_from) continue;
+    const ServiceDoc& doc = *situation.services.at(slot.service);
+    if (slot.node.none() && !is_pinned(doc.spec) && ctx_.work.pending_since(slot) != kNever &&
+        ctx_.work.storage().copy_set_of(slot) == nullptr)
+      facts.unstartable = true;
+  }
+}
+
 void StorageController::reconcile(Now now) {
   if (ctx_.life.synced) {
     writes_.follow_tasks();
@@ -175,6 +188,8 @@ void StorageController::reconcile(Now now) {
   });
   if (ctx_.life.synced) note_primaries();
   if (watch_at_ == kNever && !failover_paths().empty()) watch_at_ = now.mono + kWatchPaths;
+  for (const auto& [name, looked] : looked_)
+    if (now.mono < looked.placed_from) wake_at_ = std::min(wake_at_, looked.placed_from);
   std::erase_if(running_, [&](const std::string& id) { return !ids.contains(id); });
   std::erase_if(starts_, [&](const auto& start) { return !ids.contains(start.first); });
 
@@ -331,7 +346,10 @@ Result<Reason> StorageController::hold_start(StartTask& start) {
 }
 
 void StorageController::advance(Now now) {
-  if (now.mono >= wake_at_) wake_at_ = kNever;
+  if (now.mono >= wake_at_) {
+    wake_at_ = kNever;
+    ctx_.pass.request();
+  }
   if (now.mono >= look_again_at_) {
     look_again_at_ = now.mono + kLookAgain;
     look_for_the_waiting();
@@ -444,13 +462,20 @@ void StorageController::publish(const std::string& service, Now now) {
           report_entry(*need, facts_.at(need->item), memory_.kept(need->item)));
   if (report.entries.empty()) return;
   std::ranges::sort(report.entries, {}, &StorageReport::Entry::item);
-  // The other hosts wait for the first report, and gossip would add its interval to every create.
-  const bool awaited = ctx_.life.booted && ctx_.store.observed().find(ctx_.self(), key) == nullptr;
+  const ServiceStorage* storage = ctx_.work.storage().find(service);
+  const bool first = ctx_.store.observed().find(ctx_.self(), key) == nullptr;
+  const bool lacked = !first && storage != nullptr &&
+                      (lasting_wait(*storage) != nullptr ||
+                       std::ranges::binary_search(storage->limits.unfit, ctx_.self()));
+  // The other hosts wait for such a report, and gossip would add its interval to every create.
+  const bool awaited = ctx_.life.booted && (first || lacked);
   std::vector<ObservedNews> news;
   ctx_.store.change_records(now, [&](ObservedStore& observed, ObservedEffects& effects) {
     observed.publish(key, encode(report), now.mono, effects);
     news = effects.news;
   });
+  if (lacked && !news.empty() && !ctx_.members.peers().empty())
+    looked->second.placed_from = now.mono + kStartSpreads;
   if (!awaited || ctx_.members.peers().size() > kMaxToldDirectly) return;
   for (const ObservedNews& one : news)
     for (const Peer& peer : ctx_.members.peers())

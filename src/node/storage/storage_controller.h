@@ -44,6 +44,7 @@ class StorageController final : public Controller {
 
   void document_changed(const std::string& key, const ServiceDoc* before, Now now) override;
   void host_event(HostEvent& event, Now now) override;
+  void amend(Situation& situation) const override;
   void reconcile(Now now) override;
   void advance(Now now) override;
   [[nodiscard]] Instant next_deadline() const override;
@@ -67,6 +68,7 @@ class StorageController final : public Controller {
     std::string id;
     std::set<StorageItem> items;
     Instant hold_until = Instant::min();
+    Instant placed_from = Instant::min();  ///< by then, reports that changed with its own are here
   };
   struct Start {
     bool probed = false;
