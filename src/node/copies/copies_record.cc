@@ -72,6 +72,7 @@ CopiesDoc CopiesRecord::draft(const CopierFacts& facts) const {
   CopiesDoc doc = written() != nullptr ? *written() : CopiesDoc{ctx_.self(), {}};
   doc.name = ctx_.setup.name;
   doc.troubles.clear();
+  doc.sync.clear();
   doc.backlogs = lasting_backlogs(facts, ctx_.now);
   std::erase_if(doc.backlogs, [&](const auto& one) { return ctx_.work.hidden(one.standby); });
   // A copier that has just started has no reports yet.
