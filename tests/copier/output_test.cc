@@ -64,10 +64,12 @@ class Group {
 
 void unlock(int fd, off_t byte) {
   struct flock lock {};
-  lock.l_type = F_UNLCK;
   lock.l_start = byte;
   lock.l_len = 1;
-  (void)fcntl(fd, F_SETLK, &lock);
+  for (const int type : {F_WRLCK, F_UNLCK}) {
+    lock.l_type = static_cast<int16_t>(type);
+    (void)fcntl(fd, F_SETLK, &lock);
+  }
 }
 
 bool arrives(const Fd& socket) {

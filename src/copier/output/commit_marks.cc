@@ -175,12 +175,15 @@ Status CommitMarks::test(int folder) const {
     const uint64_t before = slot.commits();
     return commit() == 0 && slot.commits() != before;
   };
-  struct flock unlock {};
-  unlock.l_type = F_UNLCK;
-  unlock.l_start = 120;
-  unlock.l_len = 1;
-  const bool works = counts([&] { return fdatasync(file.get()); }) &&
-                     counts([&] { return fcntl(file.get(), F_SETLK, &unlock); });
+  const auto lock = [&](int16_t type) {
+    struct flock sqlites {};
+    sqlites.l_type = type;
+    sqlites.l_start = OUTPUT_SQLITE_LOCK;
+    sqlites.l_len = 1;
+    return fcntl(file.get(), F_SETLK, &sqlites);
+  };
+  const bool works = counts([&] { return fdatasync(file.get()); }) && lock(F_WRLCK) == 0 &&
+                     counts([&] { return lock(F_UNLCK); });
   remove(*own);
   return works ? Status{} : fail("the kernel did not report a commit in the self-test");
 }

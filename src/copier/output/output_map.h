@@ -32,6 +32,9 @@ struct output_stream {
   __u32 is_stream;
 };
 
+/* SQLite's write lock: this byte of the file -shm. */
+enum output_lock { OUTPUT_SQLITE_LOCK = 120 };
+
 /* The fields of the tracepoint posix_lock_inode lie elsewhere in each kernel. The loader puts their
  * offsets in place of these. */
 enum output_lock_field {

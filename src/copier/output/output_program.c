@@ -36,8 +36,7 @@ HELPER(__u64, cookie_of, get_socket_cookie, struct __sk_buff* skb);
 HELPER(long, load, skb_load_bytes, const struct __sk_buff* skb, __u32 offset, void* to, __u32 size);
 
 #define DEEPEST_GROUP 16
-#define SQLITE_WRITE_LOCK 120  // a byte of the file -shm
-#define UNLOCK 2               // F_UNLCK
+#define UNLOCK 2  // F_UNLCK
 #define STREAM_BYTES (256 * 1024)
 #define TCP_FIN_OR_RST 0x05
 #define ICMP_V6 58
@@ -71,8 +70,8 @@ ENTRY(mark_sync)(void* unused) {
 ENTRY(mark_unlock)(void* record) {
   struct output_slot* slot = own_slot();
   if (!slot) return 1;
-  if (FIELD(__u64, record, OUTPUT_LOCK_START) == SQLITE_WRITE_LOCK &&
-      FIELD(__u64, record, OUTPUT_LOCK_END) == SQLITE_WRITE_LOCK &&
+  if (FIELD(__u64, record, OUTPUT_LOCK_START) == OUTPUT_SQLITE_LOCK &&
+      FIELD(__u64, record, OUTPUT_LOCK_END) == OUTPUT_SQLITE_LOCK &&
       FIELD(__u8, record, OUTPUT_LOCK_TYPE) == UNLOCK)
     mark(slot);
   const __u64 key = thread();
