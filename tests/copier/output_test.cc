@@ -189,6 +189,35 @@ TEST_SUITE("kernel") {
       for (const int type : {SOCK_DGRAM, SOCK_STREAM})
         std::async(std::launch::async, check_packets, std::cref(**marks), family, type).get();
   }
+
+  TEST_CASE("output commit: a firewall that was saved with the rule in it can be loaded") {
+    const std::string release = read_file("/proc/sys/kernel/osrelease").value();
+    if (geteuid() != 0 || strverscmp(release.c_str(), "5.12") < 0)
+      return test::skipped("it needs root, and Linux 5.12");
+    const auto marks = CommitMarks::open();
+    REQUIRE_MESSAGE(marks.has_value(), marks.error().message);
+    const Trees trees;
+    const std::string saved = trees.source + "/nftables.conf";
+    const auto shell = [](const std::string& command) {
+      return std::system(command.c_str());  // NOLINT(concurrency-mt-unsafe,cert-env33-c)
+    };
+    std::async(std::launch::async, [&] {
+      REQUIRE(unshare(CLONE_NEWNET) == 0);
+      const auto filter = (*marks)->filter({kSlot, 0}, CommitMarks::addresses().value());
+      const auto add_rule = [&] {
+        return PacketQueue::open(Fd(open("/proc/thread-self/ns/net", O_RDONLY)).get(),
+                                 filter.value(), ControlGroup::of("/proc/self").value());
+      };
+      {
+        const auto queue = add_rule();
+        REQUIRE(shell("nft list ruleset > " + saved) == 0);
+        REQUIRE(read_file(saved).value().find("kith-commits") != std::string::npos);
+      }
+      const auto later = add_rule();
+      REQUIRE(later.has_value());
+      CHECK(shell("nft -f " + saved) == 0);
+    }).get();
+  }
 }
 
 TEST_CASE("output commit: a commit has a file read again whose last reading has missed a store") {

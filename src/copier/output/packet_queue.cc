@@ -9,12 +9,14 @@
 
 #include <linux/if.h>
 #include <linux/netfilter.h>
+#include <linux/netfilter/nf_tables.h>
 #include <linux/netfilter/nfnetlink.h>
 #include <linux/netfilter/nfnetlink_queue.h>
 
 #include <array>
 #include <future>
 
+#include "copier/places.h"
 #include "overlay/nat/nft_batch.h"
 
 namespace kith::copier {
@@ -26,6 +28,9 @@ constexpr uint16_t kQueuesInNamespace = 1024;
 /// Beyond this the kernel drops packets, which TCP repeats.
 constexpr uint32_t kMaxWaitingPackets = 4096;
 constexpr int32_t kBeforeConntrack = -350;
+/// People save their firewall with `nft list ruleset`, and nft refuses a whole file for a rule like
+/// ours. It prints this name of no device as it is, which makes the rest of the line a comment.
+constexpr std::array<char, IFNAMSIZ> kNoDevice = {"kith\" # only:"};
 
 NetlinkBytes queue_message(uint16_t type, uint16_t number) {
   NetlinkBytes out(static_cast<uint16_t>(NFNL_SUBSYS_QUEUE << 8 | type), 0);
@@ -94,10 +99,13 @@ Status PacketQueue::add_rules(const BpfObject& filter, const std::optional<Contr
   // Some kernels refuse the matches of iptables in a table for both families.
   for (const uint8_t family : {NFPROTO_IPV4, NFPROTO_IPV6}) {
     if (family == NFPROTO_IPV6 && access("/proc/net/if_inet6", F_OK) != 0) break;
-    NftBatch batch(family, "kith-commits-" + std::to_string(number_));
+    // A saved firewall cannot be loaded while a table of the same name has an owner.
+    NftBatch batch(family, "kith-commits-" + random_id());
     batch.add_owned_table();
     batch.add_chain("output", {"filter", NF_INET_LOCAL_OUT, kBeforeConntrack});
     batch.rule("output", [&] {
+      batch.meta(NFT_META_OIFNAME);
+      batch.differs(bytes_of(kNoDevice));
       if (only) batch.only_control_group(only->id, only->level);
       batch.only_chosen_by(filter.fd());
       batch.to_queue(number_);
