@@ -39,11 +39,11 @@ def wait_settled(manager: Host, timeout: float = 120) -> None:
     wait_for(settled, timeout, "Swarm's services have settled", every=0.2)
 
 
-def begin(host: Host, *options: str) -> "subprocess.Popen[str]":
+def begin(host: Host, *options: str, socket: str = "") -> "subprocess.Popen[str]":
     """Starts the command on that host. Its two outputs are one."""
     process: subprocess.Popen[str] = host.spawn(
         os.path.abspath(host.binary), "import", "swarm", *options, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True,
-        env=host.client_env(KITH_SOCKET=host.kith_socket))
+        env=host.client_env(KITH_SOCKET=socket or host.kith_socket))
     return process
 
 

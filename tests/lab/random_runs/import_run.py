@@ -24,7 +24,7 @@ from random_runs.import_checks import Difference, Port, Record, Stage, Task, Wha
 from random_runs.import_draw import ANONYMOUS, IMAGE, LOCAL, Kind, World, draw
 from random_runs.import_settings import Json
 from random_runs.import_sight import GONE, Clients, Container, definitions
-from random_runs.import_swarm import PLAIN_CONTAINER, SETUP_S, Swarm, bindfs, force, update
+from random_runs.import_swarm import KITH_SOCKET, PLAIN_CONTAINER, SETUP_S, Swarm, bindfs, force, update
 
 PATIENCE_S = float(os.environ.get("KITH_IMPORT_PATIENCE", 75))  # since the differences last changed
 CALM_S = 3  # in which a task or a run too many would show
@@ -60,7 +60,7 @@ class Run:
         self.faults.append((stage, Difference(subject, What.COMMAND, text)))
 
     def command(self, *options: str) -> tuple[int, str]:
-        process = swarms.begin(self.manager, "--timeout", str(int(PATIENCE_S)), *options)
+        process = swarms.begin(self.manager, "--timeout", str(int(PATIENCE_S)), *options, socket=KITH_SOCKET)
         output = process.communicate(timeout=10 * PATIENCE_S)[0]
         self.transcript.append(f"# kith import swarm {' '.join(options)}\n{output}[exit {process.returncode}]\n")
         return process.returncode, output

@@ -21,6 +21,7 @@ from random_runs.import_settings import Json
 from random_runs.import_sight import Sight, attachments
 
 PLAIN_CONTAINER = "house"
+KITH_SOCKET = "/run/kith/docker.sock"  # as on real hosts, one path that leads to each host's own agent
 SETUP_S = 180
 ENDED = ("complete", "shutdown", "failed", "rejected", "orphaned")
 BINDFS = ("bindfs", "libfuse2")
@@ -71,6 +72,7 @@ class Swarm:
     def mount(self, host: Host) -> None:
         """At each boot. The lab has no GlusterFS, so another FUSE program stands in under its type."""
         host.run("mount", "--bind", f"{host.dir}/srv", f"{self.lab.dir}/srv")
+        host.run("sh", "-c", f"mkdir -p {Path(KITH_SOCKET).parent} && ln -sf {host.kith_socket} {KITH_SOCKET}")
         if "@share" in json.dumps([one.spec for one in self.world.services]):
             root = bindfs()
             host.spawn(str(root / "usr/bin/bindfs"), "-f", "-o", "subtype=glusterfs", f"{self.lab.dir}/brick", f"{self.lab.dir}/share",
