@@ -12,8 +12,10 @@
 #include <thread>
 
 #include "agent/copier_link.h"
+#include "agent/log.h"
 #include "copier/output/packet_queue.h"
 #include "lease/lease.h"
+#include "state/in_place.h"
 
 namespace kith {
 namespace {
@@ -66,6 +68,9 @@ class OutputKeeper::State {
   void follow(OutputOrders orders) {
     for (auto& [id, order] : orders_) {
       if (!order.kept || std::ranges::count(orders, id, &OutputOrder::id) != 0) continue;
+      if (order.in_force)
+        log_line(LogLevel::kInfo, "replies no longer wait for the copy of " + order.name +
+                                      (order.is_late ? ": a round took too long" : ""));
       order.kept->slot.stop_holding();
       order.kept->release();
       ended_.emplace_back(read_now().mono, std::move(*order.kept));
@@ -73,7 +78,9 @@ class OutputKeeper::State {
     std::erase_if(orders_, [&](const auto& one) {
       return std::ranges::count(orders, one.first, &OutputOrder::id) == 0;
     });
-    for (const OutputOrder& order : orders) orders_.try_emplace(order.id, Order{order.announced});
+    for (const OutputOrder& order : orders)
+      orders_.try_emplace(order.id, Order{std::ranges::min(order.items, {}, is_definition).text(),
+                                          order.announced});
     copier_.hold_output(std::move(orders));
     if (!timer_.active() && !ended_.empty()) timer_.start(kOutputTick);
   }
@@ -98,15 +105,19 @@ class OutputKeeper::State {
 
  private:
   struct Order {
+    std::string name;  ///< of its first item
     bool announced;
     std::optional<KeptOutput> kept = {};
     uint64_t commits = 0;  ///< when replies began to wait
     bool in_force = false;
     bool is_over = false;  ///< the node has been told why
+    bool is_late = false;
   };
 
   void end(uint64_t id, Order& order, OutputEvent::Kind kind, std::string obstacle = {}) {
-    if (!std::exchange(order.is_over, true)) told_({id, kind, std::move(obstacle)});
+    if (std::exchange(order.is_over, true)) return;
+    order.is_late = kind == OutputEvent::Kind::kLate;
+    told_({id, kind, std::move(obstacle)});
   }
 
   [[nodiscard]] Result<KeptOutput> borrow(const OutputFacts& facts,
@@ -177,6 +188,7 @@ class OutputKeeper::State {
       if (since != kNever) next = std::min(next, since + kLongestReplyWait);
       if (!order.in_force && slot.covered() >= order.commits) {
         order.in_force = true;
+        log_line(LogLevel::kInfo, "replies wait for the copy of " + order.name);
         told_({id, kInForce});
       }
       if (!order.in_force) next = std::min(next, now + kUntilCovered);

@@ -280,6 +280,15 @@ bool LeaseAsker::is_announced(LeaseKey slot) const {
   return at != slots_.end() && at->second.confirmed >= std::max<uint64_t>(announced_from_, 1);
 }
 
+bool LeaseAsker::lags(LeaseKey slot, const NodeId& voter) const {
+  const auto at = slots_.find(slot);
+  if (at == slots_.end()) return false;
+  const Slot& held = at->second;
+  const auto vote = std::ranges::find(held.votes, voter, &Vote::voter);
+  return vote != held.votes.end() &&
+         vote->asked + 2 * renewal_interval(held.kind.length) < held.renewed;
+}
+
 bool LeaseAsker::inherits(LeaseKey slot, uint64_t announced) const {
   const auto at = slots_.find(slot);
   return at != slots_.end() && std::ranges::count(at->second.inherited, announced) != 0;

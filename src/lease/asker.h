@@ -54,6 +54,8 @@ class LeaseAsker {
   void announce(LeaseAnnouncement announced);
   /// A majority has renewed that lease with the last announcement, or with none if there was none.
   [[nodiscard]] bool is_announced(LeaseKey slot) const;
+  /// That voter has granted none of the last renewals of that lease, though it was asked before.
+  [[nodiscard]] bool lags(LeaseKey slot, const NodeId& voter) const;
   /// What all the voters that have begun this host's term knew of the holder before it.
   [[nodiscard]] bool inherits(LeaseKey slot, uint64_t announced) const;
 

@@ -50,6 +50,7 @@ class Leases {
   // As in LeaseAsker.
   void announce(LeaseAnnouncement announced) { asker_.announce(std::move(announced)); }
   [[nodiscard]] bool is_announced(LeaseKey slot) const { return asker_.is_announced(slot); }
+  [[nodiscard]] bool lags(LeaseKey slot, const NodeId& to) const { return asker_.lags(slot, to); }
   [[nodiscard]] bool inherits(LeaseKey slot, uint64_t announced) const {
     return asker_.inherits(slot, announced);
   }

@@ -121,6 +121,8 @@ class Announcer {
   /// A majority has renewed that lease with the last announcement.
   [[nodiscard]] virtual bool is_announced(const SlotKey& slot) const = 0;
   [[nodiscard]] virtual bool holds(const SlotKey& slot) const = 0;
+  /// A majority of that lease's voters would answer if one more of them failed.
+  [[nodiscard]] virtual bool can_spare_a_voter(const SlotKey& slot) const = 0;
   /// Containers may run under a lease whose voters know only what an earlier agent has announced.
   [[nodiscard]] virtual bool inherits_announcement() const = 0;
 };

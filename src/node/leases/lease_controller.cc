@@ -304,6 +304,16 @@ bool LeaseController::holds(const SlotKey& slot) const {
   return leases != nullptr && ctx_.now.mono < leases->until(slot.hash());
 }
 
+bool LeaseController::can_spare_a_voter(const SlotKey& slot) const {
+  const Leases* leases = holdings_.leases_of(slot);
+  if (leases == nullptr) return false;
+  const auto answers = [&](const NodeId& voter) {
+    return present_voter(ctx_, voter) && !leases->lags(slot.hash(), voter);
+  };
+  return std::cmp_greater(std::ranges::count_if(leases->list().voters, answers),
+                          leases->list().majority());
+}
+
 bool LeaseController::inherits_announcement() const {
   return std::ranges::any_of(tasks_.lease_wishes(), [&](const LeaseWish& wish) {
     const CopySet* set = ctx_.work.storage().copy_set_of(wish.slot);

@@ -61,6 +61,7 @@ class LeaseController final : public Controller,
   void announce(Senders senders, Now now) override;
   [[nodiscard]] bool is_announced(const SlotKey& slot) const override;
   [[nodiscard]] bool holds(const SlotKey& slot) const override;
+  [[nodiscard]] bool can_spare_a_voter(const SlotKey& slot) const override;
   [[nodiscard]] bool inherits_announcement() const override;
 
  private:

@@ -12,6 +12,7 @@ namespace kith {
 namespace {
 
 constexpr Duration kLastWithdrawal = std::chrono::seconds(1);  ///< an agent that stops waits for it
+constexpr Duration kLookForVoter = std::chrono::seconds(5);
 
 bool has_member(const std::vector<SlotKey>& members, const SlotKey& slot) {
   return std::ranges::any_of(members, [&](const SlotKey& member) {
@@ -66,7 +67,8 @@ void OutputController::reconcile(Now now) {
       part.output.follow(wish, last_order_ + 1, now);
       if (part.output.id() > last_order_) ++last_order_;
       if (part.output.phase() != PartOutput::Phase::kWithdrawing) part.members = set.members;
-      wake_at_ = std::min(wake_at_, part.output.next_try());
+      wake_at_ = std::min({wake_at_, part.output.next_try(),
+                           wish.awaits_voter ? now.mono + kLookForVoter : kNever});
     }
   for (auto& [item, part] : parts_)
     if (!part.runs) part.output.withdraw(AsyncCause::kStarting, {}, now);
@@ -96,13 +98,20 @@ void OutputController::advance(Now now) {
     ctx_.out.output = orders_.emplace();
   }
   if (now.mono >= wake_at_) wake_at_ = kNever, ctx_.pass.request();
-  bool ended = false;
-  for (auto& [item, part] : parts_)
-    if (part.output.phase() == PartOutput::Phase::kWithdrawing && is_withdrawn(part)) {
-      part.output.withdrawn();
-      ended = true;
+  bool changed = false;
+  for (auto& [item, part] : parts_) {
+    PartOutput& output = part.output;
+    if (const auto& lease = output.terms().lease;
+        output.phase() == PartOutput::Phase::kSynchronous && lease &&
+        !leases_.can_spare_a_voter(*lease)) {
+      output.withdraw(AsyncCause::kStarting, {}, now);
+      changed = true;
+    } else if (output.phase() == PartOutput::Phase::kWithdrawing && is_withdrawn(part)) {
+      output.withdrawn();
+      changed = true;
     }
-  if (!ended) return;
+  }
+  if (!changed) return;
   carry_out();
   ctx_.pass.request();
 }

@@ -4,6 +4,7 @@
 
 #include "engine/plan.h"
 #include "failover/next_step.h"
+#include "node/store/work.h"
 #include "overlay/plan/address_plan.h"
 
 namespace kith {
@@ -109,6 +110,9 @@ std::map<StorageItem, PartOutput::Wish> output_wishes(const Context& ctx, const 
     terms.processes.push_back(task.pid);
   });
   if (!runs) return {};
+  // Otherwise the withdrawal could need the vote of the very standby that has failed.
+  common.awaits_voter = terms.lease && !leases.can_spare_a_voter(*terms.lease);
+  if (common.awaits_voter) terms.lease.reset();
   terms.order.announced = terms.lease.has_value();
 
   std::map<StorageItem, PartOutput::Wish> out;

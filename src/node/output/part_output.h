@@ -32,6 +32,7 @@ class PartOutput {
     std::string detail = {};
     Terms terms = {};
     Instant slow_at = Instant::min();  ///< as in CopyLink
+    bool awaits_voter = false;         ///< until then it is not announced
   };
 
   /// `id`: for the order, if it gives one now.
