@@ -31,7 +31,7 @@ NEEDS = (versions.compose, tellers.program, lambda: images.archive("postgres"))
 LAB: Json = {"witness": True, "disk_mb": 2500, "disks_in_memory": True}  # what Lab takes
 STORES = tuple(PORTS)
 OVER_IPV6 = ("redis", "wal")  # the first has a bridge with IPv6, and the second the host's network
-SYNCHRONOUS_WITHIN_S = 400  # the wait after several fallbacks is five minutes
+SYNCHRONOUS_WITHIN_S, LONGEST_PAUSE_S = 90, 300  # the pause follows several fallbacks
 
 
 def ipv6_address(host: Host) -> str:
@@ -226,7 +226,12 @@ class Rig(Homelab):
             assert not others, others
             return True
 
-        wait_for(synchronous, timeout, "the projects are synchronous", every=0.5)
+        try:
+            wait_for(synchronous, timeout, "the projects are synchronous", every=0.5)
+        except AssertionError:
+            if not any(state.get("fallbacks") for state in self.sync_states().values()):
+                raise
+            wait_for(synchronous, LONGEST_PAUSE_S, "the projects are synchronous after their fallbacks", every=0.5)
 
     def wait_asynchronous(self, store: str, *causes: str, timeout: float = 30) -> Json:
         def state() -> Json:

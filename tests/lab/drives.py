@@ -58,12 +58,11 @@ class Drive:
         self.host, self.folders, self.kind = host, folders, host.lab.file_system
         if self.kind not in (kinds := ["ext4"] if host.name in host.lab.systemd else list(KINDS)):
             raise ValueError(f"the disk of {host.name} cannot have '{self.kind}'; choose from {', '.join(kinds)}")
-        if host.lab.disks_in_memory and host.name in host.lab.systemd:
-            raise ValueError(f"the disk of {host.name} cannot be in memory, because that host boots systemd")
-        self.image_name = f"{host.lab.id}/{host.name}/{name}.{self.kind}"
-        self.image = os.path.join(MEMORY if host.lab.disks_in_memory else os.path.dirname(host.lab.dir), self.image_name)
-        self.mount_point = f"{host.dir}/{name}"
-        os.makedirs(os.path.dirname(self.image), 0o700, exist_ok=True)
+        self.image, self.mount_point = f"{host.dir}/{name}.{self.kind}", f"{host.dir}/{name}"
+        self.image_name = os.path.relpath(self.image, f"{host.lab.dir}/..")
+        if host.lab.disks_in_memory:
+            os.makedirs(os.path.dirname(in_memory := os.path.join(MEMORY, self.image_name)), 0o700, exist_ok=True)
+            os.symlink(in_memory, self.image)
         with open(self.image, "wb") as file:
             file.truncate(megabytes << 20)
         subprocess.run([f"mkfs.{self.kind}", "-q", *KINDS[self.kind][0], self.image], check=True, stdout=subprocess.DEVNULL)

@@ -73,7 +73,7 @@ class Faults:
     @contextlib.contextmanager
     def watch(self, name):
         rig = self.rig
-        if any(state.get("fallbacks") for state in rig.sync_states().values()):
+        if any(state.get("fallbacks", 0) > 1 for state in rig.sync_states().values()):
             restart_agent(rig.primary)  # each further fallback would double the time until the next fault
         rig.wait_synchronous()
         with rig.load() as load:
@@ -137,6 +137,27 @@ def no_client_waits_a_second_when_a_process_of_kith_hangs_or_is_killed(lab):
         time.sleep(3)
     faults.require_harmless()
     rig.require_covered("postgres")
+
+
+@case(seconds=900, alone=True, **RIG)
+def without_the_witness_no_client_waits_a_second_for_the_standby(lab):
+    """No majority can then hear of a fallback while the standby is away."""
+    rig = protected(lab, "journal")
+    faults = Faults(rig)
+    rig.witness.stop_agent()
+    time.sleep(10)  # for the primary to notice
+    rig.require_covered("journal")
+    with faults.watch("the standby stands still"):
+        rig.standby.freeze()
+        try:
+            time.sleep(6)
+        finally:
+            rig.standby.thaw()
+    with faults.watch("the standby restarts its agent"):
+        rig.standby.stop_agent()
+        rig.standby.start_agent(timeout=60)
+        time.sleep(3)
+    faults.require_harmless()
 
 
 @case(seconds=900, alone=True, **RIG | {"disk_mb": 12000})
@@ -231,7 +252,7 @@ def no_rule_is_left_after_no_sync_an_eject_or_a_kill_of_all_processes(lab):
     require_no_rules(rig.primary)
 
 
-@case(seconds=1500, **RIG | {"systemd": True, "disks_in_memory": False})
+@case(seconds=1500, systemd=True, **RIG)
 def the_systemd_units_hold_replies_and_a_copier_that_may_not_trace_says_so(lab):
     rig = protected(lab, "journal", "wal")
     for store in rig.stores:
