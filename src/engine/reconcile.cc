@@ -351,8 +351,10 @@ SlotView Reconciler::view_of(const SlotKey& slot, LocalSlot& local, Instant now)
     any = true;
     outdated = outdated || peer.record->generation != view.service->generation;
   }
-  // Of a job a slot is missed from when it may run, not from the end of the run before.
-  const bool rests = view.service && is_job(view.service->spec) && view.facts.target.none();
+  // A slot is missed from when it may run, not from the end of a job's run before. After a long
+  // wait for a host, all that can stand in would otherwise start it together with its target.
+  const bool rests =
+      view.service && view.facts.target.none() && (is_job(view.service->spec) || !view.facts.place);
   if (any || view.paused || !view.service || rests)
     local.absent_since.reset();
   else if (!local.absent_since)
