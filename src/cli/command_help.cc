@@ -313,6 +313,13 @@ class HelpFormat final : public CLI::Formatter {
   std::string make_option_usage(const CLI::Option* option) const override {
     return Formatter::make_option_usage(option) + (command_follows_ ? kCommandFollows : "");
   }
+  /// Without the value that CLI11 appends to each name of a pair, as in `--no-stay{false}`.
+  std::string make_option_name(const CLI::Option* option, bool positional) const override {
+    std::string out = Formatter::make_option_name(option, positional);
+    for (size_t at = 0; (at = out.find('{')) != std::string::npos;)
+      out.erase(at, out.find('}', at) + 1 - at);
+    return out;
+  }
   /// The value and its default, without the parser's rules.
   std::string make_option_opts(const CLI::Option* option) const override {
     if (option->get_items_expected_max() == 0) return {};

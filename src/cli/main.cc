@@ -463,10 +463,9 @@ class CommandLine {
     protect->add_option("--skip", flags.skip, "Leave this project or container out")
         ->allow_extra_args(false)
         ->type_name("NAME");
-    protect->add_flag_callback(
-        "--stay", [&flags] { flags.stay = true; }, "Do not move back after a failover");
-    protect->add_flag_callback(
-        "--no-stay", [&flags] { flags.stay = false; }, "Undo --stay");
+    protect->add_flag_function(
+        "--stay,!--no-stay", [&flags](int64_t sum) { flags.stay = sum > 0; },
+        "Stay on the standby after a failover, or move back (the default)");
     protect
         ->add_option("--return-after", flags.return_after, "The wait before that move; default 5m")
         ->type_name("DURATION");
@@ -484,21 +483,18 @@ class CommandLine {
             "--failover", flags.failover,
             "The default, auto, is automatic with three or more hosts, and manual with two")
         ->check(CLI::IsMember({"auto", "majority", "eager", "manual"}));
-    protect->add_flag_callback(
-        "--sync", [&flags] { flags.sync = "true"; },
-        "Wait also for a distant standby or an SD card");
+    protect
+        ->add_flag("--sync{true},--no-sync{false}", flags.sync,
+                   "Replies wait for the standby always, or never")
+        ->disable_flag_override();
     protect
         ->add_flag_callback(
-            "--no-sync", [&flags] { flags.sync = "false"; },
-            "Reply before the standby has a commit")
+            "--auto-sync", [&flags] { flags.sync = "auto"; },
+            "The default: they wait, but not for a distant standby or an SD card")
         ->excludes("--sync");
-    protect
-        ->add_flag_callback(
-            "--auto-sync", [&flags] { flags.sync = "auto"; }, "Undo --sync or --no-sync")
-        ->excludes("--sync", "--no-sync");
     protect->add_flag("--off", flags.off, "End the protection")
         ->excludes("--address", "--exclude", "--include", "--failover", "--all", "--in-place",
-                   "--sync", "--no-sync", "--auto-sync");
+                   "--sync", "--auto-sync");
     protect->add_flag("--dry-run", o.stack.dry_run, "Only show the plan");
     protect->add_flag("-y,--yes", flags.yes, "Do not ask");
     protect->add_flag("--force", o.stack.force, "Replace newer or other project files with these");
@@ -508,7 +504,7 @@ class CommandLine {
         ->capture_default_str();
     file_options(protect);
     for (const char* name :
-         {"--all", "--in-place", "--standby", "--skip", "--stay", "--no-stay", "--return-after"})
+         {"--all", "--in-place", "--standby", "--skip", "--stay", "--return-after"})
       protect->get_option(name)->group("A protected host, where nothing restarts");
     for (const char* name : {"--off", "--force", "--with-registry-auth", "--file", "--env-file",
                              "--project-directory", "--profile"})

@@ -11,9 +11,12 @@ namespace {
 
 /// What a user does to turn it on or off.
 std::string sync_switch(const CopySet& set, bool on) {
-  const std::string flag = on ? "--sync" : "--no-sync";
-  if (set.policy.unit) return "run `kith protect " + flag + " -p PROJECT` on its home";
-  if (!set.policy.project.empty()) return "run `kith protect " + flag + "` in its folder";
+  if (set.policy.unit)
+    return on ? "run `kith protect --sync -p PROJECT` on its home"
+              : "run `kith protect --no-sync -p PROJECT` on its home";
+  if (!set.policy.project.empty())
+    return on ? "run `kith protect --sync` in its folder"
+              : "run `kith protect --no-sync` in its folder";
   return std::string("give its service the label io.kith.volume-sync=") + (on ? "true" : "false");
 }
 

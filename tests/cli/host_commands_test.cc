@@ -112,7 +112,18 @@ TEST_CASE_FIXTURE(LeftAgent, "sync: protect shows the choices, and an earlier ag
   CHECK_MESSAGE(said.status == 0, said.error);
   CHECK_MESSAGE(has(said.out, "an SD card: wiki.\n"), said.out);
   CHECK(has(said.out, "can lose the last commits: mail.\n"));
-  for (const char* other : {"--no-sync", "--auto-sync", "--off"})
+  const auto posted = [&](const char* flag, const char* key) {
+    CHECK(run({"protect", "--all", flag, "--dry-run"}).status == 0);
+    return Json::parse(last_body)[key];
+  };
+  CHECK(posted("--sync", "sync") == "true");
+  CHECK(posted("--no-sync", "sync") == "false");
+  CHECK(posted("--auto-sync", "sync") == "auto");
+  CHECK(posted("--stay", "sync") == "");
+  CHECK(posted("--stay", "stay") == true);
+  CHECK(posted("--no-stay", "stay") == false);
+  CHECK(posted("--sync", "stay").is_null());
+  for (const char* other : {"--sync=maybe", "--auto-sync", "--off"})
     CHECK(run({"protect", "--sync", other}).status == 2);
 }
 

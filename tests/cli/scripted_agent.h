@@ -19,6 +19,7 @@ struct ScriptedAgent {
   std::map<std::string, Json> answers;
   /// Each replaces its path's answer once that has been given.
   std::map<std::string, Json> later_answers;
+  std::string last_body;    ///< of the last POST
   std::string last_target;  ///< but for the status, which the client asks after an unknown route
 
   Said run(std::vector<std::string> words) {
@@ -37,6 +38,7 @@ struct ScriptedAgent {
       Loop loop;
       HttpServer server(loop, [&](const ExchangePtr& exchange) {
         const auto& request = exchange->request();
+        if (request.method == "POST") last_body = request.body;
         if (request.path != "/kith/v1/status") last_target = request.target;
         auto at = answers.find(answers.contains(request.target) ? request.target : request.path);
         if (const std::string* filter = request.query_value("filters")) {

@@ -703,8 +703,9 @@ TEST_CASE("history: no commit is lost only if that holds for each loss of the en
   hosts.run(30);
   const Json entry = hosts.only();
   CHECK_MESSAGE(entry["summary"].get<std::string>().ends_with(clause), entry["summary"]);
-  const Json& outage = entry["outages"][0];
-  CHECK(outage["name"] == "web");
+  Json outage;
+  for (const Json& one : entry["outages"])
+    if (one["name"] == "web") outage = one;
   CHECK(outage["loss"] == "at_most");
   CHECK(outage["lost_ms"] == 4000);
   CHECK(outage["no_commit"] == own);

@@ -4,6 +4,7 @@
 #include "failover/part_fates.h"
 #include "failover/terms.h"
 #include "node/copies/copy_controller.h"
+#include "node/copies/failover_report.h"
 #include "site.h"
 
 namespace kith::test {
@@ -163,6 +164,13 @@ TEST_CASE("copy labels: a wrong one is refused with its value and the fix") {
   CHECK(text(with("sync", "yes")) == Contains("'yes' must be true, false or auto"));
   CHECK(text(with("copys", "2")) == Contains("io.kith.volume-copys is unknown"));
   CHECK(bench.ctx.catalog.services().empty());
+}
+
+TEST_CASE("copies: an event keeps the bound of a loss without a commit") {
+  using Attributes = std::map<std::string, std::string>;
+  CHECK(loss_attributes(WriteLoss::at_most(5000, true)) ==
+        Attributes{{"loss", "at_most"}, {"lost_ms", "5000"}, {"no_commit", "true"}});
+  CHECK_FALSE(loss_attributes(WriteLoss::at_most(5000)).contains("no_commit"));
 }
 
 TEST_CASE("copies: of the services that share data, one that is not to wait decides") {

@@ -9,7 +9,6 @@
 #include "api/native/native_json.h"
 #include "base/json.h"
 #include "failover/copy_sets.h"
-#include "node/copies/failover_report.h"
 #include "projects/promotions.h"
 #include "projects/sync_report.h"
 #include "report/sync_answer.h"
@@ -101,9 +100,6 @@ TEST_CASE("sync: losses together have the longest bound, and no commit only if e
   CHECK(WriteLoss::of({}, false, true) == WriteLoss{});
   CHECK(held.text() == "no commit");
   CHECK(held.clause() == "no commit was lost");
-  CHECK(loss_attributes(held) ==
-        Labels{{"loss", "at_most"}, {"lost_ms", "5000"}, {"no_commit", "true"}});
-  CHECK_FALSE(loss_attributes(WriteLoss::at_most(5000)).contains("no_commit"));
 }
 
 TEST_CASE("sync: a promotion's record keeps the claim, and an earlier one makes none") {
