@@ -90,6 +90,15 @@ TEST_CASE_FIXTURE(LeasedPart, "output: no order is given within 10 s of a slow r
   CHECK(part.next_try() == kNever);
 }
 
+TEST_CASE_FIXTURE(LeasedPart, "output: rounds that stay slow defer an order by at most 30 s") {
+  for (int second = 0; second < 30; ++second, pass(1s)) {
+    wish.slow_at = now.mono;
+    follow();
+    REQUIRE_FALSE(part.has_order());
+  }
+  become_synchronous();
+}
+
 TEST_CASE_FIXTURE(LeasedPart, "output: an announced order stays until the voters know") {
   become_synchronous();
   const uint64_t id = part.id();

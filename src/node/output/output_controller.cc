@@ -61,6 +61,7 @@ void OutputController::reconcile(Now now) {
     for (auto& [item, wish] : output_wishes(ctx_, set, facts_, tasks_, leases_)) {
       Part& part = parts_[item];
       part.runs = true;
+      part.shown = !wish.stopped;
       if (wish.obstacle == AsyncCause::kNone &&
           (senders += wish.terms.senders.size()) > kMaxAnnounced)
         wish.obstacle = AsyncCause::kTooMany;
@@ -155,7 +156,7 @@ Result<Reason> OutputController::hold_start(StartTask& start) {
 
 void OutputController::describe_copies(CopiesDoc& doc) const {
   for (const auto& [item, part] : parts_)
-    if (part.runs) doc.sync.emplace_back(part.output.status()).item = item;
+    if (part.runs && part.shown) doc.sync.emplace_back(part.output.status()).item = item;
 }
 
 }  // namespace kith

@@ -33,6 +33,7 @@ class OutputController final : public Controller {
     PartOutput output;
     std::vector<SlotKey> members = {};  ///< of its set
     bool runs = true;                   ///< otherwise it is forgotten with its order
+    bool shown = true;
   };
 
   [[nodiscard]] bool is_withdrawn(const Part& part) const;

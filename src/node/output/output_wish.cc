@@ -133,10 +133,13 @@ std::map<StorageItem, PartOutput::Wish> output_wishes(const Context& ctx, const 
     const auto project = set.policy.unit->projects.find(name);
     return project != set.policy.unit->projects.end() && project->second.runs;
   };
-  for (const PartFate& part : set.fates)
-    if (part.state != PartFate::State::kLeft && !user_items(part.items).empty() &&
-        std::ranges::any_of(part.projects, project_runs))
-      add(part.items, choice_for(set, part.projects));
+  for (const PartFate& part : set.fates) {
+    if (part.state == PartFate::State::kLeft || part.projects.empty() ||
+        user_items(part.items).empty())
+      continue;
+    add(part.items, choice_for(set, part.projects));
+    out.at(part.items.front()).stopped = std::ranges::none_of(part.projects, project_runs);
+  }
   return out;
 }
 

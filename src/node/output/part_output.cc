@@ -11,6 +11,8 @@ namespace {
 
 /// Without a slow round. The pause after a fallback begins with this too, and doubles.
 constexpr Duration kCalmRounds = std::chrono::seconds(10);
+/// Without waiting replies, rounds yield to other work, so theirs may well be faster.
+constexpr Duration kLongestWaitForCalm = std::chrono::seconds(30);
 constexpr Duration kLongestOutputPause = std::chrono::minutes(5);
 constexpr Duration kFallbackForgotten = std::chrono::hours(1);
 /// Containers tend to start and stop together.
@@ -29,13 +31,16 @@ void PartOutput::show(AsyncCause cause, std::string detail, WallTime now) {
 
 void PartOutput::follow(const Wish& wish, uint64_t id, Now now) {
   next_try_ = kNever;
+  if (wish.obstacle != AsyncCause::kNone) deferred_since_ = kNever;
   if (wish.obstacle != AsyncCause::kNone) return withdraw(wish.obstacle, wish.detail, now);
   if (has_order() && wish.terms != terms_) withdraw(AsyncCause::kStarting, {}, now);
   if (has_order()) return;
   // These stand until an order is in force, so that each try does not change what users see.
   const bool stands =
       status_.cause == AsyncCause::kSlowRounds || status_.cause == AsyncCause::kUnsupported;
-  const Instant calm_at = wish.slow_at + kCalmRounds;
+  deferred_since_ = std::min(deferred_since_, std::max(now.mono, not_before_));
+  const Instant calm_at =
+      std::min(wish.slow_at + kCalmRounds, deferred_since_ + kLongestWaitForCalm);
   if (!stands)
     show(now.mono < calm_at ? AsyncCause::kSlowRounds : AsyncCause::kStarting, {}, now.wall);
   if (const Instant at = std::max(not_before_, calm_at); now.mono < at) {
@@ -45,6 +50,7 @@ void PartOutput::follow(const Wish& wish, uint64_t id, Now now) {
   phase_ = Phase::kOrdered;
   terms_ = wish.terms;
   id_ = id;
+  deferred_since_ = kNever;
   reported_wait_ = {};
 }
 

@@ -33,6 +33,8 @@ class PartOutput {
     Terms terms = {};
     Instant slow_at = Instant::min();  ///< as in CopyLink
     bool awaits_voter = false;         ///< until then it is not announced
+    /// No container runs. Its order holds back their starts, so it has no commit to lose either.
+    bool stopped = false;
   };
 
   /// `id`: for the order, if it gives one now.
@@ -64,7 +66,8 @@ class PartOutput {
   PublishedSync status_;
   Instant not_before_ = Instant::min();
   Instant next_try_ = kNever;
-  Duration pause_{};  ///< after the last fallback
+  Instant deferred_since_ = kNever;  ///< only slow rounds have kept it from an order
+  Duration pause_{};                 ///< after the last fallback
   Instant fell_at_ = Instant::min();
   Duration reported_wait_{};
   Duration waited_{};  ///< since `window_`
