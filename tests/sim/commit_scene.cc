@@ -90,9 +90,14 @@ CommitScene::CommitScene(World& scene, Workload workload, uint32_t copies)
     unit_->protect({.stay = true});
     return;
   }
-  (void)world.ask(0, CreateService{people::copied_spec("quorum", copies)});
-  if (workload == Workload::kTwoServices)
-    (void)world.ask(0, CreateService{people::copied_spec("peer", copies)});
+  const auto create = [&](const std::string& name) {
+    // A copy that is too old would not take over.
+    std::string spec = people::copied_spec(name, copies);
+    spec.insert(spec.find(R"("io.kith.)"), R"("io.kith.volume-max-lag":"5m",)");
+    (void)world.ask(0, CreateService{spec});
+  };
+  create("quorum");
+  if (workload == Workload::kTwoServices) create("peer");
 }
 
 bool CommitScene::wait_for(Duration limit, const std::function<bool()>& condition, Duration step) {

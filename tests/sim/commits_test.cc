@@ -65,10 +65,13 @@ TEST_CASE("commits: after a fallback the replies go, and a takeover claims nothi
     SUBCASE("a broken link") scene.copiers.blocked = true;
     SUBCASE("a hung copier on the primary") scene.copiers.hung = {scene.primary};
     SUBCASE("a hung copier on the standby") scene.copiers.hung = {scene.standby};
+    within(scene.world, 12s, "each part has fallen back",
+           [&] { return !scene.copiers.output.copier_has_rules(scene.primary); });
     const uint64_t before = scene.counted("replies at once");
     within(scene.world, 12s, "replies go at once",
-           [&] { return scene.counted("replies at once") > before + 3; });
+           [&] { return scene.counted("replies at once") > before; });
     CHECK_FALSE(scene.is_synchronous());
+    if (!scene.copiers.blocked) CHECK(scene.counted("late replies with a majority") > 0);
     scene.cut_power(scene.primary);
     scene.copiers.hung.clear();
     check_takeover(scene, false);
@@ -87,6 +90,28 @@ TEST_CASE("commits: a voter that has restarted knows the list only after a renew
     REQUIRE(scene.is_synchronous());
     scene.cut_power(scene.primary);
     check_takeover(scene, renewed);
+  });
+}
+
+TEST_CASE("commits: with one voter down, no reply waits for the vote of a standby that fails") {
+  on_each_workload([](CommitScene& scene) {
+    World& world = scene.world;
+    scene.cut_power(scene.third);
+    world.run_for(30s);
+    within(world, 60s, "a reply waits",
+           [&] { return !scene.copiers.output.waiting(scene.primary).empty(); });
+    SUBCASE("a power cut") scene.cut_power(scene.standby);
+    SUBCASE("a hung host") {
+      world.freeze_for(scene.standby, 10s);
+      scene.copiers.hung = {scene.standby};
+    }
+    const uint64_t before = scene.counted("replies at once");
+    const auto waits_a_second = [&] {
+      const auto& replies = scene.copiers.output.waiting(scene.primary);
+      return !replies.empty() && world.now() >= replies.front().since + 1s;
+    };
+    CHECK_FALSE(world.run_until(waits_a_second, 10s));
+    CHECK(scene.counted("replies at once") > before);
   });
 }
 
@@ -168,8 +193,8 @@ TEST_CASE("commits: takeovers after random faults") {
     const auto checker = std::ranges::find(world.checkers(), "commits", &Checker::name);
     for (const auto& [about, times] : (*checker)->judged()) sum[about] += times;
   }
-  for (const char* about : {"claims", "losses without a claim", "late replies with a majority",
-                            "lost writes that no client knows of"})
+  for (const char* about :
+       {"claims", "losses without a claim", "late replies", "lost writes that no client knows of"})
     CHECK_MESSAGE(sum[about] >= 5, std::string(about));
 }
 

@@ -105,7 +105,8 @@ bool FakeOutput::wants_round(size_t host, const NodeId& standby, const Items& it
   return std::ranges::any_of(hosts_[host].rules, [&](const auto& one) {
     const Rule& rule = one.second;
     const auto waits = [&](const Reply& reply) {
-      return reply.awaits.contains({rule.order.id, standby});
+      // A step later, so that a fault can come between a commit and its round.
+      return reply.since < world_.now() && reply.awaits.contains({rule.order.id, standby});
     };
     return rule.of_copier && rule.order.items == items &&
            (rule.awaits.contains(standby) || std::ranges::any_of(hosts_[host].replies, waits));
