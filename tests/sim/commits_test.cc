@@ -175,9 +175,15 @@ TEST_CASE("commits: a member starts only once no order lacks its container") {
   FakeEngine& engine = world.host(scene.primary).engine();
   engine.pace().start_least = 5s;
   engine.exit(engine.running().at(0)->task_id, 1);
-  const uint64_t starts = engine.starts();
-  within(world, 30s, "it starts again", [&] { return engine.starts() > starts; });
-  CHECK_FALSE(scene.copiers.output.copier_has_rules(scene.primary));
+  const auto is_starting = [&] {
+    return std::ranges::any_of(engine.containers(), [](const auto& one) {
+      return one.second.info.status == ContainerStatus::kCreated;
+    });
+  };
+  within(world, 30s, "its start begins", is_starting);
+  const auto has_rules = [&] { return scene.copiers.output.copier_has_rules(scene.primary); };
+  within(world, 6s, "it runs", [&] { return has_rules() || !is_starting(); });
+  CHECK_FALSE(has_rules());
   within(world, 5s, "both are synchronous", [&] { return scene.is_synchronous(); });
   sound(world);
 }
