@@ -358,10 +358,11 @@ class SnapshotPlanner {
           (is_global(doc.spec) || !last.contains(volume.slot) || last.at(volume.slot) == host))
         add_volume(doc, host, volume);
     for (const auto& [slot, host] : doc.homes)
-      if (needed && !known.contains(slot) && slot <= std::max(doc.spec.replicas, 1U) && !up(host) &&
+      if (needed && !known.contains(slot) && slot <= std::max(doc.spec.replicas, 1U) &&
+          (!up(host) || hosts_[*hosts_.find(host)].incompatible) &&
           view_.plan.copy_set_of({doc.name, slot, {}}) == nullptr)
         add_gap("any anonymous volume of " + Subject::of(doc.name).text() + ": " + name(host) +
-                " is down");
+                (up(host) ? " is incompatible" : " is down"));
   }
 
   void add_part(const NodeId& host, const std::map<StorageItem, Wish>& wishes) {

@@ -44,6 +44,11 @@ std::string to_json(const VerifyRecord& record) {
   return json_text(record);
 }
 
+std::string good_snapshot_id(const ActionRecord& record) {
+  const auto one = from_json_text<SnapshotRecord>(record.body, kSnapshotActions);
+  return one ? one->good.id : "";
+}
+
 SnapshotControl snapshot_control(const std::vector<ActionRecord>& records) {
   SnapshotControl out;
   for (const ActionRecord& record : records)
@@ -308,6 +313,7 @@ UpkeepRecord SnapshotLog::after(Upkeep step, const Result<bool>& outcome) const 
   UpkeepRecord out = upkeep_;
   ++out.sequence;
   Setback& setback = step == Upkeep::kCheck ? out.check : out.expiry;
+  if (!setback.host.empty()) setback = {};  // postponed, which is no failure
   if (!outcome) {
     setback = again(setback, outcome.error());
     return out;
@@ -331,6 +337,21 @@ UpkeepRecord SnapshotLog::after(Upkeep step, const Result<bool>& outcome) const 
     out.checked_at = now_;
     ++out.checks;
   }
+  return out;
+}
+
+std::optional<UpkeepRecord> SnapshotLog::postponed(std::string host) const {
+  if (const Setback& known = upkeep_.expiry;
+      !known.host.empty() && known.control == control_.sequence && !passed(known.at, 1h))
+    return std::nullopt;
+  UpkeepRecord out = upkeep_;
+  ++out.sequence;
+  // The longest wait that is not reported as a fault.
+  out.expiry = {.count = kLockedAttempts - 1,
+                .at = now_,
+                .control = control_.sequence,
+                .host = std::move(host),
+                .locked = true};
   return out;
 }
 

@@ -4,6 +4,7 @@
 // records of one name, the highest `sequence` counts.
 
 #include <map>
+#include <optional>
 #include <set>
 #include <string>
 #include <vector>
@@ -39,7 +40,7 @@ struct Setback {
   WallTime at = {};
   uint64_t control = 0;  ///< SnapshotControl::sequence: a user's change ends the wait
   std::string error = {};
-  std::string host = {};  ///< the name of the one that is the cause, if it is down
+  std::string host = {};  ///< the name of the cause, if that is down or incompatible
   bool locked = false;
   bool costly = false;  ///< an attempt may freeze the services, so the next waits for the schedule
 };
@@ -140,6 +141,9 @@ class SnapshotLog {
                                       std::string host) const;
   /// `outcome`: whether it has removed snapshots.
   [[nodiscard]] UpkeepRecord after(Upkeep step, const Result<bool>& outcome) const;
+  /// Makes every release put off forget and prune for two hours, as after a lock. `host` is the
+  /// cause. Nothing while such a record has more than an hour left.
+  [[nodiscard]] std::optional<UpkeepRecord> postponed(std::string host) const;
   [[nodiscard]] VerifyRecord damaged(const std::string& project, const Damage& found) const;
   /// Only the last good snapshot counts. `whole_files`: the locations of a sample.
   [[nodiscard]] VerifyRecord verified(const std::string& project, const VerifiedShare& read,
@@ -171,6 +175,8 @@ class SnapshotLog {
   std::map<std::string, VerifyRecord> verifications_;
 };
 
+/// Of one host's record of a project; empty if that has none.
+[[nodiscard]] std::string good_snapshot_id(const ActionRecord& record);
 /// Whichever repository it is about.
 [[nodiscard]] SnapshotControl snapshot_control(const std::vector<ActionRecord>& records);
 

@@ -57,6 +57,14 @@ struct Project {
   }
 };
 
+TEST_CASE_FIXTURE(Project, "plan: an incompatible host cannot name a stopped slot's volumes") {
+  add("job", {}).homes[1] = nodes[1].id;
+  CHECK_FALSE(plan_snapshot(view).gaps);
+  storage.hosts[1].incompatible = true;
+  CHECK(plan_snapshot(view).gaps);
+  CHECK(parts() == "h1:");
+}
+
 TEST_CASE_FIXTURE(Project,
                   "plan: data that is named by its host is taken from the hosts that have it") {
   add("db", {});

@@ -125,6 +125,34 @@ TEST_CASE_FIXTURE(History,
   CHECK(log().due_upkeep() == Upkeep::kForget);
 }
 
+TEST_CASE_FIXTURE(History, "records: a postponed expiry is no fault, and ends unless renewed") {
+  const auto postpone = [this] {
+    const auto record = log().postponed("old");
+    if (record) records.push_back({kUpkeepAction, {}, to_json(*record)});
+    return record.has_value();
+  };
+  at_hour(3);
+  succeed();
+  CHECK(postpone());
+  perform(Upkeep::kCheck, false);
+  CHECK_FALSE(postpone());
+  for (const int64_t hour : {4, 6}) {
+    at_hour(hour);
+    CHECK(log().due_upkeep() == Upkeep::kNothing);
+    CHECK(postpone());
+  }
+  control(SnapshotControl::State::kActive);
+  CHECK(postpone());
+  CHECK(log().due_upkeep() == Upkeep::kNothing);
+  CHECK(faults().empty());
+
+  at_hour(9);
+  perform(Upkeep::kForget, fail(ErrorCode::kConflict, "locked"));
+  CHECK(faults().empty());
+  now.ms += 30'000;
+  perform(Upkeep::kForget, true);
+}
+
 TEST_CASE_FIXTURE(History, "records: a new setting makes room in a full repository") {
   at_hour(3);
   succeed();

@@ -41,7 +41,7 @@ class SnapshotsApi::Impl {
 
   /// A host without Docker cannot run restic.
   bool passed_on(const ExchangePtr& exchange) {
-    const std::vector<NodeEntry> hosts = docker_hosts(cluster_);
+    const std::vector<NodeEntry> hosts = compatible_docker_hosts(cluster_);
     if (!hosts.empty() && hosts.front().self) return false;
     hosts.empty() ? exchange->send_error(503, "no reachable host runs Docker, which restic needs")
                   : forward_(exchange, hosts.front().view.id);

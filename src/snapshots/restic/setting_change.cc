@@ -181,12 +181,16 @@ void SettingChange::look_for_snapshots() {
 
 void SettingChange::store(SnapshotControl control) {
   ++control.sequence;
-  cluster_.write_action(kControlAction, to_json(control), guard_([this](const Status& written) {
-                          if (!written) return end(written);
-                          store_snapshot_setting(
-                              cluster_, setting_,
-                              guard_([this](const Status& stored) { end(stored); }));
-                        }));
+  // The setting is last, because every host looks at once for what it makes due.
+  const auto store_setting = guard_([this](const Status& postponed) {
+    if (!postponed) return end(postponed);
+    store_snapshot_setting(cluster_, setting_,
+                           guard_([this](const Status& stored) { end(stored); }));
+  });
+  cluster_.write_action(
+      kControlAction, to_json(control), guard_([this, store_setting](const Status& written) {
+        written ? postpone_expiry(cluster_, setting_, store_setting) : end(written);
+      }));
 }
 
 }  // namespace kith

@@ -38,6 +38,10 @@ SnapshotDriver::SnapshotDriver(Loop& loop, Cluster& cluster)
       timer_(loop, [this] { tick(); }),
       events_(cluster.subscribe(
           [this, known = setting_without_tokens(cluster)](const ClusterEvent& event) mutable {
+            // It may be an incompatible host, which has a majority from now on.
+            if (event.type == "node" && (event.action == "join" || event.action == "return") &&
+                !known.empty())
+              return wake();
             if (event.type != "secret" || !snapshot_secret_number(event.name)) return;
             if (const std::string now = setting_without_tokens(cluster_);
                 std::exchange(known, now) != now) {
@@ -100,6 +104,7 @@ void SnapshotDriver::tick() {
   const SnapshotLog log = snapshot_log(cluster_, *setting, now.wall);
   const bool active = log.control().state == SnapshotControl::State::kActive;
   cancel_unwanted(setting->repository_id, active);
+  postpone_expiry(cluster_, *setting, [](const Status&) {});
   if (tidy_at_ == kNever || now.mono >= tidy_at_) {
     tidy_at_ = now.mono + kBetweenTidying;
     tidy(log.projects());
@@ -109,7 +114,8 @@ void SnapshotDriver::tick() {
   WallTime first{now.wall.ms + kClockPoll.count()};
   for (const auto& [project, created] : log.projects())
     if (active) first = std::min(first, log.next(project));
-  const bool due = first <= now.wall;
+  const bool due =
+      first <= now.wall || (active && !snapshots_to_repeat(cluster_, *setting, log).empty());
   timer_.start(due ? kPollWhileDue : std::chrono::milliseconds(first.ms - now.wall.ms));
   const bool tends = log.due_upkeep() != Upkeep::kNothing;
   if ((!due && !tends && log.due_verification().empty()) ||
@@ -154,8 +160,10 @@ void SnapshotDriver::begin_snapshot(const SnapshotSetting& setting, const Snapsh
       (!takers_.empty() && now.mono < last_begun_ + kLongestTurn))
     return;
   std::multimap<WallTime, std::string> due;  // the one that has waited longest first
+  const std::set<std::string> repeated = snapshots_to_repeat(cluster_, setting, log);
   for (const auto& [project, created] : log.projects())
-    if (log.next(project) <= now.wall) due.emplace(log.next(project), project);
+    if (log.next(project) <= now.wall || repeated.contains(project))
+      due.emplace(log.next(project), project);
   for (const auto& one : due) {
     const std::string& project = one.second;
     const auto same = [&](const auto& taker) { return taker->run().project == project; };

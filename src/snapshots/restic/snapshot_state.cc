@@ -1,6 +1,7 @@
 #include "snapshots/restic/snapshot_state.h"
 
 #include "cluster/cluster_storage.h"
+#include "cluster/host_calls.h"
 #include "failover/input.h"
 #include "io/time_zones.h"
 #include "probes/cluster_view.h"
@@ -13,6 +14,21 @@
 #include "state/unit_service.h"
 
 namespace kith {
+namespace {
+
+/// With their names. Such a host never counts as ready.
+std::map<NodeId, std::string> reachable_incompatible_hosts(const Cluster& cluster) {
+  std::map<NodeId, std::string> out;
+  for (const NodeEntry& node : cluster.nodes()) {
+    if (node.view.ready || !is_reachable(node.view)) continue;
+    for (const Symptom& symptom : cluster.status().symptoms)
+      if (symptom.code == "incompatible_host" && symptom.subject == node.view.name)
+        out[node.view.id] = node.view.name;
+  }
+  return out;
+}
+
+}  // namespace
 
 std::map<uint64_t, DataEntry> snapshot_secrets(const Cluster& cluster) {
   std::map<uint64_t, DataEntry> out;
@@ -139,6 +155,40 @@ void record_damage(Cluster& cluster, const std::string& project, const Damage& f
   cluster.write_action(std::string(kVerifyActionPrefix) + project,
                        to_json(log.damaged(project, found)),
                        [done = std::move(done)](const Status&) { done(); });
+}
+
+std::vector<NodeEntry> compatible_docker_hosts(const Cluster& cluster) {
+  const auto incompatible = reachable_incompatible_hosts(cluster);
+  std::vector<NodeEntry> hosts = docker_hosts(cluster);
+  std::erase_if(hosts, [&](const NodeEntry& one) { return incompatible.contains(one.view.id); });
+  return hosts;
+}
+
+void postpone_expiry(Cluster& cluster, const SnapshotSetting& setting,
+                     const std::function<void(const Status&)>& done) {
+  const auto hosts = reachable_incompatible_hosts(cluster);
+  if (hosts.empty()) return done({});
+  const auto record =
+      snapshot_log(cluster, setting, read_now().wall).postponed(hosts.begin()->second);
+  record ? cluster.write_action(kUpkeepAction, to_json(*record), done) : done({});
+}
+
+std::set<std::string> snapshots_to_repeat(Cluster& cluster, const SnapshotSetting& setting,
+                                          const SnapshotLog& log) {
+  std::set<std::string> out;
+  const auto hosts = reachable_incompatible_hosts(cluster);
+  if (hosts.empty()) return out;
+  for (const ActionRecord& record : cluster.actions(kProjectActionPrefix)) {
+    if (!hosts.contains(record.host)) continue;
+    const std::string project = record.name.substr(kProjectActionPrefix.size());
+    const SnapshotRecord last = log.record(project);
+    // After a failure, the next attempt has its own time.
+    if (!last.good.id.empty() && good_snapshot_id(record) == last.good.id &&
+        last.setback.count == 0 && log.projects().contains(project) &&
+        snapshot_plan(cluster, project, setting.repository).actor == cluster.self())
+      out.insert(project);
+  }
+  return out;
 }
 
 RestoreRecords restore_records(const Cluster& cluster) {

@@ -60,6 +60,18 @@ struct SnapshotStatus {
 void record_damage(Cluster& cluster, const std::string& project, const Damage& found,
                    std::function<void()> done);
 
+/// `docker_hosts` without the incompatible ones, which no request reaches.
+[[nodiscard]] std::vector<NodeEntry> compatible_docker_hosts(const Cluster& cluster);
+/// Beside an incompatible host, which would remove snapshots by its older rules and knows of no
+/// restore, writes SnapshotLog::postponed. A new control record ends that wait, so call it again.
+void postpone_expiry(Cluster& cluster, const SnapshotSetting& setting,
+                     const std::function<void(const Status&)>& done);
+/// The projects whose last snapshot an incompatible host has taken in place of this one, and so
+/// with outdated definitions.
+[[nodiscard]] std::set<std::string> snapshots_to_repeat(Cluster& cluster,
+                                                        const SnapshotSetting& setting,
+                                                        const SnapshotLog& log);
+
 [[nodiscard]] RestoreRecords restore_records(const Cluster& cluster);
 /// Fails while an operation holds snapshots up. `project` empty: any.
 [[nodiscard]] Status may_snapshot(const Cluster& cluster, const std::string& project);

@@ -32,7 +32,7 @@ void SnapshotTaker::find_volumes() {
   const auto runs = [&](const ServiceEntry& one) {
     return running[one.doc.id] >= std::max(one.doc.spec.replicas, 1U);
   };
-  const std::vector<NodeEntry> hosts = docker_hosts(cluster_);
+  const std::vector<NodeEntry> hosts = compatible_docker_hosts(cluster_);
   if (hosts.empty() || std::ranges::all_of(snapshot_services(cluster_, run_.project), runs))
     return begin();
   const std::string filters = dump({{"label", Json::array({kVolumeTargetLabel})}});

@@ -3,6 +3,7 @@
 import time
 from collections import Counter
 
+import outside
 import release
 from agents import switch
 from bare_host import attempt, download, make_deb, shell, strip
@@ -10,7 +11,9 @@ from cases import case, containers, create, down, views_agree, wait_each_once
 from copies import COPIES, copies_folder, kept, volume_path, wait_commits_copied, wait_standby, warnings
 from databases import Sqlite
 from installation import refused
+from majority import start_with_witness
 from polling import wait_for
+from snapshot_commands import NEVER, listed, snapshot
 
 SYSTEMD = {"hosts": 3, "agents": False, "systemd": True, "patient": True, "seconds": 900}
 EAGER = (*COPIES, "failover=eager")
@@ -246,3 +249,45 @@ def an_agent_of_the_fourth_release_that_acts_starts_no_second_replica_and_serves
     assert not old.engine.running("wiki") and second.engine.running("wiki")
     assert (copies_folder(old) / "copy-mail" / "rows").exists()
     assert "incompatible" in warnings(second) and "still runs" not in warnings(second), warnings(second)
+
+
+@case(hosts=3, agents=False, patient=True, images=("restic",), needs=(release.fourth_binary, outside.programs), seconds=900)
+def an_agent_of_the_fourth_release_removes_no_snapshot_and_stores_no_outdated_one_as_the_latest(lab):
+    *workers, witness = lab
+    for host in lab:
+        host.binary = release.fourth_binary()
+    start_with_witness(lab)
+    server = outside.RestServer(lab)
+    snapshot(workers[0], "setup", "--env-file", server.env_file(), "--keep", "last=1,manual-days=0", *NEVER)
+    snapshot(workers[0], "create")
+    old = lab[listed(workers[0])[-1]["parts"][0]["node"]]
+    new, = lab.others(old.name, witness.name)
+    for host in (new, witness):
+        switch(host, None)
+    wait_for(lambda: all("incompatible" in warnings(host) for host in (new, witness)), 30, "both refuse it")
+
+    def takers(host):
+        return [one["parts"][0]["node"] for one in listed(host, "_cluster") if one["good"]]
+
+    def stored():
+        return {one["id"] for one in server.snapshots()}
+
+    wait_for(lambda: takers(witness) == [old.name, new.name], 90, "the snapshot is repeated", every=3)
+
+    # The engines are asked for the volumes of a service that does not run.
+    create(new, "idle", 0)
+    snapshot(new, "create")
+    before = stored()
+
+    # As the only host with Docker, it takes every snapshot and ranks first for the upkeep.
+    snapshot(new, "setup", "--at", "* * * * *")
+    new.power_off()
+    wait_for(lambda: down(old, new.name), 90, "the other host is down")
+    wait_for(lambda: takers(old)[-2:] == [old.name] * 2 or not before <= stored(), 200, "it has had the time for a forget", every=5)
+    assert before < stored()
+    assert "cannot be removed" not in warnings(old) + warnings(witness)
+
+    switch(old, None)
+    wait_for(lambda: "incompatible" not in warnings(witness), 60, "it is a member like any other")
+    snapshot(old, "resume")
+    wait_for(lambda: not before & stored(), 180, "retention applies again", every=3)
