@@ -9,7 +9,8 @@ import time
 import tellers
 from cases import case
 from commit_rig import LAB, NEEDS, Rig, copier_of, holding_rules, hung, lose_nothing
-from copies import freezer_state, full, is_frozen, kill_copier
+from copies import freezer_state, full, is_frozen
+from homelab import site
 from majority import guard_of
 from polling import wait_for
 from tellers import PORTS, Teller
@@ -32,11 +33,24 @@ def require_true_claims(verdicts):
 
 @case(seconds=900, **RIG)
 def a_reply_waits_for_the_standby_and_a_power_cut_loses_no_commit(lab):
-    rig = protected(lab, "journal")
-    assert "synchronous" in rig.witness.cli("status")
+    rig = Rig(lab, ["journal"])
+    rig.up("resting", {"app": site(8010)})
+    rig.protect()
+    rig.compose("resting", "stop")
+    wait_for(lambda: not rig.projects(rig.primary)["resting"]["sync"], 30, "kith has seen the stop", every=0.3)
+    rig.wait_protected(rig.primary)
     rig.require_covered("journal")
+    assert "synchronous" in rig.witness.cli("status")
     lose_nothing(rig)
-    assert "no commit" in rig.witness.cli("history")
+
+    def headline():
+        summary = json.loads(rig.witness.cli("history", "--format", "json"))[0]["summary"]
+        assert "no commit was lost" in summary, summary
+        return True
+
+    wait_for(headline, 30, "the stopped project does not weaken the claim", every=1)
+    rig.compose("resting", "up -d")
+    rig.wait_page(8010, "resting ok", address=rig.primary.address)
 
 
 @case(seconds=1500, **RIG)
@@ -120,16 +134,20 @@ def stop_in_a_round(rig):
 def no_client_waits_a_second_when_a_process_of_kith_hangs_or_is_killed(lab):
     rig = protected(lab, "postgres", "wal")
     faults = Faults(rig)
+    # A standby has no watchdog. An agent's hang is shorter than what remains of its lease.
     for role, host in (("standby", rig.standby), ("primary", rig.primary)):
-        # The agent's hang is shorter than what remains of its lease.
-        for name, find, seconds in (("watchdog", guard_of, 3), ("agent", lambda host: host.agent.pid, 1.5), ("copier", copier_of, 3)):
+        processes = {"watchdog": guard_of, "copier": copier_of} if host is rig.primary else {"copier": copier_of}
+        for name, find in processes.items():
             with faults.watch(f"the {role}'s {name} hangs"), hung(find(host)):
-                time.sleep(seconds)
-        for name, kill in (("watchdog", lambda host: os.kill(guard_of(host), signal.SIGKILL)), ("copier", kill_copier),
-                           ("agent", restart_agent)):
-            with faults.watch(f"the {role}'s {name} is killed"):
-                kill(host)
                 time.sleep(3)
+            with faults.watch(f"the {role}'s {name} is killed"):
+                os.kill(find(host), signal.SIGKILL)
+                time.sleep(3)
+        with faults.watch(f"the {role}'s agent hangs"), hung(host.agent.pid):
+            time.sleep(1.5)
+        with faults.watch(f"the {role}'s agent is killed"):
+            restart_agent(host)
+            time.sleep(3)
     with faults.watch("the primary's copier hangs in a round"), hung(stop_in_a_round(rig)):
         time.sleep(3)
     with faults.watch("the primary's copier is killed in a round"):
@@ -257,12 +275,13 @@ def the_systemd_units_hold_replies_and_a_copier_that_may_not_trace_says_so(lab):
     rig = protected(lab, "journal", "wal")
     for store in rig.stores:
         rig.require_covered(store)
-    with rig.load() as load:
-        for unit in ("kith", "kith-copier"):
-            since = time.time()
-            rig.primary.systemctl("restart", unit)
-            rig.wait_synchronous(since=since)
+    for unit in ("kith", "kith-copier"):
+        since = time.time()
+        with rig.load() as load:
             load.wait_answers()
+            rig.primary.systemctl("restart", unit)
+            load.wait_answers()
+        rig.wait_synchronous(since=since)
     lose_nothing(rig)
     rig.repair()
     rig.wait_synchronous()
@@ -275,7 +294,7 @@ def the_systemd_units_hold_replies_and_a_copier_that_may_not_trace_says_so(lab):
     for store in rig.stores:
         assert "not permitted" in rig.wait_asynchronous(store, "unsupported", timeout=60)["text"]
         rig.teller(store).ask(f"put {tellers.first_key()}")
-    assert "journal is asynchronous" in host.cli("doctor", check=False).stdout
+    assert "journal and wal are asynchronous" in host.cli("doctor", check=False).stdout
     require_no_rules(host)
     rig.wait_protected(host)
 
