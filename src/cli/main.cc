@@ -445,6 +445,8 @@ class CommandLine {
         add(app_, "protect", "Give this host's containers a standby host: `kith protect --all`",
             [&o, &flags] {
               flags.asked = true;
+              if (flags.all && !flags.sync.empty() && !o.stack.name.empty())
+                return fail_with("--all chooses for the whole host. Leave out --all or -p");
               if (flags.all || flags.in_place) return protect_in_place(o.agent(), o.stack);
               if (!flags.standby.empty() || !flags.skip.empty() || flags.stay)
                 return fail_with("--standby, --skip and --stay need --all or --in-place");
@@ -486,7 +488,8 @@ class CommandLine {
     protect
         ->add_flag("--sync{true},--no-sync{false}", flags.sync,
                    "Replies wait for the standby always, or never")
-        ->disable_flag_override();
+        ->disable_flag_override()
+        ->multi_option_policy(CLI::MultiOptionPolicy::Throw);
     protect
         ->add_flag_callback(
             "--auto-sync", [&flags] { flags.sync = "auto"; },

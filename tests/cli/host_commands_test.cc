@@ -123,6 +123,8 @@ TEST_CASE_FIXTURE(LeftAgent, "sync: protect shows the choices, and an earlier ag
   CHECK(posted("--stay", "stay") == true);
   CHECK(posted("--no-stay", "stay") == false);
   CHECK(posted("--sync", "stay").is_null());
+  CHECK(has(run({"protect", "--all", "--no-sync", "-p", "wiki", "--dry-run"}).error, "Leave out"));
+  CHECK(run({"protect", "--all", "--sync", "--no-sync", "--dry-run"}).status != 0);
   for (const char* other : {"--sync=maybe", "--auto-sync", "--off"})
     CHECK(run({"protect", "--sync", other}).status == 2);
 }

@@ -36,9 +36,8 @@ struct ScriptedAgent {
     std::promise<Loop*> started;
     std::thread thread([&] {
       Loop loop;
-      HttpServer server(loop, [&](const ExchangePtr& exchange) {
+      const auto answer = [&](const ExchangePtr& exchange) {
         const auto& request = exchange->request();
-        if (request.method == "POST") last_body = request.body;
         if (request.path != "/kith/v1/status") last_target = request.target;
         auto at = answers.find(answers.contains(request.target) ? request.target : request.path);
         if (const std::string* filter = request.query_value("filters")) {
@@ -49,6 +48,12 @@ struct ScriptedAgent {
         if (at == answers.end()) return exchange->send_error(404, "page not found");
         exchange->send_json(200, dump(at->second));
         if (auto later = later_answers.extract(at->first)) at->second = std::move(later.mapped());
+      };
+      HttpServer server(loop, [&](const ExchangePtr& exchange) {
+        exchange->collect(size_t{1} << 20, [&, exchange](const Bytes& body) {
+          if (exchange->request().method == "POST") last_body.assign(body.begin(), body.end());
+          answer(exchange);
+        });
       });
       const auto listener = listen(loop, StreamAddress::local(dir.path("a")),
                                    [&](ByteStream stream) { server.serve(std::move(stream)); });

@@ -349,7 +349,9 @@ int protect_in_place(const AgentClient& agent, const StackChoice& choice) {
   if (!field(*plan, {"refusals"}).empty()) return refuse_protection(*plan);
   if (choice.dry_run) return 0;
   const bool alone = text_at(*plan, "standby").empty();
-  if (!confirm(alone ? "Change their settings?" : "Protect them?", flags.yes)) return 1;
+  const bool only_chooses = !flags.all && !flags.in_place;
+  if (!confirm(alone || only_chooses ? "Change their settings?" : "Protect them?", flags.yes))
+    return 1;
   request.dry_run = false;
   plan = ask_protection(agent, request);
   if (!plan) return fail_with(plan.error());

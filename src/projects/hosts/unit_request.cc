@@ -256,6 +256,29 @@ Result<UnitRequest> unit_request_from(const std::string& json) {
   return out;
 }
 
+namespace {
+
+std::string why_not_here(const ClusterView& view, const std::string& name) {
+  for (const auto& [unit_name, host] : all_projects(view))
+    if (host.unit && host.setting && host.unit->projects.contains(name))
+      return name + " is protected with the host " + host.setting->home +
+             ". Change its settings there, while it runs there";
+  return project_named(view, name).services.empty()
+             ? "Docker has no project or container " + name +
+                   " on this host. `docker compose ls -a` lists the projects"
+             : "kith runs " + name + " itself. Run `kith eject` in its folder first";
+}
+
+std::string why_none_here(const ClusterView& view) {
+  for (const auto& [unit_name, host] : all_projects(view))
+    if (host.unit && host.setting && host.set->owner() == view.self)
+      return "The projects here are protected with the host " + host.setting->home +
+             ". Change their settings there, while they run there";
+  return "There is no container to protect. Start a project first";
+}
+
+}  // namespace
+
 Result<UnitProposal> UnitProposal::begin(const UnitRequest& request, const ClusterView& view) {
   const std::string self = view.name_of(view.self);
   UnitProposal out;
@@ -307,11 +330,7 @@ StorageQuestion UnitProposal::take(const UnitCandidates& found, const ClusterVie
   for (const std::string& name : named)
     if (!found_.contains(name) && !before_.projects.contains(name) &&
         !before_.skipped.contains(name))
-      refusals_.push_back(project_named(view, name).services.empty()
-                              ? "Docker has no project or container " + name +
-                                    " on this host. `docker compose ls -a` lists the projects"
-                              : "kith runs " + name +
-                                    " itself. Run `kith eject` in its folder first");
+      refusals_.push_back(why_not_here(view, name));
   added_ = wanted_by(unit_, found_, std::nullopt);
   const CopySet* set = project_named(view, unit_.name).set;
   std::erase_if(added_, [&](const auto& one) {
@@ -382,9 +401,8 @@ UnitDecision UnitProposal::decide(const ClusterView& view, const SurveyOutcome& 
       !before_.behind.contains(request_.project))
     out.refusals.push_back(request_.project + " cannot follow to the standby");
   else if (unit.projects.empty() && refusals_.empty())
-    out.refusals.emplace_back(unit.behind.empty()
-                                  ? "There is no container to protect. Start a project first"
-                                  : "No project can follow to the standby");
+    out.refusals.emplace_back(unit.behind.empty() ? why_none_here(view)
+                                                  : "No project can follow to the standby");
   if (const size_t size = to_json(unit).size(); size > kMaxUnitSize)
     out.refusals.push_back("The list of containers, mounts and images takes " +
                            std::to_string(size) + " bytes, and the limit is " +
