@@ -31,9 +31,22 @@ def require_true_claims(verdicts):
     assert not any(one.wrong for one in verdicts), report
 
 
+class BesideAStoppedProject(Rig):
+    def wait_synchronous(self, *stores, **more):
+        """Status has no state for a stopped project, so the log of the running agent has to tell."""
+        def announced():
+            lines = self.primary.log().rpartition("Docker API at")[2].splitlines()
+            last = [line for line in lines if " replies " in line and "/resting" in line][-1]
+            assert "replies wait" in last, last
+            return True
+
+        wait_for(announced, 90, "the stopped project is synchronous", every=0.5)
+        super().wait_synchronous(*stores, **more)
+
+
 @case(seconds=900, **RIG)
 def a_reply_waits_for_the_standby_and_a_power_cut_loses_no_commit(lab):
-    rig = Rig(lab, ["journal"])
+    rig = BesideAStoppedProject(lab, ["journal"])
     rig.up("resting", {"app": site(8010)})
     rig.protect()
     rig.compose("resting", "stop")
