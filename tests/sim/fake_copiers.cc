@@ -64,8 +64,10 @@ FakeCopiers& add_copiers(World& world) {
   FakeCopiers& copiers = *made;
   world.watch(std::move(made));
   world.watch(check_succession(copiers));
-  world.watch(check_lineage(world, copiers));
+  // It sets the events that `commits` adds to, and tests read it as the last checker.
+  auto lineage = check_lineage(world, copiers);
   world.watch(check_commits(world, copiers));
+  world.watch(std::move(lineage));
   return copiers;
 }
 
