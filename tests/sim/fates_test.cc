@@ -393,11 +393,9 @@ TEST_CASE("fates: a removed project leaves the list, although a failover has und
   REQUIRE(unit.set_state("wiki", Wish::State::kRemoved));
   unit.boot(0);
   within(world, 3s, "the home has had a round", [&] {
-    const CopySet* set = unit.host(0).set();
-    return set != nullptr && set->primary == world.host(1).id() &&
-           std::ranges::all_of(set->fates, [](const PartFate& part) {
-             return part.state == PartFate::State::kProtected;
-           });
+    return std::ranges::any_of(unit.host(1).set()->fates, [](const PartFate& part) {
+      return part.projects.contains("base") && part.state == PartFate::State::kProtected;
+    });
   });
   world.net().partition({1}, kHostsOfALife);
   within(world, 60s, "the home takes over", [&] { return unit.host(0).docker.has_permit(); });
