@@ -39,7 +39,7 @@ SendRound::SendRound(SendState& state, SendConnection& connection, Cause cause)
 Result<Rest::Plan> SendRound::update() {
   if (ticket_ && ticket_->has_commits())
     for (const TrackerHold& tracker : items_.trackers) tracker->changes.doubt_racing_stores();
-  const auto brief = send_brief();
+  auto brief = send_brief();
   if (!brief) return fail(brief.error());
   if (!*brief) state_.settle_at = kNever;
   auto plan = *brief ? std::move(**brief) : send_whole();
