@@ -400,6 +400,21 @@ bool another_host_stops(const Context& ctx, const LeaseController& leases) {
   });
 }
 
+/// After its tasks have stopped, a primary that shuts down may still say that a standby lacks their
+/// last writes. A primary does not wait for that, since two would wait for each other.
+bool awaits_a_primary(const Context& ctx) {
+  const auto& sets = ctx.work.storage().copy_sets;
+  if (std::ranges::count(sets, ctx.self(), &CopySet::host) != 0) return false;
+  return std::ranges::any_of(sets, [&](const CopySet& set) {
+    const NodeInfo* info = ctx.catalog.info(set.host);
+    const Member* member = ctx.members.find(set.host);
+    return set.policy.count > 1 && info != nullptr && info->shuts_down && member != nullptr &&
+           member->state == MemberState::kAlive &&
+           std::ranges::any_of(set.record.standbys,
+                               [&](const auto& standby) { return standby.first != ctx.self(); });
+  });
+}
+
 }  // namespace
 
 std::string Node::only_here() const {
@@ -470,7 +485,7 @@ void Node::go_on_leaving(Now now) {
       core_.life.handover->until =
           std::min(now.mono, core_.life.handover->began + kLongestStop) + kMaxHandover;
     const bool busy =
-        needed ||
+        needed || (core_.life.ends_by(Leave::kShutdown) && awaits_a_primary(core_.context)) ||
         (agent_only ? copies_->hands_over() || leases_->hands_over()
                     : unlisted || std::ranges::any_of(reconciler().tasks(), stays) ||
                           std::ranges::any_of(core_.controllers, &Controller::hands_over));
