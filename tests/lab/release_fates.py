@@ -48,6 +48,7 @@ def lasting(settings: dict[str, Any], same_store: bool = True) -> dict[str, Any]
     unit = json.loads(spec["Labels"][UNIT_LABEL]) | {"task": ""}
     for key in ("by_writers", "home"):  # these, `parents` and `awaits_health` are of 0.6.0
         unit.pop(key, None)
+    assert not unit.pop("sync", None)  # of 0.7.0
     unit.pop("has_rests", None)  # this and the next are of 0.7.0, which also lists a parent folder as its rest
     for project in unit["projects"].values():
         for key in ("spared", "superseded", "unproven"):

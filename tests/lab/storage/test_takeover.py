@@ -24,7 +24,7 @@ def write(host, word):
 @case(hosts=3, agents=False, seconds=300, needs=IMAGES, disk_mb=600)
 def a_power_cut_of_the_primary_keeps_what_the_standby_had(lab):
     start_with_witness(lab)
-    db = Sqlite(lab, *MAJORITY, "volume-interval=1s", hosts=lab.others("h3"), megabytes=2)
+    db = Sqlite(lab, *MAJORITY, "volume-interval=1s", "volume-sync=false", hosts=lab.others("h3"), megabytes=2)
     with db.load():
         standby, primary = wait_standby(lab["h3"], timeout=90), db.host()
         wait_commits_copied(db, standby)
