@@ -6,13 +6,46 @@
 namespace kith::copier {
 
 KITH_JSON_ENUM(Message::Kind, kDone)
-KITH_JSON_WITH_KEY(Message, at_own_path, "in_place", kind, text, items, copies, bytes, round, exact,
-                   lasting, bases, last, manifests, digests, patched, kept, parents, parts, set,
-                   keep, behind, apart, stream, no_room, arrivals, names, changed, whiteouts,
-                   must_follow, exposure, sender, sd_card)
+#define KITH_MESSAGE_FIELDS                                                                        \
+  kind, text, items, bytes, round, exact, lasting, bases, last, manifests, digests, patched, kept, \
+      parents, parts, set, keep, behind, apart, stream, no_room, arrivals, names, changed,         \
+      whiteouts, must_follow, exposure, sender, sd_card
+KITH_JSON_WITH_KEY(Message, at_own_path, "in_place", copies, KITH_MESSAGE_FIELDS)
 
+#define KITH_PUT_CHANGED(field) \
+  if (value.field != usual.field) out[#field] = value.field;
+
+namespace {
+
+Json without_defaults(const Copy& value) {
+  static const Copy usual;
+  Json out = Json::object();
+  NLOHMANN_JSON_EXPAND(NLOHMANN_JSON_PASTE(KITH_PUT_CHANGED, KITH_COPY_FIELDS))
+  if (value.at_own_path) out["in_place"] = true;
+  return out;
+}
+
+}  // namespace
+
+std::vector<Copy> as_committed(std::vector<Copy> copies) {
+  for (Copy& copy : copies)
+    copy = {.lineage = copy.lineage,
+            .rank = copy.rank,
+            .digest = copy.digest,
+            .taken = copy.taken,
+            .content = copy.content};
+  return copies;
+}
+
+/// Without the fields that have their default, since replies wait for each commit's messages.
 std::string encode(const Message& message) {
-  return json_text(message);
+  const Message& value = message;
+  static const Message usual;
+  Json out = Json::object();
+  NLOHMANN_JSON_EXPAND(NLOHMANN_JSON_PASTE(KITH_PUT_CHANGED, KITH_MESSAGE_FIELDS))
+  if (!value.at_own_path.empty()) out["in_place"] = value.at_own_path;
+  for (const Copy& copy : value.copies) out["copies"].push_back(without_defaults(copy));
+  return dump_sorted(out);
 }
 
 Result<Message> decode_message(std::string_view text) {

@@ -88,6 +88,9 @@ struct Message {
          error.code == ErrorCode::kNotFound;
 }
 
+/// Only what a standby takes from a commit.
+[[nodiscard]] std::vector<Copy> as_committed(std::vector<Copy> copies);
+
 [[nodiscard]] std::string encode(const Message& message);
 /// Lists that do not match each other are an error.
 [[nodiscard]] Result<Message> decode_message(std::string_view text);

@@ -38,6 +38,7 @@ class Wire final : public OpSink {
 
   /// Leaves out whiteouts unless a message of the other end has had Message::whiteouts.
   [[nodiscard]] Status put(const Op& op) override;
+  [[nodiscard]] Status flush();
   [[nodiscard]] Status progress(int64_t) override { return session_.check(); }
   [[nodiscard]] Status send(const Message& message);
   /// Gives `ops` all that comes before the next message. A refusal is an error: kInvalid if it is
@@ -68,7 +69,6 @@ class Wire final : public OpSink {
   [[nodiscard]] size_t await_window(size_t wanted);
   [[nodiscard]] Status write_all(ByteView bytes);
   [[nodiscard]] Status send_frame(ByteView frame);
-  [[nodiscard]] Status flush();
 
   Session& session_;
   Credentials credentials_;

@@ -127,9 +127,10 @@ KITH_JSON(SlotKey, service, index)
 KITH_JSON(Branch, id, fork, digest)
 KITH_JSON(Lineage, seed, branches, sequence)
 KITH_JSON(CopyRank, decisions, generation, automatic)
-KITH_JSON_WITH_KEY(Copy, at_own_path, "in_place", role, lineage, rank, digest, round, taken,
-                   successor, verified, file, root, path, labels, above, boot, crash, restored,
-                   content, mount, disk, inode, needed_room)
+#define KITH_COPY_FIELDS                                                                           \
+  role, lineage, rank, digest, round, taken, successor, verified, file, root, path, labels, above, \
+      boot, crash, restored, content, mount, disk, inode, needed_room
+KITH_JSON_WITH_KEY(Copy, at_own_path, "in_place", KITH_COPY_FIELDS)
 KITH_JSON(KeptCopy, item, id, path, since, diverged, form, bytes, files, names, partial, seed,
           branch, refused, completing, needs_room)
 KITH_JSON(IgnoredData::Extent, bytes, written, partial)

@@ -122,6 +122,7 @@ Status Round::take(const Op& op) {
   if (op.kind == Op::Kind::kReplace && read_now().mono >= checkpoint_at_)
     if (Status synced = checkpoint(); !synced) return synced;
   Part& part = parts_[op.item];
+  part.has_ops = true;
   Status taken = part.own_changes ? part.own_changes->check(op) : Status{};
   if (taken) taken = part.intake->put(op);
   if (note_dispute(op.item, taken)) return {};
@@ -255,12 +256,7 @@ Status Round::settle() {
 
 Status Round::log(ByteView ops, Message commit) {
   assert(before_ != 0 && !commit.last && commit.kept.empty());
-  for (Copy& copy : commit.copies)
-    copy = {.lineage = copy.lineage,
-            .rank = copy.rank,
-            .digest = copy.digest,
-            .taken = copy.taken,
-            .content = copy.content};
+  commit.copies = as_committed(std::move(commit.copies));
   std::vector<int> roots;
   for (const Part& part : parts_) roots.push_back(part.root.fd.get());
   const auto fewer = only_new_pages(ops, roots);
@@ -272,6 +268,8 @@ Status Round::log(ByteView ops, Message commit) {
   }
   if (!record) return fail(record.error());
   logged_ = std::move(*record);
+  for (size_t i = 0; logged_ && i < parts_.size(); ++i)
+    logged_->has_ops.push_back(parts_[i].has_ops);
   return {};
 }
 
@@ -314,7 +312,10 @@ Status Round::apply() {
   for (std::optional<Rewind>& rewind : bases_.rewinds) rewind.reset();
   std::ranges::fill(bases_.arrived, 0);
   bases_.net_growth.clear();
-  return remove_stages(host_, items_);
+  Items staged;
+  for (size_t i = 0; i < items_.size(); ++i)
+    if (!logged_ || parts_[i].has_ops) staged.push_back(items_[i]);
+  return remove_stages(host_, staged);
 }
 
 }  // namespace kith::copier

@@ -33,6 +33,7 @@ class Round final : public OpSink {
     Root root;
     uint64_t base = 0;  ///< the round that the copy has
     bool journaled = false;
+    bool has_ops = false;
     int64_t room = 0;  ///< before the round
     std::optional<Keeper> keeper;
     std::optional<Intake> intake;

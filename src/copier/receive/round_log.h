@@ -28,6 +28,7 @@ class RoundLog {
     uint64_t begin = 0;                ///< of the ops
     uint64_t end = 0;
     bool applied = false;
+    std::vector<bool> has_ops = {};  ///< by item; empty if that is not known
 
     [[nodiscard]] Status read(OpSink& sink) const;
   };

@@ -33,10 +33,13 @@ bool concerns(const CopyHost& host, const StorageItem& first, const StorageItem&
 }
 
 /// Without each copy in place that the round does not change, which its owner may have removed.
-Result<std::vector<Root>> open_changed(const CopyHost& host, const Message& commit) {
+/// `has_ops`: as in RoundLog::Record.
+Result<std::vector<Root>> open_changed(const CopyHost& host, const Message& commit,
+                                       const std::vector<bool>& has_ops = {}) {
   std::vector<Root> out(commit.items.size());
   for (size_t i = 0; i < out.size(); ++i) {
     const StorageItem& item = commit.items[i];
+    if (!has_ops.empty() && !has_ops[i]) continue;
     if (host.ledger.find(item).value_or(Copy{}).at_own_path &&
         std::ranges::count(commit.at_own_path, item) == 0)
       continue;
@@ -49,9 +52,10 @@ Result<std::vector<Root>> open_changed(const CopyHost& host, const Message& comm
 
 /// Holds their locks meanwhile.
 Status change_copies(CopyHost& host, const Message& commit, const Applier::Refused& refused,
+                     const std::vector<bool>& has_ops,
                      const std::function<Status(Applier&)>& change) {
   const Items& items = commit.items;
-  auto roots = open_changed(host, commit);
+  auto roots = open_changed(host, commit, has_ops);
   if (!roots) return fail(roots.error());
   std::vector<int> fds;
   std::vector<std::string> stages;
@@ -61,7 +65,8 @@ Status change_copies(CopyHost& host, const Message& commit, const Applier::Refus
     // The folder around a single file in its place is no part of the copy.
     if (copy.at_own_path && copy.file) (*roots)[i].fd = open_folder(AT_FDCWD, stages.back());
     fds.push_back((*roots)[i].fd.get());
-    if (Status alone = copy.at_own_path ? Status{} : lock_standby(fds.back()); !alone) return alone;
+    if (copy.at_own_path || fds.back() < 0) continue;
+    if (Status alone = lock_standby(fds.back()); !alone) return alone;
   }
   Applier applier(std::move(fds), std::move(stages));
   applier.refused = refused;
@@ -79,7 +84,7 @@ Status apply_commit(CopyHost& host, const Journal& journal, const Message& commi
   for (const KeptCopy& kept : commit.kept)
     if (Status landed = land_kept(host, kept); !landed) return landed;
   if (Status kept = keep_later_writes(host, journal, commit); !kept) return kept;
-  return change_copies(host, commit, refused, [&](Applier& applier) {
+  return change_copies(host, commit, refused, {}, [&](Applier& applier) {
     Status applied = journal.apply(applier);
     if (applied) applied = place_single_files(host, commit);
     return applied ? record_round(host, commit) : applied;
@@ -87,12 +92,13 @@ Status apply_commit(CopyHost& host, const Journal& journal, const Message& commi
 }
 
 Status apply_record(CopyHost& host, RoundLog::Record& record, const Applier::Refused& refused) {
-  return change_copies(host, record.commit, refused, [&](Applier& applier) -> Status {
-    if (Status applied = record.read(applier); !applied) return applied;
-    const auto closed = applier.close_file();
-    record.applied = closed.has_value();
-    return closed ? Status{} : fail(closed.error());
-  });
+  return change_copies(host, record.commit, refused, record.has_ops,
+                       [&](Applier& applier) -> Status {
+                         if (Status applied = record.read(applier); !applied) return applied;
+                         const auto closed = applier.close_file();
+                         record.applied = closed.has_value();
+                         return closed ? Status{} : fail(closed.error());
+                       });
 }
 
 /// The next scan finds an attribute that was left out.

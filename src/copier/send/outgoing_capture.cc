@@ -75,7 +75,7 @@ Status OutgoingCapture::send_pending(Sources sources) {
 Result<std::optional<Changes::Moved>> OutgoingCapture::send_briefly(
     std::vector<std::string> freezers) {
   connection_.end_quiet();
-  const auto sources = items_.open();
+  const auto sources = items_.open_once();
   if (!sources) return fail(sources.error());
   if (!items_.complete() || items_.displaced() || !connection_.has_clearance()) return std::nullopt;
   freezers_ = std::move(freezers);

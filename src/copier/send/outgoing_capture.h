@@ -39,6 +39,7 @@ class OutgoingCapture final : public OpSink, public InstantCapturer::Owner {
   Result<OpenFiles> open_files() override;
   Result<bool> taken(Instant at) override;
   Status sleep(Duration time) override;
+  Status flush() override { return connection_.flush(); }
   bool accepts_race(uint8_t item) override;
   [[nodiscard]] Duration longest_pause() const override { return max_freeze_ * 9 / 10; }
   std::string refuse_pause() override;

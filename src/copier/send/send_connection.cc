@@ -223,7 +223,7 @@ Status SendConnection::commit(bool last, bool behind) {
   }
   Status durable = ask_for_flaw({.kind = Message::Kind::kCommit,
                                  .items = job_.items,
-                                 .copies = copies,
+                                 .copies = as_committed(copies),
                                  .round = round,
                                  .last = last,
                                  .behind = behind,

@@ -32,6 +32,7 @@ class SendConnection {
 
   [[nodiscard]] Status mark(Message message);
   [[nodiscard]] Status put(const Op& op);
+  [[nodiscard]] Status flush() { return wire_.flush(); }
   /// Commits the capture, or tells the standby that it has it already. `last`: of a handover.
   [[nodiscard]] Status end_capture(bool last);
   /// The same for one without a mark, which does not shorten the standby's lag.

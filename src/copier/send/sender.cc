@@ -25,7 +25,7 @@ class Sender {
          retry = std::min(2 * retry, kLastRetry)) {
       const Duration before = thread_time();
       const End end = connect();
-      state_.items.trackers.clear();
+      state_.items.close();
       if (!job_.session.check()) return {};
       if (!end.status) state_.report_failure(end.status.error(), end.setback);
       if (end.retries_soon) retry = kFirstRetry;

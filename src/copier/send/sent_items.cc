@@ -133,7 +133,22 @@ bool SentItems::holds_back(size_t index) {
   return false;
 }
 
+Result<Sources> SentItems::open_once() {
+  if (shared_.empty()) {
+    auto opened = open();
+    if (!opened) return fail(opened.error());
+    shared_ = std::move(*opened);
+  }
+  return Sources(shared_);
+}
+
+void SentItems::close() {
+  shared_.clear();
+  trackers.clear();
+}
+
 Result<std::vector<Source>> SentItems::open(bool checks) {
+  shared_.clear();
   const auto before = std::exchange(left_out_, {});
   displaced_ = held_ = false;
   content_flaw_.clear();

@@ -37,6 +37,11 @@ class SentItems {
   /// Without the items that are in trouble, if the others can go on. A handover needs all.
   /// `checks`: also whether each can be sent at all.
   [[nodiscard]] Result<std::vector<Source>> open(bool checks = false);
+  /// For brief rounds, which share their sources until the next `open`. A container's mounts stay
+  /// what they are, whatever happens to their paths.
+  [[nodiscard]] Result<Sources> open_once();
+  /// At the end of a connection.
+  void close();
   // As of the last `open`:
   [[nodiscard]] const std::map<size_t, Error>& left_out() const { return left_out_; }
   [[nodiscard]] bool complete() const { return left_out_.empty(); }
@@ -63,6 +68,7 @@ class SentItems {
 
   const Assignment& job_;
   std::vector<std::string> unreadable_;  ///< a path
+  std::vector<Source> shared_;
   std::map<size_t, Error> left_out_;
   std::string content_flaw_;
   bool displaced_ = false;

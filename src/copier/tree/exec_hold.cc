@@ -62,13 +62,12 @@ bool is_unheld_runc(const std::string& process) {
 
 }  // namespace
 
-std::vector<Fd> hold_execs(const std::vector<std::string>& freezers) {
-  constexpr Duration kLongestWait = std::chrono::milliseconds(500);
-  const auto waits = [until = read_now().mono + kLongestWait] {
+ExecHold hold_execs(const std::vector<std::string>& freezers, Duration patience) {
+  ExecHold out;
+  const auto waits = [&out, until = read_now().mono + patience] {
     std::this_thread::sleep_for(std::chrono::milliseconds(2));
-    return read_now().mono < until;
+    return out.clear = read_now().mono < until;
   };
-  std::vector<Fd> leases;
   std::vector<std::string> children;
   for (const std::string& freezer : freezers) {
     const std::string shim = shim_of(freezer);
@@ -77,13 +76,13 @@ std::vector<Fd> hold_execs(const std::vector<std::string>& freezers) {
     if (!state || fcntl(state.get(), F_SETSIG, SIGURG) != 0) continue;
     while (fcntl(state.get(), F_SETLEASE, F_WRLCK) != 0 && errno == EAGAIN && waits()) {
     }
-    leases.push_back(std::move(state));
+    out.leases.push_back(std::move(state));
     std::istringstream listed(of_threads(shim, "children"));
     for (std::string pid; listed >> pid;) children.push_back("/proc/" + pid);
   }
   while (std::ranges::any_of(children, is_unheld_runc) && waits()) {
   }
-  return leases;
+  return out;
 }
 
 }  // namespace kith::copier

@@ -2,6 +2,7 @@
 
 #include <vector>
 
+#include "base/instant.h"
 #include "copier/tree/files.h"
 
 namespace kith::copier {
@@ -10,8 +11,12 @@ namespace kith::copier {
 /// opens the container's state.json first, so a write lease on that file makes it wait instead
 /// (fcntl(2)).
 ///
-/// Gives the leases, once no runc is between that file and its check. With another runtime there
-/// are none.
-[[nodiscard]] std::vector<Fd> hold_execs(const std::vector<std::string>& freezers);
+/// With another runtime there are no leases.
+struct ExecHold {
+  std::vector<Fd> leases;
+  bool clear = true;  ///< no runc is between that file and its check
+};
+/// Waits that long for it to be clear.
+[[nodiscard]] ExecHold hold_execs(const std::vector<std::string>& freezers, Duration patience);
 
 }  // namespace kith::copier

@@ -185,7 +185,10 @@ Status Freezer::while_frozen(const std::vector<std::string>& freezers, Duration 
   const auto groups =
       lock_groups(freezers, lane == Lane::kRounds ? std::min(patience, kUsualPause) : patience);
   if (!groups) return fail(groups.error());
-  const std::vector<Fd> execs_wait = hold_execs(freezers);
+  // Replies may be waiting for a short freeze, and its round has other ways.
+  const bool is_short = lane == Lane::kRounds && patience <= kUsualPause;
+  const ExecHold execs = hold_execs(freezers, is_short ? Duration{} : 5 * kUsualPause);
+  if (is_short && !execs.clear) return fail(ErrorCode::kUnavailable, "an exec is starting");
   std::vector<std::string> ours;
   std::string note;
   for (const std::string& freezer : freezers)
@@ -198,7 +201,7 @@ Status Freezer::while_frozen(const std::vector<std::string>& freezers, Duration 
     return write(to_watchdog_.get(), &told, sizeof told) == sizeof told;
   };
   // Such freezes come so often that a copier which hangs may well do so in one.
-  tell(lane == Lane::kRounds && patience <= kUsualPause ? 5 * kUsualPause : kLongest);
+  tell(is_short ? 5 * kUsualPause : kLongest);
   const Hurry hurry;
   const Instant begun = read_now().mono;
   Status done;

@@ -386,6 +386,7 @@ Result<bool> InstantCapturer::read_running(Sources sources, OpSink& sink) {
     return std::ranges::all_of(sources, [](const Source& one) { return one.changes.quiet(); });
   };
   if (auto calm = read(); !calm || !*calm) return calm;
+  if (Status sent = owner_.flush(); !sent) return fail(sent.error());
   const Instant at = read_now().mono;
   const auto again = look_briefly(sources);
   if (!again) return fail(again.error());
@@ -398,21 +399,28 @@ Result<bool> InstantCapturer::read_running(Sources sources, OpSink& sink) {
 Result<bool> InstantCapturer::take_briefly(Sources sources, OpSink& sink,
                                            const Changes::Moved& moved) {
   constexpr Duration kStaysBusy = std::chrono::milliseconds(200);
+  constexpr Duration kTriesFor = std::chrono::milliseconds(150);
   constexpr Duration kBetweenBarriers = std::chrono::seconds(1);
   const Instant now = read_now().mono;
   if (!moved.any) return first_torn(owner_, sources).empty() ? owner_.taken(now) : false;
   // Only after a freeze can a pass settle an open file for good.
-  const bool freezes = now < experience.busy_until ||
-                       (wants_settling(moved) && now >= experience.frozen_at + kBetweenBarriers);
-  if (!freezes) {
-    if (auto taken = read_running(sources, sink); !taken || *taken) return taken;
-    experience.busy_until = now + kStaysBusy;
+  bool freezes = now < experience.busy_until ||
+                 (wants_settling(moved) && now >= experience.frozen_at + kBetweenBarriers);
+  // A freeze fails while an exec starts. Writers whose replies wait soon come to rest.
+  for (;; freezes = false) {
+    if (!freezes) {
+      if (auto taken = read_running(sources, sink); !taken || *taken) return taken;
+      experience.busy_until = now + kStaysBusy;
+    }
+    HeldOps held(sink, spill_folder_);
+    auto taken = frozen_pass(sources, held, kPauseBudget, false);
+    const bool refused = !taken && taken.error().code == ErrorCode::kRefused;
+    if (refused) taken = false;
+    if (Status sent = taken ? held.send() : Status{}; !sent) return fail(sent.error());
+    if (!taken || *taken || refused || read_now().mono >= now + kTriesFor) return taken;
+    const auto again = look_briefly(sources);
+    if (!again || !*again) return again ? Result<bool>(false) : fail(again.error());
   }
-  HeldOps held(sink, spill_folder_);
-  auto taken = frozen_pass(sources, held, kPauseBudget, false);
-  if (!taken && taken.error().code == ErrorCode::kRefused) taken = false;
-  const Status sent = taken ? held.send() : Status{};
-  return sent ? taken : fail(sent.error());
 }
 
 Status InstantCapturer::take(Sources sources, OpSink& sink, Instant overdue) {

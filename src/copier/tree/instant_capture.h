@@ -73,6 +73,8 @@ class InstantCapturer {
     /// The manifest is the trees as of `at`. False asks for a later instant.
     [[nodiscard]] virtual Result<bool> taken(Instant /*at*/) { return true; }
     [[nodiscard]] virtual Status sleep(Duration time) = 0;
+    /// The sink's other end can begin with the ops so far.
+    [[nodiscard]] virtual Status flush() { return {}; }
     virtual void paused(Duration /*time*/) {}
     /// Even for an overdue capture. A longer one would meet the freezer's watchdog.
     [[nodiscard]] virtual Duration longest_pause() const { return Freezer::kLongest * 9 / 10; }

@@ -209,6 +209,18 @@ def no_client_waits_a_second_for_a_full_standby_or_a_large_import(lab, long):
     lose_nothing(rig)
 
 
+@case(seconds=900, alone=True, **RIG)
+def execs_in_a_busy_database_work_and_cause_no_fallback(lab):
+    rig = protected(lab, "postgres")
+
+    def execs_work():
+        with rig.load(0) as one, rig.load(0) as other:
+            one.wait_answers(), other.wait_answers()
+            return not rig.run(rig.primary, "for i in $(seq 60); do docker exec postgres-db-1 true || echo failed; done").strip()
+
+    assert rig.while_synchronous("postgres", execs_work)
+
+
 @case(seconds=900, **RIG)
 def a_container_that_is_restarted_or_added_is_covered(lab):
     rig = protected(lab, "journal")
