@@ -374,8 +374,10 @@ void HistorySight::see_service(history::Sight& sight, const ServiceDoc& service)
   std::vector<const TaskRecord*> without_docker;
   const TaskRecord* stopping = nullptr;
   WallTime newest;
+  const TaskRecord* last = nullptr;
   in_.catalog.tasks_by_slot()->each_of(service.name, [&](const TaskIndex::Entry& entry) {
     const TaskRecord& task = *entry.record;
+    if (last == nullptr || task.created > last->created) last = &task;
     const auto host = sight.hosts.find(task.node);
     if (host == sight.hosts.end() || host->second.silent || entry.epoch != host->second.epoch)
       return;
@@ -393,6 +395,10 @@ void HistorySight::see_service(history::Sight& sight, const ServiceDoc& service)
         !task.frozen)
       stopping = &task;
   });
+  // A one-shot service is not meant to run once it has completed.
+  if (last != nullptr && last->state == TaskState::kComplete && running.empty() &&
+      spec.restart.condition != RestartCondition::kAny)
+    return;
   if (stopping != nullptr)
     whole.answers_for = ReconcileConfig{}.stop_lead / std::chrono::milliseconds(1);
   const auto add = [&](const std::string& key, const std::string& member,

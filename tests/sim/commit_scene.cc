@@ -68,7 +68,7 @@ void trouble_replies(CommitScene& scene, Rng& rng) {
 }  // namespace
 
 CommitScene::CommitScene(World& scene, Workload workload, uint32_t copies)
-    : world(scene), copiers(add_copiers(scene)) {
+    : world(scene), copiers(add_copiers(scene)), copies_(copies) {
   // They judge what other runs cover, and take most of the time.
   for (const char* name :
        {"placement", "growth", "membership", "documents", "slots", "limits", "jobs", "addresses"})
@@ -90,14 +90,25 @@ CommitScene::CommitScene(World& scene, Workload workload, uint32_t copies)
     unit_->protect({.stay = true});
     return;
   }
-  const auto create = [&](const std::string& name) {
-    // A copy that is too old would not take over.
-    std::string spec = people::copied_spec(name, copies);
-    spec.insert(spec.find(R"("io.kith.)"), R"("io.kith.volume-max-lag":"5m",)");
-    (void)world.ask(0, CreateService{spec});
-  };
-  create("quorum");
-  if (workload == Workload::kTwoServices) create("peer");
+  (void)world.ask(0, CreateService{spec_of("quorum", 1)});
+  if (workload == Workload::kTwoServices) (void)world.ask(0, CreateService{spec_of("peer", 1)});
+}
+
+std::string CommitScene::spec_of(const std::string& name, uint32_t replicas) const {
+  // A copy that is too old would not take over.
+  std::string spec = people::copied_spec(name, copies_, replicas);
+  return spec.insert(spec.find(R"("io.kith.)"), R"("io.kith.volume-max-lag":"5m",)");
+}
+
+void CommitScene::scale_peer(uint32_t replicas) {
+  if (!world.host(primary).agent_up()) return;
+  const Node& node = world.host(primary).node();
+  const auto peer = node.catalog().services().find("peer");
+  if (peer == node.catalog().services().end()) return;
+  world.tell("peer is scaled to " + std::to_string(replicas));
+  (void)world.ask(primary,
+                  UpdateService{peer->second->id, index_of(node.documents(), service_key("peer")),
+                                spec_of("peer", replicas)});
 }
 
 bool CommitScene::wait_for(Duration limit, const std::function<bool()>& condition, Duration step) {
@@ -222,6 +233,8 @@ Duration play_commits(World& world, Duration length) {
         world.violated("commits", "the workload does not become synchronous");
       break;
     }
+    if (workload == kTwoServices && rng.chance(1, 3))
+      scene.scale_peer(static_cast<uint32_t>(rng.below(2)));
     world.run_for(up_to(10s, rng));
     if (rng.chance(1, 8)) {
       scene.resume_for_a_moment();

@@ -29,6 +29,8 @@ class CommitScene {
   /// It returns at once.
   void restart_agent(size_t host, Duration away);
   void restart_container(Rng& rng);
+  /// The second of kTwoServices. It does nothing in the other workloads.
+  void scale_peer(uint32_t replicas);
   /// No host reaches another, and the primary gets a new agent. That resumes the lease once the old
   /// order has run out, and is cut off again before its first renewal arrives.
   void resume_for_a_moment();
@@ -45,7 +47,10 @@ class CommitScene {
                 Duration step = std::chrono::milliseconds(250));
   [[nodiscard]] bool runs_on(size_t host) const;
 
+  [[nodiscard]] std::string spec_of(const std::string& name, uint32_t replicas) const;
+
   FakeUnit* unit_ = nullptr;
+  uint32_t copies_;
 };
 
 /// `--faults commits`: takeovers for so long, each after a few faults. Gives when they began.

@@ -188,6 +188,20 @@ TEST_CASE("commits: a member starts only once no order lacks its container") {
   sound(world);
 }
 
+TEST_CASE("commits: a member that does not run leaves the claim intact") {
+  use_fake_crypto();
+  World world(1, 3);
+  CommitScene scene(world, Workload::kTwoServices);
+  REQUIRE(scene.recover());
+  scene.scale_peer(0);
+  REQUIRE(scene.recover());
+  REQUIRE(world.host(scene.primary).engine().running().size() == 1);
+  SUBCASE("a power cut") scene.cut_power(scene.primary);
+  SUBCASE("a partition") scene.isolate(scene.primary);
+  check_takeover(scene, true);
+  sound(world);
+}
+
 TEST_CASE("commits: takeovers after random faults") {
   use_fake_crypto();
   Checker::Counts sum;

@@ -66,7 +66,10 @@ Holdings::Wants Holdings::plan(const std::vector<LeaseWish>& wishes, const Lease
     unit.kind = choose_lease(ctx_, *set, groups_.at(unit.slots.front().group).list(), facts).kind;
     if (longest) unit.kind.length = kLeaseTime;
     unit.takes_over = set->phase == CopySet::Phase::kAwaitingLease && set->heir == ctx_.self();
-    if (unit.takes_over) add_members(*set, unit);
+    // An heir believes an announcement only if the lease of each member has it.
+    const bool announces = std::ranges::any_of(
+        unit.slots, [&](const Slot& slot) { return announcing_.contains(slot.key); });
+    if (unit.takes_over || (announces && set->alone != ctx_.self())) add_members(*set, unit);
     // The watchdog then ends what Docker cannot stop. The lease is kept until that has happened.
     if (set->phase == CopySet::Phase::kFencing)
       unit.ends = std::min(ctx_.now.mono + kLeaseRun,

@@ -19,7 +19,10 @@ STACK, NETWORK = "postgres", "postgres_default"
 class Stack(Rig):
     def start_projects(self):
         self.primary.add_image("postgres")
-        self.write(f"{STACK}/compose.yaml", json.dumps({"services": tellers.services(STACK), "volumes": {"files": {}, "rows": {}},
+        services = tellers.services(STACK)
+        services["init"] = {"image": self.lab.image, "command": ["true"], "restart": "no", "volumes": ["files:/data"]}
+        services["app"]["depends_on"] = {"init": {"condition": "service_completed_successfully"}}
+        self.write(f"{STACK}/compose.yaml", json.dumps({"services": services, "volumes": {"files": {}, "rows": {}},
                                                         "networks": {"default": {"driver": "overlay", "attachable": True}}}))
         self.run(self.primary, f"cd {STACK}; kith protect --yes")
         self.wait_protected(self.primary)
@@ -73,3 +76,4 @@ def replies_on_the_overlays_fast_path_wait_and_those_to_the_stacks_own_virtual_i
     stack.wait_synchronous(since=since)
     stack.require_covered(STACK, visitor)
     lose_nothing(stack)
+    wait_for(lambda: "not over yet" not in stack.witness.cli("history"), 60, "the finished one-shot service is not down", every=1)
