@@ -39,7 +39,7 @@ announce() {
   for project in $projects; do
     [ -e "$files/starts/$project" ] && echo >>"$files/starts/$project"
   done
-  return 0
+  [ -e "$files/permit" ]
 }
 unit() {
   files=$run/$1 lasting=$run/definitions/../fresh/$1 refusal=$2 projects_of=$3 projects='' shut=''
