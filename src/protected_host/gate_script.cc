@@ -53,8 +53,9 @@ unit() {
       [ "$shut" = /standby ] && refuse "$stray"
       if [ -e "$files/permit" ] && [ "$shut" ]; then
         refusal="\"kith: project $shut waits for its data. kith then starts it, and \`kith status\` says why it waits\""
-      elif [ -e "$files/permit" ]; then
-        [ -e "$files/live/$id" ] && announce && return 0
+      # First, because a fresh container stops the rounds for which replies wait.
+      elif [ -e "$files/permit" ] && announce; then
+        [ -e "$files/live/$id" ] && return 0
         for project in ${projects:-''}; do
           true >"$files/fresh/$id.$project" || shut=$project/
           # For the next boot, if it may be an update of its own project.

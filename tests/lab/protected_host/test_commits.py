@@ -5,6 +5,7 @@ import json
 import os
 import signal
 import time
+from concurrent.futures import ThreadPoolExecutor
 
 import tellers
 from cases import case
@@ -207,6 +208,20 @@ def no_client_waits_a_second_for_a_full_standby_or_a_large_import(lab, long):
         rig.standby.run("rm", f"{disk}/ballast")
     faults.require_harmless()
     lose_nothing(rig)
+
+
+@case(seconds=900, alone=True, **RIG)
+def a_start_that_waits_for_a_hung_agent_keeps_no_client_waiting(lab):
+    rig = protected(lab, "journal")
+    faults, host = Faults(rig), rig.primary
+    host.docker("create", "--name=backup", "--volume=journal_files:/data", lab.image, "true")
+    rig.wait_protected(host)
+    with faults.watch("a container starts while the agent hangs"), ThreadPoolExecutor(1) as pool:
+        with hung(host.agent.pid):
+            start = pool.submit(host.docker, "start", "backup")
+            time.sleep(2)
+        start.result()
+    faults.require_harmless()
 
 
 @case(seconds=900, alone=True, **RIG)
