@@ -18,6 +18,7 @@
 #include "placement/eligibility.h"
 #include "placement/wishes.h"
 #include "state/daily_labels.h"
+#include "state/swarm_import.h"
 
 namespace kith {
 namespace {
@@ -440,6 +441,14 @@ StorageRules::Location StorageRules::locate(const Set& claimed) const {
   if (out.waits) return out;
   if (!out.by_data) prefer_large_enough(out);
   out.by_data ? prefer_restored_home(out) : prefer_existing(out);
+  // An import makes a job's last host its origin.
+  const ServiceDoc& first = group_.front().doc();
+  if (const auto last = hosts_.find(first.storage.origin);
+      out.by_data && out.best.size() > 1 && group_.size() == 1 && is_job(first.spec) &&
+      first.spec.labels.contains(kSwarmIdLabel) && contains(out.best, last)) {
+    out.best = {*last};
+    out.reason = "it has run there under Swarm";
+  }
   const Set equals = out.best;
   prefer_origin(out);
   // A project is protected on the host where it runs. Otherwise the deploying host says nothing

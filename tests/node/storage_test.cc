@@ -190,6 +190,14 @@ TEST_CASE("storage plan: a task does not wait where something else decides betwe
     site.add(mounting("db", volume("rows"))).homes[1] = node_id(2);
     CHECK(site.where("db") == "n2");
   }
+  SUBCASE("the last host of an imported job") {
+    ServiceDoc& job = site.add(mounting("dump", volume("rows"), R"(,"Mode":{"ReplicatedJob":{}})"));
+    job.storage.origin = node_id(2);
+    CHECK(site.where("dump", 0).find("there are copies on") != std::string::npos);
+    job.spec.labels["kith.swarm.id"] = "id";
+    CHECK_FALSE(site.plan().services.at("dump").waits);
+    CHECK(site.plan().services.at("dump").limits.hosts == std::vector{node_id(2)});
+  }
   SUBCASE("each task has its own") {
     site.add(mounting("db", volume("rows"), kTwo));
     for (const uint32_t host : {1U, 2U}) site.measured(host, Kind::kVolume, "rows", host, 900);

@@ -355,6 +355,7 @@ class ImportPlanner {
         return plan_.refuse(service, doubt +
                                          "The last use that kith remembers may be outdated. Let "
                                          "it run once, and import it while it runs");
+      if (is_job(service.parsed)) return;  // it runs on its last host
       if (homes.empty())
         return plan_.note(service, doubt +
                                        "Its next task waits until you choose one. Compare them "
@@ -468,6 +469,9 @@ class ImportPlanner {
     translate_anonymous_volumes(service);
     for (const std::string& home : service.record.homes)
       spec[kHomesField].push_back(plan_.node(home) == nullptr ? "" : plan_.node(home)->host_id);
+    if (const Node* last = plan_.node(service.record.last_node);
+        last != nullptr && service.parsed.mode == ServiceMode::kReplicatedJob)
+      spec[kHomesField] = Json::array({last->host_id});
     if (is_job(service.parsed)) return translate_job(service, tasks);
     translate_runs(service);
     const auto is_outdated = [&](const Json* task) {
