@@ -7,7 +7,7 @@ from typing import Any
 
 import bare_host
 import versions
-from cases import case
+from cases import case, create
 from homelab import Homelab, site
 from host import Host
 from lab import Lab
@@ -194,3 +194,16 @@ def the_history_names_a_drill_a_move_and_a_drain(lab: Lab) -> None:
     nuc.kith_docker("node", "update", "--availability", "drain", nuc.name)
     wait_actions(drill, move, ("drain", [nas.name]))
     assert [line.split()[-1] for line in pi.cli("history").splitlines() if line.split()[:1] == ["blog"]] == ["none"] * 4
+
+
+@case(hosts=3, seconds=200)
+def a_one_shot_service_that_has_completed_is_not_down_with_its_host(lab: Lab) -> None:
+    lost, viewer, _ = lab
+    pinned = ("--constraint", f"node.hostname=={lost.name}")
+    create(viewer, "db", 1, options=(*pinned, "--mount", "source=rows,target=/data"))
+    create(viewer, "init", 1, "sleep", "3", options=(*pinned, "--restart-condition", "none", "--mount", "source=seed,target=/data"))
+    wait_for(lambda: "Complete" in viewer.kith_docker("service", "ps", "--format", "{{.CurrentState}}", "init"), 60, "it has completed")
+    wait_for(lambda: lost.engine.running("db"), 60, "db runs")
+    lost.power_off()
+    down = wait_for(lambda: [one["name"] for incident in history(viewer) for one in incident["outages"]], 60, "an outage is recorded")
+    assert down == ["db"], down

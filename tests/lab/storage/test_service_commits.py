@@ -76,4 +76,3 @@ def replies_on_the_overlays_fast_path_wait_and_those_to_the_stacks_own_virtual_i
     stack.wait_synchronous(since=since)
     stack.require_covered(STACK, visitor)
     lose_nothing(stack)
-    wait_for(lambda: "not over yet" not in stack.witness.cli("history"), 60, "the finished one-shot service is not down", every=1)
