@@ -32,11 +32,11 @@ tl::unexpected<Error> pause_too_long(InstantCapturer::Owner& owner) {
   return fail(ErrorCode::kRefused, owner.refuse_pause());
 }
 
-/// An import ends by itself, and a longer pause would not bring it to the standby any sooner.
-Duration pause_for(const Changes::Moved& moved, Duration longest) {
-  return moved.growth > moved.bytes / 2
-             ? std::max(longest * 2 / 5, std::min(longest, 2 * InstantCapturer::kPauseBudget))
-             : longest;
+/// Holding that much would mean a long pause, and a spill file behind which the project's commits
+/// wait. The link needs the same time for it either way.
+bool is_large_import(const Changes::Moved& moved) {
+  constexpr int64_t kLarge = 128 << 20;
+  return moved.growth > std::max(kLarge, moved.bytes / 2);
 }
 
 /// Ends a frozen pass that takes longer than was foreseen, unless it is nearly done: a disk that
@@ -44,9 +44,13 @@ Duration pause_for(const Changes::Moved& moved, Duration longest) {
 class PauseLimit final : public OpSink {
  public:
   /// It is nearly done while it has read `foreseen` bytes, give or take `little`.
-  PauseLimit(OpSink& next, InstantCapturer::Owner& owner, Instant until, int64_t foreseen,
+  PauseLimit(OpSink& next, InstantCapturer::Owner& owner, Instant begun, int64_t foreseen,
              int64_t little)
-      : next_(next), owner_(owner), until_(until), left_(foreseen), little_(little) {}
+      : next_(next),
+        owner_(owner),
+        until_(begun + owner.longest_pause()),
+        left_(foreseen),
+        little_(little) {}
   Status put(const Op& op) override { return next_.put(op); }
   Status progress(int64_t bytes) override {
     left_ -= bytes;
@@ -301,18 +305,16 @@ Result<bool> InstantCapturer::read_snapshots(Sources sources, Snapshots& snapsho
 Status InstantCapturer::read_frozen(Sources sources, HeldOps& held, Duration budget, Instant at,
                                     Snapshots* snapshots) {
   const Instant until = at + std::max(budget, kPauseBudget);
-  const bool is_longest = budget > kPauseBudget || budget == owner_.longest_pause();
   const auto moved = look_at_all(sources, budget <= kPauseBudget, until);
   if (!moved && moved.error().code != ErrorCode::kUnavailable) return fail(moved.error());
   const int64_t bytes = !moved ? 0 : moved->bytes - (snapshots != nullptr ? on_zfs_ : 0);
   if (!moved || bytes > readable_in(std::min(budget, until - read_now().mono)))
-    return is_longest ? pause_too_long(owner_)
-                      : fail(ErrorCode::kUnavailable, "too much has changed");
+    return budget == owner_.longest_pause() ? pause_too_long(owner_)
+                                            : fail(ErrorCode::kUnavailable, "too much has changed");
   // A pass that is ended within a file leaves nothing behind, so that the round can go on.
   const uint64_t before = held.size();
   for (const Source& source : sources) source.changes.begin_try();
-  PauseLimit limited(held, owner_, at + (is_longest ? budget : owner_.longest_pause()), bytes,
-                     readable_in(kPauseBudget));
+  PauseLimit limited(held, owner_, at, bytes, readable_in(kPauseBudget));
   const Status sent = send_all(owner_, sources, limited, true, snapshots != nullptr);
   const bool ended = !sent && sent.error().code == ErrorCode::kRefused;
   for (const Source& source : sources) source.changes.end_try(ended);
@@ -425,6 +427,7 @@ Result<bool> InstantCapturer::take_briefly(Sources sources, OpSink& sink,
 
 Status InstantCapturer::take(Sources sources, OpSink& sink, Instant overdue) {
   constexpr Duration kGiveUp = std::chrono::seconds(30);
+  constexpr Duration kImportsEnd = std::chrono::minutes(1);
   Instant hopeless = kNever;
   HeldOps held(sink, spill_folder_);
   PassPlan plan;
@@ -443,6 +446,12 @@ Status InstantCapturer::take(Sources sources, OpSink& sink, Instant overdue) {
     const bool committing = !torn.empty();
     const auto moved = look(sources);
     if (!moved) return fail(moved.error());
+    if (passes > 0 && lane_ == Freezer::Lane::kRounds && at < overdue + kImportsEnd &&
+        is_large_import(*moved)) {
+      plan = {};
+      if (Status sent = held.send(); !sent) return sent;
+      continue;
+    }
     using enum PassPlan::Pause;
     // A frozen look walks the same trees, and no pass shortens that.
     const Duration walk = moved->any ? experience.walk_time : Duration{};
@@ -453,17 +462,14 @@ Status InstantCapturer::take(Sources sources, OpSink& sink, Instant overdue) {
                     at >= overdue, experience.sink_is_slow});
     const bool by_snapshots = passes > 0 && snapshots_are_shorter(planned == kLongest);
     const auto pause = by_snapshots ? kLongest : planned;
-    const Duration longest = lane_ == Freezer::Lane::kRounds && !by_snapshots
-                                 ? pause_for(*moved, owner_.longest_pause())
-                                 : owner_.longest_pause();
-    const Duration budget = pause == kLongest ? longest
+    const Duration budget = pause == kLongest ? owner_.longest_pause()
                             : pause == kUsual ? kPauseBudget
                                               : kShortPause;
     const bool fits =
         walk < budget && moved->bytes - (by_snapshots ? on_zfs_ : 0) <= readable_in(budget - walk);
-    const Result<bool> taken = pause == kLongest && !fits              ? pause_too_long(owner_)
-                               : committing && !moved->any             ? Result<bool>(false)
-                               : !moved->any && !owner_.needs_freeze() ? owner_.taken(at)
+    const Result<bool> taken = budget == owner_.longest_pause() && !fits ? pause_too_long(owner_)
+                               : committing && !moved->any               ? Result<bool>(false)
+                               : !moved->any && !owner_.needs_freeze()   ? owner_.taken(at)
                                : pause != kNone && fits
                                    ? frozen_pass(sources, held, budget, by_snapshots)
                                    : false;
