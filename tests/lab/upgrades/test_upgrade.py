@@ -165,6 +165,7 @@ def upgrade_busy_projects(lab, *diaries):
                  sorted(host.run("find", *release_project.STORED, "-name", "bulk", "-printf", "%i\\n", check=False).split()))
                 for host in (first, second)]
 
+    wait_for(lambda: [len(inodes) for _, inodes in untouched()] == [3 * len(diaries)] * 2, 60, "no large file is still staged", every=0.5)
     before, received = untouched(), {host: received_bytes(host) for host in (first, second)}
     assert [len(inodes) for _, inodes in before] == [3 * len(diaries)] * 2, before
     for host in (second, witness, first):
