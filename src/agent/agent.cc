@@ -602,7 +602,10 @@ void Agent::carry_out() {
     for (const ImageCommand& command : effects.images) docker_->images().run(command);
   if (in_place_) in_place_->refresh();
   if (history_) history_->refresh();
-  if (effects.output) copies_->output().follow(std::move(*effects.output));
+  if (effects.output) {
+    copies_->output().follow(std::move(*effects.output));
+    if (guard_) guard_->keep_open(copies_->output().parcel());
+  }
   for (const CopierCommand& command : effects.copier) copies_->link().run(command);
   for (const OperationCall& call : effects.calls) calls_->run(call);
   if (effects.mesh) mesh_->driver().want(std::move(*effects.mesh));

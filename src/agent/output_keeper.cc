@@ -9,11 +9,13 @@
 #include <cstring>
 #include <list>
 #include <map>
+#include <set>
 #include <thread>
 
 #include "agent/copier_link.h"
 #include "agent/log.h"
 #include "copier/output/packet_queue.h"
+#include "io/parcel.h"
 #include "lease/lease.h"
 #include "state/in_place.h"
 
@@ -78,6 +80,7 @@ class OutputKeeper::State {
     std::erase_if(orders_, [&](const auto& one) {
       return std::ranges::count(orders, one.first, &OutputOrder::id) == 0;
     });
+    (void)pack();
     for (const OutputOrder& order : orders)
       orders_.try_emplace(order.id, Order{std::ranges::min(order.items, {}, is_definition).text(),
                                           order.announced});
@@ -102,6 +105,8 @@ class OutputKeeper::State {
       if (progress.stage == kPrepared && !order.kept) begin(order, facts.output, progress);
     }
   }
+
+  [[nodiscard]] int parcel() const { return parcel_.descriptor(); }
 
  private:
   struct Order {
@@ -161,10 +166,22 @@ class OutputKeeper::State {
     for (size_t i = 0; i < progress.starts.size(); ++i)
       if (!hold_starts(order.kept->starts[i], progress.starts[i].size))
         return end(progress.order, order, kOutdated);
+    if (!pack()) return end(progress.order, order, kRefused, "the agent has too many open files");
     extend(order, read_now().mono);
     order.commits = order.kept->slot.commits();
     copier_.request_round(progress.order);
     timer_.start(kUntilCovered);
+  }
+
+  [[nodiscard]] bool pack() {
+    std::set<int> all;
+    for (const auto& [id, order] : orders_) {
+      if (!order.kept || !order.announced) continue;
+      for (const copier::Fd& mark : *order.kept->marks) all.insert(mark.get());
+      for (const auto& [queue, number] : order.kept->queues) all.insert(queue.get());
+      for (const copier::Fd& file : order.kept->starts) all.insert(file.get());
+    }
+    return parcel_.replace(std::vector(all.begin(), all.end()));
   }
 
   static void extend(const Order& order, Instant now) {
@@ -210,6 +227,7 @@ class OutputKeeper::State {
   Told told_;
   Timer timer_;
   Signals starts_;
+  Parcel parcel_;
   std::map<uint64_t, Order> orders_;
   std::list<std::pair<Instant, KeptOutput>> ended_;
   std::shared_ptr<std::vector<copier::Fd>> marks_;  ///< of the present copier
@@ -222,6 +240,10 @@ OutputKeeper::~OutputKeeper() = default;
 
 void OutputKeeper::follow(OutputOrders orders) {
   state_->follow(std::move(orders));
+}
+
+int OutputKeeper::parcel() const {
+  return state_->parcel();
 }
 
 void OutputKeeper::handle(const CopierFacts& facts) {

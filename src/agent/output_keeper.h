@@ -22,6 +22,8 @@ class OutputKeeper {
 
   void follow(OutputOrders orders);
   void handle(const CopierFacts& facts);
+  /// While any process has this open, so are the descriptors of the announced orders.
+  [[nodiscard]] int parcel() const;
 
  private:
   class State;

@@ -566,9 +566,17 @@ class CopyPlanner {
     if (!gave_up || fenced) inherit(hosts_[*standby].id, Succession::kFailover, set_.items);
   }
 
+  /// In how many parts of the set the primary's replies have not waited for that standby.
+  ptrdiff_t times_passed_over(const NodeId& standby) const {
+    if (!primary_) return 0;
+    return std::ranges::count_if(hosts_[*primary_].copies->sync, [&](const PublishedSync& part) {
+      return part.passed_over.contains(standby) && std::ranges::count(set_.items, part.item) != 0;
+    });
+  }
+
   /// `fresh`: one that may be promoted without a user.
   std::optional<uint32_t> newest_standby(bool fresh) const {
-    std::optional<std::tuple<uint64_t, uint64_t, uint64_t, uint32_t>> best;
+    std::optional<std::tuple<uint64_t, uint64_t, ptrdiff_t, uint64_t, uint32_t>> best;
     for (uint32_t host = 0; host < hosts_.size(); ++host) {
       const NodeId& id = hosts_[host].id;
       // An incompatible host decides for itself. A primary of this version calls its copy stale.
@@ -587,8 +595,8 @@ class CopyPlanner {
       for (const StorageItem& item : set_.items)
         if (const PublishedCopy* one = record_on(hosts_[host], item))
           sequence += one->copy.lineage.sequence;
-      const std::tuple standing(record.copy.rank.decisions, record.copy.rank.generation, sequence,
-                                host);
+      const std::tuple standing(record.copy.rank.decisions, record.copy.rank.generation,
+                                -times_passed_over(id), sequence, host);
       best = std::max(best.value_or(standing), standing);
     }
     return best ? std::optional(std::get<uint32_t>(*best)) : std::nullopt;

@@ -18,4 +18,5 @@ endif
 io_sources = files('address.cc', 'command.cc', 'connect.cc', 'handover.cc', 'http.cc', 'http_client.cc', 'http_connection.cc',
   'http_parser.cc', 'http_proxy.cc', 'http_server.cc', 'kept_socket.cc', 'listener.cc', 'loop.cc',
   'readable.cc', 'resolver.cc', 'stream.cc', 'stream_pipe.cc', 'timer.cc', 'udp.cc', 'worker.cc', 'keeper_link.cc',
+  'parcel.cc',
   'time_zones.cc', 'disk_probe.cc', 'log_frames.cc', 'leader_bypass.cc', 'network_store.cc')

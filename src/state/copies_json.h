@@ -141,7 +141,8 @@ KITH_JSON(Backlog, cause, bytes_left, bytes_per_second)
 KITH_JSON(PublishedBacklog, item, standby, backlog, current_at)
 KITH_JSON(ExposedCopy, item, standby, why)
 KITH_JSON(AloneStart, decisions, ended)
-KITH_JSON(PublishedSync, item, cause, detail, since, fallbacks, mostly_waits)
+KITH_JSON(PublishedSync, item, cause, detail, since, fallbacks, mostly_waits, lacking_since,
+          passed_over)
 KITH_JSON(CopiesDoc, node, name, port, copies, kept, troubles, files, ignored, alone, lost_branches,
           unfit, backlogs, exposed, sync)
 KITH_JSON(ChosenHost, node, decisions, unlinked)

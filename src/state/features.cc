@@ -92,8 +92,8 @@ constexpr std::array kFeatures = {
             [](const Value& doc) { return doc["shared_writer"].present(); }},
     Feature{kSwarmLabelsFeature, "service/",
             [](const Value& doc) { return doc["spec"]["Labels"][kSwarmIdLabel].present(); }},
-    Feature{"sync-choice", "service/", service_chooses_sync},
-    Feature{"sync-choice", "config/", setting_chooses_sync},
+    Feature{kSyncFeature, "service/", service_chooses_sync},
+    Feature{kSyncFeature, "config/", setting_chooses_sync},
 };
 
 Features used_features(std::string_view key, std::string_view body) {

@@ -5,6 +5,7 @@
 
 #include <cstdint>
 #include <optional>
+#include <set>
 #include <string>
 #include <string_view>
 #include <vector>
@@ -33,8 +34,7 @@ enum class AsyncCause : uint8_t {
 [[nodiscard]] std::string_view to_string(AsyncCause cause);
 [[nodiscard]] AsyncCause async_cause_from(std::string_view word);
 
-/// What a primary says of one part that runs. It is only for people: the history goes by the
-/// voters.
+/// What a primary says of one part that runs. The history does not rest on it, but on the voters.
 struct PublishedSync {
   StorageItem item;  ///< the part's first
   AsyncCause cause = AsyncCause::kStarting;
@@ -44,6 +44,11 @@ struct PublishedSync {
   WallTime since = {};        ///< it has been synchronous, or has not been
   uint32_t fallbacks = 0;     ///< after kLongestReplyWait, since the agent's start
   bool mostly_waits = false;  ///< replies have waited for over half of the last minutes
+  /// It should have been synchronous since then, but has been so only briefly between fallbacks.
+  /// Zero: it is not lacking.
+  WallTime lacking_since = {};
+  /// The standbys that replies are not to wait for, because a better one is the heir.
+  std::set<NodeId> passed_over = {};
   bool operator==(const PublishedSync&) const = default;
 };
 

@@ -10,6 +10,7 @@
 namespace kith {
 
 constexpr const char* kSyncLabel = "io.kith.volume-sync";
+constexpr std::string_view kSyncFeature = "sync-choice";
 
 /// From `auto`, `true` or `false`.
 [[nodiscard]] inline std::optional<SyncChoice> sync_choice_from(std::string_view word) {

@@ -66,6 +66,36 @@ TEST_CASE_FIXTURE(LeasedPart, "output: an hour without a fallback makes the paus
   CHECK(pause_after_fallback() == 10s);
 }
 
+TEST_CASE_FIXTURE(LeasedPart, "output: a part that keeps falling back stays lacking") {
+  const WallTime begun = now.wall;
+  for (int i = 0; i < 20; ++i) pause_after_fallback();
+  become_synchronous();
+  follow();
+  CHECK(part.status().lacking_since == begun);
+  CHECK(part.next_try() == now.mono + 5min);
+  pass(5min);
+  follow();
+  CHECK(part.status().lacking_since == WallTime{});
+  // A restart of a container is no fallback.
+  pause_after(Kind::kOutdated);
+  CHECK(part.status().lacking_since != WallTime{});
+  become_synchronous();
+  CHECK(part.status().lacking_since == WallTime{});
+}
+
+TEST_CASE_FIXTURE(LeasedPart, "output: a choice or a limit is no lack") {
+  using enum AsyncCause;
+  for (const AsyncCause cause : {kOff, kDistant, kSdCard, kTooMany}) {
+    wish.obstacle = kNoCurrentCopy;
+    follow();
+    CHECK(part.status().lacking_since == now.wall);
+    wish.obstacle = cause;
+    follow();
+    CHECK(part.status().lacking_since == WallTime{});
+    pass(2h);
+  }
+}
+
 TEST_CASE_FIXTURE(LeasedPart, "output: a change of containers or a broken link is no fallback") {
   become_synchronous();
   CHECK(pause_after(Kind::kOutdated) == 300ms);

@@ -128,6 +128,7 @@ struct Published {
   void make(size_t part, AsyncCause cause, const std::string& detail = {}, int64_t age_ms = 0) {
     PublishedSync& state = primary.sync.at(part);
     state = {state.item, cause, detail, {kNow.ms - age_ms}};
+    if (age_ms != 0) state.lacking_since = state.since;
   }
   [[nodiscard]] StatusReport report() const {
     StatusReport out;
@@ -198,20 +199,17 @@ TEST_CASE_FIXTURE(Published, "sync: a remark leaves out what passes, or what is 
   CHECK_FALSE(sync_answer_from(sync_json(std::nullopt)));
 }
 
-TEST_CASE_FIXTURE(Published, "sync: one alert after an hour, unless it is a choice or a limit") {
-  for (const AsyncCause cause : {kNone, kOff, kDistant, kSdCard, kTooMany, kUnsupported}) {
-    make(0, cause, {}, 9 * kHourMs);
-    CHECK(alerts().empty());
-  }
+TEST_CASE_FIXTURE(Published, "sync: one alert after an hour of lacking") {
+  CHECK(alerts().empty());
   make(0, kSlowRounds, {}, kHourMs - 1);
   CHECK(alerts().empty());
   make(0, kSlowRounds, {}, kHourMs);
   REQUIRE(alerts().size() == 1);
   const Fault first = alerts().front();
   CHECK(first.code == "stays_asynchronous");
-  CHECK(first.title.starts_with("mail has been asynchronous for over an hour"));
-  // A cause that changes, and a further project, are the same incident.
-  make(0, kStarting, {}, kHourMs);
+  CHECK(first.title.starts_with("mail has been asynchronous for most of the last hour"));
+  // A moment between two fallbacks, and a further project, are the same incident.
+  make(0, kNone, {}, kHourMs);
   make(1, kNoCurrentCopy, "nuc", kHourMs);
   REQUIRE(alerts().size() == 1);
   CHECK(alerts().front().key == first.key);

@@ -17,10 +17,6 @@ class CommitChecker final : public Checker {
   CommitChecker(World& world, FakeCopiers& copiers)
       : Checker("commits"), world_(world), copiers_(copiers), hosts_(world.size()) {
     copiers.output.acknowledged = std::bind_front(&CommitChecker::reply_arrived, this);
-    copiers.output.abandoned = [this](size_t host) {
-      count("orders that lost both processes unseen");
-      hosts_[host].excused_until = world_.now() + kLeaseTime;
-    };
     copiers.events.promoted = [this, next = copiers.events.promoted](size_t host,
                                                                      const CopyJob& job) {
       next(host, job);

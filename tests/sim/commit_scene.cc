@@ -28,7 +28,7 @@ void trouble_replies(CommitScene& scene, Rng& rng) {
     world.tell("fault: " + what + " " + world.host(at).name() + " for " +
                std::to_string(lasts / 1ms) + " ms");
   };
-  switch (rng.below(10)) {
+  switch (rng.below(12)) {
     case 0:
       return scene.restart_agent(host, lasts);
     case 1:
@@ -60,6 +60,15 @@ void trouble_replies(CommitScene& scene, Rng& rng) {
     case 8:
       scene.isolate(primary);
       return world.at(lasts, [&world, primary] { world.net().rejoin({primary}, world.size()); });
+    case 9:
+      begin("the end of the copier and the agent of", primary);
+      copiers.kill(primary);
+      return scene.restart_agent(primary, lasts);
+    case 10:
+      if (!copiers.output.has_orders(primary) || world.host(primary).frozen()) return;
+      begin("the end of the watchdog of", primary);
+      copiers.output.kill_watchdog(primary);
+      return world.run_for(200ms);  // for its agent to start the next
     default:
       return scene.restart_container(rng);
   }

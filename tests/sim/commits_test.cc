@@ -53,6 +53,12 @@ TEST_CASE("commits: a partition loses none, and its replies stay held when it he
     await_reply_in_queue(scene);
     SUBCASE("with one agent") {}
     SUBCASE("with a new agent") scene.restart_agent(scene.primary, 8s);
+    SUBCASE("with only a watchdog, which has been restarted") {
+      scene.copiers.output.kill_watchdog(scene.primary);
+      scene.world.run_for(200ms);
+      scene.copiers.kill(scene.primary);
+      scene.restart_agent(scene.primary, 30s);
+    }
     check_takeover(scene, true);
     CHECK(scene.counted("lost writes that no client knows of") > 0);
     CHECK_FALSE(scene.copiers.output.waiting(scene.primary).empty());
@@ -199,6 +205,26 @@ TEST_CASE("commits: a member that does not run leaves the claim intact") {
   SUBCASE("a power cut") scene.cut_power(scene.primary);
   SUBCASE("a partition") scene.isolate(scene.primary);
   check_takeover(scene, true);
+  sound(world);
+}
+
+TEST_CASE("commits: with three copies, replies wait for the good standby, and it is the heir") {
+  use_fake_crypto();
+  World world(1, 3);
+  CommitScene scene(world, Workload::kService, 3);
+  REQUIRE(scene.recover());
+  size_t bad = scene.standby;
+  size_t good = scene.third;
+  SUBCASE("the first standby") {}
+  SUBCASE("the second") std::swap(bad, good);
+  scene.copiers.hung = {bad};
+  within(world, 12s, "it falls back", [&] { return !scene.is_synchronous(); });
+  within(world, 15s, "it is synchronous again", [&] { return scene.is_synchronous(); });
+  world.run_for(1s);
+  scene.cut_power(scene.primary);
+  scene.copiers.hung.clear();
+  check_takeover(scene, true);
+  CHECK(scene.runs_on(good));
   sound(world);
 }
 

@@ -123,28 +123,23 @@ void FakeOutput::round_ended(size_t host, const NodeId& standby, const Items& it
 }
 
 void FakeOutput::copier_ended(size_t host) {
-  const auto is_apart = [&](const NodeId& standby) {
-    const auto peer = world_.index_of(standby);
-    return peer && !world_.connected(host, *peer);
-  };
-  for (auto& [id, rule] : hosts_[host].rules)
-    if (std::exchange(rule.of_copier, false))
-      rule.unnoticed = std::ranges::any_of(rule.order.standbys, is_apart);
+  for (auto& [id, rule] : hosts_[host].rules) rule.of_copier = false;
 }
 
 // --- The agent's side, and the kernel's --------------------------------------------------------
 
 void FakeOutput::step(size_t host) {
   const bool has_agent = has_orders(host);
-  end_rules(host, [&](const Rule& rule) {
-    const bool ends = !rule.of_copier && !has_agent;
-    if (ends && rule.order.announced && rule.unnoticed) abandoned(host);
-    return ends;
-  });
+  end_rules(host,
+            [&](const Rule& rule) { return !rule.of_copier && !rule.of_watchdog && !has_agent; });
   if (!has_agent || world_.host(host).frozen()) return;
   for (const OutputEvent& event : watch(host))
     world_.host(host).take(
         [event](Node& node, Now now, NodeEffects& out) { node.output(event, now, out); });
+}
+
+void FakeOutput::kill_watchdog(size_t host) {
+  for (auto& [id, rule] : hosts_[host].rules) rule.of_watchdog = false;
 }
 
 std::vector<OutputEvent> FakeOutput::watch(size_t host) {
@@ -167,6 +162,7 @@ std::vector<OutputEvent> FakeOutput::watch(size_t host) {
     if (std::ranges::any_of(hosts_[host].replies, is_late)) tell(kLate);
     if (rule.awaits.empty() && rule.told.empty()) tell(kInForce);
     rule.until = world_.now() + rule_lifetime(rule.order);
+    rule.of_watchdog = rule.order.announced;
   }
   return out;
 }

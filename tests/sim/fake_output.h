@@ -12,8 +12,8 @@
 
 namespace kith::sim {
 
-/// Every host's rules and queues for replies, as the copier and the agent keep them:
-/// docs/design/commits.md. FakeCopiers runs the rounds.
+/// Every host's rules and queues for replies, as the copier, the agent and the watchdog keep
+/// them: docs/design/commits.md. FakeCopiers runs the rounds.
 class FakeOutput {
  public:
   using Items = std::vector<StorageItem>;
@@ -30,8 +30,6 @@ class FakeOutput {
   std::function<std::set<std::string>(size_t host, const Items&)> containers;
   /// A client has got the reply.
   std::function<void(size_t host, const Reply&)> acknowledged;
-  /// An announced order has lost both of its processes, and a standby has not seen its copier end.
-  std::function<void(size_t host)> abandoned;
   /// So many writes have one commit among them. The others have no reply.
   uint64_t writes_per_commit = 4;
 
@@ -54,6 +52,8 @@ class FakeOutput {
 
   // --- The agent's side, and the kernel's ------------------------------------------------------
   void step(size_t host);
+  /// An agent starts the next one. Leases assume that the two do not end together.
+  void kill_watchdog(size_t host);
   void lose_power(size_t host) { hosts_[host] = {}; }
 
  private:
@@ -63,7 +63,7 @@ class FakeOutput {
     std::set<NodeId> awaits;  ///< the first round
     Instant until;            ///< it holds replies; its agent moves this
     bool of_copier = true;
-    bool unnoticed = false;  ///< by a standby: the end of that copier
+    bool of_watchdog = false;
     std::set<OutputEvent::Kind> told = {};
   };
   struct Host {

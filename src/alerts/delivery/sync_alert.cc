@@ -10,12 +10,6 @@ namespace {
 
 constexpr const char* kStaysAsynchronous = "stays_asynchronous";
 
-/// The other causes are a choice, or a limit of the hosts that doctor names.
-bool should_be_synchronous(AsyncCause cause) {
-  using enum AsyncCause;
-  return cause == kStarting || cause == kNoCurrentCopy || cause == kSlowRounds;
-}
-
 bool explains_missing_copy(const Fault& fault, const SyncEntry& entry) {
   const std::string service = entry.slot.substr(0, entry.slot.rfind('.'));
   const std::string& standby = entry.state.detail;
@@ -30,7 +24,8 @@ void add_sync_faults(std::span<const SyncEntry> entries, WallTime now, std::vect
   const int64_t before = now.ms - kLongAsynchronous / std::chrono::milliseconds(1);
   std::map<std::string, Fault> added;
   for (const SyncEntry& entry : entries) {
-    if (!should_be_synchronous(entry.state.cause) || entry.state.since.ms > before) continue;
+    const WallTime since = entry.state.lacking_since;
+    if (since == WallTime{} || since.ms > before) continue;
     const std::string key = kStaysAsynchronous + ("/" + entry.slot);
     const auto cause = std::ranges::find_if(faults, [&](const Fault& one) {
       return entry.state.cause == AsyncCause::kNoCurrentCopy && explains_missing_copy(one, entry);
@@ -41,12 +36,16 @@ void add_sync_faults(std::span<const SyncEntry> entries, WallTime now, std::vect
     }
     Fault& fault = added.try_emplace(key, Fault{key, kStaysAsynchronous, {}}).first->second;
     fault.projects.push_back(entry.project);
-    if (std::ranges::count(fault.symptoms, entry.text, &Symptom::text) == 0)
-      fault.symptoms.push_back({kStaysAsynchronous, entry.project, entry.text});
+    const std::string text = entry.synchronous()
+                                 ? "It keeps falling back. Check the standby's disk and network"
+                                 : entry.text;
+    if (std::ranges::count(fault.symptoms, text, &Symptom::text) == 0)
+      fault.symptoms.push_back({kStaysAsynchronous, entry.project, text});
   }
   for (auto& [key, fault] : added) {
     fault.title = listed(fault.projects) + (fault.projects.size() == 1 ? " has" : " have") +
-                  " been asynchronous for over an hour, so a failover can lose the last commits";
+                  " been asynchronous for most of the last hour, so a failover can lose the last "
+                  "commits";
     faults.push_back(std::move(fault));
   }
 }

@@ -13,8 +13,8 @@ namespace kith {
 
 constexpr Duration kLongAsynchronous = std::chrono::hours(1);
 
-/// Adds one fault for each set of copies with projects that should be synchronous, and have not
-/// been for kLongAsynchronous. One of `faults` that explains a missing copy absorbs it instead.
+/// Adds one fault for each set of copies with projects that have been lacking for
+/// kLongAsynchronous. One of `faults` that explains a missing copy absorbs it instead.
 void add_sync_faults(std::span<const SyncEntry> entries, WallTime now, std::vector<Fault>& faults);
 
 }  // namespace kith

@@ -45,6 +45,7 @@ constexpr const char* kShutSuffix = ".shut";
 //   it raises the alarms of io/lease_alarm.h, if it answers the line `alarms` with that line
 // Since 0.7.0, if it answers the line `limits` with that line:
 //   limit TASK DEADLINE PID CONTAINER GATE    as watch, of a scheduled run; list leaves it out
+//   keep                                      with a descriptor, which it keeps open until the next
 constexpr std::string_view kGuardSocket = "guard.sock";
 constexpr size_t kMaxGuardLine = 4096 + 256;
 

@@ -14,6 +14,8 @@
 #include <cstring>
 #include <utility>
 
+#include "io/keeper_link.h"
+
 extern char** environ;
 
 namespace kith {
@@ -128,6 +130,14 @@ void GuardLink::release(const std::string& task) {
   drop(task);
 }
 
+void GuardLink::keep_open(int descriptor) {
+  if (std::exchange(kept_, descriptor) != descriptor) send_kept();
+}
+
+void GuardLink::send_kept() {
+  if (fd_ >= 0 && kept_ >= 0) (void)send_packet(fd_, "keep", {&kept_, 1});
+}
+
 void GuardLink::found(const std::string& task, uint32_t pid) {
   const auto at = guarded_.find(task);
   if (at == guarded_.end() || at->second.pid == pid) return;
@@ -181,6 +191,7 @@ void GuardLink::reach() {
     }
     readable_ = std::make_unique<Readable>(loop_, fd_, [this] { hear(); });
     for (const auto& [task, one] : guarded_) say(order_for(one));
+    send_kept();
     return timer_.start(kSilence);
   }
   if (child_ == 0 && now >= not_before_) {

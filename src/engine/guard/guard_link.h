@@ -50,6 +50,8 @@ class GuardLink {
   void drop(const std::string& task);
   /// Like `drop`, for a container that may run on or still start.
   void release(const std::string& task);
+  /// The guard keeps this descriptor open instead of an earlier agent's, and so does each next one.
+  void keep_open(int descriptor);
 
   [[nodiscard]] const std::map<std::string, Guarded>& guarded() const { return guarded_; }
   /// Why there is no guard, as of the last try; empty: there is one, or none was needed yet.
@@ -62,6 +64,7 @@ class GuardLink {
   void await_answer();
   void send_renewals();
   void say(std::string_view line);
+  void send_kept();
   void tick();
   void reach();
   void start_guard();
@@ -82,6 +85,7 @@ class GuardLink {
   std::map<std::string, Done> waiting_;  ///< for the guard's word, by task
   std::vector<std::string> renewed_;     ///< tasks whose deadline the guard is yet to be told
   int fd_ = -1;
+  int kept_ = -1;
   std::unique_ptr<Readable> readable_;
   Timer timer_;
   Instant since_ = kNever;  ///< what the guard was told first of what it has not answered

@@ -19,11 +19,13 @@
 #include <cstring>
 #include <ctime>
 #include <map>
+#include <thread>
 #include <utility>
 #include <vector>
 
 #include "engine/guard/fence.h"
 #include "engine/guard/guard.h"
+#include "io/keeper_link.h"
 #include "io/lease_alarm.h"
 
 namespace kith {
@@ -111,8 +113,14 @@ class Guard {
   void hear(int client) {
     std::array<char, kMaxGuardLine> text;
     ssize_t size = 0;
-    while ((size = recv(client, text.data(), text.size(), 0)) > 0)
-      obey(client, std::string_view(text.data(), static_cast<size_t>(size)));
+    while ((size = recv(client, text.data(), text.size(), MSG_PEEK)) > 0) {
+      const std::string_view line(text.data(), static_cast<size_t>(size));
+      std::optional<KeeperPacket> packet = receive_packet(client);
+      if (line != "keep") obey(client, line);
+      // The kernel takes a while to close what waits in the one before.
+      else if (packet)
+        std::thread([last = std::exchange(kept_, std::move(packet->descriptors))] {}).detach();
+    }
     if (size < 0 && (errno == EAGAIN || errno == EINTR)) return;
     close(client);
     std::erase(clients_, client);
@@ -255,6 +263,7 @@ class Guard {
   int listener_;
   int timer_;
   std::vector<int> clients_;
+  std::vector<BoundSocket> kept_;
   std::map<std::string, Entry> entries_;
 };
 

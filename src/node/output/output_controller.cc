@@ -12,7 +12,8 @@ namespace kith {
 namespace {
 
 constexpr Duration kLastWithdrawal = std::chrono::seconds(1);  ///< an agent that stops waits for it
-constexpr Duration kLookForVoter = std::chrono::seconds(5);
+/// For a voter or a standby that may have recovered.
+constexpr Duration kLookAgain = std::chrono::seconds(5);
 
 bool has_member(const std::vector<SlotKey>& members, const SlotKey& slot) {
   return std::ranges::any_of(members, [&](const SlotKey& member) {
@@ -68,8 +69,9 @@ void OutputController::reconcile(Now now) {
       part.output.follow(wish, last_order_ + 1, now);
       if (part.output.id() > last_order_) ++last_order_;
       if (part.output.phase() != PartOutput::Phase::kWithdrawing) part.members = set.members;
-      wake_at_ = std::min({wake_at_, part.output.next_try(),
-                           wish.awaits_voter ? now.mono + kLookForVoter : kNever});
+      const bool awaits = wish.awaits_voter || !wish.passed_over.empty();
+      wake_at_ =
+          std::min({wake_at_, part.output.next_try(), awaits ? now.mono + kLookAgain : kNever});
     }
   for (auto& [item, part] : parts_)
     if (!part.runs) part.output.withdraw(AsyncCause::kStarting, {}, now);
@@ -94,7 +96,8 @@ bool OutputController::is_withdrawn(const Part& part) const {
 
 void OutputController::advance(Now now) {
   if (!orders_) {
-    const bool engine_lost = !ctx_.engine.up() && now.mono >= ctx_.engine.grace_until();
+    // Without Docker's list it knows no lease, so it waits until any has ended.
+    const bool engine_lost = !ctx_.engine.up() && now.mono >= started_ + kLeaseTime;
     if ((!tasks_.listed() && !engine_lost) || leases_.inherits_announcement()) return;
     ctx_.out.output = orders_.emplace();
   }

@@ -13,7 +13,7 @@ namespace kith {
 class OutputController final : public Controller {
  public:
   OutputController(Context& ctx, const LocalTasks& tasks, Announcer& leases)
-      : ctx_(ctx), tasks_(tasks), leases_(leases) {}
+      : ctx_(ctx), tasks_(tasks), leases_(leases), started_(ctx.now.mono) {}
 
   void handle(const CopierFacts& facts);
   void handle(const OutputEvent& event);
@@ -43,6 +43,7 @@ class OutputController final : public Controller {
   Context& ctx_;
   const LocalTasks& tasks_;
   Announcer& leases_;
+  Instant started_;
   CopierFacts facts_;  ///< only the links
   std::map<StorageItem, Part> parts_;
   std::optional<OutputOrders> orders_;

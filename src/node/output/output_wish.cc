@@ -1,17 +1,21 @@
 #include "node/output/output_wish.h"
 
 #include <algorithm>
+#include <tuple>
 
 #include "engine/plan.h"
 #include "failover/next_step.h"
 #include "node/store/work.h"
 #include "overlay/plan/address_plan.h"
+#include "state/sync_choice.h"
 
 namespace kith {
 namespace {
 
 /// A standby whose last round is older than two intervals and this has missed one.
 constexpr Duration kRoundSlack = std::chrono::seconds(5);
+/// For this long after a slow round, replies wait for a standby only if no other is faster.
+constexpr Duration kSlowStandby = std::chrono::minutes(1);
 
 /// One project's `--no-sync` decides for all that share its data.
 SyncChoice choice_for(const CopySet& set, const std::set<std::string>& projects) {
@@ -51,30 +55,59 @@ bool escapes_fence(const Context& ctx, const CopySet& set) {
   });
 }
 
-/// Adds the standbys, or what is wrong with one.
+AsyncCause standby_obstacle(const Context& ctx, const CopySet& set, const CopyLink* link,
+                            const std::vector<StorageItem>& items, SyncChoice choice) {
+  if (link == nullptr) return AsyncCause::kNoCurrentCopy;
+  if (choice == SyncChoice::kAuto && link->sd_card) return AsyncCause::kSdCard;
+  if (choice == SyncChoice::kAuto && link->round_trip > kNearStandby) return AsyncCause::kDistant;
+  const bool current = link->items == items && link->caught_up && link->error.empty() &&
+                       !link->flawed &&
+                       link->current_at > ctx.now.mono - 2 * set.policy.interval - kRoundSlack;
+  return current ? AsyncCause::kNone : AsyncCause::kNoCurrentCopy;
+}
+
+/// An older agent would take over although it was passed over.
+bool standbys_yield(const Context& ctx, const CopySet& set) {
+  return std::ranges::all_of(set.record.standbys, [&](const auto& standby) {
+    const NodeInfo* info = ctx.catalog.info(standby.first);
+    return info == nullptr || std::ranges::count(info->capabilities.features, kSyncFeature) != 0;
+  });
+}
+
+/// Adds the best standbys, or what is wrong with them. The heir is one of those.
 void add_standbys(const Context& ctx, const CopySet& set, const CopierFacts& facts,
                   SyncChoice choice, PartOutput::Wish& wish) {
-  using enum AsyncCause;
+  struct Standby {
+    NodeId node;
+    const CopyLink* link;
+    AsyncCause obstacle;
+    std::tuple<bool, bool, bool> faults;  ///< the worst first
+  };
   const std::vector<StorageItem>& items = wish.terms.order.items;
-  if (set.record.standbys.empty()) wish.obstacle = kNoCurrentCopy;
+  std::vector<Standby> all;
   for (const auto& [node, state] : set.record.standbys) {
     const CopyLink* link = part_link(facts, set, node, &items.front());
-    const bool current = link != nullptr && link->items == items && link->caught_up &&
-                         link->error.empty() && !link->flawed &&
-                         link->current_at > ctx.now.mono - 2 * set.policy.interval - kRoundSlack;
-    const bool by_default = choice == SyncChoice::kAuto && link != nullptr;
-    const AsyncCause cause = by_default && link->sd_card                     ? kSdCard
-                             : by_default && link->round_trip > kNearStandby ? kDistant
-                             : current                                       ? kNone
-                                                                             : kNoCurrentCopy;
-    if (cause != kNone) {
-      wish.obstacle = cause;
-      wish.detail = ctx.catalog.name_of(node);
+    const AsyncCause obstacle = standby_obstacle(ctx, set, link, items, choice);
+    const bool works = obstacle == AsyncCause::kNone;
+    const bool slow = works && link->slow_at > ctx.now.mono - kSlowStandby;
+    all.push_back({node, link, obstacle, {set.obstacles.contains(node), !works, slow}});
+  }
+  if (all.empty()) wish.obstacle = AsyncCause::kNoCurrentCopy;
+  if (all.size() > 1 && standbys_yield(ctx, set)) {
+    const auto fewest = std::ranges::min(all, {}, &Standby::faults).faults;
+    for (const Standby& one : all)
+      if (one.faults != fewest) wish.passed_over.insert(one.node);
+  }
+  for (const Standby& one : all) {
+    if (wish.passed_over.contains(one.node)) continue;
+    if (one.obstacle != AsyncCause::kNone) {
+      wish.obstacle = one.obstacle;
+      wish.detail = ctx.catalog.name_of(one.node);
       return;
     }
-    wish.terms.order.standbys.push_back(node);
-    wish.terms.senders.push_back(link->sender);
-    wish.slow_at = std::max(wish.slow_at, link->slow_at);
+    wish.terms.order.standbys.push_back(one.node);
+    wish.terms.senders.push_back(one.link->sender);
+    wish.slow_at = std::max(wish.slow_at, one.link->slow_at);
   }
 }
 

@@ -20,20 +20,36 @@ constexpr Duration kContainersSettle = std::chrono::milliseconds(300);
 constexpr Duration kRefusalStands = std::chrono::minutes(1);
 constexpr Duration kWaitWindow = std::chrono::minutes(2);
 
+/// The other causes are a choice, or a limit of the hosts that doctor names.
+bool should_be_synchronous(AsyncCause cause) {
+  using enum AsyncCause;
+  return cause == kStarting || cause == kNoCurrentCopy || cause == kSlowRounds;
+}
+
 }  // namespace
 
-void PartOutput::show(AsyncCause cause, std::string detail, WallTime now) {
+void PartOutput::show(AsyncCause cause, std::string detail, Now now) {
   const bool flips = (cause == AsyncCause::kNone) != (status_.cause == AsyncCause::kNone);
-  if (flips || status_.since == WallTime{}) status_.since = now;
+  if (flips || status_.since == WallTime{}) status_.since = now.wall;
+  const bool on_probation = cause == AsyncCause::kNone && now.mono < steady_at_;
+  if (!should_be_synchronous(cause) && !on_probation)
+    status_.lacking_since = {};
+  else if (status_.lacking_since == WallTime{} && !on_probation)
+    status_.lacking_since = now.wall;
   status_.cause = cause;
   status_.detail = std::move(detail);
 }
 
 void PartOutput::follow(const Wish& wish, uint64_t id, Now now) {
   next_try_ = kNever;
+  status_.passed_over = wish.passed_over;
   if (wish.obstacle != AsyncCause::kNone) deferred_since_ = kNever;
   if (wish.obstacle != AsyncCause::kNone) return withdraw(wish.obstacle, wish.detail, now);
   if (has_order() && wish.terms != terms_) withdraw(AsyncCause::kStarting, {}, now);
+  if (phase_ == Phase::kSynchronous) {
+    if (now.mono < steady_at_) next_try_ = steady_at_;
+    show(AsyncCause::kNone, {}, now);
+  }
   if (has_order()) return;
   // These stand until an order is in force, so that each try does not change what users see.
   const bool stands =
@@ -41,8 +57,7 @@ void PartOutput::follow(const Wish& wish, uint64_t id, Now now) {
   deferred_since_ = std::min(deferred_since_, std::max(now.mono, not_before_));
   const Instant calm_at =
       std::min(wish.slow_at + kCalmRounds, deferred_since_ + kLongestWaitForCalm);
-  if (!stands)
-    show(now.mono < calm_at ? AsyncCause::kSlowRounds : AsyncCause::kStarting, {}, now.wall);
+  if (!stands) show(now.mono < calm_at ? AsyncCause::kSlowRounds : AsyncCause::kStarting, {}, now);
   if (const Instant at = std::max(not_before_, calm_at); now.mono < at) {
     next_try_ = at;
     return;
@@ -60,12 +75,14 @@ void PartOutput::handle(const OutputEvent& event, Now now) {
   switch (event.kind) {
     case OutputEvent::Kind::kInForce:
       phase_ = Phase::kSynchronous;
-      return show(AsyncCause::kNone, {}, now.wall);
+      steady_at_ = std::max(steady_at_, now.mono + std::exchange(probation_, {}));
+      return show(AsyncCause::kNone, {}, now);
     case OutputEvent::Kind::kLate:
       pause_ = now.mono >= fell_at_ + kFallbackForgotten
                    ? kCalmRounds
                    : std::min(2 * pause_, kLongestOutputPause);
       fell_at_ = now.mono;
+      probation_ = pause_;
       not_before_ = now.mono + pause_;
       ++status_.fallbacks;
       return withdraw(AsyncCause::kSlowRounds, {}, now);
@@ -79,7 +96,7 @@ void PartOutput::handle(const OutputEvent& event, Now now) {
 }
 
 void PartOutput::withdraw(AsyncCause cause, std::string detail, Now now) {
-  show(cause, std::move(detail), now.wall);
+  show(cause, std::move(detail), now);
   if (phase_ == Phase::kWithdrawing) return;
   const bool announced =
       phase_ == Phase::kSynchronous && terms_.lease && !defective(Defect::kRepliesGoUnannounced);

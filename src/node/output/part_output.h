@@ -33,6 +33,7 @@ class PartOutput {
     Terms terms = {};
     Instant slow_at = Instant::min();  ///< as in CopyLink
     bool awaits_voter = false;         ///< until then it is not announced
+    std::set<NodeId> passed_over = {};
     /// No container runs. Its order holds back their starts, so it has no commit to lose either.
     bool stopped = false;
   };
@@ -52,13 +53,13 @@ class PartOutput {
   /// Of its present or last order.
   [[nodiscard]] const Terms& terms() const { return terms_; }
   [[nodiscard]] uint64_t id() const { return id_; }
-  /// When `follow` may give an order, although nothing has changed.
+  /// When `follow` has to be called, although nothing has changed.
   [[nodiscard]] Instant next_try() const { return next_try_; }
   /// Without the item.
   [[nodiscard]] const PublishedSync& status() const { return status_; }
 
  private:
-  void show(AsyncCause cause, std::string detail, WallTime now);
+  void show(AsyncCause cause, std::string detail, Now now);
 
   Phase phase_ = Phase::kAsynchronous;
   Terms terms_;
@@ -69,6 +70,9 @@ class PartOutput {
   Instant deferred_since_ = kNever;  ///< only slow rounds have kept it from an order
   Duration pause_{};                 ///< after the last fallback
   Instant fell_at_ = Instant::min();
+  /// After a fallback, the part is lacking until it has been synchronous for as long as its pause.
+  Duration probation_{};
+  Instant steady_at_ = Instant::min();
   Duration reported_wait_{};
   Duration waited_{};  ///< since `window_`
   Instant window_ = kNever;

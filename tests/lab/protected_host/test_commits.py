@@ -237,6 +237,24 @@ def execs_in_a_busy_database_work_and_cause_no_fallback(lab):
 
 
 @case(seconds=900, **RIG)
+def a_partition_loses_no_commit_if_only_a_restarted_watchdog_is_left(lab):
+    rig = protected(lab, "journal")
+    first = guard_of(rig.primary)
+    os.kill(first, signal.SIGKILL)
+    wait_for(lambda: guard_of(rig.primary) != first, 10, "the next watchdog runs", every=0.1)
+
+    def fault(host):
+        rig.isolate(host)
+        with hung(copier := copier_of(host)):
+            host.kill_agent()
+            os.kill(copier, signal.SIGKILL)
+
+    rig.wait_synchronous()
+    require_true_claims(verdicts := rig.fail_over(1.5, fault))
+    assert verdicts[0].claimed, verdicts[0]
+
+
+@case(seconds=900, **RIG)
 def a_container_that_is_restarted_or_added_is_covered(lab):
     rig = protected(lab, "journal")
 
