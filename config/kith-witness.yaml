@@ -5,7 +5,7 @@
 #   docker compose -f kith-witness.yaml up --detach
 #   docker compose -f kith-witness.yaml exec witness kith status
 #
-# The second command asks for the output of `kith invite`. To upgrade, repeat the first and the third.
+# The second command asks for the output of `kith invite --witness`. To upgrade, repeat the first and the third.
 name: kith
 services:
   witness:
@@ -17,11 +17,9 @@ services:
     read_only: true
     cap_drop: [ALL]
     security_opt: ["no-new-privileges:true"]
-    ulimits:
-      core: 0  # it holds the cluster's secrets in its memory
     volumes:
       - config:/etc/kith
-      - data:/var/lib/kith  # its identity and votes
+      - data:/var/lib/kith  # its identity, votes and mailbox
     tmpfs:
       - /run/kith:uid=1000,gid=1000,mode=0700
 volumes:

@@ -21,6 +21,10 @@ join: []
 # off: it neither announces itself nor answers, so it needs `join`.
 discovery: on
 
+# on: this host is a witness, which only votes. `kith install --witness` and `kith init --witness` set this.
+# `key` then comes from its invitation, and is worthless once the witness has joined.
+witness: off
+
 # Holds the node's identity and the cluster's state. If it is lost, this host becomes a new node. Each
 # agent needs its own. Under systemd, another folder needs `ReadWritePaths=`: see config/kith.service.
 data_dir: /var/lib/kith
@@ -86,7 +90,7 @@ gossip:
   #urgent_fan_out: 4
 
 engine:
-  # The host's own Docker. none: a witness, which keeps the cluster's records and runs nothing.
+  # The host's own Docker. none: a full member that runs no containers.
   docker: unix:///var/run/docker.sock
 
 images:

@@ -151,7 +151,9 @@ class Agent final : public Cluster, private ClusterAdmission {
 
   // ClusterAdmission
   [[nodiscard]] std::vector<RemovedNode> removed_nodes() const override;
-  [[nodiscard]] Status invite(std::string_view token, std::string text, Duration ttl) override;
+  [[nodiscard]] Status invite(std::string_view token, std::string text, Duration ttl,
+                              std::string_view witness_at) override;
+  void invite_successor(std::string_view token, std::function<void(const Status&)> done) override;
 
   Agent(Loop& loop, const Config& config, std::string name, std::string address);
   Status start();

@@ -291,7 +291,7 @@ void Agent::update_node(const NodeId& node, uint64_t expected_index, Availabilit
 }
 
 void Agent::remove_node(const NodeId& node, bool ban, Done done) {
-  if (ban)
+  if (ban && node_->catalog().witness(node) == nullptr)
     edit(KeyEdit{KeyEdit::kBan, 0, ClusterKey::generate(), node, true}, then_done(std::move(done)));
   else
     edit(RemoveNode{node}, then_done(std::move(done)));
@@ -301,10 +301,31 @@ std::vector<RemovedNode> Agent::removed_nodes() const {
   return kith::removed_nodes(node_->documents(), node_->keys().ring());
 }
 
-Status Agent::invite(std::string_view token, std::string text, Duration ttl) {
+Status Agent::invite(std::string_view token, std::string text, Duration ttl,
+                     std::string_view witness_at) {
   const auto secret = ClusterKey::parse(token);
   if (!secret) return fail(ErrorCode::kInvalid, "the token must be 32 bytes in base64");
-  return node_->invite(*secret, std::move(text), ttl, read_now());
+  const auto address =
+      witness_at.empty() ? Endpoint{} : parse_host_port(witness_at, config_.gossip.port);
+  if (!address) return fail(address.error());
+  soon();
+  return node_->invite(*secret, std::move(text), ttl, read_now(), *address);
+}
+
+void Agent::invite_successor(std::string_view token, std::function<void(const Status&)> done) {
+  const auto secret = ClusterKey::parse(token);
+  if (!secret) return done(fail(ErrorCode::kInvalid, "the token must be 32 bytes in base64"));
+  WitnessDoc doc{.id = secret->id(), .token = *secret, .replaces = self()};
+  for (const NodeEntry& node : nodes())
+    if (node.self)
+      doc.address = node.outside.none() ? node.address : node.outside;
+    else if (is_reachable(node.view) && !node.view.witness)
+      doc.issuer = node.view.id;
+  if (doc.issuer.none() || docker_)
+    return done(
+        fail(ErrorCode::kConflict,
+             "only a host without Docker that reaches another member can become a witness"));
+  edit(WriteWitness{doc}, then_done(std::move(done)));
 }
 
 std::vector<KeyEntry> Agent::keys() const {

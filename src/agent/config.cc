@@ -318,6 +318,8 @@ std::vector<Entry> schema() {
                  }});
   all.push_back({"join", "[]", apply_join});
   all.push_back(toggle("discovery", [](Config& config, bool on) { config.discovery = on; }));
+  all.push_back(toggle("witness", [](Config& config, bool on) { config.witness = on; }));
+  all.back().fallback = "off";
   all.push_back({"data_dir", "/var/lib/kith", [](const YAML::Node& node, Config& config) {
                    return apply_path(node, config.data_dir, 4000);
                  }});
@@ -541,6 +543,7 @@ class Reader {
                         std::to_string(overlay.network_prefix) + ") and " +
                         std::to_string(kFewestSliceBits) + " at least");
     settle_wireguard_port();
+    if (config_.witness) config_.engine.docker_socket.clear();
     if (key && key_file)
       faults_.push_back(file_ + ": key_file: cannot be combined with key; keep one of them");
   }

@@ -26,6 +26,7 @@ struct Config {
   std::string exposed_key_file;
   std::vector<std::string> join;  ///< host or host:port, as written
   bool discovery = true;
+  bool witness = false;  ///< `key` is then the token of its invitation
   std::string data_dir = "/var/lib/kith";
 
   struct Node {
@@ -43,7 +44,7 @@ struct Config {
   } gossip;
 
   struct Engine {
-    std::string docker_socket = "/var/run/docker.sock";  ///< empty: `none`, a witness
+    std::string docker_socket = "/var/run/docker.sock";  ///< empty: `none`
   } engine;
 
   struct Api {

@@ -17,6 +17,7 @@
 #include "agent/identity_file.h"
 #include "agent/log.h"
 #include "agent/loop_priority.h"
+#include "agent/witness_agent.h"
 #include "cli/import/import_command.h"
 #include "cli/main.h"
 #include "cli/private_output.h"
@@ -58,6 +59,11 @@ int run_agent(const std::string& path, bool check, bool& start_again) {
     kith::log_line(kith::LogLevel::kError, mistake);
   if (const auto kept = kith::setup::check_on_disk("data_dir", config->data_dir); !kept)
     kith::log_line(kith::LogLevel::kWarn, kept.error().message);
+  if (config->witness) {
+    const kith::Status ran = kith::run_witness(*config);
+    if (!ran) kith::print_err("kith: %s\n", ran.error().message.c_str());
+    return ran ? 0 : 1;
+  }
   kith::Loop loop;
   auto agent = kith::Agent::open(loop, *config);
   if (!agent) {

@@ -190,7 +190,7 @@ Delivery delivery_to(const Receiver& receiver, const Records& records, const Inc
     const auto found = record.attempts.find(receiver.name);
     const Attempt attempt = found == record.attempts.end() ? Attempt{} : found->second;
     out.delivered = std::max(out.delivered, attempt.delivered);
-    if (!host.reachable || !record.has_curl) continue;
+    if (!host.reachable || host.only_votes || !record.has_curl) continue;
     if (attempt.number > out.last.number) out.last = attempt;
     if (attempt.error.empty())
       out.senders.push_back(host.id);

@@ -23,6 +23,7 @@ struct Host {
   NodeId id;
   std::string name;
   bool reachable = true;
+  bool only_votes = false;  ///< a witness, which sends nothing
 };
 
 struct IncidentId {

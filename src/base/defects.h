@@ -65,6 +65,7 @@ enum class Defect : uint8_t {
   kOnCopyUnchecked,        ///< a start on the copy gives up data without the rehearsal
   kRemovedVolumeReturns,   ///< the way home brings back a volume that its owner has removed
   kNewHomeTakesAll,        ///< a new home's own projects join without a question
+  kWitnessMailUnread,      ///< members do not learn from a witness who has the newest data
   kRemovedWitnessCounts,   ///< two hosts keep the lease after their witness was removed
   kPreparationUnrecorded,  ///< a standby creates networks ahead, and stores no note of that
   kLossEndsAtSuspicion,    ///< the history forgets what a primary writes while it is cut off

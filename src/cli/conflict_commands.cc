@@ -221,7 +221,8 @@ Result<bool> dismiss_everywhere(const AgentClient& agent, const Json& nodes, con
   for (const bool self : {true, false})
     for (const Json& node : nodes) {
       const std::string state = text_at(node, "state");
-      if (node.value("self", false) != self || state == "left") continue;
+      if (node.value("self", false) != self || state == "left" || field(node, {"witness"}) == true)
+        continue;
       const std::string name = text_at(node, "name");
       if (state != "dead") {
         const auto done = agent.ask("DELETE", conflict_path(id) + "?node=" + text_at(node, "id"),

@@ -53,7 +53,7 @@ void check_node(const Json& node, std::vector<Check>& out) {
                    : engine.empty() ? "none on this host"
                                     : engine + " answers",
                    false, name});
-  } else if (state == "ready" || state == "left" || state == "witness") {
+  } else if (state == "ready" || state == "left" || state == "witness" || state == "full member") {
     out.push_back({"node", true, what});
   } else if (field(node, {"shut_down"}) == true) {
     out.push_back({"node", false, name + " was shut down: unless it is rebooting, switch it on",
@@ -276,7 +276,7 @@ void check_unattended(const AgentClient& agent, std::vector<Check>& out) {
 
 bool can_be_asked(const Json& node) {
   const std::string state = text(node, "state");
-  return state != "dead" && state != "left" && state != "suspect";
+  return state != "dead" && state != "left" && state != "suspect" && state != "witness";
 }
 
 void check_versions(const Json& status, const Json& nodes, std::vector<Check>& out) {
@@ -360,6 +360,12 @@ void check_clocks_and_disks(const AgentClient& agent, const Json& nodes, const s
 std::vector<Check> checks(const AgentClient& agent, std::vector<ProtectedHost>& hosts) {
   const auto status = status_after_path_test(agent);
   if (!status) return {{"agent", false, status.error().message}};
+  if (field(*status, {"witness"}) == true) {
+    std::vector<Check> out = {{"agent", true, "the witness " + text(*status, "node") + " answers"}};
+    for (const std::string& warning : strings_in(field(*status, {"warnings"})))
+      out.push_back({"warning", false, warning});
+    return out;
+  }
   auto described = ask_protected_hosts(agent);
   if (!described) return {{"agent", false, described.error().message}};
   hosts = std::move(*described);

@@ -35,7 +35,8 @@ Result<std::vector<Target>> targets(const AgentClient& agent,
                   field(node, "self") == true};
     const bool named = unknown.erase(target.name) + unknown.erase(target.id) > 0;
     const std::string state = text_of(member(node, "state"));
-    const bool wanted = names.empty() ? state != "witness" && state != "left" : named;
+    const bool wanted =
+        names.empty() ? state != "witness" && state != "full member" && state != "left" : named;
     // It may be a witness, which the state of a host that does not answer does not show.
     const bool unknown_kind = state == "suspect" && text_of(member(node, "engine")).empty();
     if (!named && (state == "dead" || unknown_kind)) target.skipped = "it is down";

@@ -245,7 +245,9 @@ class CommandLine {
           command->add_option(
               "--advertise", o.advertise,
               "The public address or DNS name at which other sites reach this host"),
-          command->add_flag("--witness", o.witness, "Run no containers here, and need no Docker")})
+          command->add_flag("--witness", o.witness, "Only vote, without Docker, keys or secrets"),
+          command->add_flag("--no-docker", o.no_docker, "Be a full member that runs no containers")
+              ->excludes("--witness")})
       if (only_with_join) option->needs(join);
     return join->type_name("FILE");
   }
@@ -276,6 +278,13 @@ class CommandLine {
     CLI::Option* with_key = invite->add_flag(
         "--with-key", options_.invite.with_key,
         "Include the cluster key, which admits any number of hosts until it is rotated");
+    CLI::Option* witness =
+        invite->add_flag("--witness", options_.invite.witness, "Admit a witness, and nothing else")
+            ->excludes(with_key);
+    invite
+        ->add_option("--address", options_.invite.address,
+                     "The address or DNS name of a witness that cannot reach this host")
+        ->needs(witness);
     invite->add_flag("--once")
         ->description("Admit one host, and leave the cluster key out (the default)")
         ->excludes(with_key);

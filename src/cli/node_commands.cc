@@ -132,6 +132,11 @@ Status check_not_cut_off(const AgentClient& agent) {
 Result<bool> remove_one_node(const AgentClient& agent, const std::string& name, bool force) {
   const auto before = ask_list(agent, "/kith/v1/removed-nodes");
   if (!before) return fail(before.error());
+  // A witness has no key to rotate.
+  const std::string wanted =
+      text_at(ask_json(agent, "/nodes/" + percent_encode(name)).value_or(Json()), "ID");
+  for (const Json& node : ask_list(agent, "/kith/v1/nodes").value_or(Json()))
+    if (text_at(node, "id") == wanted && field(node, {"witness"}) == true) force = false;
   const Status done = force ? ban_node(agent, name, *before) : delete_node(agent, name, "");
   if (!done) return fail(done.error());
   print(name + "\n");

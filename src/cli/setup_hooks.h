@@ -15,6 +15,7 @@ struct InstallOptions {
   std::string prefix;
   std::string output;  ///< of `kith init --join`
   bool witness = false;
+  bool no_docker = false;
   bool force = false;
   bool reset = false;
   bool context = false;
@@ -23,6 +24,8 @@ struct InstallOptions {
 
 struct InviteOptions {
   bool with_key = false;
+  bool witness = false;
+  std::string address;  ///< of that witness
   std::string ttl = "1h";
 };
 

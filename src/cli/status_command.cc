@@ -255,6 +255,22 @@ std::string hosts_summary(const Json& nodes) {
   return out;
 }
 
+int show_witness(const Json& status) {
+  for (const std::string& warning : strings_in(field(status, {"warnings"})))
+    print("WARNING: " + warning + "\n\n");
+  print_field("Witness", text_at(status, "node") + " of cluster " + text_at(status, "cluster") +
+                             (field(status, {"votes"}) == true      ? ", a voter"
+                              : field(status, {"enrolled"}) == true ? ", not a voter yet"
+                                                                    : ", not enrolled yet"));
+  for (const Json& host : field(status, {"hosts"}))
+    if (field(host, {"self"}) != true)
+      print_field("Host",
+                  text_at(host, "name") +
+                      (text_at(host, "state") == "ready" ? " answers" : " does not answer"));
+  print("A witness knows no services. Run `kith status` on another host.\n");
+  return 0;
+}
+
 void print_floating(const Json& addresses, const Json& projects,
                     std::span<const ProtectedHost> hosts, bool verbose) {
   for (const Json& floating : addresses) {
@@ -335,6 +351,8 @@ int show_status(const AgentClient& agent, bool verbose, Format format) {
   if (!status) return fail_with(status.error());
   if (const std::string mismatch = version_mismatch(text_at(*status, "version")); !mismatch.empty())
     (*status)["warnings"].push_back(mismatch);
+  if (field(*status, {"witness"}) == true)
+    return format == Format::kJson ? report_json(*status) : show_witness(*status);
   auto services = ask_health(agent, true);
   if (!services) return fail_with(services.error());
   const Json outside = ask_outside_writers(agent, kQuickSurvey).value_or(Json());

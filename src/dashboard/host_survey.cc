@@ -48,7 +48,7 @@ void survey_hosts(const Cluster& cluster, const std::function<bool(const NodeId&
                   SurveyRound first) {
   const auto round = std::make_shared<SurveyRound>(std::move(first));
   for (const NodeEntry& node : cluster.nodes())
-    if (node.view.liveness == Liveness::kAlive && wanted(node.view.id))
+    if (node.view.liveness == Liveness::kAlive && !node.view.witness && wanted(node.view.id))
       round->unasked.push_back(node.view.id);
   round->unanswered = round->unasked.size();
   if (round->unanswered == 0) return round->done("{}");

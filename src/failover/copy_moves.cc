@@ -102,8 +102,7 @@ class MovePlanner {
       return refuse_start("it has no standby copies");
     to_ = *hosts_.find(wish_.to);
     if (!hosts_.usable(to_))
-      return refuse_start(
-          "this host is a witness, drained or paused, or its Docker does not answer");
+      return refuse_start("this host is drained or paused, or has no Docker that answers");
     items_ = set_->items;
     if (items_.empty()) return std::nullopt;
     from_ = hosts_.find(set_->owner());

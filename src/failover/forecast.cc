@@ -97,6 +97,7 @@ Reason HostLoss::outvoted(const ServiceDoc& doc) const {
   std::vector<std::string> down;  // already, and not only in this forecast
   std::vector<std::string> silent;
   std::vector<std::string> blocked;
+  std::vector<std::string> apart;  // witnesses
   for (const NodeId& voter : voters->second) {
     const auto node = find_node(view_, voter);
     if (node && !is_reachable(input_.view.nodes[*node])) down.push_back(view_.nodes[*node].name);
@@ -107,7 +108,7 @@ Reason HostLoss::outvoted(const ServiceDoc& doc) const {
         !host->info->store_fault.empty() && input_.plan.copy_set_of(slot) != nullptr)
       continue;
     if (input_.without_udp.contains(voter)) {
-      blocked.push_back(view_.nodes[*node].name);
+      (view_.nodes[*node].witness ? apart : blocked).push_back(view_.nodes[*node].name);
       continue;
     }
     ++up;
@@ -118,7 +119,9 @@ Reason HostLoss::outvoted(const ServiceDoc& doc) const {
     return {ReasonCode::kVotersDown,
             slot,
             {},
-            {!down.empty()      ? ". Bring " + listed(down) + " back"
+            {!down.empty() ? ". Bring " + listed(down) + " back"
+             : !apart.empty()
+                 ? ". Not every host reaches " + listed(apart) + ". Run `kith status` there"
              : !blocked.empty() ? ". Votes need UDP, which does not reach " + listed(blocked) +
                                       ". Check the firewall and node.address"
              : removed ? ". A removed host still counts for about a minute"

@@ -59,8 +59,11 @@ bool is_reachable(const NodeView& node) {
   return node.liveness == Liveness::kAlive || node.liveness == Liveness::kSuspect;
 }
 
-Quorum quorum_of(std::span<const NodeView> nodes) {
-  const auto margin = 2 * std::ranges::count_if(nodes, is_reachable) - std::ssize(nodes);
+Quorum quorum_of(std::span<const NodeView> nodes, bool has_lease) {
+  const auto counts = [&](const NodeView& node) {
+    return is_reachable(node) && (has_lease || !node.other_side);
+  };
+  const auto margin = 2 * std::ranges::count_if(nodes, counts) - std::ssize(nodes);
   return margin < 0 ? Quorum::kMinority : margin == 0 ? Quorum::kHalf : Quorum::kMajority;
 }
 

@@ -34,6 +34,7 @@ struct GroupFailover {
 
 /// How many of the nodes are reachable.
 enum class Quorum : uint8_t { kMinority, kHalf, kMajority };
-[[nodiscard]] Quorum quorum_of(std::span<const NodeView> nodes);
+/// A witness counts for one side of a partition, and for whoever has the lease in question.
+[[nodiscard]] Quorum quorum_of(std::span<const NodeView> nodes, bool has_lease = false);
 
 }  // namespace kith

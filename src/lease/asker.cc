@@ -187,6 +187,9 @@ void LeaseAsker::hear(const NodeId& from, const LeaseWord& word, const VoterList
     round.doubters.insert(from);
     return judge_doubts(slot, list, now);
   }
+  // It gets the proposal too, in case a quicker voter never accepts.
+  if (word.say == LeaseSay::kPromise && round.proposed)
+    round.promises.try_emplace(from, word.voter);
   if (refusal || (word.say == LeaseSay::kAccepted) != round.proposed.has_value()) return;
   round.doubters.erase(from);
   if (round.proposed)

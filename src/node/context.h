@@ -32,6 +32,8 @@ class PeerPort {
   /// Gossips a new version of a document or of a node's record.
   virtual void spread(const std::string& key, uint64_t version, const Bytes& envelope, Now now) = 0;
   virtual void send(const NodeId& to, const Endpoint& address, Message message, Now now) = 0;
+  /// The catalog already shows the change.
+  virtual void document_changed(const std::string& /*key*/) {}
   virtual void send_lease(const NodeId& to, ByteView message) = 0;
   /// A node that is not present was removed from the roster.
   virtual void node_removed(const NodeId& node) = 0;

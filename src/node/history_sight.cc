@@ -296,6 +296,7 @@ void HistorySight::see_losses(history::Sight& sight, const Service& of, const st
 
 void HistorySight::see_hosts(history::Sight& sight, Now now) const {
   const SwimConfig& swim = in_.members.config();
+  constexpr Duration kWitnessReturns = std::chrono::seconds(3);  // as after this agent's start
   // A host is suspected about this long after its last answer.
   const Duration unnoticed = swim.probe_interval + swim.direct_timeout_min + swim.indirect_timeout;
   for (const auto& [id, entry] : in_.catalog.roster()) {
@@ -324,6 +325,18 @@ void HistorySight::see_hosts(history::Sight& sight, Now now) const {
     if (id == in_.self && info != nullptr && !info->addresses.empty())
       sight.unplugged = std::ranges::count(info->addresses, Mac{}, &LanAddress::mac) ==
                         std::ssize(info->addresses);
+  }
+  for (const auto& [id, witness] : in_.catalog.witnesses()) {
+    history::Sight::Host& host = sight.hosts[id] = {witness.doc.name, 1};
+    const Instant since = std::min(witness.sight.since, now.mono);
+    if (witness.sight.other_side) {
+      host.silent = sight.now;  // so that this side is the smaller one
+    } else if (witness.sight.up) {
+      host.up = true;
+    } else if (now.mono >= since + kWitnessReturns) {
+      host.silent = sight.now - (now.mono - since + swim.budget()) / std::chrono::milliseconds(1);
+      host.down = history::Cause::kHostDown;
+    }
   }
 }
 

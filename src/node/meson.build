@@ -27,4 +27,6 @@ node_sources = files('core.cc', 'engine_state.cc', 'event_log.cc', 'node.cc', 'q
   'schedules/run_turns.cc', 'schedules/schedule_controller.cc', 'schedules/service_runner.cc',
   'copies/alone_runs.cc', 'copies/durability_controller.cc', 'store/alone_advice.cc',
   'copies/ignored_data.cc', 'copies/promotion_log.cc', 'copies/room_permits.cc', 'edits/edit_operations.cc', 'projects/operation_controller.cc',
-  'peers/invitations.cc', 'output/output_controller.cc', 'output/output_wish.cc', 'output/part_output.cc')
+  'peers/invitations.cc', 'output/output_controller.cc', 'output/output_wish.cc', 'output/part_output.cc',
+  'leases/witness_screen.cc', 'peers/witness_enrolment.cc', 'peers/witness_links.cc', 'peers/witness_mail.cc', 'witness/mailbox.cc',
+  'witness/witness.cc')

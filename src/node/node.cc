@@ -133,15 +133,17 @@ void Node::drain(NodeEffects& out) {
 
 void Node::datagram(const Endpoint& from, ByteView bytes, Now now, NodeEffects& out) {
   core_.now = now;
-  if (is_announcement(bytes))
+  if (is_announcement(bytes)) {
     peers_.discovery().receive(bytes, now);
-  else
+    peers_.witnesses().announcement(bytes, now);
+  } else {
     peers_.transport().datagram(from, bytes, now);
+  }
   drain(out);
 }
 
 void Node::stream_accepted(uint64_t stream, Now now, NodeEffects& out) {
-  peers_.links().accepted(stream, now, core_.out.streams);
+  peers_.links_of(stream).accepted(stream, now, core_.out.streams);
   peers_.invitations().accepted(stream);
   drain(out);
 }
@@ -151,19 +153,22 @@ void Node::stream_from(uint64_t stream, std::string address) {
 }
 
 void Node::stream_connected(uint64_t stream, Now now, NodeEffects& out) {
-  peers_.links().connected(stream, now, core_.out.streams);
+  peers_.links_of(stream).connected(stream, now, core_.out.streams);
   drain(out);
 }
 
 void Node::stream_data(uint64_t stream, ByteView bytes, Now now, NodeEffects& out) {
   core_.now = now;
-  peers_.invitations().data(stream, bytes, now);
+  if (Links& witnesses = peers_.witnesses().links(); witnesses.alive(stream))
+    witnesses.data(stream, bytes, now, core_.out.streams);
+  else
+    peers_.invitations().data(stream, bytes, now);
   drain(out);
 }
 
 void Node::stream_closed(uint64_t stream, const Error& why, Now now, NodeEffects& out) {
   core_.now = now;
-  peers_.links().closed(stream, why, now);
+  peers_.links_of(stream).closed(stream, why, now);
   drain(out);
 }
 
@@ -242,8 +247,9 @@ void Node::signal_operation(const std::string& id, OperationSignal signal, Now n
   operations_->signal(id, signal, now);
 }
 
-Status Node::invite(const ClusterKey& token, std::string text, Duration ttl, Now now) {
-  return peers_.invitations().issue(token, std::move(text), ttl, now);
+Status Node::invite(const ClusterKey& token, std::string text, Duration ttl, Now now,
+                    Endpoint witness_at) {
+  return peers_.invitations().issue(token, std::move(text), ttl, std::move(witness_at), now);
 }
 
 Status Node::check_synced() const {
@@ -354,6 +360,7 @@ void Node::settle_boot(Now now) {
 void Node::stalled(Duration lag, Now now) {
   core_.swim.stalled(lag, now.mono);
   leases_->stalled(lag, now);
+  peers_.witnesses().stalled(lag);
   if (lag < core_.setup.swim.suspicion_min || core_.swim.present_count() <= 1) return;
   // Others may have taken over meanwhile: ask before acting on what I believe.
   tasks_->stalled();
@@ -490,16 +497,27 @@ void Node::go_on_leaving(Now now) {
                     : unlisted || std::ranges::any_of(reconciler().tasks(), stays) ||
                           std::ranges::any_of(core_.controllers, &Controller::hands_over));
     // The agent would kill a slow stop at the end of its lease. The watchdog lets it go on.
-    const bool alone = (core_.life.booted && core_.swim.peers().empty()) ||
+    const auto& witnesses = core_.context.catalog.witnesses();
+    const bool is_witnessed =
+        std::ranges::any_of(witnesses, [](const auto& one) { return one.second.sight.up; });
+    const bool alone = (core_.life.booted && core_.swim.peers().empty() && !is_witnessed) ||
                        (core_.life.ends_by(Leave::kShutdown) && leases_->is_cut_off(now));
     // It may just have heard that its standby copy lacks the primary's last writes.
     const bool saving =
         core_.life.ends_by(Leave::kShutdown) && !core_.disk.flushed() && core_.disk.fault().empty();
+    // A witness learns that only by a deposit.
+    const bool depositing = std::ranges::any_of(witnesses, [&](const auto& one) {
+      const WitnessSight& sight = one.second.sight;
+      return sight.up && sight.store_fault.empty() &&
+             (!sight.has_copies || !core_.disk.flushed()) && core_.disk.fault().empty();
+    });
     // Else a host with nothing to hand over would seem to have failed, and voters that stop
     // together would not hear of each other.
     const bool telling =
         (agent_only || core_.life.ends_by(Leave::kShutdown)) && now.mono < told_at(core_.life);
-    if (now.mono < core_.life.handover->until && ((!alone && (busy || telling)) || saving)) return;
+    if (now.mono < core_.life.handover->until &&
+        ((!alone && (busy || telling || depositing)) || saving))
+      return;
     if (agent_only || core_.life.ends_by(Leave::kShutdown)) {
       // No goodbye: it is expected back, and keeps its standby copies.
       if (!agent_only || ready_to_stop()) core_.out.stop = "";

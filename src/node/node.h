@@ -79,7 +79,8 @@ class Node final : private Peers::Listener {
   /// or was refused. Zero: too many wait.
   uint64_t edit(Edit edit);
   /// See Invitations::issue.
-  [[nodiscard]] Status invite(const ClusterKey& token, std::string text, Duration ttl, Now now);
+  [[nodiscard]] Status invite(const ClusterKey& token, std::string text, Duration ttl, Now now,
+                              Endpoint witness_at = {});
   /// Fails while this host may be a copy of another one, or has yet to sync with the cluster.
   [[nodiscard]] Status check_synced() const;
   /// Every document that people asked for; `made` is the driver's.

@@ -18,6 +18,7 @@
 #include "node/store/keys.h"
 #include "node/store/moves.h"
 #include "node/store/replica.h"
+#include "node/store/voter_presence.h"
 #include "overlay/plan/address_plan.h"
 #include "placement/explain.h"
 #include "projects/hosts/unit_request.h"
@@ -98,7 +99,7 @@ ServiceEntry service_entry(const Context& ctx, ServiceIndex& index, const Servic
 void mark_leader(std::vector<NodeEntry>& nodes) {
   const auto leader = std::ranges::min_element(nodes, {}, [](const NodeEntry& node) {
     const NodeView& view = node.view;
-    return std::tuple(view.liveness > Liveness::kSuspect, !view.runs_tasks,
+    return std::tuple(view.witness, view.liveness > Liveness::kSuspect, !view.runs_tasks,
                       view.availability == Availability::kDrain,
                       node.version_index == kUnwrittenIndex, view.enrolled, view.id);
   });
@@ -431,19 +432,23 @@ std::vector<NodeEntry> nodes(const Context& ctx, Now now) {
   std::vector<NodeEntry> out;
   std::vector<NodeView> views = ctx.work.nodes();
   // A removal is acknowledged before the next reconcile pass.
-  std::erase_if(views, [&](const auto& view) { return !ctx.catalog.roster().contains(view.id); });
+  std::erase_if(views, [&](const auto& view) { return !is_enrolled(ctx, view.id); });
   if (!ctx.catalog.roster().contains(ctx.self())) {  // not enrolled yet: here all the same
     RosterDoc doc;
     doc.node = ctx.self();
     doc.name = ctx.setup.name;
     views.push_back(node_view(doc, ctx.catalog.info(ctx.self()), Liveness::kAlive));
   }
+  std::set<uint64_t> relays;
+  for (const auto& [node, mesh] : ctx.catalog.meshes())
+    for (const MeshRecord::Relay& relay : mesh.relays) relays.insert(relay.via);
   for (const NodeView& view : views) {
     NodeEntry entry;
     entry.view = view;
     entry.self = view.id == ctx.self();
     if (const NodeInfo* info = ctx.catalog.info(view.id)) entry.info = *info;
-    const std::string key = roster_key(view.id);
+    const Catalog::Witness* witness = ctx.catalog.witness(view.id);
+    const std::string key = witness != nullptr ? witness->doc.key() : roster_key(view.id);
     const Document* document = ctx.store.docs().find(key);
     entry.version_index = document == nullptr ? kUnwrittenIndex : version_index(document->version);
     entry.since = ctx.life.started_wall;
@@ -451,7 +456,14 @@ std::vector<NodeEntry> nodes(const Context& ctx, Now now) {
       entry.created = document->version.stamp.wall();
       if (!document->ancestors.empty()) entry.created = document->ancestors.back().stamp.wall();
     }
-    if (const Member* member = ctx.members.find(view.id)) {
+    const auto note_since = [&](Instant since) {
+      entry.since = {now.wall.ms -
+                     (now.mono - std::min(since, now.mono)) / std::chrono::milliseconds(1)};
+    };
+    if (witness != nullptr) {
+      entry.address = witness->sight.address;
+      note_since(witness->sight.since);
+    } else if (const Member* member = ctx.members.find(view.id)) {
       entry.address = member->address;
       if (entry.info && !has_current_tasks(ctx, *entry.info, member->epoch))
         entry.info->inventory_epoch = 0;
@@ -459,10 +471,9 @@ std::vector<NodeEntry> nodes(const Context& ctx, Now now) {
         entry.outside = member->address;
       else if (!mesh->advertise.empty() && mesh->advertise != kNoInbound)
         entry.outside = {mesh->advertise, member->address.port};
-      const auto ago =
-          std::chrono::duration_cast<std::chrono::milliseconds>(now.mono - member->since);
-      entry.since = {now.wall.ms - ago.count()};
+      note_since(member->since);
     }
+    entry.relays = relays.contains(view.id.short_id());
     out.push_back(std::move(entry));
   }
   std::sort(out.begin(), out.end(), [](const NodeEntry& a, const NodeEntry& b) {

@@ -45,6 +45,8 @@ struct NodeView {
   bool expected = false;  ///< it reboots, or its Docker does: slots wait for their volumes there
   NodeRole role = NodeRole::kBoth;
   bool name_taken = false;  ///< `name` was another node's host name under Swarm, and means that one
+  bool witness = false;     ///< it only votes, so it acts on nothing
+  bool other_side = false;  ///< a witness that counts for hosts that this one does not reach
   bool operator==(const NodeView&) const = default;
 };
 

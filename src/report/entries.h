@@ -37,6 +37,7 @@ struct NodeEntry {
   Endpoint outside = {};  ///< where a host at another site can join it; none: nowhere
   /// For Swarm's tools, which run on the leader what is to run once. Nothing in kith reads it.
   bool leader = false;
+  bool relays = false;  ///< between two other hosts
 };
 
 struct ServiceEntry {

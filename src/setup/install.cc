@@ -19,6 +19,7 @@
 #include "base/json.h"
 #include "base/listed.h"
 #include "cli/client.h"
+#include "cli/report.h"
 #include "cli/terminal.h"
 #include "node/store/compatibility.h"
 #include "overlay/wireguard/mesh_device.h"
@@ -33,6 +34,7 @@
 #include "setup/layout.h"
 #include "setup/preflight.h"
 #include "setup/reset.h"
+#include "setup/witness_conversion.h"
 #include "state/mesh_record.h"
 
 namespace kith::setup {
@@ -41,7 +43,6 @@ namespace {
 namespace fs = std::filesystem;
 
 constexpr const char* kThisProgram = "/proc/self/exe";
-constexpr const char* kEarlierConfig = "/etc/kith/kith.yaml.earlier";
 constexpr const char* kRemovedHost =
     "this host was removed from the cluster, so its agent does not run; to join as a new node, run "
     "`kith install --join -` with a new invitation";
@@ -65,12 +66,23 @@ Error of_another_cluster(const Config& config, const Config& invited) {
               kJoinEmpty};
 }
 
+std::string start_anew(const Config& config) {
+  return "first run `kith uninstall`, and delete " + std::string(kConfigPath) + " and " +
+         config.data_dir;
+}
+
 Result<Config> existing_config(const InstallOptions& options, const Config* invited) {
   auto config = load_config(kConfigPath);
   if (!config) return config;
-  if (invited != nullptr && options.reset) {
+  if (invited != nullptr && invited->witness != config->witness)
+    return fail(std::string(kConfigPath) + " is that of a " +
+                (config->witness ? "witness" : "full member") + "; " + start_anew(*config) +
+                (config->engine.docker_socket.empty() && !config->witness
+                     ? ", or convert it with `kith install --witness`"
+                     : ""));
+  if (invited != nullptr && (options.reset || config->witness)) {
     const auto text = copier::read_file(kConfigPath);
-    const auto rejoined = text ? rejoined_config(*text, *invited, true) : text;
+    const auto rejoined = text ? rejoined_config(*text, *invited, options.reset) : text;
     config = rejoined ? parse_config(*rejoined, kConfigPath) : fail(rejoined.error());
     if (!config) return config;
   }
@@ -79,12 +91,15 @@ Result<Config> existing_config(const InstallOptions& options, const Config* invi
   const auto differs = [](const std::string& asked, const std::string& configured) {
     return !asked.empty() && asked != configured;
   };
-  const char* key = differs(options.cluster, config->cluster)                  ? "cluster"
-                    : differs(options.name, config->node.name)                 ? "node.name"
-                    : differs(options.address, config->node.address)           ? "node.address"
-                    : differs(options.advertise, config->node.advertise)       ? "node.advertise"
-                    : options.witness && !config->engine.docker_socket.empty() ? "engine.docker"
-                                                                               : nullptr;
+  const char* key =
+      differs(options.cluster, config->cluster)            ? "cluster"
+      : differs(options.name, config->node.name)           ? "node.name"
+      : differs(options.address, config->node.address)     ? "node.address"
+      : differs(options.advertise, config->node.advertise) ? "node.advertise"
+      : options.no_docker && config->witness               ? "witness"
+      : (options.witness || options.no_docker) && !config->engine.docker_socket.empty()
+          ? "engine.docker"
+          : nullptr;
   if (key == nullptr) return config;
   return fail(std::string(kConfigPath) + " exists and has another value for " + key +
               "; edit the file, or leave the option out");
@@ -92,6 +107,9 @@ Result<Config> existing_config(const InstallOptions& options, const Config* invi
 
 Result<Config> new_config(const InstallOptions& options, const Config* invited) {
   if (invited != nullptr) return with_options(*invited, options);
+  if (options.witness)
+    return fail(
+        "a witness joins a cluster that exists; add --join -, or begin one here with --no-docker");
   Config config;
   config.cluster = options.cluster.empty() ? "home" : options.cluster;
   config.key = ClusterKey::generate().secret;
@@ -116,6 +134,7 @@ struct Plan {
   std::string package = {};     ///< the program, if a package provides it and systemd's units
   bool had_folder = false;      ///< data_dir, which may be an empty mount point
   bool had_data = false;
+  bool was_witness = false;  ///< without Docker under 0.6.0 or earlier, which had no other kind
   std::vector<ServiceFile> edited = {};  ///< as the user left them
 
   [[nodiscard]] bool was_running() const { return before.active || before.starting; }
@@ -238,17 +257,36 @@ Status check_floor(const Plan& plan) {
               "docs/operations/upgrading.md first");
 }
 
+/// A package may have replaced the program already, but not the agent that runs.
+bool ran_before_witnesses(const Plan& plan) {
+  const auto status = ask_json(AgentClient(plan.config.api.socket), "/kith/v1/status");
+  const std::string version =
+      status ? "kith " + text_at(*status, "version")
+             : output_of({plan.old_layout.program(), "--version"}).value_or("");
+  return !plan.write_config && version.starts_with("kith ") &&
+         strverscmp(version.c_str(), "kith 0.7") < 0;
+}
+
 Status make_plan(const InstallOptions& options, Plan& plan) {
   if (Status chosen = choose_prefix(options, plan); !chosen) return chosen;
   if (Status checked = check_installed(options, plan); !checked) return checked;
   if (options.join) {
     auto invited = accept_invitation(
-        *options.join, [&](const Config& stand_in) { return configure(options, &stand_in, plan); });
+        options, [&](const Config& stand_in) { return configure(options, &stand_in, plan); });
     if (!invited) return fail(invited.error());
     plan.invited = std::move(*invited);
   }
   if (Status done = configure(options, plan.invited ? &plan.invited->shared : nullptr, plan); !done)
     return done;
+  if (plan.config.witness) {
+    plan.joins = plan.joins || plan.invited;
+    plan.rewrite_config = plan.invited && !plan.write_config;
+    plan.had_folder = is_accessible(plan.config.data_dir);
+    plan.had_data = !plan.invited;
+    return {};
+  }
+  plan.was_witness =
+      plan.config.engine.docker_socket.empty() && !options.no_docker && ran_before_witnesses(plan);
   plan.resets = options.reset;
   if (Status checked = check_same_cluster(plan); !checked) return checked;
   if (Status checked = check_floor(plan); !checked) return checked;
@@ -342,9 +380,11 @@ Status write_files(const Plan& plan, FileChanges& files) {
   if (plan.package.empty())
     if (Status done = write_program(plan.layout, files); !done) return done;
   const bool packaged_units = !plan.package.empty() && plan.layout.init == Init::kSystemd;
-  for (const ServiceFile& unit : plan.layout.units(plan.package))
-    if (Status done =
-            packaged_units ? files.remove(unit.path) : files.write(unit.path, unit.text, unit.mode);
+  const std::vector<ServiceFile> units = plan.layout.units(plan.package);
+  for (const ServiceFile& unit : units)
+    if (Status done = packaged_units || (plan.config.witness && &unit != &units.front())
+                          ? files.remove(unit.path)
+                          : files.write(unit.path, unit.text, unit.mode);
         !done)
       return done;
   if (plan.layout.init == Init::kOpenRc && !plan.config.engine.docker_socket.empty())
@@ -352,8 +392,7 @@ Status write_files(const Plan& plan, FileChanges& files) {
   if (plan.rewrite_config) return rewrite_config(plan, files);
   if (!plan.write_config) return {};
   return files.write(kConfigPath,
-                     "# Keep this file private: its key gives root access to every host.\n"
-                     "# After a change, run " +
+                     privacy_comment(plan.config) + "# After a change, run " +
                          plan.init.command("restart") + ".\n" + config_text(plan.config),
                      0600);
 }
@@ -396,7 +435,8 @@ Members members_of(const AgentClient& agent, bool any_state) {
     const std::string state = text_of(member(node, "state"));
     if (!node.value("self", false))
       out.others += state != "dead" && state != "left" && state != "suspect" ? 1 : 0;
-    else if (any_state || state == "ready" || state == "witness" || state == "held down")
+    else if (any_state || state == "ready" || state == "witness" || state == "full member" ||
+             state == "held down")
       out.name = text_of(member(node, "name"));
   }
   return out;
@@ -445,6 +485,10 @@ Result<Members> start_agent(const Plan& plan, const Interruptions& interruptions
     // `settle` gives the reason, and the commands in it need the installation.
     if (!kept_out(symptoms_of(agent)).empty()) return members;
     if (members.name.empty()) return fail(start_fault("the agent does not become ready"));
+    if (plan.config.witness) {
+      const Json status = ask_json(agent, "/kith/v1/status").value_or(Json());
+      return fail(listed(strings_in(field(status, {"warnings"}))));
+    }
     return fail(
         "the cluster answers over TCP, but this host cannot join it; open port " +
         std::to_string(plan.config.gossip.port) +
@@ -479,7 +523,7 @@ Result<Members> carry_out(const Plan& plan) {
       written ? start_agent(plan, interruptions) : Result<Members>(fail(written.error()));
   if (members) {
     files.keep();
-    plan.init.enable_wireguard();
+    if (!plan.config.witness) plan.init.enable_wireguard();
     remove_empty_drop_in_folders();  // after a package has taken over
     return members;
   }
@@ -543,6 +587,11 @@ void report(const Plan& plan, const Members& members) {
   const Config& config = plan.config;
   for (const ServiceFile& unit : plan.edited)
     print("Your edited unit is kept as " + unit.path + ".\n");
+  if (config.witness) {
+    print("kith " KITH_VERSION " runs on " + members.name + ", as a witness of cluster " +
+          config.cluster + ".\n");
+    return;
+  }
   print("kith " KITH_VERSION " runs on " + members.name + ", in cluster " + config.cluster + ".\n");
   if (plan.joins)
     print("It has joined " + std::to_string(members.others) +
@@ -564,15 +613,66 @@ void report(const Plan& plan, const Members& members) {
   print_warnings(config);
 }
 
+Status install_planned(const InstallOptions& options, Plan& plan);
+
+Status convert_to_witness(const Plan& member) {
+  {
+    const Interruptions interruptions;
+    if (Status left = give_up_membership(member.config, member.init); !left) return left;
+  }
+  // Nothing can be undone now, so the agent stays, whether or not it has joined.
+  Plan plan{member.init};
+  if (Status started = install_planned({}, plan); !started)
+    return fail(started.error().message +
+                " This host is a witness all the same: run `kith install` again");
+  const AgentClient agent(plan.config.api.socket);
+  const Instant until = read_now().mono + kJoinTime;
+  while (members_of(agent, true).others == 0 && read_now().mono < until)
+    std::this_thread::sleep_for(std::chrono::milliseconds(100));
+  if (members_of(agent, true).others != 0) return {};
+  return fail("the witness has not joined yet, and keeps trying. `kith status` here says why");
+}
+
+/// With a new invitation, what an earlier witness has stored here is of no use.
+Status become_new_witness(const InstallOptions& options, Plan& plan) {
+  if (load_epoch(plan.config.data_dir) != 0)
+    return fail(plan.config.data_dir + " holds the keys and secrets of a full member; " +
+                start_anew(plan.config));
+  const Json status =
+      ask_json(AgentClient(plan.config.api.socket), "/kith/v1/status").value_or(Json());
+  if (!options.force && plan.before.exists && is_accessible(plan.config.data_dir + "/state.db") &&
+      field(status, {"enrolled"}) != false && field(status, {"refused"}) != true)
+    return fail(
+        "this host is a witness already. To upgrade it, run `kith install` without --join. To "
+        "erase its "
+        "votes and join anew, remove it with `kith node rm` on another host, and add --force");
+  if (plan.before.exists)
+    if (Status stopped = plan.init.stop_and_disable(); !stopped) return stopped;
+  plan.before.active = plan.before.starting = plan.before.enabled = false;
+  return is_accessible(plan.config.data_dir) ? empty_data_dir(plan.config.data_dir) : Status{};
+}
+
 Status install_planned(const InstallOptions& options, Plan& plan) {
   if (Status made = make_plan(options, plan); !made) return made;
   if (Status hidden = make_key_private(plan); !hidden) return hidden;
   if (plan.was_removed || plan.resets)
     if (Status renewed = become_new_node(plan); !renewed) return renewed;
+  if (plan.config.witness && plan.invited)
+    if (Status renewed = become_new_witness(options, plan); !renewed) return renewed;
   const auto members = carry_out(plan);
   if (!members) return fail(members.error());
   if (Status settled = settle(plan.config); !settled) return settled;
   report(plan, *members);
+  if (plan.config.witness) return {};
+  if (options.witness || plan.was_witness) {
+    const std::string why = why_stay_member(plan.config, options.witness);
+    if (why.empty()) return convert_to_witness(plan);
+    const std::string stays =
+        "stays a full member, with the cluster key and root on every host, because " + why +
+        ". To make it a witness later, run `kith install --witness` here";
+    if (options.witness) return fail("this host " + stays);
+    print("This host " + stays + ".\n");
+  }
   offer_docker_restart();
   offer_context(plan.config.api.socket, options);
   return {};

@@ -67,7 +67,7 @@ Result<Invitation> read_with_key(const std::string& yaml) {
 }
 
 /// Token, issuer and expiry; each address with a comma after it; a line break; the cluster's name.
-Result<Invitation> read_single_use(std::string_view payload) {
+Result<Invitation> read_single_use(std::string_view payload, bool for_witness) {
   constexpr size_t kIssuerAt = ClusterKey::kSize;
   constexpr size_t kExpiryAt = kIssuerAt + sizeof(NodeId::key);
   constexpr size_t kAddressesAt = kExpiryAt + sizeof(uint64_t);
@@ -75,6 +75,7 @@ Result<Invitation> read_single_use(std::string_view payload) {
   const size_t line_end = payload.find('\n', kAddressesAt);
   if (line_end == std::string_view::npos) return damaged;
   SingleUse out;
+  out.for_witness = for_witness;
   const ByteView bytes = as_bytes(payload);
   std::ranges::copy(bytes.first(kIssuerAt), out.token.secret.begin());
   std::ranges::copy(bytes.subspan(kIssuerAt, out.issuer.key.size()), out.issuer.key.begin());
@@ -117,9 +118,10 @@ std::string config_text(const Config& config) {
   overlay.add("encrypt", kEncrypt.at(static_cast<size_t>(config.overlay.encrypt)), "auto");
   overlay.add("wireguard_port", config.overlay.wireguard_port, defaults.overlay.wireguard_port);
   return "cluster: " + yaml_string(config.cluster) + "\nkey: " + to_base64(config.key) +
-         "\njoin: [" + seeds + "]\n" + (config.discovery ? "" : "discovery: off\n") + node.text() +
-         gossip.text() + overlay.text() +
-         (config.engine.docker_socket.empty() ? "engine:\n  docker: none\n" : "");
+         "\njoin: [" + seeds + "]\n" + (config.discovery ? "" : "discovery: off\n") +
+         (config.witness ? "witness: on\n" : "") + node.text() + gossip.text() + overlay.text() +
+         (config.engine.docker_socket.empty() && !config.witness ? "engine:\n  docker: none\n"
+                                                                 : "");
 }
 
 std::string write_invitation(const Config& config) {
@@ -139,7 +141,8 @@ std::string write_invitation(const SingleUse& invitation) {
   payload += as_text(invitation.issuer.key);
   payload += as_text(u64_bytes(static_cast<uint64_t>(invitation.expires.ms)));
   for (const Endpoint& address : invitation.addresses) payload += address.text() + ',';
-  return invitation_line(kSingleUsePrefix, payload + '\n' + invitation.cluster);
+  return invitation_line(invitation.for_witness ? kForWitnessPrefix : kSingleUsePrefix,
+                         payload + '\n' + invitation.cluster);
 }
 
 std::string invitation_line(std::string_view prefix, const std::string& payload) {
@@ -154,17 +157,19 @@ Result<Invitation> read_invitation(std::string_view text) {
   if (line.empty()) return refuse_invitation("the invitation is empty");
   static_assert(kInvitationPrefix.size() == kSingleUsePrefix.size());
   const std::string prefix = line.substr(0, kInvitationPrefix.size());
-  if (!kInvitationPrefix.starts_with(prefix) && !kSingleUsePrefix.starts_with(prefix))
-    return refuse_invitation("the input is not an invitation, which begins with " +
-                             std::string(kInvitationPrefix) + " or " +
-                             std::string(kSingleUsePrefix));
+  const auto is_prefix = [&](std::string_view known) { return known.starts_with(prefix); };
+  if (!is_prefix(kInvitationPrefix) && !is_prefix(kSingleUsePrefix) &&
+      !is_prefix(kForWitnessPrefix))
+    return refuse_invitation(
+        "the input is not an invitation, which begins with kith1-, kith2- or kith3-");
   const Bytes bytes = from_base64(line.erase(0, prefix.size())).value_or(Bytes{});
   const std::string_view all = as_text(bytes);
   const std::string payload(
       all.substr(0, all.size() > kChecksumSize ? all.size() - kChecksumSize : 0));
   if (payload.empty() || all.substr(payload.size()) != checksum(payload))
     return refuse_invitation("the invitation is truncated or damaged");
-  return prefix == kSingleUsePrefix ? read_single_use(payload) : read_with_key(payload);
+  return prefix == kInvitationPrefix ? read_with_key(payload)
+                                     : read_single_use(payload, prefix == kForWitnessPrefix);
 }
 
 }  // namespace kith::setup

@@ -13,6 +13,7 @@ namespace kith::setup {
 
 constexpr std::string_view kInvitationPrefix = "kith1-";
 constexpr std::string_view kSingleUsePrefix = "kith2-";
+constexpr std::string_view kForWitnessPrefix = "kith3-";
 constexpr size_t kMaxInvitation = 16 * 1024;
 constexpr size_t kMaxIssuerAddresses = 4;
 /// Ends an error about an invitation.
@@ -25,6 +26,7 @@ struct SingleUse {
   WallTime expires;                 ///< only for messages; the issuer's own timer decides
   std::vector<Endpoint> addresses;  ///< of the issuer. The last has the cluster's gossip port.
   std::string cluster;
+  bool for_witness = false;  ///< `token` is a `witness_token`
   bool operator==(const SingleUse&) const = default;
 };
 using Invitation = std::variant<Config, SingleUse>;

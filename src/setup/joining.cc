@@ -21,12 +21,14 @@
 #include "setup/commands.h"
 #include "setup/file_changes.h"
 #include "setup/preflight.h"
+#include "state/witness_doc.h"
 
 namespace kith::setup {
 namespace {
 
 Result<Invitation> ask_for_invitation(const std::string& path) {
-  if ((path.starts_with(kInvitationPrefix) || path.starts_with(kSingleUsePrefix)) &&
+  if ((path.starts_with(kInvitationPrefix) || path.starts_with(kSingleUsePrefix) ||
+       path.starts_with(kForWitnessPrefix)) &&
       access(path.c_str(), F_OK) != 0)
     return fail(
         "--join takes `-` or a file, because other users can read a command line; if any "
@@ -60,15 +62,16 @@ Status check_output(const std::string& path) {
 Status print_joined_config(const InstallOptions& options, const Config& shared) {
   auto config = with_options(shared, options);
   if (!config) return fail(config.error());
-  const auto own = reach_cluster(*config);
-  // The file may be for another host, or for later.
-  if (!own && own.error().code != ErrorCode::kUnavailable) return fail(own.error());
-  own ? follow_address_family(*own, *config)
-      : print("warning: " + own.error().message + "\n", stderr);
+  if (!config->witness) {
+    const auto own = reach_cluster(*config);
+    // The file may be for another host, or for later.
+    if (!own && own.error().code != ErrorCode::kUnavailable) return fail(own.error());
+    own ? follow_address_family(*own, *config)
+        : print("warning: " + own.error().message + "\n", stderr);
+  }
   if (const Status kept = check_on_disk("data_dir", config->data_dir); !kept)
     print("warning: " + kept.error().message + ", or set another data_dir\n", stderr);
-  const std::string text =
-      "# Keep this file private: its key gives root access to every host.\n" + config_text(*config);
+  const std::string text = privacy_comment(*config) + config_text(*config);
   if (options.output.empty())
     return std::fputs(text.c_str(), stdout) >= 0 && std::fflush(stdout) == 0
                ? Status{}
@@ -81,7 +84,7 @@ Status print_joined_config(const InstallOptions& options, const Config& shared) 
 
 Status join_by_hand(const InstallOptions& options) {
   if (Status writable = check_output(options.output); !writable) return writable;
-  const auto invited = accept_invitation(*options.join, [&](const Config& shared) {
+  const auto invited = accept_invitation(options, [&](const Config& shared) {
     const auto config = with_options(shared, options);
     return config ? Status{} : fail(config.error());
   });
@@ -99,17 +102,34 @@ Error Invited::explain(Error error) const {
   return error;
 }
 
-Result<Invited> accept_invitation(const std::string& path,
+std::string privacy_comment(const Config& config) {
+  return config.witness ? "# Keep this file private until the witness has joined.\n"
+                        : "# Keep this file private: its key gives root access to every host.\n";
+}
+
+Result<Invited> accept_invitation(const InstallOptions& options,
                                   const std::function<Status(const Config&)>& rehearse) {
-  auto invitation = ask_for_invitation(path);
+  auto invitation = ask_for_invitation(*options.join);
   if (!invitation) return fail(invitation.error());
   const auto* once = std::get_if<SingleUse>(&*invitation);
+  if (once == nullptr && options.witness)
+    return fail(
+        "this invitation has the cluster key, which a witness must not get; run `kith invite "
+        "--witness` for another, or join as a full member with --no-docker");
+  if (once != nullptr && once->for_witness && !options.witness)
+    return fail(
+        "this invitation admits only a witness; add --witness, or run `kith invite` for another");
   if (once == nullptr) return Invited{std::get<Config>(std::move(*invitation))};
   Config stand_in;
   stand_in.cluster = once->cluster;
   stand_in.key = ClusterKey::generate().secret;
   stand_in.gossip.port = once->addresses.back().port;
   for (const Endpoint& address : once->addresses) stand_in.join.push_back(address.text());
+  if (options.witness) {
+    stand_in.witness = true;
+    stand_in.key = (once->for_witness ? once->token : witness_token(once->token)).secret;
+    return Invited{std::move(stand_in)};
+  }
   if (Status possible = rehearse(stand_in); !possible) return fail(possible.error());
   auto shared = redeem(*once);
   if (!shared) return fail(shared.error());
@@ -120,7 +140,7 @@ Result<Config> with_options(Config shared, const InstallOptions& options) {
   if (!options.name.empty()) shared.node.name = options.name;
   if (!options.address.empty()) shared.node.address = options.address;
   shared.node.advertise = options.advertise;
-  if (options.witness) shared.engine.docker_socket.clear();
+  if (options.no_docker) shared.engine.docker_socket.clear();
   auto checked = parse_config(config_text(shared), "");
   if (checked) return checked;
   const std::string& fault = checked.error().message;  // `:LINE: KEY: why`
@@ -141,6 +161,7 @@ Result<std::string> rejoined_config(const std::string& text, const Config& share
     file["cluster"] = shared.cluster;
     file["key"] = to_base64(shared.key);
     file["join"] = shared.join;
+    if (shared.witness) file["witness"] = "on";
     const YAML::Node invited = YAML::Load(config_text(shared));
     for (const char* section : {"discovery", "gossip", "overlay"}) {
       if (!all_shared) break;

@@ -11,17 +11,22 @@
 
 namespace kith::setup {
 
+constexpr const char* kEarlierConfig = "/etc/kith/kith.yaml.earlier";
+
 struct Invited {
   Config shared;  ///< what all hosts of the cluster have in common
   bool used_up = false;
   /// For what goes wrong from now on.
   [[nodiscard]] Error explain(Error error) const;
 };
-/// Reads the invitation in `path`, or on standard input for `-`. Before a single-use one is used
-/// up, `rehearse` must accept a stand-in for `Invited::shared`, whose key is not the cluster's.
+/// Reads the invitation of `--join`. A witness redeems it only when its agent starts. Before a
+/// single-use one is used up, `rehearse` must accept a stand-in for `Invited::shared`, whose key is
+/// not the cluster's.
 [[nodiscard]] Result<Invited> accept_invitation(
-    const std::string& path, const std::function<Status(const Config&)>& rehearse);
+    const InstallOptions& options, const std::function<Status(const Config&)>& rehearse);
 
+/// The first line of a configuration file.
+[[nodiscard]] std::string privacy_comment(const Config& config);
 /// `shared`, with this host's own settings.
 [[nodiscard]] Result<Config> with_options(Config shared, const InstallOptions& options);
 /// `own`: the address from which this host reaches the cluster.

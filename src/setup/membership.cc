@@ -13,6 +13,7 @@
 #include "cli/client.h"
 #include "cli/private_output.h"
 #include "cli/projects/project.h"
+#include "cli/report.h"
 #include "cli/seconds_text.h"
 #include "cli/terminal.h"
 #include "io/handover.h"
@@ -30,6 +31,7 @@
 #include "setup/purge.h"
 #include "setup/stranded_projects.h"
 #include "state/leave.h"
+#include "state/witness_doc.h"
 
 namespace kith::setup {
 namespace {
@@ -56,8 +58,13 @@ std::vector<Endpoint> further_endpoints(const Config& config, const Json& nodes)
 }
 
 /// Leaves the invitation of `config` with the agent, and returns one that fetches it.
-Result<std::string> single_use_invitation(const Config& config, const Json& nodes,
-                                          uint64_t seconds) {
+Result<std::string> single_use_invitation(const Config& config, const Json& nodes, uint64_t seconds,
+                                          const InviteOptions& options) {
+  for (const Json& node : nodes)
+    if (options.witness && text_at(node, "state") != "left" &&
+        std::ranges::count(strings_in(field(node, {"features"})), kWitnessFeature) == 0)
+      return fail("a witness needs kith 0.7.0 or later on every host. Upgrade, start or remove " +
+                  text_at(node, "name"));
   SingleUse once;
   once.token = ClusterKey::generate();
   once.expires = {read_now().wall.ms + static_cast<int64_t>(seconds) * 1000};
@@ -74,12 +81,15 @@ Result<std::string> single_use_invitation(const Config& config, const Json& node
                           .ask("POST", "/kith/v1/invitations",
                                dump({{"token", once.token.base64()},
                                      {"text", write_invitation(config)},
-                                     {"seconds", seconds}}));
+                                     {"seconds", seconds},
+                                     {"witness_at", options.address}}));
   const auto issued = answer ? parse_json(*answer) : fail(answer.error());
   if (!issued) return fail(issued.error());
   const auto issuer = NodeId::from_hex(text_at(*issued, "issuer"));
   if (!issuer) return fail("the agent's answer names no issuer");
   once.issuer = *issuer;
+  once.for_witness = options.witness;
+  if (options.witness) once.token = witness_token(once.token);
   return write_invitation(once);
 }
 
@@ -92,6 +102,8 @@ Status print_invitation(const std::string& config_path, const InviteOptions& opt
     return fail("there is no " + config_path +
                 "; run `kith install` first, or name the file with --config");
   if (!config) return fail(config.error());
+  if (config->witness)
+    return fail("this host is a witness, which can invite nobody; run this on another host");
   const auto nodes = ask_list(AgentClient(config->api.socket), "/kith/v1/nodes");
   if (!nodes) return fail(nodes.error());
   config->join.clear();
@@ -100,7 +112,7 @@ Status print_invitation(const std::string& config_path, const InviteOptions& opt
       const std::string state = text_of(member(node, "state"));
       const std::string address = text_of(member(node, key));
       if (node.value("self", false) == self && state != "dead" && state != "left" &&
-          !address.empty() && config->join.size() < most &&
+          state != "witness" && !address.empty() && config->join.size() < most &&
           std::ranges::count(config->join, address) == 0)
         config->join.push_back(address);
     }
@@ -119,10 +131,12 @@ Status print_invitation(const std::string& config_path, const InviteOptions& opt
                 (geteuid() == 0 ? ": " + accepted.error().message : "; run this as root"));
   if (Status hidden = make_output_private(); !hidden) return hidden;
   const auto line = options.with_key ? Result<std::string>(write_invitation(*config))
-                                     : single_use_invitation(*config, *nodes, seconds);
+                                     : single_use_invitation(*config, *nodes, seconds, options);
   if (!line) return fail(line.error());
   if (isatty(STDOUT_FILENO) != 0)
-    print("On the new host, run `kith install --join -` as root and paste the line below.\n" +
+    print(std::string("On the new host, run `kith install ") +
+              (options.witness ? "--witness " : "") +
+              "--join -` as root and paste the line below.\n" +
               (options.with_key
                    ? "Keep it private: it holds the cluster key, which gives root access to every "
                      "host.\n\n"
@@ -180,21 +194,36 @@ Status remove_installation(const UninstallOptions& options) {
   const bool has_unit = state.exists;
   if (!has_unit && AgentClient(config.api.socket).ask("GET", "/kith/v1/status"))
     return fail("the agent on this host does not run as the service kith; run `kith leave` first");
-  if (running && !force)
+  if (running && !force && !config.witness)
     if (const Status free = check_strands_no_project(AgentClient(config.api.socket)); !free)
       return fail(free.error().message +
                   "\nNothing was changed. To uninstall anyway, run `kith uninstall --force`");
+  const Json status =
+      config.witness ? ask_json(AgentClient(config.api.socket), "/kith/v1/status").value_or(Json())
+                     : Json();
+  const Json& hosts = field(status, {"hosts"});
+  const auto count = [&](const char* word) {
+    return std::count_if(hosts.begin(), hosts.end(),
+                         [&](const Json& one) { return text_at(one, "state") == word; });
+  };
+  if (!force && field(status, {"votes"}) == true && count("ready") != 0 && count("dead") != 0)
+    return fail(
+        "a host does not answer, so the others may need this witness's vote to keep their services "
+        "running. "
+        "Nothing was changed. To uninstall anyway, run `kith uninstall --force`");
   std::optional<Purge> purge;
   if (options.purge) {
-    auto planned = Purge::plan(config, running);
+    auto planned = Purge::plan(config, running && !config.witness);
     if (!planned) return fail(planned.error());
     print(planned->text());
     if (!kith::confirm("Uninstall kith?", options.yes)) return fail("");
-    if (running && !options.yes)
+    if (running && !options.yes && !config.witness)
       if (Status asked = planned->ask_other_hosts(); !asked) return asked;
     purge = std::move(*planned);
   }
-  if (running)
+  if (config.witness)
+    print("On another host, remove this witness with `kith node rm`.\n");
+  else if (running)
     if (Status left = leave(init, config.api.socket); !left) return left;
   if (has_unit)
     if (Status stopped = init.stop_and_disable(); !stopped) return stopped;
@@ -220,13 +249,13 @@ Status remove_installation(const UninstallOptions& options) {
   remove_probes(config);  // late, since Docker completes a request whose client has gone
   print(package ? "kith is stopped and disabled. " + *package + " goes with its package.\n"
                 : "kith is uninstalled.\n");
-  if (!running && has_unit)
+  if (!running && has_unit && !config.witness)
     print(
         "The agent was not running, so its containers were left alone: `docker ps --filter "
         "label=io.kith.task` lists them.\n");
   const Status purged = purge ? purge->carry_out() : Status{};
   print(leftovers_text(config, purge ? &*purge : nullptr));
-  if (force || !running)
+  if ((force || !running) && !config.witness)
     print(
         "A project that kith ran may have newer data on another host. Before you start one with "
         "Docker Compose, install kith again and run `kith eject` in its folder.\n");

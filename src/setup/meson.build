@@ -8,4 +8,4 @@ embedded_units = custom_target('embedded_units', input: unit_files + handover_dr
 
 setup_sources = files('docker_context.cc', 'file_changes.cc', 'install.cc', 'layout.cc', 'membership.cc', 'preflight.cc', 'systemd.cc',
   'gate_path.cc', 'reset.cc', 'stranded_projects.cc', 'gate_removal.cc', 'cluster_calls.cc', 'init_system.cc', 'joining.cc', 'openrc.cc',
-  'leftovers.cc', 'purge.cc') + [embedded_units]
+  'leftovers.cc', 'purge.cc', 'witness_conversion.cc') + [embedded_units]

@@ -29,7 +29,7 @@ Status check_docker(const std::string& socket) {
   if (!info.is_object())
     return fail("Docker does not answer at " + socket + "; " +
                 (access(socket.c_str(), F_OK) == 0 ? "start it" : "install and start it") +
-                ", or add --witness for a host that runs no containers");
+                ", or add --witness or --no-docker for a host that runs no containers");
   const Json* swarm = member(info, "Swarm");
   const std::string state = swarm != nullptr ? text_of(member(*swarm, "LocalNodeState")) : "";
   if (!state.empty() && state != "inactive")

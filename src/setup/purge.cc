@@ -30,8 +30,11 @@ Result<copier::Fd> lock_out_copier(const Config& config) {
 
 /// Those that exist. A host needs them to come back as the same node.
 std::vector<Leftover> own_folders(const Config& config) {
-  std::vector<Leftover> out = {{copier::parent_of(kConfigPath), "it has the cluster's key"},
-                               {config.data_dir, "it has the cluster's state and secrets"}};
+  std::vector<Leftover> out = {
+      {copier::parent_of(kConfigPath),
+       config.witness ? "it has the witness's settings" : "it has the cluster's key"},
+      {config.data_dir,
+       config.witness ? "it has the witness's votes" : "it has the cluster's state and secrets"}};
   if (!config.engine.docker_socket.empty())
     if (const auto root = copier::Engine(config.engine.docker_socket).root_dir())
       out.push_back({copier::copies_folder(*root), "it says which host's data is the newest"});

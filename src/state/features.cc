@@ -12,6 +12,7 @@
 #include "state/swarm_import.h"
 #include "state/sync_choice.h"
 #include "state/template_use.h"
+#include "state/witness_doc.h"
 
 namespace kith {
 namespace {
@@ -94,6 +95,7 @@ constexpr std::array kFeatures = {
             [](const Value& doc) { return doc["spec"]["Labels"][kSwarmIdLabel].present(); }},
     Feature{kSyncFeature, "service/", service_chooses_sync},
     Feature{kSyncFeature, "config/", setting_chooses_sync},
+    Feature{kWitnessFeature, kWitnessPrefix, [](const Value&) { return true; }},
 };
 
 Features used_features(std::string_view key, std::string_view body) {

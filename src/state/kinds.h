@@ -23,6 +23,7 @@ struct DocumentKind {
   bool encrypted_at_rest = false;
   bool keeps_conflicts = true;  ///< false: nobody misses an overwritten version
   RemovedBy removed_by = RemovedBy::kNobody;
+  bool at_witness = true;  ///< members deposit it there
 };
 
 inline constexpr std::array kDocumentKinds = {
@@ -33,11 +34,12 @@ inline constexpr std::array kDocumentKinds = {
     DocumentKind{.prefix = "secret/",
                  .max_size = kMaxDataDocument,
                  .encrypted_at_rest = true,
-                 .removed_by = RemovedBy::kUsers},
+                 .removed_by = RemovedBy::kUsers,
+                 .at_witness = false},
     DocumentKind{
         .prefix = "config/", .max_size = kMaxDataDocument, .removed_by = RemovedBy::kUsers},
     DocumentKind{.prefix = "claim/", .in_backups = false},
-    DocumentKind{.prefix = "rollout/", .in_backups = false},
+    DocumentKind{.prefix = "rollout/", .in_backups = false, .at_witness = false},
     DocumentKind{.prefix = "storage/", .in_backups = false},
     DocumentKind{.prefix = "copies/",
                  .max_size = kMaxDataDocument,
@@ -45,6 +47,12 @@ inline constexpr std::array kDocumentKinds = {
                  .keeps_conflicts = false},
     DocumentKind{.prefix = "transfer/", .in_backups = false, .removed_by = RemovedBy::kAgents},
     DocumentKind{.prefix = "voters/", .in_backups = false},
+    DocumentKind{.prefix = "witness/",
+                 .in_backups = false,
+                 .encrypted_at_rest = true,
+                 .keeps_conflicts = false,
+                 .removed_by = RemovedBy::kAgents,
+                 .at_witness = false},
     DocumentKind{.prefix = "action/",
                  .in_backups = false,
                  .keeps_conflicts = false,

@@ -124,7 +124,7 @@ struct RosterDoc {
 // What a node says of itself: signed by it, never on disk, newest (epoch, sequence) wins.
 
 struct EngineInfo {
-  bool present = true;  ///< false: a witness, `engine: none`
+  bool present = true;  ///< false: a witness, or a member with `engine.docker: none`
   bool up = false;
   std::string error;  ///< why it is not up
   std::string version;

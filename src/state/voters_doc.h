@@ -16,6 +16,7 @@ struct VotersDoc {
   uint64_t group = 0;
   uint64_t number = 0;
   std::vector<NodeId> voters;  ///< in order
+  bool operator==(const VotersDoc&) const = default;
 };
 
 /// Of a node, put there by itself: `yes` while it is a voter.

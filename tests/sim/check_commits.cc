@@ -104,7 +104,7 @@ class CommitChecker final : public Checker {
   }
 
   [[nodiscard]] bool agent_works(size_t host) const {
-    return world_.host(host).agent_up() && !world_.host(host).frozen() &&
+    return world_.host(host).process_up() && !world_.host(host).frozen() &&
            world_.now() >= hosts_[host].started + kToMeet;
   }
 

@@ -102,7 +102,7 @@ std::optional<size_t> UnitChecker::server() const {
 }
 
 bool UnitChecker::is_well(size_t host) const {
-  return world_.host(host).agent_up() && !docker(host).shutting_down;
+  return world_.host(host).process_up() && !docker(host).shutting_down;
 }
 
 bool UnitChecker::has_majority(size_t host) const {
@@ -212,8 +212,10 @@ std::string_view UnitChecker::unsettled(const Wish& wish, size_t serving) const 
   if (wish.doubtful || wish.skipped) return "its owner has yet to act";
   if (set == nullptr || !all_well()) return "a host is away";
   const std::string& project = wish.file.project;
-  for (const auto& other : std::span(fleet_.hosts).first(members_))
-    if (other->set() == nullptr || *other->set()->policy.unit != *set->policy.unit)
+  for (size_t host = 0; host < members_; ++host)
+    if (const CopySet* other = fleet_.hosts[host]->set();
+        !world_.host(host).only_votes &&
+        (other == nullptr || *other->policy.unit != *set->policy.unit))
       return "the hosts' lists differ";
   if (!set->policy.unit->projects.contains(project))
     return wish.state == Wish::State::kRemoved && wish.host == serving ? "" : "it is not listed";
@@ -751,10 +753,10 @@ void UnitChecker::now_and_then(World& world) {
     size_t agents = 0;
     bool cut = false;
     for (size_t other = 0; other < members_; ++other) {
-      agents += world.host(other).agent_up() ? 1 : 0;
+      agents += world.host(other).process_up() ? 1 : 0;
       cut = cut || !world.connected(host, other);
     }
-    const bool stopped = !at.agent_up() && !docker(host).shutting_down;
+    const bool stopped = !at.process_up() && !docker(host).shutting_down;
     // No voter learns what it writes now. A container writes as it stops, after the permit.
     const bool unheard = (steady_ ? 2 * agents <= members_ : agents < members_) &&
                          (docker(host).has_permit() ||

@@ -76,7 +76,7 @@ void trouble_replies(CommitScene& scene, Rng& rng) {
 
 }  // namespace
 
-CommitScene::CommitScene(World& scene, Workload workload, uint32_t copies)
+CommitScene::CommitScene(World& scene, Workload workload, uint32_t copies, bool witnessed)
     : world(scene), copiers(add_copiers(scene)), copies_(copies) {
   // They judge what other runs cover, and take most of the time.
   for (const char* name :
@@ -87,8 +87,9 @@ CommitScene::CommitScene(World& scene, Workload workload, uint32_t copies)
   if (workload == Workload::kProtectedHost) {
     unit_ = &FakeUnit::add_to(world, copiers);
     unit_->checker().knows_faults = false;
-    world.host(2).witness = true;
+    world.host(2).no_docker = true;
   }
+  world.host(2).only_votes = witnessed;
   world.start_all();
   wait_for(30s, [&] { return world.converged(); });
   world.run_for(3s);
@@ -234,7 +235,9 @@ Duration play_commits(World& world, Duration length) {
   const auto workload = world.size() == 3 && rng.chance(1, 2) ? kProtectedHost
                         : rng.chance(1, 2)                    ? kService
                                                               : kTwoServices;
-  CommitScene scene(world, workload, rng.chance(1, 4) ? 3 : 2);
+  const uint32_t copies = rng.chance(1, 4) ? 3 : 2;
+  CommitScene scene(world, workload, copies,
+                    world.size() == 3 && copies == 2 && world.seed() % 4 != 0);
   const Instant begun = world.now();
   while (world.violations().empty() && world.now() < begun + length) {
     if (!scene.recover()) {

@@ -12,7 +12,8 @@ class CommitScene {
  public:
   enum class Workload : uint8_t { kService, kTwoServices, kProtectedHost };
 
-  CommitScene(World& world, Workload workload, uint32_t copies = 2);
+  /// `witnessed`: the third host is a witness.
+  CommitScene(World& world, Workload workload, uint32_t copies = 2, bool witnessed = false);
 
   /// Ends all faults, and waits until the voters know that the workload is synchronous. It names
   /// the hosts anew.

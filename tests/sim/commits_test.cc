@@ -11,11 +11,11 @@ namespace {
 using Workload = CommitScene::Workload;
 
 /// Plays the story on a service and on a protected host, which are synchronous and write.
-void on_each_workload(const std::function<void(CommitScene&)>& story) {
+void on_each_workload(const std::function<void(CommitScene&)>& story, bool witnessed = true) {
   use_fake_crypto();
   const auto play_on = [&](Workload workload) {
     World world(1, 3);
-    CommitScene scene(world, workload);
+    CommitScene scene(world, workload, 2, witnessed);
     REQUIRE_MESSAGE(scene.recover(), world.story(200));
     const uint64_t before = scene.counted("replies after a wait");
     within(world, 20s, "a reply waits",
@@ -151,12 +151,14 @@ TEST_CASE("commits: replies go on while the agent is away, and its successor tak
 }
 
 TEST_CASE("commits: a lease that a new agent has resumed carries no list of the one before") {
-  on_each_workload([](CommitScene& scene) {
-    const uint64_t before = scene.counted("replies at once");
-    scene.resume_for_a_moment();
-    check_takeover(scene, false);
-    CHECK(scene.counted("replies at once") > before);
-  });
+  on_each_workload(
+      [](CommitScene& scene) {
+        const uint64_t before = scene.counted("replies at once");
+        scene.resume_for_a_moment();
+        check_takeover(scene, false);
+        CHECK(scene.counted("replies at once") > before);
+      },
+      false);  // a witness would learn in that moment that the standby is stale
 }
 
 TEST_CASE("commits: a set that is started alone holds no reply for its voters") {
@@ -224,7 +226,7 @@ TEST_CASE("commits: with three copies, replies wait for the good standby, and it
   scene.cut_power(scene.primary);
   scene.copiers.hung.clear();
   check_takeover(scene, true);
-  CHECK(scene.runs_on(good));
+  CHECK_FALSE(world.host(good).engine().running().empty());
   sound(world);
 }
 

@@ -113,6 +113,7 @@ std::vector<DefectCase> all() {
       {Defect::kRemovedVolumeReturns, "removed-volume-returns", "choices", life()},
       {Defect::kNewHomeTakesAll, "new-home-takes-all", "choices", life()},
       {Defect::kRemovedWitnessCounts, "removed-witness-counts", "choices", life()},
+      {Defect::kWitnessMailUnread, "witness-mail-unread", "unit", life()},
       {Defect::kPreparationUnrecorded, "preparation-unrecorded", "unit", life()},
       {Defect::kLossEndsAtSuspicion, "loss-ends-at-suspicion", "history", life()},
       {Defect::kLossOfAnchor, "loss-of-anchor", "history", life()},

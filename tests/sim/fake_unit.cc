@@ -668,7 +668,7 @@ void FakeUnit::run_systemd_units(bool up) {
 
 void FakeUnit::shut_down(size_t at) {
   SimHost& machine = world_.host(at);
-  if (!machine.agent_up() || std::exchange(host(at).docker.shutting_down, true)) return;
+  if (!machine.process_up() || std::exchange(host(at).docker.shutting_down, true)) return;
   world_.tell(machine.name() + " shuts down");
   checker_->shuts_down(at);
   if (at == 0)

@@ -12,7 +12,7 @@ namespace {
 
 /// The third host is the witness.
 void start_with_witness(World& world) {
-  world.host(2).witness = true;
+  world.host(2).no_docker = true;
   world.start_all();
   within(world, 30s, "the hosts meet", [&] { return world.converged(); });
 }
@@ -117,7 +117,7 @@ TEST_CASE("fates: two hosts need no majority without their witness, until a new 
   use_fake_crypto();
   World world{1, kHostsOfALife + 1};
   FakeUnit& unit = FakeUnit::add_to(world, add_copiers(world));
-  world.host(2).witness = world.host(3).witness = true;
+  world.host(2).no_docker = world.host(3).no_docker = true;
   for (const size_t host : {0, 1, 2}) world.start(host);
   within(world, 30s, "the hosts meet", [&] { return world.converged(); });
   unit.add({.name = "base"});
@@ -153,7 +153,7 @@ TEST_CASE(
   use_fake_crypto();
   World world{1, kHostsOfALife + 2};
   FakeUnit& unit = FakeUnit::add_to(world, add_copiers(world));
-  for (const size_t host : {2, 3, 4}) world.host(host).witness = true;
+  for (const size_t host : {2, 3, 4}) world.host(host).no_docker = true;
   for (const size_t host : {0, 1, 2}) world.start(host);
   within(world, 30s, "the hosts meet", [&] { return world.converged(); });
   unit.add({.name = "base"});
@@ -508,7 +508,7 @@ TEST_CASE_FIXTURE(ProtectedPair,
 struct OnTheStandby {
   OnTheStandby() {
     use_fake_crypto();
-    world.host(2).witness = true;
+    world.host(2).no_docker = true;
     world.start_all();
     within(world, 30s, "the hosts meet", [&] { return world.converged(); });
     unit.add({.name = "base"});
@@ -795,7 +795,7 @@ TEST_CASE("fates: a unit of 0.4.0 gets its anchor, also if its primary is lost b
   World world{1, kHostsOfALife};
   FakeCopiers& copiers = add_copiers(world);
   FakeUnit& unit = FakeUnit::add_to(world, copiers);
-  world.host(2).witness = true;
+  world.host(2).no_docker = true;
   unit.set_anchorless(true);
   world.start_all();
   within(world, 30s, "the hosts meet", [&] { return world.converged(); });

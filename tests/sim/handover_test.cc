@@ -11,7 +11,7 @@ namespace kith::sim::handover_test {
 struct Protected {
   explicit Protected(size_t hosts = kHostsOfALife) : world(1, hosts) {
     use_fake_crypto();
-    world.host(2).witness = true;
+    world.host(2).no_docker = true;
     world.start_all();
     within(world, 30s, "the hosts meet", [&] { return world.converged(); });
   }

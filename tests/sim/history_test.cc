@@ -12,7 +12,7 @@ namespace {
 struct RecordedHost {
   RecordedHost() {
     use_fake_crypto();
-    world.host(2).witness = true;
+    world.host(2).no_docker = true;
     world.start_all();
     within(world, 30s, "the hosts meet", [&] { return world.converged(); });
     unit.add({.name = "base"});

@@ -30,7 +30,8 @@ class Life {
       world_.stop_watching(name);
     world_.disturb();
     copiers_.copy_steps = 15;
-    world_.host(kWitnessHost).witness = true;
+    world_.host(kWitnessHost).no_docker = true;
+    world_.host(kWitnessHost).only_votes = world_.seed() % 4 != 0;
     world_.start_all();
     if (!wait_for(30s, [&] { return world_.converged(); }))
       return world_.violated("start", "the hosts do not find each other within 30 s");
@@ -376,7 +377,7 @@ class Life {
   }
 
   void restart_agent(size_t at, Duration away) {
-    if (!world_.host(at).agent_up() || unit_.host(at).docker.shutting_down) return;
+    if (!world_.host(at).process_up() || unit_.host(at).docker.shutting_down) return;
     world_.tell("the agent of " + world_.host(at).name() + " is killed");
     checker_.power_fails(at);
     world_.host(at).kill_agent();

@@ -52,6 +52,7 @@ test('sim_operations', executable('test_operations', files('fake_crypto.cc', 'op
   dependencies: [sim, sodium, test_deps], link_args: exe_link_args + wrapped, override_options: computing),
   suite: 'sim', timeout: 600, priority: 1)
 
-test('sim_fates', executable('test_fates', files('fake_crypto.cc', 'fates_test.cc', 'history_test.cc', 'commits_test.cc'),
+test('sim_fates', executable('test_fates', files('fake_crypto.cc', 'fates_test.cc', 'history_test.cc', 'commits_test.cc',
+  'lying_witness.cc', 'witness_test.cc'),
   dependencies: [sim, sodium, test_deps], link_args: exe_link_args + wrapped, override_options: computing),
   suite: 'sim', timeout: 600, priority: 1)

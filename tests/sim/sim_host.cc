@@ -54,8 +54,9 @@ SimHost::SimHost(size_t index, EventQueue& queue, Network& network, HostObserver
 // --- The agent's life --------------------------------------------------------------------------
 
 void SimHost::start_agent(const ClusterKey& key) {
-  if (!up_ || node_) return;
+  if (!up_ || process_up()) return;
   ++life_;
+  if (only_votes) return start_witness(key);
   epoch_ = disk_.next_epoch();
   held_.clear();
   datagrams_held_ = 0;
@@ -66,7 +67,7 @@ void SimHost::start_agent(const ClusterKey& key) {
                   true,  {},        swim,         epoch_, rng_.next(), disk_.load()};
   for (const Endpoint& seed : seeds)
     if (seed != setup.address) setup.seeds.push_back(seed);
-  setup.has_engine = !witness;
+  setup.has_engine = !no_docker;
   setup.discovery = discovery;
   if (discovery) network_->hear_broadcasts(index_);
   setup.verified = verified;
@@ -82,7 +83,7 @@ void SimHost::start_agent(const ClusterKey& key) {
   NodeEffects effects;
   node_ = std::make_unique<Node>(std::move(setup), rng_.split(), now(), effects);
   carry_out(std::move(effects));
-  if (!witness)
+  if (!no_docker)
     engine_.attach([this](HostEvent event) {
       take([event = std::move(event)](Node& node, Now now, NodeEffects& out) {
         node.host(event, now, out);
@@ -95,9 +96,30 @@ void SimHost::start_agent(const ClusterKey& key) {
   turn();
 }
 
+void SimHost::start_witness(const ClusterKey& token) {
+  const Endpoint own = network_->lease(index_);
+  witness::Setup setup{"sim", identity_, token, name_, own, {}, rng_.next(), disk_.load().meta};
+  for (const Endpoint& seed : seeds)
+    if (seed != own) setup.seeds.push_back(seed);
+  if (discovery) setup.lan_address = [own] { return own.host; };
+  witness_ = std::make_unique<witness::Witness>(std::move(setup), rng_.split(), now());
+  timer_runs_ = false;
+  tell_witness([](witness::Witness&, Now) {});
+}
+
+void SimHost::tell_witness(std::function<void(witness::Witness&, Now)> input) {
+  if (!witness_) return;
+  if (frozen_since_) return held_for_witness_.push_back(std::move(input));
+  input(*witness_, now());
+  carry_out(witness_->advance(now()));
+  arm();
+}
+
 void SimHost::end_agent(bool silent) {
   ++life_;
   ++timer_;
+  witness_.reset();
+  held_for_witness_.clear();
   node_.reset();
   held_.clear();
   frozen_since_.reset();
@@ -106,7 +128,7 @@ void SimHost::end_agent(bool silent) {
 }
 
 void SimHost::kill_agent() {
-  if (!node_) return;
+  if (!process_up()) return;
   engine_.detach();
   end_agent(false);
   observer_->stepped(index_);
@@ -125,7 +147,7 @@ void SimHost::boot() {
 }
 
 void SimHost::lose_disk() {
-  if (node_) return;
+  if (process_up()) return;
   disk_.lose();
   engine_.lose_guard();
   identity_ = identity_of(rng_);
@@ -162,12 +184,13 @@ void SimHost::reset() {
 }
 
 void SimHost::freeze() {
-  if (node_ && !frozen_since_) frozen_since_ = queue_->now();
+  if (process_up() && !frozen_since_) frozen_since_ = queue_->now();
 }
 
 void SimHost::thaw() {
   if (!frozen_since_) return;
   frozen_since_.reset();
+  for (auto& input : std::exchange(held_for_witness_, {})) tell_witness(std::move(input));
   if (!node_) return;
   std::deque<Input> held = std::exchange(held_, {});
   datagrams_held_ = 0;
@@ -214,7 +237,7 @@ void SimHost::turn() {
 }
 
 void SimHost::arm() {
-  const Instant deadline = node_->next_deadline();
+  const Instant deadline = witness_ ? witness_->next_deadline() : node_->next_deadline();
   digest_.add_deadline(deadline, queue_->now());
   if (std::exchange(timer_runs_, true) && deadline == armed_) return;
   armed_ = deadline;
@@ -224,9 +247,10 @@ void SimHost::arm() {
   const Instant due = std::max(clocks_.when(armed_), queue_->now());
   const auto ticks = (due - queue_->now() + kTimerTick - Duration(1)) / kTimerTick;
   queue_->after(std::max<int64_t>(1, ticks) * kTimerTick, [this, timer] {
-    if (timer != timer_ || !node_) return;
+    if (timer != timer_ || !process_up()) return;
     ++wakeups_;
     timer_runs_ = false;
+    tell_witness([](witness::Witness&, Now) {});
     take([](Node&, Now, NodeEffects&) {});
   });
 }
@@ -254,6 +278,8 @@ void SimHost::carry_out(NodeEffects&& effects) {
     if (writing) writing(persist.batch);
     disk_.write(std::move(persist), [this, life = life_](uint64_t number, const Status& status) {
       if (life != life_) return;
+      tell_witness(
+          [number, status](witness::Witness& core, Now now) { core.written(number, status, now); });
       take([number, status](Node& node, Now now, NodeEffects& out) {
         node.written(number, status, now, out);
       });
@@ -308,6 +334,7 @@ uint64_t SimHost::edit(Edit edit) {
 }
 
 void SimHost::leave(Leave how) {
+  if (witness_) return kill_agent();
   take([how](Node& node, Now now, NodeEffects& out) { node.leave(how, now, out); });
 }
 
@@ -321,16 +348,21 @@ void SimHost::datagram(const Endpoint& from, Bytes bytes) {
 uint64_t SimHost::accept() {
   const uint64_t stream = next_accepted_;
   next_accepted_ += 2;
+  tell_witness([stream](witness::Witness& core, Now now) { core.stream_accepted(stream, now); });
   take([stream](Node& node, Now now, NodeEffects& out) { node.stream_accepted(stream, now, out); });
   return stream;
 }
 
 void SimHost::connected(uint64_t stream) {
+  tell_witness([stream](witness::Witness& core, Now now) { core.stream_connected(stream, now); });
   take(
       [stream](Node& node, Now now, NodeEffects& out) { node.stream_connected(stream, now, out); });
 }
 
 void SimHost::data(uint64_t stream, Bytes bytes) {
+  if (witness_)
+    return tell_witness(
+        [stream, bytes](witness::Witness& core, Now now) { core.stream_data(stream, bytes, now); });
   take([stream, bytes = std::move(bytes)](Node& node, Now now, NodeEffects& out) {
     node.stream_data(stream, bytes, now, out);
   });
@@ -338,6 +370,9 @@ void SimHost::data(uint64_t stream, Bytes bytes) {
 
 void SimHost::closed(uint64_t stream, const std::string& why) {
   const auto code = why == "connection refused" ? ErrorCode::kRefused : ErrorCode::kUnavailable;
+  tell_witness([stream, error = Error{code, why}](witness::Witness& core, Now now) {
+    core.stream_closed(stream, error, now);
+  });
   take([stream, error = Error{code, why}](Node& node, Now now, NodeEffects& out) {
     node.stream_closed(stream, error, now, out);
   });

@@ -14,6 +14,7 @@
 #include "fake_engine.h"
 #include "network.h"
 #include "node/node.h"
+#include "node/witness/witness.h"
 
 namespace kith::sim {
 
@@ -64,6 +65,10 @@ class SimHost final : private NodeWatcher {
   [[nodiscard]] const std::string& name() const { return name_; }
   [[nodiscard]] bool up() const { return up_; }
   [[nodiscard]] bool agent_up() const { return node_ != nullptr; }
+  /// Its agent is a witness's. `agent_up` is then false, since there is no Node.
+  [[nodiscard]] bool witness_up() const { return witness_ != nullptr; }
+  [[nodiscard]] bool process_up() const { return agent_up() || witness_up(); }
+  [[nodiscard]] witness::Witness& witness_core() const { return *witness_; }
   [[nodiscard]] bool frozen() const { return frozen_since_.has_value(); }
   /// Only while agent_up().
   [[nodiscard]] Node& node() const { return *node_; }
@@ -90,7 +95,8 @@ class SimHost final : private NodeWatcher {
   /// By the agent's configuration.
   std::vector<Endpoint> seeds;
   bool discovery = false;
-  bool witness = false;  ///< it has no Docker
+  bool no_docker = false;
+  bool only_votes = false;  ///< a witness; its key is the token of its invitation
   /// What it says its address is; none: the one it has.
   std::optional<Endpoint> address;
   SwimConfig swim = SwimConfig::lan();
@@ -161,6 +167,9 @@ class SimHost final : private NodeWatcher {
   }
   void task_heard(const TaskRecord& task) override { observer_->task_heard(index_, task); }
 
+  void start_witness(const ClusterKey& token);
+  /// Like `take`.
+  void tell_witness(std::function<void(witness::Witness&, Now)> input);
   void wake();
   void turn();
   void carry_out(NodeEffects&& effects);
@@ -185,6 +194,8 @@ class SimHost final : private NodeWatcher {
   std::optional<Instant> frozen_since_;
   Epoch epoch_ = 0;
   std::unique_ptr<Node> node_;
+  std::unique_ptr<witness::Witness> witness_;
+  std::vector<std::function<void(witness::Witness&, Now)>> held_for_witness_;
   uint64_t life_ = 0;  ///< of the agent's process
   uint64_t next_accepted_ = 2;
   std::deque<Input> held_;  ///< while frozen

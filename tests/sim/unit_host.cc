@@ -199,7 +199,7 @@ void UnitHost::later(Duration wait, std::function<void()> action) {
 
 void UnitHost::tick() {
   follow_host();
-  if (!host_.agent_up() || host_.frozen() || host_.witness) return;
+  if (!host_.agent_up() || host_.frozen() || host_.no_docker) return;
   if (!agent_) {
     life_ = host_.lives();
     agent_.emplace(docker, protected_host::Site{host_.id().hex(), host_.name(), "/var/lib/kith"});
@@ -360,8 +360,8 @@ void UnitHost::survey(const StorageQuestion& question,
                       std::function<void(const SurveyOutcome&)> then) {
   SurveyOutcome outcome;
   for (const auto& other : fleet_.hosts)
-    if (const SimHost& at = other->host_;
-        at.agent_up() && !at.witness && other->docker.up() && world_.connected(index_, at.index()))
+    if (const SimHost& at = other->host_; at.agent_up() && !at.no_docker && other->docker.up() &&
+                                          world_.connected(index_, at.index()))
       outcome.answers[at.id()] = other->answer(question);
   later(std::chrono::milliseconds(5 + rng_.below(200)),
         [outcome, next = std::move(then)] { next(outcome); });

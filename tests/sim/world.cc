@@ -76,6 +76,38 @@ size_t World::add_host() {
   return index;
 }
 
+void World::start(size_t host) {
+  SimHost& at = *hosts_[host];
+  if (!at.only_votes) return at.start_agent(key_);
+  if (!invitations_.contains(at.id())) {
+    invitations_[at.id()] = draw_key(rng_);
+    invite_witness(host);
+  }
+  at.start_agent(witness_token(invitations_.at(at.id())));
+}
+
+/// One host at a time has the invitation, which ends with its agent.
+void World::invite_witness(size_t host) {
+  const NodeId id = hosts_[host]->id();
+  const auto offer = [this, host, id, issuer = std::optional<std::pair<size_t, uint64_t>>()](
+                         auto& again) mutable -> void {
+    const auto knows = [&](size_t member) {
+      return hosts_[member]->node().catalog().witness(id) != nullptr;
+    };
+    const std::vector<size_t> members = live();
+    if (hosts_[host]->id() != id || std::ranges::any_of(members, knows)) return;
+    if (!members.empty() && (!issuer || hosts_[issuer->first]->lives() != issuer->second)) {
+      SimHost& first = *hosts_[issuer ? issuer->first : members.front()];
+      if (first.agent_up() &&
+          first.node().invite(invitations_.at(id), "-", std::chrono::hours(24), first.now()))
+        issuer = {first.index(), first.lives()};
+    }
+    at(std::chrono::milliseconds(500), [again]() mutable { again(again); });
+  };
+  auto first = offer;
+  first(first);
+}
+
 void World::start_all() {
   for (size_t i = 0; i < size(); ++i) start(i);
 }
@@ -128,7 +160,7 @@ void World::calm() {
     host->engine().set_start_fault({});
     host->engine().pace() = {};
     if (host->frozen()) host->thaw();
-    if (!host->agent_up() && !has_guest(host->index())) host->start_agent(key_);
+    if (!host->agent_up() && !has_guest(host->index())) start(host->index());
   }
   calm_since_ = now();
 }

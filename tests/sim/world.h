@@ -37,7 +37,8 @@ class World final : private NetworkUser, private HostObserver {
   /// A further host with an empty disk; its seeds are the first three hosts.
   size_t add_host();
   void start_all();
-  void start(size_t host) { hosts_[host]->start_agent(key_); }
+  /// A witness that is not enrolled gets invitations until it is.
+  void start(size_t host);
   /// What the network brings to this host goes to `guest` instead of an agent: somebody else sits
   /// there. Null: nobody.
   void seat(size_t host, NetworkUser* guest);
@@ -153,7 +154,7 @@ class World final : private NetworkUser, private HostObserver {
   void stream_closed(size_t host, uint64_t stream, const std::string& why) override;
   bool host_up(size_t host) const override { return host < size() && hosts_[host]->up(); }
   bool agent_up(size_t host) const override {
-    return host < size() && (guests_.contains(host) || hosts_[host]->agent_up());
+    return host < size() && (guests_.contains(host) || hosts_[host]->process_up());
   }
   // HostObserver
   void event(size_t host, const ClusterEvent& event) override;
@@ -169,6 +170,7 @@ class World final : private NetworkUser, private HostObserver {
 
   /// Of times between looks at all hosts: 1, and more in a large world.
   [[nodiscard]] int64_t stretch() const;
+  void invite_witness(size_t host);
   [[nodiscard]] std::string key_of(size_t host, const Edit& edit) const;
 
   uint64_t seed_;
@@ -180,6 +182,7 @@ class World final : private NetworkUser, private HostObserver {
   std::shared_ptr<RingMemory> rings_ = std::make_shared<RingMemory>();
   std::shared_ptr<Pool> pool_ = std::make_shared<Pool>();
   std::map<size_t, NetworkUser*> guests_;
+  std::map<NodeId, ClusterKey> invitations_;  ///< of the witnesses
   std::vector<std::unique_ptr<SimHost>> hosts_;
   std::vector<std::unique_ptr<Checker>> checkers_;
   /// By host, epoch and the Node's number.

@@ -49,6 +49,11 @@ bool World::converged() const {
   const auto enrolled = [&](size_t other) {  // of the documents, which are equal everywhere
     return hosts_[agents[0]]->node().catalog().roster().contains(hosts_[other]->id());
   };
+  for (const auto& host : hosts_)
+    for (const size_t i : host->witness_up() ? agents : std::vector<size_t>{})
+      if (const auto* known = hosts_[i]->node().catalog().witness(host->id());
+          known == nullptr || !known->sight.up || known->doc.token)
+        return false;
   return std::all_of(agents.begin(), agents.end(), enrolled);
 }
 

@@ -103,7 +103,7 @@ std::vector<ReceiverSecret> receiver_secrets(const Cluster& cluster) {
 alerts::Site alert_site(const Cluster& cluster, std::string cluster_name) {
   alerts::Site out{std::move(cluster_name), cluster.self(), {}, {}};
   for (const NodeEntry& node : cluster.nodes())
-    out.hosts.push_back({node.view.id, node.view.name, is_reachable(node.view)});
+    out.hosts.push_back({node.view.id, node.view.name, is_reachable(node.view), node.view.witness});
   for (const auto& [name, receiver] : newest_receivers(cluster))
     if (receiver) out.receivers.push_back(*receiver);
   return out;
@@ -161,7 +161,8 @@ Json receivers_json(const Cluster& cluster) {
     Json hosts = Json::array();
     bool degraded = false;
     for (const alerts::Host& host : site.hosts)
-      if (hosts.emplace_back(host_access_json(host, to, records)).at("state") == "failing")
+      if (!host.only_votes &&
+          hosts.emplace_back(host_access_json(host, to, records)).at("state") == "failing")
         degraded = true;
     const char* state = !delivery.error.empty() ? "failing"
                         : beats && undelivered  ? "withheld"

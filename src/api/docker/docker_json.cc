@@ -63,7 +63,7 @@ Json node_status(const NodeEntry& node) {
     out["State"] = "unknown";
     message = "suspect: does not answer";
   } else if (!engine.present) {
-    message = "witness: runs no containers";
+    message = node.view.witness ? "witness: only votes" : "full member: runs no containers";
   } else if (node.view.held_down) {
     message = node.view.cut_off ? "no tunnel to another host works" : "held down after flapping";
     message += ": gets only tasks that no other node can run";

@@ -158,7 +158,7 @@ void DockerApi::refuse_swarm(const Call& call) {
 
 void DockerApi::forward(const ExchangePtr& exchange, ForwardOptions options) {
   if (cluster_.engine_socket().empty()) {
-    reply(exchange, {503, "this node is a witness: it has no engine"});
+    reply(exchange, {503, "this node has no Docker engine"});
     return;
   }
   const auto& request = exchange->request();

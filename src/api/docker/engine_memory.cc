@@ -14,7 +14,7 @@ bool EngineMemory::believed_up() const {
 void EngineMemory::ask(std::string target, Done done, HttpHeaders headers, std::string method) {
   const std::string socket = cluster_.engine_socket();
   if (socket.empty() || calls_.size() >= kMaxCalls) {
-    const char* why = socket.empty() ? "this node is a witness: it has no engine"
+    const char* why = socket.empty() ? "this node has no Docker engine"
                                      : "too many requests are in progress; try again";
     loop_.post([done = std::move(done), why] { done(fail(ErrorCode::kUnavailable, why)); });
     return;

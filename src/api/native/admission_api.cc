@@ -42,12 +42,16 @@ void AdmissionApi::ban(const ExchangePtr& exchange, const std::string& id) {
 void AdmissionApi::invite(const ExchangePtr& exchange, std::string_view body) {
   const auto request = parse_json(body);
   if (!request) return refuse_with(exchange, request.error());
+  if (field(*request, {"successor"}) == true)
+    return admission_->invite_successor(text_at(*request, "token"), [exchange](const Status& done) {
+      done ? exchange->send_json(200, "{}") : refuse_with(exchange, done.error());
+    });
   const Json* seconds = member(*request, "seconds");
   if (seconds == nullptr || !seconds->is_number_unsigned() || seconds->get<uint64_t>() > UINT32_MAX)
     return exchange->send_error(400, "seconds must be a number, such as 3600");
-  const Status invited =
-      admission_->invite(text_of(member(*request, "token")), text_of(member(*request, "text")),
-                         std::chrono::seconds(seconds->get<int64_t>()));
+  const Status invited = admission_->invite(
+      text_of(member(*request, "token")), text_of(member(*request, "text")),
+      std::chrono::seconds(seconds->get<int64_t>()), text_at(*request, "witness_at"));
   if (!invited) return refuse_with(exchange, invited.error());
   exchange->send_json(200, dump({{"issuer", cluster_.self().hex()}}));
 }

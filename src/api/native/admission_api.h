@@ -13,7 +13,8 @@ namespace kith {
 ///
 ///   GET  removed-nodes             [{"id","name","refused","has_key","advice"}]
 ///   POST removed-nodes/{id}/ban    by the whole ID
-///   POST invitations               {"token","text","seconds"} -> {"issuer"}
+///   POST invitations               {"token","text","seconds","witness_at"} -> {"issuer"}
+///                                  or {"token","successor":true} -> {}
 class AdmissionApi {
  public:
   explicit AdmissionApi(Cluster& cluster) : cluster_(cluster) {}

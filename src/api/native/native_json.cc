@@ -98,7 +98,7 @@ std::string node_state(const NodeEntry& node) {
     case Liveness::kAlive:
       break;
   }
-  if (!node.view.engine.present) return "witness";
+  if (!node.view.engine.present) return node.view.witness ? "witness" : "full member";
   if (!node.view.engine.up) return "engine down";
   if (node.view.ready) return "ready";
   return node.view.held_down ? "held down" : "not ready";
@@ -183,6 +183,8 @@ std::string native_nodes_json(std::span<const NodeEntry> nodes) {
                    {"name", node.view.name},
                    {"self", node.self},
                    {"state", node_state(node)},
+                   {"witness", node.view.witness},
+                   {"relays", node.relays},
                    {"shut_down", was_shut_down(node)},
                    {"since", rfc3339(node.since)},
                    {"availability", availability_word(node.view.availability)},

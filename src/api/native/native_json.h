@@ -31,7 +31,7 @@ namespace kith {
 /// Without a newline.
 [[nodiscard]] std::string native_event_json(const ClusterEvent& event);
 
-/// `ready`, `suspect`, `dead`, `left`, `engine down`, `witness`, `held down`.
+/// `ready`, `suspect`, `dead`, `left`, `engine down`, `witness`, `full member`, `held down`.
 [[nodiscard]] std::string node_state(const NodeEntry& node);
 
 }  // namespace kith

@@ -68,7 +68,7 @@ void compare_files(const ExchangePtr& exchange, Cluster& cluster, const Forward&
     if (!(*node)->self) return forward(exchange, (*node)->view.id);
   }
   if (cluster.engine_socket().empty())
-    return exchange->send_error(409, "a witness keeps no project files");
+    return exchange->send_error(409, "a host without Docker keeps no project files");
   with_bundle(exchange, [exchange, &cluster](FileBundle bundle) {
     cluster.storage()->copies().check_files(
         std::move(bundle), [exchange](const Result<FileCheck>& check) {

@@ -839,7 +839,7 @@ int kith::import_swarm(const AgentClient& agent, const ImportChoice& choice) {
     return fail_with(version_mismatch(text_at(*status, "version")));
   const std::string socket = text_at(*host, "docker_socket");
   if (socket.empty())
-    return fail_with("this host is a witness. Run the command on a Swarm manager");
+    return fail_with("this host has no Docker. Run the command on a Swarm manager");
   return swarm::Importer(agent, socket, choice).run();
 }
 

@@ -70,7 +70,7 @@ std::string why_unreadable(const Json& secret) {
 }
 
 bool runs_tasks(const Json& host) {
-  return host["state"] != "witness" && host["state"] != "left";
+  return host["state"] != "witness" && host["state"] != "full member" && host["state"] != "left";
 }
 
 std::string listed_name(const Json& container) {

@@ -58,7 +58,8 @@ std::string mount_size(const Json& mount) {
 }
 
 constexpr const char* kWitnessAdvice =
-    "For an automatic failover, add a witness: run `kith invite` here, and `kith install --witness "
+    "For an automatic failover, add a witness: run `kith invite --witness` here, and `kith install "
+    "--witness "
     "--join -` on any third machine. The project then restarts once. `kith protect --failover "
     "eager` needs no witness, but a network fault can then leave two writers.\n";
 

@@ -122,7 +122,7 @@ export function hostStatus(host: Host): Status {
   if (host.availability !== "active")
     return { tone: "idle", word: host.availability === "drain" ? "drained" : "paused" };
   if (host.state === "ready") return { tone: "good", word: "up" };
-  return { tone: host.state === "witness" ? "good" : "warn", word: host.state };
+  return { tone: host.state === "witness" || host.state === "full member" ? "good" : "warn", word: host.state };
 }
 
 export function taskStatus(task: Task, host?: Host): Status {

@@ -4,7 +4,7 @@ export type Host = {
   id: string;
   name: string;
   version: string;
-  state: "ready" | "not ready" | "held down" | "witness" | "engine down" | "suspect" | "dead" | "left";
+  state: "ready" | "not ready" | "held down" | "witness" | "full member" | "engine down" | "suspect" | "dead" | "left";
   shut_down: boolean;
   availability: "active" | "pause" | "drain";
   address: string;

@@ -46,25 +46,26 @@ void DurabilityController::probe(Instant now) {
 
 void DurabilityController::advance(Now now) {
   if (now.mono >= due_) probe(now.mono);
+  for (const auto& [node, witness] : ctx_.catalog.witnesses())
+    if (witness.sight.has_copies && deposited_[node] != known_) deposited_[node] = known_;
   const bool flushed = ctx_.disk.flushed();
   if (flushed && stored_ != known_) stored_ = known_;
   std::string fault =
       probe_fault_.empty() && !flushed && !known_.empty() ? ctx_.disk.fault() : probe_fault_;
   fault.resize(std::min(fault.size(), kMaxUnfitCause));
-  std::vector<std::string> sets = fault.empty() ? std::vector<std::string>{} : unstored();
+  std::vector<std::string> sets = fault.empty() ? std::vector<std::string>{} : unstored(stored_);
   if (fault == fault_ && sets == unstored_) return;
   fault_ = std::move(fault);
   unstored_ = std::move(sets);
   ctx_.self_record.publish(now);
 }
 
-std::vector<std::string> DurabilityController::unstored() const {
+std::vector<std::string> DurabilityController::unstored(const Sets& all) const {
   std::vector<std::string> out;
   for (const auto& [name, known] : known_)
-    if (const auto stored = stored_.find(name);
-        out.size() < kMaxUnfit &&
-        (stored == stored_.end() || stored->second.primary != known.primary ||
-         !std::ranges::includes(known.standbys, stored->second.standbys)))
+    if (const auto stored = all.find(name);
+        out.size() < kMaxUnfit && (stored == all.end() || stored->second.primary != known.primary ||
+                                   !std::ranges::includes(known.standbys, stored->second.standbys)))
       out.push_back(name);
   return out;
 }
@@ -81,10 +82,15 @@ Reason DurabilityController::objection(const CopySet* set) const {
     if (node == set->host) return false;
     if (ctx_.work.hidden(node)) return true;
     const NodeInfo* info = ctx_.catalog.info(node);
+    if (info == nullptr || info->store_fault.empty()) return false;
+    const auto deposited = deposited_.find(node);
+    const std::vector<std::string> sets =
+        ctx_.catalog.witness(node) == nullptr
+            ? info->unstored
+            : unstored(deposited == deposited_.end() ? Sets{} : deposited->second);
     // A full list may leave this set out.
-    return info != nullptr && !info->store_fault.empty() &&
-           (set->phase == CopySet::Phase::kAwaitingLease || info->unstored.size() >= kMaxUnfit ||
-            std::ranges::count(info->unstored, set->name()) != 0);
+    return set->phase == CopySet::Phase::kAwaitingLease || sets.size() >= kMaxUnfit ||
+           std::ranges::count(sets, set->name()) != 0;
   };
   const std::span<const NodeId> voters = leases_.voters_of(*set);
   if (2 * std::ranges::count_if(voters, uninformed) <= std::ssize(voters)) return {};
@@ -113,8 +119,27 @@ void DurabilityController::amend(Situation& situation) const {
         if (set.has(slot)) facts.evicted = true;
 }
 
+bool DurabilityController::awaits_witness(const CopySet* set) const {
+  if (set == nullptr || !set->leased() || set->primary != ctx_.self() || !set->alone.none())
+    return false;
+  const std::span<const NodeId> voters = leases_.voters_of(*set);
+  ptrdiff_t informed = 0;
+  bool awaits = false;
+  for (const NodeId& voter : voters) {
+    const Catalog::Witness* witness = ctx_.catalog.witness(voter);
+    // `objection` judges one that cannot write.
+    if (witness != nullptr && !witness->sight.has_copies && witness->sight.store_fault.empty())
+      awaits = true;
+    else if (witness != nullptr || !ctx_.work.hidden(voter))
+      ++informed;
+  }
+  return awaits && 2 * informed <= std::ssize(voters);
+}
+
 Result<Reason> DurabilityController::hold_start(StartTask& start) {
-  return objection(ctx_.work.storage().copy_set_of(start.slot));
+  const CopySet* set = ctx_.work.storage().copy_set_of(start.slot);
+  if (awaits_witness(set)) return Reason{ReasonCode::kSwitching, start.slot, ctx_.setup.name};
+  return objection(set);
 }
 
 std::string DurabilityController::explain(const ServiceDoc& service, bool waits) const {

@@ -36,16 +36,21 @@ class DurabilityController final : public Controller {
     bool operator==(const Startable&) const = default;
   };
 
+  using Sets = std::map<std::string, Startable>;  ///< by CopySet::name
+
   void probe(Instant now);
-  [[nodiscard]] std::vector<std::string> unstored() const;
+  [[nodiscard]] std::vector<std::string> unstored(const Sets& stored) const;
+  /// Whether the set's records are known to a majority only once a witness has stored them.
+  [[nodiscard]] bool awaits_witness(const CopySet* set) const;
   /// Why the set may not run on its host.
   [[nodiscard]] Reason objection(const CopySet* set) const;
 
   Context& ctx_;
   const LocalLeases& leases_;
-  std::map<std::string, Startable> known_;   ///< by CopySet::name
-  std::map<std::string, Startable> stored_;  ///< when all that was known was last on disk
-  Instant due_ = kNever;                     ///< the next probe, or the timeout of this one
+  Sets known_;
+  Sets stored_;                       ///< when all that was known was last on disk
+  std::map<NodeId, Sets> deposited_;  ///< the same for each witness, which cannot tell
+  Instant due_ = kNever;              ///< the next probe, or the timeout of this one
   bool probing_ = false;
   std::string probe_fault_;
   std::string fault_;                  ///< as its info says

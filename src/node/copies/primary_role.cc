@@ -274,7 +274,7 @@ void PrimaryRole::follow_link(const CopySet& set, const NodeId& node, const Copi
   const Duration lag = ctx_.now.mono - standby.current_at;
   // The voters must know soon, in case the power fails here too.
   const bool left_behind = set.leased() && ctx_.work.hidden(node) && has_run_ && !standby.has_all &&
-                           quorum_of(ctx_.work.nodes()) == Quorum::kMajority;
+                           quorum_of(ctx_.work.nodes(), true) == Quorum::kMajority;
   // If most voters cannot store that it is stale, the tasks must have stopped within the limit.
   const auto cannot_store = [&](const NodeView& host) {
     const NodeInfo* info = ctx_.catalog.info(host.id);
@@ -302,7 +302,7 @@ void PrimaryRole::follow_link(const CopySet& set, const NodeId& node, const Copi
 void PrimaryRole::listen_for_rivals(const CopySet& set, const Tasks& tasks) {
   const Instant now = ctx_.now.mono;
   const auto up = [&](const auto& one) { return !ctx_.work.hidden(one.first); };
-  const bool in_majority = quorum_of(ctx_.work.nodes()) == Quorum::kMajority;
+  const bool in_majority = quorum_of(ctx_.work.nodes(), set.leased()) == Quorum::kMajority;
   const bool in_company = in_majority || std::ranges::all_of(standbys_, up);
   in_company_since_ = in_company ? std::min(in_company_since_, now) : kNever;
   heard_ = heard_ || tasks.running || set.alone == ctx_.self() ||

@@ -497,6 +497,9 @@ Result<std::map<std::string, std::string>> operators_labels(const UpdateNode& ed
 }
 
 Result<Drafted> make(const UpdateNode& edit, const Catalog& catalog, const DocStore& docs) {
+  if (catalog.witness(edit.node) != nullptr)
+    return fail(ErrorCode::kInvalid, catalog.name_of(edit.node) +
+                                         " is a witness, which has no labels and no availability");
   const auto at = catalog.roster().find(edit.node);
   if (at == catalog.roster().end())
     return fail(ErrorCode::kNotFound, "node " + edit.node.docker_id() + " not found");
@@ -511,7 +514,24 @@ Result<Drafted> make(const UpdateNode& edit, const Catalog& catalog, const DocSt
   return Drafted{key, false, to_json(doc), {}};
 }
 
+Result<Drafted> make(const WriteWitness& edit, const Catalog& catalog) {
+  Drafted out{edit.doc.key(), false, to_json(edit.doc), edit.doc.issuer.hex()};
+  for (const auto& [key, other] : catalog.witness_docs())
+    if (key != out.key && other.node.none() && other.replaces == edit.doc.replaces)
+      out.with.push_back({key, true, {}, {}});
+  return out;
+}
+
 Result<Drafted> make(const RemoveNode& edit, const Catalog& catalog, const Work& work) {
+  // Also while it is up: it runs nothing, and its owner may have lost control of it.
+  if (const Catalog::Witness* witness = catalog.witness(edit.node)) {
+    for (const auto& [node, entry] : catalog.roster())
+      if (witness->sight.up && witness->sight.votes && work.hidden(node))
+        return fail(ErrorCode::kConflict,
+                    "without the vote of " + witness->doc.name + ", services would stop while " +
+                        catalog.name_of(node) + " is down. Start or remove that host first");
+    return Drafted{witness->doc.key(), true, {}, {}};
+  }
   if (!catalog.roster().contains(edit.node))
     return fail(ErrorCode::kNotFound, "node " + edit.node.docker_id() + " not found");
   if (!work.hidden(edit.node))
@@ -710,6 +730,7 @@ Result<Drafted> draft(const Edit& edit, const Catalog& catalog, const DocStore& 
   if (const auto* forget = std::get_if<ForgetStorage>(&edit)) return make(*forget, catalog);
   if (const auto* group = std::get_if<WriteVoters>(&edit))
     return Drafted{voters_key(group->voters.group), false, to_json(group->voters), {}};
+  if (const auto* witness = std::get_if<WriteWitness>(&edit)) return make(*witness, catalog);
   if (const auto* action = std::get_if<WriteAction>(&edit)) return make(action->record);
   if (const auto* change = std::get_if<ChangeOperations>(&edit))
     return draft_operations(*change, catalog, docs, work, host, now, rng);

@@ -170,6 +170,10 @@ struct EndTransfer {
 struct WriteVoters {
   VotersDoc voters;
 };
+/// Any earlier one that awaits the successor of the same member is removed.
+struct WriteWitness {
+  WitnessDoc doc;
+};
 /// The next version of a project's files. The bundle's `version` is the one that it replaces.
 struct PublishFiles {
   FileBundle bundle;
@@ -191,12 +195,12 @@ struct ChangeOperations {
   std::vector<std::shared_ptr<const Operation>> operations = {};
   std::string project = {};
 };
-using Edit =
-    std::variant<CreateService, UpdateService, RemoveService, CreateData, UpdateData, RemoveData,
-                 CreateNetwork, RemoveNetwork, UpdateNode, RemoveNode, KeyEdit, Enrol, ClaimIndex,
-                 MoveNetwork, WriteHomes, RestoreDocuments, MoveHome, WriteVoters, PinImage,
-                 EndPolicyChange, WriteStorage, ForgetStorage, MoveSlot, WriteCopies, EndTransfer,
-                 PublishFiles, WriteAction, StartAlone, ChangeOperations, WriteSharedWriter>;
+using Edit = std::variant<CreateService, UpdateService, RemoveService, CreateData, UpdateData,
+                          RemoveData, CreateNetwork, RemoveNetwork, UpdateNode, RemoveNode, KeyEdit,
+                          Enrol, ClaimIndex, MoveNetwork, WriteHomes, RestoreDocuments, MoveHome,
+                          WriteVoters, PinImage, EndPolicyChange, WriteStorage, ForgetStorage,
+                          MoveSlot, WriteCopies, EndTransfer, PublishFiles, WriteAction, StartAlone,
+                          ChangeOperations, WriteSharedWriter, WriteWitness>;
 
 /// The document an edit comes to.
 struct Drafted {

@@ -189,7 +189,8 @@ void EditQueue::run_edits(Now now) {
     StoreBatch batch;
     Result<Drafted> drafted = draft(pending.edit, ctx_.catalog, ctx_.store.docs(), ctx_.work,
                                     drafting(ctx_), now.wall, ctx_.rng);
-    if (const auto* removal = std::get_if<RemoveNode>(&pending.edit); removal && drafted)
+    if (const auto* removal = std::get_if<RemoveNode>(&pending.edit);
+        removal && drafted && ctx_.catalog.witness(removal->node) == nullptr)
       drafted = with_removal_mark(ctx_, removal->node, std::move(*drafted));
     const Status prepared = prepare(std::move(drafted), flight, batch, now);
     if (!prepared) {

@@ -93,8 +93,11 @@ Duration round_trip_to(const Context& ctx, const VoterList& voters) {
   std::vector<Duration> trips;
   for (const NodeId& voter : voters.voters) {
     const Member* member = ctx.members.find(voter);
+    const Catalog::Witness* witness = ctx.catalog.witness(voter);
     if (voter == ctx.self())
       trips.emplace_back();
+    else if (witness != nullptr && witness->sight.up)
+      trips.push_back(witness->sight.round_trip);
     else if (member != nullptr && member->present() && member->rtt)
       trips.push_back(*member->rtt);
   }

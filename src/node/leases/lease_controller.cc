@@ -11,6 +11,7 @@
 #include "failover/input.h"
 #include "lease/wire.h"
 #include "node/leases/voters.h"
+#include "node/leases/witness_screen.h"
 #include "node/self_record.h"
 #include "node/store/alone_advice.h"
 #include "node/store/disk_queue.h"
@@ -95,7 +96,10 @@ void LeaseController::describe_failover(FailoverInput& input) const {
     if (info == nullptr || info->silent_voter ||
         (member != nullptr && member->epoch > info->inventory_epoch))
       input.silent_voters.insert(node.id);
-    if (member != nullptr && member->stream_only) input.without_udp.insert(node.id);
+    const Catalog::Witness* witness = ctx_.catalog.witness(node.id);
+    if (witness != nullptr ? witness->sight.misses_a_host
+                           : member != nullptr && member->stream_only)
+      input.without_udp.insert(node.id);
   }
 }
 
@@ -204,8 +208,10 @@ void LeaseController::voters_changed(const std::string& key, Now now) {
 // --- Datagrams ---------------------------------------------------------------------------------
 
 void LeaseController::receive(const NodeId& from, ByteView bytes, Now now) {
-  const auto message = decode_lease_message(bytes);
+  auto message = decode_lease_message(bytes);
   if (!message) return;
+  if (const auto group = leases_.find(message->group); ctx_.catalog.witness(from) != nullptr)
+    screen_witness(ctx_, from, group == leases_.end() ? nullptr : &group->second.list(), *message);
   answered_ = true;
   hear_lease(from, *message, now);
 }
@@ -332,7 +338,8 @@ void LeaseController::handle(const CopierFacts& copier) {
 void LeaseController::note_isolation(Now now) {
   const auto answers = [&](const NodeId& node) {
     const Member* member = ctx_.members.find(node);
-    return node == ctx_.self() || (member != nullptr && member->state == MemberState::kAlive);
+    return member == nullptr ? present_voter(ctx_, node)
+                             : node == ctx_.self() || member->state == MemberState::kAlive;
   };
   for (auto& [group, leases] : leases_) {
     const VoterList& list = leases.list();
@@ -424,9 +431,9 @@ void LeaseController::tend_voters(Now now) {
   if (votes_ != votes()) ctx_.self_record.publish(now);
   for (auto& [group, leases] : leases_) {
     const VoterList& list = leases.list();
-    const auto first =
-        std::find_if(list.voters.begin(), list.voters.end(),
-                     [this](const NodeId& node) { return present_voter(ctx_, node); });
+    const auto first = std::ranges::find_if(list.voters, [this](const NodeId& node) {
+      return present_voter(ctx_, node) && ctx_.catalog.witness(node) == nullptr;
+    });
     if (first == list.voters.end() || *first != ctx_.self()) continue;
     if (voters_on_record_[group] < list.number)
       (void)ctx_.edits.submit(WriteVoters{{group, list.number, list.voters}});

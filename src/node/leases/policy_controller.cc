@@ -65,9 +65,7 @@ std::vector<std::string> PolicyController::missing(const ServiceDoc& service) co
 }
 
 bool PolicyController::ends_changes() const {
-  const auto first = std::ranges::find_if(ctx_.work.nodes(), is_reachable);
-  return ctx_.life.synced && !ctx_.life.leaving && first != ctx_.work.nodes().end() &&
-         first->id == ctx_.self();
+  return ctx_.life.synced && !ctx_.life.leaving && ctx_.work.first_member() == ctx_.self();
 }
 
 void PolicyController::advance(Now now) {

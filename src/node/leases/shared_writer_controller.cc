@@ -64,9 +64,7 @@ std::optional<SharedWriter> SharedWriterController::wanted(
   const TaskRecord* task = sole_task(doc, 1, ctx_.catalog, ctx_.work);
   std::optional<SharedWriter> out = doc.shared_writer;
   // One host writes it: the one that runs the service, or else the first.
-  const auto first = std::ranges::find_if(ctx_.work.nodes(), is_reachable);
-  if (first == ctx_.work.nodes().end() || (task != nullptr ? task->node : first->id) != ctx_.self())
-    return out;
+  if ((task != nullptr ? task->node : ctx_.work.first_member()) != ctx_.self()) return out;
   // The user's move to another host may have accepted what that has in the place of a share.
   const ServiceStorage* storage = ctx_.work.storage().find(doc.name);
   const bool sent_away = out && storage != nullptr && storage->sent && doc.homes.contains(1) &&

@@ -50,7 +50,7 @@ Result<std::vector<NodeId>> first_voters(const Context& ctx) {
                 label + "three hosts have to vote, and this cluster has " +
                     std::to_string(nodes.size()) +
                     ". With two, neither can tell a dead host from a network partition. Add a "
-                    "witness: any machine that runs kith with `engine: {docker: none}`");
+                    "witness with `kith invite --witness`");
   if (here.size() < kFewestVoters || here.size() * 2 <= nodes.size())
     return fail(ErrorCode::kConflict,
                 label +
@@ -73,17 +73,21 @@ std::vector<NodeId> next_voters(const Context& ctx, const VoterList& list, Now n
     const std::string label = label_of(node);
     if (label == "no") continue;
     const Member* member = ctx.members.find(node.id);
+    const Catalog::Witness* witness = ctx.catalog.witness(node.id);
+    const bool alive = witness != nullptr
+                           ? witness->sight.up
+                           : member != nullptr && member->state == MemberState::kAlive;
+    const Instant since = witness != nullptr  ? std::min(witness->sight.since, now.mono)
+                          : member != nullptr ? member->since
+                                              : now.mono - kVoterGone;
     if (!list.has(node.id)) {
       // Who has just started grants nothing yet: with a voter away nobody would have a majority.
-      if (member == nullptr || member->state != MemberState::kAlive ||
-          now.mono - member->since < 2 * kLeaseTime)
-        continue;
+      if (!alive || now.mono - since < 2 * kLeaseTime) continue;
       spare.insert(label == "yes" ? spare.begin() : spare.end(), node.id);
       asked = asked || label == "yes";
       continue;
     }
-    const bool gone = !present_voter(ctx, node.id) &&
-                      (member == nullptr || now.mono - member->since >= kVoterGone);
+    const bool gone = !present_voter(ctx, node.id) && now.mono - since >= kVoterGone;
     if (!gone) stays.insert(node.id);
   }
   std::vector<NodeId> next = list.voters;

@@ -1,6 +1,7 @@
 #include "node/output/output_wish.h"
 
 #include <algorithm>
+#include <ranges>
 #include <tuple>
 
 #include "engine/plan.h"
@@ -74,40 +75,48 @@ bool standbys_yield(const Context& ctx, const CopySet& set) {
   });
 }
 
-/// Adds the best standbys, or what is wrong with them. The heir is one of those.
+using Parts = std::vector<std::pair<std::vector<StorageItem>, SyncChoice>>;
+
+/// All but the best standbys. They are the same for each part, because a set has one heir.
+std::set<NodeId> worse_standbys(const Context& ctx, const CopySet& set, const CopierFacts& facts,
+                                const Parts& parts) {
+  if (set.record.standbys.size() < 2 || !standbys_yield(ctx, set)) return {};
+  std::map<NodeId, std::tuple<bool, size_t, bool>> faults;  // the worst first
+  for (const auto& [node, state] : set.record.standbys) {
+    auto& [cannot_run, lacks, is_slow] = faults[node];
+    cannot_run = set.obstacles.contains(node);
+    for (const auto& [items, choice] : parts) {
+      if (choice == SyncChoice::kOff) continue;
+      const CopyLink* link = part_link(facts, set, node, &items.front());
+      if (standby_obstacle(ctx, set, link, items, choice) != AsyncCause::kNone)
+        ++lacks;
+      else
+        is_slow = is_slow || link->slow_at > ctx.now.mono - kSlowStandby;
+    }
+  }
+  const auto fewest = std::ranges::min(faults | std::views::values);
+  std::set<NodeId> out;
+  for (const auto& [node, own] : faults)
+    if (own != fewest) out.insert(node);
+  return out;
+}
+
+/// Adds the standbys that are not passed over, or what is wrong with one.
 void add_standbys(const Context& ctx, const CopySet& set, const CopierFacts& facts,
                   SyncChoice choice, PartOutput::Wish& wish) {
-  struct Standby {
-    NodeId node;
-    const CopyLink* link;
-    AsyncCause obstacle;
-    std::tuple<bool, bool, bool> faults;  ///< the worst first
-  };
   const std::vector<StorageItem>& items = wish.terms.order.items;
-  std::vector<Standby> all;
+  if (set.record.standbys.empty()) wish.obstacle = AsyncCause::kNoCurrentCopy;
   for (const auto& [node, state] : set.record.standbys) {
+    if (wish.passed_over.contains(node)) continue;
     const CopyLink* link = part_link(facts, set, node, &items.front());
-    const AsyncCause obstacle = standby_obstacle(ctx, set, link, items, choice);
-    const bool works = obstacle == AsyncCause::kNone;
-    const bool slow = works && link->slow_at > ctx.now.mono - kSlowStandby;
-    all.push_back({node, link, obstacle, {set.obstacles.contains(node), !works, slow}});
-  }
-  if (all.empty()) wish.obstacle = AsyncCause::kNoCurrentCopy;
-  if (all.size() > 1 && standbys_yield(ctx, set)) {
-    const auto fewest = std::ranges::min(all, {}, &Standby::faults).faults;
-    for (const Standby& one : all)
-      if (one.faults != fewest) wish.passed_over.insert(one.node);
-  }
-  for (const Standby& one : all) {
-    if (wish.passed_over.contains(one.node)) continue;
-    if (one.obstacle != AsyncCause::kNone) {
-      wish.obstacle = one.obstacle;
-      wish.detail = ctx.catalog.name_of(one.node);
+    wish.obstacle = standby_obstacle(ctx, set, link, items, choice);
+    if (wish.obstacle != AsyncCause::kNone) {
+      wish.detail = ctx.catalog.name_of(node);
       return;
     }
-    wish.terms.order.standbys.push_back(one.node);
-    wish.terms.senders.push_back(one.link->sender);
-    wish.slow_at = std::max(wish.slow_at, one.link->slow_at);
+    wish.terms.order.standbys.push_back(node);
+    wish.terms.senders.push_back(link->sender);
+    wish.slow_at = std::max(wish.slow_at, link->slow_at);
   }
 }
 
@@ -148,30 +157,32 @@ std::map<StorageItem, PartOutput::Wish> output_wishes(const Context& ctx, const 
   if (common.awaits_voter) terms.lease.reset();
   terms.order.announced = terms.lease.has_value();
 
+  Parts parts;
+  if (!set.policy.unit) {
+    terms.order.inside = own_virtual_ips(ctx, set);
+    parts.emplace_back(set.items, set.policy.sync);
+  } else {
+    for (const PartFate& part : set.fates)
+      if (part.state != PartFate::State::kLeft && !part.projects.empty() &&
+          !user_items(part.items).empty())
+        parts.emplace_back(part.items, choice_for(set, part.projects));
+  }
+  common.passed_over = worse_standbys(ctx, set, facts, parts);
+  const auto project_runs = [&](const std::string& name) {
+    const auto project = set.policy.unit->projects.find(name);
+    return project != set.policy.unit->projects.end() && project->second.runs;
+  };
   std::map<StorageItem, PartOutput::Wish> out;
-  const auto add = [&](const std::vector<StorageItem>& items, SyncChoice choice) {
+  for (const auto& [items, choice] : parts) {
     PartOutput::Wish& wish = out[items.front()] = common;
     wish.terms.order.items = items;
     if (choice == SyncChoice::kOff) wish.obstacle = AsyncCause::kOff;
     if (wish.obstacle == AsyncCause::kNone) add_standbys(ctx, set, facts, choice, wish);
     if (wish.obstacle == AsyncCause::kNone && !settled) wish.obstacle = AsyncCause::kStarting;
-  };
-  if (!set.policy.unit) {
-    terms.order.inside = own_virtual_ips(ctx, set);
-    add(set.items, set.policy.sync);
-    if (escapes_fence(ctx, set)) out.begin()->second.terms.senders.clear();
-    return out;
-  }
-  const auto project_runs = [&](const std::string& name) {
-    const auto project = set.policy.unit->projects.find(name);
-    return project != set.policy.unit->projects.end() && project->second.runs;
-  };
-  for (const PartFate& part : set.fates) {
-    if (part.state == PartFate::State::kLeft || part.projects.empty() ||
-        user_items(part.items).empty())
-      continue;
-    add(part.items, choice_for(set, part.projects));
-    out.at(part.items.front()).stopped = std::ranges::none_of(part.projects, project_runs);
+    if (set.policy.unit)
+      wish.stopped = std::ranges::none_of(set.fate_of(items.front())->projects, project_runs);
+    else if (escapes_fence(ctx, set))
+      wish.terms.senders.clear();
   }
   return out;
 }

@@ -5,10 +5,12 @@
 
 #include "gossip/hello.h"
 #include "node/store/keys.h"
+#include "node/store/replica.h"
 
 namespace kith {
 
-Status Invitations::issue(const ClusterKey& token, std::string text, Duration ttl, Now now) {
+Status Invitations::issue(const ClusterKey& token, std::string text, Duration ttl,
+                          Endpoint witness_at, Now now) {
   if (ttl <= Duration{} || ttl > kMaxTtl)
     return fail(ErrorCode::kInvalid, "an invitation must last from 1 second to 7 days");
   if (text.empty() || text.size() > kMaxText)
@@ -26,8 +28,30 @@ Status Invitations::issue(const ClusterKey& token, std::string text, Duration tt
                       " open invitations, which is the limit. Restart its agent to revoke them");
     invitations_.erase(spent);
   }
-  invitations_.push_back({token, std::move(text), now.mono + ttl, ctx_.keys.ring().primary_id()});
+  invitations_.push_back({token, std::move(text), now.mono + ttl, ctx_.keys.ring().primary_id(),
+                          std::move(witness_at)});
+  has_news_ = true;
   return {};
+}
+
+void Invitations::each_for_witness(
+    Now now, const std::function<void(const ClusterKey&, const Endpoint&)>& visit) const {
+  for (const Invitation& one : invitations_)
+    visit(witness_token(one.token),
+          judge(one, now) == InvitationAnswer::kGranted ? one.witness_at : Endpoint{});
+}
+
+std::string Invitations::spend_on_witness(const ClusterKey& token, const NodeId& witness, Now now) {
+  for (Invitation& one : invitations_) {
+    if (witness_token(one.token) != token) continue;
+    const InvitationAnswer answer = judge(one, now);
+    if (answer == InvitationAnswer::kExpired) return "its invitation has expired";
+    if (answer == InvitationAnswer::kGranted) one.text.clear(), one.witness = witness;
+    // Not again after a removal, which leaves a tombstone.
+    if (one.witness == witness && !ctx_.store.docs().removed(WitnessDoc{token.id()}.key()))
+      return {};
+  }
+  return "its invitation is used up, or was revoked by a change of the cluster key";
 }
 
 Invitations::Invitation* Invitations::find(uint64_t token_id) {
@@ -46,7 +70,9 @@ InvitationAnswer Invitations::judge(const Invitation& invitation, Now now) const
 }
 
 void Invitations::accepted(uint64_t stream) {
-  if (!invitations_.empty() && streams_.links().alive(stream)) callers_.try_emplace(stream);
+  if ((!invitations_.empty() || !ctx_.catalog.witness_docs().empty()) &&
+      streams_.links().alive(stream))
+    callers_.try_emplace(stream);
 }
 
 void Invitations::data(uint64_t stream, ByteView bytes, Now now) {
@@ -61,7 +87,9 @@ void Invitations::data(uint64_t stream, ByteView bytes, Now now) {
   const Invitation* invitation = find(*key_id);
   if (invitation == nullptr) {
     callers_.erase(at);
-    return streams_.links().data(stream, hello, now, ctx_.out.streams);
+    if (!divert_(stream, *key_id, hello, now))
+      streams_.links().data(stream, hello, now, ctx_.out.streams);
+    return;
   }
   caller.channel = SecureChannel::server(ctx_.setup.identity, KeyRing(invitation->token),
                                          cluster_id_of(ctx_.setup.cluster));

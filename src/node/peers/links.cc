@@ -4,8 +4,13 @@
 
 namespace kith {
 
-Links::Links(const Identity& self, const KeyRing& keys, uint64_t cluster_id, LinkHandler& handler)
-    : self_(&self), keys_(&keys), cluster_id_(cluster_id), handler_(&handler) {}
+Links::Links(const Identity& self, const KeyRing& keys, uint64_t cluster_id, LinkHandler& handler,
+             uint64_t first_stream)
+    : self_(&self),
+      keys_(&keys),
+      cluster_id_(cluster_id),
+      handler_(&handler),
+      next_(first_stream) {}
 
 uint64_t Links::open(const Endpoint& to, const NodeId& expected, LinkPurpose purpose,
                      const KeyRing& keys, Now now, std::vector<StreamCommand>& out) {

@@ -75,7 +75,8 @@ class Links {
   };
 
   /// `keys`: those accepted, as they are when a stream comes.
-  Links(const Identity& self, const KeyRing& keys, uint64_t cluster_id, LinkHandler& handler);
+  Links(const Identity& self, const KeyRing& keys, uint64_t cluster_id, LinkHandler& handler,
+        uint64_t first_stream = 1);
 
   /// Dials under the primary of `keys`. Zero if kMaxOpened are open.
   uint64_t open(const Endpoint& to, const NodeId& expected, LinkPurpose purpose,
@@ -134,7 +135,7 @@ class Links {
   const KeyRing* keys_;
   uint64_t cluster_id_;
   LinkHandler* handler_;
-  uint64_t next_ = 1;
+  uint64_t next_;
   std::map<uint64_t, Link> links_;
   Counters counters_;
 };

@@ -57,6 +57,8 @@ Peers::Peers(Context& ctx, Swim& swim, Keys& keys, Peers::Listener& listener, No
           ctx, streams_, transport_, inventories_, [&listener] { listener.exchange_completed(); },
           now),
       key_manager_(ctx, keys, streams_, transport_, std::bind_front(&Peers::part_with, this)),
+      invitations_(ctx, streams_, std::bind_front(&Peers::divert, this)),
+      witnesses_(ctx, invitations_, std::bind_front(&Peers::Listener::lease_datagram, &listener)),
       tunnels_(ctx, streams_),
       sites_(ctx, transport_),
       mesh_(ctx, sites_, streams_),
@@ -86,6 +88,7 @@ void Peers::run_timers(Now now) {
   swim_.advance(now.mono, members);
   transport_.carry_out(members, now);
   streams_.links().advance(now, ctx_.out.streams);
+  witnesses_.advance(now);
   discovery_.advance(now);
   identity_.advance(now);
 }
@@ -104,7 +107,7 @@ Instant Peers::next_deadline() const {
   return std::min({swim_.next_deadline(), streams_.links().next_deadline(),
                    transport_.next_deadline(), anti_entropy_.next_deadline(),
                    key_manager_.next_deadline(), inventories_.next_deadline(),
-                   mesh_.next_deadline(), discovery_.next_deadline()});
+                   mesh_.next_deadline(), discovery_.next_deadline(), witnesses_.next_deadline()});
 }
 
 void Peers::report(StatusReport& report) const {
@@ -113,6 +116,7 @@ void Peers::report(StatusReport& report) const {
   sites_.report(report);
   mesh_.report(report);
   discovery_.report(report);
+  witnesses_.report(report);
   history_.report(report);
   identity_.report(report);
   for (const auto& [name, why] : ctx_.store.compatibility().refusals())
@@ -451,6 +455,15 @@ void Peers::link_lost(uint64_t stream, const Error& why, bool established, Now n
   SwimEffects effects;
   swim_.stream_refused(ping->to, ping->nonce, now.mono, effects);
   transport_.carry_out(effects, now);
+}
+
+bool Peers::divert(uint64_t stream, uint64_t key_id, ByteView hello, Now now) {
+  if (!witnesses_.adopt(stream, key_id, streams_.source(stream), now)) return false;
+  std::vector<StreamCommand> stays_open;
+  streams_.links().close(stream, stays_open);
+  streams_.forget(stream);
+  witnesses_.links().data(stream, hello, now, ctx_.out.streams);
+  return true;
 }
 
 void Peers::stream_ended(uint64_t stream) {

@@ -18,6 +18,7 @@
 #include "node/peers/streams.h"
 #include "node/peers/transport.h"
 #include "node/peers/tunnels.h"
+#include "node/peers/witness_links.h"
 #include "schedules/peer_clocks.h"
 
 namespace kith {
@@ -40,7 +41,10 @@ class Peers final : public PeerPort, private LinkHandler, private Transport::Lis
   /// `swim` and `keys` are the context's, which only this changes.
   Peers(Context& ctx, Swim& swim, Keys& keys, Peers::Listener& listener, Now now);
 
-  [[nodiscard]] Links& links() { return streams_.links(); }
+  [[nodiscard]] Links& links_of(uint64_t stream) {
+    return witnesses_.links().alive(stream) ? witnesses_.links() : streams_.links();
+  }
+  [[nodiscard]] WitnessLinks& witnesses() { return witnesses_; }
   [[nodiscard]] Transport& transport() { return transport_; }
   [[nodiscard]] AntiEntropy& anti_entropy() { return anti_entropy_; }
   [[nodiscard]] KeyManager& key_manager() { return key_manager_; }
@@ -74,8 +78,10 @@ class Peers final : public PeerPort, private LinkHandler, private Transport::Lis
     transport_.send(to, address, std::move(message), now);
   }
   void send_lease(const NodeId& to, ByteView message) override {
-    transport_.send_lease(to, message);
+    ctx_.catalog.witness(to) != nullptr ? witnesses_.send_lease(to, message)
+                                        : transport_.send_lease(to, message);
   }
+  void document_changed(const std::string& key) override { witnesses_.document_changed(key); }
   void node_removed(const NodeId& node) override;
   void info_changed(const NodeInfo& info, Now now) override;
   [[nodiscard]] Result<SharedRing> draft_ring(const KeyEdit& edit, Now now) const override {
@@ -125,6 +131,7 @@ class Peers final : public PeerPort, private LinkHandler, private Transport::Lis
   void hear_removed(const NodeId& peer, uint64_t stream, ByteView frame, Now now);
   void greet_self(uint64_t stream, Now now);
   void hear_self(uint64_t stream, ByteView frame, Now now);
+  [[nodiscard]] bool divert(uint64_t stream, uint64_t key_id, ByteView hello, Now now);
   void stream_ended(uint64_t stream);
   void remember_alive(const NodeId& node);
   void part_with(const NodeId& node, Now now);
@@ -137,7 +144,8 @@ class Peers final : public PeerPort, private LinkHandler, private Transport::Lis
   Inventories inventories_;
   AntiEntropy anti_entropy_;
   KeyManager key_manager_;
-  Invitations invitations_{ctx_, streams_};
+  Invitations invitations_;
+  WitnessLinks witnesses_;
   Tunnels tunnels_;
   Sites sites_;
   Mesh mesh_;

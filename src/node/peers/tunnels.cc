@@ -25,6 +25,9 @@ Bytes framed(uint8_t what, ByteView bytes = {}) {
 }  // namespace
 
 Result<uint64_t> Tunnels::open(const NodeId& to, Now now) {
+  if (ctx_.catalog.witness(to) != nullptr)
+    return fail(ErrorCode::kUnavailable,
+                ctx_.catalog.name_of(to) + " is a witness, which only votes");
   const Member* member = ctx_.members.find(to);
   if (to == ctx_.self()) return fail(ErrorCode::kInvalid, "a node cannot connect to itself");
   if (member == nullptr || !member->present() || ctx_.keys.banned(to))

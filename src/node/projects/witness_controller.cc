@@ -36,13 +36,13 @@ std::optional<Protection> setting_to_apply(const Catalog& catalog, const Service
 /// One host makes the updates, so that they do not conflict. The last two hosts must both be up:
 /// they are then most of the three voters, so the one that was removed has no lease.
 bool WitnessController::is_its_turn() const {
-  std::vector<NodeId> members;
+  size_t members = 0;
   for (const NodeView& node : ctx_.work.nodes()) {
     if (node.liveness == Liveness::kDead) return false;
-    if (node.liveness != Liveness::kLeft) members.push_back(node.id);
+    if (node.liveness != Liveness::kLeft) ++members;
   }
-  return members.size() >= kHostsForMajority - (witnessed() ? 0 : 1) &&
-         std::ranges::min(members) == ctx_.self() && ctx_.life.synced && !ctx_.life.leaving;
+  return members >= kHostsForMajority - (witnessed() ? 0 : 1) &&
+         ctx_.work.first_member() == ctx_.self() && ctx_.life.synced && !ctx_.life.leaving;
 }
 
 bool WitnessController::witnessed() const {

@@ -180,6 +180,7 @@ bool Catalog::decode_changed(const std::string& key, const Document* document) {
       claims_.erase(*claimant);
     return claims_.contains(*claimant);
   }
+  if (key.starts_with(kWitnessPrefix)) return witness_changed(key, document);
   if (node_of_removed_key(key)) return document != nullptr;
   return document != nullptr && key.starts_with(kVotersPrefix) && voters_from(key, document->body);
 }
@@ -195,6 +196,55 @@ bool Catalog::copies_changed(const std::string& key, const Document* document) {
   }
   auto doc = decoded(pool_, copies_from_json, document->body);
   return doc && copies_key(doc->node) == key && copies_.emplace(doc->node, doc).second;
+}
+
+bool Catalog::witness_changed(const std::string& key, const Document* document) {
+  const auto doc = document == nullptr ? std::nullopt : witness_from(key, document->body);
+  if (const auto before = witness_docs_.extract(key); before &&
+                                                      (!doc || doc->node != before.mapped().node) &&
+                                                      witnesses_.erase(before.mapped().node) != 0) {
+    infos_.erase(before.mapped().node);
+    news_.nodes.insert(before.mapped().node);
+  }
+  if (!doc) return false;
+  witness_docs_[key] = *doc;
+  if (doc->node.none()) return true;
+  witnesses_[doc->node].doc = *doc;
+  describe_witness(witnesses_.at(doc->node));
+  return true;
+}
+
+const Catalog::Witness* Catalog::witness(const NodeId& node) const {
+  const auto at = witnesses_.find(node);
+  return at == witnesses_.end() ? nullptr : &at->second;
+}
+
+bool Catalog::see_witness(const NodeId& node, WitnessSight sight) {
+  Witness& known = witnesses_.at(node);
+  known.sight.round_trip = sight.round_trip;
+  if (known.sight == sight) return false;
+  known.sight = std::move(sight);
+  describe_witness(known);
+  return true;
+}
+
+/// A witness publishes no record, so this stands in for one.
+void Catalog::describe_witness(const Witness& witness) {
+  NodeInfo info;
+  info.node = witness.doc.node;
+  info.name = witness.doc.name;
+  info.version = witness.sight.version;
+  info.host_address = witness.sight.address.host;
+  info.engine.present = false;
+  info.capabilities = own_capabilities();
+  info.silent_voter = witness.sight.silent;
+  info.store_fault = witness.sight.store_fault;
+  if (witness.sight.votes) info.labels[std::string(kVotesLabel)] = "yes";
+  if (const NodeInfo* before = this->info(info.node);
+      before == nullptr || before->store_fault != info.store_fault)
+    ++layout_changes_;
+  news_.nodes.insert(info.node);
+  infos_[witness.doc.node] = std::make_shared<const NodeInfo>(std::move(info));
 }
 
 bool Catalog::roster_changed(const NodeId& node, const Document* document, bool supported) {

@@ -21,6 +21,7 @@
 #include "state/network_doc.h"
 #include "state/records.h"
 #include "state/storage.h"
+#include "state/witness_doc.h"
 #include "store/doc_store.h"
 #include "store/observed_store.h"
 
@@ -28,6 +29,23 @@ namespace kith {
 
 /// Whose entry in the roster a document's key names, if it is the key of one.
 [[nodiscard]] std::optional<NodeId> node_of_roster_key(std::string_view key);
+
+/// What this node has seen of a witness on its own stream.
+struct WitnessSight {
+  bool up = false;  ///< it answers, and its mail is merged
+  bool other_side = false;
+  bool silent = false;
+  bool has_copies = false;  ///< see WitnessMail
+  bool votes = false;
+  bool bridges = false;        ///< it hears a member that is dead here
+  bool misses_a_host = false;  ///< that is up and has copies
+  Instant since = kNever;      ///< `up` has had this value
+  Duration round_trip{};
+  Endpoint address = {};
+  std::string version = {};
+  std::string store_fault = {};
+  bool operator==(const WitnessSight&) const = default;
+};
 
 /// The stores' records, decoded once a change. A record that does not decode, or requires an
 /// unknown feature, is listed in `unreadable` and stays in the store as it is.
@@ -72,6 +90,20 @@ class Catalog {
   /// such as an image pin or a home, change the index too.
   [[nodiscard]] bool same_spec_since(const std::string& service, uint64_t index) const;
   [[nodiscard]] const NodeMap<RosterDoc>& roster() const { return roster_; }
+  struct Witness {
+    WitnessDoc doc;
+    WitnessSight sight = {};
+  };
+  /// The enrolled ones. They are not on the roster, but each has an `info`.
+  [[nodiscard]] const std::map<NodeId, Witness>& witnesses() const { return witnesses_; }
+  /// Null if that node is none.
+  [[nodiscard]] const Witness* witness(const NodeId& node) const;
+  /// By key, also those that await their witness.
+  [[nodiscard]] const std::map<std::string, WitnessDoc>& witness_docs() const {
+    return witness_docs_;
+  }
+  /// False if nothing but the round trip has changed.
+  bool see_witness(const NodeId& node, WitnessSight sight);
   /// What is known of rollouts, present and past, by service.
   [[nodiscard]] const std::map<std::string, std::shared_ptr<const RolloutDoc>>& rollouts() const {
     return rollouts_;
@@ -174,6 +206,8 @@ class Catalog {
   bool decode_changed(const std::string& key, const Document* document);
   bool copies_changed(const std::string& key, const Document* document);
   bool roster_changed(const NodeId& node, const Document* document, bool supported);
+  bool witness_changed(const std::string& key, const Document* document);
+  void describe_witness(const Witness& witness);
   void info_changed(const NodeId& node, const Observed* record);
   void task_changed(const NodeId& node, const std::string& id, const Observed* record);
   void container_changed(const NodeId& node, const std::string& id, const Observed* record);
@@ -190,6 +224,8 @@ class Catalog {
   /// The last kMaxAncestors indexes under which each service had its present spec.
   std::map<std::string, std::vector<uint64_t>> spec_indexes_;
   NodeMap<RosterDoc> roster_;
+  std::map<std::string, WitnessDoc> witness_docs_;
+  std::map<NodeId, Witness> witnesses_;
   std::map<std::string, std::shared_ptr<const DataDoc>> data_;
   std::map<std::string, std::shared_ptr<const NetworkDoc>> networks_;
   std::map<std::string, std::shared_ptr<const NetworkDoc>> lans_;

@@ -117,6 +117,7 @@ void Replica::document_changed(const std::string& key, Now now) {
   const auto service_before =
       was_about && was_about->type == "service" ? catalog_.services().at(was_about->name) : nullptr;
   catalog_.document_changed(docs_, key);
+  ctx_.peers->document_changed(key);
   for (const auto& controller : ctx_.controllers)
     controller->document_changed(key, service_before.get(), now);
   if (was && !catalog_.roster().contains(*node)) removed(*node, *was, now);

@@ -45,6 +45,9 @@ class Replica {
   void document_changed(const std::string& key, Now now);
   /// Forgets a node's records and its last signed alive.
   void drop_node(const NodeId& node, Now now);
+  void see_witness(const NodeId& node, WitnessSight sight) {
+    if (catalog_.see_witness(node, std::move(sight))) ctx_.pass.request();
+  }
   void hide(const NodeId& node) { catalog_.hide(node); }
   void collect_garbage(Now now);
 

@@ -5,6 +5,7 @@
 
 #include "base/defects.h"
 #include "base/hash.h"
+#include "failover/policy.h"
 #include "node/store/compatibility.h"
 #include "node/store/liveness.h"
 #include "node/store/storage_view.h"
@@ -91,6 +92,12 @@ bool Work::hidden(const NodeId& node) const {
   return at == liveness_->end() || at->second == Liveness::kDead || at->second == Liveness::kLeft;
 }
 
+NodeId Work::first_member() const {
+  const auto first = std::ranges::find_if(
+      nodes(), [](const NodeView& node) { return is_reachable(node) && !node.witness; });
+  return first == nodes().end() ? NodeId{} : first->id;
+}
+
 const TaskRecord* Work::awaited(const ServiceDoc& service, const SlotKey& slot,
                                 const Catalog& catalog) const {
   if (!waits_for_host(service) || is_scheduled(service.spec)) return nullptr;
@@ -110,8 +117,11 @@ Work::Work(const NodeId& self, std::shared_ptr<RingMemory> rings)
 /// Adds to `touched` those whose liveness is another.
 void Work::settle_liveness(const Catalog& catalog, const Swim& swim, std::set<NodeId>& touched) {
   const auto differs = [&](const NodeId& id) {
-    if (!catalog.roster().contains(id)) return liveness_->erase(id);
-    const Liveness liveness = liveness_of(swim.find(id), self_);
+    const Catalog::Witness* witness = catalog.witness(id);
+    if (witness == nullptr && !catalog.roster().contains(id)) return liveness_->erase(id);
+    const Liveness liveness = witness == nullptr  ? liveness_of(swim.find(id), self_)
+                              : witness->sight.up ? Liveness::kAlive
+                                                  : Liveness::kDead;
     return std::exchange((*liveness_)[id], liveness) != liveness;
   };
   for (const NodeId& id : touched) differs(id);
@@ -152,6 +162,14 @@ void Work::tell_of_nodes(const std::set<NodeId>& ids, const Catalog& catalog, In
     for (const NodeId& id : with_roles_)
       imported.push_back(node_view(catalog.roster().at(id), catalog.info(id), Liveness::kAlive));
   for (const NodeId& id : ids) {
+    if (const Catalog::Witness* witness = catalog.witness(id)) {
+      RosterDoc stand_in;
+      stand_in.node = id;
+      nodes.push_back(node_view(stand_in, catalog.info(id), liveness_->at(id)));
+      nodes.back().witness = true;
+      nodes.back().other_side = witness->sight.other_side;
+      continue;
+    }
     const auto entry = catalog.roster().find(id);
     if (entry == catalog.roster().end()) {
       placer_.remove_node(id);
@@ -269,7 +287,10 @@ bool Work::may_start(const SlotKey& slot, const Catalog& catalog) const {
 
 void Work::update(const Catalog& catalog, Catalog::News news, const Swim& swim, bool calm,
                   Instant now) {
-  const bool members_changed = swim_changes_ != swim.changes();
+  const bool members_changed =
+      swim_changes_ != swim.changes() || std::ranges::any_of(news.nodes, [&](const NodeId& id) {
+        return catalog.witness(id) != nullptr;
+      });
   volume_hosts_.overdue(now, news.nodes);
   for (const NodeView& node : nodes())  // the feature that it lacks may be out of use
     if (!node.ready && !news.services.empty()) news.nodes.insert(node.id);

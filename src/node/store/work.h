@@ -76,6 +76,8 @@ class Work {
 
   /// The records of a node that is dead, has left, or is not in the roster.
   [[nodiscard]] bool hidden(const NodeId& node) const;
+  /// The reachable one with the lowest ID, which does what only one host should.
+  [[nodiscard]] NodeId first_member() const;
   /// The hidden that have tasks on record.
   [[nodiscard]] const std::set<NodeId>& lost() const { return lost_; }
   /// The copy that a slot of a manual service waits for until somebody moves it: its node is

@@ -278,6 +278,10 @@ class HostDescription {
   [[nodiscard]] std::string outage() {
     const NodeEntry* primary = view_.node(set_.owner());
     const bool lost = primary != nullptr && has_failed(primary->view);
+    if (lost &&
+        std::ranges::any_of(view_.nodes, [](const NodeEntry& one) { return one.view.other_side; }))
+      return "This host is cut off from " + primary->view.name +
+             ", which may still run its projects. Run `kith status` there";
     const std::string start = (lost ? loss_of(*primary) : "") +
                               subject(lost && out_.runs_on == out_.home) + " do not run. ";
     const Reason& waits = set_.waits;
