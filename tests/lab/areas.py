@@ -26,7 +26,8 @@ TOUCHED_BY = {
                "src/node/output/ src/node/storage/ src/api/storage/",
     "conversion": "src/compose/ src/projects/ src/copier/project/ src/node/projects/ src/api/projects/ src/cli/projects/",
     "protected_host": "src/engine/guard/ src/failover/ src/protected_host/ src/projects/ src/copier/ src/copier/project/ "
-                      "src/agent/protected_host/ src/history/ src/node/copies/ src/node/output/ src/node/projects/ src/api/projects/ "
+                      "src/agent/protected_host/ src/history/ src/node/copies/ src/node/output/ src/node/projects/ src/node/witness/ "
+                      "src/api/projects/ "
                       "src/cli/projects/ docs/guides/failover.md docs/guides/without-kith.md tests/lab/random_runs/",
     "snapshots": "src/snapshots/ src/api/restores/ src/api/snapshots/ src/cli/snapshots/",
     "operating": "src/alerts/ src/dashboard/ src/report/ src/setup/ src/api/alerts/ src/api/health/ src/api/native/ config/ packaging/ "

@@ -158,12 +158,12 @@ def pull_plug(victim, survivor, visitor):
 
 def protect_wordpress(lab, owner):
     nas, nuc, pi = lab
-    title("pi stops its Docker, and stays as a witness that breaks ties")
+    title("pi stops its Docker, and stays as a full member that breaks ties")
     pi.stop_agent()
     pi.stop_docker()
     pi.write_config(Path(pi.config_path).read_text() + "engine: {docker: none}\n")
     pi.start_agent()
-    wait_for(lambda: all(len(host.ready_nodes()) == 3 and len(host.workers()) == 2 for host in lab), 60, "pi is a witness")
+    wait_for(lambda: all(len(host.ready_nodes()) == 3 and len(host.workers()) == 2 for host in lab), 60, "pi runs nothing")
     type_in(owner, nas, "kith node ls")
 
     title("WordPress, MariaDB, Redis and nginx run on nas under Docker Compose")

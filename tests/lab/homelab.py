@@ -48,6 +48,8 @@ def items(host: Host, project: str) -> list[str]:
 
 
 class Homelab(Terminal):
+    only_votes = False  # most tests watch from the third host
+
     def __init__(self, lab: Lab, agents: bool = True) -> None:
         super().__init__(lab, "stacks")
         self.had_release = False

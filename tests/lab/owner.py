@@ -16,7 +16,7 @@ import bare_host
 import project_images
 import versions
 from folders import mount_own_folder, own_folders
-from host import CommandFailed, Host
+from host import CommandFailed, Host, kith_binary
 from lab import Lab
 from polling import wait_for
 from systemd_host import DATA_FOLDER, SystemdHost
@@ -45,6 +45,8 @@ def wait_protected(host: Host, name: str, timeout: float = 180) -> None:
 
 class Terminal:
     """A shell with Compose and kith on each host, in a folder that each host has for itself."""
+
+    only_votes = True
 
     def __init__(self, lab: Lab, folder: str, compose: Path | None = None) -> None:
         self.lab = lab
@@ -88,7 +90,7 @@ class Terminal:
         return output
 
     def install(self) -> None:
-        """On three hosts with systemd. The third becomes a witness."""
+        """On three hosts with systemd. The third becomes a witness, or with `only_votes` false a full member without Docker."""
         first, second, witness, *_ = self.lab
         self.lab.each(bare_host.strip)
         if witness.has_docker:
@@ -97,7 +99,8 @@ class Terminal:
         install = {host: f"{bare_host.HOME}/kith install" + f" --address {host.address}" * host.traits.vpn for host in self.lab}
         self.run(first, install[first])
         self.run(second, f"{install[second]} --join -", self.run(first, "kith invite 2>/dev/null"))
-        self.run(witness, f"{install[witness]} --witness --join -", self.run(first, "kith invite 2>/dev/null"))
+        role = "--witness" if self.only_votes or witness.binary != kith_binary() else "--no-docker"
+        self.run(witness, f"{install[witness]} {role} --join -", self.run(first, "kith invite 2>/dev/null"))
         self.installed = True
 
     def boot(self, host: Host) -> None:

@@ -16,7 +16,7 @@ def cluster(lab: Testbed) -> None:
     if not first.kith.answers(timeout=30):
         lab.shell(first, "./kith install")
         lab.shell(second, "./kith install --join -", lab.shell(first, "kith invite"))
-        lab.shell(third, f"./kith install {'--witness' * lab.witness} --join -", lab.shell(first, "kith invite"))
+        lab.shell(third, f"./kith install {'--no-docker' * lab.witness} --join -", lab.shell(first, "kith invite"))
     wait_members(lab)
 
 

@@ -33,14 +33,14 @@ def protected_host(lab: Testbed) -> None:
     drilled = page.run(page.take("Run a drill"))
     assert re.search(r"^  site +up +protected ", drilled, re.M) and "automatic, from nas to nuc" in drilled, drilled
 
-    wait_protected(pi, "site", WAIT_S)
+    wait_protected(nuc, "site", WAIT_S)
     nas.power_off()
     cut, request = time.monotonic(), page.take("Pull the plug")
     assert wait_for(lambda: page.run(request), WAIT_S, "the address answers again", every=1) == "Hello from kith\n"
     lab.report(f"the site answered {time.monotonic() - cut:.0f} s after the power cut")
     nas.power_on()
-    setups.wait_members(lab)
-    wait_protected(pi, "site", WAIT_S)
+    wait_for(lambda: len(nas.ready_nodes()) == 3, WAIT_S, "nas sees all hosts", every=1)
+    wait_protected(nuc, "site", WAIT_S)
     assert (setups.container_names(nas), setups.container_names(nuc)) == (set(), {"site-web-1"})
 
     page.run(page.take("End the protection"), typed="y")
@@ -48,6 +48,10 @@ def protected_host(lab: Testbed) -> None:
     assert wait_for(lambda: lab.shell(pi, at_home), WAIT_S, "Compose serves the site", every=1) == "Hello from kith\n"
     assert not page.blocks, f"commands that were not run: {page.blocks}"
     lab.shell(nas, "cd /var/data/site; docker compose down")
+    # The other scenarios ask pi, which a witness cannot answer.
+    lab.shell(pi, "kith uninstall; rm -r /etc/kith /var/lib/kith")
+    lab.shell(pi, "./kith install --no-docker --join -", lab.shell(nas, "kith node rm pi >&2; kith invite"))
+    setups.wait_members(lab)
 
 
 def _replicas(*hosts: Host) -> list[int]:

@@ -101,15 +101,15 @@ def invitations_work_in_virtual_machines_and_with_a_vpn(lab):
     add_nat_card(first)
     add_nat_card(second)
     add_vpn(with_vpn)
-    shell(first, "./kith install --witness")
+    shell(first, "./kith install --no-docker")
     invitation = shell(first, "kith invite")
     lab.cut(first.name)
-    refusal = attempt(second, "./kith install --witness --join -", invitation).stderr
+    refusal = attempt(second, "./kith install --no-docker --join -", invitation).stderr
     assert "this host has that address too" in refusal and "node.address" in refusal, refusal
     lab.heal(first.name)
-    assert "It has joined" in shell(second, "./kith install --witness --join -", invitation)
+    assert "It has joined" in shell(second, "./kith install --no-docker --join -", invitation)
     wait_met_on_the_lan(first, second)
-    assert "It has joined" in shell(with_vpn, "./kith install --witness --join -", shell(first, "kith invite --with-key"))
+    assert "It has joined" in shell(with_vpn, "./kith install --no-docker --join -", shell(first, "kith invite --with-key"))
     wait_met_on_the_lan(*lab)
 
 

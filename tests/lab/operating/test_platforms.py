@@ -23,7 +23,7 @@ def start_witness(host, invitation):
     host.docker("load", "--input", str(make_witness_image(host)))
     compose("run", "--rm", "witness", "init", "--join", "-", "--witness", "--output", "/etc/kith/kith.yaml", text=invitation)
     compose("up", "--detach")
-    wait_for(lambda: host.name in compose("exec", "witness", "kith", "node", "ls"), 60, "the witness answers", every=1)
+    wait_for(lambda: "answers" in compose("exec", "witness", "kith", "status"), 60, "the witness has joined", every=1)
     container = host.engine.get("/containers/kith-witness-1/json")
     status = host.run("cat", f"/proc/{container['State']['Pid']}/status")
     assert "Uid:\t1000\t" in status and "CapBnd:\t0000000000000000" in status and container["HostConfig"]["ReadonlyRootfs"], status
@@ -44,7 +44,7 @@ def a_standby_under_openrc_takes_over_with_the_vote_of_a_witness_in_a_container(
     done = attempt(primary, f"./kith install --prefix {PREFIX}")
     assert done.returncode == 0 and "cannot install /usr/local/sbin/runc" in done.stderr, done
     assert "It has joined" in shell(standby, JOIN, shell(primary, f"{PREFIX}/bin/kith invite --once"))
-    start_witness(witness, shell(standby, "kith invite --once"))
+    start_witness(witness, shell(standby, "kith invite --witness"))
     wait_for(lambda: len(primary.ready_nodes()) == len(standby.ready_nodes()) == 3, 60, "all three have met")
 
     primary.docker("run", "--rm", "--network", "none", "-v", "db:/data", lab.image, "sh", "-c", "echo kept > /data/rows")

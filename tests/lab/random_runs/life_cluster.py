@@ -11,7 +11,7 @@ from random_runs.life_world import World
 def remove_witness(world: World, witness: Host) -> None:
     if world.dice.random() < 0.5:
         world.say("    it leaves")
-        world.run(witness, "kith leave")
+        world.run(witness, "kith uninstall")
     else:
         world.say("    it dies")
     witness.power_off()

@@ -41,6 +41,7 @@ def own_container(host: Host) -> str:
 
 
 class World(Homelab):
+    only_votes = True
     returns = False  # by themselves; with 0.4.0, that would take five minutes
 
     def __init__(self, lab: Lab, seed: int) -> None:

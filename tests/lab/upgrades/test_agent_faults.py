@@ -39,7 +39,7 @@ class Busy(Homelab):
             download(host, release.last_binary(), "released")
         self.run(self.primary, f"{HOME}/released install")
         self.run(self.standby, f"{HOME}/released install --join -", self.run(self.primary, "kith invite 2>/dev/null"))
-        self.run(self.witness, f"{HOME}/kith install --witness --join -", self.run(self.primary, "kith invite 2>/dev/null"))
+        self.run(self.witness, f"{HOME}/kith install --no-docker --join -", self.run(self.primary, "kith invite 2>/dev/null"))
         self.upgrade(self.standby)
 
         self.write("shop/data/cgi-bin/add", ADD)
