@@ -49,7 +49,7 @@ def protected_host(lab: Testbed) -> None:
     assert not page.blocks, f"commands that were not run: {page.blocks}"
     lab.shell(nas, "cd /var/data/site; docker compose down")
     # The other scenarios ask pi, which a witness cannot answer.
-    lab.shell(pi, "kith uninstall; rm -r /etc/kith /var/lib/kith")
+    lab.shell(pi, "kith uninstall; rm -r /etc/kith /var/lib/kith/*")
     lab.shell(pi, "./kith install --no-docker --join -", lab.shell(nas, "kith node rm pi >&2; kith invite"))
     setups.wait_members(lab)
 

@@ -73,8 +73,8 @@ def a_witness_has_no_secret_and_remembers_who_has_the_newest_data(lab):
     home.require_ignorant()
     assert "a voter" in home.run(witness, "kith status")
     assert "1 witness (h3)" in home.run(first, "kith status")
-    for command in ("service ls", "key ls", "invite", "backup"):
-        assert "witness" in home.refused(witness, f"kith {command}")
+    for command in ("service ls", "key ls", "invite", "backup /root/backup"):
+        assert "witness" in (said := home.refused(witness, f"kith {command}")), said
 
     home.fail_over()
     for host in (second, witness):
@@ -95,9 +95,9 @@ def a_witness_that_has_lost_its_disk_is_replaced_by_one_that_only_the_hosts_can_
     first, second, witness = lab
     home.protect_shop()
     before = starts(first)
-    home.run(witness, "systemctl stop kith; rm -r /var/lib/kith; systemctl start kith")
+    home.run(witness, "systemctl stop kith; rm /var/lib/kith/*; systemctl start kith")
     wait_for(lambda: "needs a new one" in home.run(witness, "kith status"), 30, "the witness says what to do", every=1)
-    assert first.nodes()[witness.name] == "down"
+    wait_for(lambda: first.nodes()[witness.name] == "down", 30, "it does not count")
     home.run(second, f"kith node rm {witness.name}")
 
     join = "kith install --witness --join -"
