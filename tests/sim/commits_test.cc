@@ -230,6 +230,39 @@ TEST_CASE("commits: with three copies, replies wait for the good standby, and it
   sound(world);
 }
 
+TEST_CASE("commits: with three copies, replies do not wait for a standby that cannot take over") {
+  use_fake_crypto();
+  World world(1, 3);
+  CommitScene scene(world, Workload::kService, 3);
+  REQUIRE(scene.recover());
+  const auto passed_over = [&] {
+    const SimHost& primary = world.host(scene.primary);
+    return primary.node().catalog().copies().at(primary.id())->sync.at(0).passed_over;
+  };
+  world.host(scene.standby).engine().stop_engine();
+  within(world, 15s, "it is passed over",
+         [&] { return passed_over().contains(world.host(scene.standby).id()); });
+  // While no reply waits, the standby with the newer data has to be the heir.
+  scene.copiers.hung = {scene.third};
+  within(world, 12s, "none is", [&] { return !scene.is_synchronous() && passed_over().empty(); });
+  sound(world);
+}
+
+TEST_CASE("commits: nothing is claimed while a service that has left the set still stops") {
+  use_fake_crypto();
+  World world(1, 3);
+  CommitScene scene(world, Workload::kTwoServices, 2);
+  REQUIRE(scene.recover());
+  FakeEngine& engine = world.host(scene.primary).engine();
+  engine.pace().stop_least = 5s;
+  scene.scale_peer(0);
+  world.run_for(3s);
+  REQUIRE(engine.running().size() == 2);
+  CHECK_FALSE(scene.is_synchronous());
+  within(world, 10s, "it is synchronous again", [&] { return scene.is_synchronous(); });
+  sound(world);
+}
+
 TEST_CASE("commits: takeovers after random faults") {
   use_fake_crypto();
   Checker::Counts sum;

@@ -56,6 +56,18 @@ bool escapes_fence(const Context& ctx, const CopySet& set) {
   });
 }
 
+/// Its service was removed or scaled down, so no set has it. It may still commit to the data of
+/// any.
+bool may_be_former_member(const Context& ctx, const std::vector<LeaseWish>& wishes,
+                          const TaskRecord& task) {
+  if (task.state != TaskState::kRunning || !ends_with_lease(ctx, wishes, task.slot) ||
+      ctx.work.storage().copy_set_of(task.slot) != nullptr)
+    return false;
+  const auto service = ctx.catalog.services().find(task.slot.service);
+  return task.desired != TaskState::kRunning || service == ctx.catalog.services().end() ||
+         task.slot.index > service->second->spec.replicas;
+}
+
 AsyncCause standby_obstacle(const Context& ctx, const CopySet& set, const CopyLink* link,
                             const std::vector<StorageItem>& items, SyncChoice choice) {
   if (link == nullptr) return AsyncCause::kNoCurrentCopy;
@@ -75,6 +87,13 @@ bool standbys_yield(const Context& ctx, const CopySet& set) {
   });
 }
 
+bool could_take_over(const Context& ctx, const CopySet& set, const NodeId& standby) {
+  const auto at = find_node(ctx.work.view(), standby);
+  if (!at || ctx.work.hidden(standby) || set.obstacles.contains(standby)) return false;
+  const NodeView& view = ctx.work.nodes()[*at];
+  return view.runs_tasks && view.availability == Availability::kActive;
+}
+
 using Parts = std::vector<std::pair<std::vector<StorageItem>, SyncChoice>>;
 
 /// All but the best standbys. They are the same for each part, because a set has one heir.
@@ -84,7 +103,7 @@ std::set<NodeId> worse_standbys(const Context& ctx, const CopySet& set, const Co
   std::map<NodeId, std::tuple<bool, size_t, bool>> faults;  // the worst first
   for (const auto& [node, state] : set.record.standbys) {
     auto& [cannot_run, lacks, is_slow] = faults[node];
-    cannot_run = set.obstacles.contains(node);
+    cannot_run = !could_take_over(ctx, set, node);
     for (const auto& [items, choice] : parts) {
       if (choice == SyncChoice::kOff) continue;
       const CopyLink* link = part_link(facts, set, node, &items.front());
@@ -140,6 +159,7 @@ std::map<StorageItem, PartOutput::Wish> output_wishes(const Context& ctx, const 
   bool settled = set.phase == CopySet::Phase::kServing || set.phase == CopySet::Phase::kCopying;
   const std::vector<LeaseWish> wishes = tasks.lease_wishes();
   tasks.each_task([&](const TaskRecord& task) {
+    if (!set.policy.unit && may_be_former_member(ctx, wishes, task)) settled = false;
     if (!set.has(task.slot)) return;
     // Its start may have passed OutputController::hold_start.
     settled = settled && task.state >= TaskState::kRunning && !task.frozen;

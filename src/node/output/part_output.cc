@@ -42,11 +42,11 @@ void PartOutput::show(AsyncCause cause, std::string detail, Now now) {
 
 void PartOutput::follow(const Wish& wish, uint64_t id, Now now) {
   next_try_ = kNever;
-  status_.passed_over = wish.passed_over;
   if (wish.obstacle != AsyncCause::kNone) deferred_since_ = kNever;
   if (wish.obstacle != AsyncCause::kNone) return withdraw(wish.obstacle, wish.detail, now);
   if (has_order() && wish.terms != terms_) withdraw(AsyncCause::kStarting, {}, now);
   if (phase_ == Phase::kSynchronous) {
+    status_.passed_over = wish.passed_over;
     if (now.mono < steady_at_) next_try_ = steady_at_;
     show(AsyncCause::kNone, {}, now);
   }
@@ -64,6 +64,7 @@ void PartOutput::follow(const Wish& wish, uint64_t id, Now now) {
   }
   phase_ = Phase::kOrdered;
   terms_ = wish.terms;
+  status_.passed_over = wish.passed_over;
   id_ = id;
   deferred_since_ = kNever;
   reported_wait_ = {};
@@ -100,12 +101,14 @@ void PartOutput::withdraw(AsyncCause cause, std::string detail, Now now) {
   if (phase_ == Phase::kWithdrawing) return;
   const bool announced =
       phase_ == Phase::kSynchronous && terms_.lease && !defective(Defect::kRepliesGoUnannounced);
-  phase_ = announced ? Phase::kWithdrawing : Phase::kAsynchronous;
+  phase_ = Phase::kWithdrawing;
+  if (!announced) withdrawn();
 }
 
 void PartOutput::withdrawn() {
   assert(phase_ == Phase::kWithdrawing);
   phase_ = Phase::kAsynchronous;
+  status_.passed_over.clear();  // from now on, any standby may be ahead
 }
 
 void PartOutput::note_waits(Duration waited, Instant now) {
