@@ -305,6 +305,7 @@ void Recorder::follow_host(const NodeId& id, const Sight::Host& host, const Sigh
 /// The incident because of which the workload has stopped on that host. Null: none, so far.
 Account* Recorder::cause_of_stop(const NodeId& host, const std::string& key, int64_t stopped,
                                  const Sight& sight) {
+  if (sight.hosts.contains(host) && sight.hosts.at(host).keeps_leases) return nullptr;
   if (Account* account = while_down(host))
     return stopped < account->began - kStopsFirstMs ? nullptr : account;
   if (!sight.hosts.contains(host) || silent_.contains(host)) return nullptr;
@@ -431,7 +432,7 @@ void Recorder::note_waiting(const Sight& sight) {
     const bool taken_over =
         !workload.runs.empty() || (!workload.home.none() && workload.home != home);
     // Else it may be this host that is cut off.
-    if (!taken_over && !has_majority(sight)) continue;
+    if (!taken_over && (!has_majority(sight) || sight.hosts.at(home).keeps_leases)) continue;
     Account* account = while_down(home);
     if (account == nullptr && taken_over)
       account = &open(home, Cause::kHostDown, silent_.at(home), sight);

@@ -19,6 +19,7 @@ struct Sight {
     std::optional<Cause> down = {};      ///< none while it is not `up`: that is not known yet
     std::optional<int64_t> silent = {};  ///< it does not answer: about when it last did
     bool drained = false;
+    bool keeps_leases = false;  ///< although it is silent: by the vote of a witness
   };
   /// A service, or a project of a protected host, that is meant to run.
   struct Workload {

@@ -299,6 +299,11 @@ void HistorySight::see_hosts(history::Sight& sight, Now now) const {
   constexpr Duration kWitnessReturns = std::chrono::seconds(3);  // as after this agent's start
   // A host is suspected about this long after its last answer.
   const Duration unnoticed = swim.probe_interval + swim.direct_timeout_min + swim.indirect_timeout;
+  // More than two hosts could outvote the witness.
+  const bool is_bridged = in_.catalog.roster().size() == 2 &&
+                          std::ranges::any_of(in_.catalog.witnesses(), [](const auto& one) {
+                            return one.second.sight.up && one.second.sight.bridges;
+                          });
   for (const auto& [id, entry] : in_.catalog.roster()) {
     const Member* member = in_.members.find(id);
     if (member == nullptr) continue;
@@ -309,6 +314,7 @@ void HistorySight::see_hosts(history::Sight& sight, Now now) const {
     const bool answers = member->state == MemberState::kAlive || id == in_.self;
     history::Sight::Host& host = sight.hosts[id] = {in_.catalog.name_of(id), member->epoch};
     host.drained = entry.availability == Availability::kDrain;
+    host.keeps_leases = !answers && is_bridged;
     if (!answers)
       host.silent =
           sight.now - (now.mono - member->since + unnoticed) / std::chrono::milliseconds(1);

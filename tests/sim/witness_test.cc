@@ -210,6 +210,19 @@ TEST_CASE("witness: an invitation admits one witness") {
   CHECK(issuer.node().catalog().roster().size() == 1);
 }
 
+TEST_CASE("witness: of two, only one votes") {
+  use_fake_crypto();
+  World world(1, 4);
+  for (const size_t host : {2, 3}) world.host(host).only_votes = true;
+  CommitScene scene(world, CommitScene::Workload::kService, 2, true);
+  REQUIRE(scene.recover());
+  scene.cut_power(scene.standby);
+  world.run_for(12min);
+  const auto voters = world.host(scene.primary).node().failover_input().voters.at(0);
+  CHECK(voters.size() == 3);
+  for (const size_t host : {0, 1}) CHECK(std::ranges::count(voters, world.host(host).id()) == 1);
+}
+
 TEST_CASE("witness: the issuer dials one that cannot reach it") {
   use_fake_crypto();
   World world(1, 2);

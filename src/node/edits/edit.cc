@@ -34,6 +34,7 @@
 #include "state/protection.h"
 #include "state/swarm_import.h"
 #include "state/unit_service.h"
+#include "state/voters_doc.h"
 
 namespace kith {
 namespace {
@@ -522,14 +523,33 @@ Result<Drafted> make(const WriteWitness& edit, const Catalog& catalog) {
   return out;
 }
 
-Result<Drafted> make(const RemoveNode& edit, const Catalog& catalog, const Work& work) {
+/// A voter that is down, if the others would have no majority without the witness.
+NodeId made_up_for(const NodeId& witness, const Catalog& catalog, const DocStore& docs,
+                   const Work& work) {
+  const auto is_down = [&](const NodeId& node) {
+    return catalog.roster().contains(node) && work.hidden(node);
+  };
+  for (const auto& [id, service] : catalog.services()) {
+    const std::string key = voters_key(service->voters);
+    const Document* document = docs.find(key);
+    const auto list = document == nullptr ? std::nullopt : voters_from(key, document->body);
+    if (!list || std::ranges::count(list->voters, witness) == 0) continue;
+    const auto down = std::ranges::count_if(list->voters, is_down);
+    if (down > 0 && 2 * (down + 1) >= std::ssize(list->voters))
+      return *std::ranges::find_if(list->voters, is_down);
+  }
+  return {};
+}
+
+Result<Drafted> make(const RemoveNode& edit, const Catalog& catalog, const DocStore& docs,
+                     const Work& work) {
   // Also while it is up: it runs nothing, and its owner may have lost control of it.
   if (const Catalog::Witness* witness = catalog.witness(edit.node)) {
-    for (const auto& [node, entry] : catalog.roster())
-      if (witness->sight.up && witness->sight.votes && work.hidden(node))
-        return fail(ErrorCode::kConflict,
-                    "without the vote of " + witness->doc.name + ", services would stop while " +
-                        catalog.name_of(node) + " is down. Start or remove that host first");
+    if (const NodeId node = made_up_for(edit.node, catalog, docs, work);
+        witness->sight.up && !node.none())
+      return fail(ErrorCode::kConflict, "without the vote of " + witness->doc.name +
+                                            ", services would stop while " + catalog.name_of(node) +
+                                            " is down. Start or remove that host first");
     return Drafted{witness->doc.key(), true, {}, {}};
   }
   if (!catalog.roster().contains(edit.node))
@@ -707,7 +727,8 @@ Result<Drafted> draft(const Edit& edit, const Catalog& catalog, const DocStore& 
   if (const auto* claim = std::get_if<ClaimIndex>(&edit))
     return Drafted{claim_key(claim->claim.node), false, to_json(claim->claim), {}};
   if (const auto* update = std::get_if<UpdateNode>(&edit)) return make(*update, catalog, docs);
-  if (const auto* remove = std::get_if<RemoveNode>(&edit)) return make(*remove, catalog, work);
+  if (const auto* remove = std::get_if<RemoveNode>(&edit))
+    return make(*remove, catalog, docs, work);
   if (const auto* move = std::get_if<MoveHome>(&edit))
     return make(*move, catalog, docs, work, host.self, now);
   if (const auto* move = std::get_if<MoveSlot>(&edit))

@@ -18,6 +18,12 @@ std::string label_of(const NodeView& node) {
   return at == node.labels.end() ? std::string() : at->second;
 }
 
+/// Only one witness votes, so that witnesses are never a majority.
+bool is_second_witness(const Context& ctx, const NodeId& node, const auto& voters) {
+  const auto is_witness = [&](const NodeId& one) { return ctx.catalog.witness(one) != nullptr; };
+  return is_witness(node) && std::ranges::any_of(voters, is_witness);
+}
+
 }  // namespace
 
 std::string names_of(const Context& ctx, const VoterList& list) {
@@ -59,15 +65,22 @@ Result<std::vector<NodeId>> first_voters(const Context& ctx) {
                     std::to_string(here.size()) + " of " + std::to_string(nodes.size()) +
                     ". Remove hosts that are gone for good with `kith node rm`");
   std::sort(here.begin(), here.end());
-  here.resize(here.size() >= kUsualVoters ? kUsualVoters : kFewestVoters);
-  return here;
+  std::vector<NodeId> voters;
+  for (const NodeId& node : here)
+    if (!is_second_witness(ctx, node, voters)) voters.push_back(node);
+  if (voters.size() < kFewestVoters)
+    return fail(
+        ErrorCode::kConflict,
+        label + "three hosts have to vote, and only one of them can be a witness. Add a host");
+  voters.resize(voters.size() >= kUsualVoters ? kUsualVoters : kFewestVoters);
+  return voters;
 }
 
 /// One voter more or less, where somebody asked for it by a node's label, a voter is gone, or there
 /// are enough hosts for the usual number; empty: all is well. Who is lost goes after another came.
 std::vector<NodeId> next_voters(const Context& ctx, const VoterList& list, Now now) {
-  std::vector<NodeId> spare;
-  bool asked = false;
+  std::vector<NodeId> candidates;
+  std::set<NodeId> wanted;
   std::set<NodeId> stays;
   for (const NodeView& node : ctx.work.nodes()) {
     const std::string label = label_of(node);
@@ -83,13 +96,18 @@ std::vector<NodeId> next_voters(const Context& ctx, const VoterList& list, Now n
     if (!list.has(node.id)) {
       // Who has just started grants nothing yet: with a voter away nobody would have a majority.
       if (!alive || now.mono - since < 2 * kLeaseTime) continue;
-      spare.insert(label == "yes" ? spare.begin() : spare.end(), node.id);
-      asked = asked || label == "yes";
+      candidates.insert(label == "yes" ? candidates.begin() : candidates.end(), node.id);
+      if (label == "yes") wanted.insert(node.id);
       continue;
     }
     const bool gone = !present_voter(ctx, node.id) && now.mono - since >= kVoterGone;
     if (!gone) stays.insert(node.id);
   }
+  std::vector<NodeId> spare;
+  for (const NodeId& node : candidates)
+    if (!is_second_witness(ctx, node, stays) && !is_second_witness(ctx, node, spare))
+      spare.push_back(node);
+  const bool asked = !spare.empty() && wanted.contains(spare.front());
   std::vector<NodeId> next = list.voters;
   const auto lost = std::find_if(next.begin(), next.end(),
                                  [&](const NodeId& voter) { return !stays.contains(voter); });

@@ -154,9 +154,10 @@ NodeEffects Witness::advance(Now now) {
     dial(now);
     if (now.mono >= probe_at_ && writes_.empty()) {
       probe_at_ = now.mono + kDiskProbeEvery;
-      // Only a real write shows that a fault is over.
-      write(write_fault_.empty() ? Mailbox::Rows{} : Mailbox::Rows{{kOutlineRow, encode(outline_)}},
-            now.mono, [](Now) {});
+      write({}, now.mono, [](Now) {});
+      // Only a write that changes something shows that this fault is over.
+      if (const std::string time = std::to_string(now.wall.ms); !write_fault_.empty())
+        write({{"probe", Bytes(time.begin(), time.end())}}, now.mono, [](Now) {});
     }
   }
   return std::exchange(out_, {});
@@ -167,19 +168,20 @@ NodeEffects Witness::advance(Now now) {
 /// Without rows it only probes the disk. What fails is asked for again.
 void Witness::write(Mailbox::Rows rows, Instant now, std::function<void(Now)> then) {
   if (writes_.size() >= kMaxWrites) return;
-  writes_[++last_write_] = {now, std::move(then)};
+  writes_[++last_write_] = {now, rows.empty(), std::move(then)};
   out_.persists.emplace_back(Persist{last_write_, {}}).batch.meta = std::move(rows);
 }
 
 void Witness::written(uint64_t persist, const Status& status, Now now) {
   const Write done = std::move(writes_.extract(persist).mapped());
-  write_fault_ = status ? "" : status.error().message;
+  (done.probes ? probe_fault_ : write_fault_) = status ? "" : status.error().message;
   status ? done.then(now) : void(probe_at_ = now.mono + kDiskProbeEvery);
 }
 
 std::string Witness::store_fault(Instant now) const {
   if (!writes_.empty() && now >= writes_.begin()->second.began + kDiskHangs)
     return "its disk hangs";
+  if (!probe_fault_.empty()) return probe_fault_;
   return write_fault_.empty() ? mailbox_fault_ : write_fault_;
 }
 

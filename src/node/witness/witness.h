@@ -64,6 +64,7 @@ class Witness final : private LinkHandler {
   };
   struct Write {
     Instant began;
+    bool probes;
     std::function<void(Now)> then;
   };
 
@@ -100,6 +101,7 @@ class Witness final : private LinkHandler {
   std::map<NodeId, Instant> heard_;       ///< of the members
   std::map<uint64_t, Write> writes_;
   uint64_t last_write_ = 0;
+  std::string probe_fault_;
   std::string write_fault_;
   std::string mailbox_fault_;
   std::string refusal_;

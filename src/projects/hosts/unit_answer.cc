@@ -275,11 +275,19 @@ class HostDescription {
            move_command(view_.name_of(refuge.host));
   }
 
+  /// A witness counts for the other side, or reaches the host that seems to have failed.
+  [[nodiscard]] bool is_only_apart(const NodeEntry& host) const {
+    const auto other_side = [](const NodeEntry& one) { return one.view.other_side; };
+    return std::ranges::any_of(view_.nodes, other_side) ||
+           (view_.status && std::ranges::any_of(view_.status().symptoms, [&](const Symptom& one) {
+              return one.code == "hosts_apart" && one.subject == host.view.name;
+            }));
+  }
+
   [[nodiscard]] std::string outage() {
     const NodeEntry* primary = view_.node(set_.owner());
     const bool lost = primary != nullptr && has_failed(primary->view);
-    if (lost &&
-        std::ranges::any_of(view_.nodes, [](const NodeEntry& one) { return one.view.other_side; }))
+    if (lost && is_only_apart(*primary))
       return "This host is cut off from " + primary->view.name +
              ", which may still run its projects. Run `kith status` there";
     const std::string start = (lost ? loss_of(*primary) : "") +

@@ -104,14 +104,15 @@ def a_witness_that_has_lost_its_disk_is_replaced_by_one_that_only_the_hosts_can_
     assert "must not get" in home.refused(witness, f"echo {home.run(first, 'kith invite --with-key 2>/dev/null').strip()} | {join}")
     invitation = home.run(first, f"kith invite --witness --address {witness.address} 2>/dev/null")
     assert "admits only a witness" in home.refused(witness, f"echo {invitation.strip()} | kith init --join -")
-    witness.run("nft", "-f", "-", text="table inet nat_home { chain out { type filter hook output priority 0; "
-                                       "tcp dport 7117 tcp flags == syn drop; }; }")
+    home.run(witness, "nft -f -",
+             "table inet nat_home { chain out { type filter hook output priority 0; tcp dport 7117 tcp flags == syn drop; }; }\n")
     assert "as a witness" in home.run(witness, join, invitation)
     wait_for(lambda: "a voter" in home.run(witness, "kith status").replace("not a voter", ""), 120, "it votes", every=1)
     home.wait_automatic()
     assert starts(first) == before
     home.fail_over()
-    assert "kith node rm" in home.run(witness, "kith uninstall --purge --yes")
+    assert "may need this witness's vote" in home.refused(witness, "kith uninstall --purge --yes")
+    assert "kith node rm" in home.run(witness, "kith uninstall --purge --yes --force")
 
 
 @case(needs=(versions.compose,), **LAB)
@@ -119,6 +120,9 @@ def in_a_cut_between_the_hosts_the_primary_keeps_its_address_and_the_history_has
     home = Witnessed(lab)
     first, second, _ = lab
     home.protect_shop()
+    first.kith_docker("service", "create", "-d", "--no-resolve-image", "--name=far", "--label=io.kith.failover=majority",
+                      f"--constraint=node.hostname=={second.name}", lab.image, "sleep", "1000")
+    wait_for(lambda: any(name.startswith("far.") for name in running(second)), 60, "each side runs something")
     lab.cut_between([first.name], [second.name])
     wait_for(lambda: "h1 is up, since the witness h3 reaches it" in second.cli("status", check=False).stdout, 30, "status says why")
     for _ in range(40):
