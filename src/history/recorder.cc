@@ -384,7 +384,8 @@ void Recorder::note_stop(const std::string& key, Run& run, const Sight& sight) {
   const int64_t stopped = *run.stopped;
   for (const auto& [host, name] : run.on) {
     Account* account = cause_of_stop(host, key, stopped, sight);
-    if (account == nullptr) continue;
+    // One that was not noted while its host was silent, and still runs there, has never stopped.
+    if (account == nullptr || (was_silent(account->cause) && workload.runs == run.on)) continue;
     run.noted = true;
     if (const auto known = account->outages.find(key);
         known != account->outages.end() && known->second.down_ms) {

@@ -1,6 +1,7 @@
 #include "projects/sync_report.h"
 
 #include <algorithm>
+#include <ranges>
 
 #include "base/listed.h"
 #include "failover/copy_sets.h"
@@ -10,19 +11,20 @@ namespace kith {
 namespace {
 
 /// What a user does to turn it on or off.
-std::string sync_switch(const CopySet& set, bool on) {
+std::string sync_switch(const CopySet& set, const std::string& project, bool on) {
   if (set.policy.unit)
-    return on ? "run `kith protect --sync -p PROJECT` on its home"
-              : "run `kith protect --no-sync -p PROJECT` on its home";
+    return std::string("run `kith protect ") + (on ? "--sync" : "--no-sync") + " -p " + project +
+           "` on its home";
   if (!set.policy.project.empty())
     return on ? "run `kith protect --sync` in its folder"
               : "run `kith protect --no-sync` in its folder";
   return std::string("give its service the label io.kith.volume-sync=") + (on ? "true" : "false");
 }
 
-/// Follows "asynchronous".
-std::string async_reason(const CopySet& set, const PublishedSync& state, const std::string& host) {
-  const std::string anyway = ". To make replies wait anyway, " + sync_switch(set, true);
+/// Follows "asynchronous". Its command is for `project`.
+std::string async_reason(const CopySet& set, const PublishedSync& state, const std::string& host,
+                         const std::string& project) {
+  const std::string anyway = ". To make replies wait anyway, " + sync_switch(set, project, true);
   switch (state.cause) {
     case AsyncCause::kOff:
       return " by choice";
@@ -41,7 +43,7 @@ std::string async_reason(const CopySet& set, const PublishedSync& state, const s
       return ", to spare the SD card of " + state.detail + anyway;
     case AsyncCause::kTooMany:
       return ", because " + host + " has too many synchronous projects. For one that needs it " +
-             "less, " + sync_switch(set, false);
+             "less, " + sync_switch(set, project, false);
     case AsyncCause::kUnsupported:
     case AsyncCause::kNone:
       break;
@@ -60,7 +62,8 @@ bool owner_can_fix(AsyncCause cause) {
 void report_sync(const CopySet& set, const CopiesDoc& primary,
                  const std::map<std::string, std::vector<StorageItem>>& projects,
                  StatusReport& report) {
-  std::map<std::string, std::vector<std::string>> by_reason;
+  // The reason with the command for the first project, and all projects that have it.
+  std::map<std::string, std::pair<std::string, std::vector<std::string>>> by_reason;
   std::vector<std::string> waiting;
   for (const auto& [project, items] : projects) {
     const auto state = std::ranges::find_first_of(primary.sync, items, {}, &PublishedSync::item);
@@ -70,11 +73,14 @@ void report_sync(const CopySet& set, const CopiesDoc& primary,
       if (state->mostly_waits) waiting.push_back(project);
       continue;
     }
-    const std::string reason = async_reason(set, *state, primary.name);
+    const std::string reason = async_reason(set, *state, primary.name, project);
     entry.text = "Asynchronous" + reason;
-    if (owner_can_fix(state->cause)) by_reason[reason].push_back(project);
+    if (!owner_can_fix(state->cause)) continue;
+    auto& [first, names] = by_reason[async_reason(set, *state, primary.name, {})];
+    if (names.empty()) first = reason;
+    names.push_back(project);
   }
-  for (const auto& [reason, names] : by_reason)
+  for (const auto& [reason, names] : by_reason | std::views::values)
     report.notes.push_back(listed(names) + (names.size() == 1 ? " is" : " are") + " asynchronous" +
                            reason);
   if (!waiting.empty())
@@ -82,7 +88,7 @@ void report_sync(const CopySet& set, const CopiesDoc& primary,
                            " wait for the standby most of the time. Put a client that commits "
                            "often into the same project as its database. Or, if a failover may "
                            "lose the last commits, " +
-                           sync_switch(set, false));
+                           sync_switch(set, waiting.front(), false));
 }
 
 }  // namespace kith

@@ -169,7 +169,7 @@ TEST_CASE_FIXTURE(Published, "sync: doctor names each cause that the owner can f
 TEST_CASE_FIXTURE(Published, "sync: the fix is the one of a host, of a stack or of a service") {
   make(0, kSdCard, "pi");
   CHECK(has(report().sync[0].text, "SD card of pi"));
-  CHECK(has(report().sync[0].text, "`kith protect --sync -p PROJECT`"));
+  CHECK(has(report().sync[0].text, "`kith protect --sync -p mail`"));
   set.policy = {.project = "mail"};
   CHECK(has(report().sync[0].text, "`kith protect --sync` in its folder"));
   set.policy = {};
