@@ -220,6 +220,10 @@ class WitnessAgent {
                                             {"refused", standing.refused},
                                             {"hosts", nodes_json(standing)},
                                             {"warnings", standing.warnings}}));
+    if (target.starts_with("/kith/v1/leave"))
+      return exchange->send_error(409, "this host is a witness. To remove it, run `kith node rm " +
+                                           standing.name +
+                                           "` on another host, and `kith uninstall` here");
     exchange->send_error(
         409, "this host is a witness, which only votes. Run the command on another host");
   }

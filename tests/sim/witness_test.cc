@@ -178,6 +178,11 @@ TEST_CASE_FIXTURE(Witnessed, "witness: a banned host loses its vote") {
 TEST_CASE_FIXTURE(Witnessed, "witness: it is not removed while its vote keeps a service running") {
   scene.cut_power(b);
   world.run_for(5s);
+  SUBCASE("the standby is down") {}
+  SUBCASE("the standby was removed") {
+    REQUIRE_FALSE(world.ask(a, RemoveNode{world.host(b).id()}).error);
+    world.run_for(5s);
+  }
   CHECK(world.ask(a, RemoveNode{world.host(kWitness).id()}).error);
 }
 

@@ -523,20 +523,28 @@ Result<Drafted> make(const WriteWitness& edit, const Catalog& catalog) {
   return out;
 }
 
-/// A voter that is down, if the others would have no majority without the witness.
-NodeId made_up_for(const NodeId& witness, const Catalog& catalog, const DocStore& docs,
-                   const Work& work) {
-  const auto is_down = [&](const NodeId& node) {
-    return catalog.roster().contains(node) && work.hidden(node);
+/// Fails if the voters of a service would have no majority without the witness.
+Status can_spare(const WitnessDoc& witness, const Catalog& catalog, const DocStore& docs,
+                 const Work& work) {
+  const auto is_absent = [&](const NodeId& node) {
+    return catalog.witness(node) == nullptr &&
+           (!catalog.roster().contains(node) || work.hidden(node));
   };
-  for (const auto& [id, service] : catalog.services()) {
+  for (const auto& [name, service] : catalog.services()) {
     const std::string key = voters_key(service->voters);
-    const Document* document = docs.find(key);
+    const Document* document = needs_lease(*service) ? docs.find(key) : nullptr;
     const auto list = document == nullptr ? std::nullopt : voters_from(key, document->body);
-    if (!list || std::ranges::count(list->voters, witness) == 0) continue;
-    const auto down = std::ranges::count_if(list->voters, is_down);
-    if (down > 0 && 2 * (down + 1) >= std::ssize(list->voters))
-      return *std::ranges::find_if(list->voters, is_down);
+    if (!list || std::ranges::count(list->voters, witness.node) == 0) continue;
+    const auto absent = std::ranges::count_if(list->voters, is_absent);
+    if (absent == 0 || 2 * (absent + 1) < std::ssize(list->voters)) continue;
+    const NodeId other = *std::ranges::find_if(list->voters, is_absent);
+    return fail(ErrorCode::kConflict,
+                "without the vote of " + witness.name + ", services would stop" +
+                    (catalog.roster().contains(other)
+                         ? " while " + catalog.name_of(other) + " is down. Start that host first"
+                         : ", because another voter was removed. Add a host first") +
+                    ", or make every failover manual, with `kith protect --failover manual` or the "
+                    "label io.kith.failover=manual");
   }
   return {};
 }
@@ -545,11 +553,9 @@ Result<Drafted> make(const RemoveNode& edit, const Catalog& catalog, const DocSt
                      const Work& work) {
   // Also while it is up: it runs nothing, and its owner may have lost control of it.
   if (const Catalog::Witness* witness = catalog.witness(edit.node)) {
-    if (const NodeId node = made_up_for(edit.node, catalog, docs, work);
-        witness->sight.up && !node.none())
-      return fail(ErrorCode::kConflict, "without the vote of " + witness->doc.name +
-                                            ", services would stop while " + catalog.name_of(node) +
-                                            " is down. Start or remove that host first");
+    if (const Status spared = can_spare(witness->doc, catalog, docs, work);
+        witness->sight.up && !spared)
+      return fail(spared.error());
     return Drafted{witness->doc.key(), true, {}, {}};
   }
   if (!catalog.roster().contains(edit.node))

@@ -303,6 +303,7 @@ Standing Witness::standing(Now now) const {
     out.members.push_back({address, hears(node, now.mono)});
   const bool is_alone = std::ranges::none_of(out.members, &Standing::Member::connected);
   out.refused = is_alone && !refusal_.empty();
+  out.votes = out.votes && !out.refused;
   for (const auto& [address, connected] : out.members)
     if (!connected && !is_alone)
       out.warnings.push_back("this witness does not reach the host " + address.text() +
@@ -311,7 +312,7 @@ Standing Witness::standing(Now now) const {
   if (is_alone)
     out.warnings.push_back(
         refusal_.empty()
-            ? "this witness reaches no host of the cluster. Open TCP port " +
+            ? "this witness reaches no host of the cluster. If they are up, open TCP port " +
                   std::to_string(setup_.address.port) + " on the hosts or here"
             : "the cluster refuses this witness: " + refusal_ +
                   ". Run `kith invite --witness` on a host of the cluster, and `kith install "

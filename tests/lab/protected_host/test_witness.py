@@ -73,7 +73,7 @@ def a_witness_has_no_secret_and_remembers_who_has_the_newest_data(lab):
     home.require_ignorant()
     assert "a voter" in home.run(witness, "kith status")
     assert "1 witness (h3)" in home.run(first, "kith status")
-    for command in ("service ls", "key ls", "invite", "backup /root/backup"):
+    for command in ("service ls", "key ls", "invite", "backup /root/backup", "leave"):
         assert "witness" in (said := home.refused(witness, f"kith {command}")), said
 
     home.fail_over()
