@@ -62,7 +62,8 @@ def main() -> None:
             protect(home)
         turns = [[fail_over(home) for home in homes] for _ in range(cuts)]
         print("turns:", "; ".join(" and ".join(f"{took:.2f}" for took in turn) for turn in turns))
-        for name, (witness, member) in (("failover, s", map(statistics.median, zip(*turns))), ("memory, MiB", map(resident_mib, homes))):
+        results = {"failover, s": [statistics.median(one) for one in zip(*turns)], "memory, MiB": [resident_mib(home) for home in homes]}
+        for name, (witness, member) in results.items():
             print(f"{name}: witness {witness:.2f}, full member {member:.2f}, ratio {witness / member:.2f}")
 
 

@@ -111,7 +111,7 @@ class WitnessAgent {
     auto identity = load_identity(config_.data_dir);
     if (!identity) return fail(identity.error());
     witness::Setup out{config_.cluster,
-                       std::move(*identity),
+                       *identity,
                        {config_.key},
                        config_.node.name == "auto" ? host_name() : config_.node.name,
                        {{}, config_.gossip.port},
@@ -201,8 +201,8 @@ class WitnessAgent {
   }
 
   void lost(uint64_t number, const Error& why) {
-    const Error kept = why;
-    if (wires_.erase(number) != 0) core_->stream_closed(number, kept, soon());
+    // `why` may belong to the wire.
+    if (const auto wire = wires_.extract(number)) core_->stream_closed(number, why, soon());
   }
 
   void answer(const ExchangePtr& exchange) const {
