@@ -158,7 +158,9 @@ def main(address, port, every, patience):
             else:
                 connect(now, address)
         for sock in [sock for sock, (begun, _) in going.items() if now - begun > patience]:
-            finish(sock, "no answer")
+            connects = sock.type == socket.SOCK_STREAM and pending.get_key(sock).events == selectors.EVENT_WRITE
+            stage = "no connection" if connects else f"no end after {going[sock][1][:40]!r}" if going[sock][1] else "no answer"
+            finish(sock, f"{stage} for port {sock.getsockname()[1]}")
         for key, _ in pending.select(0.2 if ended else max(0.0, min(0.2, next_at - time.monotonic()))):
             if key.fileobj is sys.stdin:
                 ended = True
