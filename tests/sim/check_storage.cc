@@ -42,6 +42,7 @@ class StorageChecker final : public Checker {
   }
 
   void starting(World& world, size_t host, const StartTask& start) override {
+    hosts_[host].knew_at_order[start.slot] = hosts_[host].knows;
     if (start.spec_json.find("\"bind\"") == std::string::npos || !start.fault.empty()) return;
     const std::string refusal =
         world.host(host).engine().storage().refusal(*parse_service_spec(start.spec_json));
@@ -58,6 +59,7 @@ class StorageChecker final : public Checker {
 
   void disk_lost(World&, size_t host) override {
     hosts_[host].knows.clear();
+    hosts_[host].knew_at_order.clear();
     hosts_[host].knows_of_start.clear();
   }
 
@@ -86,6 +88,9 @@ class StorageChecker final : public Checker {
     std::map<std::pair<std::string, StorageItem>, Instant> started;  ///< by service id
     std::set<std::pair<size_t, StorageItem>> knows;                  ///< that a host has an item
     std::set<std::pair<std::string, StorageItem>> knows_of_start;    ///< here, by service id
+    /// `knows` when it last ordered a start. Docker may carry that out after the host has learnt
+    /// more.
+    std::map<SlotKey, std::set<std::pair<size_t, StorageItem>>> knew_at_order;
   };
 
   /// A host whose documents equal the holder's can know what the holder has.
@@ -117,11 +122,13 @@ class StorageChecker final : public Checker {
            [&] { return starts() + " although its " + use.item.text() + " is gone"; });
     // Where it has run before is its home, even if another host has a copy by now.
     if (!first || own_copies(at, use.slot.service)) return;
-    const auto elsewhere = std::ranges::find_if(known.knows, [&](const auto& copy) {
+    const auto order = known.knew_at_order.find(use.slot);
+    const auto& knew = order == known.knew_at_order.end() ? known.knows : order->second;
+    const auto elsewhere = std::ranges::find_if(knew, [&](const auto& copy) {
       return copy.first != host && copy.second == use.item &&
              world.host(copy.first).engine().storage().presence(use.item) == Presence::kData;
     });
-    expect(world, "first starts", !use.was_empty || elsewhere == known.knows.end(), [&] {
+    expect(world, "first starts", !use.was_empty || elsewhere == knew.end(), [&] {
       return starts() + " on an empty " + use.item.text() + "; " +
              world.host(elsewhere->first).name() + " has it";
     });
