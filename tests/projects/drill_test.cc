@@ -31,6 +31,7 @@ struct Drilled {
   StoragePlan plan{{}, {}, {{.phase = Phase::kServing, .members = {{"web", 1, {}}}}}};
   CopySet& set = plan.copy_sets.front();
   bool up = true;
+  Health health = Health::kNone;
   PortAnswer port = PortAnswer::kServes;
   std::string refusal;  ///< of each move
   bool disk_full = false;
@@ -58,7 +59,7 @@ struct Drilled {
 
   [[nodiscard]] ClusterView view() const {
     ClusterView out{.self = kHome, .now = now, .nodes = nodes, .services = {web}};
-    if (up) out.tasks.push_back(test::make_task(web.doc, 1, set.primary));
+    if (up) out.tasks.emplace_back(test::make_task(web.doc, 1, set.primary)).health = health;
     out.placement.emplace(FailoverInput{placement, ring, assignment, {}, plan});
     return out;
   }
@@ -122,6 +123,26 @@ TEST_CASE_FIXTURE(Drilled,
   CHECK(drill().error == "");
   CHECK(drill().outage_there == 6s);
   CHECK(drill().outage_back == 2s);
+}
+
+TEST_CASE_FIXTURE(Drilled, "drill: the wait for a first health check is no outage if it answers") {
+  health = Health::kStarting;
+  port = PortAnswer::kClosed;
+  switch_to(kStandby);
+  port = PortAnswer::kServes;
+  after(1s);
+  after(30s);
+  CHECK(drill().step == kCheckingStandby);
+  health = Health::kHealthy;
+  Duration expected = 3s;
+  SUBCASE("it goes on answering") {}
+  SUBCASE("it has stopped answering") {
+    port = PortAnswer::kClosed;
+    after(1s);
+    expected = 34s;
+  }
+  stay_healthy();
+  CHECK(drill().outage_there == expected);
 }
 
 TEST_CASE_FIXTURE(Drilled, "drill: it ends when its home keeps refusing the project") {

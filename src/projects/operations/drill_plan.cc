@@ -3,6 +3,7 @@
 #include <algorithm>
 
 #include "base/listed.h"
+#include "engine/plan.h"
 #include "failover/policy.h"
 #include "failover/unit_moves.h"
 #include "projects/hosts/unit_status.h"
@@ -166,22 +167,32 @@ bool any_member_runs(const Project& project) {
 
 Unhealthy unhealthy_on(const std::string& host, const Project& project, const ClusterView& view) {
   Unhealthy out;
+  bool all_run = true;
   for (const ServiceHealth& service : project.health(view)) {
     const bool placed =
         !project.set->has({service.name, 1, {}}) || service.hosts == std::vector{host};
     const bool loops = service.problem == ServiceProblem::kCrashLoop;
     if (service.state == ServiceState::kStopped || service.state == ServiceState::kCompleted ||
-        service.state == ServiceState::kScheduled ||
-        (service.state == ServiceState::kUp && placed) || (!out.text.empty() && !loops))
+        service.state == ServiceState::kScheduled || (service.state == ServiceState::kUp && placed))
       continue;
+    const auto on_trial = std::ranges::count_if(view.tasks, [&](const TaskRecord& task) {
+      return task.service_id == service.id && present(task) && task.health == Health::kStarting;
+    });
+    all_run = all_run && on_trial != 0 &&
+              std::cmp_greater_equal(on_trial, service.desired - service.running);
+    if (!out.text.empty() && !loops) continue;
     out = {Subject::of(service.name).text() + " is not up", loops};
     if (!service.reason.empty()) out.text += ": " + service.reason;
     if (out.text.ends_with('.')) out.text.pop_back();
   }
-  if (!out.text.empty()) return out;
-  for (const auto& [name, member] : unit_or_empty(project).projects)
-    for (const Objection& one : unit_project_objections(project, name, view))
-      if (is_outage(one) && (out.text.empty() || !one.passing)) out.text = one.text;
+  if (out.text.empty())
+    for (const auto& [name, member] : unit_or_empty(project).projects)
+      for (const Objection& one : unit_project_objections(project, name, view)) {
+        if (!is_outage(one)) continue;
+        if (out.text.empty() || !one.passing) out.text = one.text;
+        all_run = all_run && one.passing && member.awaits_health;
+      }
+  out.awaits_health = all_run && !out.text.empty();
   return out;
 }
 

@@ -27,6 +27,7 @@ namespace kith {
 struct Unhealthy {
   std::string text;  ///< a service that is not up, and why; empty: all are
   bool crash_loop = false;
+  bool awaits_health = false;  ///< all containers run, and only a first health check is missing
 };
 /// Of a project whose set is to run on that host.
 [[nodiscard]] Unhealthy unhealthy_on(const std::string& host, const Project& project,

@@ -105,9 +105,10 @@ struct Memory {
   Instant failing_since = kNever;
   Instant healthy_since = kNever;
   Instant steady_since = kNever;
-  std::string subject = {};  ///< of its last action
-  std::string refused = {};  ///< why that has failed
-  uint64_t decisions = 0;    ///< of the transfer that it has begun
+  Instant answers_since = kNever;  ///< every port did before a first health check had passed
+  std::string subject = {};        ///< of its last action
+  std::string refused = {};        ///< why that has failed
+  uint64_t decisions = 0;          ///< of the transfer that it has begun
 };
 
 /// One decision of a step. A change to `operation` is stored before any action is taken.

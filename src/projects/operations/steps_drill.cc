@@ -66,7 +66,10 @@ std::optional<Next> await_ports(Turn& turn, const NodeId& target, Operation::Sta
     const auto got = static_cast<PortAnswer>(turn.answer->value_or("0").front() - '0');
     const bool enough = got >= ports[memory.cursor].before;
     memory.failing_since = enough || got == PortAnswer::kClosed ? kNever : turn.view.now.mono;
-    if (!enough) return Wait{};
+    if (!enough) {
+      memory.answers_since = kNever;
+      return Wait{};
+    }
     ++memory.cursor;
   }
   while (memory.cursor < ports.size() && ports[memory.cursor].before == PortAnswer::kClosed)
@@ -147,19 +150,30 @@ Next advance(const Check& step, Turn& turn) {
     return turn.resumed ? Next(Redo{"returning"})
                         : Fail{"it was moved away from " + host, kInterrupted};
   if (const Unhealthy found = unhealthy_on(host, turn.project, turn.view); !found.text.empty()) {
-    memory = {memory.entered};
+    if (!found.awaits_health || memory.healthy_since != kNever) memory = {memory.entered};
     // At home it may still count as the crash loop that it was on the standby.
-    const bool hopeless = (!step.at_home && found.crash_loop) || turn.overdue(kHealthLimit);
-    return hopeless ? Next(Fail{"on " + host + ", " + found.text, on_failure}) : Wait{};
+    if ((!step.at_home && found.crash_loop) || turn.overdue(kHealthLimit))
+      return Fail{"on " + host + ", " + found.text, on_failure};
+    if (!found.awaits_health) return Wait{};
+    // Docker's first health check can come long after the first client is served.
+    if (auto next = await_ports(turn, target, on_failure)) return std::move(*next);
+    const auto is_open = [](const DrillPort& port) { return port.before != PortAnswer::kClosed; };
+    if (std::ranges::any_of(drill.ports, is_open)) (void)turn.lasted(memory.answers_since);
+    return Wait{};
   }
-  memory.healthy_since = std::min(memory.healthy_since, turn.view.now.mono);
+  if (memory.healthy_since == kNever) {  // only the answers from now on pass the drill
+    memory.healthy_since = turn.view.now.mono;
+    memory.cursor = 0;
+    turn.answer.reset();
+  }
   if (auto next = await_ports(turn, target, on_failure)) return std::move(*next);
   if (turn.lasted(memory.steady_since) < kDrillSteady) return Wait{};
   // After a failure the project may have been down for longer than this switch took.
   if (const auto served = std::exchange(turn.last_served, std::nullopt);
       served && turn.operation.error.empty())
     (step.at_home ? drill.outage_back : drill.outage_there) =
-        std::chrono::ceil<std::chrono::milliseconds>(memory.steady_since - *served);
+        std::chrono::ceil<std::chrono::milliseconds>(
+            std::min(memory.answers_since, memory.steady_since) - *served);
   return Done{};
 }
 
