@@ -250,6 +250,15 @@ TEST_CASE("updates: where one goes on what failed counts on, and what is stable 
   alone.settle();
   const auto now = [&] { return alone.node->catalog().services().at("web"); };
   REQUIRE(alone.node->catalog().rollout_of(*now()) != nullptr);
+  SUBCASE("its rollback leaves no way back to what has failed") {
+    const auto roll_back = [&] {
+      return alone.ask(
+          UpdateService{doc.id, index_of(alone.node->documents(), "service/web"), "", true});
+    };
+    REQUIRE(roll_back());
+    CHECK_FALSE(roll_back());
+    CHECK(now()->spec.image == "v1");
+  }
   SUBCASE("an edit of one that is paused begins another") {
     UpdateService edit{doc.id, index_of(alone.node->documents(), "service/web"), spec("v2", 4)};
     REQUIRE(alone.ask(edit));

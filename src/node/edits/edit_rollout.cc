@@ -71,6 +71,10 @@ Status Rolling::settle(const ServiceDoc& old, bool rollback, ServiceDoc& doc, Dr
     doc.previous_json = old.spec_json;
     doc.previous_generation = old.generation;
   }
+  if (rollback && too_many_failed(old, known, nodes)) {  // as after an automatic one
+    doc.previous_json.clear();
+    doc.previous_generation = 0;
+  }
   if (!same) {
     const auto earlier = task_template_of(old.previous_json);
     const bool known_one = !old.previous_json.empty() && earlier && *earlier == *after;
