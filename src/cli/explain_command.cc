@@ -61,12 +61,14 @@ void print_replica(const Json& story, const std::string& name, bool brief) {
 void print_failed_check(const AgentClient& agent, const Json& tasks, const std::string& slot) {
   constexpr size_t kOutputWidth = 500;
   int seen = 0;
+  bool recovered = false;
   for (const Json& task : tasks) {
     if (text_at(task, "slot") != slot || ++seen > 2) continue;
     const std::string health = text_at(task, "health");
     const std::string container = text_at(task, "container");
-    if (health == "healthy") return;
-    if (health.empty() || container.empty()) continue;
+    const bool replaced = std::exchange(recovered, health == "healthy");
+    if (health.empty() || recovered || container.empty() || (replaced && health != "unhealthy"))
+      continue;
     const auto answer = agent.ask("GET", "/containers/" + percent_encode(container) + "/json", {},
                                   std::chrono::seconds(2));
     const Json inspected = Json::parse(answer.value_or(""), nullptr, false);
@@ -74,7 +76,8 @@ void print_failed_check(const AgentClient& agent, const Json& tasks, const std::
     if (!log.is_array() || log.empty() || field(log.back(), {"ExitCode"}) == 0) continue;
     std::string output = text_at(log.back(), "Output");
     output.erase(output.find_last_not_of(" \r\n") + 1);
-    return print("  Its last health check on " + text_at(task, "node") + " exited with " +
+    return print((replaced ? "  It has replaced an unhealthy task, whose" : "  Its") +
+                 std::string(" last health check on ") + text_at(task, "node") + " exited with " +
                  dump(field(log.back(), {"ExitCode"})) +
                  (output.empty() ? " and printed nothing."
                                  : ": " + one_line(output, kOutputWidth, Format::kTable)) +

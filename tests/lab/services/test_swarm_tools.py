@@ -112,3 +112,19 @@ def explain_shows_the_output_of_a_failing_health_check(lab):
         return True
 
     wait_for(lambda: shown("app") and shown("app.1"), 60, "explain has the output", every=0.3)
+
+
+@case(hosts=1, patient=True, seconds=240)
+def explain_shows_why_a_task_was_replaced_by_a_healthy_one(lab):
+    host, = lab
+    create(host, "app", 1, options=("--no-resolve-image", "--health-interval", "500ms", "--health-retries", "2",
+                                    "--health-cmd", "if test -e /tmp/sick; then echo pool exhausted; exit 1; fi"))
+
+    def healthy():
+        return [one["Id"] for one in host.engine.containers("app") if "(healthy)" in one["Status"]]
+
+    first, = wait_for(healthy, 60, "it is healthy")
+    assert "health check on" not in host.cli("explain", "app")
+    host.docker("exec", first, "touch", "/tmp/sick")
+    words = "replaced an unhealthy task, whose last health check on h1 exited with 1: pool exhausted"
+    wait_for(lambda: healthy() not in ([], [first]) and words in host.cli("explain", "app"), 60, "explain has the output", every=0.3)
