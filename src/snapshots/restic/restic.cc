@@ -454,7 +454,8 @@ ResticRun list_snapshots(Loop& loop, Cluster& cluster, Repository repository,
       std::move(repository),
       {.script = "restic snapshots --json --no-lock --tag kith=" + std::to_string(kSnapshotFormat),
        .stall = std::chrono::minutes(5),
-       .impatient = true},
+       .impatient = true,
+       .hurried = true},
       [done = std::move(done)](const Result<std::string>& list) {
         done(list ? read_snapshots(*list) : fail(list.error()));
       }};
