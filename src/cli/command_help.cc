@@ -116,6 +116,7 @@ const std::map<std::string, std::string>& examples() {
       {"kith ui", "kith ui\nkith ui --url https://kith.example.org --expires 90d"},
       {"kith ui ls", "kith ui ls"},
       {"kith ui revoke", "kith ui revoke 3f9c01d2a7be\nkith ui revoke --all"},
+      {"kith update", "kith update --check\nkith update --check blog"},
       {"kith version", "kith version"},
   };
   return kExamples;
@@ -137,7 +138,7 @@ std::vector<HelpSection> help_sections() {
            {"node", "rebalance", "images", "key", "leave", "uninstall", "agent"}},
           {"Check and back up, for both",
            {"status", "doctor", "ui", "alerts", "snapshot"},
-           {"history", "explain", "events", "conflicts", "volume", "dns", "schedule"}}};
+           {"history", "explain", "events", "conflicts", "volume", "dns", "schedule", "update"}}};
 }
 
 std::string words_of(const CommandHelp& command) {

@@ -346,7 +346,8 @@ class CommandLine {
         ->add_flag("--clean", o.leave.clean,
                    "Also remove kith's networks, firewall rules and data_dir, but no volumes")
         ->excludes(keep);
-    leave->add_flag("-f,--force", o.leave.force, "Clean even if no other host is reachable");
+    leave->add_flag("-f,--force", o.leave.force,
+                    "Leave even if services need its vote, or clean without another host");
     leave
         ->add_flag("--shutdown", o.shutdown,
                    "Move this host's tasks but stay a member; a restart of the unit moves none")
@@ -713,6 +714,10 @@ class CommandLine {
                          [&o] { return push_image(o.agent(), o.slot, o.names); });
     push->add_option("IMAGE", o.slot, "An image on this host")->required();
     push->add_option("NODE", o.names, "Names or IDs (default: all reachable hosts)");
+    CLI::App* update = add_table(app_, "update", "List the images whose tag has a newer version",
+                                 [&o] { return check_updates(o.agent(), o.names, o.shape()); });
+    update->add_flag("--check", o.check, "Ask the registries, and change nothing")->required();
+    update->add_option("NAME", o.names, "Projects, services or protected hosts (default: all)");
   }
 
   void backup_commands() {

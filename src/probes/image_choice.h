@@ -23,6 +23,7 @@ struct RegistryAnswer {
   bool silent = false;               ///< it did not answer in time
   bool needs_login = false;          ///< it accepts the user's credentials, but not the service's
   std::optional<Duration> age = {};  ///< of an answer from HubAnswers
+  int status = 0;                    ///< of the engine's answer, if it gave one
 };
 
 struct LocalEvidence {

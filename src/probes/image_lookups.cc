@@ -87,6 +87,7 @@ void ImageLookups::ask_registry(const NodeEntry& node, const std::string& refere
         if (const Json* platforms = member(known, "Platforms")) out.platforms = dump(*platforms);
         if (out.digest.empty())
           out.error = answer ? message_in(answer->body) : answer.error().message;
+        out.status = answer ? answer->status : 0;
         out.silent = !answer && read_now().mono - begun >= kPatience;
         done(std::move(out));
       });

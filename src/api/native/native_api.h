@@ -5,6 +5,7 @@
 #include "api/alerts/alerts_api.h"
 #include "api/error.h"
 #include "api/event_stream.h"
+#include "api/images/updates_api.h"
 #include "api/logs/log_stream.h"
 #include "api/native/admission_api.h"
 #include "api/native/backup_api.h"
@@ -98,6 +99,7 @@ class NativeApi {
   void remove_key(const Call& call);
   void fetch_image(const Call& call);
   void resolve_image(const Call& call);
+  void updates(const Call& call) { updates_.handle(call.exchange); }
   void probe_storage(const Call& call) { storage_.probe(call.exchange); }
   void compare_storage(const Call& call) { storage_.compare(call.exchange); }
   void match_storage(const Call& call) { storage_.match(call.exchange); }
@@ -159,6 +161,7 @@ class NativeApi {
   EventStreams events_;
   LogStreams logs_;
   ImageResolver images_;
+  UpdatesApi updates_;
   StorageApi storage_;
   CopiesApi copies_;
   OperationsApi operations_;

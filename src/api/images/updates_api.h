@@ -1,0 +1,34 @@
+#pragma once
+
+#include <list>
+#include <memory>
+
+#include "cluster/cluster.h"
+#include "cluster/host_calls.h"
+#include "io/http_server.h"
+#include "io/loop.h"
+
+namespace kith {
+
+/// `GET` and `POST /kith/v1/updates`: docs/reference/http-api.md. Neither changes anything.
+class UpdatesApi {
+ public:
+  static constexpr size_t kMaxChecks = 4;  ///< at one time; any more are refused
+
+  UpdatesApi(Loop& loop, Cluster& cluster);
+  ~UpdatesApi();
+  UpdatesApi(const UpdatesApi&) = delete;
+  UpdatesApi& operator=(const UpdatesApi&) = delete;
+
+  void handle(const ExchangePtr& exchange);
+
+ private:
+  class Check;
+
+  Loop& loop_;
+  Cluster& cluster_;
+  std::list<std::unique_ptr<Check>> checks_;
+  CallbackGuard guard_;
+};
+
+}  // namespace kith
