@@ -16,6 +16,8 @@
 #include "api/health/manager_socket.h"
 #include "base/time_text.h"
 #include "engine/guard/group.h"
+#include "failover/policy.h"
+#include "node/store/spare_vote.h"
 #include "overlay/plan/path_peers.h"
 #include "projects/operations/operation.h"
 
@@ -379,6 +381,11 @@ void Agent::leave(Leave how, bool force, Done done) {
     refusal = "this host is already leaving the cluster";
   else if (how == Leave::kClean && !force)
     refusal = node_->only_here();
+  if (refusal.empty() && !force && how != Leave::kShutdown && how != Leave::kAgentStop)
+    if (const Status spared =
+            can_spare_vote(node_->self(), node_->catalog(), node_->documents(), node_->work());
+        !spared)
+      refusal = spared.error().message + ". To leave anyway, run `kith leave --force` on that host";
   if (!refusal.empty()) {
     loop_.post([done = std::move(done), refusal] { done(fail(ErrorCode::kConflict, refusal)); });
     return;

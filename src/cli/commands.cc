@@ -254,9 +254,9 @@ void print_waiting(const Json& slots, const Json& nodes) {
 }
 
 int leave_cluster(const AgentClient& agent, const LeaveOptions& options) {
-  std::string target = "/kith/v1/leave";
-  if (options.keep_running) target += "?keep_running=1";
-  if (options.clean) target += std::string("?clean=1") + (options.force ? "&force=1" : "");
+  std::string target = std::string("/kith/v1/leave?force=") + (options.force ? "1" : "0");
+  if (options.keep_running) target += "&keep_running=1";
+  if (options.clean) target += "&clean=1";
   if (!options.keep_running && isatty(STDOUT_FILENO) != 0)
     print(
         "Moving this host's tasks to other hosts, for at most a minute after their stop. Follow "

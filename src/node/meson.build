@@ -19,7 +19,7 @@ node_sources = files('core.cc', 'engine_state.cc', 'event_log.cc', 'node.cc', 'q
   'storage/storage_preview.cc',
   'store/catalog.cc', 'store/compatibility.cc', 'store/copy_policy.cc', 'store/disk_queue.cc', 'store/failover_input.cc', 'store/homes.cc', 'store/keys.cc',
   'store/listed_volumes.cc', 'store/liveness.cc', 'store/replica.cc', 'store/storage_draft.cc', 'store/storage_needs.cc', 'store/template_hosts.cc', 'store/storage_view.cc',
-  'store/work.cc',
+  'store/spare_vote.cc', 'store/work.cc',
   'store/moves.cc', 'tasks/arrival_controller.cc', 'tasks/preference_controller.cc', 'tasks/late_hosts.cc', 'tasks/start_queue.cc', 'tasks/task_controller.cc',
   'projects/witness_controller.cc', 'projects/homecoming_controller.cc', 'projects/lost_link_controller.cc',
   'storage/anonymous_controller.cc', 'storage/device_controller.cc', 'store/volume_hosts.cc',

@@ -31,6 +31,7 @@
 #include "node/storage/home_controller.h"
 #include "node/storage/storage_controller.h"
 #include "node/store/failover_input.h"
+#include "node/store/voter_presence.h"
 #include "node/tasks/arrival_controller.h"
 #include "node/tasks/preference_controller.h"
 #include "node/tasks/task_controller.h"
@@ -398,6 +399,11 @@ bool another_host_stops(const Context& ctx, const LeaseController& leases) {
         return false;
       const bool stops = task.desired != TaskState::kRunning;
       if (leases.loses_majority(task.slot)) return stops || just_told;
+      // Its host has yet to say that a standby which ends the majority will miss writes.
+      if (const auto voters = voters_on_record(ctx.store.docs(), *service->second);
+          just_told && ctx.life.ends_by(Leave::kShutdown) && voters &&
+          !keeps_majority(ctx, *voters))
+        return true;
       // The copier outlasts the agent.
       return stops && info->shuts_down &&
              (needs_lease(*service->second) ||

@@ -169,7 +169,7 @@ Status leave(const InitSystem& init, const std::string& socket) {
   print(nodes && !others_take_tasks(*nodes)
             ? "Leaving the cluster. No other host can take tasks, so any that run here stop.\n"
             : "Moving this host's tasks to the other hosts, for a minute at most.\n");
-  const auto answer = agent.ask("POST", "/kith/v1/leave", {}, AgentClient::kForEver);
+  const auto answer = agent.ask("POST", "/kith/v1/leave?force=1", {}, AgentClient::kForEver);
   if (!answer)
     return fail(answer.error().message + "; to uninstall without moving tasks, run " +
                 init.command("stop") + " first");

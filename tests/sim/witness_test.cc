@@ -7,6 +7,7 @@
 #include "failover/policy.h"
 #include "fake_crypto.h"
 #include "lying_witness.h"
+#include "node/store/spare_vote.h"
 #include "scenario.h"
 
 namespace kith::sim {
@@ -184,6 +185,58 @@ TEST_CASE_FIXTURE(Witnessed, "witness: it is not removed while its vote keeps a 
     world.run_for(5s);
   }
   CHECK(world.ask(a, RemoveNode{world.host(kWitness).id()}).error);
+}
+
+TEST_CASE_FIXTURE(Witnessed, "witness: while it is down, the standby's vote cannot be spared") {
+  const auto spare = [&] {
+    return can_spare_vote(world.host(b).id(), node(b).catalog(), node(b).documents(),
+                          node(b).work());
+  };
+  CHECK(spare());
+  scene.cut_power(kWitness);
+  world.run_for(10s);
+  REQUIRE_FALSE(spare());
+  CHECK(spare().error().message.find(world.host(kWitness).name() + " is down") !=
+        std::string::npos);
+  scene.cut_power(a);
+  world.run_for(10s);
+  CHECK(spare());
+}
+
+TEST_CASE_FIXTURE(Witnessed, "witness: a standby that shuts down after it knows what it misses") {
+  const auto shut_down = [&](const std::vector<size_t>& hosts, Duration between) {
+    for (const size_t host : hosts) {
+      world.host(host).leave(Leave::kShutdown);
+      world.run_for(between);
+    }
+    for (const size_t host : hosts)
+      within(world, 60s, "its agent has ended", [&] { return !world.host(host).agent_up(); });
+    for (const size_t host : hosts) scene.cut_power(host);
+  };
+  scene.cut_power(kWitness);
+  world.run_for(10s);
+  SUBCASE("the primary serves on") {
+    shut_down({b}, 1s);
+    world.run_for(5s);
+    REQUIRE(runs_on(a));
+    scene.cut_power(a);
+    for (const size_t host : {b, kWitness}) boot(host);
+    stays_off(b, 5min);
+    boot(a);
+    CHECK(scene.recover());
+  }
+  SUBCASE("it only reboots") {
+    shut_down({b}, 1s);
+    for (const size_t host : {b, kWitness}) boot(host);
+    world.run_for(60s);
+    scene.cut_power(a);
+    comes_to(b, 30s);
+  }
+  SUBCASE("the primary shuts down too") {
+    shut_down({b, a}, 1s);
+    for (const size_t host : {b, kWitness}) boot(host);
+    comes_to(b, 4min);
+  }
 }
 
 TEST_CASE_FIXTURE(Witnessed,

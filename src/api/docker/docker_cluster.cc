@@ -106,7 +106,8 @@ void DockerApi::update_node(const Call& call, const NodeEntry& node) {
 
 void DockerApi::remove_node(const Call& call, const NodeEntry& node) {
   const NodeId id = node.view.id;
-  const bool force = docker_bool(call.query("force"));
+  // A witness runs nothing, so it is removed also while it is up.
+  const bool force = docker_bool(call.query("force")) || node.view.witness;
   const bool ban = docker_bool(call.query("ban"));  // only `kith node rm --force` asks for it
   const auto remove = [this, exchange = call.exchange, id, force, ban](
                           bool leaving, const std::string& fault = {}) {
@@ -140,7 +141,7 @@ void DockerApi::remove_node(const Call& call, const NodeEntry& node) {
   // An agent that has restarted since cannot tell a host that left from one that failed.
   const bool left = node.view.liveness == Liveness::kLeft || !node.info || node.info->hands_over;
   if (!up && left && !ban && refused()) return;
-  if (!force || ban || !up || node.self) return remove(false);
+  if (!force || ban || !up || node.self || node.view.witness) return remove(false);
   // It hands its work over first; its answer may be lost as it goes.
   HttpClient client(loop_, "node " + node.view.name, [this, id] { return cluster_.reach(id); });
   leaving_[call.exchange] = client.request(

@@ -8,6 +8,7 @@
 #include "cluster/cluster_storage.h"
 #include "failover/input.h"
 #include "failover/policy.h"
+#include "state/subject.h"
 
 namespace kith {
 namespace {
@@ -66,7 +67,7 @@ std::string unsent_writes(Cluster& cluster, const NodeId& node) {
     if (set.since.empty() && set.transfer && set.host == node)
       moving.push_back(set.name());
     else if (!set.items.empty() && set.primary == node)
-      names.push_back(set.name());
+      names.push_back(Subject::of(set.name()).text());
   }
   const std::string unmoved =
       moving.empty() ? ""

@@ -16,6 +16,7 @@
 #include "node/engine_state.h"
 #include "node/self_record.h"
 #include "node/store/replica.h"
+#include "node/store/voter_presence.h"
 #include "projects/hosts/unit_history.h"
 
 namespace kith {
@@ -65,6 +66,20 @@ bool outruns_standbys(const Context& ctx, const CopySet& set,
   return ctx.life.ends_by(Leave::kAgentStop) && set.leased() && set.host == ctx.self() &&
          !set.record.standbys.empty() && role && !role->hands_over(set) &&
          !(is_patient(ctx) && would_be_taken_over(ctx, set));
+}
+
+/// The standby shuts down and takes the majority with it. The containers write on until their lease
+/// ends, and no voter will be up to hear of that. If this host shuts down too, the standby waits.
+bool leaves_unobserved(const Context& ctx, const CopySet& set, const NodeId& standby) {
+  const NodeInfo* info = ctx.catalog.info(standby);
+  const bool waits = ctx.life.ends_by(Leave::kShutdown) && !ctx.work.hidden(standby);
+  return info != nullptr && info->shuts_down && !waits &&
+         std::ranges::any_of(set.members, [&](const SlotKey& member) {
+           const auto service = ctx.catalog.services().find(member.service);
+           if (service == ctx.catalog.services().end()) return false;
+           const auto list = voters_on_record(ctx.store.docs(), *service->second);
+           return list && !keeps_majority(ctx, *list);
+         });
 }
 
 /// Of the copy that the node has published; 0 if there is none.
@@ -608,9 +623,11 @@ void CopyController::add_to_record(const CopySet& set, Part& part, CopiesDoc& do
     PublishedCopy& record = at->second;
     if (record.copy.role == CopyRole::kPrimary) {
       if (part.role) part.role->describe(set, item, record, part.fitness.owes_last_round());
-      if (outruns_standbys(ctx_, set, part.role) && tasks_of(set).writes)
-        for (auto& [node, state] : record.standbys)
-          if (state != StandbyState::kCopying) state = StandbyState::kStale;
+      const bool outruns = outruns_standbys(ctx_, set, part.role);
+      for (auto& [node, state] : record.standbys)
+        if (state != StandbyState::kCopying && (outruns || leaves_unobserved(ctx_, set, node)) &&
+            tasks_of(set).writes)
+          state = StandbyState::kStale;
       record.absent = part.absent.value_or(record.absent);
       record.writes = part.writes;
     }

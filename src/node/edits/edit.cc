@@ -22,6 +22,7 @@
 #include "node/store/copy_policy.h"
 #include "node/store/homes.h"
 #include "node/store/listed_volumes.h"
+#include "node/store/spare_vote.h"
 #include "node/store/storage_needs.h"
 #include "node/store/storage_view.h"
 #include "overlay/plan/reserved_addresses.h"
@@ -34,7 +35,6 @@
 #include "state/protection.h"
 #include "state/swarm_import.h"
 #include "state/unit_service.h"
-#include "state/voters_doc.h"
 
 namespace kith {
 namespace {
@@ -523,38 +523,11 @@ Result<Drafted> make(const WriteWitness& edit, const Catalog& catalog) {
   return out;
 }
 
-/// Fails if the voters of a service would have no majority without the witness.
-Status can_spare(const WitnessDoc& witness, const Catalog& catalog, const DocStore& docs,
-                 const Work& work) {
-  const auto is_absent = [&](const NodeId& node) {
-    return catalog.witness(node) == nullptr &&
-           (!catalog.roster().contains(node) || work.hidden(node));
-  };
-  for (const auto& [name, service] : catalog.services()) {
-    const std::string key = voters_key(service->voters);
-    const Document* document = needs_lease(*service) ? docs.find(key) : nullptr;
-    const auto list = document == nullptr ? std::nullopt : voters_from(key, document->body);
-    if (!list || std::ranges::count(list->voters, witness.node) == 0) continue;
-    const auto absent = std::ranges::count_if(list->voters, is_absent);
-    if (absent == 0 || 2 * (absent + 1) < std::ssize(list->voters)) continue;
-    const NodeId other = *std::ranges::find_if(list->voters, is_absent);
-    return fail(ErrorCode::kConflict,
-                "without the vote of " + witness.name + ", services would stop" +
-                    (catalog.roster().contains(other)
-                         ? " while " + catalog.name_of(other) + " is down. Start that host first"
-                         : ", because another voter was removed. Add a host first") +
-                    ", or make every failover manual, with `kith protect --failover manual` or the "
-                    "label io.kith.failover=manual");
-  }
-  return {};
-}
-
 Result<Drafted> make(const RemoveNode& edit, const Catalog& catalog, const DocStore& docs,
                      const Work& work) {
   // Also while it is up: it runs nothing, and its owner may have lost control of it.
   if (const Catalog::Witness* witness = catalog.witness(edit.node)) {
-    if (const Status spared = can_spare(witness->doc, catalog, docs, work);
-        witness->sight.up && !spared)
+    if (const Status spared = can_spare_vote(edit.node, catalog, docs, work); !spared)
       return fail(spared.error());
     return Drafted{witness->doc.key(), true, {}, {}};
   }

@@ -362,13 +362,7 @@ const VoterList* LeaseController::stopping_voters(const SlotKey& slot) const {
 
 bool LeaseController::loses_majority(const SlotKey& slot) const {
   const VoterList* list = stopping_voters(slot);
-  const auto stays = [&](const NodeId& node) {
-    const NodeInfo* info = ctx_.catalog.info(node);
-    return present_voter(ctx_, node) &&
-           (info == nullptr || !(info->shuts_down || info->agent_stops));
-  };
-  return list != nullptr && can_vote(ctx_, *list) &&
-         std::cmp_less(std::ranges::count_if(list->voters, stays), list->majority());
+  return list != nullptr && can_vote(ctx_, *list) && !keeps_majority(ctx_, *list);
 }
 
 bool LeaseController::is_cut_off(Now now) const {

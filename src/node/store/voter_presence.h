@@ -1,7 +1,10 @@
 #pragma once
 
 #include <algorithm>
+#include <optional>
+#include <utility>
 
+#include "engine/plan.h"
 #include "lease/lease.h"
 #include "node/context.h"
 #include "node/store/catalog.h"
@@ -29,13 +32,29 @@ namespace kith {
   return static_cast<size_t>(left) < list.majority();
 }
 
+/// Null unless the service needs a lease.
+[[nodiscard]] inline std::optional<VoterList> voters_on_record(const DocStore& docs,
+                                                               const ServiceDoc& service) {
+  const std::string key = voters_key(service.voters);
+  const Document* document = needs_lease(service) ? docs.find(key) : nullptr;
+  const auto doc = document == nullptr ? std::nullopt : voters_from(key, document->body);
+  return doc ? std::optional(VoterList{doc->number, doc->voters}) : std::nullopt;
+}
+
 /// As after the removal of two witnesses in a row. It gets new voters by way of `manual`.
 [[nodiscard]] inline bool has_lost_its_voters(const Context& ctx, const ServiceDoc& service) {
-  if (service.spec.failover != Failover::kMajority) return false;
-  const std::string key = voters_key(service.voters);
-  const Document* document = ctx.store.docs().find(key);
-  const auto doc = document == nullptr ? std::nullopt : voters_from(key, document->body);
-  return doc && given_up(ctx, {doc->number, doc->voters});
+  const auto list = voters_on_record(ctx.store.docs(), service);
+  return service.spec.failover == Failover::kMajority && list && given_up(ctx, *list);
+}
+
+/// Without the voters that are down, shut down or stop their agents.
+[[nodiscard]] inline bool keeps_majority(const Context& ctx, const VoterList& list) {
+  const auto stays = [&](const NodeId& node) {
+    const NodeInfo* info = ctx.catalog.info(node);
+    return present_voter(ctx, node) &&
+           (info == nullptr || !(info->shuts_down || info->agent_stops));
+  };
+  return std::cmp_greater_equal(std::ranges::count_if(list.voters, stays), list.majority());
 }
 
 }  // namespace kith

@@ -7,7 +7,7 @@ from pathlib import Path
 
 import release
 import versions
-from bare_host import HOME, download, strip
+from bare_host import HOME, download, shut_down, strip
 from cases import case
 from commit_rig import outages, outer_pid
 from homelab import Homelab, running, site, starts
@@ -132,6 +132,58 @@ def in_a_cut_between_the_hosts_the_primary_keeps_its_address_and_the_history_has
     lab.heal_all()
     home.wait_automatic()
     wait_for(lambda: not outages(first) and not outages(second), 30, "the history has no outage")
+
+
+@case(needs=(versions.compose,), **LAB)
+def while_the_witness_is_off_the_standby_neither_leaves_nor_forgets_that_it_has_missed_writes(lab):
+    home = Witnessed(lab)
+    first, second, witness = lab
+    home.protect_shop()
+
+    def stop_witness():
+        home.run(witness, "systemctl stop kith")
+        wait_for(lambda: second.nodes()[witness.name] == "down", 30, "the witness is down")
+
+    stop_witness()
+    shut_down(second)
+    home.cut_power(first)
+    home.run(witness, "systemctl start kith")
+    home.boot(second)
+    wait_for(lambda: "kith move" in second.cli("status", check=False).stdout, 60, "status offers the copy", every=1)
+    for _ in range(45):
+        assert "plumshop-app-1" not in running(second), "it has started without the last writes"
+        time.sleep(1)
+    home.boot(first)
+    home.wait_page(8001, "plumshop ok", timeout=150)
+    home.wait_automatic()
+
+    stop_witness()
+    before = starts(first)
+    assert "while h3 is down" in (said := home.refused(second, "kith leave")), said
+    home.run(first, re.findall("`(.*?)`", said)[0])
+    wait_for(lambda: home.run(second, "kith leave"), 60, "the standby may leave", every=2)
+    for _ in range(25):
+        assert home.get(8001) == "plumshop ok"
+        time.sleep(1)
+    assert starts(first) == before
+
+
+@case(needs=(versions.compose,), **LAB)
+def the_commands_that_a_refusal_suggests_remove_the_witness_of_the_last_host(lab):
+    home = Witnessed(lab)
+    first, second, witness = lab
+    home.protect_shop()
+    before = starts(first)
+    home.cut_power(second)
+    wait_for(lambda: first.nodes()[second.name] == "down", 30, "the standby is down")
+    for _ in range(2):
+        command, = re.findall("`(.*?)`", home.refused(first, f"kith node rm {witness.name}"))
+        home.run(first, command + " --yes" * ("eject" in command))
+    home.run(first, f"kith node rm {witness.name}")
+    for _ in range(25):
+        assert home.get(8001, address=first.address) == "plumshop ok"
+        time.sleep(1)
+    assert starts(first) == before
 
 
 @case(needs=(versions.compose, release.last_binary), **LAB)
