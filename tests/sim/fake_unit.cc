@@ -70,6 +70,7 @@ void FakeUnit::now_and_then(World& world) {
           (wish.state == WishState::kUp || !awaits_creation()))
         command(project, "the last command is repeated", [&](Wish& one, size_t) {
           if (one.restored) one.file.version = ++last_number_;
+          one.repeated = removed;
         });
 }
 
@@ -604,6 +605,16 @@ void FakeUnit::follow_advice() {
                                         item.text()) != std::string::npos &&
               !host(named).docker.mounts(item))
             copiers_.remove(named, item);
+    for (const auto& [item, writes] : std::map(wish.file.mounts))
+      if (unit.unfit.contains(project) &&
+          unit.unfit.at(project).starts_with("It mounts " + data_at(item).text() +
+                                             ", whose newest"))
+        command(project, "its mount of " + item.text() + " is removed",
+                [&, &mount = item](Wish& one, size_t) { one.file.mounts.erase(mount); });
+    // A failover has undone its removal, and kith lists the containers that it has kept.
+    if (wish.state == WishState::kRemoved && wish.repeated && wish.host != *at &&
+        unit.projects.contains(project) && !host(*at).docker.ids_of(project).empty())
+      set_state(project, WishState::kRemoved);
     // What was made on the standby just before the projects left it is that host's own.
     if (*at == 0 && wish.host == 1 && !unit.projects.contains(project) && !wish.has_joined &&
         !wish.settled) {

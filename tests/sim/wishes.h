@@ -24,6 +24,7 @@ struct Wish {
   bool doubtful = false;    ///< a fault may have undone that command, so the owner repeats it
   bool has_joined = false;  ///< it has been settled since it last joined the unit
   bool was_down = false;    ///< the owner has removed its containers at some time
+  bool repeated = false;    ///< the owner has repeated its removal after a fault
   bool restored = false;    ///< the standby may still have the data of a later version
 
   [[nodiscard]] bool writes(const StorageItem& mount) const {
