@@ -46,10 +46,10 @@ def fail_over(home: Homelab) -> float:
     return took
 
 
-def resident_mib(home: Homelab) -> float:
+def memory_mib(home: Homelab, key: str) -> float:
     assert home.witness
     pid = outer_pid(home.witness, int(home.run(home.witness, "systemctl show --value --property MainPID kith")))
-    return int(re.findall(r"VmRSS:\s+(\d+)", Path(f"/proc/{pid}/status").read_text())[0]) / 1024
+    return int(re.findall(rf"{key}:\s+(\d+)", Path(f"/proc/{pid}/status").read_text())[0]) / 1024
 
 
 def main() -> None:
@@ -62,7 +62,9 @@ def main() -> None:
             protect(home)
         turns = [[fail_over(home) for home in homes] for _ in range(cuts)]
         print("turns:", "; ".join(" and ".join(f"{took:.2f}" for took in turn) for turn in turns))
-        results = {"failover, s": [statistics.median(one) for one in zip(*turns)], "memory, MiB": [resident_mib(home) for home in homes]}
+        results = {"failover, s": [statistics.median(one) for one in zip(*turns)]}
+        for name, key in (("resident", "VmRSS"), ("anonymous", "RssAnon")):
+            results[f"{name} memory, MiB"] = [memory_mib(home, key) for home in homes]
         for name, (witness, member) in results.items():
             print(f"{name}: witness {witness:.2f}, full member {member:.2f}, ratio {witness / member:.2f}")
 
