@@ -175,6 +175,7 @@ class LossChecker final : public HistoryChecker {
     bool bounded = false;
     bool unknown = false;
     std::string said;
+    std::string others;
     for (const Json& entry : entries)
       for (const Json& outage : entry["outages"]) {
         const int64_t began = outage["began_ms"];
@@ -185,7 +186,11 @@ class LossChecker final : public HistoryChecker {
             (outage["down_ms"] != 0 || entry["ended_ms"] < loss.last_ms);
         // A host that has lost writes of its own says so when it is back.
         const bool began_after = began > loss.found_ms + kOutageSlackMs && outage["down_ms"] != 0;
-        if (!loss.projects.contains(outage["name"]) || ended_before || began_after) continue;
+        if (!loss.projects.contains(outage["name"])) continue;
+        if (ended_before || began_after) {
+          others += " " + outage.dump();
+          continue;
+        }
         said += " " + outage.dump();
         bounded = bounded || (outage["loss"] == "at_most" && outage["lost_ms"] >= span_ms);
         unknown = unknown || outage["loss"] == "unknown";
@@ -195,7 +200,8 @@ class LossChecker final : public HistoryChecker {
              return loss.item.text() + " has lost the writes of " + std::to_string(span_ms) +
                     " ms, up to " + std::to_string(loss.last_ms) + ", " +
                     std::to_string((world_.now() - loss.found) / 1s) +
-                    " s ago, and the history says" + (said.empty() ? " nothing" : said);
+                    " s ago, and the history says" +
+                    (said.empty() ? " only of other times:" + others : said);
            });
   }
 
