@@ -81,8 +81,8 @@ Result<std::vector<ImageUse>> images_in_use(const ClusterView& view,
     }
   }
   if (!unknown.empty())
-    return fail(ErrorCode::kNotFound, "there is no project or service '" + *unknown.begin() +
-                                          "'. `kith status` lists them");
+    return fail(ErrorCode::kNotFound, "kith runs or protects no project or service '" +
+                                          *unknown.begin() + "'. `kith status` lists them");
   return out;
 }
 
