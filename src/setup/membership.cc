@@ -163,13 +163,15 @@ bool others_take_tasks(const Json& nodes) {
 }
 
 /// Without an agent here, the other hosts would start second replicas of what kept running.
-Status leave(const InitSystem& init, const std::string& socket) {
+Status leave(const InitSystem& init, const std::string& socket, bool force) {
   const AgentClient agent(socket);
   const auto nodes = ask_list(agent, "/kith/v1/nodes");
   print(nodes && !others_take_tasks(*nodes)
             ? "Leaving the cluster. No other host can take tasks, so any that run here stop.\n"
             : "Moving this host's tasks to the other hosts, for a minute at most.\n");
-  const auto answer = agent.ask("POST", "/kith/v1/leave?force=1", {}, AgentClient::kForEver);
+  const auto answer = agent.ask("POST", force ? "/kith/v1/leave?force=1" : "/kith/v1/leave", {},
+                                AgentClient::kForEver);
+  if (!answer && answer.error().code == ErrorCode::kConflict) return fail(answer.error());
   if (!answer)
     return fail(answer.error().message + "; to uninstall without moving tasks, run " +
                 init.command("stop") + " first");
@@ -206,11 +208,14 @@ Status remove_installation(const UninstallOptions& options) {
     return std::count_if(hosts.begin(), hosts.end(),
                          [&](const Json& one) { return text_at(one, "state") == word; });
   };
-  if (!force && field(status, {"votes"}) == true && count("ready") != 0 && count("dead") != 0)
+  if (!force && field(status, {"votes"}) == true && count("ready") != 0 &&
+      (count("ready") == 1 || count("dead") != 0))
     return fail(
-        "a host does not answer, so the others may need this witness's vote to keep their services "
-        "running. "
-        "Nothing was changed. To uninstall anyway, run `kith uninstall --force`");
+        "a host is down or was removed, so the others may need this witness's vote to keep their "
+        "services running. Run `kith node rm " +
+        text_at(status, "node") +
+        "` on another host first. Nothing was changed. To uninstall anyway, run `kith uninstall "
+        "--force`");
   std::optional<Purge> purge;
   if (options.purge) {
     auto planned = Purge::plan(config, running && !config.witness);
@@ -224,7 +229,7 @@ Status remove_installation(const UninstallOptions& options) {
   if (config.witness)
     print("On another host, remove this witness with `kith node rm`.\n");
   else if (running)
-    if (Status left = leave(init, config.api.socket); !left) return left;
+    if (Status left = leave(init, config.api.socket, force); !left) return left;
   if (has_unit)
     if (Status stopped = init.stop_and_disable(); !stopped) return stopped;
   init.stop_wireguard();

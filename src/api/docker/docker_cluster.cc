@@ -144,15 +144,18 @@ void DockerApi::remove_node(const Call& call, const NodeEntry& node) {
   if (!force || ban || !up || node.self || node.view.witness) return remove(false);
   // It hands its work over first; its answer may be lost as it goes.
   HttpClient client(loop_, "node " + node.view.name, [this, id] { return cluster_.reach(id); });
-  leaving_[call.exchange] = client.request(
-      {"POST", "/kith/v1/leave", {{"Host", "docker"}}, {}}, {.timeout = kMaxLeave},
-      [this, exchange = call.exchange, remove, refused](const Result<HttpResponse>& answer) {
-        if (!refused())
-          remove(true, !answer                     ? answer.error().message
-                       : answer->status / 100 == 2 ? ""
-                                                   : message_in(answer->body));
-        leaving_.erase(exchange);
-      });
+  leaving_[call.exchange] =
+      client.request({"POST", "/kith/v1/leave", {{"Host", "docker"}}, {}}, {.timeout = kMaxLeave},
+                     [this, exchange = call.exchange, remove, refused,
+                      already_leaves = left](const Result<HttpResponse>& answer) {
+                       if (answer && answer->status == 409 && !already_leaves)
+                         reply(exchange, {409, message_in(answer->body)});
+                       else if (!refused())
+                         remove(true, !answer                     ? answer.error().message
+                                      : answer->status / 100 == 2 ? ""
+                                                                  : message_in(answer->body));
+                       leaving_.erase(exchange);
+                     });
 }
 
 void DockerApi::inspect_service(const Call& call, const ServiceEntry& service) {

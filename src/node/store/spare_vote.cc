@@ -35,7 +35,8 @@ Status can_spare_vote(const NodeId& voter, const Catalog& catalog, const DocStor
     return fail(
         ErrorCode::kConflict,
         start +
-            ", because another voter was removed. Add a host first, or run `kith eject "
+            ", because another voter was removed. If that was just now, try again in a minute. "
+            "Otherwise add a host first, or run `kith eject "
             "--all` for a protected host, and give services the label io.kith.failover=manual");
   }
   return {};

@@ -176,14 +176,30 @@ def the_commands_that_a_refusal_suggests_remove_the_witness_of_the_last_host(lab
     before = starts(first)
     home.cut_power(second)
     wait_for(lambda: first.nodes()[second.name] == "down", 30, "the standby is down")
+    wait_for(lambda: "does not reach the host" in witness.cli("status", check=False).stdout, 30, "the witness knows that", every=0.5)
     for _ in range(2):
         command, = re.findall("`(.*?)`", home.refused(first, f"kith node rm {witness.name}"))
+        assert "may need this witness's vote" in home.refused(witness, "kith uninstall")
         home.run(first, command + " --yes" * ("eject" in command))
     home.run(first, f"kith node rm {witness.name}")
+    wait_for(lambda: home.run(witness, "kith uninstall"), 30, "the removed witness is uninstalled", every=1)
     for _ in range(25):
         assert home.get(8001, address=first.address) == "plumshop ok"
         time.sleep(1)
     assert starts(first) == before
+
+
+@case(**LAB)
+def a_full_member_is_not_uninstalled_while_a_service_needs_its_vote(lab):
+    home = Homelab(lab)
+    first, second, member = lab
+    first.kith_docker("service", "create", "-d", "--no-resolve-image", "--name=one", "--label=io.kith.failover=majority",
+                      f"--constraint=node.hostname=={first.name}", lab.image)
+    wait_for(lambda: running(first), 60, "it runs")
+    home.cut_power(second)
+    wait_for(lambda: member.nodes()[second.name] == "down", 30, "a voter is down")
+    assert "services would stop" in home.refused(member, "kith uninstall")
+    home.run(member, "kith uninstall --force")
 
 
 @case(needs=(versions.compose, release.last_binary), **LAB)
