@@ -131,7 +131,13 @@ def in_a_cut_between_the_hosts_the_primary_keeps_its_address_and_the_history_has
     assert "do not run" not in second.cli("status", check=False).stdout
     lab.heal_all()
     home.wait_automatic()
-    wait_for(lambda: not outages(first) and not outages(second), 30, "the history has no outage")
+
+    def no_outage():
+        for host in (first, second):
+            assert not outages(host), host.cli("history")
+        return True
+
+    wait_for(no_outage, 30, "the history has no outage")
 
 
 @case(needs=(versions.compose,), **LAB)
