@@ -205,7 +205,9 @@ def a_full_member_is_not_uninstalled_while_a_service_needs_its_vote(lab):
     home.cut_power(second)
     wait_for(lambda: member.nodes()[second.name] == "down", 30, "a voter is down")
     assert "services would stop" in home.refused(member, "kith uninstall")
-    home.run(member, "kith uninstall --force")
+    refusal = first.kith_docker("node", "rm", "--force", member.name, check=False).stderr
+    assert "services would stop" in refusal and "stop its agent" not in refusal, refusal
+    assert "has left the cluster" in home.run(member, re.findall("`(kith leave.*?)`", refusal)[0])
 
 
 @case(needs=(versions.compose, release.last_binary), **LAB)
