@@ -492,12 +492,19 @@ void Recorder::note_losses(const Sight& sight) {
 Outage* Recorder::outage_of(const Sight::Loss& loss, bool force, const Sight& sight) {
   const std::string& key = loss.workload;
   const bool restores = loss.started_by == StartedBy::kRestore;
+  // A loss that is told again after a restart belongs to no outage that has followed its own.
+  const bool has_outage = std::ranges::any_of(incidents_, [&](const Account& one) {
+    const auto outage = one.outages.find(key);
+    return outage != one.outages.end() && outage->second.has_loss() && outage->second.down_ms &&
+           outage->second.began <= loss.at && !has_ended_before(outage->second, loss.at);
+  });
   const auto spans_it = [&](const Account& one) {
     const auto outage = one.outages.find(key);
     // A move just after a restore has not caused its loss.
     const bool of_another =
         restores && one.planned() && one.operation != 0 && one.operation != loss.operation;
-    return outage != one.outages.end() && outage->second.began <= loss.at + kToSeeMs &&
+    return outage != one.outages.end() &&
+           outage->second.began <= loss.at + (has_outage ? 0 : kToSeeMs) &&
            !has_ended_before(outage->second, loss.at) && !of_another;
   };
   if (const auto own = std::find_if(own_.rbegin(), own_.rend(), spans_it); own != own_.rend())

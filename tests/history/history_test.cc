@@ -168,6 +168,31 @@ TEST_CASE("history: a failover is one incident, and then nothing is written") {
   CHECK(hosts.writes == writes);
 }
 
+TEST_CASE("history: a loss that is told again after a boot stays with its own outage") {
+  Hosts hosts(3);
+  hosts.give_data();
+  hosts.power_off(0);
+  hosts.run(4);
+  hosts.promote("web", 1, 0, WriteLoss::at_most(800)).at = hosts.now;
+  hosts.run(1);
+  hosts.start("web", 1);
+  hosts.restart(0);
+  hosts.run(4);
+  hosts.all[1].says = Cause::kReboot;
+  hosts.workloads["web"].runs.clear();
+  hosts.run(2);
+  hosts.power_off(1);
+  hosts.run(20);
+  hosts.restart(1);
+  hosts.run(15);
+  hosts.start("web", 1);
+  hosts.run(30);
+  const Json all = hosts.history();
+  REQUIRE_MESSAGE(all.size() == 2, all.dump());
+  CHECK(all[0]["outages"][0]["loss"] == "none");
+  CHECK(all[1]["outages"][0]["loss"] == "at_most");
+}
+
 TEST_CASE("history: an open incident goes on after all agents restart, without any one witness") {
   for (const size_t lost : {1U, 2U}) {
     Hosts hosts(3);
