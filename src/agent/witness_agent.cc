@@ -99,6 +99,8 @@ class WitnessAgent {
     return {};
   }
 
+  void stop() { core_->stop(soon()); }
+
  private:
   struct Wire {
     ByteStream stream;
@@ -149,6 +151,7 @@ class WitnessAgent {
     for (Persist& persist : effects.persists) save(std::move(persist));
     timer_.start(std::max(core_->next_deadline(), now.mono) - now.mono);
     if (now.mono >= log_at_) log_warnings(now);
+    if (effects.stop) loop_.stop();
   }
 
   void log_warnings(Now now) {
@@ -260,7 +263,7 @@ Status run_witness(const Config& config) {
   Loop loop;
   WitnessAgent agent(loop, config, std::move(*database));
   if (Status started = agent.start(); !started) return started;
-  const Signals signals(loop, {SIGTERM, SIGINT}, [&](int) { loop.stop(); });
+  const Signals signals(loop, {SIGTERM, SIGINT}, [&](int) { agent.stop(); });
   loop.run();
   return {};
 }

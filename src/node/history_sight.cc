@@ -9,6 +9,7 @@
 #include "failover/part_fates.h"
 #include "failover/policy.h"
 #include "node/edits/edit_copies.h"
+#include "node/store/voter_presence.h"
 #include "node/store/work.h"
 #include "placement/constraint.h"
 #include "projects/hosts/unit_history.h"
@@ -299,11 +300,15 @@ void HistorySight::see_hosts(history::Sight& sight, Now now) const {
   constexpr Duration kWitnessReturns = std::chrono::seconds(3);  // as after this agent's start
   // A host is suspected about this long after its last answer.
   const Duration unnoticed = swim.probe_interval + swim.direct_timeout_min + swim.indirect_timeout;
-  // More than two hosts could outvote the witness.
-  const bool is_bridged = in_.catalog.roster().size() == 2 &&
-                          std::ranges::any_of(in_.catalog.witnesses(), [](const auto& one) {
-                            return one.second.sight.up && one.second.sight.bridges;
-                          });
+  const auto is_bridged = [&](const Member& member) {
+    // More than two hosts could outvote the witness.
+    return in_.catalog.roster().size() == 2 &&
+           std::ranges::any_of(in_.catalog.witnesses(), [&](const auto& one) {
+             const WitnessSight& witness = one.second.sight;
+             return bridges(witness, member) &&
+                    (witness.up || now.mono - witness.since < kWitnessReturns);
+           });
+  };
   for (const auto& [id, entry] : in_.catalog.roster()) {
     const Member* member = in_.members.find(id);
     if (member == nullptr) continue;
@@ -314,7 +319,7 @@ void HistorySight::see_hosts(history::Sight& sight, Now now) const {
     const bool answers = member->state == MemberState::kAlive || id == in_.self;
     history::Sight::Host& host = sight.hosts[id] = {in_.catalog.name_of(id), member->epoch};
     host.drained = entry.availability == Availability::kDrain;
-    host.keeps_leases = !answers && is_bridged;
+    host.keeps_leases = is_bridged(*member);
     if (!answers)
       host.silent =
           sight.now - (now.mono - member->since + unnoticed) / std::chrono::milliseconds(1);

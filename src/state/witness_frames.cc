@@ -34,11 +34,11 @@ auto fields(Outline& one) {
   return std::tie(one.name, one.members, one.voters, one.gone);
 }
 auto fields(Poll& one) {
-  return std::tie(one.read, one.reaches, one.primaries, one.deposits);
+  return std::tie(one.read, one.reaches, one.primaries, one.deposits, one.lets_go);
 }
 auto fields(Answer& one) {
   return std::tie(one.read, one.more, one.other_side, one.silent, one.writing, one.store_fault,
-                  one.letters, one.hears);
+                  one.letters, one.hears, one.stops);
 }
 auto fields(Nudge&) {
   return std::tie();

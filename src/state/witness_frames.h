@@ -71,6 +71,7 @@ struct Poll {
   uint32_t primaries = 0;              ///< the copy sets whose primary it is
   /// Each is stored only if its slot has not changed since `read`.
   std::vector<Letter> deposits = {};
+  bool lets_go = false;  ///< it has deposited what follows from the witness's stop
   bool operator==(const Poll&) const = default;
 };
 
@@ -83,6 +84,7 @@ struct Answer {
   std::string store_fault = {};
   std::vector<Letter> letters = {};
   std::vector<uint64_t> hears = {};  ///< the short IDs of the members that poll it
+  bool stops = false;                ///< as NodeInfo::agent_stops
   bool operator==(const Answer&) const = default;
 };
 

@@ -334,7 +334,8 @@ uint64_t SimHost::edit(Edit edit) {
 }
 
 void SimHost::leave(Leave how) {
-  if (witness_) return kill_agent();
+  tell_witness([](witness::Witness& core, Now now) { core.stop(now); });
+  if (only_votes) return;
   take([how](Node& node, Now now, NodeEffects& out) { node.leave(how, now, out); });
 }
 

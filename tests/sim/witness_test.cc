@@ -240,6 +240,35 @@ TEST_CASE_FIXTURE(Witnessed, "witness: a standby that shuts down after it knows 
 }
 
 TEST_CASE_FIXTURE(Witnessed,
+                  "witness: one that shuts down after the standby learns what that misses") {
+  world.host(b).leave(Leave::kShutdown);
+  within(world, 60s, "the standby's agent has ended", [&] { return !world.host(b).agent_up(); });
+  scene.cut_power(b);
+  world.run_for(5s);
+  world.host(kWitness).leave(Leave::kShutdown);
+  within(world, 2s, "the witness has ended", [&] { return !world.host(kWitness).witness_up(); });
+  scene.cut_power(kWitness);
+  world.run_for(3s);
+  scene.cut_power(a);
+  for (const size_t host : {b, kWitness}) boot(host);
+  stays_off(b, 5min);
+  boot(a);
+  CHECK(scene.recover());
+}
+
+TEST_CASE_FIXTURE(Witnessed, "witness: its vote is back within a second of a short cut's end") {
+  const NodeId witness = world.host(kWitness).id();
+  for (Duration length = 1500ms; length < 6s; length += 370ms) {
+    CAPTURE(length / 1ms);
+    world.net().cut(a, kWitness);
+    world.run_for(length);
+    world.net().rejoin({a}, world.size());
+    within(world, 600ms, "it counts", [&] { return node(a).catalog().witness(witness)->sight.up; });
+    world.run_for(10s);
+  }
+}
+
+TEST_CASE_FIXTURE(Witnessed,
                   "witness: no failover is promised while the standby does not reach it") {
   const auto forecast = [&] {
     return forecast_services(node(a).failover_input()).at("quorum").reason;

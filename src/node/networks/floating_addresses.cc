@@ -5,6 +5,7 @@
 #include "base/hash.h"
 #include "engine/plan.h"
 #include "failover/policy.h"
+#include "node/store/voter_presence.h"
 #include "node/store/work.h"
 #include "state/ingress.h"
 #include "state/unit_service.h"
@@ -225,11 +226,10 @@ std::optional<FloatingWish> FloatingAddresses::wish_for(const Users::value_type&
   const Ipv4 address = floating.first;
   if (frozen(ctx_.self(), floating) || would_refuse(floating)) return std::nullopt;
   // Clients may reach the host that serves as well as the witness does, although ARP finds none.
-  const auto bridges = [](const auto& one) {
-    return one.second.sight.up && one.second.sight.bridges;
-  };
-  if (std::ranges::any_of(ctx_.catalog.witnesses(), bridges) && !side(floating).serves)
-    return std::nullopt;
+  for (const auto& [node, witness] : ctx_.catalog.witnesses())
+    for (const auto& [id, member] : ctx_.members.members())
+      if (witness.sight.up && bridges(witness.sight, member) && !side(floating).serves)
+        return std::nullopt;
   const std::vector<FloatingCandidate> all = candidates(floating);
   std::vector<FloatingCandidate> holders;
   std::ranges::copy_if(all, std::back_inserter(holders), &FloatingCandidate::term);

@@ -6,8 +6,10 @@
 
 #include "base/escape.h"
 #include "gossip/announcement.h"
+#include "node/store/disk_queue.h"
 #include "node/store/keys.h"
 #include "node/store/replica.h"
+#include "node/store/voter_presence.h"
 #include "node/store/work.h"
 #include "state/removed_node.h"
 
@@ -20,8 +22,10 @@ constexpr Duration kWitnessPollEvery = std::chrono::milliseconds(500);
 constexpr Duration kShortestPollPause = std::chrono::milliseconds(5);
 /// A new stream then works sooner than TCP would repeat its packets.
 constexpr Duration kWitnessStreamSilence = std::chrono::seconds(3);
-constexpr Duration kWitnessDialPause = std::chrono::seconds(1);
-constexpr unsigned kLongestDialPauses = 2;
+/// So that its vote returns as soon after a short cut as a member's.
+constexpr Duration kFirstDialPause = std::chrono::milliseconds(250);
+constexpr unsigned kFirstDials = 40;
+constexpr Duration kLaterDialPause = std::chrono::seconds(2);
 constexpr Duration kToEnrol = std::chrono::seconds(8);
 constexpr uint32_t kMaxFramesASecond = 2'000;
 constexpr size_t kMaxSessionsAKey = 4;
@@ -133,9 +137,10 @@ void WitnessLinks::greeted(uint64_t stream, witness::Hello hello, Now now) {
   if (doc == nullptr) return;
   Contact& contact = contact_of(*doc);
   // Both sides have dialled.
-  if (contact.stream != 0 && now.mono < contact.answers_until) return close(stream);
+  if (contact.stream != 0 && !contact.is_overdue(now.mono)) return close(stream);
   if (contact.stream != 0) close(contact.stream);
   contact.stream = stream;
+  contact.has_answered = false;
   contact.outline = {};
   contact.version = escape_controls(hello.version);
   contact.seen = hello.address;
@@ -149,6 +154,8 @@ void WitnessLinks::take(Contact& contact, witness::Answer answer, Now now) {
                            ? took
                            : std::min(took, contact.round_trip + contact.round_trip / 16);
   contact.answers_until = now.mono + kWitnessPollEvery + patience(contact);
+  contact.has_answered = true;
+  contact.stops_since = answer.stops ? std::min(contact.stops_since, now.mono) : kNever;
   contact.mail.take(answer, now);
   contact.hurries =
       contact.hurries || answer.more || (contact.mail.has_deposits() && !answer.letters.empty());
@@ -179,7 +186,7 @@ void WitnessLinks::dial(const ClusterKey& key, const NodeId& node,
   Dialling& dialling = dialling_[key.id()];
   if (now.mono >= dialling.at) {
     const Endpoint& address = addresses[dialling.tries++ % addresses.size()];
-    dialling.at = now.mono + kWitnessDialPause * std::min(dialling.tries, kLongestDialPauses);
+    dialling.at = now.mono + (dialling.tries < kFirstDials ? kFirstDialPause : kLaterDialPause);
     const uint64_t stream = address.host.empty() ? 0
                                                  : links_.open(address, node, LinkPurpose::kPing,
                                                                KeyRing(key), now, ctx_.out.streams);
@@ -248,7 +255,7 @@ void WitnessLinks::tend(const WitnessDoc& doc, Contact& contact, Now now) {
     return std::max(kWitnessStreamSilence, patience(contact)) + contact.upload;
   };
   if (contact.asked != kNever && now.mono >= contact.asked + silence()) close(contact.stream);
-  if (contact.stream == 0) {
+  if (contact.stream == 0 || contact.is_overdue(now.mono)) {
     const std::array addresses = {contact.seen.host.empty() ? doc.address : contact.seen,
                                   doc.address};
     dial(doc.link_key(), doc.node, addresses, now);
@@ -292,6 +299,9 @@ void WitnessLinks::poll(const WitnessDoc& doc, Contact& contact, Now now) {
   // After a nudge, the write that the last answer spoke of is over.
   if (!contact.said.more && (contact.hurries || !contact.said.writing))
     poll.deposits = contact.mail.deposits();
+  // By then a pass has acted on that news.
+  poll.lets_go = contact.stops_since <= now.mono - kWitnessPollEvery && ctx_.disk.flushed() &&
+                 contact.mail.has_copies();
   const Bytes frame = witness::encode(std::move(poll));
   links_.send(contact.stream, frame, ctx_.out.streams);
   contact.upload = kSlowestByte * static_cast<int64_t>(frame.size());
@@ -312,12 +322,8 @@ void WitnessLinks::show(const WitnessDoc& doc, const Contact& contact, Now now) 
       .votes = std::ranges::any_of(
           contact.outline.voters,
           [&](const VotersDoc& one) { return std::ranges::count(one.voters, doc.node) != 0; }),
-      .bridges = std::ranges::any_of(
-          ctx_.members.members(),
-          [&](const auto& one) {
-            return one.second.state == MemberState::kDead &&
-                   std::ranges::count(contact.said.hears, one.first.short_id()) != 0;
-          }),
+      .stops = contact.said.stops,
+      .hears = contact.said.hears,
       .misses_a_host = std::ranges::any_of(
           ctx_.members.peers(),
           [&](const Peer& peer) {
@@ -346,9 +352,8 @@ void WitnessLinks::report(StatusReport& report) const {
                            " has records that this host cannot verify, so its vote does not count "
                            "until all hosts are up. If that lasts, replace the witness");
     for (const auto& [id, member] : ctx_.members.members())
-      if (known->sight.up && member.state == MemberState::kDead &&
-          ctx_.now.mono >= member.since + kCutIsCertain &&
-          std::ranges::count(contact.said.hears, id.short_id()) != 0)
+      if (known->sight.up && bridges(known->sight, member) &&
+          ctx_.now.mono >= member.since + kCutIsCertain)
         report.warn_here(
             "hosts_apart", member.name,
             member.name + " is up, since " + witness +

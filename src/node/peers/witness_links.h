@@ -56,6 +56,14 @@ class WitnessLinks final : private LinkHandler {
     bool hurries = false;
     Instant answers_until = Instant::min();  ///< it counts as up without a stream
     Duration round_trip{};
+    bool has_answered = false;  ///< on `stream`
+    Instant stops_since = kNever;
+
+    /// A new stream may then take its place. The first answer has longer, since a slow link would
+    /// delay that of the next stream too.
+    [[nodiscard]] bool is_overdue(Instant now) const {
+      return has_answered && asked != kNever && now >= answers_until;
+    }
   };
   struct Dialling {
     Instant at = Instant::min();

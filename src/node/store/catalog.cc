@@ -238,6 +238,7 @@ void Catalog::describe_witness(const Witness& witness) {
   info.engine.present = false;
   info.capabilities = own_capabilities();
   info.silent_voter = witness.sight.silent;
+  info.agent_stops = witness.sight.stops;
   info.store_fault = witness.sight.store_fault;
   if (witness.sight.votes) info.labels[std::string(kVotesLabel)] = "yes";
   if (const NodeInfo* before = this->info(info.node);

@@ -37,9 +37,10 @@ struct WitnessSight {
   bool silent = false;
   bool has_copies = false;  ///< see WitnessMail
   bool votes = false;
-  bool bridges = false;        ///< it hears a member that is dead here
-  bool misses_a_host = false;  ///< that is up and has copies
-  Instant since = kNever;      ///< `up` has had this value
+  bool stops = false;
+  std::vector<uint64_t> hears = {};  ///< as in its last answer
+  bool misses_a_host = false;        ///< that is up and has copies
+  Instant since = kNever;            ///< `up` has had this value
   Duration round_trip{};
   Endpoint address = {};
   std::string version = {};

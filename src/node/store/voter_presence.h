@@ -19,6 +19,12 @@ namespace kith {
   return node == ctx.self() || (member != nullptr && member->present());
 }
 
+/// The witness hears a member that is dead here, so only the link between the two has failed.
+[[nodiscard]] inline bool bridges(const WitnessSight& witness, const Member& member) {
+  return member.state == MemberState::kDead &&
+         std::ranges::count(witness.hears, member.id.short_id()) != 0;
+}
+
 [[nodiscard]] inline bool is_enrolled(const Context& ctx, const NodeId& node) {
   return ctx.catalog.roster().contains(node) || ctx.catalog.witness(node) != nullptr;
 }

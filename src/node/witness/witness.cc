@@ -20,6 +20,7 @@ constexpr Duration kSessionSilence = std::chrono::seconds(10);
 constexpr Duration kLongestDialPause = std::chrono::seconds(8);
 constexpr Duration kDiskProbeEvery = std::chrono::seconds(10);
 constexpr Duration kDiskHangs = std::chrono::seconds(15);
+constexpr Duration kLongestFarewell = std::chrono::seconds(5);
 constexpr size_t kMaxWrites = 16;
 
 std::optional<ClusterKey> stored_link_key(const Setup& setup) {
@@ -142,8 +143,19 @@ void Witness::dial(Now now) {
        seal_announcement(plain, keys_.primary(), cluster_id_of(setup_.cluster))});
 }
 
+void Witness::stop(Now now) {
+  stops_by_ = std::min(stops_by_, now.mono + kLongestFarewell);
+  for (const auto& [stream, session] : sessions_) send(stream, Nudge{});
+}
+
 NodeEffects Witness::advance(Now now) {
   links_.advance(now, out_.streams);
+  const auto holds_on = [&](const Outline::Member& member) {
+    return hears(member.node, now.mono) && !let_go_.contains(member.node);
+  };
+  if (stops_by_ != kNever &&
+      (now.mono >= stops_by_ || std::ranges::none_of(outline_.members, holds_on)))
+    out_.stop = "";
   if (now.mono >= tick_at_) {
     tick_at_ = now.mono + kWitnessTick;
     std::erase_if(sessions_, [&](const auto& one) {
@@ -231,6 +243,7 @@ void Witness::follow(Outline outline, Instant now) {
 
 void Witness::hear(uint64_t stream, Poll poll, Now now) {
   refusal_.clear();
+  if (poll.lets_go && stops_by_ != kNever) let_go_.insert(sessions_.at(stream).member);
   if (!poll.deposits.empty() && writes_.empty()) {
     const auto rows = mailbox_.accept(poll);
     mailbox_fault_ = rows ? "" : rows.error().message;
@@ -250,6 +263,7 @@ void Witness::hear(uint64_t stream, Poll poll, Now now) {
   for (const auto& [node, address] : outline_.members)
     if (hears(node, now.mono)) answer.hears.push_back(node.short_id());
   answer.writing = !writes_.empty();
+  answer.stops = stops_by_ != kNever;
   answer.store_fault = store_fault(now.mono);
   send(stream, std::move(answer));
 }

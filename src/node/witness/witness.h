@@ -3,6 +3,7 @@
 #include <functional>
 #include <map>
 #include <optional>
+#include <set>
 #include <string>
 #include <vector>
 
@@ -51,6 +52,9 @@ class Witness final : private LinkHandler {
   void stream_data(uint64_t stream, ByteView bytes, Now now);
   void stream_closed(uint64_t stream, const Error& why, Now now);
   void written(uint64_t persist, const Status& status, Now now);
+  /// A primary may have to deposit that its standby misses writes from now on, so the effects ask
+  /// for the stop only a moment later.
+  void stop(Now now);
   /// Returns the effects of all calls since the last.
   [[nodiscard]] NodeEffects advance(Now now);
   [[nodiscard]] Instant next_deadline() const { return std::min(tick_at_, links_.next_deadline()); }
@@ -110,6 +114,8 @@ class Witness final : private LinkHandler {
   Duration dial_pause_{};
   Instant probe_at_;
   uint64_t announcements_ = 0;
+  Instant stops_by_ = kNever;
+  std::set<NodeId> let_go_;  ///< the members that have said Poll::lets_go
 };
 
 }  // namespace kith::witness
