@@ -175,6 +175,24 @@ def while_the_witness_is_off_the_standby_neither_leaves_nor_forgets_that_it_has_
 
 
 @case(needs=(versions.compose,), **LAB)
+def a_witness_that_shuts_down_after_the_standby_remembers_that_it_has_missed_writes(lab):
+    home = Witnessed(lab)
+    first, second, witness = lab
+    home.protect_shop()
+    for host in (second, witness):
+        shut_down(host)
+    home.cut_power(first)
+    for host in (witness, second):
+        home.boot(host)
+    wait_for(lambda: "kith move" in second.cli("status", check=False).stdout, 60, "status offers the copy", every=1)
+    for _ in range(45):
+        assert "plumshop-app-1" not in running(second), "it has started without the last writes"
+        time.sleep(1)
+    home.boot(first)
+    home.wait_page(8001, "plumshop ok", timeout=150)
+
+
+@case(needs=(versions.compose,), **LAB)
 def the_commands_that_a_refusal_suggests_remove_the_witness_of_the_last_host(lab):
     home = Witnessed(lab)
     first, second, witness = lab
